@@ -40,7 +40,8 @@ READ, WHOLE = 3.0, 360.0
 def main(parts: list[str]) -> None:
     with tempfile.TemporaryDirectory(prefix="k8sha-bench-") as folder:
         env = {**os.environ, "K8SHA_STATE": str(Path(folder) / "state")}
-        env.pop("PYTHONDONTWRITEBYTECODE", None)  # else each run compiles the suites anew, which a user's does not
+        # else each run compiles the suites anew, which a user's does not.
+        env.pop("PYTHONDONTWRITEBYTECODE", None)
         cluster = ["--cluster", f"ha=local,{KEYS}"]
         try:
             timer = clock.Deadline(0)
@@ -49,7 +50,10 @@ def main(parts: list[str]) -> None:
             print(f"three members: up in {timer.spent:.1f} s", flush=True)
             state = ClusterState.load(Path(folder) / "state" / "fleets" / "ha")
             made = Cluster(
-                state, Registry().get("local"), run=Run("bench", "bench", 9_999_999_999), private=Path(folder)
+                state,
+                Registry().get("local"),
+                run=Run("bench", "bench", 9_999_999_999),
+                private=Path(folder),
             )
             made.apply(manifests.load([bundled("fixtures", "workloads", "good.yaml")]))
             settled(made, {"shop"})
@@ -59,8 +63,16 @@ def main(parts: list[str]) -> None:
                     print(f"{part}: ", end="", flush=True)
                     runs.append(one(Path(folder) / f"{part}-{number}", env, *cluster, *PARTS[part]))
             if "read" in took:
-                judge("the read-only part in pytest: best", min(run.pytest for run in took["read"]), READ)
-                judge("the read-only part as a command: best", min(run.command for run in took["read"]), READ)
+                judge(
+                    "the read-only part in pytest: best",
+                    min(run.pytest for run in took["read"]),
+                    READ,
+                )
+                judge(
+                    "the read-only part as a command: best",
+                    min(run.command for run in took["read"]),
+                    READ,
+                )
             if {"calm", "losses"} <= took.keys():
                 judge("the whole suite", took["calm"][0].command + took["losses"][0].command, WHOLE)
         finally:

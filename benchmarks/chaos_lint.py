@@ -38,9 +38,15 @@ def main() -> None:
             busy.append(sum(os.times()[:2]) - before)
     median, cpu = sorted(spent)[2], sorted(busy)[2]
     lines = sum(text.count("\n") for text in sources) * count // len(sources)
-    print(f"{count} manifests, {lines} lines: {median:.2f} s (from {min(spent):.2f} to {max(spent):.2f} s)")
-    print(f"processor time of this program: {cpu:.2f} s; the difference is what others had of the machine")
-    print(f"{result.count('error')} errors found; the bundle of fields was read in {loading * 1000:.0f} ms")
+    print(
+        f"{count} manifests, {lines} lines: {median:.2f} s (from {min(spent):.2f} to {max(spent):.2f} s)"
+    )
+    print(
+        f"processor time of this program: {cpu:.2f} s; the difference is what others had of the machine"
+    )
+    print(
+        f"{result.count('error')} errors found; the bundle of fields was read in {loading * 1000:.0f} ms"
+    )
     if count == 1000:
         print(f"limit {LIMIT:.0f} s: {'met' if median <= LIMIT else 'NOT met'}")
 

@@ -30,13 +30,19 @@ from pytest_k8sha.faults.chaos.spec import ExperimentSpec, order
 
 LIMIT = 1.0
 SPACE = "shop"
-CONTROLLER = {"app.kubernetes.io/name": "chaos-mesh", "app.kubernetes.io/component": "controller-manager"}
+CONTROLLER = {
+    "app.kubernetes.io/name": "chaos-mesh",
+    "app.kubernetes.io/component": "controller-manager",
+}
 DAEMON = {**CONTROLLER, "app.kubernetes.io/component": "chaos-daemon"}
 KINDS = ("PodChaos", "NetworkChaos")
 
 
 def deployment(name: str, namespace: str, labels: dict[str, str], replicas: int) -> dict[str, Any]:
-    pod = {"metadata": {"labels": labels}, "spec": {"containers": [{"name": "main", "image": "none"}]}}
+    pod = {
+        "metadata": {"labels": labels},
+        "spec": {"containers": [{"name": "main", "image": "none"}]},
+    }
     spec = {"replicas": replicas, "selector": {"matchLabels": labels}, "template": pod}
     meta = {"name": name, "namespace": namespace, "labels": labels}
     return {"apiVersion": "apps/v1", "kind": "Deployment", "metadata": meta, "spec": spec}
@@ -51,7 +57,12 @@ def definition(kind: str) -> dict[str, Any]:
         "metadata": {"name": f"{plural}.chaos-mesh.org"},
         "spec": {
             "group": "chaos-mesh.org",
-            "names": {"kind": kind, "plural": plural, "singular": plural, "listKind": f"{kind}List"},
+            "names": {
+                "kind": kind,
+                "plural": plural,
+                "singular": plural,
+                "listKind": f"{kind}List",
+            },
             "scope": "Namespaced",
             "versions": [{"name": "v1alpha1", "served": True, "storage": True, "schema": schema}],
         },
@@ -61,7 +72,9 @@ def definition(kind: str) -> dict[str, Any]:
 def furnish(cluster: Cluster, pods: int) -> None:
     namespace = {"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": SPACE}}
     each = pods // 10
-    webs = [deployment(f"web-{n}", SPACE, {"app": f"web-{n}", "tier": "web"}, each) for n in range(10)]
+    webs = [
+        deployment(f"web-{n}", SPACE, {"app": f"web-{n}", "tier": "web"}, each) for n in range(10)
+    ]
     budgets = [
         {
             "apiVersion": "policy/v1",
@@ -80,7 +93,13 @@ def furnish(cluster: Cluster, pods: int) -> None:
     def ready() -> int:
         return sum(int((d.get("status") or {}).get("readyReplicas") or 0) for d in listed.list())
 
-    eventually(ready, what=f"{pods} pods are ready", timeout=900, interval=1, accept=lambda count: count == pods + 1)
+    eventually(
+        ready,
+        what=f"{pods} pods are ready",
+        timeout=900,
+        interval=1,
+        accept=lambda count: count == pods + 1,
+    )
     cluster.client.discovery.forget()
 
 
@@ -97,7 +116,10 @@ def orders() -> dict[str, ExperimentSpec]:
         },
     }
     pods = {"namespaces": [SPACE], "selector": {"matchLabels": {"tier": "web"}}, "percent": "5%"}
-    return {"pods of a K8shaExperiment": order("kill", "kill", pods=pods), "NetworkChaos of Chaos Mesh": as_order(cut)}
+    return {
+        "pods of a K8shaExperiment": order("kill", "kill", pods=pods),
+        "NetworkChaos of Chaos Mesh": as_order(cut),
+    }
 
 
 def main() -> None:
@@ -106,9 +128,13 @@ def main() -> None:
     with tempfile.TemporaryDirectory(prefix="k8sha-bench-") as base:
         registry = Registry()
         keeper = ClusterProvisioner(
-            replace(Settings.from_environment(), state=Path(base) / "state"), registry, lambda _: None
+            replace(Settings.from_environment(), state=Path(base) / "state"),
+            registry,
+            lambda _: None,
         )
-        state = keeper.keep(from_options([f"bench=local,nodes={pods // 80 + 2}"], registry))["bench"]
+        state = keeper.keep(from_options([f"bench=local,nodes={pods // 80 + 2}"], registry))[
+            "bench"
+        ]
         try:
             run = Run(id="bench", owner="bench", expires=0)
             cluster = Cluster(state, registry.get(state.provider), run=run, private=Path(base))

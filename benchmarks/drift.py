@@ -31,7 +31,10 @@ LONGEST = 5.0
 def deployment(name: str, *, turned: bool) -> dict[str, Any]:
     """The same Deployment, its lists the other way round where it is ``turned``."""
     containers = [{"name": n, "image": "registry.k8s.io/pause:3.10"} for n in ("web", "log")]
-    template = {"metadata": {"labels": {"app": name}}, "spec": {"containers": containers[:: -1 if turned else 1]}}
+    template = {
+        "metadata": {"labels": {"app": name}},
+        "spec": {"containers": containers[:: -1 if turned else 1]},
+    }
     spec = {"replicas": 0, "selector": {"matchLabels": {"app": name}}, "template": template}
     return {"metadata": {"name": name}, "spec": spec}
 
@@ -41,13 +44,16 @@ def main() -> None:
     with tempfile.TemporaryDirectory(prefix="k8sha-bench-") as base:
         registry = Registry()
         keeper = ClusterProvisioner(
-            replace(Settings.from_environment(), state=Path(base) / "state"), registry, lambda _: None
+            replace(Settings.from_environment(), state=Path(base) / "state"),
+            registry,
+            lambda _: None,
         )
         states = keeper.keep(from_options([f"{name}=local,nodes=0" for name in NAMES], registry))
         try:
             run = Run(id="bench", owner="bench", expires=0)
             clusters = {
-                name: Cluster(states[name], registry.get("local"), run=run, private=Path(base)) for name in NAMES
+                name: Cluster(states[name], registry.get("local"), run=run, private=Path(base))
+                for name in NAMES
             }
             for cluster in clusters.values():
                 maps = cluster.resource("v1", "ConfigMap")
@@ -60,13 +66,19 @@ def main() -> None:
                     )
                     assert len(list(made)) == number - 1
                 turned = cluster.name == "west"
-                cluster.resource("apps/v1", "Deployment").create(deployment("shop", turned=turned), "default")
+                cluster.resource("apps/v1", "Deployment").create(
+                    deployment("shop", turned=turned), "default"
+                )
             kinds = [("v1", "ConfigMap"), ("apps/v1", "Deployment")]
-            assert drift.compare(drift.read(clusters, kinds, "default")) == [], "equal, but reported as different"
+            assert drift.compare(drift.read(clusters, kinds, "default")) == [], (
+                "equal, but reported as different"
+            )
             west = clusters["west"]
             west.resource("v1", "ConfigMap").patch("c-00007", {"data": {"n": "other"}}, "default")
             west.resource("v1", "ConfigMap").delete("c-00008", "default")
-            west.resource("apps/v1", "Deployment").patch("shop", {"spec": {"replicas": 1}}, "default")
+            west.resource("apps/v1", "Deployment").patch(
+                "shop", {"spec": {"replicas": 1}}, "default"
+            )
             timer = clock.Deadline(0)
             sets = drift.read(clusters, kinds, "default")
             listed = timer.spent
@@ -76,10 +88,16 @@ def main() -> None:
             for name in NAMES:
                 keeper.drop(name)
     reported = [(d.key.name, d.how, d.path) for d in found]
-    wanted = [("c-00007", "different", "data.n"), ("c-00008", "missing", ""), ("shop", "different", "spec.replicas")]
+    wanted = [
+        ("c-00007", "different", "data.n"),
+        ("c-00008", "missing", ""),
+        ("shop", "different", "spec.replicas"),
+    ]
     assert reported == wanted, reported
     counts = " + ".join(str(len(objects)) for objects in sets.values())
-    print(f"{counts} objects: {whole:.2f} s, {listed:.2f} s of them to list; 3 of 3 differences reported, and no other")
+    print(
+        f"{counts} objects: {whole:.2f} s, {listed:.2f} s of them to list; 3 of 3 differences reported, and no other"
+    )
     print(f"{LONGEST:g} s are allowed; as promised: {'yes' if whole <= LONGEST else 'no'}")
 
 

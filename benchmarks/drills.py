@@ -43,9 +43,16 @@ def timed(home: Home, drill: str | Path) -> tuple[float, drill_record.DrillResul
 
 def overhead(home: Home) -> None:
     steps = f"- {{name: wait, wait: {SECONDS}s}}\n" * WAITS
-    seconds, result = timed(home, drill_file(home.work, f"steps:\n{steps}- {{name: end, command: 'true'}}"))
-    recorded, waited = ((result.ended or result.started) - result.started).total_seconds(), WAITS * SECONDS
-    print(f"beyond {waited} s of waits: {recorded / waited - 1:.1%} in the record, {seconds / waited - 1:.1%} in all")
+    seconds, result = timed(
+        home, drill_file(home.work, f"steps:\n{steps}- {{name: end, command: 'true'}}")
+    )
+    recorded, waited = (
+        ((result.ended or result.started) - result.started).total_seconds(),
+        WAITS * SECONDS,
+    )
+    print(
+        f"beyond {waited} s of waits: {recorded / waited - 1:.1%} in the record, {seconds / waited - 1:.1%} in all"
+    )
 
 
 def has_lines(out: Path, count: int) -> bool:
@@ -54,7 +61,9 @@ def has_lines(out: Path, count: int) -> bool:
 
 def kills(home: Home, count: int) -> None:
     """Kills a drill on a kept cluster after each of ``count`` lines of its record, and recovers it."""
-    (home.work / "marker.yaml").write_text("{apiVersion: v1, kind: ConfigMap, metadata: {name: marker}}")
+    (home.work / "marker.yaml").write_text(
+        "{apiVersion: v1, kind: ConfigMap, metadata: {name: marker}}"
+    )
     path = drill_file(home.work, KILLED)
     home.run("up", "--cluster", "east=local")
     try:
@@ -62,19 +71,32 @@ def kills(home: Home, count: int) -> None:
         for index in range(count):
             line, out = 2 + index * (length - 2) // count, home.work / f"out-{index}"
             drill = home.start("drill", "run", path, "--out", out)
-            eventually(partial(has_lines, out, line), timeout=COMMAND_TIMEOUT, interval=0.01, growth=1.0)
+            eventually(
+                partial(has_lines, out, line), timeout=COMMAND_TIMEOUT, interval=0.01, growth=1.0
+            )
             drill.signal(signal.SIGKILL)
             drill.wait(60)
             code = home.run("recover").code
-            objects = [node for node in cluster.resource("v1", "Node").list() if node["spec"].get("unschedulable")]
+            objects = [
+                node
+                for node in cluster.resource("v1", "Node").list()
+                if node["spec"].get("unschedulable")
+            ]
             for kind in (("v1", "ConfigMap"), ("coordination.k8s.io/v1", "Lease")):
                 objects += cluster.resource(*kind).list(labels=LABEL_RUN)
             left = [obj["metadata"]["name"] for obj in objects]
-            left += [*home.work.glob("changed"), *home.state.glob("runs/*"), *home.state.glob("drills/*")]
+            left += [
+                *home.work.glob("changed"),
+                *home.state.glob("runs/*"),
+                *home.state.glob("drills/*"),
+            ]
             left += processes.processes_by_path(out, programs=["python"])
             (result,) = drill_record.load(*out.glob("drills/*"))
             state = f"{result.end.status}, {'intact' if result.intact else 'damaged'}"
-            print(f"line {line}: recover exits {code}; record {state}; left: {left or 'nothing'}", flush=True)
+            print(
+                f"line {line}: recover exits {code}; record {state}; left: {left or 'nothing'}",
+                flush=True,
+            )
     finally:
         home.run("down", "east")
 
@@ -90,7 +112,9 @@ def main() -> None:
         for name in arguments.names:
             seconds, result = timed(home, name)
             print(
-                f"{name}: {result.verdict} in {seconds:.0f} s", *map(describe, result.objectives.values()), sep="\n  "
+                f"{name}: {result.verdict} in {seconds:.0f} s",
+                *map(describe, result.objectives.values()),
+                sep="\n  ",
             )
         if arguments.overhead:
             overhead(home)

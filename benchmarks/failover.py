@@ -33,17 +33,24 @@ def main() -> None:
             assert done.code == 0, done.stderr
             argv = [*COMMAND, "failover", "example", "--out", str(base / "example")]
             example = processes.start(argv, log=log, env=env, die_with_parent=True)
-            eventually(lambda: example.code is not None or "k8sha run failover" in log.read_text(), timeout=300)
+            eventually(
+                lambda: example.code is not None or "k8sha run failover" in log.read_text(),
+                timeout=300,
+            )
             assert example.code is None, log.read_text()
             plan = str(base / "example" / "failover.yaml")
-            spent = one(base / "out", env, *CLUSTERS, "failover", "--", "--k8sha-failover", plan).command
+            spent = one(
+                base / "out", env, *CLUSTERS, "failover", "--", "--k8sha-failover", plan
+            ).command
             widest = widths(base / "out" / "record.jsonl")
         finally:
             if example is not None:
                 example.end(60)
             processes.run([*COMMAND, "down", "--all"], timeout=120, env=env, check=False)
     kept = spent <= LONGEST and widest <= WIDEST
-    print(f"the suite took {spent:.0f} s of {LONGEST:.0f}; the widest interval is {widest:.3f} s of {WIDEST:g}")
+    print(
+        f"the suite took {spent:.0f} s of {LONGEST:.0f}; the widest interval is {widest:.3f} s of {WIDEST:g}"
+    )
     print(f"as promised: {'yes' if kept else 'no'}")
 
 

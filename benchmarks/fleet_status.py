@@ -37,7 +37,9 @@ def main() -> None:
         silent.listen(64)
         registry = Registry()
         keeper = ClusterProvisioner(
-            replace(Settings.from_environment(), state=Path(base) / "state"), registry, lambda _: None
+            replace(Settings.from_environment(), state=Path(base) / "state"),
+            registry,
+            lambda _: None,
         )
         kept = keeper.keep(from_options(["one=local"], registry))["one"]
         quiet = Path(base) / "quiet"
@@ -57,7 +59,13 @@ def main() -> None:
 
             def cluster(name: str, state: ClusterState) -> Cluster:
                 provider = registry.get(state.provider)
-                return Cluster(replace(state, name=name), provider, run=run, private=Path(base), ceiling=Impact.OBSERVE)
+                return Cluster(
+                    replace(state, name=name),
+                    provider,
+                    run=run,
+                    private=Path(base),
+                    ceiling=Impact.OBSERVE,
+                )
 
             alone = clock.Deadline(0)
             collect_status({"one": cluster("one", kept)}, timeout)
@@ -70,9 +78,15 @@ def main() -> None:
             keeper.drop("one")
     whole = [s for s in seen.sights if s.answers and not s.unread]
     print(f"one look at one cluster: {single:.2f} s")
-    print(f"{GOOD + HANGING} contexts, {HANGING} of them silent, time-out {timeout:g} s: {seen.took:.2f} s")
-    print(f"that is {seen.took / timeout:.2f} time-outs; {len(whole)} of {GOOD} answering clusters were seen whole")
-    print(f"{timeout + MORE:g} s are allowed; as promised: {'yes' if seen.took <= timeout + MORE else 'no'}")
+    print(
+        f"{GOOD + HANGING} contexts, {HANGING} of them silent, time-out {timeout:g} s: {seen.took:.2f} s"
+    )
+    print(
+        f"that is {seen.took / timeout:.2f} time-outs; {len(whole)} of {GOOD} answering clusters were seen whole"
+    )
+    print(
+        f"{timeout + MORE:g} s are allowed; as promised: {'yes' if seen.took <= timeout + MORE else 'no'}"
+    )
     assert len(whole) == GOOD, [s.unread or s.failure for s in seen.sights[:GOOD]]
 
 

@@ -58,7 +58,9 @@ def pairs(count: int) -> tuple[list[Times], list[Times]]:
 
 
 def main() -> None:
-    assert entry_points(group="pytest11", name="k8sha"), "install the project first: pip install -e ."
+    assert entry_points(group="pytest11", name="k8sha"), (
+        "install the project first: pip install -e ."
+    )
     count = int(sys.argv[1]) if len(sys.argv) > 1 else 30
     without, with_it = pairs(count)
     for index, name in enumerate(("on the clock", "processor time")):

@@ -26,9 +26,21 @@ def write(path: Path, results: Iterable[dict[str, Any]]) -> None:
     """Faster than `Record`, which searches each text for secrets."""
     encode, head, seq = json.JSONEncoder(sort_keys=True, separators=(",", ":")).encode, GENESIS, 0
     with path.open("w") as file:
-        for kind, items in (("run.start", [{"run": "benchmark"}]), ("result", results), ("run.end", [{}])):
+        for kind, items in (
+            ("run.start", [{"run": "benchmark"}]),
+            ("result", results),
+            ("run.end", [{}]),
+        ):
             for data in items:
-                text = encode({"data": data, "kind": kind, "prev": head, "seq": seq, "time": "2026-03-02T08:00:00Z"})
+                text = encode(
+                    {
+                        "data": data,
+                        "kind": kind,
+                        "prev": head,
+                        "seq": seq,
+                        "time": "2026-03-02T08:00:00Z",
+                    }
+                )
                 head, seq = sha256(text.encode()).hexdigest(), seq + 1
                 file.write(text.replace('"kind":', f'"hash":"{head}","kind":') + "\n")
 
@@ -36,7 +48,10 @@ def write(path: Path, results: Iterable[dict[str, Any]]) -> None:
 def failure(number: int) -> dict[str, Any]:
     """With 50 subjects that no other result has."""
     data = result(number % 500, number // 500, failed=True, findings=50)
-    data["findings"] = [item | {"subject": f"Secret shop-{number}/db-{n}"} for n, item in enumerate(data["findings"])]
+    data["findings"] = [
+        item | {"subject": f"Secret shop-{number}/db-{n}"}
+        for n, item in enumerate(data["findings"])
+    ]
     return data
 
 
@@ -52,13 +67,19 @@ def measure(command: str, path: Path) -> tuple[float, float]:
 def main() -> None:
     with TemporaryDirectory() as folder:
         path = Path(folder, "record.jsonl")
-        write(path, (result(n % 500, n // 500, failed=n % 10 == 0, findings=3) for n in range(99_998)))
+        write(
+            path, (result(n % 500, n // 500, failed=n % 10 == 0, findings=3) for n in range(99_998))
+        )
         seconds, memory = measure("verify", path)
         size = path.stat().st_size / 2**20
-        print(f"verify, 100,000 lines, {size:.0f} MB: {seconds:.1f} CPU s ({seconds / 5:.2f} of 5 s), {memory:.0f} MB")
+        print(
+            f"verify, 100,000 lines, {size:.0f} MB: {seconds:.1f} CPU s ({seconds / 5:.2f} of 5 s), {memory:.0f} MB"
+        )
         write(path, map(failure, range(10_000)))
         seconds, memory = measure("report", path)
-        print(f"report, 10,000 failures of 50: {seconds:.1f} CPU s, {memory:.0f} MB ({memory / 260:.2f} of 260 MB)")
+        print(
+            f"report, 10,000 failures of 50: {seconds:.1f} CPU s, {memory:.0f} MB ({memory / 260:.2f} of 260 MB)"
+        )
 
 
 if __name__ == "__main__":

@@ -35,11 +35,17 @@ def main() -> None:
     scores = {path: checks for path in paths if (checks := kube_score_findings(path)) is not None}
     print(f"{len(paths)} files, of which kube-score reads {len(scores)}")
     findings = {
-        "k8sha lint": Counter(f.rule.id for path in scores for f in linter.lint(files.read([path])).findings),
+        "k8sha lint": Counter(
+            f.rule.id for path in scores for f in linter.lint(files.read([path])).findings
+        ),
         "kube-score": Counter(check for checks in scores.values() for check in checks),
     }
     for name, counts in findings.items():
-        print(f"{name}: {counts.total()} findings", *(f"{n:6} {rule}" for rule, n in counts.most_common()), sep="\n")
+        print(
+            f"{name}: {counts.total()} findings",
+            *(f"{n:6} {rule}" for rule, n in counts.most_common()),
+            sep="\n",
+        )
 
 
 if __name__ == "__main__":

@@ -46,7 +46,10 @@ def make(provider: LocalProvider, base: Path, name: str) -> tuple[ClusterState, 
 def memory(state: ClusterState) -> dict[str, tuple[float, float]]:
     """RSS and PSS of each program in MiB."""
     status = Control(Path(state.place)).order("status")
-    pids = {"supervisor": status["pid"], **{one["component"]: one["pid"] for one in status["programs"]}}
+    pids = {
+        "supervisor": status["pid"],
+        **{one["component"]: one["pid"] for one in status["programs"]},
+    }
     found = {}
     for name, pid in pids.items():
         info = psutil.Process(pid).memory_full_info()
@@ -55,7 +58,9 @@ def memory(state: ClusterState) -> dict[str, tuple[float, float]]:
 
 
 def main() -> int:
-    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
+    parser = argparse.ArgumentParser(
+        description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter
+    )
     parser.add_argument("--rounds", type=int, default=5)
     parser.add_argument("--skip-three", action="store_true")
     arguments = parser.parse_args()
@@ -63,7 +68,9 @@ def main() -> int:
     used: dict[str, tuple[float, float]] = {}
     with tempfile.TemporaryDirectory(prefix="k8sha-benchmark-") as folder:
         base = Path(folder)
-        provider = LocalProvider(dataclasses.replace(Settings.from_environment(), state=base / "state"))
+        provider = LocalProvider(
+            dataclasses.replace(Settings.from_environment(), state=base / "state")
+        )
         for number in range(arguments.rounds + 1):
             state, total = make(provider, base, f"one-{number}")
             used = memory(state)
@@ -75,11 +82,16 @@ def main() -> int:
         for key in rows[0]:
             values = [row[key] for row in rows]
             target = f"{TARGETS[key]:7.1f}" if key in TARGETS else ""
-            print(f"  {key:<34}{statistics.median(values):7.2f} {min(values):7.2f} {max(values):7.2f} {target}")
+            print(
+                f"  {key:<34}{statistics.median(values):7.2f} {min(values):7.2f} {max(values):7.2f} {target}"
+            )
         if not arguments.skip_three:
             clock = Deadline(600)
             with ThreadPoolExecutor(3) as pool:
-                states = [one for one, _ in pool.map(lambda name: make(provider, base, name), ["a", "b", "c"])]
+                states = [
+                    one
+                    for one, _ in pool.map(lambda name: make(provider, base, name), ["a", "b", "c"])
+                ]
             three, one = clock.spent, statistics.median(row["create"] for row in rows)
             shared = [memory(state) for state in states]
             for state in states:
@@ -90,7 +102,9 @@ def main() -> int:
     print(f"memory of one cluster, MiB         RSS     PSS   target {MEMORY_TARGET}")
     for name, (rss, pss) in used.items():
         print(f"  {name:<30}{rss:7.0f} {pss:7.0f}")
-    print(f"  {'together':<30}{sum(r for r, _ in used.values()):7.0f} {sum(p for _, p in used.values()):7.0f}")
+    print(
+        f"  {'together':<30}{sum(r for r, _ in used.values()):7.0f} {sum(p for _, p in used.values()):7.0f}"
+    )
     return 0
 
 

@@ -47,26 +47,47 @@ class Cost:
     megabytes: float = 0
 
     def __add__(self, other: Cost) -> Cost:
-        return Cost(self.wall + other.wall, self.cpu + other.cpu, max(self.megabytes, other.megabytes))
+        return Cost(
+            self.wall + other.wall, self.cpu + other.cpu, max(self.megabytes, other.megabytes)
+        )
 
     @classmethod
     def median(cls, costs: Sequence[Cost]) -> Cost:
-        return cls(*map(median, zip(*((cost.wall, cost.cpu, cost.megabytes) for cost in costs), strict=True)))
+        return cls(
+            *map(
+                median, zip(*((cost.wall, cost.cpu, cost.megabytes) for cost in costs), strict=True)
+            )
+        )
 
 
 def environment(**variables: str | Path) -> dict[str, str]:
     hidden = {"PYTHONPATH", "PYTHONDONTWRITEBYTECODE", "PYTEST_ADDOPTS", "KUBECONFIG"}
-    return {name: str(value) for name, value in (os.environ | variables).items() if name not in hidden - {*variables}}
+    return {
+        name: str(value)
+        for name, value in (os.environ | variables).items()
+        if name not in hidden - {*variables}
+    }
 
 
 def measure(
-    argv: Sequence[str | Path], cwd: Path, *, env: Mapping[str, str] | None = None, codes: Sequence[int] = (0, 1)
+    argv: Sequence[str | Path],
+    cwd: Path,
+    *,
+    env: Mapping[str, str] | None = None,
+    codes: Sequence[int] = (0, 1),
 ) -> Cost:
     """Runs a command, and exits with its output if it ends with another exit code than ``codes``."""
     with tempfile.TemporaryDirectory() as folder:
-        result, log, deadline, peak = Path(folder, "result"), Path(folder, "log"), clock.Deadline(TIMEOUT), 0
+        result, log, deadline, peak = (
+            Path(folder, "result"),
+            Path(folder, "log"),
+            clock.Deadline(TIMEOUT),
+            0,
+        )
         meter = [sys.executable, "-S", "-c", METER, result, *argv]
-        program = processes.start(meter, log=log, cwd=cwd, env=env or environment(), die_with_parent=True)
+        program = processes.start(
+            meter, log=log, cwd=cwd, env=env or environment(), die_with_parent=True
+        )
         try:
             while program.wait(0.25) is None and not deadline.passed:
                 peak = max(peak, _python_memory(program.pid))
@@ -74,7 +95,9 @@ def measure(
             program.end(5)
         code, wall, cpu = json.loads(result.read_text()) if result.exists() else (None, 0, 0)
         if code not in codes:
-            sys.exit(f"{' '.join(map(str, argv))[:300]} ended with {code}:\n{log.read_text()[-4000:]}")
+            sys.exit(
+                f"{' '.join(map(str, argv))[:300]} ended with {code}:\n{log.read_text()[-4000:]}"
+            )
     return Cost(wall, cpu, peak / 1e6)
 
 
@@ -96,7 +119,9 @@ class Release:
 
     @classmethod
     def install(cls, revision: str, work: Path) -> Release:
-        commit = processes.run(["git", "rev-parse", "--short=8", revision], cwd=ROOT, timeout=60).stdout.strip()
+        commit = processes.run(
+            ["git", "rev-parse", "--short=8", revision], cwd=ROOT, timeout=60
+        ).stdout.strip()
         release = cls(commit, work / commit)
         if not (release.bin / "k8sha").exists():
             release.folder.mkdir(parents=True, exist_ok=True)
@@ -104,7 +129,10 @@ class Release:
             processes.run(["git", "archive", f"--output={archive}", commit], cwd=ROOT, timeout=120)
             with tarfile.open(archive) as files:
                 files.extractall(release.source, filter="data")
-            processes.run([*uv, "venv", "--clear", f"--python={sys.executable}", release.bin.parent], timeout=120)
+            processes.run(
+                [*uv, "venv", "--clear", f"--python={sys.executable}", release.bin.parent],
+                timeout=120,
+            )
             install = ["pip", "install", "--compile-bytecode", f"--python={release.bin / 'python'}"]
             processes.run([*uv, *install, f"{release.source}[xdist]"], timeout=900)
         return release
@@ -120,5 +148,7 @@ class Release:
     def k8sha(self, *arguments: str | Path) -> Cost:
         """Runs the command in the release's folder, with a state folder of its own."""
         return measure(
-            [self.bin / "k8sha", *arguments], self.folder, env=environment(K8SHA_STATE=self.folder / "state")
+            [self.bin / "k8sha", *arguments],
+            self.folder,
+            env=environment(K8SHA_STATE=self.folder / "state"),
         )

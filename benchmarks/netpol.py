@@ -59,14 +59,18 @@ def enforcement(field: PolicyTestBed) -> None:
 def main(order: str) -> None:
     settings, registry = Settings.from_environment(), Registry()
     with TemporaryDirectory() as base:
-        settings = Settings(settings.cache, Path(base), settings.bin_dir, probe_image=settings.probe_image)
+        settings = Settings(
+            settings.cache, Path(base), settings.bin_dir, probe_image=settings.probe_image
+        )
         keeper, folder = ClusterProvisioner(settings, registry, print), RunFolder.create(settings)
         try:
             keeper.provide(folder, from_options([order], registry), reuse=False)
             cluster = next(iter(Fleet.open(folder, registry).values()))
             began = clock.now()
             field = PolicyTestBed.make(cluster)
-            print(f"nine pods, and a first table of {len(field.ways)} cells, in {clock.now() - began:.1f} s")
+            print(
+                f"nine pods, and a first table of {len(field.ways)} cells, in {clock.now() - began:.1f} s"
+            )
             show(field)
             enforcement(field)
         finally:

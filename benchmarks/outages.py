@@ -113,7 +113,9 @@ class Serving:
 
     async def _listen(self, place: Place) -> None:
         loop = asyncio.get_running_loop()
-        place.server = await loop.create_server(lambda: Answer(place), "127.0.0.1", place.port, backlog=1000)
+        place.server = await loop.create_server(
+            lambda: Answer(place), "127.0.0.1", place.port, backlog=1000
+        )
         place.port = place.server.sockets[0].getsockname()[1]
 
     async def _order(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
@@ -155,7 +157,9 @@ class Server:
         log = self.folder / "server.log"
         argv = [sys.executable, "-m", "benchmarks.outages", str(self.count)]
         self._program = processes.start(argv, log=log, die_with_parent=True, detached=True)
-        line = eventually(lambda: log.read_text() if log.exists() else "", timeout=60, accept=lambda t: "]\n" in t)
+        line = eventually(
+            lambda: log.read_text() if log.exists() else "", timeout=60, accept=lambda t: "]\n" in t
+        )
         self._control, *self.ports = json.loads(line)
         return self
 

@@ -85,7 +85,11 @@ def run(kind: str, length: float, *, rate: float = 10.0, timeout: float | None =
                 truths.append(server.out(one, length))
             over = clock.now() + (0.0 if length else 1.0)
             # Two successes that were sent after it: then its end has been seen.
-            eventually(lambda: sum(s.ok and s.sent > over for s in probe.samples()) > 1, timeout=60, interval=0.05)
+            eventually(
+                lambda: sum(s.ok and s.sent > over for s in probe.samples()) > 1,
+                timeout=60,
+                interval=0.05,
+            )
         return Run(kind, length, truths, probe.outage())
 
 
@@ -109,7 +113,16 @@ def reading(count: int = 60_000) -> float:
     with TemporaryDirectory() as folder:
         path = Path(folder) / "samples.jsonl"
         lines = (
-            [k, k / 1000, k / 1000, k / 1000 + 0.002, "refused" if k % 1000 < 100 else "ok", "0" * 12, "web-0", ""]
+            [
+                k,
+                k / 1000,
+                k / 1000,
+                k / 1000 + 0.002,
+                "refused" if k % 1000 < 100 else "ok",
+                "0" * 12,
+                "web-0",
+                "",
+            ]
             for k in range(count)
         )
         path.write_text("{}\n" + "".join(json.dumps(line) + "\n" for line in lines))
@@ -130,14 +143,20 @@ def promised(kept: bool) -> str:  # noqa: FBT001 - a word for it
 
 def main(runs: int = 200, lanes: int = 6) -> int:
     found = prove(plan(runs), lanes)
-    print(f"{'outage':>12} {'seconds':>8} {'runs':>5} {'held':>5} {'median width':>13} {'widest':>7}")
+    print(
+        f"{'outage':>12} {'seconds':>8} {'runs':>5} {'held':>5} {'median width':>13} {'widest':>7}"
+    )
     for (kind, length), count in sorted(Counter((r.kind, r.length) for r in found).items()):
         group = [r for r in found if (r.kind, r.length) == (kind, length)]
         widths = sorted(r.width for r in group)
         held = sum(r.holds for r in group)
-        print(f"{kind:>12} {length:>8} {count:>5} {held:>5} {widths[len(widths) // 2]:>13.3f} {widths[-1]:>7.3f}")
+        print(
+            f"{kind:>12} {length:>8} {count:>5} {held:>5} {widths[len(widths) // 2]:>13.3f} {widths[-1]:>7.3f}"
+        )
     held = sum(r.holds for r in found) / len(found)
-    print(f"the interval holds the truth in {held:.1%} of {len(found)} runs; {promised(held >= 0.99)}")
+    print(
+        f"the interval holds the truth in {held:.1%} of {len(found)} runs; {promised(held >= 0.99)}"
+    )
     for one in found:
         if not one.holds:
             print(f"  not held: {one.kind} {one.truths} {one.outage.longest} {one.outage.windows}")
@@ -145,9 +164,13 @@ def main(runs: int = 200, lanes: int = 6) -> int:
     wide = sum(quick) / len(quick)
     print(f"it is at most 0.25 s wide in {wide:.1%} of {len(quick)} runs; {promised(wide >= 0.99)}")
     share, count = pace()
-    print(f"{share:.2%} of {count} samples at 200 a second left within half a period; {promised(share >= 0.99)}")
+    print(
+        f"{share:.2%} of {count} samples at 200 a second left within half a period; {promised(share >= 0.99)}"
+    )
     seconds = reading()
-    print(f"60,000 samples are read and made into windows in {seconds:.2f} s; {promised(seconds <= 1)}")
+    print(
+        f"60,000 samples are read and made into windows in {seconds:.2f} s; {promised(seconds <= 1)}"
+    )
     return 0 if held >= 0.99 else 1
 
 

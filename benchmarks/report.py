@@ -56,7 +56,12 @@ def result(check: int, cluster: int, *, failed: bool, findings: int) -> dict[str
         "duration": 0.123,
         "started": "2026-03-02T08:00:00+00:00",
         "findings": [finding] * findings if failed else [],
-        "subjects": {"passed": 3, "failed": findings if failed else 0, "inconclusive": 0, "not evaluated": 0},
+        "subjects": {
+            "passed": 3,
+            "failed": findings if failed else 0,
+            "inconclusive": 0,
+            "not evaluated": 0,
+        },
         "measures": {"latency": {"value": 12.5, "unit": "ms", "lo": 11, "hi": 14}},
     }
 
@@ -71,7 +76,9 @@ def main(results: int) -> None:
                 record.append("run.start", {"run": "benchmark"})
                 for n in range(results):
                     failed = (n % 100) < share * 100
-                    data = result(n % checks, n // checks % clusters, failed=failed, findings=findings)
+                    data = result(
+                        n % checks, n // checks % clusters, failed=failed, findings=findings
+                    )
                     record.append("result", data)
                 record.append("run.end", {"exitstatus": 0})
             marks.append(clock.now())

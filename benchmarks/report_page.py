@@ -27,7 +27,13 @@ FILTER = f"""async ([selector, value]) => {{
   {PAINTED};
   return performance.now() - start;
 }}"""
-STEPS = (("#q", "a"), ("#q", "app-09 replica"), ("#q", ""), ("[name=team]", "data"), ("[name=cluster]", "west"))
+STEPS = (
+    ("#q", "a"),
+    ("#q", "app-09 replica"),
+    ("#q", ""),
+    ("[name=team]", "data"),
+    ("[name=cluster]", "west"),
+)
 
 
 def main(findings: int) -> None:
@@ -36,7 +42,9 @@ def main(findings: int) -> None:
         record = problem_sample.write(Path(folder, "record.jsonl"), findings)
         start = clock.now()
         path = reports.make([record], Path(folder))
-        print(f"{findings:,} findings: {path.stat().st_size / 1e6:.1f} MB, written in {clock.now() - start:.1f} s")
+        print(
+            f"{findings:,} findings: {path.stat().st_size / 1e6:.1f} MB, written in {clock.now() - start:.1f} s"
+        )
         opening, filtering = [], []
         for _ in range(5):
             visit = Visitor(browser)
@@ -46,7 +54,9 @@ def main(findings: int) -> None:
             filtering += [page.evaluate(FILTER, list(step)) for step in STEPS]
             visit.close()
         for name, times in (("open", opening), ("filter", filtering)):
-            print(f"{name}: median {median(times):.0f} ms, slowest {max(times):.0f} ms of {len(times)}")
+            print(
+                f"{name}: median {median(times):.0f} ms, slowest {max(times):.0f} ms of {len(times)}"
+            )
 
 
 if __name__ == "__main__":

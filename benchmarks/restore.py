@@ -59,7 +59,10 @@ def write(cluster: Cluster, count: int) -> None:
     value = base64.b64encode(b"x" * 1000).decode()
 
     def some(start: int) -> None:
-        keys = [base64.b64encode(b"/bench/%08d" % n).decode() for n in range(start, min(start + AT_ONCE, count))]
+        keys = [
+            base64.b64encode(b"/bench/%08d" % n).decode()
+            for n in range(start, min(start + AT_ONCE, count))
+        ]
         puts = [{"requestPut": {"key": key, "value": value}} for key in keys]
         cluster.etcd.ask(0, "/v3/kv/txn", {"success": puts}, timeout=30)
 
@@ -68,7 +71,10 @@ def write(cluster: Cluster, count: int) -> None:
 
 
 def ratio(what: str, seconds: float, allowed: float) -> None:
-    print(f"{what:60} {seconds:7.2f} s, {seconds / allowed:5.2f} of the {allowed:g} s allowed", flush=True)
+    print(
+        f"{what:60} {seconds:7.2f} s, {seconds / allowed:5.2f} of the {allowed:g} s allowed",
+        flush=True,
+    )
 
 
 class Bench:
@@ -84,7 +90,12 @@ class Bench:
         keeper = ClusterProvisioner(Settings.from_environment(), self._registry, lambda _: None)
         order = ClusterOrder.model_validate({"provider": "local", "nodes": 1, **options})
         self._made.append(keeper.further(self._run, name, order))
-        return Cluster(self._made[-1], self._registry.get("local"), run=self._run.run, private=self._run.private)
+        return Cluster(
+            self._made[-1],
+            self._registry.get("local"),
+            run=self._run.run,
+            private=self._run.private,
+        )
 
     def close(self) -> None:
         for state in self._made:
@@ -111,7 +122,9 @@ class Bench:
         assert found.rto is not None
         print(f"RTO {found.rto} s, RPO {found.loss.rpo(found.inject)} s; {found.rta}")
         ratio("error bar of the RTO", found.rto.width, WIDTH)
-        print(f"  of it {found.inject.width:.3f} s for the killing, the rest for the probe's period and answer")
+        print(
+            f"  of it {found.inject.width:.3f} s for the killing, the rest for the probe's period and answer"
+        )
 
     def equality(self) -> None:
         write(self.source, KEYS)

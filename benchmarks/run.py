@@ -33,7 +33,11 @@ def main(times: int) -> None:
             done = processes.run([*COMMAND, "up"], timeout=1800, env=env, check=False)
             assert done.code == 0, done.stderr
             print(f"two clusters, four control-plane members: up in {timer.spent:.1f} s")
-            judge("best", min(one(Path(folder) / f"out-{number}", env).command for number in range(times)), TARGET)
+            judge(
+                "best",
+                min(one(Path(folder) / f"out-{number}", env).command for number in range(times)),
+                TARGET,
+            )
         finally:
             processes.run([*COMMAND, "down", "--all"], timeout=120, env=env, check=False)
 
@@ -47,13 +51,18 @@ class Took(NamedTuple):
 
 def judge(what: str, seconds: float, target: float) -> None:
     """A figure beside what it is held to. Nothing follows from it: who else is on the machine counts as well."""
-    print(f"{what} {seconds:.1f} s, target {target:.0f} s: {'kept' if seconds <= target else 'missed'}", flush=True)
+    print(
+        f"{what} {seconds:.1f} s, target {target:.0f} s: {'kept' if seconds <= target else 'missed'}",
+        flush=True,
+    )
 
 
 def one(out: Path, env: dict[str, str], *words: str) -> Took:
     """One `k8sha run`, and what it says of itself."""
     timer, before = clock.Deadline(0), _busy()
-    done = processes.run([*COMMAND, "run", "--out", out, "--json", *words], timeout=900, env=env, check=False)
+    done = processes.run(
+        [*COMMAND, "run", "--out", out, "--json", *words], timeout=900, env=env, check=False
+    )
     spent, busy = timer.spent, _busy() - before
     assert done.code in {0, 1}, done.stderr
     totals = {cluster["name"]: cluster["totals"] for cluster in json.loads(done.stdout)["clusters"]}
@@ -61,10 +70,16 @@ def one(out: Path, env: dict[str, str], *words: str) -> Took:
     results = [line["data"] for line in lines if line["kind"] == "result"]
     checks = {result["check"] for result in results}
     slowest = sorted(results, key=lambda result: -result["duration"])[:3]
-    print(f"{spent:5.1f} s ({busy:.1f} s of a processor) for {len(checks)} checks, {len(results)} results ({totals})")
+    print(
+        f"{spent:5.1f} s ({busy:.1f} s of a processor) for {len(checks)} checks, {len(results)} results ({totals})"
+    )
     inside = float(lines[-1]["data"]["duration"])
     print(f"        pytest itself {inside:.1f} s; slowest checks: ", end="")
-    print(", ".join(f"{r['check'] or r['nodeid']} on {r['cluster']} {r['duration']:.1f} s" for r in slowest))
+    print(
+        ", ".join(
+            f"{r['check'] or r['nodeid']} on {r['cluster']} {r['duration']:.1f} s" for r in slowest
+        )
+    )
     return Took(spent, inside)
 
 

@@ -44,7 +44,9 @@ def main(
     runs = history.History(Settings.from_environment().cache / "ci" / "runs.jsonl")
     complete = [name for name, lane in lanes.items() if lane.group != MACHINE]
     if revision is not None and (words or every):
-        raise click.UsageError("--changed selects the lanes itself; leave out --all and the names of lanes")
+        raise click.UsageError(
+            "--changed selects the lanes itself; leave out --all and the names of lanes"
+        )
     try:
         selected = chosen(lanes, complete if every else words or [QUICK])
     except LookupError as error:
@@ -67,11 +69,19 @@ def main(
         optional: dict[Lane, float] = {}
         if minutes is not None:
             changed = scheduler.changed_since(history.landed(ROOT)) or []
-            preferred, others = rotation.optional_lanes(lanes.values(), history.commits(ROOT), changed)
-            optional = dict.fromkeys(preferred, limit * MINUTE) | dict.fromkeys(others, minutes * MINUTE)
+            preferred, others = rotation.optional_lanes(
+                lanes.values(), history.commits(ROOT), changed
+            )
+            optional = dict.fromkeys(preferred, limit * MINUTE) | dict.fromkeys(
+                others, minutes * MINUTE
+            )
             click.echo(f"optional lanes, in order: {', '.join(lane.name for lane in optional)}")
         scheduler.run([lane for lane in selected if lane not in passed], optional)
-        not_run = [lanes[name] for name in complete if lanes[name] not in passed and not scheduler.has_run(lanes[name])]
+        not_run = [
+            lanes[name]
+            for name in complete
+            if lanes[name] not in passed and not scheduler.has_run(lanes[name])
+        ]
         if optional or every:
             click.echo("\nNOT RUN:")
             print_lanes(scheduler, [lane for lane in not_run if lane.group != QUICK])
@@ -88,7 +98,9 @@ def select_changed(scheduler: Scheduler, revision: str, *, again: bool) -> list[
     changed = scheduler.changed_since(base) if base else None
     if changed is None:
         name = revision or "main"
-        raise click.UsageError(f"this clone has no revision {name!r}; name a branch, tag or commit after --changed")
+        raise click.UsageError(
+            f"this clone has no revision {name!r}; name a branch, tag or commit after --changed"
+        )
 
     touched = changes.touched_lanes(scheduler.lanes.values(), changed)
     passed = [lane for lane in touched if not again and scheduler.has_passed(lane)]
@@ -110,7 +122,9 @@ def select_changed(scheduler: Scheduler, revision: str, *, again: bool) -> list[
 
 def print_passed(lanes: list[Lane]) -> None:
     if lanes:
-        click.echo(f"passed on these files already (--again runs them): {', '.join(lane.name for lane in lanes)}")
+        click.echo(
+            f"passed on these files already (--again runs them): {', '.join(lane.name for lane in lanes)}"
+        )
 
 
 def print_lanes(scheduler: Scheduler, lanes: Iterable[Lane]) -> None:
@@ -118,7 +132,9 @@ def print_lanes(scheduler: Scheduler, lanes: Iterable[Lane]) -> None:
     for lane in lanes:
         last = scheduler.last(lane)
         when = f"passed {last.when[:16]}" if last else "never passed on this machine"
-        click.echo(f"{lane.group:<12} {lane.name:<16} {lane.seconds / MINUTE:4.0f} min  {lane.about}; {when}")
+        click.echo(
+            f"{lane.group:<12} {lane.name:<16} {lane.seconds / MINUTE:4.0f} min  {lane.about}; {when}"
+        )
 
 
 def print_unproved(scheduler: Scheduler) -> None:
@@ -126,7 +142,9 @@ def print_unproved(scheduler: Scheduler) -> None:
     named = {check for run in scheduler.done.values() if run.proved for check in run.lane.checks}
     for lane in scheduler.lanes.values():
         if left := sorted(lane.checks - named):
-            click.echo(f"{len(left)} checks are proved by the lane {lane.name}, and not here: {', '.join(left)}")
+            click.echo(
+                f"{len(left)} checks are proved by the lane {lane.name}, and not here: {', '.join(left)}"
+            )
             named |= lane.checks
 
 

@@ -80,13 +80,23 @@ def page() -> str:
     imports: dict[tuple[str, int], list[str]] = {}
     for module, name in offered():  # a name that two modules offer is described once
         imports.setdefault((name, id(_value(module, name))), []).append(module)
-    sections: dict[str, list[str]] = {module: [f"## `{module}`", text] for module, text in MODULES.items()}
-    others = ["## Other modules", "The manual and the examples import these names. The rest of each module is private."]
+    sections: dict[str, list[str]] = {
+        module: [f"## `{module}`", text] for module, text in MODULES.items()
+    }
+    others = [
+        "## Other modules",
+        "The manual and the examples import these names. The rest of each module is private.",
+    ]
     for (name, _), modules in imports.items():
         statements = " or ".join(f"`from {module} import {name}`" for module in modules)
         entry = [f"### `{name}`", statements, *_describe(name, _value(modules[0], name))]
         sections.get(modules[0], others).extend(entry)
-    blocks = [HEAD.rstrip(), *_plugin(), *(block for section in sections.values() for block in section), *others]
+    blocks = [
+        HEAD.rstrip(),
+        *_plugin(),
+        *(block for section in sections.values() for block in section),
+        *others,
+    ]
     return "\n\n".join(block for block in blocks if block) + "\n"
 
 
@@ -107,7 +117,12 @@ def _plugin() -> Iterator[str]:
         if name in public and isinstance(node, ast.FunctionDef) and node.returns:
             scope = re.search(r"scope='(\w+)'", ast.unparse(node.decorator_list[0]))
             returned = re.sub(r"^Iterator\[(.*)\]$", r"\1", ast.unparse(node.returns))
-            cells = [f"`{name}`", scope[1] if scope else "function", f"`{returned}`", " ".join(_text(text).split())]
+            cells = [
+                f"`{name}`",
+                scope[1] if scope else "function",
+                f"`{returned}`",
+                " ".join(_text(text).split()),
+            ]
             rows.append("| " + " | ".join(cell.replace("|", "\\|") for cell in cells) + " |")
     yield from ["## Fixtures", "\n".join(rows), "## Markers"]
     for marker in options.MARKERS:
@@ -126,23 +141,34 @@ def _describe(name: str, value: Any) -> list[str]:
     if isinstance(node, ast.FunctionDef):
         return [_code(f"def {name}", _parameters(node), f"{_returns(node)}: ..."), _text(text)]
     if not isinstance(node, ast.ClassDef):
-        declaration = f"{name} = {ast.unparse(node.value)}" if isinstance(node, ast.Assign) else _member(name, node)
+        declaration = (
+            f"{name} = {ast.unparse(node.value)}"
+            if isinstance(node, ast.Assign)
+            else _member(name, node)
+        )
         return [f"`{textwrap.shorten(declaration, 2 * WIDTH, placeholder=' …')}`", _text(text)]
     members: dict[str, tuple[Definition, str]] = {}
     for base in reversed(value.__mro__):
         if base.__module__.startswith("pytest_k8sha"):
             members |= _class_members(_definition(base.__name__, base)[0], members)
     public = {other for _, other in offered()}
-    bases = [b.__name__ for b in value.__bases__ if b.__name__ in public or not b.__module__.startswith("pytest_k8sha")]
+    bases = [
+        b.__name__
+        for b in value.__bases__
+        if b.__name__ in public or not b.__module__.startswith("pytest_k8sha")
+    ]
     header = f"class {name}({', '.join(bases)})".replace("(object)", "").replace("()", "")
     if is_dataclass(value):
         header = f"@dataclass\n{header}"
     constructor = members.get("__init__", members.get("__new__", (None, "")))[0]
     if isinstance(constructor, ast.FunctionDef):
-        signature = _code(f"{header}:\n    def {constructor.name}", _parameters(constructor), ": ...")
+        signature = _code(
+            f"{header}:\n    def {constructor.name}", _parameters(constructor), ": ..."
+        )
     else:
         signature = f"```python\n{header}: ...\n```"
-    if not (is_dataclass(value) or issubclass(value, Enum | tuple)):  # the order of fields and of levels has a meaning
+    # The order of fields and of levels has a meaning.
+    if not (is_dataclass(value) or issubclass(value, Enum | tuple)):
         members = dict(sorted(members.items()))
     return [signature, _text(text), *_members(members)]
 
@@ -159,7 +185,9 @@ def _definition(name: str, value: Any) -> tuple[Definition, str]:
     if module.startswith("pytest_k8sha") and own_name in (found := _definitions(_source(module))):
         return found[own_name]
     for module in sorted(sys.modules):  # a constant or a type alias does not know its module
-        holds = module.startswith("pytest_k8sha.") and vars(sys.modules[module]).get(name, ...) is value
+        holds = (
+            module.startswith("pytest_k8sha.") and vars(sys.modules[module]).get(name, ...) is value
+        )
         if holds and name in (found := _definitions(_source(module))):
             return found[name]
     raise SystemExit(f"ci/api.py cannot find the definition of {name}")
@@ -170,7 +198,9 @@ def _definitions(scope: ast.Module | Definition) -> dict[str, tuple[Definition, 
     found: dict[str, tuple[Definition, str]] = {}
     for node, following in pairwise([*getattr(scope, "body", ()), None]):
         if isinstance(node, ast.ClassDef | ast.FunctionDef):
-            if not any(ast.unparse(decorator).endswith(".setter") for decorator in node.decorator_list):
+            if not any(
+                ast.unparse(decorator).endswith(".setter") for decorator in node.decorator_list
+            ):
                 found[node.name] = node, ast.get_docstring(node) or ""
         elif isinstance(node, ast.Assign | ast.AnnAssign):
             target = node.targets[0] if isinstance(node, ast.Assign) else node.target
@@ -182,11 +212,15 @@ def _definitions(scope: ast.Module | Definition) -> dict[str, tuple[Definition, 
     return found
 
 
-def _class_members(cls: Definition, inherited: dict[str, tuple[Definition, str]]) -> dict[str, tuple[Definition, str]]:
+def _class_members(
+    cls: Definition, inherited: dict[str, tuple[Definition, str]]
+) -> dict[str, tuple[Definition, str]]:
     """The members in the body of a class, after the attributes that its constructor sets."""
     members = _definitions(cls)
     assigned = _definitions(members["__init__"][0]) if "__init__" in members else {}
-    attributes = {name[5:]: member for name, member in assigned.items() if re.fullmatch(r"self\.\w+", name)}
+    attributes = {
+        name[5:]: member for name, member in assigned.items() if re.fullmatch(r"self\.\w+", name)
+    }
     return {
         name: (node, text or inherited.get(name, (node, ""))[1])
         for name, (node, text) in (attributes | members).items()
@@ -208,16 +242,22 @@ def _member(name: str, node: Definition) -> str:
     """The declaration of a member on one line."""
     if isinstance(node, ast.ClassDef):
         fields = [
-            _member(key, field) for key, (field, _) in _definitions(node).items() if isinstance(field, ast.AnnAssign)
+            _member(key, field)
+            for key, (field, _) in _definitions(node).items()
+            if isinstance(field, ast.AnnAssign)
         ]
         return f"{name}({', '.join(fields)})"
     if isinstance(node, ast.FunctionDef):
         if any(ast.unparse(decorator).endswith("property") for decorator in node.decorator_list):
             return name + _returns(node).replace(" ->", ":", 1)
-        parameters = [parameter for parameter in _parameters(node) if parameter not in {"self", "cls"}]
+        parameters = [
+            parameter for parameter in _parameters(node) if parameter not in {"self", "cls"}
+        ]
         return f"{name}({', '.join(parameters)}){_returns(node)}"
     if isinstance(node, ast.Assign):
-        return f"{name} = {ast.unparse(node.value)}" if isinstance(node.value, ast.Constant) else name
+        return (
+            f"{name} = {ast.unparse(node.value)}" if isinstance(node.value, ast.Constant) else name
+        )
     declaration = f"{name}: {ast.unparse(node.annotation)}"
     if node.value is None or isinstance(node.target, ast.Attribute):
         return declaration
@@ -249,7 +289,9 @@ def _parameters(function: ast.FunctionDef) -> list[str]:
 
 def _returns(function: ast.FunctionDef) -> str:
     returned = ast.unparse(function.returns) if function.returns else "None"
-    if any(ast.unparse(decorator).endswith("contextmanager") for decorator in function.decorator_list):
+    if any(
+        ast.unparse(decorator).endswith("contextmanager") for decorator in function.decorator_list
+    ):
         returned = re.sub(r"^(Iterator|Generator)", "ContextManager", returned)
     return f" -> {returned}"
 
@@ -272,7 +314,11 @@ def _text(docstring: str) -> str:
         return f"[`{match[1]}`](#{match[1].lower()})" if match[1] in public else match[0]
 
     def page_link(match: re.Match[str]) -> str:
-        return f"[{match[1].replace('-', ' ')}]({match[1]}.md)" if (DOCS / f"{match[1]}.md").exists() else match[0]
+        return (
+            f"[{match[1].replace('-', ' ')}]({match[1]}.md)"
+            if (DOCS / f"{match[1]}.md").exists()
+            else match[0]
+        )
 
     text = re.sub(r"(?<!`)`pytest_k8sha\.(?:\w+\.)*(\w+)`", name_link, docstring)
     text = re.sub(r"`?docs/([\w-]+)\.md`?", page_link, text)

@@ -21,8 +21,12 @@ def generate(package: Path = ROOT / "pytest_k8sha", suites: Path = ROOT / "suite
     """Returns one line for each check that the suites list."""
     declared, listed = _declared(package), built_in_nodes([suites]).keys()
     if missing := listed - declared.keys():
-        raise SystemExit(f"{suites} lists checks that no module of {package} declares: {', '.join(sorted(missing))}")
-    lines = [json.dumps(_entry(*declared[check_id]), ensure_ascii=False) for check_id in sorted(listed)]
+        raise SystemExit(
+            f"{suites} lists checks that no module of {package} declares: {', '.join(sorted(missing))}"
+        )
+    lines = [
+        json.dumps(_entry(*declared[check_id]), ensure_ascii=False) for check_id in sorted(listed)
+    ]
     return "[\n" + ",\n".join(lines) + "\n]\n"
 
 
@@ -33,17 +37,25 @@ def _declared(package: Path) -> dict[str, tuple[Any, str]]:
     for path in sorted(package.glob("[!_]*/**/*.py")):
         text = path.read_text("utf-8")
         if re.search(r"check\(|severity=", text) and (ids := ID_PATTERN.findall(text)):
-            module = ".".join(path.relative_to(package.parent).with_suffix("").parts).removesuffix(".__init__")
+            module = ".".join(path.relative_to(package.parent).with_suffix("").parts).removesuffix(
+                ".__init__"
+            )
             for name, value in vars(import_module(module)).items():
                 spec = spec_of(value)
-                if spec and spec.id in ids and (spec.id not in checks or value.__module__ == module):
+                if (
+                    spec
+                    and spec.id in ids
+                    and (spec.id not in checks or value.__module__ == module)
+                ):
                     checks[spec.id] = value, f"{module}:{name}"
     return checks
 
 
 def _entry(test: Any, name: str) -> dict[str, Any]:
     spec, function = test.__k8sha_check__, unwrap(test)
-    fixtures = [each.name for each in signature(test).parameters.values() if each.default is each.empty]
+    fixtures = [
+        each.name for each in signature(test).parameters.values() if each.default is each.empty
+    ]
     entry = {**spec.as_dict(), "suite": "", "fixtures": fixtures, "function": name}
     entry["kind"] = (rule := resource_rule_of(function)) and (rule.api_version, rule.kind)
     if spec.on_manifests:  # a lambda can be reached only through its check

@@ -42,7 +42,9 @@ class History:
 
     def last(self, lane: str, words: str) -> Run | None:
         """The newest run of a lane; one of a part of it, by other words, does not count."""
-        return next((run for run in reversed(self.runs) if (run.lane, run.words) == (lane, words)), None)
+        return next(
+            (run for run in reversed(self.runs) if (run.lane, run.words) == (lane, words)), None
+        )
 
     def trees(self, lane: str, words: str) -> list[str]:
         """Those on which a lane passed, the newest first."""
@@ -51,7 +53,9 @@ class History:
 
 def _git(folder: Path, *words: str, **env: str) -> str:
     """What git prints; empty when it refuses."""
-    done = processes.run(["git", *words], timeout=120, cwd=folder, env={**os.environ, **env}, check=False)
+    done = processes.run(
+        ["git", *words], timeout=120, cwd=folder, env={**os.environ, **env}, check=False
+    )
     return done.stdout.strip() if done.code == 0 else ""
 
 
@@ -68,11 +72,15 @@ def tree(folder: Path) -> str:
 
 def changed(folder: Path, since: str, now: str) -> list[str] | None:
     """The files that differ between two versions, each a commit or a tree; None where this clone does not know both."""
-    versions = [_git(folder, "rev-parse", "--verify", "--quiet", f"{version}^{{tree}}") for version in (since, now)]
+    versions = [
+        _git(folder, "rev-parse", "--verify", "--quiet", f"{version}^{{tree}}")
+        for version in (since, now)
+    ]
     if not all(versions):
         return None
     files = _git(folder, "diff", "--name-only", "--no-renames", *versions).splitlines()
-    return files if files or versions[0] == versions[1] else None  # different trees differ in a file, or git failed
+    # different trees differ in a file, or git failed.
+    return files if files or versions[0] == versions[1] else None
 
 
 def commits(folder: Path) -> int:

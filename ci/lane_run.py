@@ -32,7 +32,9 @@ class Test:
 
     def add(self, part: str, outcome: str, seconds: float, waited: Sequence[Any]) -> None:
         self.seconds += seconds
-        if outcome == "failed" or (self.outcome == "running" and (outcome == "skipped" or part == "teardown")):
+        if outcome == "failed" or (
+            self.outcome == "running" and (outcome == "skipped" or part == "teardown")
+        ):
             self.outcome = outcome
         if waited:
             self.waits[waited[0]] += waited[1]
@@ -47,7 +49,8 @@ def counts(tests: Iterable[Test]) -> str:
     """In the words of pytest's own last line. A test that did not come to its end has failed."""
     outcomes = Counter(test.outcome for test in tests)
     return (
-        f"{outcomes['passed']} passed, {outcomes['failed'] + outcomes['running']} failed, {outcomes['skipped']} skipped"
+        f"{outcomes['passed']} passed, {outcomes['failed'] + outcomes['running']} failed, "
+        f"{outcomes['skipped']} skipped"
     )
 
 
@@ -72,7 +75,9 @@ class LaneRun:
         self._clock = clock.Deadline(limit)
         argv = lane.argv(folder / "tests.jsonl")
         # A session of its own, so that all that it has started can be told to end.
-        self.program = processes.start(argv, log=folder / "output", cwd=ROOT, detached=True, die_with_parent=True)
+        self.program = processes.start(
+            argv, log=folder / "output", cwd=ROOT, detached=True, die_with_parent=True
+        )
         self.seconds = 0.0
         self.problem = ""
         """Why the lane is no good, besides tests that failed."""
@@ -92,7 +97,9 @@ class LaneRun:
         if self.program.code is None and self._clock.passed:
             inside = " and ".join(test.name for test in self.tests if test.outcome == "running")
             end([self])
-            self.problem = f"it was ended after {self._clock.seconds:.0f} s{inside and f', in {inside}'}"
+            self.problem = (
+                f"it was ended after {self._clock.seconds:.0f} s{inside and f', in {inside}'}"
+            )
         code = self.program.code
         if code is None:
             return False
@@ -108,8 +115,13 @@ class LaneRun:
     @property
     def output(self) -> str:
         """What it printed; after its deadline also the failures, which pytest may not have come to print."""
-        files = [self._folder / "output", *([self._folder / "failures"] if self.problem or self.stopped else [])]
-        return "\n".join(file.read_text(errors="replace") for file in files if file.exists()).strip()
+        files = [
+            self._folder / "output",
+            *([self._folder / "failures"] if self.problem or self.stopped else []),
+        ]
+        return "\n".join(
+            file.read_text(errors="replace") for file in files if file.exists()
+        ).strip()
 
     @property
     def tests(self) -> list[Test]:

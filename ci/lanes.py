@@ -62,7 +62,9 @@ class Lane:
 
         # Unit tests name the tests of other lanes, but do not run them.
         cluster_tests = tuple(test for test in self.tests if not test.startswith("tests/unit"))
-        return bool(cluster_tests) and file in _test_modules() and file in _used_modules(cluster_tests)
+        return (
+            bool(cluster_tests) and file in _test_modules() and file in _used_modules(cluster_tests)
+        )
 
     def depends_on(self, file: str) -> bool:
         """Whether a change of this file may change the lane's result. Outside of the quick lanes, pages of the manual,
@@ -81,10 +83,14 @@ class Lane:
     def checks(self) -> set[str]:
         """Those that its tests prove: the ones that the mutants fail. The contract test runs the mutants of the good
         set-up of every system that has one, so a new system needs no entry in lanes.toml."""
-        proved = [*mutants.load(ROOT / path for path in self.code if "fixtures/mutants/" in path).values()]
+        proved = [
+            *mutants.load(ROOT / path for path in self.code if "fixtures/mutants/" in path).values()
+        ]
         for system in systems() if CONTRACT in self.tests else ():
             if (system.fixtures / "crd.yaml").exists() or (system.fixtures / "good.yaml").exists():
-                proved += [mutant for mutant in mutants.of_system(system).values() if mutant.base == "good"]
+                proved += [
+                    mutant for mutant in mutants.of_system(system).values() if mutant.base == "good"
+                ]
         return {check for mutant in proved for check in mutant.checks}
 
     def argv(self, log: Path) -> list[str]:
@@ -120,8 +126,18 @@ def _words(path: Path) -> set[str]:
 @cache
 def _used_modules(tests: tuple[str, ...]) -> set[str]:
     """The modules whose name occurs in these tests, in the files around them, or in another such module."""
-    files = [file for test in tests for file in (ROOT / test, *(ROOT / test).rglob("*.py")) if file.is_file()]
-    files += [conftest for file in files for folder in file.parents[:2] for conftest in folder.glob("conftest.py")]
+    files = [
+        file
+        for test in tests
+        for file in (ROOT / test, *(ROOT / test).rglob("*.py"))
+        if file.is_file()
+    ]
+    files += [
+        conftest
+        for file in files
+        for folder in file.parents[:2]
+        for conftest in folder.glob("conftest.py")
+    ]
     words = {word for file in (*files, *ROOT.glob("tests/*.py")) for word in _words(file)}
     used: set[str] = set()
     while added := {module for module in _test_modules() if Path(module).stem in words} - used:
@@ -142,7 +158,9 @@ def chosen(lanes: dict[str, Lane], words: Sequence[str]) -> list[Lane]:
     groups = {name for lane_names in names.values() for name in lane_names} - lanes.keys()
     unknown = [word for word in words if word not in {*lanes, *groups}]
     if unknown:
-        raise LookupError(f"there is no lane {', '.join(unknown)}; there are: {', '.join([*sorted(groups), *lanes])}")
+        raise LookupError(
+            f"there is no lane {', '.join(unknown)}; there are: {', '.join([*sorted(groups), *lanes])}"
+        )
     selected = [lane for lane in lanes.values() if names[lane] & set(words)]
     return sorted(selected, key=lambda lane: (-max(lane.places, 1), -lane.seconds))
 

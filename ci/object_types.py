@@ -29,8 +29,15 @@ OPTIONAL = {
 
 def classes() -> dict[str, dict[str, list[Any]]]:
     """Returns the arguments of `object_types.Field` by class and field."""
-    by_name = {name: getattr(models, name) for name in sorted({*dir(models), *getattr(models, "__all__", ())})}
-    return {name: _fields(name, model) for name, model in by_name.items() if hasattr(model, "attribute_map")}
+    by_name = {
+        name: getattr(models, name)
+        for name in sorted({*dir(models), *getattr(models, "__all__", ())})
+    }
+    return {
+        name: _fields(name, model)
+        for name, model in by_name.items()
+        if hasattr(model, "attribute_map")
+    }
 
 
 def _fields(class_name: str, model: Any) -> dict[str, list[Any]]:
@@ -38,16 +45,26 @@ def _fields(class_name: str, model: Any) -> dict[str, list[Any]]:
     for attribute, name in model.attribute_map.items():
         declared = model.model_fields.get(attribute)
         required = bool(declared and declared.is_required()) and OPTIONAL.get(class_name) != name
-        container, bracket, inner = model.openapi_types[attribute].partition("[")  # such as Dict[str, str]
+        # Such as Dict[str, str].
+        container, bracket, inner = model.openapi_types[attribute].partition("[")
         member = inner[:-1].removeprefix("str, ") if bracket else container
-        if member == "str" and (name in QUANTITIES or (name == "value" and class_name in METRIC_TARGETS)):
+        if member == "str" and (
+            name in QUANTITIES or (name == "value" and class_name in METRIC_TARGETS)
+        ):
             member = "quantity"
         elif member == "object" and name in INT_OR_TEXT:
             member = "int-or-text"
-        fields[name] = ["object" if "[" in member else member, required, *([container.lower()] if bracket else [])]
+        fields[name] = [
+            "object" if "[" in member else member,
+            required,
+            *([container.lower()] if bracket else []),
+        ]
     return fields
 
 
 if __name__ == "__main__":
-    lines = [f"{json.dumps(name)}:{json.dumps(fields, separators=(',', ':'))}" for name, fields in classes().items()]
+    lines = [
+        f"{json.dumps(name)}:{json.dumps(fields, separators=(',', ':'))}"
+        for name, fields in classes().items()
+    ]
     FILE.write_text("{\n" + ",\n".join(lines) + "\n}\n")

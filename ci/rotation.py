@@ -10,7 +10,9 @@ if TYPE_CHECKING:
     from collections.abc import Iterable, Sequence
 
 
-def optional_lanes(lanes: Iterable[Lane], commits: int, changed: Sequence[str]) -> tuple[list[Lane], list[Lane]]:
+def optional_lanes(
+    lanes: Iterable[Lane], commits: int, changed: Sequence[str]
+) -> tuple[list[Lane], list[Lane]]:
     """Returns the lanes that run whenever they can end within the limit, and those that only use spare time.
 
     ``commits`` is the length of the history: each commit advances the rotation by one lane. The first list holds the

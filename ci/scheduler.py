@@ -28,7 +28,9 @@ SLOWEST = 30
 class Scheduler:
     """The lanes of one call. Optional lanes that still run after ``seconds`` are stopped."""
 
-    def __init__(self, lanes: dict[str, Lane], passed: history.History, folder: Path, seconds: float = inf) -> None:
+    def __init__(
+        self, lanes: dict[str, Lane], passed: history.History, folder: Path, seconds: float = inf
+    ) -> None:
         self.lanes, self._history, self._folder = lanes, passed, folder
         self.clock = clock.Deadline(seconds)
         self._margin = 1.0 if seconds < inf else 3.0
@@ -54,7 +56,9 @@ class Scheduler:
 
     def has_run(self, lane: Lane) -> bool:
         """Whether this call ran it: not where the machine lacks what its tests need, so that all were skipped."""
-        return lane.name in self.done and (self.done[lane.name].proved or not self.done[lane.name].good)
+        return lane.name in self.done and (
+            self.done[lane.name].proved or not self.done[lane.name].good
+        )
 
     def _words(self, lane: Lane) -> str:
         return " ".join((*lane.tests, *lane.words))
@@ -64,15 +68,25 @@ class Scheduler:
         it must be expected to end. It is left out once that is impossible, and so is a lane that only it comes after.
         No lane begins while one that may end later is waiting."""
         required = list(lanes)
-        required = [*dict.fromkeys([*(self.lanes[lane.after] for lane in required if lane.after), *required])]
+        required = [
+            *dict.fromkeys(
+                [*(self.lanes[lane.after] for lane in required if lane.after), *required]
+            )
+        ]
         ends = {lane: end for lane, end in (optional or {}).items() if lane not in required}
         waiting = [*required, *ends]
         try:
             while waiting or self._running:
                 if not any(lane in required for lane in waiting):
-                    waiting = [lane for lane in waiting if self.clock.spent + self._expected(lane) <= ends[lane]]
+                    waiting = [
+                        lane
+                        for lane in waiting
+                        if self.clock.spent + self._expected(lane) <= ends[lane]
+                    ]
                 latest = max((ends.get(lane, inf) for lane in waiting), default=inf)
-                begun = self._begin_those_with_room([lane for lane in waiting if ends.get(lane, inf) == latest])
+                begun = self._begin_those_with_room(
+                    [lane for lane in waiting if ends.get(lane, inf) == latest]
+                )
                 waiting = [lane for lane in waiting if lane not in begun]
                 if self.clock.passed:
                     self._stop([run for run in self._running if run.lane not in required])
@@ -83,7 +97,9 @@ class Scheduler:
         finally:  # after Ctrl-C, the failures so far are still shown
             self._stop(self._running)
             for run in self._running:
-                click.echo(f"\n== {run.lane.name} was interrupted, with {counts(run.tests)}\n{run.output}")
+                click.echo(
+                    f"\n== {run.lane.name} was interrupted, with {counts(run.tests)}\n{run.output}"
+                )
 
     def _expected(self, lane: Lane) -> float:
         """The seconds of a lane, and of the one that it comes after if that has not begun."""
@@ -152,14 +168,20 @@ class Scheduler:
     def close(self) -> bool:
         """Tells what was slow, what failed, and the sum. Returns whether all is good."""
         tests = [test for run in self.done.values() for test in run.tests]
-        slow = sorted((test for test in tests if test.seconds >= 1), key=lambda test: -test.seconds)[:SLOWEST]
+        slow = sorted(
+            (test for test in tests if test.seconds >= 1), key=lambda test: -test.seconds
+        )[:SLOWEST]
         if slow:
             click.echo("\nThe slowest tests, and what each waited for longest:")
         for test in slow:
             click.echo(f"{test.seconds:6.0f} s  {test.name}  ({test.waited or 'it worked'})")
-        click.echo(f"\nThe lanes on {self._commit}, with their minutes and the minutes that lanes.toml declares:")
+        click.echo(
+            f"\nThe lanes on {self._commit}, with their minutes and the minutes that lanes.toml declares:"
+        )
         for name, run in self.done.items():
-            click.echo(f"{name:<16} {run.seconds / 60:5.1f} {run.lane.seconds / 60:5.1f}  {run.result}")
+            click.echo(
+                f"{name:<16} {run.seconds / 60:5.1f} {run.lane.seconds / 60:5.1f}  {run.result}"
+            )
         bad = [run for run in self.done.values() if not run.good]
         for run in bad:
             click.echo(f"FAILED: {run.lane.name}: {run.problem or ', '.join(run.failed)}")

@@ -78,12 +78,16 @@ class System(BaseModel):
         """The versions, as the page has them."""
         if not self.versions:
             return "the current one"
-        return " to ".join(dict.fromkeys("the main branch" if v == "HEAD" else f"`{v}`" for v in self.versions))
+        return " to ".join(
+            dict.fromkeys("the main branch" if v == "HEAD" else f"`{v}`" for v in self.versions)
+        )
 
 
 def load(name: str) -> System:
     """One system by the name of its folder."""
-    return System.model_validate(yaml.safe_load((FOLDER / name.replace("-", "_") / "assumptions.yaml").read_text()))
+    return System.model_validate(
+        yaml.safe_load((FOLDER / name.replace("-", "_") / "assumptions.yaml").read_text())
+    )
 
 
 def every() -> dict[str, System]:
@@ -97,7 +101,13 @@ def page() -> str:
     systems = sorted(every().values(), key=lambda system: system.system.lower())
     lines = [HEAD, "| system | levels | ran | supported | what is read |", "|---|---|---|---|---|"]
     for s in systems:
-        cells = f"[{s.system}](#{_anchor(s.system)})", ", ".join(s.levels), s.ran, s.supported, s.read
+        cells = (
+            f"[{s.system}](#{_anchor(s.system)})",
+            ", ".join(s.levels),
+            s.ran,
+            s.supported,
+            s.read,
+        )
         lines.append(f"| {' | '.join(cells)} |")
     for system in systems:
         page_name = system.page.removesuffix(".md").replace("-", " ")
@@ -126,7 +136,11 @@ def _link(system: System, assumption: Assumption) -> str:
 
 
 def _numbers(version: str) -> list[int]:
-    return [int(part) for part in version.removeprefix("v").split(".")] if version.startswith("v") else []
+    return (
+        [int(part) for part in version.removeprefix("v").split(".")]
+        if version.startswith("v")
+        else []
+    )
 
 
 def _anchor(heading: str) -> str:

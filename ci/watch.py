@@ -34,7 +34,9 @@ def waits_for(frame: FrameType | None) -> str:
     while frame is not None:
         code = frame.f_code
         if code is wait.eventually.__code__:
-            return str(frame.f_locals.get("what") or getattr(frame.f_locals["probe"], "__name__", ""))
+            return str(
+                frame.f_locals.get("what") or getattr(frame.f_locals["probe"], "__name__", "")
+            )
         if not place and code.co_filename not in _PASSED_OVER and _is_ours(code.co_filename):
             place = f"{code.co_name} in {Path(code.co_filename).relative_to(ROOT)}"
         frame = frame.f_back
@@ -70,7 +72,8 @@ class Watch:
 
     def _look(self) -> None:
         never = threading.Event()
-        while not never.wait(0.25):  # not `core.clock.pause`: tests replace it by a leap of their own clock
+        # Not `core.clock.pause`: tests replace it by a leap of their own clock.
+        while not never.wait(0.25):
             self._seen[waits_for(_frames().get(self._main))] += 1
 
     @pytest.hookimpl(wrapper=True)
@@ -87,8 +90,11 @@ class Watch:
 
     def pytest_runtest_logreport(self, report: pytest.TestReport) -> None:
         waited = getattr(report, "waited", [])
-        self._write(report.nodeid, str(report.when), report.outcome, round(report.duration, 2), waited)
-        if report.failed:  # pytest shows failures at its end, which a lane that is ended does not reach
+        self._write(
+            report.nodeid, str(report.when), report.outcome, round(report.duration, 2), waited
+        )
+        # pytest shows failures at its end, which a lane that is ended does not reach.
+        if report.failed:
             self._write_failure(f"{report.nodeid}\n{report.longreprtext}\n")
 
     def pytest_collectreport(self, report: pytest.CollectReport) -> None:
@@ -107,7 +113,9 @@ class Watch:
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:
-    parser.addoption("--watch-log", type=Path, help="The file for one line of JSON for each part of a test.")
+    parser.addoption(
+        "--watch-log", type=Path, help="The file for one line of JSON for each part of a test."
+    )
 
 
 def pytest_configure(config: pytest.Config) -> None:

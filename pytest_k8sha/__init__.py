@@ -44,7 +44,8 @@ def _exports(file: str) -> dict[str, tuple[str, str]]:
     """Returns the module and name of each export, from a file's block for type checkers."""
     statements = ast.parse(Path(file).read_text(encoding="utf-8")).body
     block = next(statement.body for statement in statements if isinstance(statement, ast.If))
-    imported, exports = {}, {}
+    imported = {}
+    exports = {}
     for statement in block:
         if isinstance(statement, ast.ImportFrom):
             for alias in statement.names:

@@ -15,7 +15,8 @@ from pytest_k8sha.core.registry import Lazy as Lazy
 from pytest_k8sha.core.registry import ReadRule as ReadRule
 from pytest_k8sha.core.registry import System as System
 
-if TYPE_CHECKING:  # `X as X` exports a name, both to type checkers and, through `_exports`, at run time
+# `X as X` exports a name, both to type checkers and, through `_exports`, at run time.
+if TYPE_CHECKING:
     from pytest_k8sha.cli.subcommands import Subcommand
     from pytest_k8sha.clusters.cluster import Cluster as Cluster
     from pytest_k8sha.clusters.kube.changes import DeploymentTool as DeploymentTool
@@ -61,7 +62,9 @@ if TYPE_CHECKING:  # `X as X` exports a name, both to type checkers and, through
     from pytest_k8sha.core.model import nonce as nonce
     from pytest_k8sha.core.safety.free_text import redact_text as redact_text
     from pytest_k8sha.core.wait import eventually as eventually
-    from pytest_k8sha.disaster_recovery.backup.databases.dump_restore import DumpRestore as DumpRestore
+    from pytest_k8sha.disaster_recovery.backup.databases.dump_restore import (
+        DumpRestore as DumpRestore,
+    )
     from pytest_k8sha.disaster_recovery.backup.databases.dump_stores import DumpBucket
     from pytest_k8sha.disaster_recovery.backup.plan import ApplicationPlan, Plan, RestorePlanSection
     from pytest_k8sha.disaster_recovery.databases.engine import Endpoint as Endpoint
@@ -73,11 +76,19 @@ if TYPE_CHECKING:  # `X as X` exports a name, both to type checkers and, through
     from pytest_k8sha.disaster_recovery.databases.failover_trial import FailoverRemedies
     from pytest_k8sha.disaster_recovery.databases.operators import Connection as Connection
     from pytest_k8sha.disaster_recovery.databases.operators import Database as Database
-    from pytest_k8sha.disaster_recovery.databases.operators import DatabaseOperator as DatabaseOperator
+    from pytest_k8sha.disaster_recovery.databases.operators import (
+        DatabaseOperator as DatabaseOperator,
+    )
     from pytest_k8sha.disaster_recovery.failover.plan import MechanismKind as MechanismKind
-    from pytest_k8sha.disaster_recovery.failover.scenarios.alert_watch import AlertSource as AlertSource
-    from pytest_k8sha.disaster_recovery.failover.scenarios.alert_watch import AlertWatcher as AlertWatcher
-    from pytest_k8sha.disaster_recovery.multicluster.engines import FederationEngine as FederationEngine
+    from pytest_k8sha.disaster_recovery.failover.scenarios.alert_watch import (
+        AlertSource as AlertSource,
+    )
+    from pytest_k8sha.disaster_recovery.failover.scenarios.alert_watch import (
+        AlertWatcher as AlertWatcher,
+    )
+    from pytest_k8sha.disaster_recovery.multicluster.engines import (
+        FederationEngine as FederationEngine,
+    )
     from pytest_k8sha.disaster_recovery.multicluster.hub import HubEngine as HubEngine
     from pytest_k8sha.drills.backups import DatastoreBackup
     from pytest_k8sha.drills.workflow_engines import WorkflowEngine as WorkflowEngine
@@ -179,7 +190,9 @@ class AddOn:
     public_bindings: Sequence[PublicBindings] | Lazy = ()
     default_permissions: Sequence[DefaultPermissions] | Lazy = ()
     virtual_addresses: Sequence[VirtualAddressSystem] | Lazy = ()
-    internal_imports: Sequence[Callable[[Mapping[str, Object], Collection[str]], Iterable[str]]] | Lazy = ()
+    internal_imports: (
+        Sequence[Callable[[Mapping[str, Object], Collection[str]], Iterable[str]]] | Lazy
+    ) = ()
     """Given the ServiceImports by ``NAMESPACE/NAME`` and the Services, returns those that only the system uses."""
 
 
@@ -240,7 +253,16 @@ class StorageSystem:
 if not TYPE_CHECKING:  # hidden from type checkers, so that they report a misspelled name
     _EXPORTS = _exports(__file__)
 
-    _DEFINED = (AddOn, DatabaseSystem, FailoverTool, IngressSystem, Lazy, ReadRule, StorageSystem, System)
+    _DEFINED = (
+        AddOn,
+        DatabaseSystem,
+        FailoverTool,
+        IngressSystem,
+        Lazy,
+        ReadRule,
+        StorageSystem,
+        System,
+    )
 
     __all__ = sorted([*_EXPORTS, *(defined.__name__ for defined in _DEFINED)])
 

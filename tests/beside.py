@@ -34,7 +34,9 @@ def meanwhile(work: Callable[[threading.Event], object]) -> Iterator[None]:
 @contextmanager
 def served(server: Server) -> Iterator[Server]:
     """The server answers for the time of the block, and is closed then."""
-    thread = threading.Thread(target=server.serve_forever, kwargs={"poll_interval": 0.01}, daemon=True)
+    thread = threading.Thread(
+        target=server.serve_forever, kwargs={"poll_interval": 0.01}, daemon=True
+    )
     thread.start()
     try:
         yield server

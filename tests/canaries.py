@@ -18,12 +18,21 @@ ROOT = Path(__file__).parents[1]
 CANARY = re.compile(r"zq\d+jx", re.IGNORECASE)
 """Valid in a DNS name, and with no sign that it is a secret."""
 MESSAGES = re.compile(r"(?i).*(message|error|errors|failure|failureReason)")
-TIMES = {"now": "2026-01-05T00:00:00Z", "yesterday": "2026-01-04T01:00:00Z", "old": "2026-01-02T00:00:00Z"}
+TIMES = {
+    "now": "2026-01-05T00:00:00Z",
+    "yesterday": "2026-01-04T01:00:00Z",
+    "old": "2026-01-02T00:00:00Z",
+}
 
 
 @cache
 def documented_fields():
-    table = (ROOT / "docs/reports.md").read_text().partition("| content | fields |")[2].partition("\n\n")[0]
+    table = (
+        (ROOT / "docs/reports.md")
+        .read_text()
+        .partition("| content | fields |")[2]
+        .partition("\n\n")[0]
+    )
     return re.findall(r"`([^`]+)`", table)
 
 
@@ -37,10 +46,19 @@ def _unhealthy(obj):
     """Gives a custom resource the conditions by which operators usually report a problem."""
     if "." not in obj["apiVersion"] or not isinstance(status := obj.get("status") or {}, dict):
         return obj
-    states = {"Ready": "False", "Valid": "False", "Synced": "False", "Degraded": "True", "SpecError": "True"}
+    states = {
+        "Ready": "False",
+        "Valid": "False",
+        "Synced": "False",
+        "Degraded": "True",
+        "SpecError": "True",
+    }
     common = {"reason": "Failed", "lastTransitionTime": TIMES["old"]}
     conditions = [{"type": name, "status": state, **common} for name, state in states.items()]
-    return {**obj, "status": {**status, "conditions": [*conditions, *(status.get("conditions") or [])]}}
+    return {
+        **obj,
+        "status": {**status, "conditions": [*conditions, *(status.get("conditions") or [])]},
+    }
 
 
 def _key(parent, name):
@@ -60,7 +78,10 @@ class Canaries:
     fields: dict[str, str] = field(default_factory=dict)
 
     def plant(self, objects):
-        return [self._value(obj if self.keep_valid else _unhealthy(obj), "", obj["kind"]) for obj in objects]
+        return [
+            self._value(obj if self.keep_valid else _unhealthy(obj), "", obj["kind"])
+            for obj in objects
+        ]
 
     def leaks(self, output):
         """Returns the fields whose canaries are in an output, each with the text around it."""
@@ -82,35 +103,63 @@ class Canaries:
         if isinstance(value, list):
             items = [self._value(item, key, path) for item in value]
             is_sleep = "sleep" in str(value)  # its arguments are durations
-            return [*items, self.new(path)] if key in {"command", "args"} and items and not is_sleep else items
+            return (
+                [*items, self.new(path)]
+                if key in {"command", "args"} and items and not is_sleep
+                else items
+            )
         if not isinstance(value, str) or is_documented(key):
             return value
         return self._string(value, key, path)
 
     def _mapping(self, fields, key, path):
-        result = {name: self._value(item, _key(key, str(name)), f"{path}.{name}") for name, item in fields.items()}
+        result = {
+            name: self._value(item, _key(key, str(name)), f"{path}.{name}")
+            for name, item in fields.items()
+        }
         if key == "metadata":
-            applied = json.dumps({"apiVersion": "v1", "spec": {"value": self.new(f"{path}.last-applied")}})
+            applied = json.dumps(
+                {"apiVersion": "v1", "spec": {"value": self.new(f"{path}.last-applied")}}
+            )
             result["annotations"] = {
                 "example.com/note": self.new(f"{path}.annotations"),
                 "kubectl.kubernetes.io/last-applied-configuration": applied,
                 **(result.get("annotations") or {}),
             }
         if key in {"containers", "initContainers"}:
-            result["env"] = [*(result.get("env") or []), {"name": "NOTE", "value": self.new(f"{path}.env")}]
+            result["env"] = [
+                *(result.get("env") or []),
+                {"name": "NOTE", "value": self.new(f"{path}.env")},
+            ]
         if key == "conditions":
-            result["message"] = self._string(fields.get("message") or "failed", "message", f"{path}.message")
-        if key == "httpGet":  # a container's probes share their canaries, so that identical probes stay identical
+            result["message"] = self._string(
+                fields.get("message") or "failed", "message", f"{path}.message"
+            )
+        # A container's probes share their canaries, so that identical probes stay identical.
+        if key == "httpGet":
             shared = path.rpartition(".httpGet")[0].rpartition(".")[0]
-            query, header = self._shared(f"{shared}.probe query"), self._shared(f"{shared}.probe header")
+            query, header = (
+                self._shared(f"{shared}.probe query"),
+                self._shared(f"{shared}.probe header"),
+            )
             result["path"] = f"{fields.get('path', '/')}?key={query}"
             result["httpHeaders"] = [{"name": "X-Note", "value": header}]
-        if key == "exec" and "command" in fields and path.endswith("Probe.exec") and self.keep_valid:
-            result["command"] = [*fields["command"], self._shared(f"{path.rsplit('.', 2)[0]}.probe command")]
+        if (
+            key == "exec"
+            and "command" in fields
+            and path.endswith("Probe.exec")
+            and self.keep_valid
+        ):
+            result["command"] = [
+                *fields["command"],
+                self._shared(f"{path.rsplit('.', 2)[0]}.probe command"),
+            ]
         return result
 
     def _shared(self, path):
-        return next((canary for canary in reversed(self.fields) if self.fields[canary] == path), None) or self.new(path)
+        return next(
+            (canary for canary in reversed(self.fields) if self.fields[canary] == path), None
+        ) or self.new(path)
 
     def _string(self, text, key, path):
         if MESSAGES.fullmatch(key):
@@ -121,9 +170,14 @@ class Canaries:
             return f"{text.replace('://', f'://user:{self.new(path)}@')}?key={self.new(path)}"
         if key in {"path", "paths", "command", "args", "value"} and text.startswith("/"):
             return text if self.keep_valid else f"{text}?key={self.new(path)}"
-        if self.keep_valid or (key == "command" and re.fullmatch(r"[\w./-]+", text)):  # it may be the program
+        # It may be the program.
+        if self.keep_valid or (key == "command" and re.fullmatch(r"[\w./-]+", text)):
             return text
-        return f"{text} {self.new(path)}" if key in {"command", "args", "expr"} else text + self.new(path)
+        return (
+            f"{text} {self.new(path)}"
+            if key in {"command", "args", "expr"}
+            else text + self.new(path)
+        )
 
     def _script(self, text, key, path):
         """Adds an argument to each command that has a flag, and a comment."""
@@ -137,18 +191,26 @@ class Canaries:
 def read(path):
     files = sorted(path.glob("*.yaml")) if path.is_dir() else [path]
     documents = [doc for file in files for doc in yaml.load_all(file.read_text(), yaml.CSafeLoader)]
-    return [doc for doc in documents if isinstance(doc, dict) and "kind" in doc and "metadata" in doc]
+    return [
+        doc for doc in documents if isinstance(doc, dict) and "kind" in doc and "metadata" in doc
+    ]
 
 
 def filled(objects, **values):
     """Gives each variable of a fixture a value; by default its name."""
     text = json.dumps(objects, default=str)
-    return json.loads(re.sub(r"\$\{([a-z][a-z-]*)\}", lambda match: (TIMES | values).get(match[1], match[1]), text))
+    return json.loads(
+        re.sub(
+            r"\$\{([a-z][a-z-]*)\}", lambda match: (TIMES | values).get(match[1], match[1]), text
+        )
+    )
 
 
 def _changed(mutant, folders):
     """The objects of a mutant. Its base is a file or a folder; those of trials are built by their own tests."""
-    for path in (folder / name for folder in folders for name in (f"{mutant.base}.yaml", mutant.base)):
+    for path in (
+        folder / name for folder in folders for name in (f"{mutant.base}.yaml", mutant.base)
+    ):
         if path.exists():
             try:
                 return mutant.changed(read(path))
@@ -161,7 +223,12 @@ def _changed(mutant, folders):
 def set_ups():
     """Returns the objects and the checks of each good set-up and each mutant that changes objects, by name."""
     core = ROOT / "fixtures"
-    owners = {"core": ([core / "workloads", core / "tenants", core / "restore"], mutants.load([core / "mutants"]))}
+    owners = {
+        "core": (
+            [core / "workloads", core / "tenants", core / "restore"],
+            mutants.load([core / "mutants"]),
+        )
+    }
     for system in systems():
         if system.built_in and system.fixtures.is_dir():
             folders = [system.fixtures, core / "workloads"]
@@ -172,9 +239,19 @@ def set_ups():
         own = folders if owner == "core" else folders[:1]
         for path in sorted(path for folder in own for path in folder.iterdir()):
             if path.stem not in {"crd", "mutants", "__pycache__"} and (objects := read(path)):
-                result[f"{owner}/{path.stem}{'' if path.is_file() else '/'}"] = (filled(objects), checks)
+                result[f"{owner}/{path.stem}{'' if path.is_file() else '/'}"] = (
+                    filled(objects),
+                    checks,
+                )
         for name, mutant in by_name.items():
-            is_tenant = owner == "core" and mutant.suite in {"tenancy", "escapes", "network", "tenant-crd"}
-            if (mutant.patch or mutant.overlay) and (objects := _changed(mutant, folders[is_tenant:])):
+            is_tenant = owner == "core" and mutant.suite in {
+                "tenancy",
+                "escapes",
+                "network",
+                "tenant-crd",
+            }
+            if (mutant.patch or mutant.overlay) and (
+                objects := _changed(mutant, folders[is_tenant:])
+            ):
                 result[f"{owner}/{name}"] = (filled(objects), mutant.checks)
     return result

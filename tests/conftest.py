@@ -109,7 +109,9 @@ def leaps(monkeypatch: pytest.MonkeyPatch) -> None:
         nonlocal ahead
         ahead += seconds
 
-    leaping = SimpleNamespace(monotonic=lambda: real.monotonic() + ahead, time=lambda: real.time() + ahead, sleep=sleep)
+    leaping = SimpleNamespace(
+        monotonic=lambda: real.monotonic() + ahead, time=lambda: real.time() + ahead, sleep=sleep
+    )
     monkeypatch.setattr(clock, "time", leaping)
 
 
@@ -150,7 +152,8 @@ def no_surprises() -> Iterator[None]:
 
     with pytest.MonkeyPatch.context() as patch:
         patch.setenv("K8SHA_CACHE", str(Settings.from_environment().cache))
-        patch.setenv("USER", os.environ.get("USER") or "tester")  # in a container, the user may have no name
+        # In a container, the user may have no name.
+        patch.setenv("USER", os.environ.get("USER") or "tester")
         patch.delenv("KUBECONFIG", raising=False)
         patch.delenv("PYTHONDONTWRITEBYTECODE", raising=False)
         patch.setenv("PYTEST_ADDOPTS", " ".join(LIGHT))

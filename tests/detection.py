@@ -25,7 +25,9 @@ def codes(result: Any) -> list[str]:
     return [code for _, code in failures(result)]
 
 
-def assert_detected(mutant: Mutant, results: Mapping[str, Any], renamed: Mapping[str, str] | None = None) -> None:
+def assert_detected(
+    mutant: Mutant, results: Mapping[str, Any], renamed: Mapping[str, str] | None = None
+) -> None:
     """Asserts that each check of the mutant fails with the findings that the mutant expects, and that each failed
     finding of a bundled check has an object.
 
@@ -37,21 +39,35 @@ def assert_detected(mutant: Mutant, results: Mapping[str, Any], renamed: Mapping
         raise AssertionError(message)
 
 
-def mismatch(mutant: Mutant, results: Mapping[str, Any], renamed: Mapping[str, str] | None = None) -> str:
+def mismatch(
+    mutant: Mutant, results: Mapping[str, Any], renamed: Mapping[str, str] | None = None
+) -> str:
     """Returns the unmet expectations and what was found instead; empty if all are met."""
     found = {check: _findings(results[check], renamed or {}) for check in mutant.checks}
-    failed = {check: [f for f in findings if f["verdict"] == "failed"] for check, findings in found.items()}
+    failed = {
+        check: [f for f in findings if f["verdict"] == "failed"]
+        for check, findings in found.items()
+    }
     unmet = [f"{check}: any failed finding" for check in mutant.checks if not failed[check]]
     for check in mutant.checks:
         unmet += [
             f"{check}: {expected.model_dump(exclude_defaults=True, exclude={'check'})}"
             for expected in mutant.findings
-            if expected.check in {"", check} and not any(_meets(finding, expected) for finding in failed[check])
+            if expected.check in {"", check}
+            and not any(_meets(finding, expected) for finding in failed[check])
         ]
     for check in sorted(built_in_ids().intersection(mutant.checks)):
-        unmet += [f"{check}: an object on {_object(finding)!r}" for finding in failed[check] if not finding["object"]]
+        unmet += [
+            f"{check}: an object on {_object(finding)!r}"
+            for finding in failed[check]
+            if not finding["object"]
+        ]
     text = "\n".join(_text(finding) for findings in failed.values() for finding in findings)
-    unmet += [f"the text {says!r}" for says in mutant.says if not any(one in text for one in says.split(" | "))]
+    unmet += [
+        f"the text {says!r}"
+        for says in mutant.says
+        if not any(one in text for one in says.split(" | "))
+    ]
     if not unmet:
         return ""
     lines = [f"mutant {mutant.suite}/{mutant.name}: {mutant.title}", "expected, but not found:"]
@@ -68,7 +84,9 @@ def only(mutant: Mutant, *checks: str) -> Mutant:
 
 
 def _findings(result: Any, renamed: Mapping[str, str]) -> list[dict[str, str]]:
-    findings = result["findings"] if isinstance(result, Mapping) else getattr(result, "findings", result)
+    findings = (
+        result["findings"] if isinstance(result, Mapping) else getattr(result, "findings", result)
+    )
     plain = []
     for finding in findings:
         fields = finding if isinstance(finding, Mapping) else finding.as_dict()
@@ -99,7 +117,9 @@ def _listed(check: str, findings: list[dict[str, str]]) -> list[str]:
     """Lists one finding of each code first, so that the limit hides no code."""
     first = [*{finding["code"]: finding for finding in reversed(findings)}.values()][::-1]
     ordered = first + [finding for finding in findings if finding not in first]
-    lines = [f"  {(check, _object(f), f['code'])} {f['verdict']}: {f['seen']}" for f in ordered[:LISTED]]
+    lines = [
+        f"  {(check, _object(f), f['code'])} {f['verdict']}: {f['seen']}" for f in ordered[:LISTED]
+    ]
     if omitted := len(ordered[LISTED:]):
         lines.append(f"  {check}: {omitted} more")
     return lines or [f"  {check}: no findings"]

@@ -27,7 +27,16 @@ MUTANT_NAME = f"{PACKAGE}/{MUTANT.name}"
 
 def install_wheel(site: Path) -> Path:
     """Builds the wheel and installs it with pip. Returns ``site``, for the import path."""
-    pip = [sys.executable, "-m", "pip", "install", "--no-deps", "--no-index", "--no-build-isolation", "--no-cache-dir"]
+    pip = [
+        sys.executable,
+        "-m",
+        "pip",
+        "install",
+        "--no-deps",
+        "--no-index",
+        "--no-build-isolation",
+        "--no-cache-dir",
+    ]
     processes.run([*pip, "--target", site, PROJECT], timeout=300)
     return site
 
@@ -39,7 +48,9 @@ def install(site: Path) -> Path:
     shutil.copytree(PROJECT / PACKAGE, site / PACKAGE)
     info = site / f"{project['name'].replace('-', '_')}-{project['version']}.dist-info"
     info.mkdir()
-    (info / "METADATA").write_text(f"Metadata-Version: 2.1\nName: {project['name']}\nVersion: {project['version']}\n")
+    (info / "METADATA").write_text(
+        f"Metadata-Version: 2.1\nName: {project['name']}\nVersion: {project['version']}\n"
+    )
     lines = []
     for group, points in project["entry-points"].items():
         lines += [f"[{group}]", *(f"{name} = {value}" for name, value in points.items())]

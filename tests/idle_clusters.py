@@ -5,7 +5,15 @@ from __future__ import annotations
 import pytest
 
 CLUSTERS = frozenset(
-    {"local_cluster", "three_members", "plane", "kind_cluster", "three_nodes", "ground", "cilium_name"}
+    {
+        "local_cluster",
+        "three_members",
+        "plane",
+        "kind_cluster",
+        "three_nodes",
+        "ground",
+        "cilium_name",
+    }
 )
 """Fixtures of session scope. One that a later test requests with ``getfixturevalue`` is created again."""
 
@@ -14,7 +22,11 @@ CREATED = pytest.StashKey[dict]()
 
 
 def pytest_collection_finish(session):
-    users = ((name, item) for item in session.items for name in CLUSTERS & {*getattr(item, "fixturenames", ())})
+    users = (
+        (name, item)
+        for item in session.items
+        for name in CLUSTERS & {*getattr(item, "fixturenames", ())}
+    )
     session.stash[LAST_USERS], session.stash[CREATED] = dict(users), {}
 
 

@@ -43,12 +43,22 @@ class _Handler(BaseHTTPRequestHandler):
             return 200, {}, {"token": scope if allowed else "anonymous"}
         repository, _, tag = url.path.removeprefix("/v2/").partition("/manifests/")
         if authorization != f"Bearer repository:{repository}:pull":
-            return 401, {"WWW-Authenticate": f'Bearer realm="http://{self.server.token_host}/token",service="test"'}, {}
+            return (
+                401,
+                {
+                    "WWW-Authenticate": f'Bearer realm="http://{self.server.token_host}/token",service="test"'
+                },
+                {},
+            )
         if tag.startswith("status-"):
             return int(tag[-3:]), {}, "a page of a proxy"
         if tag == "1":
             return 200, {"Content-Type": "application/vnd.oci.image.index.v1+json"}, {}
-        return 404, {}, {"errors": [{"code": "NAME_UNKNOWN" if tag == "hidden" else "MANIFEST_UNKNOWN"}]}
+        return (
+            404,
+            {},
+            {"errors": [{"code": "NAME_UNKNOWN" if tag == "hidden" else "MANIFEST_UNKNOWN"}]},
+        )
 
     def log_message(self, *_: object) -> None:
         pass

@@ -27,7 +27,9 @@ class Matrix:
     def killers(self, check: str) -> list[str]:
         """The mutants that failed the check."""
         return sorted(
-            s.partition("/")[2] for s, v in self.rows[check].items() if v == "failed" and not s.endswith("/good")
+            s.partition("/")[2]
+            for s, v in self.rows[check].items()
+            if v == "failed" and not s.endswith("/good")
         )
 
     def lines(self) -> Iterable[str]:

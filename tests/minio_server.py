@@ -23,13 +23,20 @@ if TYPE_CHECKING:
 ROOT = Path(__file__).parents[1]
 UNAVAILABLE = 75
 """The exit code of ``ci/minio`` on a machine that cannot provide MinIO."""
-OFFLINE = {"MINIO_UPDATE": "off", "MC_UPDATE": "off", "MINIO_CALLHOME_ENABLE": "off", "MINIO_BROWSER": "off"}
+OFFLINE = {
+    "MINIO_UPDATE": "off",
+    "MC_UPDATE": "off",
+    "MINIO_CALLHOME_ENABLE": "off",
+    "MINIO_BROWSER": "off",
+}
 """Settings with which MinIO and its client contact no other server."""
 
 
 def provided(*arguments: str) -> str:
     """Returns the folder with ``minio`` and ``mc``, or for ``"image"`` the image. Skips the test if there is none."""
-    done = processes.run([ROOT / "ci" / "minio", *arguments], timeout=900, check=False, env=dict(os.environ))
+    done = processes.run(
+        [ROOT / "ci" / "minio", *arguments], timeout=900, check=False, env=dict(os.environ)
+    )
     if done.code == UNAVAILABLE:
         pytest.skip(f"MinIO is not available: {done.stderr.strip()[-500:]}")
     assert done.code == 0, done.stderr
@@ -72,7 +79,12 @@ class MinioServer:
 
 @contextmanager
 def minio_server(
-    folder: Path, *, host: str = "127.0.0.1", region: str = "us-east-1", access_key: str = "", secret_key: str = ""
+    folder: Path,
+    *,
+    host: str = "127.0.0.1",
+    region: str = "us-east-1",
+    access_key: str = "",
+    secret_key: str = "",
 ) -> Iterator[MinioServer]:
     """Runs a single server without buckets, with its data and log in ``folder``. It supports versioning, object lock
     and default encryption. ``host`` is an address of this machine; the credentials are random unless given."""
@@ -80,7 +92,10 @@ def minio_server(
     with socket.create_server((host, 0)) as listener:
         address = f"{host}:{listener.getsockname()[1]}"
     server = MinioServer(
-        f"http://{address}", region, access_key or secrets.token_hex(8), secret_key or secrets.token_hex(16)
+        f"http://{address}",
+        region,
+        access_key or secrets.token_hex(8),
+        secret_key or secrets.token_hex(16),
     )
     env = OFFLINE | {
         "HOME": str(folder),
@@ -92,14 +107,19 @@ def minio_server(
     data, log = folder / "data", folder / "minio.log"
     data.mkdir(parents=True, exist_ok=True)
     process = processes.start(
-        [program, "server", "--quiet", "--address", address, data], log=log, env=env, die_with_parent=True
+        [program, "server", "--quiet", "--address", address, data],
+        log=log,
+        env=env,
+        die_with_parent=True,
     )
 
     def is_ready() -> bool:
         if process.code is not None:
             pytest.fail(f"MinIO exited with code {process.code}: {log.read_text()[-1000:]}")
         try:
-            with build_opener(ProxyHandler({})).open(f"{server.url}/minio/health/cluster", timeout=5):
+            with build_opener(ProxyHandler({})).open(
+                f"{server.url}/minio/health/cluster", timeout=5
+            ):
                 return True
         except OSError:
             return False

@@ -64,14 +64,18 @@ def publish(server: Files, name: str, body: bytes, digest: str = "") -> Release:
 def publish_all(server: Files, programs: Mapping[str, bytes]) -> None:
     """Programs of a cluster at their official addresses on the mirror."""
     for name, body in programs.items():
-        release = release_of(name, {"etcd": ETCD_VERSION, "kwok": KWOK_VERSION}.get(name, DEFAULT_KUBERNETES))
+        release = release_of(
+            name, {"etcd": ETCD_VERSION, "kwok": KWOK_VERSION}.get(name, DEFAULT_KUBERNETES)
+        )
         assert release is not None
         if release.member:
             body = archive(release.member, body)
         place = release.url.removeprefix("https://")
         publish(server, place, body)
         sums = release.at(server.url).sums.removeprefix(server.url)
-        server.files[sums] = f"{hashlib.sha256(body).hexdigest()}  {place.rpartition('/')[2]}\n".encode()
+        server.files[sums] = (
+            f"{hashlib.sha256(body).hexdigest()}  {place.rpartition('/')[2]}\n".encode()
+        )
 
 
 def archive(member: str, body: bytes) -> bytes:

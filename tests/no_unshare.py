@@ -81,7 +81,9 @@ def refuse(system_call: str) -> None:
 
 
 def main() -> None:
-    parser = argparse.ArgumentParser(description="Runs a command that cannot give its processes their own host names.")
+    parser = argparse.ArgumentParser(
+        description="Runs a command that cannot give its processes their own host names."
+    )
     parser.add_argument("--refuse", choices=["unshare", "sethostname"], default="unshare")
     parser.add_argument("command", nargs=argparse.REMAINDER)
     options = parser.parse_args()
@@ -89,7 +91,9 @@ def main() -> None:
     if not options.command:
         parser.error("give a command to run")
     if not is_supported():
-        parser.error(f"the system calls of {platform.machine()} are not known; known: {', '.join(MACHINES)}")
+        parser.error(
+            f"the system calls of {platform.machine()} are not known; known: {', '.join(MACHINES)}"
+        )
 
     if sys.platform == "linux":
         refuse(options.refuse)

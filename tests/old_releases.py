@@ -23,16 +23,31 @@ class Release:
 
     folder: Path | None = None
 
-    def run(self, *arguments: object, cwd: Path, env: dict[str, str]) -> subprocess.CompletedProcess[str]:
+    def run(
+        self, *arguments: object, cwd: Path, env: dict[str, str]
+    ) -> subprocess.CompletedProcess[str]:
         """Runs `k8sha`, and expects the exit code 0 or 1."""
         environment = os.environ | env
         environment.pop("K8SHA_NOTIFY", None)
         if self.folder:
-            environment["PYTHONPATH"] = os.pathsep.join(filter(None, [str(self.folder), os.environ.get("PYTHONPATH")]))
+            environment["PYTHONPATH"] = os.pathsep.join(
+                filter(None, [str(self.folder), os.environ.get("PYTHONPATH")])
+            )
 
-        command = [sys.executable, "-c", "from pytest_k8sha.cli import main; main()", *map(str, arguments)]
+        command = [
+            sys.executable,
+            "-c",
+            "from pytest_k8sha.cli import main; main()",
+            *map(str, arguments),
+        ]
         done = subprocess.run(
-            command, cwd=cwd, env=environment, capture_output=True, text=True, timeout=600, check=False
+            command,
+            cwd=cwd,
+            env=environment,
+            capture_output=True,
+            text=True,
+            timeout=600,
+            check=False,
         )
         assert done.returncode in {0, 1}, done.stdout + done.stderr
         return done
@@ -45,7 +60,9 @@ def checkout(commit: str, folder: Path) -> Release:
         pytest.skip("not run: git is not installed")
     archive = subprocess.run([git, "-C", ROOT, "archive", commit], capture_output=True, check=False)
     if archive.returncode:
-        pytest.skip(f"not run: this clone does not have the commit {commit}; run `git fetch --unshallow`")
+        pytest.skip(
+            f"not run: this clone does not have the commit {commit}; run `git fetch --unshallow`"
+        )
 
     folder.mkdir(parents=True)
     subprocess.run([shutil.which("tar"), "-x", "-C", folder], input=archive.stdout, check=True)
@@ -55,7 +72,9 @@ def checkout(commit: str, folder: Path) -> Release:
         try:
             metadata.version(dependency.name)
         except metadata.PackageNotFoundError:
-            pytest.skip(f"not run: the commit {commit} needs {dependency.name}, which is not installed")
+            pytest.skip(
+                f"not run: the commit {commit} needs {dependency.name}, which is not installed"
+            )
 
     _write_metadata(folder, project)
     return Release(folder)

@@ -54,12 +54,19 @@ class Shop:
     def _page(self, member: str) -> Response:
         if self.lost and member == "east":
             return Response(502)
-        return Response(body=self.page.format(member), headers={self.header: member} if self.header else {})
+        return Response(
+            body=self.page.format(member), headers={self.header: member} if self.header else {}
+        )
 
     def plan(self, objectives: dict[str, str] | None = None, **service: Any) -> Path:
         url, path = self.url, self.folder / "plain.yaml"
         loss = {"lose": f"{url}/lose", "restore": f"{url}/restore", "shows": f"{url}/members/east"}
-        orders = {"status": "status", "switch": "switch/${to}", "drain": "switch/west", "failback": "switch/east"}
+        orders = {
+            "status": "status",
+            "switch": "switch/${to}",
+            "drain": "switch/west",
+            "failback": "switch/east",
+        }
         plan = {
             "service": {"url": f"{url}/shop", "timeout": "10s", **service},
             "members": {

@@ -40,7 +40,14 @@ def reworded(record: RecordFile) -> RecordFile:
 def outline(record: RecordFile) -> list[Any]:
     """Returns the problems of the to-do list, without their messages."""
     return [
-        (p.id, p.object, p.cause, p.namespace, p.team, [(f.id, f.namespace, f.team) for f in p.findings])
+        (
+            p.id,
+            p.object,
+            p.cause,
+            p.namespace,
+            p.team,
+            [(f.id, f.namespace, f.team) for f in p.findings],
+        )
         for item in todo_list(problems(merge([record])))
         for p in item.problems
     ]

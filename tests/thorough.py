@@ -20,7 +20,9 @@ def examples(few: int, many: int) -> settings:
 def seeds(few: int, many: int) -> list[object]:
     """The seeds of a test with random input. The first quarter runs in the quick lanes, the rest in unit/slow."""
     numbers = range(many if THOROUGH else few)
-    return [pytest.param(seed, marks=[] if seed < few / 4 else [pytest.mark.slow]) for seed in numbers]
+    return [
+        pytest.param(seed, marks=[] if seed < few / 4 else [pytest.mark.slow]) for seed in numbers
+    ]
 
 
 def load_profile() -> None:

@@ -23,7 +23,9 @@ class Webhook:
 
 
 @contextmanager
-def webhook(status: int = 200, answer: str = '{"errcode": 0}', host: str = "127.0.0.1") -> Iterator[Webhook]:
+def webhook(
+    status: int = 200, answer: str = '{"errcode": 0}', host: str = "127.0.0.1"
+) -> Iterator[Webhook]:
     hook = Webhook()
 
     class Handler(BaseHTTPRequestHandler):

@@ -9,7 +9,10 @@ def reconcile(api, banner):
     meta = banner["metadata"]
     name, namespace = meta["name"], meta["namespace"]
     owner = {"apiVersion": banner["apiVersion"], "kind": "Banner", "name": name, "uid": meta["uid"]}
-    body = {"metadata": {"name": name, "ownerReferences": [owner]}, "data": {"text": banner["spec"]["text"]}}
+    body = {
+        "metadata": {"name": name, "ownerReferences": [owner]},
+        "data": {"text": banner["spec"]["text"]},
+    }
     try:
         client.CoreV1Api(api).create_namespaced_config_map(namespace, body)
     except client.ApiException as error:
@@ -17,7 +20,9 @@ def reconcile(api, banner):
             raise
         client.CoreV1Api(api).replace_namespaced_config_map(name, namespace, body)
     status = {"status": {"observedGeneration": meta["generation"]}}
-    client.CustomObjectsApi(api).patch_namespaced_custom_object_status(GROUP, VERSION, namespace, PLURAL, name, status)
+    client.CustomObjectsApi(api).patch_namespaced_custom_object_status(
+        GROUP, VERSION, namespace, PLURAL, name, status
+    )
 
 
 def run(api, namespace, stop):
@@ -25,10 +30,14 @@ def run(api, namespace, stop):
     banners = client.CustomObjectsApi(api).list_namespaced_custom_object
     while not stop.is_set():
         try:
-            for event in watch.Watch().stream(banners, GROUP, VERSION, namespace, PLURAL, timeout_seconds=1):
+            for event in watch.Watch().stream(
+                banners, GROUP, VERSION, namespace, PLURAL, timeout_seconds=1
+            ):
                 if event["type"] != "DELETED":
                     reconcile(api, event["object"])
         except client.ApiException as error:
-            if error.status != 429:  # sent while the API server fills its cache of a new kind, or is overloaded
+            if (
+                error.status != 429
+            ):  # sent while the API server fills its cache of a new kind, or is overloaded
                 raise
             stop.wait(0.5)

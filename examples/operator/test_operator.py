@@ -25,7 +25,12 @@ def operator(cluster, namespace):
 
 
 def banner(text):
-    return {"apiVersion": "example.com/v1", "kind": "Banner", "metadata": {"name": "sale"}, "spec": {"text": text}}
+    return {
+        "apiVersion": "example.com/v1",
+        "kind": "Banner",
+        "metadata": {"name": "sale"},
+        "spec": {"text": text},
+    }
 
 
 def test_the_config_map_follows_its_banner(cluster, apply, operator):

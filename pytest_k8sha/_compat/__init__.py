@@ -43,11 +43,14 @@ def current_name(name: str) -> str:
     """Returns the current name of a module. A name that has not changed is returned as it is."""
     if name in MODULES:
         return MODULES[name]
+
     prefix = name
     while prefix and prefix not in PREFIXES:
         prefix = prefix.rpartition(".")[0]
+
     if not prefix:
         return name
+
     moved = PREFIXES[prefix] + name.removeprefix(prefix)
     return MODULES.get(moved, moved)
 
@@ -55,7 +58,11 @@ def current_name(name: str) -> str:
 def _find(name: str) -> ModuleSpec | None:
     """Returns the spec of a current module; None if there is no source for it."""
     try:
-        spec = sys.modules[PACKAGE + name].__spec__ if PACKAGE + name in sys.modules else find_spec(PACKAGE + name)
+        spec = (
+            sys.modules[PACKAGE + name].__spec__
+            if PACKAGE + name in sys.modules
+            else find_spec(PACKAGE + name)
+        )
     except ModuleNotFoundError:
         return None
     return spec if spec and spec.origin else None
@@ -73,11 +80,13 @@ class _EarlierModules:
     ) -> ModuleSpec | None:
         if not fullname.startswith(PACKAGE):
             return None
+
         name = fullname.removeprefix(PACKAGE)
         current = current_name(name)
         if current != name and (spec := _find(current)):
             is_package = spec.submodule_search_locations is not None or name in _PARENTS
             return self._spec(fullname, current, is_package=is_package)
+
         source = _source(fullname, path) if path else None
         if name in _PARENTS and not source:
             return self._spec(fullname, "", is_package=True)
@@ -98,10 +107,12 @@ class _EarlierModules:
         if not (module.__spec__ and module.__spec__.loader_state):
             _add_earlier_names(module, module.__name__.removeprefix(PACKAGE))
             return
+
         current = import_module(PACKAGE + module.__spec__.loader_state)
         if module.__spec__.submodule_search_locations is None:
             sys.modules[module.__name__] = current  # the import system returns this entry
             return
+
         module.__doc__ = current.__doc__
         vars(module)["__getattr__"] = lambda name: _attribute(module, current, name)
 
@@ -143,17 +154,22 @@ class _Package(ModuleType):
 
 def _extend(module: ModuleType) -> None:
     """Gives a module that has run its earlier names, members and parameters."""
-    scope, name = vars(module), module.__name__.removeprefix(PACKAGE)
+    scope = vars(module)
+    name = module.__name__.removeprefix(PACKAGE)
     if "__file__" not in scope or scope.get("_has_earlier_names"):
         return
+
     scope["_has_earlier_names"] = True
     if "__path__" in scope:
         module.__class__ = _Package
-        for attribute, value in list(scope.items()):  # the package's own code may have imported modules
+        # The package's own code may have imported modules.
+        for attribute, value in list(scope.items()):
             setattr(module, attribute, value)
+
     _add_earlier_names(module, name)
     if name == "core.registry":
         _systems().read_earlier_files(module)
+
     restore(module, name)
 
 
@@ -165,7 +181,8 @@ def _systems() -> ModuleType:
 def _add_earlier_names(module: ModuleType, name: str) -> None:
     if name.startswith("systems."):
         _systems().add_earlier_names(module, name)
-    if names := IMPORTED_NAMES.get(name, {}) | NAMES.get(name, {}):
+    names = IMPORTED_NAMES.get(name, {}) | NAMES.get(name, {})
+    if names:
         _add_names(module, names)
 
 
@@ -179,6 +196,7 @@ def _add_names(module: ModuleType, names: dict[str, str]) -> None:
             return getattr(source, attribute) if attribute else source
         if own:
             return own(name)
+
         raise AttributeError(f"module {module.__name__!r} has no attribute {name!r}")
 
     vars(module)["__getattr__"] = resolve

@@ -25,7 +25,10 @@ def build(method: Any, self: Any, name: str, version: str, target: Any) -> None:
     families = (components.KUBERNETES, components.CLIENT, components.STORE_TOOLS, components.NODES)
     family = next((family.name for family in families if name in family.programs), None)
     if family is None:
-        raise _current("core.errors").ProgramUnavailable("this program cannot be built from source", value=name)
+        raise _current("core.errors").ProgramUnavailable(
+            "this program cannot be built from source", value=name
+        )
+
     target.parent.mkdir(parents=True, exist_ok=True)
     with _current("core.temporary").folder(target.parent) as folder:
         method(self, components.Family(family, (name,), version, version), target.parent / folder)
@@ -36,6 +39,7 @@ def gateway(init: Any, self: Any, name: Any, connect: Any) -> None:
     if not isinstance(name, str):  # the current signature has as many parameters
         init(self, name, connect)
         return
+
     module = _current("clusters.kube.etcd")
     etcd = module.Etcd(module.EtcdAccess((name,)), module.Impact.OBSERVE)
     vars(etcd)["_connection"] = lambda _url, timeout: connect(timeout)
@@ -50,35 +54,77 @@ gateway_on: Any = classmethod(_gateway_on)
 
 
 def tenant_connections(
-    init: Any, self: Any, tenants: Any, rules: Any, reachability: Any, on_host_network: Any = (), *, not_understood: Any
+    init: Any,
+    self: Any,
+    tenants: Any,
+    rules: Any,
+    reachability: Any,
+    on_host_network: Any = (),
+    *,
+    not_understood: Any,
 ) -> None:
     policy = _current("rules.tenancy.network.unevaluated").Unevaluated
     listed = {(each.name, each.namespace) for each in rules.unevaluated}
-    added = [policy(name, ns) for ns, names in not_understood.items() for name in names if (name, ns) not in listed]
-    init(self, tenants, replace(rules, unevaluated=[*rules.unevaluated, *added]), reachability, on_host_network)
+    added = [
+        policy(name, ns)
+        for ns, names in not_understood.items()
+        for name in names
+        if (name, ns) not in listed
+    ]
+    init(
+        self,
+        tenants,
+        replace(rules, unevaluated=[*rules.unevaluated, *added]),
+        reachability,
+        on_host_network,
+    )
 
 
-def row(init: Any, self: Any, group: Any, anchor: str, cells: Any, verdicts: str, clusters: str) -> None:
+def row(
+    init: Any, self: Any, group: Any, anchor: str, cells: Any, verdicts: str, clusters: str
+) -> None:
     init(self, group, anchor, cells)
-    self.verdicts, self.clusters = verdicts, clusters
+    self.verdicts = verdicts
+    self.clusters = clusters
 
 
 row_verdicts = cached_property(
     lambda row: " ".join(sorted({str(r.verdict).replace(" ", "-") for r in row.group.results}))
 )
-row_clusters = cached_property(lambda row: " ".join(str(n) for n, cell in enumerate(row.cells) if cell.count))
-row_verdicts.attrname, row_clusters.attrname = "verdicts", "clusters"
+row_clusters = cached_property(
+    lambda row: " ".join(str(n) for n, cell in enumerate(row.cells) if cell.count)
+)
+row_verdicts.attrname = "verdicts"
+row_clusters.attrname = "clusters"
 
 
-def window(init: Any, self: Any, start: Any, end: Any, lasted: Any, failures: int, said: str) -> None:
+def window(
+    init: Any, self: Any, start: Any, end: Any, lasted: Any, failures: int, said: str
+) -> None:
     init(self, start=start, end=end, lo=lasted[0], hi=lasted[1], failures=failures, said=said)
 
 
 def clause(
-    init: Any, self: Any, text: str, figure: str, limit: Any, unit: str, value: Any, verdict: Any, reason: str
+    init: Any,
+    self: Any,
+    text: str,
+    figure: str,
+    limit: Any,
+    unit: str,
+    value: Any,
+    verdict: Any,
+    reason: str,
 ) -> None:
     init(
-        self, text=text, figure=figure, limit=limit, unit=unit, lo=value[0], hi=value[1], verdict=verdict, reason=reason
+        self,
+        text=text,
+        figure=figure,
+        limit=limit,
+        unit=unit,
+        lo=value[0],
+        hi=value[1],
+        verdict=verdict,
+        reason=reason,
     )
 
 

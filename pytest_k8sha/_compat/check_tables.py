@@ -14,10 +14,16 @@ READS = tuple(
 def _lint_rules(suite: str) -> dict[str, dict[str, object]]:
     rules = {spec.id: spec.on_manifests for spec in bundled_checks().values() if spec.on_manifests}
     files = {
-        path.name: catalogue.ID_PATTERN.findall(path.read_text()) for path in bundled("suites", suite).glob("*.py")
+        path.name: catalogue.ID_PATTERN.findall(path.read_text())
+        for path in bundled("suites", suite).glob("*.py")
     }
-    return {name: {id_: rules[id_] for id_ in ids if id_ in rules} for name, ids in files.items() if rules.keys() & ids}
+    return {
+        name: {id_: rules[id_] for id_ in ids if id_ in rules}
+        for name, ids in files.items()
+        if rules.keys() & ids
+    }
 
 
-AVAILABILITY, TENANCY = _lint_rules("availability"), _lint_rules("tenancy")
+AVAILABILITY = _lint_rules("availability")
+TENANCY = _lint_rules("tenancy")
 SUITES = {"availability": AVAILABILITY, "tenancy": TENANCY}

@@ -17,7 +17,9 @@ class _Mistake(metaclass=_AnyFinding):
     def __getattr__(self, name: str) -> Any:
         if name.startswith("_"):
             raise AttributeError(name)
-        return getattr(self.rule.failed(self.code, self._at(), self.message, self.remedy, self.severity), name)
+        return getattr(
+            self.rule.failed(self.code, self._at(), self.message, self.remedy, self.severity), name
+        )
 
 
 @dataclass(frozen=True)

@@ -1,7 +1,13 @@
 """The lists of lint rules that earlier releases had, derived from the declarations."""
 
 from pytest_k8sha.rules.lint import reference
-from pytest_k8sha.rules.lint.containers import container_spec, health_checks, kubectl, scripts, servers
+from pytest_k8sha.rules.lint.containers import (
+    container_spec,
+    health_checks,
+    kubectl,
+    scripts,
+    servers,
+)
 from pytest_k8sha.rules.lint.declarations import declared_in
 from pytest_k8sha.rules.lint.rule_runner import BUILT_IN
 from pytest_k8sha.rules.lint.system_rules import LintRules

@@ -17,15 +17,27 @@ MEMBERS = {
     "disaster_recovery.failover.scenarios.trial": {"Trial.felt": "affected_users"},
     "core.finding": {
         **{f"Finding.{name}": f":finding_{name}" for name in ("field", "ok", "open")},
-        **{f"Finding.{name}": f":finding_{name}" for name in ("message", "effective_severity", "file", "line", "node")},
-        **{f"Location.{name}": f":location_{name}" for name in ("obj", "path", "container", "node", "at_line")},
+        **{
+            f"Finding.{name}": f":finding_{name}"
+            for name in ("message", "effective_severity", "file", "line", "node")
+        },
+        **{
+            f"Location.{name}": f":location_{name}"
+            for name in ("obj", "path", "container", "node", "at_line")
+        },
     },
     "rules.lint.engine.finding": {"FieldPath.source": ":field_path_source"},
-    "disaster_recovery.databases.concurrent_writes": {"ConcurrentWrites.await_heard": "await_answers"},
+    "disaster_recovery.databases.concurrent_writes": {
+        "ConcurrentWrites.await_heard": "await_answers"
+    },
     "clusters.verbs.failures": {"Failure.patience": ":timeout"},
     "plugin.session": {"Session.__init__": ":session", "Session.told": ":session_told"},
     "clusters.providers.local.build": {"Builder.build": ":build"},
-    "reports.html": {"Row.__init__": ":row", "Row.clusters": ":row_clusters", "Row.verdicts": ":row_verdicts"},
+    "reports.html": {
+        "Row.__init__": ":row",
+        "Row.clusters": ":row_clusters",
+        "Row.verdicts": ":row_verdicts",
+    },
     "reports.timeline": {
         **{f"{name}.__init__": f":{name.lower()}" for name in ("Clause", "Window")},
         "Timeline.demands": ":timeline_demands",
@@ -34,7 +46,10 @@ MEMBERS = {
         "TrialThreshold.__init__": ":trial_fields",
         "TrialThreshold.felt": ":objective_text",
     },
-    "suites.availability.draining": {"DrainResult.__init__": ":trial_fields", "DrainResult.demand": ":threshold"},
+    "suites.availability.draining": {
+        "DrainResult.__init__": ":trial_fields",
+        "DrainResult.demand": ":threshold",
+    },
     "suites.availability.node_loss": {
         "NodeLossResult.__init__": ":trial_fields",
         "NodeLossResult.demand": ":threshold",
@@ -48,13 +63,19 @@ MEMBERS = {
         "RolloutManager.strand": "roll_out_unpullable_image",
         "RolloutManager.take_back": "roll_back",
     },
-    "systems.alertmanager.alert_watch": {"AlertWatch.told": "time_to_notify", "Look.told": ":notified"},
+    "systems.alertmanager.alert_watch": {
+        "AlertWatch.told": "time_to_notify",
+        "Look.told": ":notified",
+    },
     "systems.chaos_mesh.status": {"Status.told": "describe"},
     "systems.chaos_mesh.forced_recovery": {"ForcedRecovery.climb": "force_recovery"},
     "systems.etcd.gateway": {"Gateway.__init__": ":gateway", "Gateway.on": ":gateway_on"},
     "systems.haproxy.example.settings": {"Settings.patience": ":timeout"},
     "systems.haproxy.arbiter": {"Arbiter.hear": "record_health", "Arbiter.heir": "next_leader"},
-    "systems.postgres.database": {"Postgres.led": "await_leader", "Postgres.way_back": "drop_tables_undo"},
+    "systems.postgres.database": {
+        "Postgres.led": "await_leader",
+        "Postgres.way_back": "drop_tables_undo",
+    },
     "suites.tenancy.fairness": {"Sample.told": "is_conclusive"},
     "rules.judge": {
         "Judge.ok": "passed",
@@ -64,7 +85,9 @@ MEMBERS = {
     },
     "rules.tenancy.access": {"Pair.everybodys": "granted_to_everybody"},
     "rules.tenancy.network.connectivity_matrix": {"Table.saw": "result_of"},
-    "rules.tenancy.network.tenant_connections": {"TenantConnections.__init__": ":tenant_connections"},
+    "rules.tenancy.network.tenant_connections": {
+        "TenantConnections.__init__": ":tenant_connections"
+    },
     "rules.workloads.model": {"Inventory.whereabouts": "domains_by_node"},
     "rules.workloads.webhooks": {"Hook.shuts_itself_out": "blocks_own_pods"},
 }
@@ -79,8 +102,14 @@ def restore(module: ModuleType, name: str) -> None:
         if not current.startswith(":"):
             setattr(owner, member, vars(owner)[current])
             continue
+
         earlier = getattr(import_module("pytest_k8sha._compat.calls"), current[1:])
-        setattr(owner, member, _overloaded(getattr(owner, member), earlier) if hasattr(owner, member) else earlier)
+        setattr(
+            owner,
+            member,
+            _overloaded(getattr(owner, member), earlier) if hasattr(owner, member) else earlier,
+        )
+
     for entry in PARAMETERS.get(name, "").split():
         paths, _, renames = entry.removesuffix(")").partition("(")
         for path in paths.split(","):
@@ -97,6 +126,7 @@ def _rename(owner: Any, member: str, names: dict[str, str]) -> None:
     if isinstance(current, type):
         _rename(current, "__init__", names)
         return
+
     function = getattr(current, "__func__", current)
 
     @wraps(function)

@@ -4,7 +4,10 @@ NAMES = {
     "core.model": {"Finding": "core.finding:Finding"},
     "core.plan_file": {"mistakes_of": "core.yaml_io.models:errors_of"},
     "core.processes": {"go_first": "raise_priority", "naming": "processes_by_path"},
-    "core.yaml_io.tree": {"MAX_DEPTH": "core.limits:DEPTH", "MAX_NODES": "core.limits:ALIASED_VALUES"},
+    "core.yaml_io.tree": {
+        "MAX_DEPTH": "core.limits:DEPTH",
+        "MAX_NODES": "core.limits:ALIASED_VALUES",
+    },
     "disaster_recovery.backup.files": {"FOUND": "LOST_AND_FOUND"},
     "disaster_recovery.backup.helper_pod": {"Beside": "HelperPod", "made": "temporary_object"},
     "disaster_recovery.backup.manifests.restore": {"Object": "clusters.kube.resources:Object"},
@@ -73,14 +76,20 @@ NAMES = {
         "listed": "join_names",
         "nobody": "explain_no_match",
     },
-    "faults.chaos.runner": {"CONTROL_LEAST": "MIN_CONTROL_SECONDS", "CONTROL_MOST": "MAX_CONTROL_SECONDS"},
+    "faults.chaos.runner": {
+        "CONTROL_LEAST": "MIN_CONTROL_SECONDS",
+        "CONTROL_MOST": "MAX_CONTROL_SECONDS",
+    },
     "faults.chaos.terms": {"strange": "unknown_annotations"},
     "rules.mutants": {
         "Step": "clusters.kube.patches:Step",
         "merge": "clusters.kube.patches:merge",
         "take": "clusters.kube.patches:apply_step",
     },
-    "cli.failover": {"example": "systems.haproxy.subcommands:example", "gate": "systems.haproxy.subcommands:gate"},
+    "cli.failover": {
+        "example": "systems.haproxy.subcommands:example",
+        "gate": "systems.haproxy.subcommands:gate",
+    },
     "cli.first_test": {"LONGEST": "MAX_INLINE"},
     "cli.history": {"LISTED": "_compat.constants:HISTORY_LISTED"},
     "cli.run": {
@@ -139,7 +148,9 @@ NAMES = {
     "disaster_recovery.databases.operators": {"plugs": "registered"},
     "drills.workload_causes": {"NAMES": "core.text:LISTED"},
     "drills.monitor": {"Measurement": "ObjectiveResult"},
-    "disaster_recovery.failover.mechanisms.factory": {"credentials": "systems.haproxy.failover_mechanisms:credentials"},
+    "disaster_recovery.failover.mechanisms.factory": {
+        "credentials": "systems.haproxy.failover_mechanisms:credentials"
+    },
     "disaster_recovery.failover.scenarios.ledger_detection": {"PATIENCE": "STARTUP_TIMEOUT"},
     "disaster_recovery.failover.scenarios.environment": {"Stage": "DrillEnvironment"},
     "disaster_recovery.failover.scenarios.alert_watch": {
@@ -156,20 +167,32 @@ NAMES = {
         "PERIOD": "disaster_recovery.failover.scenarios.mechanism_watch:PERIOD",
         "Watch": "disaster_recovery.failover.scenarios.mechanism_watch:Watch",
     },
-    "disaster_recovery.failover.scenarios.scenarios": {"ordered": "planned_switch", "LONGER": "SECOND_FAULT_RATIO"},
-    "disaster_recovery.failover.scenarios.traffic": {"BESIDE": "DIRECT_RATE", "ENOUGH": "MIN_RESPONSES"},
+    "disaster_recovery.failover.scenarios.scenarios": {
+        "ordered": "planned_switch",
+        "LONGER": "SECOND_FAULT_RATIO",
+    },
+    "disaster_recovery.failover.scenarios.traffic": {
+        "BESIDE": "DIRECT_RATE",
+        "ENOUGH": "MIN_RESPONSES",
+    },
     "disaster_recovery.failover.tcp_forwarder": {"Wires": "TcpForwarder"},
     "clusters.faults": {"Made": "clusters.setup_verbs:T"},
     "clusters.identity": {"SameCluster": "DuplicateCluster", "twins": "duplicates"},
     "clusters.provisioner": {"Keeper": "ClusterProvisioner"},
-    "clusters.recover": {"MadeAnew": "ClusterRecreated", "UNFINISHED_GRACE": "clusters.runs:UNFINISHED_GRACE"},
+    "clusters.recover": {
+        "MadeAnew": "ClusterRecreated",
+        "UNFINISHED_GRACE": "clusters.runs:UNFINISHED_GRACE",
+    },
     "clusters.undo": {"Apart": "OutOfClusterUndo"},
     "clusters.volume_cleanup": {"Made": "ProvisionedResource"},
     "clusters.kube.apiservers": {"listed": "endpoints"},
     "clusters.kube.client": {"LONGEST_MESSAGE": "clusters.kube.responses:LONGEST_MESSAGE"},
     "clusters.kube.etcd_space": {"empty": "compact_and_defragment", "raised": "nospace_alarms"},
     "clusters.kube.exec_session": {"Ended": "CommandEnded", "Talk": "ExecSession"},
-    "clusters.kube.kubeconfig": {"POOL": "clusters.kube.connection:POOL", "warm": "clusters.kube.connection:warm"},
+    "clusters.kube.kubeconfig": {
+        "POOL": "clusters.kube.connection:POOL",
+        "warm": "clusters.kube.connection:warm",
+    },
     "clusters.kube.manifests": {
         "Model": "core.yaml_io.models:Model",
         "encoded_like": "core.yaml_io.encoding:encoded_like",
@@ -219,7 +242,10 @@ NAMES = {
         "DEFINITION": "rules.lint.tenants.definitions:DEFINITION",
         "RULES": "_compat.lint_tables:TENANCY_RULES",
     },
-    "systems.kubeadm.lint_rules": {"ELECTION": "_compat.constants:ELECTION", "JITTER": "_compat.constants:JITTER"},
+    "systems.kubeadm.lint_rules": {
+        "ELECTION": "_compat.constants:ELECTION",
+        "JITTER": "_compat.constants:JITTER",
+    },
     "systems.istio.mesh_objects": {
         "NO_FAILOVER": "systems.istio.destinations:NO_FAILOVER",
         "TEST_TRAFFIC": "systems.istio.routes:TEST_TRAFFIC",
@@ -232,7 +258,10 @@ NAMES = {
         "IGNORED_SETTING": "systems.linkerd.policy_rules:IGNORED_SETTING",
         "PAGE": "rules.lint.engine.finding:LINT_DOCUMENT",
     },
-    "rules.lint.guest_rules": {"PAGE": "rules.lint.engine.finding:LINT_DOCUMENT", "for_linter": "combined"},
+    "rules.lint.guest_rules": {
+        "PAGE": "rules.lint.engine.finding:LINT_DOCUMENT",
+        "for_linter": "combined",
+    },
     "systems.prometheus.mistakes": {"PAGE": "rules.lint.engine.finding:LINT_DOCUMENT"},
     "rules.lint.containers.container_spec": {"RULES": "_compat.lint_tables:CONTAINER_SPEC_RULES"},
     "rules.lint.containers.health_checks": {"RULES": "_compat.lint_tables:HEALTH_CHECKS_RULES"},
@@ -250,15 +279,24 @@ NAMES = {
         "SERVED": "rules.lint.api_versions:SERVED",
         "UNCHANGED": "rules.lint.api_versions:UNCHANGED",
     },
-    "rules.lint.engine.finding": {"CHAOS_MESH": "systems.chaos_mesh.lint.objects:CHAOS_MESH", "Finding": "LintFinding"},
-    "rules.lint.engine.output": {"MOST_RESULTS": "MAX_RESULTS", "SCHEMA": "rules.lint.engine.sarif:SCHEMA"},
+    "rules.lint.engine.finding": {
+        "CHAOS_MESH": "systems.chaos_mesh.lint.objects:CHAOS_MESH",
+        "Finding": "LintFinding",
+    },
+    "rules.lint.engine.output": {
+        "MOST_RESULTS": "MAX_RESULTS",
+        "SCHEMA": "rules.lint.engine.sarif:SCHEMA",
+    },
     "rules.lint.engine.structure": {"said": "describe_value"},
     "rules.lint.engine.text_edits": {"to_schedule": "systems.chaos_mesh.lint.legacy:to_schedule"},
     "reports.nightly.store": {"BucketStore": "systems.s3.record_stores:BucketStore"},
     "plugin.cluster_locks": {"Turns": "ClusterLocks"},
     "plugin.logs": {"ALL": "MAX_CLUSTER_BYTES", "EACH": "MAX_LOG_BYTES"},
     "plugin.session": {"activate": "plugin.activation:activate"},
-    "plugin.terminal": {"PATIENCE": "plugin.progress:DISPLAY_DELAY", "Progress": "plugin.progress:Progress"},
+    "plugin.terminal": {
+        "PATIENCE": "plugin.progress:DISPLAY_DELAY",
+        "Progress": "plugin.progress:Progress",
+    },
     "plugin.progress": {"PATIENCE": "DISPLAY_DELAY"},
     "plugin.unusable_clusters": {"demand": "require_usable"},
     "plugin.verdicts": {"demand_of_cluster": "require_of_cluster"},
@@ -285,7 +323,11 @@ NAMES = {
         "Way": "AgentTunnel",
     },
     "faults.probes.pod_requests": {"NO": "TARGET_ERRORS"},
-    "faults.probes.split_brain": {"Taken": "AcknowledgedWrite", "rivals": "find_split_brain", "turns": "writer_terms"},
+    "faults.probes.split_brain": {
+        "Taken": "AcknowledgedWrite",
+        "rivals": "find_split_brain",
+        "turns": "writer_terms",
+    },
     "faults.probes.state_recorder": {
         "EVERY": "POLL_INTERVAL",
         "Film": "StateRecorder",
@@ -315,7 +357,9 @@ NAMES = {
         "REPLACED": "BRIEF_OUTAGE",
     },
     "faults.probes.transition": {"Moment": "ObservedTransition"},
-    "clusters.providers.local.control": {"LocalFaults": "clusters.providers.local.faults:LocalFaults"},
+    "clusters.providers.local.control": {
+        "LocalFaults": "clusters.providers.local.faults:LocalFaults"
+    },
     "clusters.providers.local.layout": {
         "short": "core.files:socket_address",
         "socket_address": "core.files:socket_address",
@@ -345,7 +389,10 @@ NAMES = {
         "for_everybody": "without_affinity",
     },
     "suites.availability.broken_workloads": {"RESTARTS": "CRASH_LOOP_RESTARTS"},
-    "suites.availability.certificates": {"PATIENCE": "HANDSHAKE_TIMEOUT", "judge": "judge_validity"},
+    "suites.availability.certificates": {
+        "PATIENCE": "HANDSHAKE_TIMEOUT",
+        "judge": "judge_validity",
+    },
     "suites.availability.cluster_dns": {
         "Object": "clusters.kube.resources:Object",
         "SETTLE": "RECOVERY_TIMEOUT",
@@ -353,7 +400,10 @@ NAMES = {
         "WATCHED": "OBSERVE_FOR",
         "asked": "dns_probe",
     },
-    "suites.availability.control_plane_loss": {"Bench": "LossMeasurement", "HOLD": "QUORUM_LOSS_SECONDS"},
+    "suites.availability.control_plane_loss": {
+        "Bench": "LossMeasurement",
+        "HOLD": "QUORUM_LOSS_SECONDS",
+    },
     "suites.availability.control_plane_thresholds": {"UNITS": "_compat.constants:THRESHOLD_UNITS"},
     "suites.availability.data_persistence": {
         "outlive": "check_data_after_restart",
@@ -490,7 +540,8 @@ NAMES = {
     "suites.failover.endpoints": {"Visit": "EndpointReplies", "visit": "query_endpoints"},
     "suites.failover.fleet": {
         **{
-            n: f"suites.failover.fleet_versions:{n}" for n in ("check_kubelets", "check_versions", "current", "fitting")
+            n: f"suites.failover.fleet_versions:{n}"
+            for n in ("check_kubelets", "check_versions", "current", "fitting")
         },
         "PATIENCE": "READ_TIMEOUT",
         "undrifted": "suites.failover.fleet_drift:without_drift",
@@ -533,9 +584,15 @@ NAMES = {
         "require_neighbour": "suites.tenancy.requirements:require_neighbour",
         "several": "suites.tenancy.requirements:require_neighbour",
     },
-    "suites.tenancy.admission_policies": {"FOREIGN": "FORBIDDEN_IMAGE", "SETTLING": "PROPAGATION_TIMEOUT"},
+    "suites.tenancy.admission_policies": {
+        "FOREIGN": "FORBIDDEN_IMAGE",
+        "SETTLING": "PROPAGATION_TIMEOUT",
+    },
     "suites.tenancy.bound_subjects": {"EVERYBODY": "_compat.constants:EVERYBODY"},
-    "suites.tenancy.creation": {"ended": "deleted_afterwards", "judge_together": "judge_concurrent_creation"},
+    "suites.tenancy.creation": {
+        "ended": "deleted_afterwards",
+        "judge_together": "judge_concurrent_creation",
+    },
     "suites.tenancy.escalation": {
         "MACHINERY": "CLUSTER_CONFIGURATION",
         "NODE_PARTS": "NODE_SUBRESOURCES",
@@ -572,7 +629,10 @@ NAMES = {
         "TELLING": "MAX_LATE_SHARE",
         "WARM_UP": "CONNECT_TIMEOUT",
     },
-    "suites.tenancy.forbidden_requests": {"who_allowed": "explain_allowed", "works": "positive_control"},
+    "suites.tenancy.forbidden_requests": {
+        "who_allowed": "explain_allowed",
+        "works": "positive_control",
+    },
     "suites.tenancy.images": {"got": "image_state"},
     "suites.tenancy.kubelet": {"DIAL": "CONNECT_TIMEOUT"},
     "suites.tenancy.lifecycle": {
@@ -625,7 +685,10 @@ NAMES = {
     "suites.tenancy.podsecurity_labels": {"OLD": "MAX_VERSION_LAG"},
     "suites.tenancy.preempt": {"IMMOVABLE": "FILLER_CLASS", "QUIET": "OBSERVATION_SECONDS"},
     "suites.tenancy.probed_connections": {"AT_ONCE": "MAX_PARALLEL", "SETTLING": "POLICY_DELAY"},
-    "suites.tenancy.process_isolation": {"FIRST": "PID_1_COMMAND", "OBEYED": "LABEL_PROPAGATION_TIMEOUT"},
+    "suites.tenancy.process_isolation": {
+        "FIRST": "PID_1_COMMAND",
+        "OBEYED": "LABEL_PROPAGATION_TIMEOUT",
+    },
     "suites.tenancy.quota": {
         "BOUNDED": "rules.tenancy.resource_limits:BOUNDED",
         "CONFLICT": "CONFLICT_TIMEOUT",
@@ -648,7 +711,10 @@ NAMES = {
         "within": "namespace_attempts",
     },
     "suites.tenancy.visibility": {"NEXT_DOOR": "NEIGHBOUR_LISTS"},
-    "suites.tenancy.volumes": {"SETTLE": "OBSERVATION_SECONDS", "judge_leavings": "judge_leftover_data"},
+    "suites.tenancy.volumes": {
+        "SETTLE": "OBSERVATION_SECONDS",
+        "judge_leavings": "judge_leftover_data",
+    },
     "suites.undo_handlers": {"MESH": "clusters.undo_names:MESH"},
     "systems.gateway_api.route_host_checks": {"Object": "clusters.kube.resources:Object"},
     "systems.alertmanager.checks": {"judge_told": "judge_notifications"},
@@ -659,7 +725,10 @@ NAMES = {
         "relieved": "release_stale_lease",
         "since": "leading_since",
     },
-    "systems.chaos_mesh.duration": {"Object": "clusters.kube.resources:Object", "held": "fault_duration"},
+    "systems.chaos_mesh.duration": {
+        "Object": "clusters.kube.resources:Object",
+        "held": "fault_duration",
+    },
     "systems.chaos_mesh.effects": {
         "Object": "clusters.kube.resources:Object",
         "CORES": "MIN_CORES_PER_WORKER",
@@ -718,13 +787,22 @@ NAMES = {
     "systems.etcd.restore_checks": {"whole": "intact"},
     "systems.etcd.snapshot_time": {"RENEWED": "LEASE_RENEW_INTERVAL"},
     "systems.etcd.workloads": {"behind": "unready_workloads", "held": "workloads_in_snapshot"},
-    "systems.haproxy.example.environment": {"PATIENCE": "REQUEST_TIMEOUT", "World": "ExampleEnvironment"},
+    "systems.haproxy.example.environment": {
+        "PATIENCE": "REQUEST_TIMEOUT",
+        "World": "ExampleEnvironment",
+    },
     "systems.haproxy.example.service": {"Shelf": "ConfigMapRecords"},
     "systems.haproxy.example.write_lease": {"Door": "WriteBarrier", "Right": "WriteLease"},
     "systems.calico.policy_rules": {"END_FIELDS": "ENTITY_FIELDS"},
     "systems.kind.node_processes": {"Inside": "NodeProcesses"},
-    "systems.kind.preflight": {"demand": "require_prerequisites", "Need": "clusters.providers.base:Prerequisite"},
-    "systems.longhorn.recurring_jobs": {"Object": "clusters.kube.resources:Object", "SAVING": "BACKUP_TASKS"},
+    "systems.kind.preflight": {
+        "demand": "require_prerequisites",
+        "Need": "clusters.providers.base:Prerequisite",
+    },
+    "systems.longhorn.recurring_jobs": {
+        "Object": "clusters.kube.resources:Object",
+        "SAVING": "BACKUP_TASKS",
+    },
     "systems.mcs_api.checks": {
         "Object": "clusters.kube.resources:Object",
         "Look": "FleetServices",
@@ -783,12 +861,19 @@ NAMES = {
         "SIMULATED": "_compat.constants:SIMULATED",
     },
     "rules.tenancy.diagnostics": {"OBJECTS": "rules.tenancy.object_reader:OBJECTS"},
-    "rules.tenancy.escape_pods": {"PATIENCE": "REQUEST_TIMEOUT", "started": "clusters.kube.objects:has_started"},
+    "rules.tenancy.escape_pods": {
+        "PATIENCE": "REQUEST_TIMEOUT",
+        "started": "clusters.kube.objects:has_started",
+    },
     "rules.tenancy.fixes.pod_specs": {
         "LISTED": "rules.tenancy.messages:LISTED",
         "listed": "rules.tenancy.messages:listed",
     },
-    "rules.tenancy.grants": {"RULES": "MAX_RULES", "SUBJECTS": "MAX_FINDINGS", "spell": "format_rule"},
+    "rules.tenancy.grants": {
+        "RULES": "MAX_RULES",
+        "SUBJECTS": "MAX_FINDINGS",
+        "spell": "format_rule",
+    },
     "rules.tenancy.impersonation": {
         "PATIENCE": "RETRY_TIMEOUT",
         "REVIEW": "rules.tenancy.credentials:REVIEW",
@@ -816,9 +901,16 @@ NAMES = {
         "TREE": "systems.hnc.namespace_managers:DEPTH_SUFFIX",
     },
     "rules.tenancy.network.cases": {"Field": "PolicyTestBed"},
-    "rules.tenancy.network.connectivity_matrix": {"Seen": "ProbeResult", "owing": "enforcing_nodes"},
+    "rules.tenancy.network.connectivity_matrix": {
+        "Seen": "ProbeResult",
+        "owing": "enforcing_nodes",
+    },
     "rules.tenancy.network.convergence": {"patience_after": "probe_timeout_after"},
-    "rules.tenancy.network.dial": {"Eyes": "ConnectivityProber", "PATIENCE": "PROBE_TIMEOUT", "sort": "classify"},
+    "rules.tenancy.network.dial": {
+        "Eyes": "ConnectivityProber",
+        "PATIENCE": "PROBE_TIMEOUT",
+        "sort": "classify",
+    },
     "rules.tenancy.network.evaluate": {
         "blanket": "blanket_kind",
         "declared": "without_blanket_rules",
@@ -849,7 +941,9 @@ NAMES = {
         "unlift": "remove_allow_all",
         "ways_of": "pod_connections",
     },
-    "rules.tenancy.network.tenant_connections": {"NO_NETWORK_POLICY": "_compat.constants:NO_NETWORK_POLICY"},
+    "rules.tenancy.network.tenant_connections": {
+        "NO_NETWORK_POLICY": "_compat.constants:NO_NETWORK_POLICY"
+    },
     "rules.tenancy.network.timing": {
         "MOST": "MAX_TIMED_POLICIES",
         "Timed": "PolicyTiming",
@@ -894,8 +988,13 @@ NAMES = {
         "gateway_objects": "systems.gateway_api.route_apis:gateway_objects",
     },
     "rules.workloads.namespaces": {"SYSTEM": "_compat.constants:SYSTEM_NAMESPACES"},
-    "rules.workloads.results": {"RuleResult": "_compat.results:RuleResult", "report": "_compat.results:report"},
-    "rules.lint.rules": {name: f"_compat.check_tables:{name}" for name in ("AVAILABILITY", "SUITES", "TENANCY")},
+    "rules.workloads.results": {
+        "RuleResult": "_compat.results:RuleResult",
+        "report": "_compat.results:report",
+    },
+    "rules.lint.rules": {
+        name: f"_compat.check_tables:{name}" for name in ("AVAILABILITY", "SUITES", "TENANCY")
+    },
     "rules.permissions": {"READS": "_compat.check_tables:READS"},
     "rules.workloads.model": {
         "RuleResult": "_compat.results:RuleResult",
@@ -905,7 +1004,9 @@ NAMES = {
         "guards": "budget_selects",
         "serves": "rules.workloads.objects:is_serving",
     },
-    "rules.workloads.node_autoscalers": {"USUAL_ZONES": "systems.karpenter.node_autoscalers:USUAL_ZONES"},
+    "rules.workloads.node_autoscalers": {
+        "USUAL_ZONES": "systems.karpenter.node_autoscalers:USUAL_ZONES"
+    },
     "rules.workloads.node_lifecycle": {
         "JOINING_TAINTS": "_compat.system_constants:JOINING_TAINTS",
         "REMOVAL_TAINTS": "_compat.system_constants:REMOVAL_TAINTS",

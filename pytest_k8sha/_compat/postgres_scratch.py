@@ -56,21 +56,41 @@ class Scratch(DumpFiles):
         """Starts the server, loads the dump and returns the first errors. Raises `Inconclusive` if it cannot."""
         started = self._pod.run(_START, self._plan.database, timeout=120)
         if started.code:
-            raise Inconclusive(f"no server could be started for the dump: {started.stderr.strip()[-500:]}")
+            raise Inconclusive(
+                f"no server could be started for the dump: {started.stderr.strip()[-500:]}"
+            )
+
         loaded = self._pod.run(_LOAD, self._plan.database, path, timeout=self._plan.takes)
         if loaded.code == _UNKNOWN_FORMAT:
-            raise Inconclusive(f"{path} has an unknown format", remedy="use pg_dump's custom or plain format")
-        errors = [line for line in loaded.stderr.splitlines() if re.search("error:|gzip:", line, re.IGNORECASE)]
+            raise Inconclusive(
+                f"{path} has an unknown format", remedy="use pg_dump's custom or plain format"
+            )
+
+        errors = [
+            line
+            for line in loaded.stderr.splitlines()
+            if re.search("error:|gzip:", line, re.IGNORECASE)
+        ]
         return "; ".join(errors[:3])[:500]
 
     def sql(self) -> Psql:
         """Returns a session with the restored database, which the caller closes."""
-        pod, plan = self._pod, self._plan
-        return Psql(pod.client, pod.name, pod.namespace, database=plan.database, host=HOME, timeout=plan.takes)
+        pod = self._pod
+        plan = self._plan
+        return Psql(
+            pod.client,
+            pod.name,
+            pod.namespace,
+            database=plan.database,
+            host=HOME,
+            timeout=plan.takes,
+        )
 
 
 @contextmanager
-def running(cluster: Cluster, like: Object, container: str, claim: str, plan: ApplicationPlan) -> Iterator[Scratch]:
+def running(
+    cluster: Cluster, like: Object, container: str, claim: str, plan: ApplicationPlan
+) -> Iterator[Scratch]:
     """Runs the pod during the block, with the image and the security context of the pod ``like``."""
     with helper_pod.running(
         cluster, helper_pod.manifest(like, {DUMPS: claim}, container=container), plan.namespace

@@ -31,4 +31,6 @@ def user_of(finding: Offender) -> str:
 
 
 def autoscaler_of(finding: Offender) -> str:
-    return str(finding.find("HorizontalPodAutoscaler") or "") if finding.code == "single-replica" else ""
+    if finding.code != "single-replica":
+        return ""
+    return str(finding.find("HorizontalPodAutoscaler") or "")

@@ -35,13 +35,16 @@ class RuleResult(Finding, metaclass=_AnyFinding):
         code: str = "",
         **details: Any,
     ) -> None:
-        verdict = details.pop("verdict", Verdict.NOT_EVALUATED)  # `dataclasses.replace` passes the fields of `Finding`
+        # `dataclasses.replace` passes the fields of `Finding`.
+        verdict = details.pop("verdict", Verdict.NOT_EVALUATED)
         if ok is not None:
             verdict = Verdict.PASSED if ok else Verdict.FAILED
         elif open:
             verdict = Verdict.INCONCLUSIVE
+
         if field:
             details["location"] = Location(field)
+
         super().__init__(subject, verdict, seen, rule, remedy, name, cause, code=code, **details)
 
     def __eq__(self, other: object) -> bool:

@@ -20,7 +20,9 @@ from pytest_k8sha.systems.postgres.database import PostgresPlug
 from pytest_k8sha.systems.velero import RESTORE_LABELS
 from pytest_k8sha.systems.zalando_postgres.postgres_families import POSTGRES_FAMILIES as ZALANDO
 
-ADD_ONS = re.compile("|".join(("default", *COMMON_ADD_ON_NAMESPACES, *ADD_ON_NAMESPACES)).replace("*", ".*"))
+ADD_ONS = re.compile(
+    "|".join(("default", *COMMON_ADD_ON_NAMESPACES, *ADD_ON_NAMESPACES)).replace("*", ".*")
+)
 CONTROLLER_LABELS = custom_kinds.controller_labels()
 DRAINS = container_shutdown.drain_commands()
 EVERYBODY = SELF_REVIEWS.union(*(distribution.self_reviews for distribution in PUBLIC_BINDINGS))
@@ -37,7 +39,10 @@ REMOVAL_TAINTS = node_lifecycle.removal_taints()
 REVISION_LABELS = custom_kinds.revision_labels()
 SERVICES = (EKS, GKE, AKS)
 SERVING = tuple(suffix for supported in INGRESS_CONTROLLERS for suffix in supported.serves_secrets)
-TEMPORARY_LABELS = frozenset(label for operator in WORKLOAD_OPERATORS for label in operator.temporary_labels)
+TEMPORARY_LABELS = frozenset(
+    label for operator in WORKLOAD_OPERATORS for label in operator.temporary_labels
+)
 TRACKING = {
-    part: tuple(key for rule in DRIFT_RULES for key in getattr(rule, part)) for part in ("labels", "annotations")
+    part: tuple(key for rule in DRIFT_RULES for key in getattr(rule, part))
+    for part in ("labels", "annotations")
 }

@@ -98,7 +98,9 @@ def read_earlier_files(registry: ModuleType) -> None:
     def from_file(system: Any, name: str) -> list[Any]:
         module = f"{system.package}.{name}"
         try:
-            return list(getattr(import_module(module), name.upper())) if find_spec(module) else []
+            if not find_spec(module):
+                return []
+            return list(getattr(import_module(module), name.upper()))
         except Exception as error:
             raise registry.EnvironmentFailure(
                 f"cannot load {name.upper()} of the system {system.name}: {error}",
@@ -109,14 +111,18 @@ def read_earlier_files(registry: ModuleType) -> None:
     def provided_by(point: Any, system: Any) -> list[Any]:
         if point.name in POINTS:
             point = registry.ExtensionPoint(POINTS[point.name])
-        if point.name.partition(".")[0] not in registry.TYPE_NAMES:  # a point that a third party defines
+        # A point that a third party defines.
+        if point.name.partition(".")[0] not in registry.TYPE_NAMES:
             return from_file(system, point.name)
+
         items: list[Any] = declared(point, system)
         if system.built_in:
             return items
+
         names = [name for name, current in POINTS.items() if current == point.name]
         if not system.provides:
             return [item for name in names for item in from_file(system, name)]
+
         for name in names:
             if _is_undeclared(system, name, items):
                 raise registry.EnvironmentFailure(
@@ -135,6 +141,7 @@ def _is_undeclared(system: Any, name: str, declared: list[Any]) -> bool:
         return False
     if not declared:
         return True
+
     listed = getattr(import_module(f"{system.package}.{name}"), name.upper(), ())
     return any(item not in declared for item in listed)
 
@@ -155,6 +162,7 @@ def add_earlier_names(module: ModuleType, name: str) -> None:
             return _items(name)
         if attribute.isupper() and hasattr(package, attribute):
             return getattr(package, attribute)
+
         raise AttributeError(f"module {module.__name__!r} has no attribute {attribute!r}")
 
     vars(module).setdefault("__getattr__", resolve)
@@ -167,4 +175,8 @@ def _point_of(name: str) -> str:
 
 def _items(name: str) -> list[Any]:
     system = import_module(f"pytest_k8sha.{name.rpartition('.')[0]}").SYSTEM
-    return list(import_module("pytest_k8sha.core.registry").ExtensionPoint(_point_of(name)).provided_by(system))
+    return list(
+        import_module("pytest_k8sha.core.registry")
+        .ExtensionPoint(_point_of(name))
+        .provided_by(system)
+    )

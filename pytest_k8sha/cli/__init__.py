@@ -8,8 +8,10 @@ import signal
 
 def main() -> None:
     """The entry point of the command. Ends the process with the exit code of `pytest_k8sha.cli.app`."""
-    gc.set_threshold(150_000)  # imports and parsed documents create many objects, and hardly any cycles
-    signal.signal(signal.SIGCHLD, signal.SIG_DFL)  # if the caller ignores it, the exit codes of children are lost
+    # imports and parsed documents create many objects, and hardly any cycles.
+    gc.set_threshold(150_000)
+    # If the caller ignores it, the exit codes of children are lost.
+    signal.signal(signal.SIGCHLD, signal.SIG_DFL)
     from pytest_k8sha.cli import dataclass_methods
 
     dataclass_methods.defer()

@@ -25,7 +25,9 @@ LISTED = 200
 
 @click.command("accept")
 @click.argument("findings", nargs=-1, metavar="[PROBLEM|FINDING]…")
-@click.option("--until", metavar="DATE", help="The last day on which they are accepted, such as 2027-02-01.")
+@click.option(
+    "--until", metavar="DATE", help="The last day on which they are accepted, such as 2027-02-01."
+)
 @click.option("--reason", help="Why they are accepted.")
 @click.option("--owner", help="Who is responsible for them (default: the user of this machine).")
 @click.option(
@@ -42,7 +44,9 @@ LISTED = 200
     type=click.Path(path_type=Path, exists=True, allow_dash=True),
     help="Take the findings from `k8sha lint PATH` instead of a record. Repeatable.",
 )
-@click.option("--all-namespaces", is_flag=True, help="Accept a cause in all namespaces, with one exception.")
+@click.option(
+    "--all-namespaces", is_flag=True, help="Accept a cause in all namespaces, with one exception."
+)
 @options.exceptions
 @options.teams
 @options.as_json
@@ -77,16 +81,33 @@ def accept(
     from pytest_k8sha.reports.lint.problems import for_manifests
 
     if ((all_namespaces or manifests) and team) or (all_namespaces and namespace):
-        raise UsageError("--lint excludes --team, and --all-namespaces excludes --team and --namespace")
-    model = _linted(manifests, namespace) if manifests else teams.select(load(files(record)), team, namespace)
+        raise UsageError(
+            "--lint excludes --team, and --all-namespaces excludes --team and --namespace"
+        )
+
+    model = (
+        _linted(manifests, namespace)
+        if manifests
+        else teams.select(load(files(record)), team, namespace)
+    )
     damaged_records.warn(model.digests)
-    existing = options.read_exceptions(exceptions) if exceptions is None or exceptions.exists() else None
+    existing = (
+        options.read_exceptions(exceptions) if exceptions is None or exceptions.exists() else None
+    )
     if existing:
         apply(model, for_manifests(existing[1]) if manifests else existing[1])
     if not findings:
-        _list([o for o in (*offenders(model), *all_inconclusive_subjects(model)) if not o.accepted], as_json=as_json)
+        _list(
+            [o for o in (*offenders(model), *all_inconclusive_subjects(model)) if not o.accepted],
+            as_json=as_json,
+        )
         return
-    terms: dict[str, Any] = {"until": _date(until), "reason": _required("--reason", reason), "owner": owner or _user()}
+
+    terms: dict[str, Any] = {
+        "until": _date(until),
+        "reason": _required("--reason", reason),
+        "owner": owner or _user(),
+    }
     rules = []
     for reference in dict.fromkeys(findings):
         offender = _finding(reference, model)
@@ -94,14 +115,19 @@ def accept(
             rules.append(rule_for(offender, model, **terms))
         else:
             rules += _for_problems(reference, model, terms, all_namespaces=all_namespaces)
+
     path = exceptions or options.EXCEPTIONS
     add(path, rules)
     if as_json:
-        console.dump({"path": str(path), "accepted": [rule.model_dump(mode="json") for rule in rules]})
+        console.dump(
+            {"path": str(path), "accepted": [rule.model_dump(mode="json") for rule in rules]}
+        )
         return
+
     for rule in rules:
         later = ", also for objects that are created later" if rule.namespace else ""
         console.say(one_line(f"accepted until {rule.until}: {rule.label}{later}"))
+
     console.say(f"written to {path}")
 
 
@@ -122,12 +148,20 @@ def _finding(reference: str, model: ReportModel) -> Offender | None:
     matching = index(
         o
         for o in offenders(model)
-        if reference in {o.id, o.check, identify(o.check, o.cluster, o.name, o.cause)}  # its id without a cause code
+        # Its id without a cause code.
+        if reference in {o.id, o.check, identify(o.check, o.cluster, o.name, o.cause)}
     )
-    matching = matching or {o.id: o for o in all_inconclusive_subjects(model) if reference in {o.id, o.check}}
+    matching = matching or {
+        o.id: o for o in all_inconclusive_subjects(model) if reference in {o.id, o.check}
+    }
     if len(matching) > 1:
         ids = " ".join(list(matching)[:LISTED])
-        raise UsageError(f"the check has {len(matching)} findings", value=reference, remedy=f"name them by id: {ids}")
+        raise UsageError(
+            f"the check has {len(matching)} findings",
+            value=reference,
+            remedy=f"name them by id: {ids}",
+        )
+
     _require_subjects(reference, matching.values())
     return next(iter(matching.values()), None)
 
@@ -141,41 +175,59 @@ def _require_subjects(reference: str, findings: Iterable[Offender]) -> None:
         )
 
 
-def _for_problems(reference: str, model: ReportModel, terms: dict[str, Any], *, all_namespaces: bool) -> list[Rule]:
+def _for_problems(
+    reference: str, model: ReportModel, terms: dict[str, Any], *, all_namespaces: bool
+) -> list[Rule]:
     """Returns the exceptions for a problem or cause. Existing ones are renewed only if everything is accepted already,
     so that they keep their reasons."""
     from pytest_k8sha.reports.exceptions import rule_for_problems
     from pytest_k8sha.reports.problem_lookup import matching, unknown
     from pytest_k8sha.reports.problems import problems
 
-    everything, selection = problems(model), model.selection
+    everything = problems(model)
+    selection = model.selection
     groups: dict[tuple[str, ...], list[Problem]] = {}
     for problem in matching(reference, everything):
         is_cause = reference.lower() == problem.cause
         if is_cause and not selection.includes(problem.namespace, problem.team):
             continue  # a filtered report also has the problems of the whole cluster
+
         _require_subjects(reference, problem.findings)
-        is_namespace = is_cause and problem.namespace and not selection.teams  # teams can share a namespace
+        # teams can share a namespace.
+        is_namespace = is_cause and problem.namespace and not selection.teams
         scope = ("namespace", problem.namespace) if is_namespace else ("object", problem.object)
         scope = ("namespace", "*") if is_cause and all_namespaces else scope
         groups.setdefault((problem.cause, problem.cluster, *scope), []).append(problem)
+
     if not groups:
         where = f" in {selection}" if selection else ""
-        raise unknown(reference, everything, kind=f"the record has no such finding or problem{where}")
-    groups = {key: group for key, group in groups.items() if not all(p.accepted for p in group)} or groups
-    return [rule_for_problems(group, **{key: value}, **terms) for (*_, key, value), group in groups.items()]
+        raise unknown(
+            reference, everything, kind=f"the record has no such finding or problem{where}"
+        )
+
+    groups = {
+        key: group for key, group in groups.items() if not all(p.accepted for p in group)
+    } or groups
+    return [
+        rule_for_problems(group, **{key: value}, **terms)
+        for (*_, key, value), group in groups.items()
+    ]
 
 
 def _list(findings: list[Offender], *, as_json: bool) -> None:
     from pytest_k8sha.reports.findings import index
     from pytest_k8sha.reports.model import severity_rank
 
-    findings = sorted(index(findings).values(), key=lambda o: (-severity_rank(o.severity), o.check, o.cluster))
+    findings = sorted(
+        index(findings).values(), key=lambda o: (-severity_rank(o.severity), o.check, o.cluster)
+    )
     if as_json:
         console.dump([asdict(offender) for offender in findings])
         return
+
     for offender in findings:
         console.say(f"{offender.id}  {offender.severity or 'unrated':<8}  {_text(offender)}")
+
     if not findings:
         console.say("the record has no unaccepted findings")
 
@@ -196,15 +248,20 @@ def _date(text: str | None) -> date:
         day = date.fromisoformat(_required("--until", text))
     except ValueError as error:
         raise UsageError("--until takes a date", value=text, allowed=["2027-02-01"]) from error
+
     today = clock.wall().date()
     if day < today:
-        raise UsageError("--until is in the past", value=text, remedy=f"name {today} or a later day")
+        raise UsageError(
+            "--until is in the past", value=text, remedy=f"name {today} or a later day"
+        )
     return day
 
 
 def _required(option: str, value: str | None) -> str:
     if not value or not value.strip():
-        raise UsageError(f"an exception needs {option}", remedy="k8sha accept FINDING --until DATE --reason TEXT")
+        raise UsageError(
+            f"an exception needs {option}", remedy="k8sha accept FINDING --until DATE --reason TEXT"
+        )
     return value.strip()
 
 

@@ -125,14 +125,18 @@ class App(click.Group):
         """Writes the examples and the commands."""
         with formatter.section("Examples"):
             formatter.write_dl(list(EXAMPLES.items()), col_max=40)
+
         formatter.write_paragraph()
         width = max(len(names) for rows in GROUPS.values() for names in rows)
         for heading, rows in GROUPS.items():
             formatter.write_heading(heading)
             with formatter.indentation():
                 formatter.write_dl([(names.ljust(width), text) for names, text in rows.items()])
+
         formatter.write_paragraph()
-        formatter.write_text("`k8sha COMMAND --help` describes a command. `--version` prints the version.")
+        formatter.write_text(
+            "`k8sha COMMAND --help` describes a command. `--version` prints the version."
+        )
 
     def invoke(self, ctx: click.Context) -> Any:
         """Runs the command; an error becomes one message and its exit code, a traceback only with ``--debug``."""
@@ -140,7 +144,13 @@ class App(click.Group):
             return super().invoke(ctx)
         except K8shaError as error:
             _fail(ctx, error, str(error), error.exit_code)
-        except (click.ClickException, click.exceptions.Exit, click.Abort, KeyboardInterrupt, BrokenPipeError):
+        except (
+            click.ClickException,
+            click.exceptions.Exit,
+            click.Abort,
+            KeyboardInterrupt,
+            BrokenPipeError,
+        ):
             raise
         except Exception as error:  # noqa: BLE001 - the top-level error handler
             _fail(ctx, error, describe(error), K8shaError.exit_code)
@@ -149,6 +159,7 @@ class App(click.Group):
         """Runs the command line of this process and ends it."""
         if isinstance(sys.stdout, io.TextIOWrapper):
             sys.stdout.reconfigure(errors="replace")  # the locale may not support every character
+
         try:
             code = self.main(prog_name="k8sha", standalone_mode=False)
         except click.ClickException as error:
@@ -160,6 +171,7 @@ class App(click.Group):
         except BrokenPipeError:  # the reader, such as `head`, closed the pipe
             sys.stderr.close()
             code = 0
+
         sys.exit(code if isinstance(code, int) else 0)
 
 
@@ -170,13 +182,17 @@ def _fail(ctx: click.Context, error: Exception, message: str, code: int) -> NoRe
         traceback.print_exception(error)
     else:
         click.echo(printable(f"k8sha: {message}"), err=True)
+
     if ctx.meta.get(JSON):
         document = {"error": {"kind": type(error).__name__, "message": message, "exit_code": code}}
         click.echo(printable_json(json.dumps(document)))
+
     ctx.exit(code)
 
 
-@click.group(cls=App, context_settings={"help_option_names": ["-h", "--help"], "max_content_width": 110})
+@click.group(
+    cls=App, context_settings={"help_option_names": ["-h", "--help"], "max_content_width": 110}
+)
 @click.version_option(__version__, message="%(prog)s %(version)s")
 def app() -> None:
     """Verify on real Kubernetes clusters that tenants are isolated, services stay up during faults, failover works and

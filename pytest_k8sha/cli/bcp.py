@@ -39,12 +39,16 @@ _records = click.option(
 )
 
 
-def _load(paths: Sequence[Path], records: Sequence[Path], today: datetime | None) -> tuple[Files, History, date]:
+def _load(
+    paths: Sequence[Path], records: Sequence[Path], today: datetime | None
+) -> tuple[Files, History, date]:
     from pytest_k8sha.disaster_recovery.continuity import files, review
 
-    day, opened = (today or clock.wall()).date(), files.load(paths or [Path()])
+    day = (today or clock.wall()).date()
+    opened = files.load(paths or [Path()])
     for problem in review.unread(opened):
         console.note(one_line(f"note: {problem}"))
+
     return opened, _history(records, day, opened.checks), day
 
 
@@ -66,7 +70,9 @@ def bcp() -> None:
 @_paths
 @_today
 @_records
-@click.option("--fix", is_flag=True, help="Write the computed values into the `metrics` of the improvements.")
+@click.option(
+    "--fix", is_flag=True, help="Write the computed values into the `metrics` of the improvements."
+)
 @options.as_json
 @options.debug
 @click.pass_context
@@ -94,21 +100,39 @@ def check(
     opened, history, day = _load(paths, records, today)
     fixed = []
     if fix:
-        fixed = [change for entry in opened.trackings for change in metrics.correct(entry.document, entry.content)]
+        fixed = [
+            change
+            for entry in opened.trackings
+            for change in metrics.correct(entry.document, entry.content)
+        ]
         opened = files.load(paths or [Path()])
-    findings, notes = review.contradictions(opened, day, history.drills), review.unknown_recoveries(opened)
+
+    findings = review.contradictions(opened, day, history.drills)
+    notes = review.unknown_recoveries(opened)
     (findings if records else notes).extend(review.unproved(opened, history))
     is_empty = not (findings or opened.incidents or any(opened.counts.values()))
     if as_json:
         groups = {"findings": findings, "notes": notes, "fixed": fixed}
-        console.dump({name: [asdict(problem) for problem in problems] for name, problems in groups.items()})
+        console.dump(
+            {name: [asdict(problem) for problem in problems] for name, problems in groups.items()}
+        )
     else:
-        for line in (*(f"fixed: {change}" for change in fixed), *findings, *(f"note: {note}" for note in notes)):
+        for line in (
+            *(f"fixed: {change}" for change in fixed),
+            *findings,
+            *(f"note: {note}" for note in notes),
+        ):
             console.say(one_line(line))
+
         services, drills, entries = (plural(count, name) for name, count in opened.counts.items())
-        console.say(f"{plural(len(findings), 'finding')} as of {day} in {services}, {drills} and {entries}")
+        console.say(
+            f"{plural(len(findings), 'finding')} as of {day} in {services}, {drills} and {entries}"
+        )
         if is_empty:
-            console.say("nothing was checked: the files have no service, drill, improvement or incident")
+            console.say(
+                "nothing was checked: the files have no service, drill, improvement or incident"
+            )
+
     ctx.exit(5 if is_empty else int(bool(findings)))
 
 
@@ -140,9 +164,18 @@ def update(paths: tuple[Path, ...], *, records: tuple[Path, ...]) -> None:
     show_default=True,
     help="The folder for the pages.",
 )
-@click.option("--pdf", is_flag=True, help="Also print all pages into plan.pdf; needs Chromium or Chrome.")
+@click.option(
+    "--pdf", is_flag=True, help="Also print all pages into plan.pdf; needs Chromium or Chrome."
+)
 @options.debug
-def render(paths: tuple[Path, ...], *, today: datetime | None, records: tuple[Path, ...], out: Path, pdf: bool) -> None:
+def render(
+    paths: tuple[Path, ...],
+    *,
+    today: datetime | None,
+    records: tuple[Path, ...],
+    out: Path,
+    pdf: bool,
+) -> None:
     """Write the continuity plan, a runbook for each service, and the page of incidents and improvements.
 
     Each page is written as Markdown and as HTML, from the files and the measurements of the drills.
@@ -153,10 +186,12 @@ def render(paths: tuple[Path, ...], *, today: datetime | None, records: tuple[Pa
     documents = binder.documents(with_pdf=pdf)
     for name, content in documents.items():
         _write(out / name, content)
+
     console.say(binder.headline)
     for name in documents:
         if not name.endswith(".md"):
             console.say(str(out / name))
+
     for path in sorted(out.iterdir()):
         if path.name not in documents and path.name.startswith(("runbook-", "plan.")):
             console.note(f"note: {path} was not regenerated, and may be out of date")
@@ -166,8 +201,17 @@ def render(paths: tuple[Path, ...], *, today: datetime | None, records: tuple[Pa
 @_paths
 @_today
 @_records
-@click.option("--year", type=click.IntRange(1970, 9998), metavar="YEAR", help="The year to show (default: this one).")
-@click.option("--ics", type=click.Path(path_type=Path, dir_okay=False), help="Also write the drills as iCalendar.")
+@click.option(
+    "--year",
+    type=click.IntRange(1970, 9998),
+    metavar="YEAR",
+    help="The year to show (default: this one).",
+)
+@click.option(
+    "--ics",
+    type=click.Path(path_type=Path, dir_okay=False),
+    help="Also write the drills as iCalendar.",
+)
 @click.option(
     "--notify",
     multiple=True,
@@ -201,7 +245,10 @@ def calendar(
     opened, history, day = _load(paths, records, today)
     entries = occurrences(opened.drills, history.drills, day, year)
     drills = [entry.drill for entry in entries if entry.status == "overdue"]
-    late_drills = [_overdue(f"drill {drill.name}", drill.date, ", ".join(drill.participants)) for drill in drills]
+    late_drills = [
+        _overdue(f"drill {drill.name}", drill.date, ", ".join(drill.participants))
+        for drill in drills
+    ]
     late_improvements = [
         _overdue(f"{entry.id} ({entry.title})", entry.estimated_completion, entry.assignee)
         for entry in opened.improvements
@@ -211,17 +258,23 @@ def calendar(
     if ics and entries:
         _write(ics, as_icalendar(entries))
     if as_json:
-        console.dump({"as_of": day, "drills": [entry.as_dict() for entry in entries], "overdue": overdue})
+        console.dump(
+            {"as_of": day, "drills": [entry.as_dict() for entry in entries], "overdue": overdue}
+        )
     else:
         _show(entries, opened, day, year)
         for line in late_improvements:
             console.say(line)
+
     if overdue:
         title = f"k8sha: overdue drills: {len(late_drills)}, overdue improvements: {len(late_improvements)}"
-        for outcome in delivery.send(recipients, delivery.Notification("overdue", title, "\n".join(overdue))):
+        for outcome in delivery.send(
+            recipients, delivery.Notification("overdue", title, "\n".join(overdue))
+        ):
             console.note(str(outcome))
     if overdue:
         ctx.exit(1)
+
     ctx.exit(0 if entries else NOTHING_EVALUATED)
 
 
@@ -232,17 +285,33 @@ def _overdue(subject: str, due: date | None, owner: str) -> str:
 def _show(entries: Sequence[Occurrence], opened: Files, day: date, year: int | None) -> None:
     if not entries:
         years = sorted({f"--year {drill.date.year}" for drill in opened.drills})
-        hint = f"try {' or '.join(years)}" if years else "no file has `annual_drills` (see `k8sha schema schedule`)"
+        hint = (
+            f"try {' or '.join(years)}"
+            if years
+            else "no file has `annual_drills` (see `k8sha schema schedule`)"
+        )
         console.say(f"{year or day.year} has no drill; {hint}")
         return
-    rows = [(entry.drill.date, entry.drill.name, entry.drill.type, entry.status, entry.result) for entry in entries]
-    console.table(("date", "drill", "type", "status", "result"), (list(map(one_line, row)) for row in rows))
+
+    rows = [
+        (entry.drill.date, entry.drill.name, entry.drill.type, entry.status, entry.result)
+        for entry in entries
+    ]
+    console.table(
+        ("date", "drill", "type", "status", "result"), (list(map(one_line, row)) for row in rows)
+    )
     counts = Counter(entry.status for entry in entries)
-    console.say(f"as of {day}: {', '.join(f'{count} {status}' for status, count in counts.items())}")
+    console.say(
+        f"as of {day}: {', '.join(f'{count} {status}' for status, count in counts.items())}"
+    )
     if counts["unscheduled"] and (counts["due"] or counts["overdue"]):
-        console.note("note: a run counts for the schedule entry whose `name` or `drill_name` is the drill's name")
+        console.note(
+            "note: a run counts for the schedule entry whose `name` or `drill_name` is the drill's name"
+        )
     elif counts["overdue"] and not any(entry.runs for entry in entries):
-        console.note("note: no record of these drills was read; --records names the folder of the records")
+        console.note(
+            "note: no record of these drills was read; --records names the folder of the records"
+        )
 
 
 def _write(path: Path, content: str | bytes) -> None:

@@ -28,7 +28,9 @@ def catalog(folders: tuple[Path, ...], *, markdown: bool, as_json: bool) -> None
     """List every check of the suites in FOLDERS (default: the bundled suites)."""
     stored = None if folders else index()
     rows = described(
-        Catalogue({**bundled_checks()}, stored["places"], mutants=stored["mutants"]) if stored else read(folders)
+        Catalogue({**bundled_checks()}, stored["places"], mutants=stored["mutants"])
+        if stored
+        else read(folders)
     )
     if as_json:
         console.dump(rows)
@@ -38,7 +40,14 @@ def catalog(folders: tuple[Path, ...], *, markdown: bool, as_json: bool) -> None
         console.table(
             ["id", "severity", "impact", "promise", "requires", "mutants"],
             [
-                [r["id"], r["severity"], r["impact"], r["title"], " ".join(r["requires"]), len(r["mutants"])]
+                [
+                    r["id"],
+                    r["severity"],
+                    r["impact"],
+                    r["title"],
+                    " ".join(r["requires"]),
+                    len(r["mutants"]),
+                ]
                 for r in rows
             ],
         )
@@ -47,7 +56,10 @@ def catalog(folders: tuple[Path, ...], *, markdown: bool, as_json: bool) -> None
 
 def index() -> dict[str, Any] | None:
     """Returns the content of `INDEX`, or None if a third-party system can add to it."""
-    return None if has_third_party_systems() else json.loads(INDEX.read_bytes())
+    if has_third_party_systems():
+        return None
+    index: dict[str, Any] = json.loads(INDEX.read_bytes())
+    return index
 
 
 def read(folders: tuple[Path, ...] = ()) -> Catalogue:
@@ -57,9 +69,13 @@ def read(folders: tuple[Path, ...] = ()) -> Catalogue:
 
     catalogue = Catalogue.of(folders or [bundled("suites")])
     named = [*mutants(bundled("fixtures")).items()]
-    named += [(name, mutant.checks) for system in systems() for name, mutant in of_system(system).items()]
-    pairs = {(name, check) for name, checks in named for check in checks}  # a moved mutant also has its old path
-    for name, check in sorted(pairs, key=lambda pair: f"{pair[0]}.yaml".split("/")):  # in the order of their files
+    named += [
+        (name, mutant.checks) for system in systems() for name, mutant in of_system(system).items()
+    ]
+    # A moved mutant also has its old path.
+    pairs = {(name, check) for name, checks in named for check in checks}
+    # In the order of their files.
+    for name, check in sorted(pairs, key=lambda pair: f"{pair[0]}.yaml".split("/")):
         catalogue.mutants.setdefault(check, []).append(name)
     return catalogue
 
@@ -73,7 +89,9 @@ def mutants(fixtures: Path) -> dict[str, list[str]]:
     for path in sorted(root.rglob("*.yaml")):
         data = yaml_io.load(path.read_text())
         if isinstance(data, dict) and isinstance(data.get("checks"), list):
-            checks_by_mutant[path.relative_to(root).with_suffix("").as_posix()] = list(map(str, data["checks"]))
+            checks_by_mutant[path.relative_to(root).with_suffix("").as_posix()] = list(
+                map(str, data["checks"])
+            )
     return checks_by_mutant
 
 
@@ -81,7 +99,11 @@ def described(catalogue: Catalogue) -> list[dict[str, Any]]:
     """Returns one mapping per check, sorted by suite and id."""
     specs = sorted(catalogue.checks.values(), key=lambda spec: (spec.suite, spec.id))
     return [
-        {**spec.as_dict(), "file": catalogue.places[spec.id], "mutants": catalogue.mutants.get(spec.id, [])}
+        {
+            **spec.as_dict(),
+            "file": catalogue.places[spec.id],
+            "mutants": catalogue.mutants.get(spec.id, []),
+        }
         for spec in specs
     ]
 

@@ -22,7 +22,9 @@ def chaos() -> None:
 
 @chaos.command("lint")
 @click.argument("paths", nargs=-1, required=True, metavar="FILE…", type=click.Path(path_type=Path))
-@click.option("--sarif", is_flag=True, help="Print SARIF 2.1.0, and nothing else, to the standard output.")
+@click.option(
+    "--sarif", is_flag=True, help="Print SARIF 2.1.0, and nothing else, to the standard output."
+)
 @click.option("--fix", is_flag=True, help="Apply automatic fixes to the files.")
 @click.option("--strict", is_flag=True, help="Treat every warning as an error.")
 @click.option(
@@ -54,7 +56,10 @@ def lint(
     from pytest_k8sha.rules.lint.engine import output
 
     if sarif and as_json:
-        raise UsageError("the standard output is JSON or SARIF, not both", remedy="pass either --json or --sarif")
+        raise UsageError(
+            "the standard output is JSON or SARIF, not both", remedy="pass either --json or --sarif"
+        )
+
     bundle = _bundle(schemas)
     files = linter.files(paths)
     fixed = [finding for path in files for finding in fix_file(path, bundle)] if fix else []
@@ -68,6 +73,7 @@ def lint(
             console.say(line)
         if not result.objects:
             console.say("nothing was checked: the files contain no experiment")
+
     ctx.exit(result.exit_code)
 
 
@@ -86,7 +92,9 @@ def rules(*, markdown: bool, as_json: bool) -> None:
     elif markdown:
         console.say(catalogue.markdown().rstrip())
     else:
-        rows = [[rule.id, rule.severity, rule.title, "yes" if rule.fix else ""] for rule in all_rules]
+        rows = [
+            [rule.id, rule.severity, rule.title, "yes" if rule.fix else ""] for rule in all_rules
+        ]
         console.table(["id", "severity", "problem", "--fix"], rows)
         console.say(f"{len(all_rules)} rules")
 

@@ -27,19 +27,32 @@ if TYPE_CHECKING:
 @click.argument("paths", nargs=-1, required=True, metavar="FILE…", type=click.Path(path_type=Path))
 @options.clusters
 @click.option(
-    "--probe", "url", metavar="URL", help="The service to probe during the experiments: http(s)://…, tcp://…, dns://…."
+    "--probe",
+    "url",
+    metavar="URL",
+    help="The service to probe during the experiments: http(s)://…, tcp://…, dns://….",
 )
-@click.option("--rate", type=float, default=20.0, show_default=True, help="Probe requests per second.")
 @click.option(
-    "--timeout", type=float, default=1.0, show_default=True, help="The timeout of a probe request, in seconds."
+    "--rate", type=float, default=20.0, show_default=True, help="Probe requests per second."
 )
-@click.option("--objective", help="The service level objective, such as 'downtime <= 5s, error_rate < 1%'.")
+@click.option(
+    "--timeout",
+    type=float,
+    default=1.0,
+    show_default=True,
+    help="The timeout of a probe request, in seconds.",
+)
+@click.option(
+    "--objective", help="The service level objective, such as 'downtime <= 5s, error_rate < 1%'."
+)
 @click.option(
     "--abort-if",
     metavar="CONDITION",
     help="Abort the experiment on this condition, such as 'error_rate > 20% over 10s'.",
 )
-@click.option("--control", is_flag=True, help="First probe the service without a fault, and compare.")
+@click.option(
+    "--control", is_flag=True, help="First probe the service without a fault, and compare."
+)
 @options.as_json
 @options.debug
 @click.pass_context
@@ -74,7 +87,9 @@ def run(
     experiments = files.load(paths)
     abort = Abort.parse(abort_if) if abort_if else None
     if not url and (abort or objective or control):
-        raise UsageError("--objective, --abort-if and --control need a probe", remedy="give --probe URL")
+        raise UsageError(
+            "--objective, --abort-if and --control need a probe", remedy="give --probe URL"
+        )
     if url:
         _probe(url, rate, timeout, objective)  # validate before a cluster is created
     if abort:
@@ -82,28 +97,46 @@ def run(
     if not cluster and fleet is None:
         problem = "faults need a cluster that is named explicitly"
         raise UsageError(problem, remedy="--cluster NAME=context:…,ceiling=disrupt")
-    judge, manual_abort, data = Judge(), ManualAbort(), dict[str, Any]()
+
+    judge = Judge()
+    manual_abort = ManualAbort()
+    data = dict[str, Any]()
     error: K8shaError | None = None
-    with Interruption() as interruption, _cluster(cluster, fleet, interruption) as (target_cluster, journal):
+    with (
+        Interruption() as interruption,
+        _cluster(cluster, fleet, interruption) as (target_cluster, journal),
+    ):
         with ExitStack() as stack:
-            probe = stack.enter_context(_probe(url, rate, timeout, objective, journal)) if url else None
+            probe = (
+                stack.enter_context(_probe(url, rate, timeout, objective, journal)) if url else None
+            )
             try:
-                data = _run(target_cluster, experiments, abort, manual_abort, probe, judge, control=control)
+                data = _run(
+                    target_cluster, experiments, abort, manual_abort, probe, judge, control=control
+                )
             except NotRecovered as stopped:
                 error = stopped
             except (UsageError, EnvironmentFailure):
                 raise
             except K8shaError as stopped:
                 error = stopped
+
             if probe is not None:
                 data["probe"] = f"{probe.target.name}: {chaos_view.figures(probe)}"
+
         # Print before the teardown, which may fail if a fault could not be undone.
         verdict, reason = judge.conclude(error)
-        summary = {"verdict": str(verdict), "reason": reason, "findings": [f.as_dict() for f in judge.findings], **data}
+        summary = {
+            "verdict": str(verdict),
+            "reason": reason,
+            "findings": [f.as_dict() for f in judge.findings],
+            **data,
+        }
         if as_json:
             console.dump(summary | {"timelines": judge.timelines, "tables": judge.tables})
         else:
             _show(summary)
+
     ctx.exit(0 if verdict is Verdict.PASSED else 1)
 
 
@@ -123,6 +156,7 @@ def _run(
     with View(cluster.name, orders, probe, manual_abort) as view:
         trial = Trial(cluster, orders, abort, hand=manual_abort.look, tell=view.tell)
         comparison = trial.judged(probe, judge, compare=control, say=view.say)
+
     return {"comparison": comparison} if comparison else {}
 
 
@@ -132,7 +166,9 @@ def _note(text: str) -> None:
         console.note(text)
 
 
-def _probe(url: str, rate: float, timeout: float, objective: str | None, journal: Journal | None = None) -> Probe:
+def _probe(
+    url: str, rate: float, timeout: float, objective: str | None, journal: Journal | None = None
+) -> Probe:
     from pytest_k8sha.faults.probes.availability import availability
 
     return availability(url, rate=rate, timeout=timeout, objective=objective, journal=journal)
@@ -150,10 +186,14 @@ def _cluster(
     from pytest_k8sha.clusters.run import RunFolder
     from pytest_k8sha.suites.undo_handlers import WAYS
 
-    settings, registry = Settings.from_environment(), Registry()
+    settings = Settings.from_environment()
+    registry = Registry()
     spec = options.read_fleet(cluster, fleet, registry)
     if len(spec.clusters) != 1:
-        raise UsageError("an experiment runs on exactly one cluster", value=", ".join(spec.clusters))
+        raise UsageError(
+            "an experiment runs on exactly one cluster", value=", ".join(spec.clusters)
+        )
+
     provisioner = ClusterProvisioner(settings, registry, _note)
     folder = RunFolder.create(settings)
     remains: list[str] = []
@@ -163,20 +203,30 @@ def _cluster(
     finally:
         interruption.hold()
         remains += sweep(folder.path, settings, registry, lambda _: None, ways=WAYS).remains
-        remains += [f"{item.what} on {item.cluster}: {item.problem}" for item in provisioner.dismiss(folder)]
+        remains += [
+            f"{item.what} on {item.cluster}: {item.problem}" for item in provisioner.dismiss(folder)
+        ]
         folder.close(clean=not remains)
         for text in remains:
             _note(f"remains: {text}")
+
     if remains:
-        raise EnvironmentFailure("not everything could be undone", value="; ".join(remains), remedy="k8sha recover")
+        raise EnvironmentFailure(
+            "not everything could be undone", value="; ".join(remains), remedy="k8sha recover"
+        )
 
 
 def _show(summary: dict[str, Any]) -> None:
     for finding in summary["findings"]:
         console.say(f"{finding['verdict']}: {finding['subject']}: {finding['seen']}")
+
     if summary.get("probe"):
         console.say(summary["probe"])
     if summary.get("comparison"):
-        rows = [[name, values["control"], values["fault"]] for name, values in summary["comparison"].items()]
+        rows = [
+            [name, values["control"], values["fault"]]
+            for name, values in summary["comparison"].items()
+        ]
         console.table(["metric", "without a fault", "with the fault"], rows)
+
     console.say(f"{summary['verdict']}: {summary['reason']}")

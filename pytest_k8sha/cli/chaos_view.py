@@ -28,14 +28,20 @@ KEY = "a"
 COLUMNS, SECOND = 60, 1.0
 """The number of columns of the sparkline, and the seconds per column."""
 BARS = "▁▂▃▄▅▆▇█"
-DOWN, NONE = "!", "."
+DOWN = "!"
+NONE = "."
 
 
 class View:
     """The view, as a context manager. The abort key triggers ``hand``."""
 
-    def __init__(self, cluster: str, orders: Sequence[ExperimentSpec], probe: Probe | None, hand: ManualAbort) -> None:
-        self._cluster, self._orders, self._probe, self._manual_abort = cluster, orders, probe, hand
+    def __init__(
+        self, cluster: str, orders: Sequence[ExperimentSpec], probe: Probe | None, hand: ManualAbort
+    ) -> None:
+        self._cluster = cluster
+        self._orders = orders
+        self._probe = probe
+        self._manual_abort = hand
         self._phases: list[tuple[ExperimentSpec, Phase]] = []
         self._since = clock.Deadline(0)
         """The time since the last phase began."""
@@ -50,13 +56,20 @@ class View:
                 from rich.live import Live
 
                 terminal = Console(stderr=True, highlight=False)
-                stack.enter_context(Live(get_renderable=self.render, console=terminal, refresh_per_second=4))
+                stack.enter_context(
+                    Live(get_renderable=self.render, console=terminal, refresh_per_second=4)
+                )
                 if sys.stdin.isatty():
                     stack.enter_context(listening(self._manual_abort))
             self._stack = stack.pop_all()
         return self
 
-    def __exit__(self, kind: type[BaseException] | None, error: BaseException | None, tb: TracebackType | None) -> None:
+    def __exit__(
+        self,
+        kind: type[BaseException] | None,
+        error: BaseException | None,
+        tb: TracebackType | None,
+    ) -> None:
         self._stack.close()
 
     def say(self, text: str) -> None:
@@ -71,8 +84,11 @@ class View:
             self._phases.append((order, phase))
             self._since = clock.Deadline(0)
             self._message = ""
+
         if not self._is_terminal:
-            status = "…" if phase.ended is None else f"{'done' if phase.ok else 'failed'}: {phase.said}"
+            status = (
+                "…" if phase.ended is None else f"{'done' if phase.ok else 'failed'}: {phase.said}"
+            )
             console.note(f"{order.name}: {phase.name} {status}")
 
     def render(self) -> RenderableType:
@@ -85,17 +101,31 @@ class View:
         table = Table(box=None, pad_edge=False)
         for column in ("experiment", "phase", "", "seconds", "seen"):
             table.add_column(column, overflow="fold")
+
         for order, phase in self._phases[-12:]:
             mark = {True: "✓", False: "✗", None: "…"}[phase.ok]
             duration = self._since.spent if phase.ended is None else phase.ended - phase.began
-            note = f"of {order.spec.hold:g} s" if phase.name == "hold" and phase.ended is None else phase.said
-            table.add_row(*(Text(cell) for cell in (order.name, phase.name, mark, f"{duration:.1f}", note)))
+            note = (
+                f"of {order.spec.hold:g} s"
+                if phase.name == "hold" and phase.ended is None
+                else phase.said
+            )
+            table.add_row(
+                *(Text(cell) for cell in (order.name, phase.name, mark, f"{duration:.1f}", note))
+            )
+
         lines: list[RenderableType] = [Text(f"{self._cluster}: {names}", style="bold"), table]
         lines += [Text(line) for line in self._probe_lines()]
         if self._message:
             lines.append(Text(self._message))
+
         aborting = self._manual_abort.pressed.is_set()
-        lines.append(Text("aborting: undoing the fault" if aborting else f"{KEY} aborts and undoes the fault", "dim"))
+        lines.append(
+            Text(
+                "aborting: undoing the fault" if aborting else f"{KEY} aborts and undoes the fault",
+                "dim",
+            )
+        )
         return Group(*lines)
 
     def _probe_lines(self) -> list[str]:
@@ -122,7 +152,10 @@ def sparkline(samples: Sequence[Sample], now: float) -> str:
         index = COLUMNS - 1 - int((now - (sample.sent or sample.scheduled)) / SECOND)
         if 0 <= index < COLUMNS and sample.sent:
             columns[index].append(sample)
-    slowest = max((s.done - s.sent for column in columns for s in column if s.ok), default=0.0) or 1.0
+
+    slowest = (
+        max((s.done - s.sent for column in columns for s in column if s.ok), default=0.0) or 1.0
+    )
     marks = []
     for column in columns:
         if not column:
@@ -139,6 +172,7 @@ def budget_left(probe: Probe) -> str:
     """Returns the remaining error budget, by the worse bound of each metric. Empty without an objective."""
     if probe.objective is None:
         return ""
+
     outage = probe.outage()
     parts = [
         f"{clause.figure} left {max(0.0, clause.limit - outage.figure(clause).hi):.1f} s"
@@ -156,7 +190,8 @@ def listening(hand: ManualAbort) -> Iterator[None]:
     import termios
     import tty
 
-    file, stopped = sys.stdin.fileno(), threading.Event()
+    file = sys.stdin.fileno()
+    stopped = threading.Event()
     before = termios.tcgetattr(file)
 
     def listen() -> None:

@@ -19,8 +19,17 @@ from pytest_k8sha.whatif.selection import WhatIf
 @click.command("check")
 @options.contexts
 @options.clusters
-@click.option("--skip", multiple=True, metavar="ID[,ID]", help="A check to skip. AVL-WIF is the rehearsal. Repeatable.")
-@click.option("--no-rehearse-patches", is_flag=True, help="Show the patches without trying them on a copy. Faster.")
+@click.option(
+    "--skip",
+    multiple=True,
+    metavar="ID[,ID]",
+    help="A check to skip. AVL-WIF is the rehearsal. Repeatable.",
+)
+@click.option(
+    "--no-rehearse-patches",
+    is_flag=True,
+    help="Show the patches without trying them on a copy. Faster.",
+)
 @options.teams
 @options.team_label
 @options.check_registry
@@ -44,11 +53,18 @@ def check(
     if (cluster or fleet) and (contexts or kubeconfig):
         problem = "--context and --kubeconfig exclude --cluster and --fleet"
         raise UsageError(problem, remedy="use --cluster NAME=context:CONTEXT,kubeconfig=FILE")
+
     selection = select([], skip=options.split(skip))
     if not (cluster or fleet):
         cluster = _clusters(contexts, kubeconfig)
-    plugin_options = [*WhatIf().pytest_options, *([] if no_rehearse_patches else ["--k8sha-rehearse-patches"])]
-    request = RunRequest(cluster=cluster, fleet=fleet, impact="observe", plugin_options=plugin_options, **values)
+
+    plugin_options = [
+        *WhatIf().pytest_options,
+        *([] if no_rehearse_patches else ["--k8sha-rehearse-patches"]),
+    ]
+    request = RunRequest(
+        cluster=cluster, fleet=fleet, impact="observe", plugin_options=plugin_options, **values
+    )
     sys.exit(request.execute(selection)[0])
 
 
@@ -60,15 +76,28 @@ def _clusters(contexts: tuple[str, ...], file: Path | None) -> tuple[str, ...]:
     for context in [kubeconfig.load(file, name).name for name in dict.fromkeys(contexts or [""])]:
         name = cluster_name(context)
         if name in values or "," in f"{context}{file}":
-            problem = f"two contexts would be called {name}" if name in values else "a name or path has a comma"
-            raise UsageError(problem, value=context, remedy="list the clusters in a fleet file, and use --fleet")
-        values[name] = f"{name}=context:{context}" + (f",kubeconfig={file.absolute()}" if file else "")
-        console.note(f"checking the context {context}{'' if name == context else f' as {name}'}, read-only")
+            problem = (
+                f"two contexts would be called {name}"
+                if name in values
+                else "a name or path has a comma"
+            )
+            raise UsageError(
+                problem, value=context, remedy="list the clusters in a fleet file, and use --fleet"
+            )
+
+        values[name] = f"{name}=context:{context}" + (
+            f",kubeconfig={file.absolute()}" if file else ""
+        )
+        console.note(
+            f"checking the context {context}{'' if name == context else f' as {name}'}, read-only"
+        )
     return tuple(values.values())
 
 
 def cluster_name(context: str) -> str:
     """Returns a valid name for reports and exceptions. Drops the account, region or user that providers put first."""
-    last = context.rpartition("_")[2] if context.startswith("gke_") else re.split("[/@]", context)[-1]
+    last = (
+        context.rpartition("_")[2] if context.startswith("gke_") else re.split("[/@]", context)[-1]
+    )
     name = re.sub("[^a-z0-9]+", "-", last.lower()).lstrip("-0123456789")
     return name[:32].rstrip("-") or "cluster"

@@ -36,7 +36,11 @@ _GROUP = re.compile("[A-Z]{3}-[A-Z]{3}")
 
 
 def select(
-    arguments: Iterable[str], *, suites: Iterable[str] = (), checks: Iterable[str] = (), skip: Iterable[str] = ()
+    arguments: Iterable[str],
+    *,
+    suites: Iterable[str] = (),
+    checks: Iterable[str] = (),
+    skip: Iterable[str] = (),
 ) -> Selection:
     """Resolves suite names, check ids and paths. Without any, selects every bundled suite.
 
@@ -45,13 +49,18 @@ def select(
     """
     from pytest_k8sha.rules.catalogue import ID_PATTERN
 
-    suite_paths = {path.name: path for path in sorted(bundled("suites").iterdir()) if any(path.glob("test_*.py"))}
+    suite_paths = {
+        path.name: path
+        for path in sorted(bundled("suites").iterdir())
+        if any(path.glob("test_*.py"))
+    }
     selection = Selection()
     ids = list(checks)
     for name in suites:
         if name not in suite_paths:
             raise UsageError("unknown suite", value=name, allowed=suite_paths)
         selection.paths.append(str(suite_paths[name]))
+
     for argument in arguments:
         if argument in suite_paths:
             selection.paths.append(str(suite_paths[argument]))
@@ -61,11 +70,17 @@ def select(
             selection.paths.append(argument)
             selection.bundled = False
         else:
-            raise UsageError("not a suite, a check id or a path", value=argument, allowed=suite_paths)
-    selection.paths = list(dict.fromkeys(selection.paths)) or [str(path) for path in suite_paths.values()]
+            raise UsageError(
+                "not a suite, a check id or a path", value=argument, allowed=suite_paths
+            )
+
+    selection.paths = list(dict.fromkeys(selection.paths)) or [
+        str(path) for path in suite_paths.values()
+    ]
     if not selection.paths:
         remedy = "reinstall it from its source folder or wheel"
         raise EnvironmentFailure("this installation has no bundled suites", remedy=remedy)
+
     skip = list(skip)
     if skip:  # only then, because this imports the user's test files
         selection.skipped = _nodes(skip, selection)
@@ -85,5 +100,8 @@ def _nodes(ids: Iterable[str], selection: Selection) -> list[str]:
     ids = [name for check, group in groups.items() for name in group or [check]]
     for check in ids:
         if check not in nodes:
-            raise UsageError("unknown check", value=check, allowed=nodes, remedy="`k8sha catalog` lists them")
+            raise UsageError(
+                "unknown check", value=check, allowed=nodes, remedy="`k8sha catalog` lists them"
+            )
+
     return [nodes[check] for check in dict.fromkeys(ids)]

@@ -44,7 +44,8 @@ def working(title: str) -> Iterator[Progress]:
 
     A terminal also shows a spinner; elsewhere there are only plain lines. Thread-safe.
     """
-    timer, lock = clock.Deadline(0), threading.Lock()
+    timer = clock.Deadline(0)
+    lock = threading.Lock()
     if not sys.stderr.isatty():
 
         def plain(text: str) -> None:
@@ -78,5 +79,6 @@ def table(columns: Sequence[str], rows: Iterable[Sequence[object]]) -> None:
     heading, body = screen.table(columns, rows, get_terminal_size().columns if is_terminal else 200)
     if not (sys.stdout.encoding or "utf-8").lower().startswith("utf"):
         body[0] = body[0].replace("─", "-")
+
     click.secho(printable("\n".join(heading)), bold=is_terminal)
     say("\n".join(body))  # wrapping can move any word to the start of a line

@@ -21,4 +21,8 @@ def warn(records: Iterable[Digest | RecordFile]) -> None:
 
 def warnings(records: Iterable[Digest | RecordFile]) -> list[str]:
     """Returns the lines that `warn` prints."""
-    return [one_line(damage_warning(record.path, record.problems)) for record in records if record.problems]
+    return [
+        one_line(damage_warning(record.path, record.problems))
+        for record in records
+        if record.problems
+    ]

@@ -16,8 +16,10 @@ class _Method:
     """Stands for a generated method, and replaces itself in its class when it is looked up."""
 
     def __init__(self, name: str, create: Callable[[], Any]) -> None:
-        self.__name__, self._create = name, create
-        self.__qualname__ = f"__create_fn__.<locals>.{name}"  # pprint recognizes a generated __repr__ by this
+        self.__name__ = name
+        self._create = create
+        # pprint recognizes a generated __repr__ by this.
+        self.__qualname__ = f"__create_fn__.<locals>.{name}"
 
     def __get__(self, instance: object, owner: type) -> Any:
         function = self._create()
@@ -25,6 +27,7 @@ class _Method:
             if vars(base).get(self.__name__) is self:
                 function.__qualname__ = f"{base.__qualname__}.{self.__name__}"
                 setattr(base, self.__name__, function)
+
         return function.__get__(instance, owner)
 
     def __call__(self, *args: Any, **kwargs: Any) -> Any:
@@ -36,11 +39,14 @@ class _Method:
 
 def defer() -> None:
     """Applies to the dataclasses that are defined from now on."""
-    if (create := vars(dataclasses).get("_create_fn")) is None:  # Python 3.13 or newer
+    create = vars(dataclasses).get("_create_fn")
+    if create is None:  # Python 3.13 or newer
         return
 
     def create_later(name: str, *args: Any, **kwargs: Any) -> Any:
         is_ours = (kwargs.get("globals") or {}).get("__name__", "").startswith("pytest_k8sha.")
-        return _Method(name, partial(create, name, *args, **kwargs)) if is_ours else create(name, *args, **kwargs)
+        if is_ours:
+            return _Method(name, partial(create, name, *args, **kwargs))
+        return create(name, *args, **kwargs)
 
     vars(dataclasses)["_create_fn"] = create_later

@@ -23,7 +23,9 @@ if TYPE_CHECKING:
     from pytest_k8sha.clusters.providers.local.programs import Finder
     from pytest_k8sha.clusters.providers.registry import Registry
 
-GOOD, WARNING, BAD = "good", "warning", "bad"
+GOOD = "good"
+WARNING = "warning"
+BAD = "bad"
 
 DISK_MIB = 300
 """The disk space that a cluster with one member needs."""
@@ -64,23 +66,33 @@ def doctor(cluster: tuple[str, ...], *, prepare: bool, as_json: bool) -> None:
     from pytest_k8sha.clusters.spec import from_options
     from pytest_k8sha.rules.tenancy.models.registry import Models
 
-    settings, registry = Settings.from_environment(), Registry()
+    settings = Settings.from_environment()
+    registry = Registry()
     fleet_spec = from_options(cluster, registry, Models()) if cluster else None
     with console.working("checking this machine") as progress:
         if prepare:
             _finder(settings, progress).prepare()
+
         items = list(look(settings, registry))
         probed: dict[str, dict[str, Any]] = {}
         if fleet_spec:
             for name in fleet_spec.clusters:
                 progress(f"probing the capabilities of cluster {name}")
             probed = probe(settings, registry, fleet_spec)
-    items += [Item("cluster", name, BAD, facts["problem"]) for name, facts in probed.items() if "problem" in facts]
+
+    items += [
+        Item("cluster", name, BAD, facts["problem"])
+        for name, facts in probed.items()
+        if "problem" in facts
+    ]
     healthy = all(item.state != BAD for item in items)
     if as_json:
-        console.dump({"good": healthy, "items": [asdict(item) for item in items], "clusters": probed})
+        console.dump(
+            {"good": healthy, "items": [asdict(item) for item in items], "clusters": probed}
+        )
     else:
         _show(items, probed, good=healthy)
+
     if not healthy:
         click.get_current_context().exit(3)
 
@@ -107,7 +119,13 @@ def _python() -> Iterator[Item]:
         description = "macOS: the processes of a killed run keep running until `k8sha recover`"
         yield Item("python", "system", WARNING, description)
     else:
-        yield Item("python", "system", BAD, f"{system}: the local provider needs Linux or macOS", "use Linux or WSL")
+        yield Item(
+            "python",
+            "system",
+            BAD,
+            f"{system}: the local provider needs Linux or macOS",
+            "use Linux or WSL",
+        )
 
 
 def _programs(settings: Settings) -> Iterator[Item]:
@@ -118,21 +136,44 @@ def _programs(settings: Settings) -> Iterator[Item]:
         try:
             installed = finder.here(family)
         except K8shaError as error:
-            yield from (Item("programs", name, BAD, error.problem, error.remedy or "") for name in family.programs)
+            yield from (
+                Item("programs", name, BAD, error.problem, error.remedy or "")
+                for name in family.programs
+            )
             continue
+
         for name in family.programs:
-            if program := installed.get(name):
-                yield Item("programs", name, GOOD, f"{program.version} from {program.source}: {program.path}")
+            program = installed.get(name)
+            if program:
+                yield Item(
+                    "programs",
+                    name,
+                    GOOD,
+                    f"{program.version} from {program.source}: {program.path}",
+                )
                 continue
+
             missing = True
             notes = list(finder.notes[name])
             plans = [source.plan for source in finder.ways.of(family, notes)]
             why = f" ({'; '.join(notes)})" if notes else ""
             if plans:
-                yield Item("programs", name, WARNING, f"not installed{why}; it would be {', else '.join(plans)}")
+                yield Item(
+                    "programs",
+                    name,
+                    WARNING,
+                    f"not installed{why}; it would be {', else '.join(plans)}",
+                )
             else:
                 remedy = "install Go or a conda-forge client, or set K8SHA_BIN_DIR to a folder that has it"
-                yield Item("programs", name, BAD, f"not installed, and cannot be downloaded or built{why}", remedy)
+                yield Item(
+                    "programs",
+                    name,
+                    BAD,
+                    f"not installed, and cannot be downloaded or built{why}",
+                    remedy,
+                )
+
     yield _snapshot_tools(finder)
     if go:
         yield Item("programs", "go", GOOD, go)
@@ -140,10 +181,13 @@ def _programs(settings: Settings) -> Iterator[Item]:
         description = "not installed; needed only to build programs"
         remedy = "install Go, or set K8SHA_BIN_DIR to a folder with the programs" if missing else ""
         yield Item("programs", "go", WARNING if missing else GOOD, description, remedy)
+
     free = _free(settings.cache)
     if missing and free is not None and free < BUILD_MIB:
         description = f"{free} MiB free for {settings.cache}"
-        yield Item("programs", "room to build", WARNING, description, f"a build needs {BUILD_MIB} MiB")
+        yield Item(
+            "programs", "room to build", WARNING, description, f"a build needs {BUILD_MIB} MiB"
+        )
 
 
 def _snapshot_tools(finder: Finder) -> Item:
@@ -154,10 +198,23 @@ def _snapshot_tools(finder: Finder) -> Item:
         installed = finder.here(STORE_TOOLS)
     except K8shaError as error:
         return Item("programs", name, WARNING, error.problem, error.remedy or "")
+
     if len(installed) == len(STORE_TOOLS.programs):
-        return Item("programs", name, GOOD, ", ".join(f"{tool.name} {tool.version}" for tool in installed.values()))
+        return Item(
+            "programs",
+            name,
+            GOOD,
+            ", ".join(f"{tool.name} {tool.version}" for tool in installed.values()),
+        )
+
     needed = f"{', '.join(STORE_TOOLS.programs)} {STORE_TOOLS.oldest} or newer"
-    return Item("programs", name, WARNING, f"not installed; the restore suite needs {needed}", "k8sha doctor --prepare")
+    return Item(
+        "programs",
+        name,
+        WARNING,
+        f"not installed; the restore suite needs {needed}",
+        "k8sha doctor --prepare",
+    )
 
 
 def _finder(settings: Settings, progress: Progress) -> Finder:
@@ -172,6 +229,7 @@ def _go() -> str:
     path = shutil.which("go")
     if not path:
         return ""
+
     try:
         return f"{processes.run([path, 'version'], timeout=20).stdout.strip()} ({path})"
     except K8shaError:
@@ -181,18 +239,35 @@ def _go() -> str:
 def _machine(settings: Settings) -> Iterator[Item]:
     import psutil
 
-    for name, folder, variable in (("state", settings.state, "K8SHA_STATE"), ("cache", settings.cache, "K8SHA_CACHE")):
+    for name, folder, variable in (
+        ("state", settings.state, "K8SHA_STATE"),
+        ("cache", settings.cache, "K8SHA_CACHE"),
+    ):
         base = _existing(folder)
         if not (base.is_dir() and os.access(base, os.W_OK | os.X_OK)):
-            yield Item("machine", name, BAD, f"{folder} cannot be written", f"set {variable} to a writable folder")
+            yield Item(
+                "machine",
+                name,
+                BAD,
+                f"{folder} cannot be written",
+                f"set {variable} to a writable folder",
+            )
             continue
+
         free = _free(folder)
         enough = free is None or free >= DISK_MIB
-        remedy = "" if enough else f"free disk space, or set {variable}; a cluster needs {DISK_MIB} MiB"
+        remedy = (
+            "" if enough else f"free disk space, or set {variable}; a cluster needs {DISK_MIB} MiB"
+        )
         yield Item("machine", name, GOOD if enough else BAD, f"{folder}, {free} MiB free", remedy)
+
     memory = psutil.virtual_memory().available // 2**20
     enough = memory >= MEMORY_MIB
-    remedy = "" if enough else f"stop other programs: the clusters of `k8sha run` need about {MEMORY_MIB} MiB"
+    remedy = (
+        ""
+        if enough
+        else f"stop other programs: the clusters of `k8sha run` need about {MEMORY_MIB} MiB"
+    )
     yield Item("machine", "memory", GOOD if enough else WARNING, f"{memory} MiB available", remedy)
     yield Item("machine", "cores", GOOD, f"{usable_cores()}")
     yield _ports()
@@ -219,7 +294,13 @@ def _ports() -> Item:
             ports.reserve(folder, needed).release()
         except (K8shaError, OSError) as error:
             return Item("machine", "ports", BAD, str(error))
-    return Item("machine", "ports", GOOD, f"{needed} are free on 127.0.0.1 from {ports.FIRST} to {ports.LAST}")
+
+    return Item(
+        "machine",
+        "ports",
+        GOOD,
+        f"{needed} are free on 127.0.0.1 from {ports.FIRST} to {ports.LAST}",
+    )
 
 
 def _leftovers(settings: Settings) -> Iterator[Item]:
@@ -232,6 +313,7 @@ def _leftovers(settings: Settings) -> Iterator[Item]:
         yield Item("runs", "killed runs", WARNING, ", ".join(killed), "k8sha recover")
     else:
         yield Item("runs", "killed runs", GOOD, "none")
+
     if active:
         yield Item("runs", "running", GOOD, ", ".join(active))
 
@@ -246,10 +328,13 @@ def _kept(settings: Settings, registry: Registry) -> Iterator[Item]:
         except K8shaError as error:
             yield Item("kept clusters", name, WARNING, f"its state is unknown: {error}")
             continue
+
         if alive:
             yield Item("kept clusters", name, GOOD, f"alive, {state.provider}")
         else:
-            yield Item("kept clusters", name, WARNING, "dead", commands.command("k8sha down {}", name))
+            yield Item(
+                "kept clusters", name, WARNING, "dead", commands.command("k8sha down {}", name)
+            )
 
 
 def _contexts() -> Iterator[Item]:
@@ -261,6 +346,7 @@ def _contexts() -> Iterator[Item]:
     except K8shaError as error:
         yield Item("kubeconfig", files, WARNING, str(error), "correct the file, or KUBECONFIG")
         return
+
     description = ", ".join(names) if names else "no context (none is needed for local clusters)"
     yield Item("kubeconfig", files, GOOD, description)
 
@@ -272,7 +358,13 @@ def _providers(registry: Registry) -> Iterator[Item]:
     for name in registry.names:
         provider = registry.get(name)
         for need in provider.prerequisites() if isinstance(provider, SupportsPrerequisites) else ():
-            yield Item(name, need.what, GOOD if need.ok else WARNING, need.detail, "" if need.ok else need.remedy)
+            yield Item(
+                name,
+                need.what,
+                GOOD if need.ok else WARNING,
+                need.detail,
+                "" if need.ok else need.remedy,
+            )
 
 
 def _extras() -> Iterator[Item]:
@@ -333,21 +425,33 @@ def _show(items: list[Item], probed: dict[str, dict[str, Any]], *, good: bool) -
         if item.topic != topic:
             topic = item.topic
             console.say(f"\n{topic}" if item is not items[0] else topic)
+
         mark = {GOOD: "ok  ", WARNING: "warn", BAD: "BAD "}[item.state]
-        console.say(f"  {mark}  {item.name}: {item.seen}" + (f"\n        remedy: {item.remedy}" if item.remedy else ""))
+        console.say(
+            f"  {mark}  {item.name}: {item.seen}"
+            + (f"\n        remedy: {item.remedy}" if item.remedy else "")
+        )
+
     for name, facts in probed.items():
         if "problem" in facts:
             continue
         if "made" in facts:
             console.say(f"\ncluster {name} does not exist yet; a run would create it")
             continue
+
         console.say(f"\ncluster {name}: {facts['version']}, uid {facts['uid']}")
-        capabilities = {k: v for k, v in facts["capabilities"].items() if not k.startswith(("kind:", "api:"))}
+        capabilities = {
+            k: v for k, v in facts["capabilities"].items() if not k.startswith(("kind:", "api:"))
+        }
         groups = [k.removeprefix("api:") for k in facts["capabilities"] if k.startswith("api:")]
         for capability, detail in capabilities.items():
             console.say(f"  {capability}: {detail}")
+
         console.say(f"  API groups: {', '.join(groups)}")
         for problem in facts["problems"]:
             console.say(f"  could not be probed: {problem}")
-    verdict = "can run here" if good else "cannot run here, or a cluster has a problem; see BAD above"
+
+    verdict = (
+        "can run here" if good else "cannot run here, or a cluster has a problem; see BAD above"
+    )
     console.say(f"\nthe local provider {verdict}")

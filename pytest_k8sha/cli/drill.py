@@ -30,11 +30,21 @@ def _load(file: Path, cluster: tuple[str, ...], fleet: Path | None) -> Drill:
     from pytest_k8sha.drills import files
 
     if not file.exists():
-        examples = {path.name.partition(".")[0]: path for path in bundled("fixtures", "drills").glob("*.drill.yaml")}
+        examples = {
+            path.name.partition(".")[0]: path
+            for path in bundled("fixtures", "drills").glob("*.drill.yaml")
+        }
         if str(file) not in examples:
-            raise UsageError("neither a file nor a bundled drill", value=str(file), allowed=examples)
+            raise UsageError(
+                "neither a file nor a bundled drill", value=str(file), allowed=examples
+            )
         file = examples[str(file)]
-    spec = options.read_fleet(cluster, fleet and fleet.absolute(), Registry()) if cluster or fleet else None
+
+    spec = (
+        options.read_fleet(cluster, fleet and fleet.absolute(), Registry())
+        if cluster or fleet
+        else None
+    )
     return files.load(file, spec.clusters if spec else None)
 
 
@@ -56,23 +66,43 @@ def check(file: Path, cluster: tuple[str, ...], fleet: Path | None, *, as_json: 
     loaded = _load(file, cluster, fleet)
     targets = _preflight(loaded)
     rows = [
-        [step_id(location), step.name, step.kind, loaded.planned_step(location, step).cluster, action]
+        [
+            step_id(location),
+            step.name,
+            step.kind,
+            loaded.planned_step(location, step).cluster,
+            action,
+        ]
         for location, step in walk(loaded.spec)
         for action in [targets.get(location) or _action(loaded, location, step)]
     ]
-    planned, longest = loaded.duration(longest=False), loaded.duration(longest=True)
+    planned = loaded.duration(longest=False)
+    longest = loaded.duration(longest=True)
     if as_json:
         actions = {row[0]: row[-1] for row in rows}
-        console.dump({"plan": loaded.plan().model_dump(), "actions": actions, "planned": planned, "longest": longest})
+        console.dump(
+            {
+                "plan": loaded.plan().model_dump(),
+                "actions": actions,
+                "planned": planned,
+                "longest": longest,
+            }
+        )
         return
+
     console.say(one_line(f"{loaded.name}: {loaded.spec.scenario}"))
     console.say(f"objectives: {', '.join(map(str, loaded.objectives.values())) or 'none'}")
     console.say(f"abort: {loaded.abort or 'no condition'}")
     for name, order in loaded.clusters.items():
         provider = ":".join(filter(None, (order.provider, order.argument)))
         console.say(f"cluster {name}: {provider}, impact ceiling {loaded.ceiling(name)}")
-    console.table(["step", "name", "kind", "cluster", "target or action"], (list(map(one_line, row)) for row in rows))
-    planned_time, longest_time = timedelta(seconds=round(planned)), timedelta(seconds=round(longest))
+
+    console.table(
+        ["step", "name", "kind", "cluster", "target or action"],
+        (list(map(one_line, row)) for row in rows),
+    )
+    planned_time = timedelta(seconds=round(planned))
+    longest_time = timedelta(seconds=round(longest))
     console.say(
         f"duration: {planned_time} by targets, holds and waits; {longest_time} if every step reaches its timeout"
     )
@@ -83,16 +113,21 @@ def _action(loaded: Drill, location: Location, step: Step) -> str:
     import yaml
 
     value: Any = step.model_dump(mode="json", by_alias=True, exclude_defaults=True)[step.kind]
-    if order := loaded.experiments.get(location):
+    order = loaded.experiments.get(location)
+    if order:
         selection = order.spec.choice.model_dump(mode="json", by_alias=True, exclude_defaults=True)
         value = {order.title: selection.get("object", {}).get("spec", selection) or "all"}
     elif step.apply:
         value = [f"{obj['kind']}/{obj['metadata']['name']}" for obj in loaded.manifests[location]]
     elif step.parallel:
         return ""
+
     if isinstance(value, str):
         return value
-    text = yaml.safe_dump(value, default_flow_style=True, allow_unicode=True, sort_keys=False, width=10**6)
+
+    text = yaml.safe_dump(
+        value, default_flow_style=True, allow_unicode=True, sort_keys=False, width=10**6
+    )
     return text.strip()[1:-1]
 
 
@@ -107,7 +142,10 @@ def _preflight(loaded: Drill) -> dict[Location, str]:
     from pytest_k8sha.faults.chaos.engines.registry import engine_for
     from pytest_k8sha.faults.chaos.experiment import Experiment
 
-    settings, registry, targets, refusals = Settings.from_environment(), Registry(), {}, []
+    settings = Settings.from_environment()
+    registry = Registry()
+    targets = {}
+    refusals = []
     provisioner = ClusterProvisioner(settings, registry, console.note)
     with temporary.folder() as private:
         for name, order in loaded.clusters.items():
@@ -115,19 +153,34 @@ def _preflight(loaded: Drill) -> dict[Location, str]:
             spec = FleetSpec(clusters={name: order})
             if not cluster or not provisioner.alive(cluster.state) or provisioner.unlike(spec):
                 continue
-            cluster.ceiling = loaded.ceiling(name)  # for the preflight; the guard still allows only reads
+
+            # For the preflight; the guard still allows only reads.
+            cluster.ceiling = loaded.ceiling(name)
             cluster.client.get("/version")
             changed = bool(order.apply)
             for location, step in walk(loaded.spec):
                 experiment = loaded.experiments.get(location)
                 try:
                     if experiment and loaded.cluster_name(step.cluster) == name:
-                        plan = Experiment(cluster, experiment, engine_for(cluster, experiment)).preflight()
-                        targets[location] = "; ".join([f"{experiment.title}: {plan.names}", *plan.notes.values()])
+                        plan = Experiment(
+                            cluster, experiment, engine_for(cluster, experiment)
+                        ).preflight()
+                        targets[location] = "; ".join(
+                            [f"{experiment.title}: {plan.names}", *plan.notes.values()]
+                        )
                 except (UsageError, NotEvaluated) as error:
                     targets[location] = f"refused unless earlier steps change the cluster: {error}"
-                    refusals += [] if changed else [f"{loaded.path}: step {step_id(location)}: {error}"]
-                changed |= location[0] != "steady_state" and step.kind in {"apply", "restore", "command", "switch"}
+                    refusals += (
+                        [] if changed else [f"{loaded.path}: step {step_id(location)}: {error}"]
+                    )
+
+                changed |= location[0] != "steady_state" and step.kind in {
+                    "apply",
+                    "restore",
+                    "command",
+                    "switch",
+                }
+
     if refusals:
         raise UsageError("\n".join(refusals))
     return targets
@@ -143,10 +196,22 @@ def _preflight(loaded: Drill) -> dict[Location, str]:
     show_default=True,
     help="Each run gets a folder in OUT/drills, with its record and report.",
 )
-@click.option("--resume", is_flag=True, help="Roll back the killed run of this drill, and continue its record.")
+@click.option(
+    "--resume",
+    is_flag=True,
+    help="Roll back the killed run of this drill, and continue its record.",
+)
 @options.as_json
 @options.debug
-def run(file: Path, cluster: tuple[str, ...], fleet: Path | None, out: Path, *, resume: bool, as_json: bool) -> None:
+def run(
+    file: Path,
+    cluster: tuple[str, ...],
+    fleet: Path | None,
+    out: Path,
+    *,
+    resume: bool,
+    as_json: bool,
+) -> None:
     """Run a drill, with a live view on a terminal. Ctrl-C aborts it and rolls it back.
 
     FILE is a path or the name of a bundled drill, such as lost-node. --cluster and --fleet replace the drill's clusters
@@ -160,46 +225,77 @@ def run(file: Path, cluster: tuple[str, ...], fleet: Path | None, out: Path, *, 
     loaded = _load(file, cluster, fleet)
     if not Checkpoint.of(loaded.path):  # otherwise a killed run's faults are still in place
         _preflight(loaded)
+
     with View(loaded, out) as runner:
         result = runner.run(resume=resume)
+
     folder = result.records[0].path.parent
     if as_json:
         objectives = {name: objective.model_dump() for name, objective in result.objectives.items()}
-        console.dump({"drill": result.id, "folder": folder, **result.end.model_dump(), "objectives": objectives})
+        console.dump(
+            {
+                "drill": result.id,
+                "folder": folder,
+                **result.end.model_dump(),
+                "objectives": objectives,
+            }
+        )
     else:
-        console.say(f"{loaded.name}: {result.verdict}" + (f": {result.end.reason}" if result.end.reason else ""))
+        console.say(
+            f"{loaded.name}: {result.verdict}"
+            + (f": {result.end.reason}" if result.end.reason else "")
+        )
         for objective in result.objectives.values():
             console.say(f"  {objective.verdict}: {describe(objective)}")
+
         for line in result.end.diagnosis_lines:
             console.say(f"  {line}")
+
         for leftover in result.end.leftovers:
             console.say(f"  remains: {leftover}")
         console.say(f"evidence: {commands.command('k8sha evidence pack {} --key KEY', folder)}")
+
     code = int(result.verdict is not Verdict.PASSED)
     if isinstance(runner.error, K8shaError) and not isinstance(runner.error, Inconclusive):
         code = runner.error.exit_code
+
     click.get_current_context().exit(INTERRUPTED if code and runner.interrupted.is_set() else code)
 
 
 @drill.command("answer")
 @click.argument("text", required=False)
 @click.option("--name", default="", help="The person who answers.")
-@click.option("--step", default="", metavar="[DRILL/]ID", help="The step, if several questions are open.")
+@click.option(
+    "--step", default="", metavar="[DRILL/]ID", help="The step, if several questions are open."
+)
 @options.debug
 def answer(text: str | None, name: str, step: str) -> None:
     """Answer a manual step of a drill that runs on this machine. Without TEXT, list the open questions."""
     from pytest_k8sha.drills.checkpoint import Checkpoint
 
     running = [checkpoint for checkpoint in Checkpoint.all() if checkpoint.owner.alive]
-    questions = {f"{c.name}/{question.step}": (c, question) for c in running for question in c.questions()}
+    questions = {
+        f"{c.name}/{question.step}": (c, question) for c in running for question in c.questions()
+    }
     if text is None:
-        console.say("\n".join(f"{key}: {q.text}" for key, (_, q) in questions.items()) or "no question is open")
+        console.say(
+            "\n".join(f"{key}: {q.text}" for key, (_, q) in questions.items())
+            or "no question is open"
+        )
         return
     if not questions:
         raise UsageError("no question is open")
-    matches = [(c, question) for key, (c, question) in questions.items() if step in {"", key, question.step}]
+
+    matches = [
+        (c, question)
+        for key, (c, question) in questions.items()
+        if step in {"", key, question.step}
+    ]
     if len(matches) != 1:
-        raise UsageError("--step must name one open question", value=step or None, allowed=questions)
+        raise UsageError(
+            "--step must name one open question", value=step or None, allowed=questions
+        )
+
     checkpoint, question = matches[0]
     checkpoint.answer(question, text, name)
     console.say(f"answered: {question.text}")

@@ -11,12 +11,22 @@ from pytest_k8sha.core import commands, durations
 from pytest_k8sha.core.errors import EnvironmentFailure, UsageError
 from pytest_k8sha.core.settings import bundled
 
-SCENARIOS = ("lost-pod", "lost-node", "lost-zone", "lost-etcd-member", "lost-quorum", "namespace-restore", "tabletop")
+SCENARIOS = (
+    "lost-pod",
+    "lost-node",
+    "lost-zone",
+    "lost-etcd-member",
+    "lost-quorum",
+    "namespace-restore",
+    "tabletop",
+)
 
 
 def _rto_or_bia(_: click.Context, __: click.Parameter, value: str) -> str:
     if not durations.seconds(value) and not Path(value).is_file():
-        raise click.BadParameter(f"{value!r} is neither a duration with a unit, such as 90s or 5m, nor a file")
+        raise click.BadParameter(
+            f"{value!r} is neither a duration with a unit, such as 90s or 5m, nor a file"
+        )
     return value
 
 
@@ -29,9 +39,15 @@ def _approver(ctx: click.Context, _: click.Parameter, value: str) -> str:
 @click.command("new")
 @click.argument("file", required=False, type=click.Path(path_type=Path, dir_okay=False))
 @click.option(
-    "--scenario", prompt="What happens", type=click.Choice(SCENARIOS), default="lost-pod", help="The scenario."
+    "--scenario",
+    prompt="What happens",
+    type=click.Choice(SCENARIOS),
+    default="lost-pod",
+    help="The scenario.",
 )
-@click.option("--service", prompt="Which business service is it about", help="The business service.")
+@click.option(
+    "--service", prompt="Which business service is it about", help="The business service."
+)
 @click.option(
     "--rto",
     prompt="How soon must it recover (a duration, or a BIA file)",
@@ -40,9 +56,13 @@ def _approver(ctx: click.Context, _: click.Parameter, value: str) -> str:
     help="The recovery time objective, or a BIA file.",
 )
 @click.option("--operator", prompt="Who runs the drill", help="The person who runs the drill.")
-@click.option("--approver", prompt="Who approves it", callback=_approver, help="The person who approves it.")
+@click.option(
+    "--approver", prompt="Who approves it", callback=_approver, help="The person who approves it."
+)
 @options.debug
-def new(file: Path | None, scenario: str, service: str, rto: str, operator: str, approver: str) -> None:
+def new(
+    file: Path | None, scenario: str, service: str, rto: str, operator: str, approver: str
+) -> None:
     """Ask five questions and write a drill that runs unchanged on local clusters.
 
     FILE is drills/SCENARIO.drill.yaml by default. Each option replaces its question.
@@ -58,9 +78,14 @@ def new(file: Path | None, scenario: str, service: str, rto: str, operator: str,
 
     file = file or Path("drills", f"{scenario}.drill.yaml")
     if file.exists():
-        raise UsageError("the file exists", value=str(file), remedy="name another one: k8sha drill new FILE")
-    yaml, template = YAML(), bundled("fixtures", "drills", f"{scenario}.drill.yaml").read_text(encoding="utf-8")
-    yaml.width, yaml.preserve_quotes = 1000, True
+        raise UsageError(
+            "the file exists", value=str(file), remedy="name another one: k8sha drill new FILE"
+        )
+
+    yaml = YAML()
+    template = bundled("fixtures", "drills", f"{scenario}.drill.yaml").read_text(encoding="utf-8")
+    yaml.width = 1000
+    yaml.preserve_quotes = True
     document = yaml.load(template)
     document["service"] = Quoted(service)
     document["people"] = {"operator": Quoted(operator), "approver": Quoted(approver)}
@@ -68,10 +93,13 @@ def new(file: Path | None, scenario: str, service: str, rto: str, operator: str,
     if durations.seconds(rto):
         objectives["rto"] = rto
     else:
-        document.insert(list(document).index("service") + 1, "bia", os.path.relpath(rto, file.parent))
+        document.insert(
+            list(document).index("service") + 1, "bia", os.path.relpath(rto, file.parent)
+        )
         objectives.pop("rto", None)
         if objectives.pop("rpo", None) is None:
             objectives["rpo"] = "excluded"
+
     try:
         file.parent.mkdir(parents=True, exist_ok=True)
         if "shop.yaml" in template and not file.with_name("shop.yaml").exists():
@@ -81,6 +109,7 @@ def new(file: Path | None, scenario: str, service: str, rto: str, operator: str,
             files.load(file, copy_of_file=draft)
     except OSError as error:
         raise EnvironmentFailure(f"{file} cannot be written: {error.strerror}") from error
+
     check, run = (commands.command("k8sha drill {} {}", verb, file) for verb in ("check", "run"))
     console.say(f"wrote {file}\nnext: {check}\nthen: {run}")
     if "clusters" in document:

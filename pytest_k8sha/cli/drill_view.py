@@ -36,7 +36,11 @@ if TYPE_CHECKING:
     from pytest_k8sha.drills.drill import Drill
 
 ROWS = 8
-MARKS = {Verdict.PASSED: ("✓", "green"), Verdict.FAILED: ("✗", "red"), Verdict.INCONCLUSIVE: ("?", "yellow")}
+MARKS = {
+    Verdict.PASSED: ("✓", "green"),
+    Verdict.FAILED: ("✗", "red"),
+    Verdict.INCONCLUSIVE: ("?", "yellow"),
+}
 
 
 class Keyboard(Poller):
@@ -44,13 +48,18 @@ class Keyboard(Poller):
 
     def __init__(self, runner: Runner) -> None:
         super().__init__("keyboard")
-        self._runner, self._decoder = runner, codecs.getincrementaldecoder("utf-8")("ignore")
+        self._runner = runner
+        self._decoder = codecs.getincrementaldecoder("utf-8")("ignore")
         self._question: Question | None = None
         self.line = self.answer = self.error = ""
 
     def look(self) -> float:
         with suppress(OSError):  # the terminal may be gone
-            typed = os.read(sys.stdin.fileno(), 4096) if select.select([sys.stdin], [], [], 0)[0] else b""
+            typed = (
+                os.read(sys.stdin.fileno(), 4096)
+                if select.select([sys.stdin], [], [], 0)[0]
+                else b""
+            )
             for key in re.sub(r"\x1b[\[O][0-9;]*.", "", self._decoder.decode(typed)) or [""]:
                 self._press(key)
         return 0.05
@@ -59,13 +68,19 @@ class Keyboard(Poller):
         context = self._runner.context
         question = next(iter(context.checkpoint.questions()), None) if context else None
         if question != self._question:  # discard input that was typed for another question
-            self._question, self.line, self.answer, self.error = question, "", "", ""
+            self._question = question
+            self.line = ""
+            self.answer = ""
+            self.error = ""
         if context is None or question is None:
             return
         if key not in {"\r", "\n"}:
-            self.line = self.line[:-1] if key in {"\x7f", "\b"} else self.line + key * key.isprintable()
+            self.line = (
+                self.line[:-1] if key in {"\x7f", "\b"} else self.line + key * key.isprintable()
+            )
         elif not self.answer:
-            self.answer, self.line = self.line.strip(), ""
+            self.answer = self.line.strip()
+            self.line = ""
         else:
             try:
                 context.checkpoint.answer(question, self.answer, self.line)
@@ -80,13 +95,18 @@ class View:
         self._runner = Runner(drill, out, self._log)
         self._console = Console(stderr=True, highlight=False) if sys.stderr.isatty() else None
         self._keyboard: Keyboard | None = None
-        self._clock, self._stack = clock.Deadline(0), ExitStack()
+        self._clock = clock.Deadline(0)
+        self._stack = ExitStack()
 
     def __enter__(self) -> Runner:
         if self._console:
-            self._stack.enter_context(Live(get_renderable=self.render, console=self._console, refresh_per_second=4))
+            self._stack.enter_context(
+                Live(get_renderable=self.render, console=self._console, refresh_per_second=4)
+            )
             if sys.stdin.isatty():
-                self._stack.callback(termios.tcsetattr, sys.stdin, termios.TCSAFLUSH, termios.tcgetattr(sys.stdin))
+                self._stack.callback(
+                    termios.tcsetattr, sys.stdin, termios.TCSAFLUSH, termios.tcgetattr(sys.stdin)
+                )
                 tty.setcbreak(sys.stdin.fileno())
                 self._keyboard = self._stack.enter_context(Keyboard(self._runner))
         return self._runner
@@ -97,31 +117,52 @@ class View:
 
     def _log(self, text: str) -> None:
         line = f"{self._clock.spent:7.1f} s  {one_line(text)}"
-        self._console.print(Text(line, "dim"), soft_wrap=True) if self._console else console.note(line)
+        self._console.print(Text(line, "dim"), soft_wrap=True) if self._console else console.note(
+            line
+        )
 
     def render(self) -> RenderableType:
-        drill, context = self._runner.drill, self._runner.context
+        drill = self._runner.drill
+        context = self._runner.context
         parts: list[RenderableType] = [Text(printable(drill.spec.scenario.strip()))]
         if context:
             parts += [*_tiles(context), _steps(context), *self._manual_step(context)]
-        footer = "aborting: rolling back the drill" if self._runner.interrupted.is_set() else "Ctrl-C aborts"
+
+        footer = (
+            "aborting: rolling back the drill"
+            if self._runner.interrupted.is_set()
+            else "Ctrl-C aborts"
+        )
         if context and context.recorder.result.ended:
             footer = str(context.recorder.result.verdict)
+
         title = Text(f"{one_line(drill.name)} · {_time(self._clock.spent)}", "bold")
         return Panel(Group(*parts), title=title, subtitle=footer)
 
     def _manual_step(self, context: Context) -> list[RenderableType]:
         for question in context.checkpoint.questions():
-            prompt = commands.command("k8sha drill answer TEXT --name NAME --step {}", question.step)
-            if keyboard := self._keyboard:
+            prompt = commands.command(
+                "k8sha drill answer TEXT --name NAME --step {}", question.step
+            )
+            keyboard = self._keyboard
+            if keyboard:
                 label = f"{keyboard.answer}\nyour name" if keyboard.answer else "answer"
                 prompt = f"{label}> {keyboard.line}█\n{keyboard.error}".rstrip()
+
             hint = f" ('{one_line(question.expect)}' continues)" if question.expect else ""
             title = Text(f"question {question.step} to {one_line(question.person or 'the team')}")
             text = Text.assemble((printable(question.text), "bold"), hint, "\n", printable(prompt))
             return [Panel(text, title=title, style="yellow")]
-        upcoming = [step for step in list(context.recorder.result.steps.values()) if step.question and not step.started]
-        return [Text(f"next manual step: {step.id} {one_line(step.question)}", "yellow") for step in upcoming[:1]]
+
+        upcoming = [
+            step
+            for step in list(context.recorder.result.steps.values())
+            if step.question and not step.started
+        ]
+        return [
+            Text(f"next manual step: {step.id} {one_line(step.question)}", "yellow")
+            for step in upcoming[:1]
+        ]
 
 
 def _time(seconds: float) -> str:
@@ -130,27 +171,49 @@ def _time(seconds: float) -> str:
 
 def _tiles(context: Context) -> list[RenderableType]:
     """Returns tiles for the time since the fault, the remaining RTO, and the current state of the service."""
-    monitor, now = context.monitor, clock.now()
+    monitor = context.monitor
+    now = clock.now()
     if not monitor.sources:
         return []
+
     series = [source.samples() for source in monitor.sources]
-    tiles = {"since the fault": (_time(now - context.fault.start) if context.fault else "no fault yet", "default")}
-    if rto := context.drill.objectives.get("rto"):
-        used = max((r.hi if r.bounded else now - fault.start for fault, r in monitor.recoveries()), default=0.0)
+    tiles = {
+        "since the fault": (
+            _time(now - context.fault.start) if context.fault else "no fault yet",
+            "default",
+        )
+    }
+    rto = context.drill.objectives.get("rto")
+    if rto:
+        used = max(
+            (r.hi if r.bounded else now - fault.start for fault, r in monitor.recoveries()),
+            default=0.0,
+        )
         left = rto.limit - used
         tiles[f"RTO {_time(rto.limit)}"] = (
             (f"{_time(left)} left", "green") if left >= 0 else (f"{_time(-left)} over", "red")
         )
-    recent = [s.ok for samples in series for s in samples if s.outcome is not Outcome.MISSED and s.done > now - 3]
+
+    recent = [
+        s.ok
+        for samples in series
+        for s in samples
+        if s.outcome is not Outcome.MISSED and s.done > now - 3
+    ]
     if not recent:
         tiles["users"] = ("no data", "yellow")
     elif all(recent):
         tiles["users"] = ("UP", "green")
     else:
-        tiles["users"] = (f"{recent.count(False) / len(recent):.0%} FAIL" if any(recent) else "DOWN", "red")
+        tiles["users"] = (
+            f"{recent.count(False) / len(recent):.0%} FAIL" if any(recent) else "DOWN",
+            "red",
+        )
+
     grid = Table.grid(expand=True)
     for _ in tiles:
         grid.add_column(ratio=1)
+
     grid.add_row(
         *(
             Panel(Text(text, "bold", justify="center"), title=title, style=colour)
@@ -171,7 +234,9 @@ def _steps(context: Context) -> Table:
     for step in steps[first : first + ROWS]:
         (mark, style), seconds = MARKS.get(step.verdict, ("", "dim")), step.duration
         if step.started and seconds is None:
-            mark, style, seconds = "▶", "bold", (context.recorder.wall() - step.started).total_seconds()
+            mark = "▶"
+            style = "bold"
+            seconds = (context.recorder.wall() - step.started).total_seconds()
         times = ("" if value is None else _time(value) for value in (seconds, step.target))
         table.add_row(mark, step.id, Text(one_line(step.name)), *times, style=style)
     return table

@@ -21,7 +21,11 @@ controls_option = click.option(
 
 def require_extra() -> None:
     """Raises `EnvironmentFailure` unless the libraries for signatures and time stamps are installed."""
-    missing = [name for name in ("in_toto_attestation", "securesystemslib", "rfc3161_client") if not find_spec(name)]
+    missing = [
+        name
+        for name in ("in_toto_attestation", "securesystemslib", "rfc3161_client")
+        if not find_spec(name)
+    ]
     if missing:
         remedy = "pip install in-toto-attestation rfc3161-client securesystemslib"
         raise EnvironmentFailure(f"evidence packs need {', '.join(missing)}", remedy=remedy)
@@ -49,9 +53,15 @@ def evidence() -> None:
     help="The archive. Default: evidence.tar.gz or evidence-withheld.tar.gz next to the record.",
 )
 @click.option("--tsa", metavar="URL", help="An RFC 3161 authority that time-stamps the signature.")
-@click.option("--withhold", is_flag=True, help="Replace personal names and addresses with pseudonyms.")
 @click.option(
-    "--withhold-text", "texts", multiple=True, metavar="TEXT", help="Also replace TEXT; implies --withhold. Repeatable."
+    "--withhold", is_flag=True, help="Replace personal names and addresses with pseudonyms."
+)
+@click.option(
+    "--withhold-text",
+    "texts",
+    multiple=True,
+    metavar="TEXT",
+    help="Also replace TEXT; implies --withhold. Repeatable.",
 )
 @click.option("--no-pdf", is_flag=True, help="Pack the report as HTML only; needs no Chromium.")
 @controls_option
@@ -78,26 +88,48 @@ def pack(
     from pytest_k8sha.reports.evidence.pack import make
     from pytest_k8sha.reports.evidence.signing import SigningKey
 
-    signer, mapping = SigningKey(key), controls.load(controls_file)
+    signer = SigningKey(key)
+    mapping = controls.load(controls_file)
     withheld = texts if withhold or texts else None
     name = "evidence.tar.gz" if withheld is None else "evidence-withheld.tar.gz"
     out = out or (source if source.is_dir() else source.parent) / name
     try:
-        packed = make(source, out, signer, mapping=mapping, withhold=withheld, with_pdf=not no_pdf, tsa=tsa)
+        packed = make(
+            source, out, signer, mapping=mapping, withhold=withheld, with_pdf=not no_pdf, tsa=tsa
+        )
     except ProgramUnavailable as error:
         remedy = "install Chromium, set K8SHA_CHROMIUM to its path, or pass --no-pdf"
         raise ProgramUnavailable(error.problem, value=error.value, remedy=remedy) from error
-    predicate, fingerprint = packed.predicate, signer.public.fingerprint
+
+    predicate = packed.predicate
+    fingerprint = signer.public.fingerprint
     if as_json:
-        console.dump({"pack": str(out.resolve()), "key": fingerprint, "files": packed.files, "predicate": predicate})
+        console.dump(
+            {
+                "pack": str(out.resolve()),
+                "key": fingerprint,
+                "files": packed.files,
+                "predicate": predicate,
+            }
+        )
         return
+
     console.say(predicate["summary"])
     for attachment, reason in predicate["omitted"].items():
         console.say(f"omitted: {attachment}: {reason}")
+
     if withheld is not None:
-        counts = ", ".join(f"{kind}: {count}" for kind, count in sorted(predicate["withheld"].items())) or "nothing"
-        console.say(f"withheld ({counts}); review the pack before sharing it: free text may contain other names")
-    console.say(f"pack: {out.resolve()} ({len(packed.files)} files{', time-stamped' if tsa else ''})")
+        counts = (
+            ", ".join(f"{kind}: {count}" for kind, count in sorted(predicate["withheld"].items()))
+            or "nothing"
+        )
+        console.say(
+            f"withheld ({counts}); review the pack before sharing it: free text may contain other names"
+        )
+
+    console.say(
+        f"pack: {out.resolve()} ({len(packed.files)} files{', time-stamped' if tsa else ''})"
+    )
     console.say(f"key: {fingerprint}")
     console.say("Give the auditor the public key or this fingerprint separately from the pack.")
 

@@ -12,7 +12,9 @@ if TYPE_CHECKING:
     from pytest_k8sha.core.settings import Settings
 
 
-def opened(settings: Settings, registry: Registry, name: str, order: ClusterOrder, private: Path) -> Cluster | None:
+def opened(
+    settings: Settings, registry: Registry, name: str, order: ClusterOrder, private: Path
+) -> Cluster | None:
     """Opens a kept cluster or a kubeconfig context read-only. Returns None for a cluster that does not exist yet.
 
     Raises `K8shaError` if its provider cannot find it.
@@ -28,7 +30,15 @@ def opened(settings: Settings, registry: Registry, name: str, order: ClusterOrde
         folder = private / name
         folder.mkdir(mode=0o700)
         journal = Journal(private / f"{name}.jsonl", run="look", label="look")
-        request = Request(name, order.argument, order.provider_options(registry), folder, journal, lambda _: None, None)
+        request = Request(
+            name,
+            order.argument,
+            order.provider_options(registry),
+            folder,
+            journal,
+            lambda _: None,
+            None,
+        )
         state = provider.create(request)
         journal.close(clean=True)
     else:
@@ -36,5 +46,6 @@ def opened(settings: Settings, registry: Registry, name: str, order: ClusterOrde
         if kept is None:
             return None
         state = kept
+
     run = Run(id="look", owner="look", expires=0)
     return Cluster(state, provider, run=run, private=private, ceiling=Impact.OBSERVE)

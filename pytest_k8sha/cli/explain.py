@@ -52,22 +52,35 @@ def explain(
     The argument is a check id such as AVL-PDB-001, or a cause or problem id that `k8sha findings` lists. A check or
     a cause needs no run.
     """
-    model, arguments = ReportModel([], [], [], []), ""
+    model = ReportModel([], [], [], [])
+    arguments = ""
     if records or any(recorded_run.DEFAULT.glob("record*.jsonl")):
         model, arguments = recorded_run.read(records, exceptions, team, namespace)
+
     everything = problems(model)
     matches = problem_lookup.matching(reference, everything)
     checks = {
-        group.name: {"id": group.name, **{key: getattr(group.newest, key) for key in _FIELDS}} for group in model.groups
+        group.name: {"id": group.name, **{key: getattr(group.newest, key) for key in _FIELDS}}
+        for group in model.groups
     }
     if not matches and not _check_named(reference, checks):
         checks = _catalogue(paths) | checks
+
     check = _check_named(reference, checks)
     causes = cause_table().causes
     if not (check or matches or reference in causes):
-        kind = "no such check or problem" if model.runs else f"no such check, and no run in {recorded_run.DEFAULT}"
+        kind = (
+            "no such check or problem"
+            if model.runs
+            else f"no such check, and no run in {recorded_run.DEFAULT}"
+        )
         raise problem_lookup.unknown(reference, everything, kind=kind, checks=[*checks, *causes])
-    names = [check] if check else list(dict.fromkeys(name for problem in matches for name in problem.checks))
+
+    names = (
+        [check]
+        if check
+        else list(dict.fromkeys(name for problem in matches for name in problem.checks))
+    )
     names = names or list(dict.fromkeys(row.partition(" ")[0] for row in causes[reference].checks))
     described = [checks[name] for name in names if name in checks]
     if as_json:
@@ -75,16 +88,27 @@ def explain(
 
         console.dump({"checks": described, **json_export.problems_as_json(matches, model)})
         return
+
     if check:
-        lines = [*_check(checks[check], full=True), *_results(check, model), *_problems(matches, model, arguments)]
+        lines = [
+            *_check(checks[check], full=True),
+            *_results(check, model),
+            *_problems(matches, model, arguments),
+        ]
     else:
         # The first check shows the cause. The remedy is that of each problem, which is more specific.
         described = [
-            entry | {"remedy": "" if matches else causes[reference].remedy or entry["remedy"]} for entry in described
+            entry | {"remedy": "" if matches else causes[reference].remedy or entry["remedy"]}
+            for entry in described
         ]
-        lines = [line for number, entry in enumerate(described) for line in _check(entry, full=number == 0)]
+        lines = [
+            line
+            for number, entry in enumerate(described)
+            for line in _check(entry, full=number == 0)
+        ]
         lines += _problems(matches, model, arguments)
         lines += ["the run has no problem with this cause"] if model.runs and not matches else []
+
     for line in lines:
         console.say(line)
 
@@ -95,10 +119,14 @@ def _check_named(reference: str, checks: dict[str, dict[str, Any]]) -> str:
 
 def _catalogue(paths: Sequence[Path]) -> dict[str, dict[str, Any]]:
     """Returns the lint rules, the bundled checks, those of installed systems, and those in ``paths``."""
-    entries = (spec.as_dict() for spec in {**installed_checks(), **Catalogue.of(paths).checks}.values())
+    entries = (
+        spec.as_dict() for spec in {**installed_checks(), **Catalogue.of(paths).checks}.values()
+    )
     checks = {entry["id"]: {key: entry[key] for key in ("id", *_FIELDS)} for entry in entries}
-    if stored := catalog.index():
+    stored = catalog.index()
+    if stored:
         return {**stored["lint_rules"], **checks}
+
     from pytest_k8sha.rules.lint import reference
 
     return reference.descriptions() | checks
@@ -108,6 +136,7 @@ def _check(check: dict[str, Any], *, full: bool) -> Iterator[str]:
     if not full:
         yield from wrap(f"{check['id']}: {check['title']}", f"{'also fails:':<13}")
         return
+
     facts = [f"{key} {check[key]}" for key in ("severity", "impact") if check[key]]
     yield from wrap(check["id"] + (f" ({', '.join(facts)})" if facts else ""))
     verb = "finds" if check["id"].startswith("LNT-") else "checks that"
@@ -124,6 +153,7 @@ def _results(check: str, model: ReportModel) -> Iterator[str]:
         reason = "" if result.verdict is Verdict.FAILED else f": {result.reason}"
         where = f" on {result.cluster}" if result.cluster else ""
         yield from wrap(f"{result.verdict}{where}{reason}", f"{'result:':<13}")
+
     if model.runs and not results:
         yield f"{'result:':<13}the run did not include this check"
 
@@ -132,19 +162,33 @@ def _problems(problems: Sequence[Problem], model: ReportModel, arguments: str) -
     for problem in problems[:SHOWN]:
         yield ""
         yield from wrap(problem.title, suffix=f" [{problem.id}]")
-        facts = [problem.consequence.label, problem.severity, problem.cluster and f"cluster {problem.cluster}"]
-        facts += [problem.team and f"team {problem.team}", f"cause {problem.cause}", f"since {problem.since[:10]}"]
+        facts = [
+            problem.consequence.label,
+            problem.severity,
+            problem.cluster and f"cluster {problem.cluster}",
+        ]
+        facts += [
+            problem.team and f"team {problem.team}",
+            f"cause {problem.cause}",
+            f"since {problem.since[:10]}",
+        ]
         yield from wrap("; ".join(filter(None, facts)), "  ")
         for finding in problem.findings[:SHOWN]:
             text = ": ".join(filter(None, [finding.check, finding.subject, finding.seen]))
-            yield from wrap(text + (f" (accepted {finding.accepted})" if finding.accepted else ""), "  - ")
+            yield from wrap(
+                text + (f" (accepted {finding.accepted})" if finding.accepted else ""), "  - "
+            )
+
         if problem.findings[SHOWN:]:
             yield f"  - and {len(problem.findings) - SHOWN:,} more findings, which --json lists"
         if problem.remedy:
             yield from wrap(problem.remedy, "  remedy: ")
+
         for step in fix_plan.plan([problem], model).steps:
             yield from (f"  {line}" for line in fix_plan.change_lines(step))
-    if rest := problems[SHOWN:]:
+
+    rest = problems[SHOWN:]
+    if rest:
         yield f"\nand {len(rest):,} more: `k8sha findings{arguments}` lists them"
     if problems:
         yield f"\nto accept one: k8sha accept ID --until DATE --reason TEXT{arguments}"

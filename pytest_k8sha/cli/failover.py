@@ -47,9 +47,11 @@ def status(plan: Path, cluster: str, *, as_json: bool) -> None:
     """Show which member is active, according to the mechanism of a PLAN."""
     with _mechanism(plan, cluster, Impact.OBSERVE) as (_, how):
         current = how.status()
+
     if as_json:
         console.dump(vars(current))
         return
+
     standby_note = ["another member is ready to take over"] if current.ready else []
     details = "; ".join([*standby_note, *filter(None, [current.said])])
     console.say(f"{current.active} is active; {details or 'no other member is ready to take over'}")
@@ -62,7 +64,9 @@ def status(plan: Path, cluster: str, *, as_json: bool) -> None:
 @options.debug
 def switch(plan: Path, member: str, cluster: str) -> None:
     """Move the service to MEMBER."""
-    _send_command(plan, cluster, member, lambda how: how.switch(member), lambda active, _: active == member)
+    _send_command(
+        plan, cluster, member, lambda how: how.switch(member), lambda active, _: active == member
+    )
 
 
 @failover.command("drain")
@@ -72,7 +76,9 @@ def switch(plan: Path, member: str, cluster: str) -> None:
 @options.debug
 def drain(plan: Path, member: str, cluster: str) -> None:
     """Move the service away from MEMBER."""
-    _send_command(plan, cluster, member, lambda how: how.drain(member), lambda active, _: active != member)
+    _send_command(
+        plan, cluster, member, lambda how: how.drain(member), lambda active, _: active != member
+    )
 
 
 @failover.command("failback")
@@ -81,7 +87,9 @@ def drain(plan: Path, member: str, cluster: str) -> None:
 @options.debug
 def failback(plan: Path, cluster: str) -> None:
     """Move the service back to the member with the highest priority."""
-    _send_command(plan, cluster, "", lambda how: how.failback(), lambda active, first: active == first)
+    _send_command(
+        plan, cluster, "", lambda how: how.failback(), lambda active, first: active == first
+    )
 
 
 @contextmanager
@@ -93,6 +101,7 @@ def _mechanism(plan: Path, cluster: str, ceiling: Impact) -> Iterator[tuple[Plan
     failover_plan = plans.load(plan)
     if cluster:
         _check_ceiling(cluster, ceiling)
+
     patch = failover_plan.mechanism.object
     states = _mechanism_cluster(patch.cluster, cluster) if patch else {}
     with opened(states, ceiling=ceiling) as clusters:
@@ -125,17 +134,24 @@ def _mechanism_cluster(name: str, cluster: str) -> dict[str, ClusterState]:
     if not cluster:
         kept = ClusterProvisioner(Settings.from_environment(), registry, lambda _: None).kept()
         return {name: kept[name]} if name in kept else {}
+
     order = spec.from_options([cluster], registry).clusters.get(name)
     if order is None or order.provider != "context":
         problem = f"cluster {name} must be a kubeconfig context"
         raise UsageError(problem, value=cluster, remedy=f"--cluster {name}=context:…")
+
     provider_options = order.provider_options(registry).model_dump()
-    kubeconfig, context = provider_options["kubeconfig"] or "", order.argument or ""
+    kubeconfig = provider_options["kubeconfig"] or ""
+    context = order.argument or ""
     return {name: ClusterState(name, "context", "", kubeconfig, context, options=provider_options)}
 
 
 def _send_command(
-    plan: Path, cluster: str, member: str, give: Callable[[Mechanism], None], done: Callable[[str, str], bool]
+    plan: Path,
+    cluster: str,
+    member: str,
+    give: Callable[[Mechanism], None],
+    done: Callable[[str, str], bool],
 ) -> None:
     """Sends a command and waits for its effect, because a mechanism may accept a command and do nothing.
 
@@ -146,7 +162,10 @@ def _send_command(
 
     with _mechanism(plan, cluster, Impact.DISRUPT) as (failover_plan, how):
         if member and member not in failover_plan.members:
-            raise UsageError("the plan has no such member", value=member, allowed=failover_plan.names)
+            raise UsageError(
+                "the plan has no such member", value=member, allowed=failover_plan.names
+            )
+
         give(how)
         active = eventually(
             lambda: how.status().active,

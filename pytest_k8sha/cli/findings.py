@@ -30,13 +30,39 @@ _REHEARSALS = {Verdict.PASSED: "rehearsed {}", Verdict.FAILED: "patch withheld"}
 @click.command("findings")
 @click.argument("runs", nargs=-1, type=click.Path(path_type=Path), metavar="[RUN]…")
 @options.teams
-@click.option("--cluster", multiple=True, metavar="NAME[,NAME]", help="Only this cluster of the run. Repeatable.")
-@click.option("--check", multiple=True, metavar="ID[,ID]", help="Only this check, or a prefix such as TEN. Repeatable.")
-@click.option("--severity", type=click.Choice(SEVERITIES), help="Only this severity and higher ones.")
-@click.option("--consequence", multiple=True, type=click.Choice(CONSEQUENCES), help="Only this one. Repeatable.")
-@click.option("--search", default="", metavar="TEXT", help="Only problems whose texts contain each of these words.")
+@click.option(
+    "--cluster",
+    multiple=True,
+    metavar="NAME[,NAME]",
+    help="Only this cluster of the run. Repeatable.",
+)
+@click.option(
+    "--check",
+    multiple=True,
+    metavar="ID[,ID]",
+    help="Only this check, or a prefix such as TEN. Repeatable.",
+)
+@click.option(
+    "--severity", type=click.Choice(SEVERITIES), help="Only this severity and higher ones."
+)
+@click.option(
+    "--consequence",
+    multiple=True,
+    type=click.Choice(CONSEQUENCES),
+    help="Only this one. Repeatable.",
+)
+@click.option(
+    "--search",
+    default="",
+    metavar="TEXT",
+    help="Only problems whose texts contain each of these words.",
+)
 @click.option("--accepted", is_flag=True, help="Also list the problems that exceptions accept.")
-@click.option("--not-evaluated", is_flag=True, help="List the checks and subjects without a verdict, and why, instead.")
+@click.option(
+    "--not-evaluated",
+    is_flag=True,
+    help="List the checks and subjects without a verdict, and why, instead.",
+)
 @recorded_run.record_options
 @options.as_json
 @options.debug
@@ -62,9 +88,13 @@ def findings(
     `k8sha fix` and `k8sha accept` take its id or its cause. The exit code is 0 whatever the problems.
     """
     if not_evaluated and (consequence or search or accepted):
-        raise UsageError("--consequence, --search and --accepted apply to problems, not to --not-evaluated")
+        raise UsageError(
+            "--consequence, --search and --accepted apply to problems, not to --not-evaluated"
+        )
+
     model, arguments = recorded_run.read([*runs, *records], exceptions, team, namespace)
-    clusters, prefixes = options.split(cluster), tuple(text.upper() for text in options.split(check))
+    clusters = options.split(cluster)
+    prefixes = tuple(text.upper() for text in options.split(check))
     recorded_run.check_clusters(clusters, model)
     _check_prefixes(prefixes, model)
 
@@ -84,8 +114,11 @@ def findings(
         if as_json:
             console.dump(_gaps(selected))
         else:
-            console.say("\n".join(gaps.details(selected)) or "no selected check or subject lacks a verdict")
+            console.say(
+                "\n".join(gaps.details(selected)) or "no selected check or subject lacks a verdict"
+            )
         return
+
     everything = problems(model)
     matches = [
         problem
@@ -99,13 +132,28 @@ def findings(
         from pytest_k8sha.reports import json_export
 
         hidden = {"filtered": len(everything) - len(matches), "accepted": len(matches) - len(shown)}
-        console.dump({**json_export.problems_as_json(shown, model), "hidden": hidden, **_gaps(model)})
+        console.dump(
+            {**json_export.problems_as_json(shown, model), "hidden": hidden, **_gaps(model)}
+        )
         return
+
     for line in _lines(shown):
         console.say(line)
-    counts = [plural(len(shown), "problem"), plural(len({problem.cause for problem in shown}), "cause")]
-    counts += [f"{len(everything) - len(matches):,} hidden by the filters"] if len(matches) < len(everything) else []
-    counts += [f"{len(matches) - len(shown):,} accepted (--accepted lists them)"] if len(shown) < len(matches) else []
+
+    counts = [
+        plural(len(shown), "problem"),
+        plural(len({problem.cause for problem in shown}), "cause"),
+    ]
+    counts += (
+        [f"{len(everything) - len(matches):,} hidden by the filters"]
+        if len(matches) < len(everything)
+        else []
+    )
+    counts += (
+        [f"{len(matches) - len(shown):,} accepted (--accepted lists them)"]
+        if len(shown) < len(matches)
+        else []
+    )
     console.say(", ".join(counts) + (f"; details: k8sha explain ID{arguments}" if shown else ""))
     for line in recorded_run.caveats(model, arguments):
         console.say(line)
@@ -116,12 +164,26 @@ def _check_prefixes(prefixes: Sequence[str], model: ReportModel) -> None:
     names = sorted({result.name.upper() for result in (*model.results, *model.absent)})
     for prefix in prefixes:
         if not any(name.startswith(prefix) for name in names):
-            hint = "".join(f"did you mean {name}? " for name in get_close_matches(prefix, names, n=1))
-            raise UsageError("the run has no such check", value=prefix, remedy=f"{hint}`k8sha catalog` lists them")
+            hint = "".join(
+                f"did you mean {name}? " for name in get_close_matches(prefix, names, n=1)
+            )
+            raise UsageError(
+                "the run has no such check",
+                value=prefix,
+                remedy=f"{hint}`k8sha catalog` lists them",
+            )
 
 
 def _contains(problem: Problem, search: str) -> bool:
-    texts = [problem.id, problem.cause, problem.title, problem.object, problem.remedy, problem.team, problem.cluster]
+    texts = [
+        problem.id,
+        problem.cause,
+        problem.title,
+        problem.object,
+        problem.remedy,
+        problem.team,
+        problem.cluster,
+    ]
     texts += [f"{finding.check} {finding.subject} {finding.seen}" for finding in problem.findings]
     text = " ".join(texts).lower()
     return all(term in text for term in search.lower().split())
@@ -133,9 +195,12 @@ def _lines(problems: Sequence[Problem]) -> Iterator[str]:
     for problem in problems:
         kind = problem.purpose or ("add-ons" if problem.add_on else "minor" * problem.minor)
         groups.setdefault((problem.cause, kind), []).append(problem)
+
     for (cause, kind), group in groups.items():
         checks = ", ".join(dict.fromkeys(check for problem in group for check in problem.checks))
-        yield one_line(f"{cause}: {'; '.join(filter(None, [group[0].consequence.label, kind]))} ({checks})")
+        yield one_line(
+            f"{cause}: {'; '.join(filter(None, [group[0].consequence.label, kind]))} ({checks})"
+        )
         for problem in group:
             patch = "partial patch" if unresolved(problem) else "patch" if problem.fix else ""
             patch = _REHEARSALS.get(problem.rehearsal.verdict, "{}").format(patch)
@@ -150,7 +215,10 @@ def _gaps(model: ReportModel) -> dict[str, Any]:
     without_verdict = (Verdict.INCONCLUSIVE, Verdict.NOT_EVALUATED)
     results = [result for verdict in without_verdict for result in model.with_verdict(verdict)]
     return {
-        "warnings": [*gaps.unreliable(model), *(cluster.problem for cluster in model.clusters if cluster.problem)],
+        "warnings": [
+            *gaps.unreliable(model),
+            *(cluster.problem for cluster in model.clusters if cluster.problem),
+        ],
         "without_verdict": [
             {
                 "check": result.name,
@@ -158,7 +226,11 @@ def _gaps(model: ReportModel) -> dict[str, Any]:
                 "severity": result.severity,
                 "verdict": str(result.verdict),
                 "reason": result.unfinished or result.reason,
-                "subjects": [finding.as_dict() for finding in result.findings if finding.verdict in without_verdict],
+                "subjects": [
+                    finding.as_dict()
+                    for finding in result.findings
+                    if finding.verdict in without_verdict
+                ],
             }
             for result in (*results, *gaps.partly_checked(model))
         ],

@@ -36,14 +36,19 @@ def compose(sources: Sequence[str], objects: list[Manifest], tags: Mapping[str, 
     lines = ['"""The service on a real cluster, as the repository describes it."""', ""]
     lines += ["import urllib.request", ""] if requests else []
     if tags:
-        lines += ["# Image in the manifests: the one that pytest.ini builds from this repository.", "IMAGES = {"]
+        lines += [
+            "# Image in the manifests: the one that pytest.ini builds from this repository.",
+            "IMAGES = {",
+        ]
         lines += [f"    {_text(image)}: {_text(tag)}," for image, tag in tags.items()] + ["}", ""]
+
     lines += ["", f"def test_the_service_{'answers' if requests else 'starts'}(cluster, apply):"]
     lines += [f"    apply({_applied(sources, objects)}{', images=IMAGES' if tags else ''})"]
     for manifest in workloads(objects):
         meta = manifest["metadata"]
         name = f"{manifest['kind'].lower()}/{meta['name']}"
         lines.append(f"    cluster.wait({_text(name)}{_keyword(meta.get('namespace', ''))})")
+
     for request in requests:
         port = f", {_text(request.port)}" if request.port else ""
         lines += [
@@ -81,16 +86,22 @@ def _keyword(namespace: str) -> str:
 
 def _applied(sources: Sequence[str], objects: list[Manifest]) -> str:
     """Returns the sources, preceded by the namespaces that their objects need and a new cluster lacks."""
-    declared = {manifest["metadata"]["name"] for manifest in objects if built_in(manifest) == "Namespace"}
+    declared = {
+        manifest["metadata"]["name"] for manifest in objects if built_in(manifest) == "Namespace"
+    }
     needed = {manifest["metadata"].get("namespace") or "default" for manifest in objects}
     missing = sorted(needed - declared - {"default", "kube-system", "kube-public"})
-    namespaces = [{"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": name}} for name in missing]
+    namespaces = [
+        {"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": name}} for name in missing
+    ]
     items = [_text(item) for item in (*namespaces, *sources)]
     if len(items) == 1:
         return items[0]
+
     together = ", ".join(items)
     if len(together) < MAX_INLINE:
         return f"[{together}]"
+
     return "".join(["[", *(f"\n        {i}," for i in items), "\n    ]"])
 
 
@@ -105,27 +116,40 @@ def _requests(objects: list[Manifest]) -> Iterator[Request]:
             if probe.get("httpGet")
         ]
         for container, get in probed[:1]:
-            if get.get("scheme", "HTTP") == "HTTP" and not get.get("httpHeaders") and not get.get("host"):
+            if (
+                get.get("scheme", "HTTP") == "HTTP"
+                and not get.get("httpHeaders")
+                and not get.get("host")
+            ):
                 yield _request(objects, manifest, template, container, get)
 
 
 def _request(
-    objects: list[Manifest], manifest: Manifest, template: Manifest, container: Manifest, get: Manifest
+    objects: list[Manifest],
+    manifest: Manifest,
+    template: Manifest,
+    container: Manifest,
+    get: Manifest,
 ) -> Request:
     """Returns a request through a Service that routes to the probed port, else to the workload itself."""
     meta = manifest["metadata"]
-    namespace, labels = meta.get("namespace", ""), labels_of(template)
+    namespace = meta.get("namespace", "")
+    labels = labels_of(template)
     numbers = {port.get("name"): port["containerPort"] for port in container.get("ports") or []}
     probed: int | str = numbers.get(get["port"]) or get["port"]
     path = "/" + get.get("path", "/").lstrip("/")
     for service in objects:
-        selector = (service.get("spec") or {}).get("selector") if built_in(service) == "Service" else None
+        selector = (
+            (service.get("spec") or {}).get("selector") if built_in(service) == "Service" else None
+        )
         if service["metadata"].get("namespace", "") != namespace or not covers(selector, labels):
             continue
+
         ports = service["spec"].get("ports") or []
         for port in ports:
             target = port.get("targetPort", port["port"])
             if numbers.get(target, target) == probed:
                 number = port["port"] if len(ports) > 1 else 0
                 return Request(f"service/{service['metadata']['name']}", number, path, namespace)
+
     return Request(f"{manifest['kind'].lower()}/{meta['name']}", probed, path, namespace)

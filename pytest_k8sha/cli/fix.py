@@ -25,9 +25,17 @@ if TYPE_CHECKING:
     help="Write the YAML files and a script for each cluster to this new or empty folder.",
 )
 @options.teams
-@click.option("--cluster", multiple=True, metavar="NAME[,NAME]", help="Only this cluster of the run. Repeatable.")
 @click.option(
-    "--context", default="", metavar="NAME", help="The kubeconfig context for the commands (default: the run's)."
+    "--cluster",
+    multiple=True,
+    metavar="NAME[,NAME]",
+    help="Only this cluster of the run. Repeatable.",
+)
+@click.option(
+    "--context",
+    default="",
+    metavar="NAME",
+    help="The kubeconfig context for the commands (default: the run's).",
 )
 @recorded_run.record_options
 @options.as_json
@@ -56,26 +64,47 @@ def fix(
     model, arguments = recorded_run.read(records, exceptions, team, namespace)
     clusters = options.split(cluster)
     recorded_run.check_clusters(clusters, model)
-    matches = [problem for problem in _select(references, model) if not clusters or problem.cluster in clusters]
+    matches = [
+        problem
+        for problem in _select(references, model)
+        if not clusters or problem.cluster in clusters
+    ]
     selected = [problem for problem in matches if not problem.accepted or problem.id in references]
     plan = fix_plan.plan(selected, model, context)
     if context and len(plan.targets) > 1:
         names = [target.name for target in plan.targets]
         raise UsageError("--context needs one cluster", allowed=names, remedy="add --cluster NAME")
+
     paths = _write(plan, out) if out else []
     if as_json:
         _dump(plan, model, paths)
         return
-    counts = [f"{plural(len(plan.steps), 'fix', 'fixes')}", f"{len(plan.decisions):,} without a patch"]
-    counts += [f"{len(matches) - len(selected):,} accepted and left out"] if len(selected) < len(matches) else []
-    notes = [f"{', '.join(counts)}. Nothing was changed on a cluster.", *recorded_run.caveats(model, arguments)]
+
+    counts = [
+        f"{plural(len(plan.steps), 'fix', 'fixes')}",
+        f"{len(plan.decisions):,} without a patch",
+    ]
+    counts += (
+        [f"{len(matches) - len(selected):,} accepted and left out"]
+        if len(selected) < len(matches)
+        else []
+    )
+    notes = [
+        f"{', '.join(counts)}. Nothing was changed on a cluster.",
+        *recorded_run.caveats(model, arguments),
+    ]
     if out:
-        lines = [f"warning: step {step.number}: {warning}" for step in plan.steps for warning in step.warnings]
+        lines = [
+            f"warning: step {step.number}: {warning}"
+            for step in plan.steps
+            for warning in step.warnings
+        ]
         lines += [*(f"wrote {path}" for path in paths), *notes]
     else:
         lines = [line for step in plan.steps for line in (*fix_plan.step_lines(step), "")]
         lines += [*fix_plan.decision_lines(plan.decisions), *([""] if plan.decisions else [])]
         lines += [f"# {note}" for note in notes]
+
     for line in lines:
         console.say(line.replace("\n", " "))
 
@@ -92,6 +121,7 @@ def _select(references: Sequence[str], model: ReportModel) -> list[Problem]:
         if not matches:
             raise problem_lookup.unknown(reference, everything, kind="the run has no such problem")
         ids.update(problem.id for problem in matches)
+
     return [problem for problem in everything if not references or problem.id in ids]
 
 
@@ -103,7 +133,12 @@ def _write(plan: Plan, out: Path) -> list[Path]:
     contents = {out / name: text for name, text in fix_plan.files(plan).items()}
     with write_errors(out, remedy="name another folder with --out"):
         if out.exists() and any(out.iterdir()):
-            raise UsageError("the folder is not empty", value=str(out), remedy="delete it, or name another with --out")
+            raise UsageError(
+                "the folder is not empty",
+                value=str(out),
+                remedy="delete it, or name another with --out",
+            )
+
         for path, text in contents.items():
             path.parent.mkdir(parents=True, exist_ok=True)
             files.write(path, text, mode=0o755 if path.name == fix_plan.SCRIPT else 0o644)
@@ -125,7 +160,9 @@ def _dump(plan: Plan, model: ReportModel, paths: Sequence[Path]) -> None:
             "context": step.target.context,
             "summary": step.summary,
             "warnings": step.warnings,
-            "changes": [{**vars(change), "command": step.target.command(change)} for change in step.changes],
+            "changes": [
+                {**vars(change), "command": step.target.command(change)} for change in step.changes
+            ],
         }
         for step in plan.steps
     ]

@@ -29,7 +29,13 @@ def fleet() -> None:
 @fleet.command("status")
 @options.contexts
 @click.option("--all-contexts", is_flag=True, help="Read every context of the kubeconfig.")
-@click.option("--timeout", type=options.Seconds(), default=10.0, show_default=True, help="Timeout per cluster (s).")
+@click.option(
+    "--timeout",
+    type=options.Seconds(),
+    default=10.0,
+    show_default=True,
+    help="Timeout per cluster (s).",
+)
 @options.as_json
 @options.debug
 @click.pass_context
@@ -53,16 +59,23 @@ def status(
 
     with opened(_states(contexts, kubeconfig, all_contexts=all_contexts)) as clusters:
         result = overview.collect_status(clusters, timeout)
+
     if as_json:
         console.dump(result.as_dict())
     else:
         show(result)
+
     ctx.exit(0 if result.verdict is Verdict.PASSED else 1)
 
 
 @fleet.command("drift")
 @options.contexts
-@click.option("--namespace", default="", metavar="NAME", help="Compare only objects in this namespace (default: all).")
+@click.option(
+    "--namespace",
+    default="",
+    metavar="NAME",
+    help="Compare only objects in this namespace (default: all).",
+)
 @click.option(
     "--kind",
     "kinds",
@@ -78,7 +91,13 @@ def status(
     metavar="KIND[/NAMESPACE/NAME]:PATH",
     help="An intended difference, such as Deployment.apps/shop/web:spec.replicas. Repeatable.",
 )
-@click.option("--timeout", type=options.Seconds(), default=60.0, show_default=True, help="Total timeout, in seconds.")
+@click.option(
+    "--timeout",
+    type=options.Seconds(),
+    default=60.0,
+    show_default=True,
+    help="Total timeout, in seconds.",
+)
 @options.as_json
 @options.debug
 @click.pass_context
@@ -106,19 +125,34 @@ def drift(
     states = _states(contexts, kubeconfig, all_contexts=False)
     if len(states) < 2:
         remedy = "name two with --context"
-        raise UsageError("drift compares two or more clusters", value=", ".join(states), remedy=remedy)
+        raise UsageError(
+            "drift compares two or more clusters", value=", ".join(states), remedy=remedy
+        )
+
     with opened(states) as clusters:
         optional = () if kinds else drifts.optional_kinds()
-        reading = drifts.gather(clusters, compared_kinds, namespace, timeout=timeout, optional=optional)
+        reading = drifts.gather(
+            clusters, compared_kinds, namespace, timeout=timeout, optional=optional
+        )
         for problem in reading.problems.values():
             raise problem
+
         sets = reading.objects
-        skipped = {f"{kind}.{group}": reason for (group, kind), reason in sorted(reading.skipped.items())}
+        skipped = {
+            f"{kind}.{group}": reason for (group, kind), reason in sorted(reading.skipped.items())
+        }
         if not kinds and not namespace:
-            sets = {n: [o for o in s if not is_system(o["metadata"].get("namespace", ""))] for n, s in sets.items()}
+            sets = {
+                n: [o for o in s if not is_system(o["metadata"].get("namespace", ""))]
+                for n, s in sets.items()
+            }
         differences = drifts.compare(sets, declared)
+
     if as_json:
-        result = {"objects": {n: len(o) for n, o in sets.items()}, "differences": [d.as_dict() for d in differences]}
+        result = {
+            "objects": {n: len(o) for n, o in sets.items()},
+            "differences": [d.as_dict() for d in differences],
+        }
         console.dump({**result, "skipped": skipped} if skipped else result)
     else:
         for difference in differences:
@@ -127,21 +161,32 @@ def drift(
             console.say(f"{kind} was not compared: {reason}")
         read = ", ".join(f"{len(objects)} in {name}" for name, objects in sets.items())
         console.say(f"{len(differences)} differences; objects compared: {read}")
+
     ctx.exit(1 if differences else 0)
 
 
 @contextmanager
-def opened(states: Mapping[str, ClusterState], *, ceiling: Impact | None = None) -> Iterator[dict[str, Cluster]]:
+def opened(
+    states: Mapping[str, ClusterState], *, ceiling: Impact | None = None
+) -> Iterator[dict[str, Cluster]]:
     """Opens the clusters read-only, unless ``ceiling`` allows more."""
     from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.clusters.providers.registry import Registry
     from pytest_k8sha.core import temporary
     from pytest_k8sha.core.model import Impact, Run
 
-    registry, run, impact_ceiling = Registry(), Run(id="look", owner="look", expires=0), ceiling or Impact.OBSERVE
+    registry = Registry()
+    run = Run(id="look", owner="look", expires=0)
+    impact_ceiling = ceiling or Impact.OBSERVE
     with temporary.folder() as private:
         yield {
-            name: Cluster(state, registry.get(state.provider), run=run, private=private, ceiling=impact_ceiling)
+            name: Cluster(
+                state,
+                registry.get(state.provider),
+                run=run,
+                private=private,
+                ceiling=impact_ceiling,
+            )
             for name, state in states.items()
         }
 
@@ -153,20 +198,27 @@ def show(result: Overview) -> None:
     from pytest_k8sha.disaster_recovery.multicluster import VERBS, table
 
     columns = ["cluster", "state", *table.COLUMNS]
-    console.table(columns, [[row[column] for column in columns] for row in table.rows(result, clock.epoch())])
+    console.table(
+        columns, [[row[column] for column in columns] for row in table.rows(result, clock.epoch())]
+    )
     permissions = table.rights(result)
     if permissions:
         console.say(f"permissions of each context (all: {', '.join(VERBS)}):")
         console.table(list(permissions[0]), [list(row.values()) for row in permissions])
+
     for remark in sorted(result.remarks, key=lambda r: not r.grave):
         console.say(f"{'ERROR' if remark.grave else 'note '}  {remark.cluster} {remark.what}")
+
     if result.verdict is Verdict.INCONCLUSIVE:
         console.say("parts that could not be read may have problems")
+
     responding = sum(cluster_status.answers for cluster_status in result.sights)
     console.say(f"{responding} of {len(result.sights)} clusters responded in {result.took:.1f} s")
 
 
-def _states(contexts: tuple[str, ...], file: Path | None, *, all_contexts: bool) -> dict[str, ClusterState]:
+def _states(
+    contexts: tuple[str, ...], file: Path | None, *, all_contexts: bool
+) -> dict[str, ClusterState]:
     """Returns the clusters to read. An unknown context is included, so that it is reported with the others."""
     from pytest_k8sha.clusters.kube import kubeconfig
     from pytest_k8sha.clusters.providers.base import ClusterState
@@ -175,12 +227,18 @@ def _states(contexts: tuple[str, ...], file: Path | None, *, all_contexts: bool)
 
     if contexts and all_contexts:
         raise UsageError("--context and --all-contexts are mutually exclusive")
+
     names = kubeconfig.names(file) if all_contexts else list(dict.fromkeys(contexts))
     if all_contexts and not names:
-        raise UsageError("the kubeconfig has no context", value=", ".join(str(path) for path in kubeconfig.paths(file)))
+        raise UsageError(
+            "the kubeconfig has no context",
+            value=", ".join(str(path) for path in kubeconfig.paths(file)),
+        )
+
     if names:
         common: dict[str, Any] = {"provider": "context", "place": "", "kubeconfig": str(file or "")}
         return {name: ClusterState(name=name, context=name, **common) for name in names}
+
     kept = ClusterProvisioner(Settings.from_environment(), Registry(), lambda _: None).kept()
     if not kept:
         remedy = "give --context or --all-contexts, or create clusters with `k8sha up`"

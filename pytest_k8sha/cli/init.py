@@ -74,22 +74,33 @@ GITLAB = """include:
 GITLAB_LINT = "    lint: {lint}\n"
 
 SYSTEMS = {
-    "github": (GITHUB, Path(".github", "workflows", "cluster.yml"), "action.yml", ".github/actions/pytest-k8sha/"),
+    "github": (
+        GITHUB,
+        Path(".github", "workflows", "cluster.yml"),
+        "action.yml",
+        ".github/actions/pytest-k8sha/",
+    ),
     "gitlab": (GITLAB, Path(".gitlab-ci.yml"), "templates/pytest-k8sha.yml", ".gitlab/"),
 }
 """Maps a CI system to its workflow, the workflow's path, the bundled file that it uses, and that file's folder."""
 
 
 @click.command("init")
-@click.argument("folder", default=".", type=click.Path(path_type=Path, exists=True, file_okay=False))
+@click.argument(
+    "folder", default=".", type=click.Path(path_type=Path, exists=True, file_okay=False)
+)
 @click.option(
     "--apply",
     "source",
     type=click.Path(path_type=Path),
     help="What the test applies: a file or folder of manifests, a kustomization or a Helm chart.",
 )
-@click.option("--ci", type=click.Choice([*SYSTEMS, "none"]), help="The CI system (default: detected).")
-@click.option("--package", metavar="REQUIREMENT", help="The pip requirement that installs pytest-k8sha in CI.")
+@click.option(
+    "--ci", type=click.Choice([*SYSTEMS, "none"]), help="The CI system (default: detected)."
+)
+@click.option(
+    "--package", metavar="REQUIREMENT", help="The pip requirement that installs pytest-k8sha in CI."
+)
 @options.debug
 def init(folder: Path, *, source: Path | None, ci: str | None, package: str | None) -> None:
     """Write a first test for the repository in FOLDER, and its CI workflow.
@@ -115,41 +126,71 @@ def init(folder: Path, *, source: Path | None, ci: str | None, package: str | No
         requirement, package_notes = init_package.choose(package, _installed(), system)
         notes += package_notes
         if requirement:
-            files |= _workflow(system, requirement, _lint_arguments([*repository.sources, applied or ()]))
+            files |= _workflow(
+                system, requirement, _lint_arguments([*repository.sources, applied or ()])
+            )
 
     for path, text in files.items():
-        console.say(f"wrote {path}" if _write(folder / path, text) else f"exists, and was not changed: {path}")
-        if path == SYSTEMS["gitlab"][1] and ".gitlab/pytest-k8sha.yml" not in (folder / path).read_text():
+        console.say(
+            f"wrote {path}"
+            if _write(folder / path, text)
+            else f"exists, and was not changed: {path}"
+        )
+        if (
+            path == SYSTEMS["gitlab"][1]
+            and ".gitlab/pytest-k8sha.yml" not in (folder / path).read_text()
+        ):
             notes.append(f"add to {path}:\n{text}")
+
     if applied and len(repository.sources) > 1 and not source:
         alternatives = ", ".join(_joined(paths) for paths in repository.sources if paths != applied)
-        notes.append(f"the test applies {_joined(applied)}; --apply chooses another: {alternatives}")
+        notes.append(
+            f"the test applies {_joined(applied)}; --apply chooses another: {alternatives}"
+        )
+
     for note in notes:
         console.say(note)
-    change_directory = "" if folder.resolve() == Path.cwd() else f"{commands.command('cd {}', folder)} && "
+
+    change_directory = (
+        "" if folder.resolve() == Path.cwd() else f"{commands.command('cd {}', folder)} && "
+    )
     console.say(f"next: {change_directory}pytest {TESTS}")
 
 
-def _first_test(repository: Repository, applied: Paths | None) -> tuple[str, dict[str, Path], list[str]]:
+def _first_test(
+    repository: Repository, applied: Paths | None
+) -> tuple[str, dict[str, Path], list[str]]:
     """Returns the test module, the images that it needs with their Dockerfile folders, and notes for the user."""
     from pytest_k8sha.cli import first_test
     from pytest_k8sha.cli.repository import workloads
 
     if applied is None:
         name = _name(repository.root.resolve().name)
-        return first_test.of_image(name, f"{name}:dev"), {f"{name}:dev": repository.dockerfiles[0]}, []
+        return (
+            first_test.of_image(name, f"{name}:dev"),
+            {f"{name}:dev": repository.dockerfiles[0]},
+            [],
+        )
+
     objects = repository.objects(applied)
     if not workloads(objects):
         raise UsageError("there is no workload that a test could wait for", value=_joined(applied))
+
     folders = repository.builds(objects)
     tags = {image: f"{_name(image.rpartition('/')[2])}:dev" for image in folders}
-    notes = [f"the test builds {image} from {path / 'Dockerfile'}" for image, path in folders.items()]
+    notes = [
+        f"the test builds {image} from {path / 'Dockerfile'}" for image, path in folders.items()
+    ]
     notes += [
         f"{image} has imagePullPolicy: Always, so nodes ignore the local build; set IfNotPresent"
         for image in repository.always_pulled(objects, tags)
     ]
     sources = [Path(os.path.relpath(path, TESTS)).as_posix() for path in applied]
-    return first_test.compose(sources, objects, tags), {tags[image]: path for image, path in folders.items()}, notes
+    return (
+        first_test.compose(sources, objects, tags),
+        {tags[image]: path for image, path in folders.items()},
+        notes,
+    )
 
 
 def _joined(paths: Paths) -> str:
@@ -160,7 +201,9 @@ def _lint_arguments(sources: list[Paths]) -> str:
     """Names the top-level files and folders with manifests. CI splits the arguments at spaces. Empty without any."""
     names = sorted({(*path.parts, ".")[0] for paths in sources for path in paths} - {".."})
     is_plain = all(re.fullmatch(r"\w[\w.-]*", name) for name in names)
-    return f"{' '.join(names) if is_plain else '.'} --fail-on broken" if names else ""
+    if not names:
+        return ""
+    return f"{' '.join(names) if is_plain else '.'} --fail-on broken"
 
 
 def _workflow(system: str, requirement: str, lint: str) -> Mapping[Path, str]:
@@ -168,7 +211,9 @@ def _workflow(system: str, requirement: str, lint: str) -> Mapping[Path, str]:
     text, path, template, folder = SYSTEMS[system]
     used = bundled(*template.split("/"))
     text += {"github": GITHUB_LINT, "gitlab": GITLAB_LINT}[system] if lint else ""
-    workflow = text.format(package=json.dumps(requirement), tests=TESTS.as_posix(), lint=json.dumps(lint))
+    workflow = text.format(
+        package=json.dumps(requirement), tests=TESTS.as_posix(), lint=json.dumps(lint)
+    )
     return {path: workflow, Path(folder) / used.name: used.read_text()}
 
 
@@ -176,6 +221,7 @@ def _write(path: Path, text: str) -> bool:
     """Writes a file unless it exists, and returns whether it did. Raises `EnvironmentFailure`."""
     if path.exists():
         return False
+
     try:
         path.parent.mkdir(parents=True, exist_ok=True)
         with path.open("x") as file:
@@ -194,9 +240,12 @@ def _detect_ci(folder: Path) -> str:
     """Detects the CI system from the repository's files, else from its remote."""
     if (folder / ".github").is_dir():
         return "github"
+
     config = folder / ".git" / "config"
     remote = config.read_text(errors="replace") if config.is_file() else ""
-    return "gitlab" if (folder / ".gitlab-ci.yml").exists() or "gitlab" in remote else "github"
+    if (folder / ".gitlab-ci.yml").exists() or "gitlab" in remote:
+        return "gitlab"
+    return "github"
 
 
 def _installed() -> str:
@@ -213,6 +262,11 @@ def _installed() -> str:
     address = urlsplit(url)
     if address.scheme == "file" or re.fullmatch(r"|localhost|127\..*|::1", address.hostname or ""):
         return ""
-    if vcs := origin.get("vcs_info"):
+
+    vcs = origin.get("vcs_info")
+    if vcs:
         url = f"{vcs['vcs']}+{url}@{vcs['commit_id']}"
-    return f"{url}#subdirectory={origin['subdirectory']}" if origin.get("subdirectory") else url
+    if not origin.get("subdirectory"):
+        return str(url)
+
+    return f"{url}#subdirectory={origin['subdirectory']}"

@@ -24,7 +24,9 @@ def choose(package: str | None, installed: str, system: str) -> tuple[str, list[
         return package, _notes(package, system)
 
     if not installed:
-        return "", ["no workflow: CI cannot install this copy of pytest-k8sha; name a wheel or a Git URL in --package"]
+        return "", [
+            "no workflow: CI cannot install this copy of pytest-k8sha; name a wheel or a Git URL in --package"
+        ]
 
     if _uses_ssh(_url_of(installed)):
         note = (
@@ -39,7 +41,9 @@ def choose(package: str | None, installed: str, system: str) -> tuple[str, list[
 def _notes(requirement: str, system: str) -> list[str]:
     """Returns what CI needs to install the requirement. Raises `UsageError` if it contains a password."""
     if _BY_NAME.fullmatch(requirement):
-        return ["warning: pytest-k8sha is not on PyPI; CI must use only your own index (PIP_INDEX_URL)"]
+        return [
+            "warning: pytest-k8sha is not on PyPI; CI must use only your own index (PIP_INDEX_URL)"
+        ]
 
     url = _url_of(requirement)
     login = f"USER:{_TOKEN[system]}@"
@@ -51,7 +55,9 @@ def _notes(requirement: str, system: str) -> list[str]:
         )
 
     if _uses_ssh(url):
-        return [f"warning: CI installs pytest-k8sha over SSH, so the runner needs a key and {url.hostname}'s host key"]
+        return [
+            f"warning: CI installs pytest-k8sha over SSH, so the runner needs a key and {url.hostname}'s host key"
+        ]
 
     # pip does not record the credentials that it used, so a private repository looks like a public one.
     if url.scheme.endswith(("http", "https")) and not url.username:

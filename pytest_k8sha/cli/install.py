@@ -29,17 +29,57 @@ IMAGE = f"localhost/k8sha:{__version__}"
 @click.option("--time-zone", default="Etc/UTC", help="The time zone of the schedule.")
 @click.option("--image", default=IMAGE, help="The image, built from ci/Containerfile.")
 @click.option("--name", default="k8sha", help="The name of the CronJob and its objects.")
-@click.option("--namespace", default="k8sha", help="A dedicated namespace; it enforces Pod Security `restricted`.")
+@click.option(
+    "--namespace",
+    default="k8sha",
+    help="A dedicated namespace; it enforces Pod Security `restricted`.",
+)
 @click.option("--cluster-name", default="prod", help="The cluster's name in findings.")
-@click.option("--suite", multiple=True, metavar="NAME[,NAME]", help="A bundled suite (default: all). Repeatable.")
-@click.option("--tenants", type=FILE, help="A mapping file. The job may impersonate its personas, and no other.")
+@click.option(
+    "--suite",
+    multiple=True,
+    metavar="NAME[,NAME]",
+    help="A bundled suite (default: all). Repeatable.",
+)
+@click.option(
+    "--tenants",
+    type=FILE,
+    help="A mapping file. The job may impersonate its personas, and no other.",
+)
 @click.option("--exceptions", type=FILE, help="The file of accepted findings.")
-@click.option("--fleet", type=FILE, help="Check this fleet with the kubeconfig in the Secret NAME-kubeconfig instead.")
-@click.option("--file", "further_files", type=FILE, multiple=True, help="A file for the job's folder. Repeatable.")
-@click.option("--bucket", metavar="s3://BUCKET/PREFIX", help="Keep the records there instead of on a volume.")
-@click.option("--shards", type=click.IntRange(min=1), default=1, metavar="N", help="Pods that share the fleet.")
-@click.option("--metrics-port", type=click.IntRange(1024, 65535), metavar="PORT", help="Serve /metrics after each run.")
-@click.option("--openshift", is_flag=True, help="Leave the user and group ids to OpenShift, which refuses fixed ones.")
+@click.option(
+    "--fleet",
+    type=FILE,
+    help="Check this fleet with the kubeconfig in the Secret NAME-kubeconfig instead.",
+)
+@click.option(
+    "--file",
+    "further_files",
+    type=FILE,
+    multiple=True,
+    help="A file for the job's folder. Repeatable.",
+)
+@click.option(
+    "--bucket", metavar="s3://BUCKET/PREFIX", help="Keep the records there instead of on a volume."
+)
+@click.option(
+    "--shards",
+    type=click.IntRange(min=1),
+    default=1,
+    metavar="N",
+    help="Pods that share the fleet.",
+)
+@click.option(
+    "--metrics-port",
+    type=click.IntRange(1024, 65535),
+    metavar="PORT",
+    help="Serve /metrics after each run.",
+)
+@click.option(
+    "--openshift",
+    is_flag=True,
+    help="Leave the user and group ids to OpenShift, which refuses fixed ones.",
+)
 @secrets_option
 @options.debug
 def install(
@@ -79,11 +119,18 @@ def install(
     if bucket:
         split_bucket(bucket)
     if shards > 1 and not (bucket and fleet):
-        raise UsageError("shards share a fleet and a bucket", value=shards, remedy="add --fleet and --bucket")
+        raise UsageError(
+            "shards share a fleet and a bucket", value=shards, remedy="add --fleet and --bucket"
+        )
+
     if fleet and tenants:
-        raise UsageError("a fleet file names the tenants of its clusters", remedy="add each mapping file with --file")
+        raise UsageError(
+            "a fleet file names the tenants of its clusters",
+            remedy="add each mapping file with --file",
+        )
     if exceptions:
         options.read_exceptions(exceptions)
+
     identities = mapping.impersonated(mapping.read(tenants)) if tenants else {}
     paths = [(FLEET, fleet), (TENANTS, tenants), (options.EXCEPTIONS.name, exceptions)]
     installation = Installation(
@@ -101,10 +148,15 @@ def install(
         files=_files([*paths, *((path.name, path) for path in further_files)]),
         openshift=openshift,
     )
-    objects = json.loads(json.dumps(list(installation.objects())))  # shared parts would become YAML anchors
-    console.say(yaml.safe_dump_all(objects, sort_keys=False, default_flow_style=None, width=110).rstrip())
+    # shared parts would become YAML anchors.
+    objects = json.loads(json.dumps(list(installation.objects())))
+    console.say(
+        yaml.safe_dump_all(objects, sort_keys=False, default_flow_style=None, width=110).rstrip()
+    )
     if image == IMAGE:
-        console.note(f"the nodes need the image {IMAGE}: build it from ci/Containerfile, or name yours with --image")
+        console.note(
+            f"the nodes need the image {IMAGE}: build it from ci/Containerfile, or name yours with --image"
+        )
 
 
 def _nightly_arguments() -> list[str]:
@@ -117,8 +169,12 @@ def _nightly_arguments() -> list[str]:
     if any("://" in split(text)[1] for text in parameters["notify_team"]):
         remedy = "put it into the job's Secret, and refer to its key: --notify-team TEAM=env:KEY"
         raise UsageError("the URL of a receiver is a secret", remedy=remedy)
+
     if any("://" in receiver for receiver in parameters["notify"]):
-        raise UsageError("the URL of a receiver is a secret", remedy="put it into the job's Secret as K8SHA_NOTIFY")
+        raise UsageError(
+            "the URL of a receiver is a secret",
+            remedy="put it into the job's Secret as K8SHA_NOTIFY",
+        )
     return arguments
 
 
@@ -133,7 +189,10 @@ def _check_schedule(schedule: str, time_zone: str) -> None:
         if cron.parse(schedule).never:
             raise cron.CronError("its date never occurs")
     except cron.CronError as error:
-        raise UsageError(f"invalid schedule ({error})", value=schedule, remedy='e.g. "0 2 * * *"') from error
+        raise UsageError(
+            f"invalid schedule ({error})", value=schedule, remedy='e.g. "0 2 * * *"'
+        ) from error
+
     if time_zone != "Etc/UTC" and (zones := available_timezones()) and time_zone not in zones:
         raise UsageError("unknown time zone", value=time_zone, remedy="e.g. Europe/Berlin")
 
@@ -141,11 +200,20 @@ def _check_schedule(schedule: str, time_zone: str) -> None:
 def _check_names(name: str, namespace: str, cluster: str) -> None:
     from pytest_k8sha.clusters.spec import NAME
 
-    for option, value in {"--name": name, "--namespace": namespace, "--cluster-name": cluster}.items():
+    for option, value in {
+        "--name": name,
+        "--namespace": namespace,
+        "--cluster-name": cluster,
+    }.items():
         if not NAME.fullmatch(value):
-            raise UsageError(f"{option} takes a lower-case DNS label of at most 32 characters", value=value)
+            raise UsageError(
+                f"{option} takes a lower-case DNS label of at most 32 characters", value=value
+            )
+
     if not namespace.startswith("k8sha"):
-        problem = "the manifests restrict the pods of their namespace, and `kubectl delete -f` deletes it"
+        problem = (
+            "the manifests restrict the pods of their namespace, and `kubectl delete -f` deletes it"
+        )
         remedy = "name one that begins with k8sha; the Helm chart installs into any namespace"
         raise UsageError(problem, value=namespace, remedy=remedy)
 
@@ -161,17 +229,29 @@ def _files(paths: list[tuple[str, Path | None]]) -> dict[str, str]:
     with temporary.folder() as folder:
         for name, path in ((name, path) for name, path in paths if path):
             if name in files or not re.fullmatch(r"[-._a-zA-Z0-9]+", name):
-                raise UsageError("each file needs a unique name of letters, digits and . _ -", value=str(path))
+                raise UsageError(
+                    "each file needs a unique name of letters, digits and . _ -", value=str(path)
+                )
             files[name] = manifests.read(path)
             Path(folder, name).write_text(files[name], "utf-8")
+
         try:
             if TENANTS in files:
                 mapping.read(Path(folder, TENANTS))
-            clusters = options.read_fleet((), Path(folder, FLEET), Registry()).clusters if FLEET in files else {}
+            clusters = (
+                options.read_fleet((), Path(folder, FLEET), Registry()).clusters
+                if FLEET in files
+                else {}
+            )
         except FileProblems as error:
             remedy = "the job has one folder: refer to other files by their names, and add them with --file"
             raise UsageError(str(error).replace(f"{folder}/", ""), remedy=remedy) from error
+
     for name, order in clusters.items():
         if order.provider != "context":
-            raise UsageError(f"cluster {name}: the job cannot create one", value=order.provider, allowed=["context"])
+            raise UsageError(
+                f"cluster {name}: the job cannot create one",
+                value=order.provider,
+                allowed=["context"],
+            )
     return files

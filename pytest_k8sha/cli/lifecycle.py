@@ -37,15 +37,19 @@ def up(cluster: tuple[str, ...], fleet: Path | None, *, as_json: bool) -> None:
         provisioner = _provisioner(progress)
         spec = options.read_fleet(cluster, fleet, provisioner.registry)
         states = _kept(provisioner, spec, progress)
+
     for warning in _ignored_keys(spec, states) if cluster or fleet else ():
         console.note(warning)
+
     files = [state.kubeconfig for state in states.values() if state.kubeconfig]
     line = commands.command("export KUBECONFIG={}", os.pathsep.join(files))
     if as_json:
         console.dump({"clusters": [_plain(state) for state in states.values()], "export": line})
         return
+
     for name, state in states.items():
         console.say(f"{name}: {state.kubeconfig or 'your kubeconfig'} (context {state.context})")
+
     console.say(line)
 
 
@@ -58,11 +62,15 @@ def _ignored_keys(spec: FleetSpec, states: Mapping[str, ClusterState]) -> Iterat
         if order.apply:
             state = states[name]
             target = commands.options(kubeconfig=state.kubeconfig, context=state.context)
-            command = commands.command("kubectl {} apply {}", target, commands.options(filename=order.apply))
+            command = commands.command(
+                "kubectl {} apply {}", target, commands.options(filename=order.apply)
+            )
             yield f"to apply the manifests now, and keep them: {command}"
 
 
-def _kept(keeper: ClusterProvisioner, spec: FleetSpec, progress: Progress) -> dict[str, ClusterState]:
+def _kept(
+    keeper: ClusterProvisioner, spec: FleetSpec, progress: Progress
+) -> dict[str, ClusterState]:
     """Creates the clusters. An interruption is reported at once, and deletes the clusters that were being created.
     Startup cannot be cancelled, so the deletion waits for it to finish."""
     from pytest_k8sha.core import signals
@@ -92,9 +100,11 @@ def status(*, as_json: bool) -> None:
     if as_json:
         console.dump({"clusters": rows})
         return
+
     if not rows:
         console.say("no cluster is kept; `k8sha up` creates some")
         return
+
     console.table(
         ["cluster", "provider", "state", "version", "processes", "memory", "age", "kubeconfig"],
         [
@@ -128,11 +138,13 @@ def down(names: tuple[str, ...], *, everything: bool, force: bool, as_json: bool
 
     if bool(names) == everything:
         raise UsageError("give the names of clusters, or --all", remedy="`k8sha status` lists them")
+
     provisioner = _provisioner(_quiet)
     kept = provisioner.places()
     for name in names:
         if name not in kept:
             raise UsageError("no kept cluster has this name", value=name, allowed=kept)
+
     to_delete = list(kept) if everything else list(dict.fromkeys(names))
     used = {name: runs for name in to_delete if (runs := users(provisioner.settings, name))}
     if used and not force:
@@ -140,11 +152,13 @@ def down(names: tuple[str, ...], *, everything: bool, force: bool, as_json: bool
         if as_json or not sys.stdin.isatty():
             raise UsageError(message, remedy="wait until the run ends, or give --force")
         click.confirm(f"{message}. Delete it anyway?", abort=True, err=True)
+
     with console.working("deleting clusters") as progress:
         provisioner = _provisioner(progress)
         for name in to_delete:
             progress(f"{name}: deleting")
             provisioner.drop(name)
+
     if as_json:
         console.dump({"ended": to_delete})
     else:
@@ -160,6 +174,7 @@ def described(keeper: ClusterProvisioner, state: ClusterState) -> dict[str, Any]
     alive: bool | None = None
     with suppress(K8shaError):
         alive = keeper.alive(state)
+
     count, memory = _processes(state.place)
     created = (Path(state.place) / STATE_FILE).stat().st_mtime
     return {
@@ -180,7 +195,9 @@ def _provisioner(progress: Progress) -> ClusterProvisioner:
 
 
 def _plain(state: ClusterState) -> dict[str, Any]:
-    return {key: getattr(state, key) for key in ("name", "provider", "kubeconfig", "context", "options")}
+    return {
+        key: getattr(state, key) for key in ("name", "provider", "kubeconfig", "context", "options")
+    }
 
 
 def _processes(folder: str) -> tuple[int, int]:
@@ -203,7 +220,13 @@ def _version(keeper: ClusterProvisioner, state: ClusterState) -> str:
 
     with temporary.folder() as private:
         run = Run(id="status", owner="status", expires=0)
-        cluster = Cluster(state, keeper.registry.get(state.provider), run=run, private=private, ceiling=Impact.OBSERVE)
+        cluster = Cluster(
+            state,
+            keeper.registry.get(state.provider),
+            run=run,
+            private=private,
+            ceiling=Impact.OBSERVE,
+        )
         try:
             return str(cluster.client.request("GET", "/version", timeout=3.0).get("gitVersion", ""))
         except K8shaError:

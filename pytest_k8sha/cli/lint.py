@@ -31,7 +31,13 @@ def _format(ctx: click.Context, _: click.Parameter, value: str) -> str:
 
 
 @click.command("lint")
-@click.argument("paths", nargs=-1, required=True, metavar="PATH…", type=click.Path(path_type=Path, allow_dash=True))
+@click.argument(
+    "paths",
+    nargs=-1,
+    required=True,
+    metavar="PATH…",
+    type=click.Path(path_type=Path, allow_dash=True),
+)
 @click.option(
     "--format",
     "format_",
@@ -43,7 +49,11 @@ def _format(ctx: click.Context, _: click.Parameter, value: str) -> str:
     help="The output format: text, JSON, SARIF 2.1.0, or OpenReports.",
 )
 @click.option(
-    "--namespace", "-n", default="", metavar="NAME", help="The namespace for objects that do not specify one."
+    "--namespace",
+    "-n",
+    default="",
+    metavar="NAME",
+    help="The namespace for objects that do not specify one.",
 )
 @click.option("--fix", is_flag=True, help="Apply safe automatic fixes to the files.")
 @click.option("--strict", is_flag=True, help="Treat every warning as an error.")
@@ -59,7 +69,11 @@ def _format(ctx: click.Context, _: click.Parameter, value: str) -> str:
     type=click.Path(path_type=Path, dir_okay=False),
     help="Fail only on findings that are not in this file, which --format json wrote.",
 )
-@click.option("--since", metavar="REVISION", help="Fail only on findings that this Git revision does not have.")
+@click.option(
+    "--since",
+    metavar="REVISION",
+    help="Fail only on findings that this Git revision does not have.",
+)
 @options.exceptions
 @options.debug
 @click.pass_context
@@ -90,13 +104,25 @@ def lint(
 
     has_pipe = any(str(path) == "-" or path.is_fifo() or path.is_char_device() for path in paths)
     if fix and has_pipe:
-        raise UsageError("a pipe or the standard input cannot be fixed", remedy="pass files, or omit --fix")
+        raise UsageError(
+            "a pipe or the standard input cannot be fixed", remedy="pass files, or omit --fix"
+        )
+
     if since is not None and (baseline or has_pipe or not since or since.startswith("-")):
-        raise UsageError("--since needs a revision, and excludes --baseline and the standard input", value=since)
+        raise UsageError(
+            "--since needs a revision, and excludes --baseline and the standard input", value=since
+        )
+
     if "new" in fail_on and not (baseline or since):
-        raise UsageError("--fail-on new needs an earlier result", remedy="add --since REVISION or --baseline FILE")
+        raise UsageError(
+            "--fail-on new needs an earlier result",
+            remedy="add --since REVISION or --baseline FILE",
+        )
+
     # A file with the default name may be a manifest, such as Kyverno's PolicyExceptions.
-    has_default = options.EXCEPTIONS.exists() and not unrendered.KIND.search(unrendered.text_of(options.EXCEPTIONS))
+    has_default = options.EXCEPTIONS.exists() and not unrendered.KIND.search(
+        unrendered.text_of(options.EXCEPTIONS)
+    )
     _, rules = ((exceptions or has_default) and options.read_exceptions(exceptions)) or (None, [])
 
     counted = "broken" if "broken" in fail_on and "error" not in fail_on else "error"
@@ -106,30 +132,45 @@ def lint(
         result = run()
         fixed: list[LintFinding] = []
         # A fixed object may have more findings.
-        while fix and (written := fixes.write(_classify(replace(result, notes=[]), rules).findings)):
+        while fix and (
+            written := fixes.write(_classify(replace(result, notes=[]), rules).findings)
+        ):
             fixed += written
             result = run()
-        result.fail_on, result.compared = counted, bool(baseline or since)
-        earlier = _earlier(result, baseline, str(since), paths, namespace) if result.compared else None
+
+        result.fail_on = counted
+        result.compared = bool(baseline or since)
+        earlier = (
+            _earlier(result, baseline, str(since), paths, namespace) if result.compared else None
+        )
         if earlier:
             result.findings += result.renderings.regressions(earlier.renderable)
-        if rules or result.is_gate or format_ == "json":  # the default starts faster without the reports
+        # The default starts faster without the reports.
+        if rules or result.is_gate or format_ == "json":
             _classify(result, rules)
         if earlier:
             earlier.mark_new(result)
+
         _show(result.merged() if format_ in {"text", "sarif"} else result, fixed, format_)
-        gc.freeze()  # otherwise the collector scans all documents once, just before the command ends
+        # Otherwise the collector scans all documents once, just before the command ends.
+        gc.freeze()
+
     ctx.exit(result.exit_code)
 
 
-def run_linter(paths: Sequence[Path], namespace: str, *, strict: bool = False, test_data: bool = True) -> Result:
+def run_linter(
+    paths: Sequence[Path], namespace: str, *, strict: bool = False, test_data: bool = True
+) -> Result:
     """Reads and lints the paths. Raises `UsageError` if they do not fit into memory."""
     from pytest_k8sha.core import limits
     from pytest_k8sha.rules.lint import files, linter
 
     stdin = sys.stdin.buffer if Path("-") in paths else b""
     with suppress(MemoryError):  # memory is freed only once the exception is cleared
-        return linter.lint(files.read(paths, stdin, test_data=test_data), namespace=namespace, strict=strict)
+        return linter.lint(
+            files.read(paths, stdin, test_data=test_data), namespace=namespace, strict=strict
+        )
+
     raise UsageError(f"the input {limits.OUT_OF_MEMORY}")
 
 
@@ -140,7 +181,9 @@ def _classify(result: Result, rules: list[Rule]) -> Result:
     return result
 
 
-def _earlier(result: Result, file: Path | None, revision: str, paths: Sequence[Path], namespace: str) -> Baseline:
+def _earlier(
+    result: Result, file: Path | None, revision: str, paths: Sequence[Path], namespace: str
+) -> Baseline:
     """Returns the result in the baseline file, or else that of the revision."""
     from pytest_k8sha.cli.git_revision import checked_out
     from pytest_k8sha.core.text import listed
@@ -150,9 +193,15 @@ def _earlier(result: Result, file: Path | None, revision: str, paths: Sequence[P
         return baseline.load(file)
 
     with checked_out(revision, paths) as earlier_paths:
-        earlier = _classify(run_linter(earlier_paths, namespace, test_data=result.fail_on == "error"), [])
-    if unread := sorted(earlier.unread - {*map(os.path.relpath, result.unread)}):
-        result.notes.append(f"not read or rendered at {revision}, so all their findings are new: {listed(unread)}")
+        earlier = _classify(
+            run_linter(earlier_paths, namespace, test_data=result.fail_on == "error"), []
+        )
+
+    unread = sorted(earlier.unread - {*map(os.path.relpath, result.unread)})
+    if unread:
+        result.notes.append(
+            f"not read or rendered at {revision}, so all their findings are new: {listed(unread)}"
+        )
 
     entries = [baseline.Entry.of(finding.as_dict()) for finding in earlier.findings]
     return baseline.Baseline(entries, earlier.renderings.renderable)

@@ -26,7 +26,12 @@ def backup() -> None:
 
 @backup.command("manifests")
 @click.argument("cluster", metavar="CLUSTER")
-@click.option("--out", required=True, type=click.Path(path_type=Path, file_okay=False), help="An empty folder.")
+@click.option(
+    "--out",
+    required=True,
+    type=click.Path(path_type=Path, file_okay=False),
+    help="An empty folder.",
+)
 @options.as_json
 @options.debug
 def backup_manifests(cluster: str, *, out: Path, as_json: bool) -> None:
@@ -40,6 +45,7 @@ def backup_manifests(cluster: str, *, out: Path, as_json: bool) -> None:
 
     with _opened(cluster, Impact.OBSERVE) as opened, console.working(f"reading {cluster}"):
         written = backups.make(opened, out)
+
     if as_json:
         console.dump({"folder": str(out), **written.about})
     else:
@@ -54,12 +60,16 @@ def restore() -> None:
 
 @restore.command("manifests")
 @click.argument("path", type=click.Path(path_type=Path, exists=True, allow_dash=True))
-@click.option("--into", "into", required=True, metavar="CLUSTER", help="A cluster that `k8sha up` keeps.")
+@click.option(
+    "--into", "into", required=True, metavar="CLUSTER", help="A cluster that `k8sha up` keeps."
+)
 @click.option("--overwrite", is_flag=True, help="Overwrite objects that exist already.")
 @options.as_json
 @options.debug
 @click.pass_context
-def restore_manifests(ctx: click.Context, path: Path, *, into: str, overwrite: bool, as_json: bool) -> None:
+def restore_manifests(
+    ctx: click.Context, path: Path, *, into: str, overwrite: bool, as_json: bool
+) -> None:
     """Apply the backup at PATH and compare every object. PATH is a folder, a tar or zip archive, or one YAML or
     JSON file; - is the standard input.
 
@@ -72,12 +82,16 @@ def restore_manifests(ctx: click.Context, path: Path, *, into: str, overwrite: b
     from pytest_k8sha.disaster_recovery.backup.manifests.restore import restore as apply
 
     backup = backups.read(path)
-    with _opened(into, Impact.DISRUPT) as cluster, console.working(f"restoring into {into}") as progress:
+    with (
+        _opened(into, Impact.DISRUPT) as cluster,
+        console.working(f"restoring into {into}") as progress,
+    ):
         for name in _add_namespaces(backup, cluster):
             progress(f"creating namespace {name}, which is neither in the backup nor in {into}")
         result = apply(backup, cluster, overwrite=overwrite)
         compared = completeness.compare(backup.objects, *backups.inventory(cluster))
         compared.doubt(result.unanswered)
+
     counts = {str(class_): compared.counts[class_] for class_ in completeness.Class}
     failures = {
         str(key): f"{class_}: {reason}"
@@ -85,13 +99,15 @@ def restore_manifests(ctx: click.Context, path: Path, *, into: str, overwrite: b
         if class_ in completeness.FAILING
     }
     failures |= {str(key): f"refused: {reason}" for key, reason in result.refused.items()}
-    failures = {name: Redactor().text(reason) for name, reason in failures.items()}  # CI logs are stored too
+    # CI logs are stored too.
+    failures = {name: Redactor().text(reason) for name, reason in failures.items()}
     if as_json:
         console.dump({"applied": result.applied, "counts": counts, "failures": failures})
     else:
         console.table(["class", "objects"], counts.items())
         for name, reason in failures.items():
             console.say(f"{name}: {reason}")
+
     ctx.exit(1 if failures else 0)
 
 
@@ -125,14 +141,24 @@ def _opened(name: str, ceiling: Impact) -> Iterator[Cluster]:
         kind, _, context = name.partition(":")
         if kind == "context" and context:
             if ceiling > Impact.OBSERVE:
-                raise UsageError("cannot restore into a cluster that k8sha did not create", value=name)
+                raise UsageError(
+                    "cannot restore into a cluster that k8sha did not create", value=name
+                )
             state = ClusterState(context, "context", str(private), "", context)
         else:
             kept = ClusterProvisioner(Settings.from_environment(), registry, lambda _: None).kept()
             if name not in kept:
                 contexts = ["context:NAME"] if ceiling is Impact.OBSERVE else []
                 remedy = "create one with `k8sha up --cluster NAME=local`"
-                raise UsageError("no kept cluster has this name", value=name, allowed=[*kept, *contexts], remedy=remedy)
+                raise UsageError(
+                    "no kept cluster has this name",
+                    value=name,
+                    allowed=[*kept, *contexts],
+                    remedy=remedy,
+                )
             state = kept[name]
+
         run = Run(nonce("command"), "k8sha-command", int(clock.epoch()) + 3600)
-        yield Cluster(state, registry.get(state.provider), run=run, private=private, ceiling=ceiling)
+        yield Cluster(
+            state, registry.get(state.provider), run=run, private=private, ceiling=ceiling
+        )

@@ -24,16 +24,26 @@ if TYPE_CHECKING:
     from pytest_k8sha.reports.nightly.outcome import Outcome
     from pytest_k8sha.reports.nightly.team_receivers import TeamReceivers
 
-SECONDS, COUNT = options.Seconds(), click.IntRange(min=1)
+SECONDS = options.Seconds()
+COUNT = click.IntRange(min=1)
 
 
 @click.command("nightly", cls=run.WithRest, context_settings={"show_default": True})
 @click.argument("selection", nargs=-1, metavar="[SUITE|CHECK|PATH]… [-- PYTEST ARGUMENTS]")
 @options.clusters
 @click.option("--skip", multiple=True, metavar="ID[,ID]", help="A check to skip. Repeatable.")
-@click.option("--whatif", is_flag=True, help="Also rehearse losses and an upgrade on a copy, as `k8sha check` does.")
+@click.option(
+    "--whatif",
+    is_flag=True,
+    help="Also rehearse losses and an upgrade on a copy, as `k8sha check` does.",
+)
 @options.check_registry
-@click.option("--records", default="k8sha-records", metavar="FOLDER|s3://BUCKET/PREFIX", help="Where runs are stored.")
+@click.option(
+    "--records",
+    default="k8sha-records",
+    metavar="FOLDER|s3://BUCKET/PREFIX",
+    help="Where runs are stored.",
+)
 @click.option("--keep", type=COUNT, default=30, metavar="N", help="How many nightly runs to keep.")
 @click.option(
     "--out",
@@ -42,30 +52,63 @@ SECONDS, COUNT = options.Seconds(), click.IntRange(min=1)
     help="The folder for this night's records, index.html, findings.sarif, junit.xml and k8sha.prom.",
 )
 @options.exceptions
-@click.option("--fail-on", type=click.Choice(options.FAIL_ON), default="new", help="What causes exit code 1.")
-@click.option("--notify", multiple=True, metavar="RECEIVER", help="A receiver (default: K8SHA_NOTIFY). Repeatable.")
-@click.option("--link", metavar="URL", help="The link in a notification; {night} stands for the night's name.")
+@click.option(
+    "--fail-on", type=click.Choice(options.FAIL_ON), default="new", help="What causes exit code 1."
+)
+@click.option(
+    "--notify",
+    multiple=True,
+    metavar="RECEIVER",
+    help="A receiver (default: K8SHA_NOTIFY). Repeatable.",
+)
+@click.option(
+    "--link", metavar="URL", help="The link in a notification; {night} stands for the night's name."
+)
 @options.teams
 @options.team_label
-@click.option("--team-pages", is_flag=True, help="Also store a report for each team, as teams/TEAM/index.html.")
+@click.option(
+    "--team-pages",
+    is_flag=True,
+    help="Also store a report for each team, as teams/TEAM/index.html.",
+)
 @click.option(
     "--notify-team",
     multiple=True,
     metavar="TEAM=RECEIVER",
     help="A receiver that gets only the new problems of this team. Repeatable.",
 )
-@click.option("--team-link", metavar="URL", help="The link in a team's notification, with {night} and {team}.")
+@click.option(
+    "--team-link", metavar="URL", help="The link in a team's notification, with {night} and {team}."
+)
 @click.option("--push", metavar="URL", help="A Prometheus Pushgateway for the metrics.")
 @click.option("--listen", metavar="[HOST]:PORT", help="Serve /metrics there after the run.")
-@click.option("--linger", type=SECONDS, default=120, metavar="SECONDS", help="How long /metrics is served.")
-@click.option("--parallel", type=COUNT, default=4, metavar="N", help="How many clusters to check in parallel.")
-@click.option("--timeout", type=SECONDS, default=1800, metavar="SECONDS", help="The timeout for each cluster.")
-@click.option("--night", metavar="NAME", help="The night's name, the same in each shard (default: the time).")
-@click.option("--shard", metavar="I/N", help="Shard 0 to N-1 checks every Nth cluster; N/N waits for them and reports.")
 @click.option(
-    "--silence", type=SECONDS, default=600, metavar="SECONDS", help="When a shard without a heartbeat counts as dead."
+    "--linger", type=SECONDS, default=120, metavar="SECONDS", help="How long /metrics is served."
 )
-@click.option("--details", is_flag=True, help="Print every new problem in full, instead of one screen.")
+@click.option(
+    "--parallel", type=COUNT, default=4, metavar="N", help="How many clusters to check in parallel."
+)
+@click.option(
+    "--timeout", type=SECONDS, default=1800, metavar="SECONDS", help="The timeout for each cluster."
+)
+@click.option(
+    "--night", metavar="NAME", help="The night's name, the same in each shard (default: the time)."
+)
+@click.option(
+    "--shard",
+    metavar="I/N",
+    help="Shard 0 to N-1 checks every Nth cluster; N/N waits for them and reports.",
+)
+@click.option(
+    "--silence",
+    type=SECONDS,
+    default=600,
+    metavar="SECONDS",
+    help="When a shard without a heartbeat counts as dead.",
+)
+@click.option(
+    "--details", is_flag=True, help="Print every new problem in full, instead of one screen."
+)
 @options.debug
 def nightly(
     selection: tuple[str, ...],
@@ -122,11 +165,15 @@ def nightly(
         reporting = not shard or index == shards
         if not reporting:
             failures.receivers = ()  # the last shard reports it
+
         of_teams = team_receivers.read(notify_team)
         if push:
             http_request.checked(push)
-        if listen and not (re.fullmatch(r"[^:]*:\d+", listen) and int(listen.rpartition(":")[2]) < 65536):
+        if listen and not (
+            re.fullmatch(r"[^:]*:\d+", listen) and int(listen.rpartition(":")[2]) < 65536
+        ):
             raise UsageError("--listen takes [HOST]:PORT", value=listen, remedy="e.g. :9464")
+
         plugin_options = [
             *(f"--k8sha-team-label={key}" for key in team_label),
             *(f"--k8sha-check-registry={host}" for host in check_registry),
@@ -139,43 +186,70 @@ def nightly(
         if reporting:
             with failures.collected():
                 _prepare(out)
+
         if index < shards:
             with console.working("checking the clusters") as progress:
-                progress(f"night {tonight.name}: checking {', '.join(tonight.clusters_of(index)) or 'no cluster'}")
+                progress(
+                    f"night {tonight.name}: checking {', '.join(tonight.clusters_of(index)) or 'no cluster'}"
+                )
                 tonight.observe(index, observer, parallel=parallel, progress=progress)
         if not reporting:
             return
-        dead = tonight.await_shards(silence=silence, timeout=silence + timeout * len(tonight.clusters_of(0)))
-        folder, paths = out, {}
+
+        dead = tonight.await_shards(
+            silence=silence, timeout=silence + timeout * len(tonight.clusters_of(0))
+        )
+        folder = out
+        paths = {}
         if not failures.errors:
             with failures.collected():
                 paths = tonight.records(out, dead)
-        if failures.errors:  # the receivers still get the findings, and the store still gets the reports
+
+        # The receivers still get the findings, and the store still gets the reports.
+        if failures.errors:
             folder = stack.enter_context(temporary.folder())
             paths = tonight.records(folder, dead)
+
         outcome = Outcome.of(tonight, paths, accepted, Selection.of(team, namespace))
-        outcome.level, outcome.errors = fail_on, failures.errors
+        outcome.level = fail_on
+        outcome.errors = failures.errors
         damaged_records.warn(outcome.model.digests)
         with failures.collected():
             _write_reports(outcome, folder, team_pages=team_pages)
+
         if failures.errors and folder == out:
             with failures.collected(), temporary.folder() as folder:
                 _write_reports(outcome, folder, team_pages=team_pages)
+
         with failures.collected():
-            _show(outcome, out, recorded_run.arguments([out], exceptions, team, namespace), details=details)
-        link, team_link = ((text or "").replace("{night}", tonight.name) for text in (link, team_link))
-        only_teams, early_errors = bool(of_teams) and not receivers, bool(failures.errors)
+            _show(
+                outcome,
+                out,
+                recorded_run.arguments([out], exceptions, team, namespace),
+                details=details,
+            )
+
+        link, team_link = (
+            (text or "").replace("{night}", tonight.name) for text in (link, team_link)
+        )
+        only_teams = bool(of_teams) and not receivers
+        early_errors = bool(failures.errors)
         delivered = only_teams or _notify(outcome, receivers, link)
         unnotified = _notify_teams(outcome, of_teams, team_link)
         with failures.collected():
             outcome.commit(delivered=delivered, keep=keep, unnotified=unnotified)
+
         delivered = delivered and not unnotified
         with failures.collected():
             metrics.publish(outcome, out / "k8sha.prom", push, delivered=delivered)
+
         if unnotified:
-            failures.errors.append(f"these teams were not notified: {', '.join(unnotified)}; the log has the reason")
+            failures.errors.append(
+                f"these teams were not notified: {', '.join(unnotified)}; the log has the reason"
+            )
         if failures.errors and not early_errors:
             failures.notify()
+
         console.note(history.write_page(tonight.store, accepted))
         text = metrics.exposition(outcome, delivered=delivered) if listen else ""
         with ExitStack() as server:
@@ -184,7 +258,12 @@ def nightly(
             if port:
                 console.note(f"serving /metrics on port {port} for {linger:g} s")
                 clock.pause(linger)
-    sys.exit(int(outcome.fails(fail_on)) if delivered and not failures.errors else EnvironmentFailure.exit_code)
+
+    sys.exit(
+        int(outcome.fails(fail_on))
+        if delivered and not failures.errors
+        else EnvironmentFailure.exit_code
+    )
 
 
 def _observer(
@@ -200,10 +279,15 @@ def _observer(
     from pytest_k8sha.rules.tenancy.models.registry import Models
 
     if not clusters and fleet is None:
-        raise UsageError("no cluster is specified", remedy="--cluster prod=context:NAME, or --fleet FILE")
+        raise UsageError(
+            "no cluster is specified", remedy="--cluster prod=context:NAME, or --fleet FILE"
+        )
+
     spec = options.read_fleet(clusters, fleet and fleet.absolute(), Registry())
     for order in spec.clusters.values():
-        Models().prepare(order.tenants)  # so that an invalid mapping file is not reported as a lost cluster
+        # So that an invalid mapping file is not reported as a lost cluster.
+        Models().prepare(order.tenants)
+
     pytest_args = [*plugin_options, *run.pytest_arguments()]
     pytest_args += ["-p", "pytest_k8sha.plugin.nightly_run", "--k8sha-nightly"]
 
@@ -213,20 +297,32 @@ def _observer(
             order = spec.clusters[name].model_dump(mode="json", by_alias=True, exclude_unset=True)
             record.with_name("fleet.json").write_text(json.dumps({"clusters": {name: order}}))
             target = [f"--k8sha-fleet={record.with_name('fleet.json')}"]
+
         argv, environment = quiet_pytest(record.parent, chosen)
         argv += [*target, *pytest_args, "--k8sha-impact=observe", f"--k8sha-record={record}"]
         argv += [f"--k8sha-compare={earlier}"] if earlier else []
         try:
-            process = processes.run(argv, env=environment, timeout=timeout, check=False, die_with_parent=True)
+            process = processes.run(
+                argv, env=environment, timeout=timeout, check=False, die_with_parent=True
+            )
         except ProgramFailed as error:
-            raise ProgramFailed(f"its checks did not end within {timeout:g} s", remedy="raise --timeout") from error
+            raise ProgramFailed(
+                f"its checks did not end within {timeout:g} s", remedy="raise --timeout"
+            ) from error
+
         if process.code < 0:
             raise ProgramFailed(f"pytest was killed by signal {-process.code}")
         if not _is_complete(record):
-            for folder, variable in ((record.parent, "TMPDIR"), (Settings.from_environment().state, "K8SHA_STATE")):
+            for folder, variable in (
+                (record.parent, "TMPDIR"),
+                (Settings.from_environment().state, "K8SHA_STATE"),
+            ):
                 if temporary.is_full(folder):
                     remedy = f"free space there, or set {variable} to another folder"
-                    raise ProgramFailed(f"{folder} cannot be written (No space left on device)", remedy=remedy)
+                    raise ProgramFailed(
+                        f"{folder} cannot be written (No space left on device)", remedy=remedy
+                    )
+
             output = (process.stderr or process.stdout).strip()
             raise ProgramFailed(f"pytest exited with code {process.code}: {output[-300:]}")
 
@@ -237,13 +333,15 @@ def _is_complete(record: Path) -> bool:
     from pytest_k8sha.core.safety.hash_chain import Reader
 
     return record.exists() and any(
-        line["kind"] == "run.end" and not line["data"].get("interrupted") for line in Reader(record).lines
+        line["kind"] == "run.end" and not line["data"].get("interrupted")
+        for line in Reader(record).lines
     )
 
 
 def _shard(text: str | None, night: str | None) -> tuple[int, int]:
     if text is None:
         return 0, 1
+
     match = re.fullmatch(r"(\d+)/([1-9]\d*)", text)
     if not match or int(match[1]) > int(match[2]):
         raise UsageError("--shard takes I/N, with I from 0 to N", value=text, remedy="e.g. 0/4")
@@ -259,12 +357,18 @@ def _night(records: str, name: str, clusters: list[str], shards: int) -> Night:
     from pytest_k8sha.reports.nightly.store import open_store
 
     if not re.fullmatch(NIGHT, name):
-        problem = "a night's name must consist of letters and digits, with . _ - allowed between them"
+        problem = (
+            "a night's name must consist of letters and digits, with . _ - allowed between them"
+        )
         raise UsageError(problem, value=name)
+
     store = open_store(records)
     baseline = Baseline.load(store)
     if name in baseline.nights:
-        raise UsageError("this night has already been reported", value=name, remedy="give another --night")
+        raise UsageError(
+            "this night has already been reported", value=name, remedy="give another --night"
+        )
+
     return Night(store, baseline, name, clusters, shards)
 
 
@@ -274,10 +378,14 @@ def _prepare(out: Path) -> None:
     with write_errors(out, remedy="name another --out"):
         out.mkdir(parents=True, exist_ok=True)
         if not marker.exists() and any(out.glob("record*.jsonl")):
-            raise UsageError("the folder has records of another run", value=str(out), remedy="name another --out")
+            raise UsageError(
+                "the folder has records of another run", value=str(out), remedy="name another --out"
+            )
+
         marker.touch()
         for path in out.glob("record-*.jsonl"):
             path.unlink()
+
         for path in out.glob("teams/*/index.html"):
             path.unlink()
 
@@ -300,6 +408,7 @@ def _show(outcome: Outcome, out: Path, arguments: str, *, details: bool) -> None
         lines += ["", message.title(outcome), *message.lines(outcome)]
     else:
         lines = message.screen(outcome, arguments, report, terminal.ROWS - OTHER_ROWS)
+
     for line in lines:
         console.say(line)
 
@@ -311,9 +420,13 @@ def _notify(outcome: Outcome, receivers: Sequence[Receiver], link: str) -> bool:
 
     if not outcome.noteworthy:
         return True
+
     deliveries = send(receivers, message.notification(outcome, link))
-    for line in [*map(str, deliveries)] or ["no notification is sent: neither --notify nor K8SHA_NOTIFY is set"]:
+    for line in [*map(str, deliveries)] or [
+        "no notification is sent: neither --notify nor K8SHA_NOTIFY is set"
+    ]:
         console.note(line)
+
     return not any(delivery.error for delivery in deliveries)
 
 

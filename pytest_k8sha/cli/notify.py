@@ -23,8 +23,15 @@ def notify(ctx: click.Context, references: tuple[str, ...]) -> None:
 
     receivers = resolve(references)
     if not receivers:
-        raise UsageError("no receiver is specified", remedy=f"pass a URL, env:NAME or file:PATH, or set {VARIABLE}")
-    deliveries = send(receivers, Notification("test", "k8sha: test message", "No action is needed."))
+        raise UsageError(
+            "no receiver is specified",
+            remedy=f"pass a URL, env:NAME or file:PATH, or set {VARIABLE}",
+        )
+
+    deliveries = send(
+        receivers, Notification("test", "k8sha: test message", "No action is needed.")
+    )
     for delivery in deliveries:
         console.say(str(delivery))
+
     ctx.exit(EnvironmentFailure.exit_code if any(delivery.error for delivery in deliveries) else 0)

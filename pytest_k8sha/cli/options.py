@@ -30,10 +30,14 @@ class Seconds(click.FloatRange):
     def __init__(self) -> None:
         super().__init__(min=0, min_open=True)
 
-    def convert(self, value: Any, param: click.Parameter | None, ctx: click.Context | None) -> float:
+    def convert(
+        self, value: Any, param: click.Parameter | None, ctx: click.Context | None
+    ) -> float:
         seconds: float = super().convert(value, param, ctx)
         problem = f"{value} is not a number of seconds up to a day (86400)."
-        return seconds if seconds <= 86400 else self.fail(problem, param, ctx)
+        if seconds <= 86400:
+            return seconds
+        return self.fail(problem, param, ctx)
 
 
 def _remember(key: str) -> Callable[[click.Context, click.Parameter, bool], bool]:
@@ -77,7 +81,11 @@ def contexts(function: F) -> F:
         help="The kubeconfig (default: KUBECONFIG, then ~/.kube/config).",
     )(function)
     return click.option(
-        "--context", "contexts", multiple=True, metavar="NAME", help="A context of the kubeconfig. Repeatable."
+        "--context",
+        "contexts",
+        multiple=True,
+        metavar="NAME",
+        help="A context of the kubeconfig. Repeatable.",
     )(function)
 
 
@@ -108,10 +116,18 @@ def exceptions(function: F) -> F:
 def exports(function: F) -> F:
     """Adds ``--sarif``, ``--junit``, ``--openreports`` and ``--dot``, whose values are paths or None."""
     file = click.Path(path_type=Path, dir_okay=False)
-    function = click.option("--dot", type=file, help="Write the dependency map to this file for Graphviz.")(function)
-    function = click.option("--openreports", type=file, help="Write the results to this file as OpenReports.")(function)
-    function = click.option("--junit", type=file, help="Write the results to this file as JUnit XML.")(function)
-    return click.option("--sarif", type=file, help="Write the findings to this file as SARIF 2.1.0.")(function)
+    function = click.option(
+        "--dot", type=file, help="Write the dependency map to this file for Graphviz."
+    )(function)
+    function = click.option(
+        "--openreports", type=file, help="Write the results to this file as OpenReports."
+    )(function)
+    function = click.option(
+        "--junit", type=file, help="Write the results to this file as JUnit XML."
+    )(function)
+    return click.option(
+        "--sarif", type=file, help="Write the findings to this file as SARIF 2.1.0."
+    )(function)
 
 
 def results(function: F) -> F:
@@ -140,8 +156,15 @@ def results(function: F) -> F:
             help="What causes exit code 1: findings that are not in the earlier record, findings of a severity, or any."
             " Without --compare, the earlier record is the last complete one in the --out folder.",
         ),
-        click.option("-v", "--verbose", is_flag=True, help="Show each failure in pytest's own output as well."),
-        click.option("--details", is_flag=True, help="Print the result in full, instead of on one screen."),
+        click.option(
+            "-v",
+            "--verbose",
+            is_flag=True,
+            help="Show each failure in pytest's own output as well.",
+        ),
+        click.option(
+            "--details", is_flag=True, help="Print the result in full, instead of on one screen."
+        ),
         as_json,
     ]
     for decorator in reversed(decorators):
@@ -149,7 +172,9 @@ def results(function: F) -> F:
     return function
 
 
-def _names(_ctx: click.Context, _param: click.Parameter, values: tuple[str, ...]) -> tuple[str, ...]:
+def _names(
+    _ctx: click.Context, _param: click.Parameter, values: tuple[str, ...]
+) -> tuple[str, ...]:
     # An unset variable in `--team "$TEAM"` must not select every team.
     if any(not split([value]) for value in values):
         raise click.BadParameter("the value is empty")
@@ -174,7 +199,9 @@ def teams(function: F) -> F:
     )(function)
 
 
-def _label_keys(ctx: click.Context, param: click.Parameter, values: tuple[str, ...]) -> tuple[str, ...]:
+def _label_keys(
+    ctx: click.Context, param: click.Parameter, values: tuple[str, ...]
+) -> tuple[str, ...]:
     from pytest_k8sha.core.model import LABEL_KEY
 
     keys = _names(ctx, param, values)
@@ -195,7 +222,9 @@ def team_label(function: F) -> F:
     )(function)
 
 
-def _registries(ctx: click.Context, param: click.Parameter, values: tuple[str, ...]) -> tuple[str, ...]:
+def _registries(
+    ctx: click.Context, param: click.Parameter, values: tuple[str, ...]
+) -> tuple[str, ...]:
     from pytest_k8sha.whatif.selection import registries
 
     return registries(_names(ctx, param, values))
@@ -251,4 +280,5 @@ def read_fleet(cluster: tuple[str, ...], fleet: Path | None, registry: Registry)
         raise UsageError("--cluster and --fleet are mutually exclusive")
     if cluster:
         return spec.from_options(cluster, registry, Models())
+
     return spec.from_file(fleet or demo_fleet(), registry, Models())

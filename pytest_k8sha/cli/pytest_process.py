@@ -51,18 +51,28 @@ def exit_code(pytest_code: int, model: ReportModel | None, *, interrupted: bool 
         return 128 - pytest_code
     if pytest_code == 2:
         # Without Ctrl-C or any result, this was a collection error.
-        return INTERRUPTED if interrupted or (model and model.interrupted and model.results) else 2
-    if pytest_code == 0 and model and (model.totals.failed or model.totals.inconclusive or model.crashed):
+        if interrupted or (model and model.interrupted and model.results):
+            return INTERRUPTED
+        return 2
+
+    if (
+        pytest_code == 0
+        and model
+        and (model.totals.failed or model.totals.inconclusive or model.crashed)
+    ):
         return 1
     if pytest_code in {0, 5} and model and model.totals.not_evaluated == model.totals.total > 0:
         return NOTHING_EVALUATED
+
     return {0: 0, 1: 1, 3: 3, 4: 2, 5: 2}.get(pytest_code, pytest_code if pytest_code > 5 else 3)
 
 
 def default_workers(clusters: int) -> str | None:
     """Returns the number of workers: one per cluster, limited by the cores. None if one process is enough."""
     workers = min(clusters, usable_cores())
-    return str(workers) if workers > 1 and find_spec("xdist") else None
+    if workers > 1 and find_spec("xdist"):
+        return str(workers)
+    return None
 
 
 def check_state() -> None:
@@ -95,7 +105,9 @@ def prepare_output(out: Path, *, quiet: bool) -> tuple[Path, Path | None]:
     refuse_busy(folder / RECORD)
     with write_errors(folder, remedy="name another folder with --out"):
         folder.mkdir(parents=True, exist_ok=True)
-        (folder / "pytest.ini").write_text(INI.format(cache=folder / ".cache", quiet=QUIET if quiet else ""))
+        (folder / "pytest.ini").write_text(
+            INI.format(cache=folder / ".cache", quiet=QUIET if quiet else "")
+        )
         archived = _archive(folder / RECORD)
     return folder, archived
 
@@ -106,7 +118,10 @@ def _archive(record: Path) -> Path | None:
     if record.exists():
         earlier = record.parent / "earlier"
         earlier.mkdir(exist_ok=True)
-        moved = record.rename(earlier / f"{record.stem}-{clock.wall():%Y%m%d-%H%M%S-%f}{record.suffix}")
+        moved = record.rename(
+            earlier / f"{record.stem}-{clock.wall():%Y%m%d-%H%M%S-%f}{record.suffix}"
+        )
+
     (record.parent / "index.html").unlink(missing_ok=True)
     return moved
 
@@ -114,9 +129,15 @@ def _archive(record: Path) -> Path | None:
 def command_line(folder: Path, chosen: Selection) -> list[str]:
     from importlib.metadata import entry_points
 
-    installed = any(point.value == "pytest_k8sha.plugin" for point in entry_points(group="pytest11"))
+    installed = any(
+        point.value == "pytest_k8sha.plugin" for point in entry_points(group="pytest11")
+    )
     # The user's own tests use the configuration that pytest finds for them.
-    config_args = ["-c", str(folder / "pytest.ini"), f"--confcutdir={bundled('suites')}"] if chosen.bundled else []
+    config_args = (
+        ["-c", str(folder / "pytest.ini"), f"--confcutdir={bundled('suites')}"]
+        if chosen.bundled
+        else []
+    )
     root = [f"--rootdir={chosen.root}"] if chosen.bundled or chosen.skipped else []
     return [
         sys.executable,
@@ -124,9 +145,11 @@ def command_line(folder: Path, chosen: Selection) -> list[str]:
         "pytest",
         *([] if installed else ["-p", "pytest_k8sha.plugin"]),
         *config_args,
-        *(["--assert=plain"] if chosen.built_in else []),  # they report findings, and rewriting slows every import
+        # They report findings, and rewriting slows every import.
+        *(["--assert=plain"] if chosen.built_in else []),
         *root,
-        *[f"--deselect={os.path.relpath(node, chosen.root)}[" for node in chosen.skipped],  # pytest compares prefixes
+        # pytest compares prefixes.
+        *[f"--deselect={os.path.relpath(node, chosen.root)}[" for node in chosen.skipped],
         *chosen.paths,
     ]
 
@@ -134,7 +157,12 @@ def command_line(folder: Path, chosen: Selection) -> list[str]:
 def can_fork(chosen: Selection) -> bool:
     """Whether pytest can run in a fork of this process, which saves importing the same modules again. The libraries of
     macOS do not support that, and pytest cannot rewrite the assertions of a module that is already imported."""
-    return sys.platform == "linux" and "pytest" not in sys.modules and chosen.built_in and threading.active_count() == 1
+    return (
+        sys.platform == "linux"
+        and "pytest" not in sys.modules
+        and chosen.built_in
+        and threading.active_count() == 1
+    )
 
 
 def prepare_fork(argv: Sequence[str], env: Mapping[str, str]) -> Callable[[], None]:

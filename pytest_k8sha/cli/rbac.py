@@ -37,10 +37,18 @@ secrets_option = click.option(
     type=click.Path(path_type=Path, dir_okay=False),
     help="Create the role and an account in the cluster, and write a new kubeconfig that is valid for 8 hours.",
 )
-@click.option("--context", help="The context in which --write-kubeconfig creates them (default: the current one).")
-@click.option("--impact", default="observe", show_default=True, help="The highest impact of the run's checks.")
 @click.option(
-    "--suite", multiple=True, metavar="NAME[,NAME]", help="A bundled suite (default: all of them). Repeatable."
+    "--context",
+    help="The context in which --write-kubeconfig creates them (default: the current one).",
+)
+@click.option(
+    "--impact", default="observe", show_default=True, help="The highest impact of the run's checks."
+)
+@click.option(
+    "--suite",
+    multiple=True,
+    metavar="NAME[,NAME]",
+    help="A bundled suite (default: all of them). Repeatable.",
 )
 @click.option(
     "--tenants",
@@ -88,19 +96,27 @@ def rbac(
         problem = "a role can be generated only for the impact observe"
         remedy = "run on a test cluster with the role cluster-admin"
         raise UsageError(problem, value=impact, allowed=[str(Impact.OBSERVE)], remedy=remedy)
-    chosen, groups = options.suites(suite), options.split(api_groups)
+
+    chosen = options.suites(suite)
+    groups = options.split(api_groups)
     for group in groups:
         if not API_GROUP.fullmatch(group):
             problem = "an API group of custom resources must be a domain name"
             raise UsageError(problem, value=group, remedy="e.g. cache.example.com")
+
     first_look = bool(path) if first_look is None else first_look
-    if first_look and click.get_current_context().get_parameter_source("name") is ParameterSource.DEFAULT:
+    if (
+        first_look
+        and click.get_current_context().get_parameter_source("name") is ParameterSource.DEFAULT
+    ):
         name = permissions.FIRST_LOOK
+
     identities: dict[str, set[str]] | None = {} if first_look else None
     if tenants:
         from pytest_k8sha.rules.tenancy import mapping
 
         identities = mapping.impersonated(mapping.read(tenants))
+
     secrets = bool(secrets) if first_look else secrets
     labelled_rules = list(permissions.rules(chosen, identities, groups, secrets=secrets))
     if path:
@@ -115,14 +131,25 @@ def _write_kubeconfig(path: Path, context_name: str | None, role: dict[str, Any]
     from pytest_k8sha.clusters import login
     from pytest_k8sha.clusters.kube import kubeconfig
 
-    name, context = role["metadata"]["name"], kubeconfig.load(None, context_name)
+    name = role["metadata"]["name"]
+    context = kubeconfig.load(None, context_name)
     if not re.fullmatch(r"k8sha-[a-z0-9-]{0,56}[a-z0-9]", name):
-        raise UsageError("the login needs a DNS label that begins with k8sha-", value=name, remedy="--name k8sha-audit")
+        raise UsageError(
+            "the login needs a DNS label that begins with k8sha-",
+            value=name,
+            remedy="--name k8sha-audit",
+        )
+
     try:
         path.touch(mode=0o600, exist_ok=False)
     except OSError as error:
-        raise UsageError(f"cannot create {path}: {error.strerror}", remedy="name a new file") from error
-    console.note(f"context {context.name}: creating Namespace, ServiceAccount, ClusterRole and binding {name}")
+        raise UsageError(
+            f"cannot create {path}: {error.strerror}", remedy="name a new file"
+        ) from error
+
+    console.note(
+        f"context {context.name}: creating Namespace, ServiceAccount, ClusterRole and binding {name}"
+    )
     remove = commands.command("kubectl --context {} delete namespace {}", context.name, name)
     try:
         with temporary.folder() as private:
@@ -131,5 +158,8 @@ def _write_kubeconfig(path: Path, context_name: str | None, role: dict[str, Any]
     except BaseException:
         path.unlink()
         raise
-    console.note(f"wrote {path}, valid until {expiry}. Next: `{commands.command('k8sha check --kubeconfig {}', path)}`")
+
+    console.note(
+        f"wrote {path}, valid until {expiry}. Next: `{commands.command('k8sha check --kubeconfig {}', path)}`"
+    )
     console.note(f"`{remove}` removes all four objects, and revokes the token in the file")

@@ -31,7 +31,10 @@ def record_options(function: F) -> F:
 
 
 def read(
-    records: Sequence[Path], exceptions: Path | None, teams: Sequence[str] = (), namespaces: Sequence[str] = ()
+    records: Sequence[Path],
+    exceptions: Path | None,
+    teams: Sequence[str] = (),
+    namespaces: Sequence[str] = (),
 ) -> tuple[ReportModel, str]:
     """Returns the run with its exceptions and filters applied, and the arguments that select it in another command.
 
@@ -42,7 +45,11 @@ def read(
     from pytest_k8sha.reports import load
 
     if not records and not DEFAULT.exists():
-        raise UsageError(f"there is no run in {DEFAULT}", remedy="run `k8sha run` first, or name a run with --record")
+        raise UsageError(
+            f"there is no run in {DEFAULT}",
+            remedy="run `k8sha run` first, or name a run with --record",
+        )
+
     paths = list(dict.fromkeys(file for path in records or [DEFAULT] for file in files(path)))
     rules = options.read_exceptions(exceptions)
     model = load(paths)
@@ -50,22 +57,33 @@ def read(
         from pytest_k8sha.reports.teams import select
 
         model = select(model, teams, namespaces)
+
     damaged_records.warn(model.digests)
     if rules:
         from pytest_k8sha.reports.exceptions import apply
 
         apply(model, rules[1], str(rules[0]))
+
     return model, arguments(records or [DEFAULT], exceptions, teams, namespaces)
 
 
 def arguments(
-    records: Iterable[Path], exceptions: Path | None, teams: Iterable[str] = (), namespaces: Iterable[str] = ()
+    records: Iterable[Path],
+    exceptions: Path | None,
+    teams: Iterable[str] = (),
+    namespaces: Iterable[str] = (),
 ) -> str:
     """Returns the arguments that make another command see the same problems."""
     from pytest_k8sha.reports.terminal import arguments_for
 
-    values = {"--exceptions": str(exceptions or ""), "--team": ",".join(teams), "--namespace": ",".join(namespaces)}
-    return arguments_for(records, [f"{option}={value}" for option, value in values.items() if value])
+    values = {
+        "--exceptions": str(exceptions or ""),
+        "--team": ",".join(teams),
+        "--namespace": ",".join(namespaces),
+    }
+    return arguments_for(
+        records, [f"{option}={value}" for option, value in values.items() if value]
+    )
 
 
 def check_clusters(names: Iterable[str], model: ReportModel) -> None:
@@ -82,4 +100,7 @@ def caveats(model: ReportModel, command_arguments: str) -> list[str]:
     from pytest_k8sha.reports.terminal import Overview
 
     lines = fit(list(Overview(model, arguments=command_arguments).caveats()), 10)
-    return lines if model.totals.judged else ["no check passed or failed, so nothing is proved", *lines]
+    if model.totals.judged:
+        return lines
+
+    return ["no check passed or failed, so nothing is proved", *lines]

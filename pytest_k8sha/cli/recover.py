@@ -32,13 +32,21 @@ def recover(*, dry_run: bool, as_json: bool) -> None:
 
     with console.working("looking for runs that were killed") as progress:
         runs = _drills(progress, dry_run=dry_run)
-        runs += clean_up(Settings.from_environment(), Registry(), progress, dry_run=dry_run, ways=WAYS)
+        runs += clean_up(
+            Settings.from_environment(), Registry(), progress, dry_run=dry_run, ways=WAYS
+        )
         files = Recovered("temporary files")
-        files.removed, files.remains = temporary.remove_abandoned(Settings.from_environment().state, dry_run=dry_run)
+        files.removed, files.remains = temporary.remove_abandoned(
+            Settings.from_environment().state, dry_run=dry_run
+        )
+
     remains = sum(len(run.remains) for run in (*runs, files))
     if as_json:
         document = {"runs": [run.as_dict() for run in runs], "dry_run": dry_run, "remains": remains}
-        console.dump(document | ({"temporary_files": files.as_dict()} if files.removed or files.remains else {}))
+        console.dump(
+            document
+            | ({"temporary_files": files.as_dict()} if files.removed or files.remains else {})
+        )
     else:
         runs += [files] if files.removed or files.remains else []
         verb = "would be removed" if dry_run else "removed"
@@ -46,13 +54,17 @@ def recover(*, dry_run: bool, as_json: bool) -> None:
             if run.running:
                 console.say(f"{run.run}: still running, not touched")
                 continue
+
             console.say(f"{run.run}: {len(run.removed)} {verb}, {len(run.remains)} remain")
             for text in run.removed:
                 console.say(f"  {verb}: {text}")
+
             for text in run.remains:
                 console.say(f"  remains: {text}")
+
         if not runs:
             console.say("no killed run left anything behind")
+
     if remains:
         click.get_current_context().exit(3)
 
@@ -64,8 +76,12 @@ def _drills(progress: Progress, *, dry_run: bool) -> list[Recovered]:
     killed = [checkpoint for checkpoint in Checkpoint.all() if not checkpoint.owner.alive]
     if dry_run or not killed:
         return [
-            Recovered(f"drill {c.id}", removed=[f"the changes of step {step}" for step in c.rollbacks]) for c in killed
+            Recovered(
+                f"drill {c.id}", removed=[f"the changes of step {step}" for step in c.rollbacks]
+            )
+            for c in killed
         ]
+
     from pytest_k8sha.drills import recovery
 
     return [recovery.recover(checkpoint, progress) for checkpoint in killed]

@@ -16,8 +16,15 @@ if TYPE_CHECKING:
 
 
 @click.command("report")
-@click.argument("records", nargs=-1, required=True, type=click.Path(path_type=Path), metavar="RECORD…")
-@click.option("-o", "--out", type=click.Path(path_type=Path, file_okay=False), help="The folder for index.html.")
+@click.argument(
+    "records", nargs=-1, required=True, type=click.Path(path_type=Path), metavar="RECORD…"
+)
+@click.option(
+    "-o",
+    "--out",
+    type=click.Path(path_type=Path, file_okay=False),
+    help="The folder for index.html.",
+)
 @click.option(
     "--compare",
     "earlier",
@@ -26,7 +33,12 @@ if TYPE_CHECKING:
     metavar="EARLIER",
     help="The record of an earlier run to compare with. Repeatable, for the shards of one run.",
 )
-@click.option("--pdf", "with_pdf", is_flag=True, help="Also write report.pdf (for a run: its summary). Needs Chromium.")
+@click.option(
+    "--pdf",
+    "with_pdf",
+    is_flag=True,
+    help="Also write report.pdf (for a run: its summary). Needs Chromium.",
+)
 @controls_option
 @options.exceptions
 @options.teams
@@ -67,48 +79,83 @@ def report(
     earlier_files = list(dict.fromkeys(file for path in earlier for file in files(path)))
     if with_pdf:
         pdf.browser()
-    if result := drill.load(current_files):
+
+    result = drill.load(current_files)
+    if result:
         if exceptions:
-            raise UsageError("--exceptions does not apply to a drill, whose verdict is the recorded one")
+            raise UsageError(
+                "--exceptions does not apply to a drill, whose verdict is the recorded one"
+            )
+
         if team or namespace or sarif or junit or openreports or dot:
             problem = (
-                "--team, --namespace, --sarif, --junit, --openreports and --dot do not apply to the report of a drill"
+                "--team, --namespace, --sarif, --junit, --openreports and "
+                "--dot do not apply to the report of a drill"
             )
             raise UsageError(problem)
+
         folder = out or current_files[0].parent
-        _drill_report(result, earlier_files, folder, controls_file, with_pdf=with_pdf, as_json=as_json)
+        _drill_report(
+            result, earlier_files, folder, controls_file, with_pdf=with_pdf, as_json=as_json
+        )
         return
+
     if controls_file:
-        raise UsageError("--controls applies to the report of a drill, and the records contain no drill")
+        raise UsageError(
+            "--controls applies to the report of a drill, and the records contain no drill"
+        )
+
     rules = options.read_exceptions(exceptions)
     model = teams.select(load(current_files), team, namespace)
     earlier_model = load(earlier_files) if earlier_files else None
     accepted = apply(model, rules[1], str(rules[0])) if rules else None
-    page = make(current_files, out or current_files[0].parent, model=model, earlier=earlier_files, exceptions=accepted)
+    page = make(
+        current_files,
+        out or current_files[0].parent,
+        model=model,
+        earlier=earlier_files,
+        exceptions=accepted,
+    )
     exports.write(model, sarif=sarif, junit=junit, openreports=openreports, dot=dot)
     printed = {}
     if with_pdf:
-        summary_page = html.render_summary(model, compare(model, earlier_model) if earlier_model else None)
+        summary_page = html.render_summary(
+            model, compare(model, earlier_model) if earlier_model else None
+        )
         printed["pdf"] = str(pdf.write(summary_page, page.with_name("report.pdf")).resolve())
+
     digests = [*model.digests, *(earlier_model.digests if earlier_model else ())]
     if as_json:
         damaged_records.warn(digests)
-        console.dump({"page": str(page.resolve()), **printed, **data(model, earlier_model, accepted)})
+        console.dump(
+            {"page": str(page.resolve()), **printed, **data(model, earlier_model, accepted)}
+        )
         return
+
     warnings = damaged_records.warnings(digests)
     if not details:  # the result counts the damaged records
         warnings = [screen.cut(line, 4) for line in warnings[:2]]
+
     for line in warnings:
         console.note(line)
+
     closing = [f"report: {path}" for path in (page.resolve(), *printed.values())]
     arguments = recorded_run.arguments(records, exceptions, team, namespace)
     overview = terminal.Overview(model, earlier_model, accepted, arguments, closing)
-    for line in overview.details() if details else overview.lines(terminal.ROWS - screen.rows(warnings)):
+    for line in (
+        overview.details() if details else overview.lines(terminal.ROWS - screen.rows(warnings))
+    ):
         console.say(line)
 
 
 def _drill_report(
-    result: DrillResult, before: list[Path], out: Path, controls_file: Path | None, *, with_pdf: bool, as_json: bool
+    result: DrillResult,
+    before: list[Path],
+    out: Path,
+    controls_file: Path | None,
+    *,
+    with_pdf: bool,
+    as_json: bool,
 ) -> None:
     from pytest_k8sha.cli import damaged_records
     from pytest_k8sha.reports import controls, drill, html, pdf
@@ -116,6 +163,7 @@ def _drill_report(
     earlier = drill.load(before)
     if before and earlier is None:
         raise UsageError("--compare names a record without a drill", value=str(before[0]))
+
     damaged_records.warn([*result.records, *(earlier.records if earlier else ())])
     page = drill.render(result, earlier=earlier, mapping=controls.load(controls_file))
     paths = {"page": html.write(page, out).resolve()}
@@ -123,12 +171,25 @@ def _drill_report(
         paths["pdf"] = pdf.write(page, out / "report.pdf").resolve()
     if as_json:
         objectives = [objective.model_dump(mode="json") for objective in result.objectives.values()]
-        outcome = result.end.model_dump(mode="json") | {"verdict": result.verdict, "objectives": objectives}
-        console.dump({**paths, "drill": result.id, "name": result.plan.name, "intact": result.intact, **outcome})
+        outcome = result.end.model_dump(mode="json") | {
+            "verdict": result.verdict,
+            "objectives": objectives,
+        }
+        console.dump(
+            {
+                **paths,
+                "drill": result.id,
+                "name": result.plan.name,
+                "intact": result.intact,
+                **outcome,
+            }
+        )
         return
+
     content = drill.DrillReport(result)
     console.say(" ".join([f"Drill {result.plan.name}. {content.headline}.", *content.warnings]))
     for line in result.end.diagnosis_lines:
         console.say(line)
+
     for path in paths.values():
         console.say(f"report: {path}")

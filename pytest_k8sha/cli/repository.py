@@ -23,7 +23,18 @@ Paths = tuple[Path, ...]
 
 WORKLOADS = ("Deployment", "StatefulSet", "DaemonSet", "Job", "Pod")
 
-SKIPPED = {"node_modules", "vendor", "venv", "build", "dist", "test", "tests", "testdata", "fixtures", "examples"}
+SKIPPED = {
+    "node_modules",
+    "vendor",
+    "venv",
+    "build",
+    "dist",
+    "test",
+    "tests",
+    "testdata",
+    "fixtures",
+    "examples",
+}
 """Folders whose manifests do not deploy the repository. Folders whose names begin with a dot are skipped too."""
 SUFFIXES = {".yaml", ".yml"}
 DOCKERFILES = ("Dockerfile", "Containerfile")
@@ -45,7 +56,10 @@ class Repository:
     @classmethod
     def at(cls, root: Path) -> Repository:
         """Scans the folder without running any external program."""
-        repository, kustomizations, charts, files = cls(root), list[Path](), list[Path](), list[Path]()
+        repository = cls(root)
+        kustomizations = list[Path]()
+        charts = list[Path]()
+        files = list[Path]()
         for name, folders, names in os.walk(root):
             folder = Path(name)
             folders[:] = sorted(f for f in folders if f not in SKIPPED and not f.startswith("."))
@@ -53,12 +67,16 @@ class Repository:
                 repository.dockerfiles.append(folder.relative_to(root))
             if CHART in names:
                 charts.append(folder)
-                folders.clear()  # templates are not manifests, and subcharts are applied with the chart
-            elif kustomization := next((folder / file for file in KUSTOMIZATIONS if file in names), None):
+                # templates are not manifests, and subcharts are applied with the chart.
+                folders.clear()
+            elif kustomization := next(
+                (folder / file for file in KUSTOMIZATIONS if file in names), None
+            ):
                 if "kind: Component" not in kustomization.read_text(errors="replace"):
                     kustomizations.append(folder)
             else:
                 files += [folder / file for file in names if Path(file).suffix.lower() in SUFFIXES]
+
         plain = [] if kustomizations else _plain(root, files)
         for group in ([(path,) for path in kustomizations], plain, [(path,) for path in charts]):
             relative = [tuple(path.relative_to(root) for path in paths) for paths in group]
@@ -76,8 +94,14 @@ class Repository:
         or workload has the same name. Any other image may be a public one.
         """
         names = list(dict.fromkeys(map(images.repository, images.named_in(objects))))
-        containers = [container for manifest in objects for container in images.containers(manifest.get("spec"))]
-        workload_names = {c.get("name") for c in containers} | {w["metadata"]["name"] for w in workloads(objects)}
+        containers = [
+            container
+            for manifest in objects
+            for container in images.containers(manifest.get("spec"))
+        ]
+        workload_names = {c.get("name") for c in containers} | {
+            w["metadata"]["name"] for w in workloads(objects)
+        }
         built: dict[str, Path] = {}
         for folder in self.dockerfiles:
             folder_name = (self.root.resolve() / folder).name.lower()
@@ -90,14 +114,22 @@ class Repository:
 
     def always_pulled(self, objects: list[Manifest], built: Collection[str]) -> list[str]:
         """Returns the locally built images that a container uses with ``imagePullPolicy: Always``."""
-        containers = [container for manifest in objects for container in images.containers(manifest.get("spec"))]
+        containers = [
+            container
+            for manifest in objects
+            for container in images.containers(manifest.get("spec"))
+        ]
         always = {c["image"] for c in containers if c.get("imagePullPolicy") == "Always"}
         return sorted(image for image in always if images.repository(image) in built)
 
 
 def workloads(objects: list[Manifest]) -> list[Manifest]:
     """Returns the workloads that a test can wait for by name."""
-    return [manifest for manifest in objects if built_in(manifest) in WORKLOADS and manifest["metadata"].get("name")]
+    return [
+        manifest
+        for manifest in objects
+        if built_in(manifest) in WORKLOADS and manifest["metadata"].get("name")
+    ]
 
 
 def _suitability(paths: Paths) -> tuple[int, int, str]:
@@ -122,12 +154,18 @@ def _plain(root: Path, files: list[Path]) -> list[Paths]:
 
     sources: list[Paths] = []
     for file, objects in contents.items():
-        if not workloads(objects) or any(path in (file, *file.parents) for paths in sources for path in paths):
+        if not workloads(objects) or any(
+            path in (file, *file.parents) for paths in sources for path in paths
+        ):
             continue
+
         topmost = file
         while topmost.parent != root and is_applicable(topmost.parent):
             topmost = topmost.parent
-        siblings = tuple(other for other in sorted(contents) if other.parent == file.parent and contents[other])
+
+        siblings = tuple(
+            other for other in sorted(contents) if other.parent == file.parent and contents[other]
+        )
         sources.append((topmost,) if topmost != file or not distinct(siblings) else siblings)
     return sources
 
@@ -138,8 +176,11 @@ def _manifests(file: Path) -> list[Manifest]:
         objects = manifests.load([file]) if b"apiVersion" in limits.read_bytes(file) else []
     except (FileProblems, OSError):
         return []
+
     native = {"", "apps", "batch", "autoscaling", "policy", "extensions"}
-    return objects if all(group in native or "." in group for group in map(group_of, objects)) else []
+    if not all(group in native or "." in group for group in map(group_of, objects)):
+        return []
+    return objects
 
 
 def chosen_source(repository: Repository, source: Path | None) -> Paths | None:
@@ -151,6 +192,7 @@ def chosen_source(repository: Repository, source: Path | None) -> Paths | None:
         if not source.exists():
             raise FileProblems([FileProblem(str(source), 0, "", "does not exist")])
         return (Path(os.path.relpath(source, repository.root)),)
+
     if not repository.sources and not repository.dockerfiles:
         raise UsageError(
             "found no manifest with a workload, kustomization, Helm chart or Dockerfile",
@@ -158,4 +200,5 @@ def chosen_source(repository: Repository, source: Path | None) -> Paths | None:
             remedy="name the manifests with --apply PATH; folders with these names were not searched: "
             + ", ".join(sorted(SKIPPED)),
         )
+
     return next(iter(repository.sources), None)

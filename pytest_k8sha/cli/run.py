@@ -23,6 +23,7 @@ class WithRest(click.Command):
         if "--" in args:
             at = args.index("--")
             args, rest = args[:at], args[at + 1 :]
+
         ctx.meta[_PYTEST_ARGS] = rest
         return super().parse_args(ctx, args)
 
@@ -31,7 +32,9 @@ class WithRest(click.Command):
 @click.argument("what", nargs=-1, metavar="[SUITE|CHECK|PATH]… [-- PYTEST ARGUMENTS]")
 @options.clusters
 @click.option("--suite", multiple=True, metavar="NAME[,NAME]", help="A bundled suite. Repeatable.")
-@click.option("--check", multiple=True, metavar="ID[,ID]", help="A check, such as TEN-ACC-004. Repeatable.")
+@click.option(
+    "--check", multiple=True, metavar="ID[,ID]", help="A check, such as TEN-ACC-004. Repeatable."
+)
 @click.option("--skip", multiple=True, metavar="ID[,ID]", help="A check to skip. Repeatable.")
 @options.teams
 @options.team_label
@@ -47,12 +50,19 @@ class WithRest(click.Command):
     help="The number of pytest-xdist workers, or auto. By default, if xdist is installed, several clusters are"
     " checked in parallel; 0 checks them sequentially.",
 )
-@click.option("--keep", is_flag=True, help="Keep the clusters after the run; `k8sha down NAME` deletes one.")
+@click.option(
+    "--keep", is_flag=True, help="Keep the clusters after the run; `k8sha down NAME` deletes one."
+)
 @options.check_registry
 @options.results
 @options.debug
 def run(
-    what: tuple[str, ...], *, suite: tuple[str, ...], check: tuple[str, ...], skip: tuple[str, ...], **values: Any
+    what: tuple[str, ...],
+    *,
+    suite: tuple[str, ...],
+    check: tuple[str, ...],
+    skip: tuple[str, ...],
+    **values: Any,
 ) -> None:
     """Run the suites on a fleet and write the report.
 
@@ -63,7 +73,9 @@ def run(
     Exit code: 0 every evaluated check passed or its findings are accepted, 1 a check failed or was inconclusive, 2
     usage, 3 environment, 5 no check was evaluated, 130 interrupted. --fail-on narrows what causes 1.
     """
-    selection = select(what, suites=options.split(suite), checks=options.split(check), skip=options.split(skip))
+    selection = select(
+        what, suites=options.split(suite), checks=options.split(check), skip=options.split(skip)
+    )
     code, _ = RunRequest(**values).execute(selection, pytest_arguments())
     sys.exit(code)
 

@@ -74,9 +74,17 @@ class Outcome:
         from pytest_k8sha.reports import make
 
         page = self.record.parent / "index.html"
-        if self.exceptions or not page.exists() or page.stat().st_mtime_ns < self.record.stat().st_mtime_ns:
+        if (
+            self.exceptions
+            or not page.exists()
+            or page.stat().st_mtime_ns < self.record.stat().st_mtime_ns
+        ):
             return make(
-                [self.record], self.record.parent, earlier=self.earlier, model=self.model, exceptions=self.exceptions
+                [self.record],
+                self.record.parent,
+                earlier=self.earlier,
+                model=self.model,
+                exceptions=self.exceptions,
             )
         return page
 
@@ -103,9 +111,17 @@ class Outcome:
         if self.level == "any":
             from pytest_k8sha.reports.threshold import unproved
 
-            if self.reasons and not unproved(self.model):  # the lines above have the details and the only count
-                reasons = "problems were found" if self.model.open_failures else "a check was inconclusive"
-            return [f"exit code {code}: {reasons or 'pytest ended with an error'}"] if code else []
+            # The lines above have the details and the only count.
+            if self.reasons and not unproved(self.model):
+                reasons = (
+                    "problems were found"
+                    if self.model.open_failures
+                    else "a check was inconclusive"
+                )
+            if not code:
+                return []
+            return [f"exit code {code}: {reasons or 'pytest ended with an error'}"]
+
         lines = [f"exit code {code} with --fail-on {self.level}: {reasons or 'no such findings'}"]
         if self.level == "new" and not self.before:
             lines.insert(0, "there is no complete earlier record: every finding is new")
@@ -117,11 +133,20 @@ def last_whole(aside: Path | None) -> list[Path]:
     new. ``aside`` is the newest record of all."""
     from pytest_k8sha.reports import load
 
-    for path in sorted(aside.parent.glob("record*.jsonl"), reverse=True)[:MAX_EARLIER_RECORDS] if aside else []:
+    for path in (
+        sorted(aside.parent.glob("record*.jsonl"), reverse=True)[:MAX_EARLIER_RECORDS]
+        if aside
+        else []
+    ):
         try:
             model = load([path])
         except UsageError:
             continue
-        if model.verified and model.totals.judged and not (model.crashed or model.interrupted or model.missing):
+
+        if (
+            model.verified
+            and model.totals.judged
+            and not (model.crashed or model.interrupted or model.missing)
+        ):
             return [path]
     return []

@@ -41,7 +41,9 @@ class RunRequest:
     openreports: Path | None = None
     dot: Path | None = None
 
-    def execute(self, selection: Selection, pytest_args: Sequence[str] = ()) -> tuple[int, Outcome | None]:
+    def execute(
+        self, selection: Selection, pytest_args: Sequence[str] = ()
+    ) -> tuple[int, Outcome | None]:
         """Returns the exit code, and the outcome if the run wrote a record."""
         from pytest_k8sha.clusters.providers.registry import Registry
         from pytest_k8sha.core import processes, signals, temporary
@@ -51,9 +53,12 @@ class RunRequest:
         workers = self.workers
         if workers is not None:
             pytest_process.check_workers(workers)
-        spec = options.read_fleet(self.cluster, self.fleet, Registry())  # validate before anything starts
+
+        # validate before anything starts.
+        spec = options.read_fleet(self.cluster, self.fleet, Registry())
         if workers is None and selection.bundled and not pytest_args:
             workers = pytest_process.default_workers(len(spec.clusters))
+
         earlier = files(self.compare) if self.compare else []
         accepted = options.read_exceptions(self.exceptions)
         quiet = selection.bundled and not self.verbose
@@ -61,10 +66,18 @@ class RunRequest:
         folder, archived = pytest_process.prepare_output(self.out, quiet=quiet)
         record = folder / pytest_process.RECORD
         # An earlier record in the same folder has just been archived.
-        earlier = [archived if archived and file.absolute() == record else file.absolute() for file in earlier]
+        earlier = [
+            archived if archived and file.absolute() == record else file.absolute()
+            for file in earlier
+        ]
         if self.fail_on == "new" and not self.compare:
             earlier = last_whole(archived)
-        unused = pytest_process.UNUSED_PLUGINS if quiet and selection.built_in and not pytest_args else ()
+
+        unused = (
+            pytest_process.UNUSED_PLUGINS
+            if quiet and selection.built_in and not pytest_args
+            else ()
+        )
         argv = [
             *pytest_process.command_line(folder, selection),
             *[f"--k8sha-cluster={text}" for text in self.cluster],
@@ -75,7 +88,8 @@ class RunRequest:
             *([f"--k8sha-impact={self.impact}"] if self.impact else []),
             f"--k8sha-out={folder}",
             *["-p", "no:k8sha-todo-list"],
-            *([] if pytest_args else ["-p", "no:k8sha-report"]),  # the arguments may include --k8sha-compare
+            # The arguments may include --k8sha-compare.
+            *([] if pytest_args else ["-p", "no:k8sha-report"]),
             *[f"--k8sha-compare={file}" for file in earlier],
             *(["--k8sha-keep=always"] if self.keep else []),
             *(["-n", workers] if workers is not None else unused),
@@ -83,10 +97,20 @@ class RunRequest:
             *self.plugin_options,
             *pytest_args,
         ]
-        with temporary.folder() as scratch:  # pytest keeps the tmp_path of a user's tests where the user expects it
-            env = pytest_process.environment() | ({"PYTEST_DEBUG_TEMPROOT": str(scratch)} if selection.bundled else {})
-            main = pytest_process.prepare_fork(argv, env) if pytest_process.can_fork(selection) else None
-            code, interrupted = processes.interactive(argv, env=env, stdout_to_stderr=self.as_json, main=main)
+        # pytest keeps the tmp_path of a user's tests where the user expects it.
+        with temporary.folder() as scratch:
+            env = pytest_process.environment() | (
+                {"PYTEST_DEBUG_TEMPROOT": str(scratch)} if selection.bundled else {}
+            )
+            main = (
+                pytest_process.prepare_fork(argv, env)
+                if pytest_process.can_fork(selection)
+                else None
+            )
+            code, interrupted = processes.interactive(
+                argv, env=env, stdout_to_stderr=self.as_json, main=main
+            )
+
         # A usage error occurs before the first line is written, so an existing record belongs to another run.
         with signals.Interruption(quiet=True) as interruption:
             interruption.hold()  # an interrupted run gets its report too
@@ -98,7 +122,14 @@ class RunRequest:
                 if model and (self.sarif or self.junit or self.openreports or self.dot):
                     from pytest_k8sha.reports import exports
 
-                    exports.write(model, sarif=self.sarif, junit=self.junit, openreports=self.openreports, dot=self.dot)
+                    exports.write(
+                        model,
+                        sarif=self.sarif,
+                        junit=self.junit,
+                        openreports=self.openreports,
+                        dot=self.dot,
+                    )
+
         status = pytest_process.exit_code(code, model, interrupted=interrupted)
         finished = status in {0, 1, NOTHING_EVALUATED, INTERRUPTED}
         if quiet and not finished and code != 4 and not (model and model.missing):
@@ -107,16 +138,27 @@ class RunRequest:
             if self.as_json:
                 console.dump({"exit_code": status, "record": None, "page": None})
             return status, None
+
         if code < 0:
-            console.note(f"pytest was killed by signal {-code}; `k8sha recover` removes what it left behind")
+            console.note(
+                f"pytest was killed by signal {-code}; `k8sha recover` removes what it left behind"
+            )
+
         final_code = outcome.exit_code(status)
         if self.as_json:
             from pytest_k8sha.reports import as_json as data
 
             report = data(outcome.model, outcome.before, outcome.exceptions)
-            console.dump({"exit_code": final_code, "record": str(record), "page": str(page), **report})
+            console.dump(
+                {"exit_code": final_code, "record": str(record), "page": str(page), **report}
+            )
         else:
             kept = "the clusters are kept: `k8sha status` lists them, `k8sha down NAME` deletes one"
             arguments = recorded_run.arguments([record], self.exceptions)
-            outcome.show(code=final_code, details=self.details, arguments=arguments, notes=[kept] if self.keep else [])
+            outcome.show(
+                code=final_code,
+                details=self.details,
+                arguments=arguments,
+                notes=[kept] if self.keep else [],
+            )
         return final_code, outcome

@@ -66,7 +66,11 @@ def of(kind: str) -> dict[str, Any]:
         model_schema = getattr(import_module(module), name).model_json_schema()
     else:
         model_schema = {"fleet": _fleet, "drill": _drill}.get(kind, lambda: _provider(kind))()
-    return {"$schema": "https://json-schema.org/draft/2020-12/schema", **model_schema, "description": KINDS[kind]}
+    return {
+        "$schema": "https://json-schema.org/draft/2020-12/schema",
+        **model_schema,
+        "description": KINDS[kind],
+    }
 
 
 def _fleet() -> dict[str, Any]:
@@ -85,7 +89,11 @@ def _fleet() -> dict[str, Any]:
         is_named: dict[str, Any] = {"properties": {"provider": {"const": name}}}
         if name != default:
             is_named["required"] = ["provider"]
-        order["allOf"].append({"if": is_named, "then": {"properties": provider_schema["properties"]}})
+
+        order["allOf"].append(
+            {"if": is_named, "then": {"properties": provider_schema["properties"]}}
+        )
+
     order["properties"]["provider"]["enum"] = registry.names
     order.pop("additionalProperties", None)
     order["unevaluatedProperties"] = False
@@ -97,13 +105,17 @@ def _models(definitions: dict[str, Any]) -> None:
     """Restricts a tenant's keys to those of its tenancy model."""
     from pytest_k8sha.rules.tenancy.models.registry import Models
 
-    models, order = Models(), definitions["TenantOrder"]
+    models = Models()
+    order = definitions["TenantOrder"]
     order["allOf"] = []
     for name in models.names:
         model_schema = models.get(name).options.model_json_schema()
         definitions |= model_schema.get("$defs", {})
         is_named = {"properties": {"model": {"const": name}}, "required": ["model"]}
-        order["allOf"].append({"if": is_named, "then": {"properties": model_schema.get("properties", {})}})
+        order["allOf"].append(
+            {"if": is_named, "then": {"properties": model_schema.get("properties", {})}}
+        )
+
     order["properties"]["model"]["enum"] = models.names
     order.pop("additionalProperties", None)
     order["unevaluatedProperties"] = False
@@ -112,7 +124,8 @@ def _models(definitions: dict[str, Any]) -> None:
 def _drill() -> dict[str, Any]:
     from pytest_k8sha.drills.spec import DrillSpec
 
-    schema, fleet = DrillSpec.model_json_schema(), _fleet()
+    schema = DrillSpec.model_json_schema()
+    fleet = _fleet()
     schema["$defs"] |= fleet["$defs"]
     schema["properties"]["clusters"] = fleet["properties"]["clusters"]
     return schema
@@ -124,5 +137,7 @@ def _provider(name: str) -> dict[str, Any]:
     # Both spellings are read: node-grace and node_grace.
     model = Registry().get(name).options
     schema = model.model_json_schema(by_alias=True)
-    schema["properties"] = schema["properties"] | model.model_json_schema(by_alias=False)["properties"]
+    schema["properties"] = (
+        schema["properties"] | model.model_json_schema(by_alias=False)["properties"]
+    )
     return schema

@@ -13,7 +13,13 @@ from pytest_k8sha.core.settings import Settings
 
 
 @click.command("snapshot")
-@click.option("--cluster", required=True, multiple=True, metavar="NAME=context:CONTEXT", help="The cluster to read.")
+@click.option(
+    "--cluster",
+    required=True,
+    multiple=True,
+    metavar="NAME=context:CONTEXT",
+    help="The cluster to read.",
+)
 @click.argument("file", type=click.Path(path_type=Path, dir_okay=False))
 @options.debug
 def snapshot(*, cluster: tuple[str, ...], file: Path) -> None:
@@ -29,22 +35,33 @@ def snapshot(*, cluster: tuple[str, ...], file: Path) -> None:
     from pytest_k8sha.core import temporary
 
     if len(cluster) > 1:
-        raise UsageError("a snapshot holds one cluster", remedy="run the command once for each cluster")
+        raise UsageError(
+            "a snapshot holds one cluster", remedy="run the command once for each cluster"
+        )
+
     registry = Registry()
     ((name, order),) = from_options(cluster, registry).clusters.items()
     _check_destination(file)
     with temporary.folder() as private, console.working(f"reading {name}"):
         source = opened(Settings.from_environment(), registry, name, order, private)
         if source is None:
-            raise UsageError("no kept cluster has this name", value=name, remedy=f"use {name}=context:CONTEXT")
+            raise UsageError(
+                "no kept cluster has this name", value=name, remedy=f"use {name}=context:CONTEXT"
+            )
         source.retries.enabled = True
         content = reader.read(source.snapshot, name, with_map=True)
+
     try:
         snapshot_file.save(content, file)
     except OSError as error:
-        raise EnvironmentFailure(f"the snapshot cannot be written ({error.strerror})", value=str(file)) from error
+        raise EnvironmentFailure(
+            f"the snapshot cannot be written ({error.strerror})", value=str(file)
+        ) from error
+
     count = sum(map(len, content.objects.values()))
-    console.say(f"Saved {count} objects to {file} (nodes: {len(content['nodes'])}, pods: {len(content['pods'])}).")
+    console.say(
+        f"Saved {count} objects to {file} (nodes: {len(content['nodes'])}, pods: {len(content['pods'])})."
+    )
     for gap in gaps.gaps(content):
         console.say(gap)
 
@@ -59,4 +76,6 @@ def _check_destination(file: Path) -> None:
             snapshot_file.check_header(file)
         except UsageError as error:
             remedy = "choose another name, or delete the file"
-            raise UsageError("the file exists and is not a snapshot", value=str(file), remedy=remedy) from error
+            raise UsageError(
+                "the file exists and is not a snapshot", value=str(file), remedy=remedy
+            ) from error

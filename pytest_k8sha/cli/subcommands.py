@@ -27,9 +27,14 @@ class ExtensibleGroup(click.Group):
         return sorted({*self.commands, *self._added()})
 
     def get_command(self, ctx: click.Context, cmd_name: str) -> click.Command | None:  # noqa: ARG002
-        if cmd_name not in self.commands:  # registering them also lets click suggest them for a misspelled name
+        # registering them also lets click suggest them for a misspelled name.
+        if cmd_name not in self.commands:
             self.commands = {**self._added(), **self.commands}
         return self.commands.get(cmd_name)
 
     def _added(self) -> dict[str, click.Command]:
-        return {str(added.command.name): added.command for added in SUBCOMMANDS if added.group == self.name}
+        return {
+            str(added.command.name): added.command
+            for added in SUBCOMMANDS
+            if added.group == self.name
+        }

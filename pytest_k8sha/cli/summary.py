@@ -24,8 +24,13 @@ def summary(junit: Path) -> None:
     heading, _, tests = results.markdown(results.read(junit)).rstrip().partition("\n")
     overview = "\n".join(_overview(junit.parent))
     if overview:
-        folded = f"\n<details><summary>Failed and skipped tests</summary>\n{tests}\n\n</details>" if tests else ""
+        folded = (
+            f"\n<details><summary>Failed and skipped tests</summary>\n{tests}\n\n</details>"
+            if tests
+            else ""
+        )
         tests = f"\n{results.code_block(overview)}\n{folded}"
+
     console.say(f"{heading}\n{tests}".rstrip())
 
 
@@ -38,11 +43,16 @@ def _overview(folder: Path) -> list[str]:
     records = sorted(folder.glob("record*.jsonl"))
     if not records:
         return []
+
     try:
         model, rules = load(records), options.read_exceptions(None)
     except K8shaError as error:
         console.note(f"the summary has no problem list: {error}")
         return []
+
     accepted = apply(model, rules[1], str(rules[0])) if rules else None
     overview = Overview(model, exceptions=accepted, arguments=arguments_for([folder]))
-    return overview.lines(ROWS - 2) if model.results or model.missing else []  # two rows: the heading, the folded tests
+    # Two rows: the heading, the folded tests.
+    if model.results or model.missing:
+        return overview.lines(ROWS - 2)
+    return []

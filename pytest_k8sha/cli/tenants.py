@@ -39,13 +39,24 @@ tenants.add_command(find)
     help="A price file (its schema: `k8sha schema prices`); without one, only quotas are shown.",
 )
 @click.option(
-    "--warn", type=click.FloatRange(1, 100), default=80, show_default=True, help="Warn at this percentage of a quota."
+    "--warn",
+    type=click.FloatRange(1, 100),
+    default=80,
+    show_default=True,
+    help="Warn at this percentage of a quota.",
 )
 @click.option(
-    "--full", type=click.FloatRange(1, 100), default=90, show_default=True, help="Fail at this percentage of a quota."
+    "--full",
+    type=click.FloatRange(1, 100),
+    default=90,
+    show_default=True,
+    help="Fail at this percentage of a quota.",
 )
 @click.option(
-    "--csv", "as_csv", is_flag=True, help="Print comma-separated values, and nothing else, to the standard output."
+    "--csv",
+    "as_csv",
+    is_flag=True,
+    help="Print comma-separated values, and nothing else, to the standard output.",
 )
 @options.as_json
 @options.debug
@@ -75,7 +86,9 @@ def usage(
         raise UsageError("--csv and --json are mutually exclusive")
     if warn > full:
         raise UsageError("--warn is above --full", value=f"--warn {warn:g} --full {full:g}")
-    registry, models = Registry(), Models()
+
+    registry = Registry()
+    models = Models()
     spec = options.read_fleet(cluster, fleet, registry)
     price_list = price_files.read(prices) if prices else None
     limits = Thresholds(Fraction(str(warn)) / 100, Fraction(str(full)) / 100)
@@ -86,6 +99,7 @@ def usage(
         click.echo(written(costs if price_list else rows), nl=False)
     else:
         _show(rows, costs)
+
     click.get_current_context().exit(int(any(row["state"] == "full" for row in rows)))
 
 
@@ -105,7 +119,9 @@ def collect(
     return rows, costs
 
 
-def _described(spec: FleetSpec, registry: Registry, models: Any) -> Iterator[tuple[str, Cluster, list[Tenant]]]:
+def _described(
+    spec: FleetSpec, registry: Registry, models: Any
+) -> Iterator[tuple[str, Cluster, list[Tenant]]]:
     """Yields each cluster of the fleet with its tenants. Raises `UsageError` if a cluster is missing or has no
     tenant."""
     from pytest_k8sha.cli.existing_clusters import opened
@@ -114,23 +130,36 @@ def _described(spec: FleetSpec, registry: Registry, models: Any) -> Iterator[tup
     with temporary.folder() as folder:
         for name, order in spec.clusters.items():
             if not order.tenants:
-                raise UsageError("no tenant is declared for this cluster", value=name, remedy="use a fleet file")
+                raise UsageError(
+                    "no tenant is declared for this cluster", value=name, remedy="use a fleet file"
+                )
+
             opened_cluster = opened(Settings.from_environment(), registry, name, order, folder)
             if opened_cluster is None:
                 remedy = commands.command("k8sha up --cluster {}=…", name)
                 raise UsageError("this cluster does not exist", value=name, remedy=remedy)
-            tenants = [models.describe(opened_cluster, tenant) for tenant in models.prepare(order.tenants)]
+
+            tenants = [
+                models.describe(opened_cluster, tenant) for tenant in models.prepare(order.tenants)
+            ]
             yield name, opened_cluster, tenants
 
 
 @tenants.command("reach")
 @options.clusters
-@click.option("--from", "source", metavar="TENANT", help="Only connections from this tenant's pods.")
+@click.option(
+    "--from", "source", metavar="TENANT", help="Only connections from this tenant's pods."
+)
 @click.option("--to", "target", metavar="TENANT", help="Only connections to this tenant's pods.")
 @options.as_json
 @options.debug
 def reach(
-    cluster: tuple[str, ...], fleet: Path | None, source: str | None, target: str | None, *, as_json: bool
+    cluster: tuple[str, ...],
+    fleet: Path | None,
+    source: str | None,
+    target: str | None,
+    *,
+    as_json: bool,
 ) -> None:
     """Show which workloads of a tenant the pods of other tenants can reach, according to the NetworkPolicies.
 
@@ -150,12 +179,17 @@ def reach(
         names = [tenant.name for tenant in described]
         for option, value in (("--from", source), ("--to", target)):
             if value and value not in names:
-                raise UsageError(f"{option}: cluster {name} has no such tenant", value=value, allowed=names)
+                raise UsageError(
+                    f"{option}: cluster {name} has no such tenant", value=value, allowed=names
+                )
+
         if len(names) < 2:
             raise UsageError(f"cluster {name} has one tenant, and two are needed", value=names[0])
+
         connections = tenant_connections.read(opened_cluster, described)
         rows += [{"cluster": name, **row} for row in connections.table(source or "", target or "")]
         notes += [{"cluster": name, "note": note} for note in connections.notes()]
+
     if as_json:
         console.dump({"connections": rows, "notes": notes})
     else:
@@ -164,6 +198,7 @@ def reach(
         console.table(headers, [[row[column] for column in columns] for row in rows])
         for note in notes:
             console.say(f"{note['cluster']}: {note['note']}")
+
     click.get_current_context().exit(int(any(row["agrees"] != "yes" for row in rows)))
 
 
@@ -182,15 +217,22 @@ def written(rows: Sequence[dict[str, Any]]) -> str:
 
 def _show(rows: Sequence[dict[str, Any]], costs: Sequence[dict[str, Any]]) -> None:
     columns = ["cluster", "tenant", "quota", "resource", "used", "hard"]
-    console.table([*columns, "%", "state"], [[row[key] for key in (*columns, "percent", "state")] for row in rows])
+    console.table(
+        [*columns, "%", "state"],
+        [[row[key] for key in (*columns, "percent", "state")] for row in rows],
+    )
     if not costs:
         return
+
     columns = ["cluster", "tenant", "item", "amount", "unit", "price", "hours"]
-    cells = [[*(row[key] for key in columns), f"{row['cost']:.2f} {row['currency']}"] for row in costs]
+    cells = [
+        [*(row[key] for key in columns), f"{row['cost']:.2f} {row['currency']}"] for row in costs
+    ]
     console.table([*columns, "cost"], cells)
     totals: dict[tuple[str, str, str], float] = {}
     for row in costs:
         key = (row["cluster"], row["tenant"], row["currency"])
         totals[key] = round(totals.get(key, 0.0) + row["cost"], 2)
+
     for (name, tenant, currency), total in totals.items():
         console.say(f"{tenant} on {name}: {total:.2f} {currency}")

@@ -19,7 +19,9 @@ if TYPE_CHECKING:
 
 @click.command("find")
 @options.clusters
-@click.option("--label", default="", metavar="KEY", help="The label of a namespace that names its tenant.")
+@click.option(
+    "--label", default="", metavar="KEY", help="The label of a namespace that names its tenant."
+)
 @click.option(
     "--mapping",
     type=click.Path(path_type=Path, dir_okay=False),
@@ -27,7 +29,9 @@ if TYPE_CHECKING:
 )
 @options.as_json
 @options.debug
-def find(cluster: tuple[str, ...], fleet: Path | None, label: str, mapping: Path | None, *, as_json: bool) -> None:
+def find(
+    cluster: tuple[str, ...], fleet: Path | None, label: str, mapping: Path | None, *, as_json: bool
+) -> None:
     """Propose a tenant mapping file for a cluster, for you to review, correct and keep.
 
     Namespaces are grouped by the owners that Capsule, HNC and Rancher record, by a label such as team, and by the users
@@ -40,15 +44,22 @@ def find(cluster: tuple[str, ...], fleet: Path | None, label: str, mapping: Path
     file = mapping_files.read_file(mapping) if mapping else None
     name, proposal = _read(cluster, fleet, label)
     if file is not None:
-        missed, absent = proposal.missed(file), proposal.absent(file)
+        missed = proposal.missed(file)
+        absent = proposal.absent(file)
         if as_json:
-            console.dump({"cluster": name, "missed": [vars(entry) for entry in missed], "absent": absent})
+            console.dump(
+                {"cluster": name, "missed": [vars(entry) for entry in missed], "absent": absent}
+            )
         else:
             _show(proposal, missed, absent, str(mapping))
         click.get_current_context().exit(int(bool(missed or absent)))
+
     if not proposal.tenants:
         problem = "each namespace of this cluster belongs to the platform"
-        raise EnvironmentFailure(problem, value=name, remedy="name the label of the tenants' namespaces: --label KEY")
+        raise EnvironmentFailure(
+            problem, value=name, remedy="name the label of the tenants' namespaces: --label KEY"
+        )
+
     if as_json:
         entries = [tenant.as_dict() for tenant in proposal.tenants]
         console.dump({"tenants": entries, "platform": [*proposal.platform]})
@@ -64,12 +75,17 @@ def _read(clusters: tuple[str, ...], fleet: Path | None, label: str) -> tuple[st
     from pytest_k8sha.rules.tenancy import proposal as proposals
 
     if not clusters and fleet is None:
-        raise UsageError("no cluster is specified", remedy="--cluster prod=context:NAME, a context of the kubeconfig")
+        raise UsageError(
+            "no cluster is specified",
+            remedy="--cluster prod=context:NAME, a context of the kubeconfig",
+        )
+
     registry = Registry()
     spec = options.read_fleet(clusters, fleet, registry)
     if len(spec.clusters) != 1:
         problem = "a mapping file describes one cluster"
         raise UsageError(problem, value=", ".join(spec.clusters), remedy="name one: --cluster")
+
     (name, order), *_ = spec.clusters.items()
     with temporary.folder() as folder:
         cluster = opened(Settings.from_environment(), registry, name, order, folder)
@@ -86,6 +102,7 @@ def _show(proposal: Proposal, missed: Sequence[Missed], absent: Sequence[str], p
     if not (missed or absent):
         console.say(f"{path} names each namespace of the cluster's tenants")
         return
+
     rows = [(entry.namespace, entry.remedy, entry.reason) for entry in missed]
     rows += [(name, "remove it", "it does not exist, or is being deleted") for name in absent]
     console.table(["namespace", f"in {path}", "why"], rows)

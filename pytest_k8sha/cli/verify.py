@@ -18,12 +18,37 @@ _PATH = click.Path(path_type=Path)
 
 @click.command("verify")
 @click.argument("record", type=_PATH, metavar="RECORD|PACK")
-@click.option("--head", metavar="HEX", help="The hash chain head, as reported at the end of the run.")
-@click.option("--length", type=click.IntRange(min=0), metavar="N", help="The line count, as reported.")
-@click.option("--key", type=_PATH, metavar="FILE", help="For a pack: the public key, as the signer gave it to you.")
-@click.option("--tsa-ca", type=_PATH, metavar="FILE", help="For a pack: the time stamp authority's root certificate.")
-@click.option("--original", type=_PATH, metavar="FOLDER", help="For a pack: check that it comes from this run.")
-@click.option("--withhold-text", "texts", multiple=True, metavar="TEXT", help="With --original: as when it was packed.")
+@click.option(
+    "--head", metavar="HEX", help="The hash chain head, as reported at the end of the run."
+)
+@click.option(
+    "--length", type=click.IntRange(min=0), metavar="N", help="The line count, as reported."
+)
+@click.option(
+    "--key",
+    type=_PATH,
+    metavar="FILE",
+    help="For a pack: the public key, as the signer gave it to you.",
+)
+@click.option(
+    "--tsa-ca",
+    type=_PATH,
+    metavar="FILE",
+    help="For a pack: the time stamp authority's root certificate.",
+)
+@click.option(
+    "--original",
+    type=_PATH,
+    metavar="FOLDER",
+    help="For a pack: check that it comes from this run.",
+)
+@click.option(
+    "--withhold-text",
+    "texts",
+    multiple=True,
+    metavar="TEXT",
+    help="With --original: as when it was packed.",
+)
 @options.as_json
 @options.debug
 def verify(
@@ -51,24 +76,45 @@ def verify(
         from pytest_k8sha.reports.evidence import verification
 
         pack = verification.verify(
-            record, key, tsa_ca=tsa_ca, head=head, length=length, original=original, withheld_texts=texts
+            record,
+            key,
+            tsa_ca=tsa_ca,
+            head=head,
+            length=length,
+            original=original,
+            withheld_texts=texts,
         )
         outcome = {"whole": not pack.problems, **asdict(pack)}
         subject = str(record)
     elif key or tsa_ca or original or texts:
         remedy = "give the archive from `k8sha evidence pack`, or the folder that it unpacks to"
-        raise UsageError("the options are for a signed pack, and this is not one", value=str(record), remedy=remedy)
+        raise UsageError(
+            "the options are for a signed pack, and this is not one",
+            value=str(record),
+            remedy=remedy,
+        )
     else:
         outcome = _verify_record(record, head, length)
         subject = f"{outcome['length']} lines, head {outcome['head']}"
+
     problems = outcome["problems"]
     title = f"{'not verified' if problems else 'verified'}: {subject}"
     if as_json:
         console.dump(outcome)
     else:
-        rest = [f"and {len(problems) - MAX_PROBLEMS:,} more, which --json lists"] if problems[MAX_PROBLEMS:] else []
-        for line in [title, *(f"  {problem}" for problem in problems[:MAX_PROBLEMS] + rest), *outcome["notes"]]:
-            console.say(line if line.isprintable() else repr(line)[1:-1])  # a modified file must not fake the verdict
+        rest = (
+            [f"and {len(problems) - MAX_PROBLEMS:,} more, which --json lists"]
+            if problems[MAX_PROBLEMS:]
+            else []
+        )
+        for line in [
+            title,
+            *(f"  {problem}" for problem in problems[:MAX_PROBLEMS] + rest),
+            *outcome["notes"],
+        ]:
+            # A modified file must not fake the verdict.
+            console.say(line if line.isprintable() else repr(line)[1:-1])
+
     if problems:
         click.get_current_context().exit(1)
 
@@ -79,18 +125,27 @@ def _verify_record(path: Path, head: str | None, length: int | None) -> dict[str
     paths = hash_chain.files(path) if path.is_dir() else [path]
     if len(paths) > 1:
         raise UsageError("the folder holds several records; name one", allowed=map(str, paths))
+
     verification = hash_chain.verify(paths[0], head, length)
-    problems, notes = [str(problem) for problem in verification.problems], []
+    problems = [str(problem) for problem in verification.problems]
+    notes = []
     if verification.continued:
         notes.append("a drill in it was killed; a later run resumed it or rolled it back")
     elif verification.crashed:
-        problems.append("a run in it has no end: it crashed or is still running, or lines were cut off")
+        problems.append(
+            "a run in it has no end: it crashed or is still running, or lines were cut off"
+        )
+
     if verification.ok and (verification.drill_version or verification.unknown_kinds):
         from pytest_k8sha.reports.evidence.sources import newer_format
 
-        if reason := newer_format(verification):
-            notes.append(f"{reason}; the chain was checked, but reading its results needs an upgrade")
+        reason = newer_format(verification)
+        if reason:
+            notes.append(
+                f"{reason}; the chain was checked, but reading its results needs an upgrade"
+            )
     if head is None:
         notes.append("without --head, the replacement of the entire record cannot be detected")
+
     anchor = {"head": verification.head, "length": verification.length}
     return {"whole": not problems, **anchor, "problems": problems, "notes": notes}

@@ -33,11 +33,27 @@ _MANIFESTS = click.Path(path_type=Path, exists=True)
     type=click.Path(path_type=Path, exists=True, dir_okay=False),
     help="A file that `k8sha snapshot` wrote, instead of a cluster.",
 )
-@click.option("--lose", multiple=True, metavar="SELECTOR", help="Lose these nodes, such as zone=eu-1a. Repeatable.")
-@click.option("--drain", multiple=True, metavar="SELECTOR", help="Drain these nodes, such as pool=blue. Repeatable.")
-@click.option("--change", type=_MANIFESTS, metavar="DIR", help="Apply these rendered manifests, with pruning.")
-@click.option("--base", type=_MANIFESTS, metavar="DIR", help="The rendered manifests before --change.")
-@click.option("--upgrade", metavar="VERSION", help="Check an upgrade to this minor version, such as 1.36.")
+@click.option(
+    "--lose",
+    multiple=True,
+    metavar="SELECTOR",
+    help="Lose these nodes, such as zone=eu-1a. Repeatable.",
+)
+@click.option(
+    "--drain",
+    multiple=True,
+    metavar="SELECTOR",
+    help="Drain these nodes, such as pool=blue. Repeatable.",
+)
+@click.option(
+    "--change", type=_MANIFESTS, metavar="DIR", help="Apply these rendered manifests, with pruning."
+)
+@click.option(
+    "--base", type=_MANIFESTS, metavar="DIR", help="The rendered manifests before --change."
+)
+@click.option(
+    "--upgrade", metavar="VERSION", help="Check an upgrade to this minor version, such as 1.36."
+)
 @click.option("--skip", multiple=True, metavar="ID[,ID]", help="A check to skip. Repeatable.")
 @options.teams
 @options.team_label
@@ -65,12 +81,17 @@ def whatif(
     The file whatif.md in the --out folder has the answer for a pull request. The exit codes are those of `k8sha run`.
     """
     if snapshot and (cluster or fleet):
-        raise UsageError("--snapshot excludes --cluster and --fleet", remedy="use --cluster NAME=twin,snapshot=FILE")
+        raise UsageError(
+            "--snapshot excludes --cluster and --fleet",
+            remedy="use --cluster NAME=twin,snapshot=FILE",
+        )
+
     if not (snapshot or cluster or fleet):
         remedy = "--cluster prod=context:NAME, --fleet FILE or --snapshot FILE"
         raise UsageError("no cluster is specified", remedy=remedy)
     if upgrade == "":
         raise UsageError("--upgrade is empty", remedy="give a minor version, such as 1.36")
+
     question = WhatIf(lose, drain, change, base, upgrade or "")
     question.validate()
     request = RunRequest(
@@ -82,11 +103,15 @@ def whatif(
     )
     with suppress(OSError):  # the run reports a folder that cannot be written
         (request.out / MARKDOWN).unlink()
-    code, outcome = request.execute(select(["availability"], checks=question.checks, skip=options.split(skip)))
+
+    code, outcome = request.execute(
+        select(["availability"], checks=question.checks, skip=options.split(skip))
+    )
     if outcome:
         _write_markdown(outcome, request.out / MARKDOWN)
         if change and not request.as_json:
             console.say(f"for a pull request: {request.out / MARKDOWN}")
+
     sys.exit(code)
 
 
@@ -98,11 +123,18 @@ def _twin_of(path: Path, question: WhatIf) -> str:
     from pytest_k8sha.whatif.change import manifests
 
     if "," in str(path):
-        raise UsageError("the path of a snapshot cannot contain a comma", value=str(path), remedy="rename it")
+        raise UsageError(
+            "the path of a snapshot cannot contain a comma", value=str(path), remedy="rename it"
+        )
+
     source = snapshot_file.check_header(path)
     objects = manifests.load(question.change, allow_empty=True) if question.change else []
-    schemas = "+".join(sorted(filter(_GROUP.fullmatch, manifests.schema_groups(map(manifests.Key.of, objects)))))
-    controllers = not all(check.startswith(("AVL-STA", "AVL-WIF", "AVL-CHG")) for check in question.checks)
+    schemas = "+".join(
+        sorted(filter(_GROUP.fullmatch, manifests.schema_groups(map(manifests.Key.of, objects))))
+    )
+    controllers = not all(
+        check.startswith(("AVL-STA", "AVL-WIF", "AVL-CHG")) for check in question.checks
+    )
     twin = f"twin,snapshot={path},schemas={schemas or 'none'},controllers={controllers}"
     return f"{source if NAME.fullmatch(source) else 'snapshot'}={twin}"
 
@@ -112,7 +144,9 @@ def _write_markdown(outcome: Outcome, path: Path) -> None:
     from pytest_k8sha.reports.junit import code_block
     from pytest_k8sha.reports.terminal import Overview, arguments_for
 
-    overview = Overview(outcome.model, outcome.before, outcome.exceptions, arguments_for([outcome.record]))
+    overview = Overview(
+        outcome.model, outcome.before, outcome.exceptions, arguments_for([outcome.record])
+    )
     block = code_block("\n".join(overview.lines(_MARKDOWN_ROWS)))
     with write_errors(path):
         files.write(path, f"### k8sha whatif\n\n{block}\n", mode=0o644)

@@ -72,6 +72,7 @@ class Capabilities:
             available = self.counts.get(at_least[1], 0) if at_least else 0
             if available >= int(at_least[2]) if at_least else self._has(requirement):
                 continue
+
             unknown = _reason(requirement, self.unread) or _reason(requirement, self.forbidden)
             if unknown:
                 reasons.append(f"needs {requirement}, and {UNKNOWN}: {unknown}")
@@ -84,11 +85,15 @@ class Capabilities:
     def undecided(self, requires: Iterable[str]) -> list[str]:
         """Returns the requirements that are unknown because the API server did not answer."""
         return [
-            requirement for requirement in requires if self.missing([requirement]) and _reason(requirement, self.unread)
+            requirement
+            for requirement in requires
+            if self.missing([requirement]) and _reason(requirement, self.unread)
         ]
 
     def _has(self, requirement: str) -> bool:
-        return requirement in self.known or any(f"api:{group}" in self.known for group in alternatives(requirement))
+        return requirement in self.known or any(
+            f"api:{group}" in self.known for group in alternatives(requirement)
+        )
 
     def as_dict(self) -> dict[str, str]:
         return {**self.known, **{name: str(count) for name, count in self.counts.items()}}
@@ -97,23 +102,37 @@ class Capabilities:
 def alternatives(requirement: str) -> list[str]:
     """Returns the API groups that meet a requirement ``any:POINT``; an empty list for any other requirement."""
     family, _, point = requirement.partition(":")
-    return [item.api_group for item in ExtensionPoint[Any](point)] if family == "any" else []
+    if family != "any":
+        return []
+    return [item.api_group for item in ExtensionPoint[Any](point)]
 
 
 def check_words(requires: Iterable[str]) -> None:
     """Raises `UsageError` for a requirement that no cluster could ever have."""
     for requirement in requires:
         if not (_AT_LEAST.fullmatch(requirement) or _WORD.fullmatch(requirement)):
-            examples = ["nodes:real", "zones>=2", "metrics", "api:GROUP", "kind:PLURAL.GROUP", "faults:heartbeat"]
+            examples = [
+                "nodes:real",
+                "zones>=2",
+                "metrics",
+                "api:GROUP",
+                "kind:PLURAL.GROUP",
+                "faults:heartbeat",
+            ]
             raise UsageError("unknown requirement of a check", value=requirement, allowed=examples)
 
 
 def remedy(requires: Iterable[str]) -> str | None:
     """Returns a remedy with a cluster spec that meets the requirements, or None if no provider can create one."""
     real = "nodes:real" in requires
-    counts = [match for match in map(_AT_LEAST.fullmatch, requires) if match and not (real and match[1] == "members")]
+    counts = [
+        match
+        for match in map(_AT_LEAST.fullmatch, requires)
+        if match and not (real and match[1] == "members")
+    ]
     if not real and not counts:
         return None
+
     options = "".join(f",{match[1]}={match[2]}" for match in counts)
     return f"NAME={'kind' if real else 'local'}{options} creates such a cluster"
 
@@ -128,20 +147,29 @@ def probe(client: Client, provided: Mapping[str, str]) -> Capabilities:
     for step, prefixes in _STEPS.items():
         try:
             eventually(
-                partial(step, client, capabilities), what=step.__name__, timeout=RETRY_TIMEOUT, accept=lambda _: True
+                partial(step, client, capabilities),
+                what=step.__name__,
+                timeout=RETRY_TIMEOUT,
+                accept=lambda _: True,
             )
         except K8shaError as error:
-            problem = error.__cause__ if isinstance(error, WaitTimeout) and error.__cause__ else error
+            problem = (
+                error.__cause__ if isinstance(error, WaitTimeout) and error.__cause__ else error
+            )
             capabilities.problems.append(str(problem))
             denied = isinstance(problem, ApiError) and problem.status == 403
-            (capabilities.forbidden if denied else capabilities.unread).update(dict.fromkeys(prefixes, str(problem)))
+            (capabilities.forbidden if denied else capabilities.unread).update(
+                dict.fromkeys(prefixes, str(problem))
+            )
     return capabilities
 
 
 def _reason(need: str, reasons: Mapping[str, str]) -> str:
     """Returns the reason why a capability is unknown; empty if it is known."""
-    if groups := alternatives(need):
+    groups = alternatives(need)
+    if groups:
         return next(filter(None, (_reason(f"api:{group}", reasons) for group in groups)), "")
+
     family, _, name = need.partition(":")
     family = family.partition(">=")[0]
     group = name.partition(".")[2] if family == "kind" else name
@@ -158,6 +186,7 @@ def _groups(client: Client, capabilities: Capabilities) -> None:
     for kind in client.discovery.preferred:
         capabilities.known.setdefault(f"api:{kind.group or 'core'}", "served")
         capabilities.known.setdefault(f"kind:{kind.qualified}", "served")
+
     for name, reason in client.discovery.unavailable.items():
         capabilities.problems.append(f"{name}: {reason}")
         capabilities.unread[f"api:{name.partition('/')[0]}"] = f"{name}: {reason}"
@@ -173,6 +202,7 @@ def _nodes(client: Client, capabilities: Capabilities) -> None:
     nodes: list[dict[str, Any]] = []
     with suppress(KindNotServed):
         nodes = client.resource("v1", "Node").list()
+
     usable = [n for n in nodes if not n.get("spec", {}).get("unschedulable")]
     zones = {n["metadata"].get("labels", {}).get(ZONE) for n in usable} - {None}
     simulated = [n for n in nodes if is_simulated(n)]
@@ -198,7 +228,9 @@ def _permissions(client: Client, capabilities: Capabilities) -> None:
             "kind": "SelfSubjectAccessReview",
             "spec": {"resourceAttributes": {"group": group, "resource": resource, "verb": verb}},
         }
-        answer = client.request("POST", "/apis/authorization.k8s.io/v1/selfsubjectaccessreviews", body=body)
+        answer = client.request(
+            "POST", "/apis/authorization.k8s.io/v1/selfsubjectaccessreviews", body=body
+        )
         if answer.get("status", {}).get("allowed"):
             capabilities.known[f"can:{name}"] = "SelfSubjectAccessReview"
 

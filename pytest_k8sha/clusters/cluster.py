@@ -21,7 +21,13 @@ from pytest_k8sha.clusters.setup_verbs import SetupVerbs
 from pytest_k8sha.clusters.verbs.images import replaced
 from pytest_k8sha.clusters.verbs.node_images import NodeImages
 from pytest_k8sha.clusters.verbs.sources import Source, read
-from pytest_k8sha.core.errors import ApiError, EnvironmentFailure, NotEvaluated, UsageError, WaitTimeout
+from pytest_k8sha.core.errors import (
+    ApiError,
+    EnvironmentFailure,
+    NotEvaluated,
+    UsageError,
+    WaitTimeout,
+)
 from pytest_k8sha.core.lazy import cached_property
 from pytest_k8sha.core.model import METADATA_SERVICE, NOWHERE, Impact, ObjectRef, Run, nonce
 from pytest_k8sha.core.safety.guard import Guard
@@ -68,7 +74,8 @@ class Cluster(ResilienceVerbs, SetupVerbs):
         self.provider = provider
         self.run = run
         self.journal = journal
-        self._private, self._has_signer = private, True
+        self._private = private
+        self._has_signer = True
         self.retries = Retries()
         self.ceiling = state.ceiling if ceiling is None else ceiling
         self.metadata_service = metadata_service or (NOWHERE if state.made else METADATA_SERVICE)
@@ -108,7 +115,12 @@ class Cluster(ResilienceVerbs, SetupVerbs):
     def client(self) -> Client:
         """The administrator's client. Raises `UsageError` if the impact ceiling is raised without the matching uid."""
         context = kubeconfig.load(self.state.kubeconfig or None, self.state.context or None)
-        client = Client(context.connector(self._private), guard=self.guard, private=self._private, who="administrator")
+        client = Client(
+            context.connector(self._private),
+            guard=self.guard,
+            private=self._private,
+            who="administrator",
+        )
         client.retries = self.retries
         if not self.state.made and self.ceiling > Impact.REHEARSE:
             # A context's name may point to another cluster tomorrow; its uid does not.
@@ -118,6 +130,7 @@ class Cluster(ResilienceVerbs, SetupVerbs):
                 problem = f"cluster {self.name} needs its matching uid for the impact ceiling {self.ceiling}"
                 remedy = f"if this is the intended cluster, add uid={actual_uid}"
                 raise UsageError(problem, value=expected_uid, remedy=remedy)
+
         self.guard.uid = self.state.details.get("uid", "")
         return client
 
@@ -127,6 +140,7 @@ class Cluster(ResilienceVerbs, SetupVerbs):
         ceiling, their requests pass through the guard like those of a test."""
         if self.ceiling is Impact.DISRUPT and self.guard.journal is None:
             return Path(self.state.kubeconfig)
+
         from pytest_k8sha.clusters.kube.api_proxy import ApiProxy
 
         path = self._private / nonce(f"kubeconfig-{self.name}")
@@ -137,7 +151,9 @@ class Cluster(ResilienceVerbs, SetupVerbs):
     def api_client(self) -> ApiClient:
         """A client for the `kubernetes` package: ``CoreV1Api(cluster.api_client)``."""
         # Certificates are enough: clusters with other credentials are reached through the proxy, which needs none.
-        return foreign_requests.observed(kubeconfig.load(self.kubeconfig).connector(self._private)(), self.client)
+        return foreign_requests.observed(
+            kubeconfig.load(self.kubeconfig).connector(self._private)(), self.client
+        )
 
     @cached_property
     def capabilities(self) -> Capabilities:
@@ -167,10 +183,18 @@ class Cluster(ResilienceVerbs, SetupVerbs):
         """
         faults = self.provider.faults(self.state)
         if faults is None:
-            raise NotEvaluated(f"the provider {self.state.provider} of cluster {self.name} injects no faults")
+            raise NotEvaluated(
+                f"the provider {self.state.provider} of cluster {self.name} injects no faults"
+            )
+
         if self.ceiling < Impact.DISRUPT:
-            raise NotEvaluated(f"the impact ceiling of {self.name} is {self.ceiling}; faults need disrupt")
-        return journalled(self.name, faults, self.guard.journal) if self.guard.journal else faults
+            raise NotEvaluated(
+                f"the impact ceiling of {self.name} is {self.ceiling}; faults need disrupt"
+            )
+        if not self.guard.journal:
+            return faults
+
+        return journalled(self.name, faults, self.guard.journal)
 
     @cached_property
     def etcd(self) -> Etcd:
@@ -182,7 +206,9 @@ class Cluster(ResilienceVerbs, SetupVerbs):
 
         access = self.provider.etcd(self.state)
         if access is None:
-            raise NotEvaluated(f"the provider {self.state.provider} of cluster {self.name} cannot reach etcd")
+            raise NotEvaluated(
+                f"the provider {self.state.provider} of cluster {self.name} cannot reach etcd"
+            )
         return Etcd(access, self.ceiling)
 
     @cached_property
@@ -192,17 +218,24 @@ class Cluster(ResilienceVerbs, SetupVerbs):
         Raises `NotEvaluated` if the provider does not support it, on a cluster that k8sha did not create, and below the
         impact ceiling *disrupt*: a restore discards everything written since the snapshot.
         """
-        find = getattr(self.provider, "storage", None)  # a plugin's provider may predate this method
+        # A plugin's provider may predate this method.
+        find = getattr(self.provider, "storage", None)
         storage: Storage | None = find(self.state) if find else None
         if storage is None:
-            raise NotEvaluated(f"the provider {self.state.provider} of cluster {self.name} cannot replace etcd data")
+            raise NotEvaluated(
+                f"the provider {self.state.provider} of cluster {self.name} cannot replace etcd data"
+            )
+
         if not self.state.made or self.ceiling < Impact.DISRUPT:
             origin = "was created by k8sha" if self.state.made else "was not created by k8sha"
             raise NotEvaluated(
                 f"cluster {self.name} {origin} and has the impact ceiling {self.ceiling}; "
                 "a restore needs a cluster that k8sha created, with the ceiling disrupt"
             )
-        return JournalledStorage(self.name, storage, self.guard.journal) if self.guard.journal else storage
+        if not self.guard.journal:
+            return storage
+
+        return JournalledStorage(self.name, storage, self.guard.journal)
 
     def user(self, name: str, groups: tuple[str, ...] = ()) -> Client:
         """Returns a client with a real client certificate for the user, signed by the provider's CA if it has one, else
@@ -212,11 +245,17 @@ class Cluster(ResilienceVerbs, SetupVerbs):
         if issuer is not None:
             certificate, key = issuer.issue(name, groups)
             return self.client.with_certificate(certificate, key, who=name)
-        if self.ceiling >= Impact.EXERCISE and self._has_signer and "can:approve" in self.capabilities.known:
+
+        if (
+            self.ceiling >= Impact.EXERCISE
+            and self._has_signer
+            and "can:approve" in self.capabilities.known
+        ):
             try:
                 return self.client.with_certificate(*self._signed(name, groups), who=name)
             except WaitTimeout:
                 self._has_signer = False
+
         # Users of a real cluster are always in this group; impersonation does not add it.
         return self.client.impersonate(name, (*groups, "system:authenticated"))
 
@@ -225,12 +264,21 @@ class Cluster(ResilienceVerbs, SetupVerbs):
         account if the impact ceiling is below *exercise*."""
         username = f"system:serviceaccount:{namespace}:{name}"
         if self.ceiling < Impact.EXERCISE:
-            groups = ("system:serviceaccounts", f"system:serviceaccounts:{namespace}", "system:authenticated")
+            groups = (
+                "system:serviceaccounts",
+                f"system:serviceaccounts:{namespace}",
+                "system:authenticated",
+            )
             return self.client.impersonate(username, groups)
+
         answer = self.client.request(
             "POST",
             f"/api/v1/namespaces/{namespace}/serviceaccounts/{name}/token",
-            body={"apiVersion": "authentication.k8s.io/v1", "kind": "TokenRequest", "spec": dict(TOKEN_SPEC)},
+            body={
+                "apiVersion": "authentication.k8s.io/v1",
+                "kind": "TokenRequest",
+                "spec": dict(TOKEN_SPEC),
+            },
         )
         return self.client.with_token(answer["status"]["token"], who=username)
 
@@ -266,7 +314,11 @@ class Cluster(ResilienceVerbs, SetupVerbs):
         caller = Path(sys._getframe(1).f_code.co_filename).parent  # noqa: SLF001 - relative paths start at the caller's file
         release_namespace = partial(self._default_namespace, namespace)
         objects = read(
-            manifests, folders=[caller, Path.cwd()], namespace=release_namespace, values=values, client=self.client
+            manifests,
+            folders=[caller, Path.cwd()],
+            namespace=release_namespace,
+            values=values,
+            client=self.client,
         )
         return self._apply(replaced(objects, images) if images else objects, namespace)
 
@@ -282,12 +334,14 @@ class Cluster(ResilienceVerbs, SetupVerbs):
             except NotEvaluated:
                 self.await_kinds(self._definitions_of(manifest))
                 target = self.client.resource(manifest["apiVersion"], manifest["kind"])
+
             explicit = manifest["metadata"].get("namespace") or namespace
             object_namespace = self._default_namespace(explicit) if target.kind.namespaced else ""
             applied.append(target.apply(manifest, object_namespace))
             if object_namespace and self.note_namespace:
                 self.note_namespace(object_namespace)
                 self.applied_objects.add(applied[-1])
+
         self.snapshot.forget()
         return applied
 
@@ -296,14 +350,21 @@ class Cluster(ResilienceVerbs, SetupVerbs):
         earlier ones, or another program."""
         kind = manifest["apiVersion"].rpartition("/")[0], manifest["kind"]
         with ApiError.suppress(403):
-            definitions = self.resource("apiextensions.k8s.io/v1", "CustomResourceDefinition").list()
-            return [d for d in definitions if (d["spec"]["group"], d["spec"]["names"]["kind"]) == kind]
+            definitions = self.resource(
+                "apiextensions.k8s.io/v1", "CustomResourceDefinition"
+            ).list()
+            return [
+                d for d in definitions if (d["spec"]["group"], d["spec"]["names"]["kind"]) == kind
+            ]
         return []
 
     def await_kinds(self, definitions: Iterable[Mapping[str, Any]], timeout: float = 60.0) -> None:
         """Waits until the kinds of these CustomResourceDefinitions are served, which can take a moment. ``timeout`` is
         in seconds. Raises `WaitTimeout`."""
-        new_kinds = {(definition["spec"]["group"], definition["spec"]["names"]["kind"]) for definition in definitions}
+        new_kinds = {
+            (definition["spec"]["group"], definition["spec"]["names"]["kind"])
+            for definition in definitions
+        }
 
         def served() -> bool:
             self.client.discovery.forget()
@@ -311,7 +372,9 @@ class Cluster(ResilienceVerbs, SetupVerbs):
 
         eventually(served, what="the new kinds are served", timeout=timeout)
 
-    def create_namespace(self, prefix: str = "k8sha", labels: Mapping[str, str] | None = None) -> str:
+    def create_namespace(
+        self, prefix: str = "k8sha", labels: Mapping[str, str] | None = None
+    ) -> str:
         """Creates a namespace for the run and returns its name. Waits until its default service account exists, so that
         pods can be created."""
         name = nonce(prefix)
@@ -323,7 +386,10 @@ class Cluster(ResilienceVerbs, SetupVerbs):
     def announce_namespaces(self, names: Iterable[str]) -> None:
         """Journals namespaces that a controller is about to create for this run."""
         if self.guard.journal:
-            paths = [{"path": f"/api/v1/namespaces/{name}", "kind": "Namespace", "generate": ""} for name in names]
+            paths = [
+                {"path": f"/api/v1/namespaces/{name}", "kind": "Namespace", "generate": ""}
+                for name in names
+            ]
             shared = {"cluster": self.name, "uid": self.guard.uid}
             self.guard.journal.intents("object", [{**shared, **entry} for entry in paths])
 
@@ -337,7 +403,9 @@ class Cluster(ResilienceVerbs, SetupVerbs):
         and the ConfigMap that is mounted with every token."""
         for kind, default in (("ServiceAccount", "default"), ("ConfigMap", "kube-root-ca.crt")):
             read = partial(self.resource("v1", kind).get, default, name)
-            eventually(read, what=f"the {kind} {default} of {name} exists", timeout=120, interval=0.05)
+            eventually(
+                read, what=f"the {kind} {default} of {name} exists", timeout=120, interval=0.05
+            )
 
     def delete_namespace(self, name: str, *, wait: bool = True) -> None:
         """Deletes a namespace of the run. Raises `EnvironmentFailure` with the remaining resources if it is stuck.
@@ -345,11 +413,15 @@ class Cluster(ResilienceVerbs, SetupVerbs):
         Refuses a namespace that the run did not create, whatever the ceiling.
         """
         if not self.guard.owns(name):
-            raise UsageError("this namespace was not created by the run and will not be deleted", value=name)
+            raise UsageError(
+                "this namespace was not created by the run and will not be deleted", value=name
+            )
+
         namespaces = self.resource("v1", "Namespace")
         namespaces.delete(name, missing_ok=True)
         if not wait:
             return
+
         try:
             eventually(
                 lambda: namespaces.find(name) is None,
@@ -367,7 +439,10 @@ class Cluster(ResilienceVerbs, SetupVerbs):
         namespace_object = self.resource("v1", "Namespace").find(namespace) or {}
         conditions = namespace_object.get("status", {}).get("conditions") or []
         messages = [c.get("message", "") for c in conditions if c.get("status") == "True"]
-        return "; ".join(filter(None, messages)) or f"finalizers {namespace_object.get('spec', {}).get('finalizers')}"
+        return (
+            "; ".join(filter(None, messages))
+            or f"finalizers {namespace_object.get('spec', {}).get('finalizers')}"
+        )
 
     def _signed(self, user: str, groups: tuple[str, ...]) -> tuple[str, str]:
         from pytest_k8sha.clusters.kube.csr import signing_request
@@ -383,7 +458,12 @@ class Cluster(ResilienceVerbs, SetupVerbs):
         csr = csrs.create({"metadata": {"name": nonce("k8sha-user")}, "spec": spec})
         name = csr["metadata"]["name"]
         try:
-            condition = {"type": "Approved", "status": "True", "reason": "k8sha", "message": f"run {self.run.id}"}
+            condition = {
+                "type": "Approved",
+                "status": "True",
+                "reason": "k8sha",
+                "message": f"run {self.run.id}",
+            }
             csrs.replace({**csr, "status": {"conditions": [condition]}}, subresource="approval")
             signed = eventually(
                 lambda: csrs.get(name).get("status", {}).get("certificate", ""),
@@ -391,4 +471,5 @@ class Cluster(ResilienceVerbs, SetupVerbs):
             )
         finally:
             csrs.delete(name)
+
         return base64.b64decode(signed).decode(), key

@@ -26,7 +26,11 @@ class Visitor(BaseModel):
     name: str = Field(description="what it is, such as `ingress controller`")
     namespace: dict[str, str] = Field(min_length=1, description="labels of its namespace")
     labels: dict[str, str] = Field(default_factory=dict, description="labels of its pods")
-    port: int = Field(ge=1024, le=65535, description="the port of the tenant's pods that it may reach, and no other")
+    port: int = Field(
+        ge=1024,
+        le=65535,
+        description="the port of the tenant's pods that it may reach, and no other",
+    )
 
     def alike(self, other: Visitor) -> bool:
         """Returns whether a NetworkPolicy cannot distinguish the two."""
@@ -40,7 +44,9 @@ class Destination(BaseModel):
 
     name: str = Field(description="what it is, such as `database`")
     address: IpAddress = Field(description="its IP address")
-    port: int = Field(ge=1, le=65535, description="its TCP port; nothing else at the address may be reached")
+    port: int = Field(
+        ge=1, le=65535, description="its TCP port; nothing else at the address may be reached"
+    )
     stand_in: bool = Field(
         default=False,
         alias="standIn",
@@ -57,13 +63,16 @@ class Expectations(BaseModel):
         default="baseline", alias="podSecurity", description="the Pod Security level in force"
     )
     labels: dict[str, str] = Field(
-        default_factory=dict, description="labels that each pod must carry, with valid values for this tenant"
+        default_factory=dict,
+        description="labels that each pod must carry, with valid values for this tenant",
     )
     registries: list[str] = Field(
-        default_factory=list, description="the allowed prefixes of image names; end each with a slash"
+        default_factory=list,
+        description="the allowed prefixes of image names; end each with a slash",
     )
     domains: list[str] = Field(
-        default_factory=list, description="the DNS domains whose hosts the tenant's ingresses may serve, primary first"
+        default_factory=list,
+        description="the DNS domains whose hosts the tenant's ingresses may serve, primary first",
     )
     start_delay: int = Field(
         default=0,
@@ -72,9 +81,15 @@ class Expectations(BaseModel):
         alias="startDelay",
         description="seconds that an init container of each pod waits, if NetworkPolicies apply to a new pod too late",
     )
-    visitors: list[Visitor] = Field(default_factory=list, description="peers outside the tenant that may connect")
-    members: list[str] = Field(default_factory=list, description="additional users and groups of the tenant, by name")
-    destinations: list[Destination] = Field(default_factory=list, description="allowed endpoints outside the cluster")
+    visitors: list[Visitor] = Field(
+        default_factory=list, description="peers outside the tenant that may connect"
+    )
+    members: list[str] = Field(
+        default_factory=list, description="additional users and groups of the tenant, by name"
+    )
+    destinations: list[Destination] = Field(
+        default_factory=list, description="allowed endpoints outside the cluster"
+    )
     private_images: list[str] = Field(
         default_factory=list,
         alias="privateImages",

@@ -24,7 +24,9 @@ _TARGETS = (
     _Target("kubelet of {node}", ("stop_kubelet",), ("start_kubelet",)),
     # The kubelet starts a killed container again by itself.
     _Target(
-        "container {container} on {node}", ("kill_container", "freeze_container"), ("kill_container", "thaw_container")
+        "container {container} on {node}",
+        ("kill_container", "freeze_container"),
+        ("kill_container", "thaw_container"),
     ),
     _Target("network of {node} {pod}", ("partition",), ("rejoin",)),
     _Target("{component}", ("stop", "kill", "freeze"), ("start", "thaw")),
@@ -43,22 +45,31 @@ class JournalledFaults:
     """The faults of one cluster, with every method of `pytest_k8sha.clusters.providers.base.Faults`."""
 
     def __init__(self, cluster: str, faults: Faults, journal: Journal) -> None:
-        self._cluster, self._faults, self._journal = cluster, faults, journal
+        self._cluster = cluster
+        self._faults = faults
+        self._journal = journal
         self._open: dict[tuple[str, int], list[int]] = {}
 
     def __getattr__(self, name: str) -> Any:
         method = getattr(self._faults, name)
-        target = next((target for target in _TARGETS if name in (*target.inject, *target.undo)), None)
+        target = next(
+            (target for target in _TARGETS if name in (*target.inject, *target.undo)), None
+        )
         if target is None:
             return method
-        signature = inspect.signature(getattr(Faults, name, None) or getattr(SupportsPartitions, name))
+
+        signature = inspect.signature(
+            getattr(Faults, name, None) or getattr(SupportsPartitions, name)
+        )
 
         def call(*args: Any, **kwargs: Any) -> Any:
             arguments = signature.bind(self, *args, **kwargs).arguments
-            on, member = target.name.format_map(arguments), arguments.get("member", 0)
+            on = target.name.format_map(arguments)
+            member = arguments.get("member", 0)
             if name in target.inject:
                 number = self._journal.intent("fault", cluster=self._cluster, on=on, member=member)
                 self._open.setdefault((on, member), []).append(number)
+
             result = method(*args, **kwargs)
             if name in target.undo:
                 self._journal.gone(self._open.pop((on, member), []))

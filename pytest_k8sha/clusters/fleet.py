@@ -24,7 +24,12 @@ class Fleet(Mapping[str, Cluster]):
     ``broken`` holds the clusters that did not start, with the reason. Looking one up raises `Inconclusive`.
     """
 
-    def __init__(self, clusters: Mapping[str, Cluster], broken: Mapping[str, str], orders: Mapping[str, FleetEntry]):
+    def __init__(
+        self,
+        clusters: Mapping[str, Cluster],
+        broken: Mapping[str, str],
+        orders: Mapping[str, FleetEntry],
+    ):
         self._clusters = dict(clusters)
         self.broken = dict(broken)
         self.orders = dict(orders)
@@ -32,12 +37,15 @@ class Fleet(Mapping[str, Cluster]):
     @classmethod
     def open(cls, folder: RunFolder, registry: Registry) -> Fleet:
         """Opens the fleet of a run. Any process of the run may call this."""
-        clusters, broken, orders = {}, {}, {}
+        clusters = {}
+        broken = {}
+        orders = {}
         for name, data in json.loads(folder.fleet_file.read_text())["clusters"].items():
             entry = orders[name] = FleetEntry(**data)
             if entry.problem:
                 broken[name] = entry.problem
                 continue
+
             state = ClusterState.load(Path(entry.place))
             clusters[name] = Cluster(
                 state,
@@ -56,7 +64,9 @@ class Fleet(Mapping[str, Cluster]):
             return self._clusters[name]
         if name in self.broken:
             raise Inconclusive(f"cluster {name} is unavailable: {self.broken[name]}")
-        raise UsageError("the fleet has no such cluster", value=name, allowed=[*self._clusters, *self.broken])
+        raise UsageError(
+            "the fleet has no such cluster", value=name, allowed=[*self._clusters, *self.broken]
+        )
 
     def __contains__(self, name: object) -> bool:
         """Returns False for a cluster that did not start. Looking that cluster up raises an error with the reason."""
@@ -101,7 +111,10 @@ class FleetEntry:
         self.build = dict(build or {})
         self.restore = restore
         self.metadata_service = metadata_service
-        self.tenants = [t if isinstance(t, TenantOrder) else TenantOrder.model_validate(t) for t in tenants or []]
+        self.tenants = [
+            t if isinstance(t, TenantOrder) else TenantOrder.model_validate(t)
+            for t in tenants or []
+        ]
 
     def as_dict(self) -> dict[str, object]:
         return {**vars(self), "tenants": [t.model_dump(mode="json") for t in self.tenants]}

@@ -33,7 +33,13 @@ if TYPE_CHECKING:
     TimeoutFailure = Callable[[WaitTimeout, list[Object]], K8shaError]
     """Builds the error for a wait that timed out, from the timeout and all pods as they were last read."""
 
-_START_FAILURES = {"ErrImagePull", "ImagePullBackOff", "ErrImageNeverPull", "InvalidImageName", "CreateContainerError"}
+_START_FAILURES = {
+    "ErrImagePull",
+    "ImagePullBackOff",
+    "ErrImageNeverPull",
+    "InvalidImageName",
+    "CreateContainerError",
+}
 
 
 def create(client: Client, manifest: Object) -> Object:
@@ -49,7 +55,11 @@ def delete(cluster: Cluster, pods: Iterable[Object]) -> None:
 
 @contextmanager
 def created(
-    cluster: Cluster, manifests: Iterable[Object], namespace: str = "", *, client: Client | None = None
+    cluster: Cluster,
+    manifests: Iterable[Object],
+    namespace: str = "",
+    *,
+    client: Client | None = None,
 ) -> Iterator[list[Object]]:
     """Creates the pods as ``client`` (default: the administrator), and deletes them after the block. ``namespace``
     defaults to that of each manifest. If a pod is denied, deletes the earlier ones and raises `ApiError`."""
@@ -57,7 +67,7 @@ def created(
     pods: list[Object] = []
     try:
         for manifest in manifests:
-            pods.append(resource.create(manifest, namespace))  # noqa: PERF401 - keeps the earlier pods after an error
+            pods.append(resource.create(manifest, namespace))
         yield pods
     finally:
         delete(cluster, pods)
@@ -76,7 +86,11 @@ def refresh(cluster: Cluster, pod: Object) -> Object:
 def surviving(cluster: Cluster, pod: Object) -> Object | None:
     """Returns the current state of a pod; None if it was deleted or replaced, or is being deleted."""
     current = cluster.resource("v1", "Pod").find(*_location(pod))
-    if current is None or current["metadata"]["uid"] != pod["metadata"]["uid"] or is_being_deleted(current):
+    if (
+        current is None
+        or current["metadata"]["uid"] != pod["metadata"]["uid"]
+        or is_being_deleted(current)
+    ):
         return None
     return current
 
@@ -112,7 +126,15 @@ def wait_for(
         return list(latest.values())
 
     return _wait(
-        read, len(pods), until, start_error, timeout_error, what=what, timeout=timeout, interval=interval, growth=growth
+        read,
+        len(pods),
+        until,
+        start_error,
+        timeout_error,
+        what=what,
+        timeout=timeout,
+        interval=interval,
+        growth=growth,
     )
 
 
@@ -132,9 +154,20 @@ def wait_for_selected(
     resource = cluster.resource("v1", "Pod")
 
     def read() -> list[Object]:
-        return [pod for namespace in namespaces for pod in resource.list(namespace, labels=selector)]
+        return [
+            pod for namespace in namespaces for pod in resource.list(namespace, labels=selector)
+        ]
 
-    return _wait(read, count, is_ready, start_error, timeout_error, what=what, timeout=timeout, interval=interval)
+    return _wait(
+        read,
+        count,
+        is_ready,
+        start_error,
+        timeout_error,
+        what=what,
+        timeout=timeout,
+        interval=interval,
+    )
 
 
 def _wait(
@@ -180,7 +213,9 @@ def start_failure(pod: Mapping[str, Any]) -> str:
 def status_summary(pod: Mapping[str, Any]) -> str:
     """Returns the pod's phase and the messages of its conditions that are not true, in at most 300 characters."""
     status = pod.get("status") or {}
-    messages = [c.get("message", "") for c in status.get("conditions") or [] if c.get("status") != "True"]
+    messages = [
+        c.get("message", "") for c in status.get("conditions") or [] if c.get("status") != "True"
+    ]
     return "; ".join(filter(None, [status.get("phase", ""), *messages]))[:300]
 
 

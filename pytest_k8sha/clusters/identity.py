@@ -27,7 +27,11 @@ def duplicates(uids: Mapping[str, str]) -> dict[str, str]:
     """Maps each duplicate name to the earlier name of the same cluster. An empty uid is unknown, and not a
     duplicate."""
     first: dict[str, str] = {}
-    return {name: other for name, uid in uids.items() if uid and (other := first.setdefault(uid, name)) != name}
+    return {
+        name: other
+        for name, uid in uids.items()
+        if uid and (other := first.setdefault(uid, name)) != name
+    }
 
 
 def distinct(clusters: Mapping[str, Cluster]) -> None:
@@ -38,6 +42,7 @@ def distinct(clusters: Mapping[str, Cluster]) -> None:
     uids = {name: cluster.capabilities.uid for name, cluster in clusters.items()}
     for name, other in duplicates(uids).items():
         raise DuplicateCluster(name, other)
+
     for name, uid in uids.items():
         if not uid:
             problem = f"it is unknown whether {name} is a distinct cluster"

@@ -16,10 +16,13 @@ class JournalledStorage:
     """See `pytest_k8sha.clusters.providers.base.Storage`."""
 
     def __init__(self, cluster: str, storage: Storage, journal: Journal) -> None:
-        self._cluster, self._storage, self._journal = cluster, storage, journal
+        self._cluster = cluster
+        self._storage = storage
+        self._journal = journal
         self.access = storage.access
         self.tools: Tools = storage.tools
-        self.membership, self.alone = storage.membership, storage.alone
+        self.membership = storage.membership
+        self.alone = storage.alone
 
     @property
     def scratch(self) -> Path:
@@ -27,7 +30,9 @@ class JournalledStorage:
 
     @contextmanager
     def replace(self, data: Mapping[int, Path]) -> Iterator[None]:
-        number = self._journal.intent("fault", cluster=self._cluster, on="the data of etcd", member=0)
+        number = self._journal.intent(
+            "fault", cluster=self._cluster, on="the data of etcd", member=0
+        )
         with self._storage.replace(data):
             yield
         self._journal.gone([number])

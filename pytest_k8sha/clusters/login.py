@@ -27,8 +27,12 @@ def create(context: Context, role: dict[str, Any], private: Path) -> tuple[dict[
     guard = _UnlabelledGuard(context.name, Impact.DISRUPT, Run("login", "login", 0))
     client = Client(context.connector(private), guard=guard, private=private)
     namespaces, accounts = (client.resource("v1", kind) for kind in ("Namespace", "ServiceAccount"))
-    roles, bindings = (client.resource(role["apiVersion"], kind) for kind in ("ClusterRole", "ClusterRoleBinding"))
-    namespace, old_role, old_binding = (resource.find(name) for resource in (namespaces, roles, bindings))
+    roles, bindings = (
+        client.resource(role["apiVersion"], kind) for kind in ("ClusterRole", "ClusterRoleBinding")
+    )
+    namespace, old_role, old_binding = (
+        resource.find(name) for resource in (namespaces, roles, bindings)
+    )
     owners = [obj["metadata"].get("ownerReferences") for obj in (old_role, old_binding) if obj]
     if namespace and old_role and all(references == _owners(namespace) for references in owners):
         roles.replace({**old_role, "rules": role["rules"]})
@@ -36,8 +40,10 @@ def create(context: Context, role: dict[str, Any], private: Path) -> tuple[dict[
         problem = "nothing was changed, because this command did not create the namespace, role or binding of this name"
         raise UsageError(problem, value=name, remedy="choose another name with --name")
     else:
-        roles.create(role, dry_run=True)  # a user who may not grant the role leaves no namespace behind
+        # A user who may not grant the role leaves no namespace behind.
+        roles.create(role, dry_run=True)
         namespace = namespaces.create({"metadata": {"name": name}})
+
     metadata = {"name": name, "ownerReferences": _owners(namespace)}
     if not old_role:
         roles.create({**role, "metadata": metadata})
@@ -45,13 +51,29 @@ def create(context: Context, role: dict[str, Any], private: Path) -> tuple[dict[
         accounts.create({"metadata": {"name": name}, "automountServiceAccountToken": False}, name)
     if not old_binding:
         subjects = [{"kind": "ServiceAccount", "name": name, "namespace": name}]
-        bindings.create({"metadata": metadata, "roleRef": {"kind": "ClusterRole", "name": name}, "subjects": subjects})
+        bindings.create(
+            {
+                "metadata": metadata,
+                "roleRef": {"kind": "ClusterRole", "name": name},
+                "subjects": subjects,
+            }
+        )
+
     request = {"spec": {"expirationSeconds": 8 * 3600}}
     status = client.request("POST", accounts.kind.path(name, name, "token"), body=request)["status"]
-    entry = {"name": context.name, "context": {"cluster": context.config["clusters"][0]["name"], "user": name}}
+    entry = {
+        "name": context.name,
+        "context": {"cluster": context.config["clusters"][0]["name"], "user": name},
+    }
     users = [{"name": name, "user": {"token": status["token"]}}]
     return {**context.config, "contexts": [entry], "users": users}, status["expirationTimestamp"]
 
 
 def _owners(namespace: dict[str, Any]) -> list[dict[str, str]]:
-    return [{"apiVersion": "v1", "kind": "Namespace", **{key: namespace["metadata"][key] for key in ("name", "uid")}}]
+    return [
+        {
+            "apiVersion": "v1",
+            "kind": "Namespace",
+            **{key: namespace["metadata"][key] for key in ("name", "uid")},
+        }
+    ]

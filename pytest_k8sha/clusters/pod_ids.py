@@ -28,4 +28,7 @@ def admissible(pod_spec: dict[str, Any], *clusters: Cluster) -> dict[str, Any]:
 
 
 def _assigns_ids(cluster: Cluster) -> bool:
-    return any(kind.qualified == "securitycontextconstraints.security.openshift.io" for kind in cluster.kinds)
+    return any(
+        kind.qualified == "securitycontextconstraints.security.openshift.io"
+        for kind in cluster.kinds
+    )

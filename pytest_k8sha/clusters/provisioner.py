@@ -55,7 +55,9 @@ class ClusterProvisioner:
         created. An interruption, such as the timeout of the first test that needs the fleet, is raised after the
         clusters in progress are complete, because later tests use them.
         """
-        options = {name: order.provider_options(self.registry) for name, order in spec.clusters.items()}
+        options = {
+            name: order.provider_options(self.registry) for name, order in spec.clusters.items()
+        }
         lock = FileLock(folder.path / "fleet.lock")
         try:
             with lock.acquire(timeout=LOCK_DEADLINE):
@@ -90,7 +92,9 @@ class ClusterProvisioner:
                     self.progress(f"{name}: reusing the kept cluster")
                     entry.place, entry.reused = kept.place, True
                 else:
-                    state = self._make(name, order, options[name], folder.place(name), folder.journal, folder.owner)
+                    state = self._make(
+                        name, order, options[name], folder.place(name), folder.journal, folder.owner
+                    )
                     entry.place = state.place
             except UsageError:
                 raise
@@ -111,7 +115,13 @@ class ClusterProvisioner:
         return failures
 
     def _make(
-        self, name: str, order: ClusterOrder, options: Any, folder: Path, journal: Journal, owner: ProcessId | None
+        self,
+        name: str,
+        order: ClusterOrder,
+        options: Any,
+        folder: Path,
+        journal: Journal,
+        owner: ProcessId | None,
     ) -> ClusterState:
         provider = self.registry.get(order.provider)
         number = journal.intent("cluster", cluster=name, provider=order.provider, place=str(folder))
@@ -120,11 +130,14 @@ class ClusterProvisioner:
             self.progress(f"{name}: {text}")
 
         try:
-            state = provider.create(Request(name, order.argument, options, folder, journal, progress, owner))
+            state = provider.create(
+                Request(name, order.argument, options, folder, journal, progress, owner)
+            )
         except K8shaError as error:
             if not _has_leftovers(error):
                 journal.gone([number])  # a provider cleans up before it raises
             raise
+
         state.save()
         journal.made(number, made=state.made)
         return state
@@ -139,11 +152,13 @@ class ClusterProvisioner:
         `K8shaError`."""
         leftovers: list[Leftover] = []
         for entry in read(folder.journal.path).open:
-            if entry.what == "cluster" and "made" not in entry.data:  # it failed to start and left resources behind
+            # It failed to start and left resources behind.
+            if entry.what == "cluster" and "made" not in entry.data:
                 try:
                     self._delete(ClusterState.announced(entry.data))
                 except (K8shaError, OSError) as error:
                     leftovers.append(Leftover(entry.data["cluster"], "cluster", str(error)))
+
         if not folder.fleet_file.exists():
             return leftovers
 
@@ -157,7 +172,9 @@ class ClusterProvisioner:
 
         data = json.loads(folder.fleet_file.read_text())["clusters"]
         with ThreadPoolExecutor(max_workers=max(1, len(data))) as pool:
-            for future in [pool.submit(one, name, FleetEntry(**entry)) for name, entry in data.items()]:
+            for future in [
+                pool.submit(one, name, FleetEntry(**entry)) for name, entry in data.items()
+            ]:
                 future.result()
         return leftovers
 
@@ -167,7 +184,9 @@ class ClusterProvisioner:
 
         Raises `UsageError` if a kept cluster of that name has another provider or other options.
         """
-        options = {name: order.provider_options(self.registry) for name, order in spec.clusters.items()}
+        options = {
+            name: order.provider_options(self.registry) for name, order in spec.clusters.items()
+        }
 
         def provision(name: str, order: ClusterOrder) -> ClusterState:
             folder = self.settings.fleets / name
@@ -179,8 +198,11 @@ class ClusterProvisioner:
                 if folder.exists():
                     if (folder / STATE_FILE).exists() and self._alive(folder):
                         problem = "a kept cluster with this name has different options"
-                        raise UsageError(problem, value=name, remedy=commands.command("k8sha down {}", name))
+                        raise UsageError(
+                            problem, value=name, remedy=commands.command("k8sha down {}", name)
+                        )
                     self.drop(name)
+
                 folder.mkdir(mode=0o700)
                 journal = Journal(folder / "journal.jsonl", run=f"up-{name}", label="k8sha-up")
                 try:
@@ -193,7 +215,9 @@ class ClusterProvisioner:
                     journal.close(clean=False)
 
         with ThreadPoolExecutor(max_workers=max(1, len(spec.clusters))) as pool:
-            futures = {name: pool.submit(provision, name, order) for name, order in spec.clusters.items()}
+            futures = {
+                name: pool.submit(provision, name, order) for name, order in spec.clusters.items()
+            }
             return {name: future.result() for name, future in futures.items()}
 
     def kept(self) -> dict[str, ClusterState]:
@@ -214,7 +238,11 @@ class ClusterProvisioner:
         folder = self.settings.fleets / name
         if not folder.exists():
             raise UsageError("no kept cluster has this name", value=name, allowed=self.kept())
-        self._delete(ClusterState.load(folder) if (folder / STATE_FILE).exists() else unfinished_cluster(folder))
+        self._delete(
+            ClusterState.load(folder)
+            if (folder / STATE_FILE).exists()
+            else unfinished_cluster(folder)
+        )
         shutil.rmtree(folder, ignore_errors=True)
 
     def _delete(self, state: ClusterState) -> None:
@@ -239,10 +267,14 @@ class ClusterProvisioner:
         folder = self.settings.fleets / name
         if not (folder / STATE_FILE).exists():
             return None
+
         state = ClusterState.load(folder)
         matches = state.provider == order.provider and _same_options(state.options, options)
-        if matches and (has_source := getattr(self.registry.get(order.provider), "has_source", None)):
+        if matches and (
+            has_source := getattr(self.registry.get(order.provider), "has_source", None)
+        ):
             matches = has_source(state, order.argument, options)
+
         return state if matches and self.alive(state) else None
 
 
@@ -258,7 +290,9 @@ def _same_options(stored: Mapping[str, Any], options: Any) -> bool:
     ``stored``, and counts as having its default."""
     requested = options.model_dump(mode="json")
     changed = options.model_dump(mode="json", exclude_defaults=True)
-    return stored == {name: value for name, value in requested.items() if name in stored or name in changed}
+    return stored == {
+        name: value for name, value in requested.items() if name in stored or name in changed
+    }
 
 
 def _has_leftovers(error: K8shaError) -> bool:

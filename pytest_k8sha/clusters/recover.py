@@ -64,7 +64,12 @@ class Recovered:
 
 
 def recover(
-    settings: Settings, registry: Registry, progress: Progress, *, dry_run: bool = False, ways: Ways | None = None
+    settings: Settings,
+    registry: Registry,
+    progress: Progress,
+    *,
+    dry_run: bool = False,
+    ways: Ways | None = None,
 ) -> list[Recovered]:
     """Cleans up after every run that ended without doing so. With ``dry_run`` it only reports. ``ways`` are the undo
     handlers for faults that requests alone cannot undo; a fault without a handler remains.
@@ -73,6 +78,7 @@ def recover(
     """
     if not settings.state.exists():
         return []
+
     lock = FileLock(settings.state / "recover.lock")
     try:
         with lock.acquire(timeout=LOCK_DEADLINE):
@@ -80,12 +86,18 @@ def recover(
                 _Recovery(folder, settings, registry, progress, dry_run=dry_run, ways=ways).run()
                 for folder in folders(settings.runs)
             ]
-            unfinished = [_remove_unfinished(f, registry, progress, dry_run=dry_run) for f in folders(settings.fleets)]
+            unfinished = [
+                _remove_unfinished(f, registry, progress, dry_run=dry_run)
+                for f in folders(settings.fleets)
+            ]
     except Timeout as error:
-        raise EnvironmentFailure(f"another k8sha recover held {lock.lock_file} for {LOCK_DEADLINE:.0f} s") from error
+        raise EnvironmentFailure(
+            f"another k8sha recover held {lock.lock_file} for {LOCK_DEADLINE:.0f} s"
+        ) from error
     except OSError as error:
         problem = f"{settings.state} cannot be cleaned up ({error})"
         raise EnvironmentFailure(problem, remedy="run it as the owner of that folder") from error
+
     return [*recovered, *filter(None, unfinished)]
 
 
@@ -115,27 +127,35 @@ def sweep(
     return result
 
 
-def settle(settings: Settings, registry: Registry, progress: Progress, *, patient: bool = False) -> list[Recovered]:
+def settle(
+    settings: Settings, registry: Registry, progress: Progress, *, patient: bool = False
+) -> list[Recovered]:
     """Removes the folders of earlier runs whose namespaces are gone by now, and returns the overdue runs."""
     overdue = []
     for folder in folders(settings.runs):
         marker = folder / ENDING
         if not marker.exists() or is_running(folder):
             continue
+
         recovery = _Recovery(folder, settings, registry, progress, patient=patient)
         result = recovery.sweep()
         if not result.remains and not result.ending:
             shutil.rmtree(folder, ignore_errors=True)
         elif result.remains or clock.epoch() - marker.stat().st_mtime > GONE_DEADLINE:
-            result.remains += [f"namespace {name}: it is still being deleted" for name in result.ending]
+            result.remains += [
+                f"namespace {name}: it is still being deleted" for name in result.ending
+            ]
             overdue.append(result)
     return overdue
 
 
-def _remove_unfinished(folder: Path, registry: Registry, progress: Progress, *, dry_run: bool) -> Recovered | None:
+def _remove_unfinished(
+    folder: Path, registry: Registry, progress: Progress, *, dry_run: bool
+) -> Recovered | None:
     """Removes a kept cluster whose creation was killed."""
     if (folder / STATE_FILE).exists() or is_running(folder):
         return None
+
     name = f"cluster {folder.name}, which `k8sha up` did not finish"
     progress(name)
     result = Recovered(f"up-{folder.name}")
@@ -171,6 +191,7 @@ class _Recovery:
         if is_running(self.folder):
             self._result.running = True
             return self._result
+
         self.progress(f"run {self._result.run}")
         paths = sorted(self.folder.glob("journal*.jsonl"))
         self._workers(paths)
@@ -199,6 +220,7 @@ class _Recovery:
             worker = journal.read(path).owner
             if worker is None or worker == this_process or not worker.alive:
                 continue
+
             name = f"process {worker.pid} ({path.stem.removeprefix('journal-')})"
             if self.dry_run or worker.wait(WORKER_GRACE) or worker.end(WORKER_GRACE):
                 self._result.removed.append(name)
@@ -214,6 +236,7 @@ class _Recovery:
         folders = {entry.data.get("place") for entry in clusters}
         for entry in clusters:
             self._try(partial(self._cluster, entry))
+
         for entry in self._entries("process"):
             if entry.data.get("place") not in folders:
                 name = f"process {entry.data.get('pid')} ({entry.data.get('role', 'unknown')})"
@@ -222,7 +245,9 @@ class _Recovery:
     def _cluster(self, entry: journal.Entry) -> None:
         state = ClusterState.announced(entry.data)
         if state.made:
-            self._do(f"cluster {state.name}", partial(self.registry.get(state.provider).delete, state))
+            self._do(
+                f"cluster {state.name}", partial(self.registry.get(state.provider).delete, state)
+            )
 
     def _try(self, step: Callable[[], None]) -> None:
         """Runs a step. If it cannot start (say, only a plugin knows its provider), the other steps continue."""
@@ -239,28 +264,43 @@ class _Recovery:
             except (K8shaError, OSError) as error:
                 self._result.remains.append(f"{name}: {error}")
                 return
+
         self._result.removed.append(name)
 
     def _faults(self) -> None:
         """Undoes all faults on clusters that outlive the run, and the faults that may outlive other clusters."""
         deferred: list[partial[None]] = []
-        for name in dict.fromkeys(str(entry.data.get("cluster")) for entry in self._entries("fault")):
-            entries = [entry for entry in self._entries("fault") if entry.data.get("cluster") == name]
-            outside = [(entry, undo) for entry in entries if isinstance(undo := self._handler(entry), OutOfClusterUndo)]
+        for name in dict.fromkeys(
+            str(entry.data.get("cluster")) for entry in self._entries("fault")
+        ):
+            entries = [
+                entry for entry in self._entries("fault") if entry.data.get("cluster") == name
+            ]
+            outside = [
+                (entry, undo)
+                for entry in entries
+                if isinstance(undo := self._handler(entry), OutOfClusterUndo)
+            ]
             state = self._state_of(name)
             ephemeral = state is None or self._of_run(state)
             if ephemeral and not outside:
                 continue
+
             is_gone = state is None or self._is_gone(state, "faults")
             live_state = state if is_gone is False and not ephemeral else None
             if live_state:
                 self._heal(live_state, entries)
+
             for entry, undo in outside:
                 if live_state or not undo.inside:
-                    step = partial(self._undo_outside_cluster, entry, undo, cluster_gone=is_gone is True)
+                    step = partial(
+                        self._undo_outside_cluster, entry, undo, cluster_gone=is_gone is True
+                    )
                     deferred.append(step) if undo.last else step()
+
             if live_state:
                 self._requests(live_state, [entry for entry in entries if "undo" in entry.data])
+
         for step in deferred:
             step()
 
@@ -275,15 +315,27 @@ class _Recovery:
             if "way" not in entry.data:
                 self._do(_named(entry), partial(self._undo, state, entry))
         # Each of these waits for a controller, so they run concurrently.
-        waiting = [e for e in entries if "way" in e.data and not isinstance(self._handler(e), OutOfClusterUndo)]
-        parallel_map(lambda entry: self._do(_named(entry), partial(self._undo, state, entry)), waiting, workers=8)
+        waiting = [
+            e
+            for e in entries
+            if "way" in e.data and not isinstance(self._handler(e), OutOfClusterUndo)
+        ]
+        parallel_map(
+            lambda entry: self._do(_named(entry), partial(self._undo, state, entry)),
+            waiting,
+            workers=8,
+        )
 
     def _handler(self, entry: journal.Entry) -> Way | OutOfClusterUndo | None:
         way = entry.data.get("way")
         # Testing the truth of the mapping would import the handlers of all systems, of which one may be broken.
-        return self.ways.get(str(way.get("of"))) if way and self.ways is not None else None
+        if way and self.ways is not None:
+            return self.ways.get(str(way.get("of")))
+        return None
 
-    def _undo_outside_cluster(self, entry: journal.Entry, undo: OutOfClusterUndo, *, cluster_gone: bool) -> None:
+    def _undo_outside_cluster(
+        self, entry: journal.Entry, undo: OutOfClusterUndo, *, cluster_gone: bool
+    ) -> None:
         """Undoes a fault outside of its cluster. With ``cluster_gone`` a failed undo names the folder to delete."""
 
         def take() -> None:
@@ -298,15 +350,20 @@ class _Recovery:
         self._do(_named(entry), take)
 
     def _undo(self, state: ClusterState, entry: journal.Entry) -> None:
-        undo, details = self._handler(entry), entry.data.get("way")
+        undo = self._handler(entry)
+        details = entry.data.get("way")
         cluster = self._reach(state, [entry])
         cluster.guard.ceiling = Impact.DISRUPT  # the fault could only be injected at this ceiling
         for step in Undo.read(entry.data):
             step.send(cluster.client)
+
         if details is None:
             return
         if undo is None or isinstance(undo, OutOfClusterUndo):
-            raise EnvironmentFailure("no undo handler is installed for this fault", value=details.get("of"))
+            raise EnvironmentFailure(
+                "no undo handler is installed for this fault", value=details.get("of")
+            )
+
         self._report(entry, undo(cluster, details))
 
     def _report(self, entry: journal.Entry, message: str | None) -> None:
@@ -315,15 +372,21 @@ class _Recovery:
 
     def _objects(self) -> None:
         """Deletes what the run created on clusters that outlive it."""
-        for name, entries in grouped((str(entry.data["cluster"]), entry) for entry in self._entries("object")).items():
+        for name, entries in grouped(
+            (str(entry.data["cluster"]), entry) for entry in self._entries("object")
+        ).items():
             state = self._state_of(name)
             if state is None:
                 # Contexts are stored in the run's folder, so this is a kept cluster that `k8sha down` deleted.
-                self._result.removed.append(f"objects on cluster {name}: the cluster itself is gone")
+                self._result.removed.append(
+                    f"objects on cluster {name}: the cluster itself is gone"
+                )
             elif self._of_run(state):
                 continue  # they are deleted with their cluster
             elif is_gone := self._is_gone(state, "objects"):
-                self._result.removed.append(f"objects on cluster {name}: the cluster itself is gone")
+                self._result.removed.append(
+                    f"objects on cluster {name}: the cluster itself is gone"
+                )
             elif is_gone is False:
                 self.progress(f"run {self._result.run}: objects on cluster {name}")
                 self._sweep(state, entries)
@@ -337,10 +400,17 @@ class _Recovery:
         except K8shaError as error:
             self._result.remains.append(f"objects on cluster {state.name}: {error}")
             return
+
         cluster.guard.ceiling = Impact.EXERCISE
         try:
             ending = None if self.patient or not state.made else self._result.ending
-            sweeper = Sweep(cluster, self._result.removed, self._result.remains, dry_run=self.dry_run, ending=ending)
+            sweeper = Sweep(
+                cluster,
+                self._result.removed,
+                self._result.remains,
+                dry_run=self.dry_run,
+                ending=ending,
+            )
             sweeper.run(str(entry.data["path"]) for entry in entries)
         except K8shaError as error:
             self._result.remains.append(f"objects on cluster {state.name}: {error}")
@@ -357,7 +427,9 @@ class _Recovery:
         if recorded_uids and uid not in recorded_uids and state.made:
             raise ClusterRecreated("the cluster itself is gone, and was recreated")
         if recorded_uids and uid not in recorded_uids:
-            raise EnvironmentFailure(f"its name points to another cluster now ({uid}, not {min(recorded_uids)})")
+            raise EnvironmentFailure(
+                f"its name points to another cluster now ({uid}, not {min(recorded_uids)})"
+            )
         return cluster
 
     def _is_gone(self, state: ClusterState, leftovers: str) -> bool | None:
@@ -385,18 +457,23 @@ def _named(entry: journal.Entry) -> str:
 
 
 def _end_process(data: dict[str, object]) -> None:
-    pid, created = data.get("pid"), data.get("created")
+    pid = data.get("pid")
+    created = data.get("created")
     if isinstance(pid, int) and isinstance(created, float):
         identity = ProcessId(pid, created)
         identity.signal(signal.SIGCONT)
         identity.end(5.0)
+
     # Some processes have children whose PIDs are not journalled.
-    folder, programs = data.get("place"), data.get("kin")
+    folder = data.get("place")
+    programs = data.get("kin")
     if isinstance(folder, str) and isinstance(programs, list):
         for other in processes_by_path(Path(folder), programs=programs):
             other.end(5.0)
+
     if isinstance(folder, str) and data.get("role") == "probe":
-        shutil.rmtree(folder, ignore_errors=True)  # it holds the probe's keys, outside the run's folder
+        # It holds the probe's keys, outside the run's folder.
+        shutil.rmtree(folder, ignore_errors=True)
 
 
 __all__ = ["Recovered", "pending", "recover", "settle", "sweep"]

@@ -90,9 +90,13 @@ class RunningTest(Protocol):
 
     def traffic(self, spec: TrafficSpec) -> AbstractContextManager[Users]: ...
     def faults(self, verb: str) -> AbstractContextManager[FaultInjector]: ...
-    def break_calls(self, faults: tuple[str, ...], namespace: str) -> AbstractContextManager[None]: ...
+    def break_calls(
+        self, faults: tuple[str, ...], namespace: str
+    ) -> AbstractContextManager[None]: ...
     def observe_calls(self, namespace: str) -> AbstractContextManager[set[str]]: ...
-    def check(self, ids: tuple[str, ...], namespace: str, optional: Collection[str] = ()) -> None: ...
+    def check(
+        self, ids: tuple[str, ...], namespace: str, optional: Collection[str] = ()
+    ) -> None: ...
 
 
 class ResilienceVerbs(Verbs):
@@ -106,7 +110,10 @@ class ResilienceVerbs(Verbs):
 
     def _test(self) -> RunningTest:
         if self.running_test is None:
-            raise UsageError("no test is running", remedy="take the cluster from the fixture `cluster` or `fleet`")
+            raise UsageError(
+                "no test is running",
+                remedy="take the cluster from the fixture `cluster` or `fleet`",
+            )
         return self.running_test
 
     def traffic(
@@ -132,7 +139,18 @@ class ResilienceVerbs(Verbs):
         `Inconclusive` if requests fail before the block, or were not sent continuously.
         """
         spec = TrafficSpec(
-            target, path, namespace, port, host, ca, headers or {}, expect, rate, timeout, standby, tunnel
+            target,
+            path,
+            namespace,
+            port,
+            host,
+            ca,
+            headers or {},
+            expect,
+            rate,
+            timeout,
+            standby,
+            tunnel,
         )
         return self._test().traffic(spec)
 
@@ -165,7 +183,13 @@ class ResilienceVerbs(Verbs):
             faults.lose_cluster(seconds)
 
     def flood(
-        self, reference: Reference, namespace: str = "", *, cpu: str = "250m", limit: str = "", seconds: float = 10.0
+        self,
+        reference: Reference,
+        namespace: str = "",
+        *,
+        cpu: str = "250m",
+        limit: str = "",
+        seconds: float = 10.0,
     ) -> float:
         """On each node of the workload, a pod in another namespace requests ``cpu`` and uses all the CPU that it gets,
         up to ``limit``. Returns the lowest CPU usage among these pods."""
@@ -174,7 +198,9 @@ class ResilienceVerbs(Verbs):
         with self._test().faults("flood") as faults:
             return faults.flood(self._ready(reference, namespace), resources, seconds)
 
-    def break_calls(self, fault: str, *further: str, namespace: str = "") -> AbstractContextManager[None]:
+    def break_calls(
+        self, fault: str, *further: str, namespace: str = ""
+    ) -> AbstractContextManager[None]:
         """``with cluster.break_calls("api -> db hang"):`` - during the block, the calls from one workload to one
         Service or outside address get the fault ``refuse``, ``hang``, ``delay 2s`` or ``status 503``.
 
@@ -195,11 +221,18 @@ class ResilienceVerbs(Verbs):
     def check_databases(self, namespace: str = "", *, without: Collection[str] = ()) -> None:
         """``cluster.check_databases("shop")`` - runs every database trial on the databases of a namespace, by default
         those of this test. ``without`` names the checks to leave out. Raises the errors of `check`."""
-        if unknown := sorted(set(without) - set(DATABASE_CHECKS)):
-            raise UsageError("`without` names no database check", value=", ".join(unknown), allowed=DATABASE_CHECKS)
+        unknown = sorted(set(without) - set(DATABASE_CHECKS))
+        if unknown:
+            raise UsageError(
+                "`without` names no database check",
+                value=", ".join(unknown),
+                allowed=DATABASE_CHECKS,
+            )
+
         ids = tuple(check_id for check_id in DATABASE_CHECKS if check_id not in without)
         if not ids:
             raise UsageError("`without` leaves no check to run", value=", ".join(without))
+
         self._test().check(ids, namespace, _NOT_FOR_EVERY_DATABASE)
 
     def _ready(self, reference: Reference, namespace: str) -> Object:

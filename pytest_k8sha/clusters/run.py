@@ -49,7 +49,13 @@ class RunFolder:
         temporary = settings.runs / f".{identity}{UNFINISHED}"
         run = Run(id=identity, owner=_label(), expires=int(clock.epoch()) + LIFETIME)
         owner = ProcessId.own()
-        data = {"id": run.id, "owner": run.owner, "expires": run.expires, "pid": owner.pid, "created": owner.created}
+        data = {
+            "id": run.id,
+            "owner": run.owner,
+            "expires": run.expires,
+            "pid": owner.pid,
+            "created": owner.created,
+        }
         try:
             temporary.mkdir(mode=0o700, parents=True)
             (temporary / "private").mkdir(mode=0o700)
@@ -59,7 +65,10 @@ class RunFolder:
             temporary.rename(path)
         except OSError as error:
             problem = f"the run's folder {path} cannot be created ({error.strerror})"
-            raise EnvironmentFailure(problem, remedy="set K8SHA_STATE to a writable folder") from error
+            raise EnvironmentFailure(
+                problem, remedy="set K8SHA_STATE to a writable folder"
+            ) from error
+
         return cls(path, run, owner, Journal(path / "journal.jsonl", run=run.id, label=run.owner))
 
     @classmethod

@@ -23,7 +23,11 @@ UNFINISHED_GRACE = 60.0
 def pending(settings: Settings) -> dict[str, bool]:
     """Maps each run with a folder to whether it is active. Omits runs that only wait for namespaces to terminate."""
     runs = {folder.name: is_running(folder) for folder in reversed(folders(settings.runs))}
-    return {run: running for run, running in runs.items() if running or not (settings.runs / run / ENDING).exists()}
+    return {
+        run: running
+        for run, running in runs.items()
+        if running or not (settings.runs / run / ENDING).exists()
+    }
 
 
 def users(settings: Settings, name: str) -> list[str]:

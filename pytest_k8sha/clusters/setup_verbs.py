@@ -50,22 +50,32 @@ class SetupVerbs(Verbs):
                     files.write(path, self._set_up(name, setup))
                 stored = json.loads(path.read_text())
         except Timeout:
-            raise EnvironmentFailure(f"another worker has been setting up {name} for {DEADLINE:.0f} s") from None
+            raise EnvironmentFailure(
+                f"another worker has been setting up {name} for {DEADLINE:.0f} s"
+            ) from None
+
         if not stored:
-            raise Inconclusive(f"the set-up of {name} failed earlier in this run", remedy="see the first error")
+            raise Inconclusive(
+                f"the set-up of {name} failed earlier in this run", remedy="see the first error"
+            )
+
         result: T = stored["result"]
         return result
 
     def _set_up(self, name: str, setup: Callable[[], Any]) -> str:
-        outer, self.test_namespace = self.test_namespace, cache(lambda: self.create_namespace("k8sha-shared"))
+        outer = self.test_namespace
+        self.test_namespace = cache(lambda: self.create_namespace("k8sha-shared"))
         try:
             result = setup()
         finally:
             self.test_namespace = outer
+
         try:
             return json.dumps({"result": result})
         except TypeError as error:
-            raise UsageError(f"the result of {name} cannot be sent to other workers: {error}") from None
+            raise UsageError(
+                f"the result of {name} cannot be sent to other workers: {error}"
+            ) from None
 
     def certificate(self, secret: str, host: str, *further_hosts: str, namespace: str = "") -> Path:
         """Applies a TLS Secret for these host names, and returns the file of the run's own CA, which signed it."""
@@ -74,8 +84,16 @@ class SetupVerbs(Verbs):
         with FileLock(self.private / "test-ca.lock", timeout=DEADLINE):
             if not (self.private / "test-ca.crt").exists():
                 certs.write(self.private, "test-ca", certs.Authority.create("pytest-k8sha").pair)
-        pair = certs.Authority.load(self.private, "test-ca").issue(host[:64], hosts=(host, *further_hosts))
-        body = {"apiVersion": "v1", "kind": "Secret", "metadata": {"name": secret}, "type": "kubernetes.io/tls"}
+
+        pair = certs.Authority.load(self.private, "test-ca").issue(
+            host[:64], hosts=(host, *further_hosts)
+        )
+        body = {
+            "apiVersion": "v1",
+            "kind": "Secret",
+            "metadata": {"name": secret},
+            "type": "kubernetes.io/tls",
+        }
         body["stringData"] = {"tls.crt": pair.cert, "tls.key": pair.key}
         self.client.resource("v1", "Secret").apply(body, namespace or self.namespace)
         return self.private / "test-ca.crt"
@@ -84,9 +102,19 @@ class SetupVerbs(Verbs):
         """Lets the pods of two kind clusters reach each other by their addresses, until a node restarts."""
         supported = isinstance(self.provider, SupportsConnect)
         for cluster in (self, other):
-            if not supported or cluster.state.provider != self.state.provider or not cluster.state.made:
-                raise UsageError("only kind clusters that k8sha created can be connected", value=cluster.name)
+            if (
+                not supported
+                or cluster.state.provider != self.state.provider
+                or not cluster.state.made
+            ):
+                raise UsageError(
+                    "only kind clusters that k8sha created can be connected", value=cluster.name
+                )
+
             if cluster.ceiling < Impact.EXERCISE:
-                raise ImpactRefused(f"`connect` has the impact exercise, above the ceiling of {cluster.name}")
+                raise ImpactRefused(
+                    f"`connect` has the impact exercise, above the ceiling of {cluster.name}"
+                )
+
         first, second = (cluster.client.resource("v1", "Node").list() for cluster in (self, other))
         cast("SupportsConnect", self.provider).connect(self.state, first, second)

@@ -9,9 +9,18 @@ from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated, Any, Protocol
 
-from pydantic import AfterValidator, BaseModel, ConfigDict, Field, ValidationError, field_validator, model_validator
+from pydantic import (
+    AfterValidator,
+    BaseModel,
+    ConfigDict,
+    Field,
+    ValidationError,
+    field_validator,
+    model_validator,
+)
 
-from pytest_k8sha.clusters.expectations import Destination as Destination  # programs import them from here
+# programs import them from here.
+from pytest_k8sha.clusters.expectations import Destination as Destination
 from pytest_k8sha.clusters.expectations import Expectations as Expectations
 from pytest_k8sha.clusters.expectations import Visitor as Visitor
 from pytest_k8sha.clusters.expectations import address
@@ -59,20 +68,39 @@ class PersonaOrder(BaseModel):
 
     model_config = ConfigDict(extra="forbid")
 
-    user: str = Field(default="", description="the user name, as the cluster's authenticator knows it")
-    groups: list[str] = Field(default_factory=list, description="the user's groups; RBAC applies to them")
-    serviceAccount: str = Field(default="", description="a service account of the tenant's first namespace")  # noqa: N815 - the file's spelling
-    kubeconfig: Path | None = Field(default=None, description="a kubeconfig whose credentials are this persona's own")
-    context: str = Field(default="", description="the context of that kubeconfig (default: its current one)")
+    user: str = Field(
+        default="", description="the user name, as the cluster's authenticator knows it"
+    )
+    groups: list[str] = Field(
+        default_factory=list, description="the user's groups; RBAC applies to them"
+    )
+    serviceAccount: str = Field(  # noqa: N815 - the file's spelling
+        default="", description="a service account of the tenant's first namespace"
+    )
+    kubeconfig: Path | None = Field(
+        default=None, description="a kubeconfig whose credentials are this persona's own"
+    )
+    context: str = Field(
+        default="", description="the context of that kubeconfig (default: its current one)"
+    )
 
     @model_validator(mode="after")
     def _one_identity(self) -> PersonaOrder:
         identities = [key for key in ("user", "serviceAccount", "kubeconfig") if getattr(self, key)]
         if len(identities) != 1:
-            problem = f"{' and '.join(identities)} are given" if identities else "this persona has no identity"
-            raise ValueError(f"{problem}; one of user (with groups), serviceAccount or kubeconfig is expected")
+            problem = (
+                f"{' and '.join(identities)} are given"
+                if identities
+                else "this persona has no identity"
+            )
+            raise ValueError(
+                f"{problem}; one of user (with groups), serviceAccount or kubeconfig is expected"
+            )
+
         if self.groups and not self.user:
-            raise ValueError("groups belong to a user; a service account and a kubeconfig have their own")
+            raise ValueError(
+                "groups belong to a user; a service account and a kubeconfig have their own"
+            )
         if self.context and not self.kubeconfig:
             raise ValueError("context requires kubeconfig")
         return self
@@ -84,19 +112,29 @@ class TenantOrder(BaseModel):
 
     model_config = ConfigDict(extra="allow")
 
-    model: str = Field("namespace", description="namespace, tenant-crd, existing, or a model that a plugin adds")
-    name: str = Field("", description="the tenant's name; `${tenant}` in a template (default: a new one)")
-    template: Path | None = Field(
-        None, description="a folder with `tenant.yaml` and manifests; omit it for an existing tenant"
+    model: str = Field(
+        "namespace", description="namespace, tenant-crd, existing, or a model that a plugin adds"
     )
-    overlays: list[Path] = Field(default_factory=list, description="additional manifests, applied after the template")
-    namespaces: list[str] = Field(default_factory=list, description="the tenant's namespaces (default: its name)")
+    name: str = Field(
+        "", description="the tenant's name; `${tenant}` in a template (default: a new one)"
+    )
+    template: Path | None = Field(
+        None,
+        description="a folder with `tenant.yaml` and manifests; omit it for an existing tenant",
+    )
+    overlays: list[Path] = Field(
+        default_factory=list, description="additional manifests, applied after the template"
+    )
+    namespaces: list[str] = Field(
+        default_factory=list, description="the tenant's namespaces (default: its name)"
+    )
     personas: dict[str, PersonaOrder] = Field(
         default_factory=dict, description="role → identity; needed without a template"
     )
     expects: Expectations | None = Field(None, description="the constraints on the tenant's pods")
     promises: list[str] = Field(
-        default_factory=list, description="what isolation is promised (default: all that the model promises)"
+        default_factory=list,
+        description="what isolation is promised (default: all that the model promises)",
     )
     allowProbes: bool = Field(  # noqa: N815
         default=False,
@@ -129,8 +167,12 @@ class ClusterOrder(BaseModel):
 
     model_config = ConfigDict(extra="allow")
 
-    provider: str = Field("local", description="local, context, twin, or a provider that a plugin adds")
-    argument: str | None = Field(None, description="the provider's argument, such as the context's name")
+    provider: str = Field(
+        "local", description="local, context, twin, or a provider that a plugin adds"
+    )
+    argument: str | None = Field(
+        None, description="the provider's argument, such as the context's name"
+    )
     ceiling: str | None = Field(None, description="observe, rehearse, exercise or disrupt")
     apply: list[Path] = Field(
         default_factory=list,
@@ -138,12 +180,16 @@ class ClusterOrder(BaseModel):
         "`${image}` there is the cluster's probe image, any other `${…}` stays as it is",
     )
     images: list[str] = Field(
-        default_factory=list, description="images of this machine's container engine that are copied to the nodes first"
+        default_factory=list,
+        description="images of this machine's container engine that are copied to the nodes first",
     )
     build: dict[str, Path] = Field(
-        default_factory=dict, description="images that are built first, each from the folder of its Dockerfile"
+        default_factory=dict,
+        description="images that are built first, each from the folder of its Dockerfile",
     )
-    tenants: list[TenantOrder] = Field(default_factory=list, description="the tenants that the tenancy suite checks")
+    tenants: list[TenantOrder] = Field(
+        default_factory=list, description="the tenants that the tenancy suite checks"
+    )
     restore: Path | None = Field(None, description="the restore plan that the restore suite uses")
     metadata_service: Annotated[str, AfterValidator(_address_or_nowhere)] | None = Field(
         None,
@@ -170,12 +216,15 @@ class ClusterOrder(BaseModel):
         if self.argument and not getattr(provider, "takes_argument", True):
             problem = f"the provider {self.provider} takes no argument"
             raise UsageError(problem, value=self.argument, remedy=f"omit it: NAME={self.provider}")
+
         if (self.images or self.build) and not hasattr(provider, "images"):
             problem = f"the provider {self.provider} cannot copy images to its nodes"
             remedy = "use the provider kind, or push them to a registry that the nodes reach"
             raise UsageError(problem, value=", ".join([*self.build, *self.images]), remedy=remedy)
+
         options = provider.options.model_validate(self.keys)
-        if check_source := getattr(provider, "check_source", None):
+        check_source = getattr(provider, "check_source", None)
+        if check_source:
             check_source(self.argument, options)
         return options
 
@@ -186,10 +235,14 @@ class FleetSpec(BaseModel):
     model_config = ConfigDict(extra="forbid")
 
     clusters: dict[str, ClusterOrder] = Field(min_length=1, description="the clusters by name")
-    failover: Path | None = Field(default=None, description="the failover plan that the failover suite uses")
+    failover: Path | None = Field(
+        default=None, description="the failover plan that the failover suite uses"
+    )
 
 
-def from_options(options: Iterable[str], registry: Registry, models: Models | None = None) -> FleetSpec:
+def from_options(
+    options: Iterable[str], registry: Registry, models: Models | None = None
+) -> FleetSpec:
     """Parses ``NAME=PROVIDER[:ARGUMENT][,key=value…]``. Raises `UsageError` for the first invalid option."""
     clusters: dict[str, ClusterOrder] = {}
     for text in options:
@@ -197,33 +250,52 @@ def from_options(options: Iterable[str], registry: Registry, models: Models | No
         if not equals or not rest:
             problem = "a cluster is given as NAME=PROVIDER[:ARGUMENT][,key=value…]"
             raise UsageError(problem, value=text, remedy="e.g. east=local,nodes=3")
+
         if not NAME.fullmatch(name):
-            raise UsageError("a cluster's name must be a lower-case DNS label of at most 32 characters", value=name)
+            raise UsageError(
+                "a cluster's name must be a lower-case DNS label of at most 32 characters",
+                value=name,
+            )
+
         if name in clusters:
-            raise UsageError("two clusters have the same name", value=name, remedy="give each cluster a unique name")
+            raise UsageError(
+                "two clusters have the same name",
+                value=name,
+                remedy="give each cluster a unique name",
+            )
+
         first, *pairs = rest.split(",")
         provider, _, argument = first.partition(":")
         data: dict[str, Any] = {"provider": provider, "argument": argument or None}
         for pair in pairs:
             key, sign, value = pair.partition("=")
             if not sign or not key:
-                raise UsageError(f"cluster {name}: a key and a value are expected", value=pair, remedy="e.g. members=3")
+                raise UsageError(
+                    f"cluster {name}: a key and a value are expected",
+                    value=pair,
+                    remedy="e.g. members=3",
+                )
+
             if key in data:
                 reserved = {"provider", "argument"} & {key}
                 problem = "is not a valid key here" if reserved else "is given twice"
                 raise UsageError(f"cluster {name}: {key} {problem}", value=pair)
+
             data[key] = value.split("+") if key in {"apply", "images"} else value
             if key == "build":
                 data[key] = _builds(name, value)
             if key == "tenants" and models:
                 data[key] = models.shorthand(value)
+
         try:
             order = ClusterOrder.model_validate(data)
             order.provider_options(registry)
         except ValidationError as error:
             keys = {*ClusterOrder.model_fields, *registry.get(provider).options.model_fields}
             allowed = keys - {"provider", "argument"}
-            problems = (f"{'.'.join(map(str, e['loc']))}: {_message(e, allowed)}" for e in error.errors())
+            problems = (
+                f"{'.'.join(map(str, e['loc']))}: {_message(e, allowed)}" for e in error.errors()
+            )
             raise UsageError(f"cluster {name}: {'; '.join(problems)}") from error
         clusters[name] = order
     return FleetSpec(clusters=clusters)
@@ -258,24 +330,32 @@ def from_document(
             document.report(("clusters", name), "is not a lower-case DNS label")
         if not isinstance(raw, dict):
             continue
+
         try:
             options = registry.get(str(raw.get("provider", "local"))).options
         except UsageError as error:
             document.report(("clusters", name, "provider"), str(error))
             continue
+
         _validate(document, ("clusters", name), options, raw, ClusterOrder.model_fields)
         tenants = raw.get("tenants")
         for i, tenant in enumerate(tenants if isinstance(tenants, list) else ()):
             tenant_path = ("clusters", name, "tenants", i)
             if not isinstance(tenant, dict):
                 continue
+
             try:
-                model = models.get(str(tenant.get("model", "namespace"))).options if models else NoKeys
+                model = (
+                    models.get(str(tenant.get("model", "namespace"))).options if models else NoKeys
+                )
             except UsageError as error:
                 document.report((*tenant_path, "model"), str(error))
                 continue
-            if (keys := _validate(document, tenant_path, model, tenant, TenantOrder.model_fields)) is not None:
+
+            keys = _validate(document, tenant_path, model, tenant, TenantOrder.model_fields)
+            if keys is not None:
                 model_options[str(name), i] = keys
+
     if spec is not None:
         spec = FleetSpec.model_validate(data)  # again, with the original spelling restored
         _resolve_paths(spec, model_options, document)
@@ -283,11 +363,17 @@ def from_document(
 
 
 def _validate(
-    document: Document, field: tuple[Any, ...], model: type[Model], raw: dict[str, Any], common: Collection[str] = ()
+    document: Document,
+    field: tuple[Any, ...],
+    model: type[Model],
+    raw: dict[str, Any],
+    common: Collection[str] = (),
 ) -> Model | None:
     """Validates the mapping at ``field`` without its ``common`` keys. Reports any errors, and then returns None."""
     instance, errors = validate(
-        lambda: model.model_validate({key: value for key, value in raw.items() if key not in common}),
+        lambda: model.model_validate(
+            {key: value for key, value in raw.items() if key not in common}
+        ),
         document.lines,
         describe=partial(_message, allowed={*common, *model.model_fields}),
     )
@@ -295,7 +381,9 @@ def _validate(
     return instance
 
 
-def _resolve_paths(spec: FleetSpec, model_options: Mapping[tuple[str, int], BaseModel], document: Document) -> None:
+def _resolve_paths(
+    spec: FleetSpec, model_options: Mapping[tuple[str, int], BaseModel], document: Document
+) -> None:
     """Makes the file's relative paths absolute, in place, and reports each that does not exist. ``model_options`` are
     the keys of a tenant's model, by the cluster's name and the tenant's index."""
 
@@ -307,21 +395,37 @@ def _resolve_paths(spec: FleetSpec, model_options: Mapping[tuple[str, int], Base
 
     if spec.failover:
         spec.failover = absolute(spec.failover, "failover")
+
     for name, order in spec.clusters.items():
         order.apply = [absolute(p, "clusters", name, "apply", i) for i, p in enumerate(order.apply)]
-        order.build = {i: absolute(folder, "clusters", name, "build", i) for i, folder in order.build.items()}
-        if order.provider == "twin" and order.model_extra and isinstance(order.keys.get("snapshot"), str):
-            order.model_extra["snapshot"] = str(absolute(Path(order.keys["snapshot"]), "clusters", name, "snapshot"))
+        order.build = {
+            i: absolute(folder, "clusters", name, "build", i) for i, folder in order.build.items()
+        }
+        if (
+            order.provider == "twin"
+            and order.model_extra
+            and isinstance(order.keys.get("snapshot"), str)
+        ):
+            order.model_extra["snapshot"] = str(
+                absolute(Path(order.keys["snapshot"]), "clusters", name, "snapshot")
+            )
         if order.restore:
             order.restore = absolute(order.restore, "clusters", name, "restore")
+
         for i, tenant in enumerate(order.tenants):
             tenant_path = ("clusters", name, "tenants", i)
             if tenant.template:
                 tenant.template = absolute(tenant.template, *tenant_path, "template")
-            tenant.overlays = [absolute(p, *tenant_path, "overlays", j) for j, p in enumerate(tenant.overlays)]
+
+            tenant.overlays = [
+                absolute(p, *tenant_path, "overlays", j) for j, p in enumerate(tenant.overlays)
+            ]
             for role, persona in tenant.personas.items():
                 if persona.kubeconfig:
-                    persona.kubeconfig = absolute(persona.kubeconfig, *tenant_path, "personas", role, "kubeconfig")
+                    persona.kubeconfig = absolute(
+                        persona.kubeconfig, *tenant_path, "personas", role, "kubeconfig"
+                    )
+
             for key, value in model_options.get((name, i), ()):
                 if isinstance(value, Path):
                     setattr(tenant, key, absolute(value, *tenant_path, key))
@@ -333,7 +437,10 @@ def _builds(name: str, text: str) -> dict[str, str]:
     incomplete = ["".join(pair) for pair in pairs if not all(pair)]
     if incomplete:
         remedy = "e.g. build=shop:dev=."
-        raise UsageError(f"cluster {name}: build takes IMAGE=FOLDER", value=incomplete[0], remedy=remedy)
+        raise UsageError(
+            f"cluster {name}: build takes IMAGE=FOLDER", value=incomplete[0], remedy=remedy
+        )
+
     return {image: folder for image, _, folder in pairs}
 
 
@@ -341,9 +448,14 @@ def _message(detail: Any, allowed: Iterable[str]) -> str:
     """Returns pydantic's message, with the closest valid key for an unknown one."""
     message = str(detail["msg"])
     if detail["type"] == "extra_forbidden":
-        unknown, names = str(detail["loc"][-1]), sorted(allowed)
+        unknown = str(detail["loc"][-1])
+        names = sorted(allowed)
         suggestions = get_close_matches(unknown, names, n=1)
         hint = f"did you mean {suggestions[0]!r}? " if suggestions else ""
         return f"unknown key {unknown!r}; {hint}allowed: {', '.join(names)}"
+
     value = detail.get("input")
-    return f"{message} (given: {value!r})" if isinstance(value, (str, int, float, bool)) else message
+    if not isinstance(value, (str, int, float, bool)):
+        return message
+
+    return f"{message} (given: {value!r})"

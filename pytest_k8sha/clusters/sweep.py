@@ -20,7 +20,9 @@ if TYPE_CHECKING:
 GONE_DEADLINE = 120.0
 """Seconds to wait for deleted objects to disappear. Namespaces are slow (see `pytest_k8sha.clusters.cluster`)."""
 
-BACKGROUND_DELETIONS: ExtensionPoint[tuple[str, str]] = ExtensionPoint("AddOn.background_deletions", tuple)
+BACKGROUND_DELETIONS: ExtensionPoint[tuple[str, str]] = ExtensionPoint(
+    "AddOn.background_deletions", tuple
+)
 
 _NAMESPACES = "/api/v1/namespaces"
 
@@ -61,24 +63,31 @@ class Sweep:
         namespaces = set()
         if _NAMESPACES in collections:
             namespaces = {str(item["metadata"]["name"]) for item in self._items(_NAMESPACES)}
+
         emptied: list[str] = []
         for path in sorted(collections, key=lambda path: path == _NAMESPACES):
             if Target.of(path).namespace in namespaces:
                 continue  # deleted with its namespace
+
             try:
                 deleted = self._collection(path)
             except K8shaError as error:
                 self._remains.append(f"{path} on {self._cluster.name}: {error}")
                 continue
+
             if deleted:
                 emptied.append(path)
+
         for path in emptied:
             if path == _NAMESPACES and only_built_in and self._ending is not None:
                 self._ending += sorted(namespaces)
                 continue
+
             try:
                 eventually(
-                    partial(self._is_empty, path), what=f"{path} has no objects of the run left", timeout=GONE_DEADLINE
+                    partial(self._is_empty, path),
+                    what=f"{path} has no objects of the run left",
+                    timeout=GONE_DEADLINE,
                 )
             except K8shaError as error:
                 self._remains.append(f"{path} on {self._cluster.name}: {error}{self._why(path)}")
@@ -88,22 +97,30 @@ class Sweep:
 
     def _items(self, path: str) -> list[dict[str, Any]]:
         with ApiError.suppress(404):  # the kind itself is gone, with its CustomResourceDefinition
-            return list(self._cluster.client.request("GET", path, query=self._query).get("items") or [])
+            return list(
+                self._cluster.client.request("GET", path, query=self._query).get("items") or []
+            )
         return []
 
     def _collection(self, path: str) -> bool:
         """Deletes the run's objects in one collection, and returns whether there is something to wait for."""
         target = Target.of(path)
         items = self._items(path)
-        policy = "Background" if (target.group, target.resource) in list(BACKGROUND_DELETIONS) else "Foreground"
+        policy = (
+            "Background"
+            if (target.group, target.resource) in list(BACKGROUND_DELETIONS)
+            else "Foreground"
+        )
         denied: dict[str, ApiError] = {}
         for item in items:
             meta = item["metadata"]
-            name, namespace = str(meta["name"]), str(meta.get("namespace", ""))
+            name = str(meta["name"])
+            namespace = str(meta.get("namespace", ""))
             qualified = f"{namespace}/{name}" if namespace else name
             self._removed.append(f"{target.resource} {qualified} on {self._cluster.name}")
             if self._dry_run or meta.get("deletionTimestamp"):
                 continue
+
             # The label proves that the run owns the object, and the UID that it was not replaced since.
             self._cluster.guard.own.add((target.group, target.resource, qualified))
             options = {
@@ -123,8 +140,10 @@ class Sweep:
                     denied[name] = error
                 elif error.status not in {404, 409}:
                     raise
+
         if denied:
             self._await_cascade(denied)
+
         return bool(items) and not self._dry_run
 
     def _await_cascade(self, denied: dict[str, ApiError]) -> None:
@@ -132,7 +151,9 @@ class Sweep:
         namespace that outlives the others."""
         with suppress(WaitTimeout):  # the caller reports namespaces that are stuck
             eventually(
-                lambda: all(item["metadata"]["name"] in denied for item in self._items(_NAMESPACES)),
+                lambda: all(
+                    item["metadata"]["name"] in denied for item in self._items(_NAMESPACES)
+                ),
                 what="the deleted namespaces are gone",
                 timeout=GONE_DEADLINE,
             )

@@ -72,7 +72,12 @@ UNDO_HANDLERS: ExtensionPoint[UndoHandler] = ExtensionPoint("UndoHandler", UndoH
 
 
 def begin(
-    cluster: Cluster, on: str, undo: Iterable[Undo] = (), *, way: Mapping[str, Any] | None = None, apart: bool = False
+    cluster: Cluster,
+    on: str,
+    undo: Iterable[Undo] = (),
+    *,
+    way: Mapping[str, Any] | None = None,
+    apart: bool = False,
 ) -> int:
     """Journals a fault with its undo before it is injected, and returns its number for `end`.
 
@@ -83,9 +88,12 @@ def begin(
     journal = cluster.journal if apart else cluster.guard.journal
     if journal is None:
         return 0
+
     steps = [asdict(request) for request in undo]
     details = {"way": dict(way)} if way is not None else {}
-    return journal.intent("fault", cluster=cluster.name, uid=cluster.guard.uid, on=on, undo=steps, **details)
+    return journal.intent(
+        "fault", cluster=cluster.name, uid=cluster.guard.uid, on=on, undo=steps, **details
+    )
 
 
 def end(cluster: Cluster, number: int) -> None:

@@ -2,12 +2,19 @@
 
 from __future__ import annotations
 
-MESH, COMMAND, MARK, IMAGES = "chaos-mesh", "command", "mark", "images"
-ACTION, HOME, PATCH, BOOK = "failover-plan", "failover-home", "failover-object", "failover-book"
+MESH = "chaos-mesh"
+COMMAND = "command"
+MARK = "mark"
+IMAGES = "images"
+ACTION = "failover-plan"
+HOME = "failover-home"
+PATCH = "failover-object"
+BOOK = "failover-book"
 
 TABLES = "database-tables"
 """Drops the test tables of a database."""
-STOPPED_CONTAINER, OUT_OF_SERVICE = "stopped-container", "out-of-service"
+STOPPED_CONTAINER = "stopped-container"
+OUT_OF_SERVICE = "out-of-service"
 
 GUEST_OBJECT = "guest-object"
 """An object that a check created in an existing guest cluster."""

@@ -32,7 +32,11 @@ MADE = {
         "", "persistentvolumes", "spec", "volumeName", "persistentVolumeReclaimPolicy"
     ),
     (SNAPSHOTS, "volumesnapshots"): ProvisionedResource(
-        SNAPSHOTS, "volumesnapshotcontents", "status", "boundVolumeSnapshotContentName", "deletionPolicy"
+        SNAPSHOTS,
+        "volumesnapshotcontents",
+        "status",
+        "boundVolumeSnapshotContentName",
+        "deletionPolicy",
     ),
 }
 """The provisioned resource for each API group and resource type."""
@@ -47,12 +51,17 @@ def release(client: Requests, group: str, plural: str, obj: Mapping[str, Any]) -
     """
     provisioned = MADE.get((group, plural))
     name = str((obj.get(provisioned.part) or {}).get(provisioned.name) or "") if provisioned else ""
-    kind = client.discovery.by_plural(provisioned.group, provisioned.plural) if provisioned else None
+    kind = (
+        client.discovery.by_plural(provisioned.group, provisioned.plural) if provisioned else None
+    )
     if provisioned is None or kind is None or not name.endswith(obj["metadata"]["uid"]):
         return
-    resource, volume = Resource(client, kind), None
+
+    resource = Resource(client, kind)
+    volume = None
     with ApiError.suppress(403):
         volume = resource.find(name)
+
     if volume and volume["spec"].get(provisioned.policy) != "Delete":
         client.guard.own.add((provisioned.group, provisioned.plural, name))
         resource.patch(name, {"spec": {provisioned.policy: "Delete"}})
@@ -62,7 +71,8 @@ def release_all(client: Requests, namespace: str) -> None:
     """Calls `release` for each claim and snapshot in a namespace that is about to be deleted. If this identity cannot
     list them, the run has created none."""
     for group, plural in MADE:
-        kind, objects = client.discovery.by_plural(group, plural), []
+        kind = client.discovery.by_plural(group, plural)
+        objects = []
         with ApiError.suppress(403, 404):
             objects = Resource(client, kind).list(namespace) if kind else []
         for obj in objects:

@@ -9,7 +9,11 @@ from typing import Any
 
 from pytest_k8sha.core.fix import Change, Fix
 
-_MERGE_KEYS = {"containers": "name", "initContainers": "name", "topologySpreadConstraints": "topologyKey"}
+_MERGE_KEYS = {
+    "containers": "name",
+    "initContainers": "name",
+    "topologySpreadConstraints": "topologyKey",
+}
 """The lists of a pod template that a strategic merge patch merges, each with its key. A patch replaces other lists."""
 REPLACE = {"$patch": "replace"}
 """The item that makes a strategic merge patch replace such a list."""
@@ -32,7 +36,11 @@ def combine(fixes: Iterable[Fix]) -> Fix | None:
         if combined != changes:
             summaries[fix.summary] = None
         changes = combined
-    return Fix(_summary(list(summaries)), tuple(changes)) if summaries else None
+
+    if not summaries:
+        return None
+
+    return Fix(_summary(list(summaries)), tuple(changes))
 
 
 def by_workload(fixes: Sequence[Fix]) -> list[tuple[Fix, list[int]]]:
@@ -40,29 +48,42 @@ def by_workload(fixes: Sequence[Fix]) -> list[tuple[Fix, list[int]]]:
     that it contains, in the order of the first ones. A fix that conflicts with an earlier one stays separate."""
     groups: dict[object, list[int]] = {}
     for index, fix in enumerate(fixes):
-        key: object = next((_target(change) for change in fix.changes if change.is_workload_patch), index)
+        key: object = next(
+            (_target(change) for change in fix.changes if change.is_workload_patch), index
+        )
         try:
-            reduce(_with, (fixes[member] for member in (*groups.get(key, ()), index)), list[Change]())
+            reduce(
+                _with, (fixes[member] for member in (*groups.get(key, ()), index)), list[Change]()
+            )
         except _ConflictError:
             key = index
         groups.setdefault(key, []).append(index)
-    return [(combine(fixes[index] for index in group) or fixes[group[0]], group) for group in groups.values()]
+
+    return [
+        (combine(fixes[index] for index in group) or fixes[group[0]], group)
+        for group in groups.values()
+    ]
 
 
 def _as_strategic(body: Any, field: str = "") -> Any:
     """Returns the strategic merge patch that does to a built-in workload what a merge patch does: it replaces lists."""
     if isinstance(body, dict):
         return {name: _as_strategic(value, name) for name, value in body.items()}
-    return [*body, REPLACE] if field in _MERGE_KEYS and body else body
+    if field in _MERGE_KEYS and body:
+        return [*body, REPLACE]
+    return body
 
 
 def _summary(summaries: list[str]) -> str:
     """Joins summaries. Only the last one keeps a side effect that several have, such as a rollout."""
     if len(summaries) == 1:
         return summaries[0]
+
     parts = [text.rstrip(".").partition("; ") for text in summaries]
     last = {effect: index for index, (_, _, effect) in enumerate(parts)}
-    sentences = ("".join(part) if last[part[2]] == index else part[0] for index, part in enumerate(parts))
+    sentences = (
+        "".join(part) if last[part[2]] == index else part[0] for index, part in enumerate(parts)
+    )
     return " ".join(f"{text[:1].upper()}{text[1:]}." for text in sentences)
 
 
@@ -71,13 +92,17 @@ def _with(earlier: list[Change], fix: Fix) -> list[Change]:
     changes = list(earlier)
     new: list[Change] = []
     for change in fix.changes:
-        indexes = [index for index, other in enumerate(changes) if _target(other) == _target(change)]
+        indexes = [
+            index for index, other in enumerate(changes) if _target(other) == _target(change)
+        ]
         if not indexes:
             new.append(change)
             continue
+
         index = next((index for index in indexes if changes[index] == change), indexes[0])
         changes[index] = _merged_change(changes[index], change)
-        changes[index:index] = new  # such as the LimitRange that must exist before the ResourceQuota
+        # Such as the LimitRange that must exist before the ResourceQuota.
+        changes[index:index] = new
         new = []
     return changes + new
 
@@ -87,7 +112,11 @@ def _target(change: Change) -> tuple[str, str, str]:
 
 
 def _merged_change(first: Change, second: Change) -> Change:
-    if first.is_workload_patch and second.is_workload_patch and first.patch_type != second.patch_type:
+    if (
+        first.is_workload_patch
+        and second.is_workload_patch
+        and first.patch_type != second.patch_type
+    ):
         first, second = (
             replace(change, body=_as_strategic(change.body), patch_type="strategic")
             if change.patch_type == "merge"
@@ -96,6 +125,7 @@ def _merged_change(first: Change, second: Change) -> Change:
         )
     if (first.action, first.patch_type) != (second.action, second.patch_type):
         raise _ConflictError
+
     keys = _MERGE_KEYS if first.action == "patch" and first.patch_type == "strategic" else {}
     return replace(first, body=_merged(first.body, second.body, keys))
 
@@ -105,13 +135,22 @@ def _merged(first: Any, second: Any, keys: Mapping[str, str], field: str = "") -
         return first
     if isinstance(first, dict) and isinstance(second, dict):
         return first | {
-            name: _merged(first[name], value, keys, name) if name in first else value for name, value in second.items()
+            name: _merged(first[name], value, keys, name) if name in first else value
+            for name, value in second.items()
         }
+
     key = keys.get(field)
     if key and _is_keyed(first, key) and _is_keyed(second, key):
-        return list(_merged({item[key]: item for item in first}, {item[key]: item for item in second}, keys).values())
+        return list(
+            _merged(
+                {item[key]: item for item in first}, {item[key]: item for item in second}, keys
+            ).values()
+        )
+
     raise _ConflictError
 
 
 def _is_keyed(items: Any, key: str) -> bool:
-    return isinstance(items, list) and all(isinstance(item, dict) and isinstance(item.get(key), str) for item in items)
+    return isinstance(items, list) and all(
+        isinstance(item, dict) and isinstance(item.get(key), str) for item in items
+    )

@@ -65,13 +65,19 @@ def quote(value: object) -> str:
     if text.isprintable() or "\0" in text or text.endswith("\n"):
         return _literal(text)
     # The shell drops the newlines at the end of a substitution, so the character after them is escaped with them.
-    runs = groupby(enumerate(text), lambda item: item[1].isprintable() and text[item[0] - 1] != "\n")
-    return "".join((_literal if plain else _escaped)("".join(char for _, char in run)) for plain, run in runs)
+    runs = groupby(
+        enumerate(text), lambda item: item[1].isprintable() and text[item[0] - 1] != "\n"
+    )
+    return "".join(
+        (_literal if plain else _escaped)("".join(char for _, char in run)) for plain, run in runs
+    )
 
 
 def replace_spaces(text: str, replacement: str) -> str:
     """Replaces the spaces of each command that a message has in backticks, so that wrapping keeps it on one line."""
-    return _INLINE.sub(lambda m: m[0].replace(" ", replacement) if len(m[0]) <= _LONGEST_INLINE else m[0], text)
+    return _INLINE.sub(
+        lambda m: m[0].replace(" ", replacement) if len(m[0]) <= _LONGEST_INLINE else m[0], text
+    )
 
 
 def truncate(text: str, length: int) -> str:
@@ -84,7 +90,8 @@ def truncate(text: str, length: int) -> str:
 
 
 def _literal(text: str) -> str:
-    if text.startswith("=") and shlex.quote(text) == text:  # zsh replaces =NAME by the path of a program
+    # zsh replaces =NAME by the path of a program.
+    if text.startswith("=") and shlex.quote(text) == text:
         return f"'{text}'"
     return _REWRITTEN.sub("''", shlex.quote(text))
 
@@ -97,22 +104,30 @@ def _escaped(text: str) -> str:
 def _fill(template: str, values: tuple[object, ...], show: Callable[[object], str]) -> list[str]:
     if template.count("{}") != len(values):
         raise ValueError(f"{template!r} has {template.count('{}')} places for {len(values)} values")
+
     remaining = iter(values)
     arguments: list[str] = []
     after_dashes: list[str] = []
     previous = ""
     for part in template.split():
-        is_option_value = previous.startswith("-") and previous not in {"-", "--"} and "=" not in previous
+        is_option_value = (
+            previous.startswith("-") and previous not in {"-", "--"} and "=" not in previous
+        )
         previous = part
         first, *literals = part.split("{}")
         fillings = [next(remaining) for _ in literals]
         if part == "{}" and isinstance(fillings[0], Options):
             arguments += map(show, fillings[0])
             continue
+
         is_list = part == "{}" and isinstance(fillings[0], (list, tuple))
         for items in [[item] for item in fillings[0]] if is_list else [fillings]:  # type: ignore[attr-defined]
-            text = first + "".join(show(item) + literal for item, literal in zip(items, literals, strict=True))
-            dashed = not first and "".join(map(str, items)).startswith("-") and "--" not in arguments
+            text = first + "".join(
+                show(item) + literal for item, literal in zip(items, literals, strict=True)
+            )
+            dashed = (
+                not first and "".join(map(str, items)).startswith("-") and "--" not in arguments
+            )
             if is_option_value and dashed:
                 arguments[-1] += f"={text}"
             elif is_option_value or part.startswith("-"):
@@ -123,4 +138,8 @@ def _fill(template: str, values: tuple[object, ...], show: Callable[[object], st
                 after_dashes.append(text)
             else:
                 (after_dashes or arguments).append(text)
-    return [*arguments, "--", *after_dashes] if after_dashes else arguments
+
+    if not after_dashes:
+        return arguments
+
+    return [*arguments, "--", *after_dashes]

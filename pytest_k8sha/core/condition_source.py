@@ -16,9 +16,11 @@ def expression(function: Callable[..., Any]) -> str:
     source = _source(function)
     if source:
         return " ".join(source.split())[:LONGEST]
+
     inner = getattr(function, "func", None)  # of functools.partial
     if inner is not None:
         return expression(inner)
+
     name = getattr(function, "__name__", "the condition")
     return "the condition" if name == "<lambda>" else str(name)
 
@@ -28,14 +30,20 @@ def _source(function: Callable[..., Any]) -> str:
     code = getattr(function, "__code__", None)
     if code is None or code.co_name != "<lambda>":
         return ""
+
     spans = [p for p in code.co_positions() if None not in p and p[3]]
     if not spans:
         return ""
+
     first = min((line, column) for line, _, column, _ in spans)
     last = max((line, column) for _, line, _, column in spans)
-    lines = [linecache.getline(code.co_filename, number).encode() for number in range(first[0], last[0] + 1)]
+    lines = [
+        linecache.getline(code.co_filename, number).encode()
+        for number in range(first[0], last[0] + 1)
+    ]
     if not all(lines):
         return ""
+
     lines[-1] = lines[-1][: last[1]]
     lines[0] = lines[0][first[1] :]
     text = b"".join(lines).decode("utf-8", "replace")
@@ -53,11 +61,14 @@ def operand(function: Callable[..., Any]) -> str:
         tree = ast.parse(f"({_source(function)})", mode="eval").body
         if not isinstance(tree, ast.Compare):
             return ""
+
         code: Any = getattr(function, "__code__", None)
         cells = getattr(function, "__closure__", None) or ()
         names = dict(zip(code.co_freevars, (cell.cell_contents for cell in cells), strict=True))
         contains = isinstance(tree.ops[0], (ast.In, ast.NotIn))
-        compiled = compile(ast.Expression(tree.comparators[0] if contains else tree.left), "<condition>", "eval")
+        compiled = compile(
+            ast.Expression(tree.comparators[0] if contains else tree.left), "<condition>", "eval"
+        )
         return repr(eval(compiled, {**getattr(function, "__globals__", {}), **names}))  # noqa: S307 - the test's own code
     except Exception:  # noqa: BLE001 - the message does without
         return ""

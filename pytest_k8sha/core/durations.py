@@ -26,8 +26,12 @@ _PART = re.compile(r"\s*([0-9]+(?:\.[0-9]+)?)\s*(ns|us|µs|ms|s|min|m|h|d)\s*(?!
 def seconds(text: str) -> float | None:
     """``500ms``, ``90s``, ``2m`` or ``2min``, ``1h30m``, ``30d`` in seconds; None for any other text, and for a number
     without a unit."""
-    total, end = 0.0, 0
+    total = 0.0
+    end = 0
     while match := _PART.match(text, end):
         total += float(match[1]) * SECONDS[match[2]]
         end = match.end()
-    return total if end and end == len(text) and total <= LONGEST else None
+
+    if end and end == len(text) and total <= LONGEST:
+        return total
+    return None

@@ -44,7 +44,12 @@ class K8shaError(Exception):
     """Whether a wait may try again after this error (see `pytest_k8sha.core.wait`)."""
 
     def __init__(
-        self, problem: str, *, value: object = None, allowed: Iterable[str] | None = None, remedy: str | None = None
+        self,
+        problem: str,
+        *,
+        value: object = None,
+        allowed: Iterable[str] | None = None,
+        remedy: str | None = None,
     ) -> None:
         self.problem = problem
         self.value = value
@@ -55,7 +60,11 @@ class K8shaError(Exception):
     def _message(self) -> str:
         parts = [self.problem if self.value is None else f"{self.problem}: {self.value!r}"]
         if self.allowed is not None:
-            near = get_close_matches(str(self.value), self.allowed, n=1) if self.value is not None else []
+            near = (
+                get_close_matches(str(self.value), self.allowed, n=1)
+                if self.value is not None
+                else []
+            )
             hint = f"did you mean {near[0]!r}? " if near else ""
             parts.append(f"{hint}allowed: {', '.join(self.allowed) or 'nothing'}")
         if self.remedy:
@@ -91,7 +100,9 @@ class FileProblem:
 
     def __str__(self) -> str:
         where = f"{self.path}:{self.line}" if self.line else self.path
-        return f"{where}: {self.field}: {self.message}" if self.field else f"{where}: {self.message}"
+        if self.field:
+            return f"{where}: {self.field}: {self.message}"
+        return f"{where}: {self.message}"
 
 
 class FileProblems(UsageError):
@@ -116,7 +127,9 @@ def write_errors(path: Path, remedy: str | None = None) -> Iterator[None]:
     try:
         yield
     except OSError as error:
-        raise EnvironmentFailure(f"{path} cannot be written ({error.strerror})", remedy=remedy) from error
+        raise EnvironmentFailure(
+            f"{path} cannot be written ({error.strerror})", remedy=remedy
+        ) from error
 
 
 class ProgramUnavailable(EnvironmentFailure):
@@ -136,14 +149,21 @@ class StartFailed(EnvironmentFailure):
     if the cleanup left something behind."""
 
     def __init__(
-        self, problem: str, *, logs: Mapping[Path, str] | None = None, remedy: str | None = None, left: bool = False
+        self,
+        problem: str,
+        *,
+        logs: Mapping[Path, str] | None = None,
+        remedy: str | None = None,
+        left: bool = False,
     ) -> None:
         self.left = left
         self.logs = {str(path): tail for path, tail in (logs or {}).items()}
         super().__init__(problem, remedy=remedy)
 
     def _message(self) -> str:
-        return super()._message() + "".join(f"{LOG}{path}\n{tail}" for path, tail in self.logs.items())
+        return super()._message() + "".join(
+            f"{LOG}{path}\n{tail}" for path, tail in self.logs.items()
+        )
 
 
 class ProgramFailed(EnvironmentFailure):
@@ -190,14 +210,21 @@ class ApiError(RequestError):
         self.retryable = status in {404, 409, 429} or status >= 500
 
         # An admission policy that answers with 401 gives causes. Behind a proxy path, the 401 may be the service's.
-        is_login_rejected = status == 401 and not self.details.get("causes") and "proxy" not in path.split("/")
+        is_login_rejected = (
+            status == 401 and not self.details.get("causes") and "proxy" not in path.split("/")
+        )
         remedy = LOGIN_REMEDY if is_login_rejected else None
-        super().__init__(f"{method} {path} was answered with {status} {reason}: {message}", remedy=remedy)
+        super().__init__(
+            f"{method} {path} was answered with {status} {reason}: {message}", remedy=remedy
+        )
 
     @property
     def why(self) -> str:
         """The causes that the server reports, such as the blocking PodDisruptionBudget, or else its message."""
-        return "; ".join(cause.get("message", "") for cause in self.details.get("causes") or []) or self.message
+        return (
+            "; ".join(cause.get("message", "") for cause in self.details.get("causes") or [])
+            or self.message
+        )
 
     @staticmethod
     def suppress(*statuses: int) -> _SuppressedStatuses:
@@ -282,7 +309,9 @@ def describe(error: Exception) -> str:
         return "out of memory; raise the memory limit, or split the input"
     if not isinstance(error, OSError):
         return f"this is a bug in k8sha: {type(error).__name__}: {error} (more with --debug)"
+
     cause = error.strerror or str(error) or type(error).__name__
     if error.filename:
         return f"{error.filename2 or error.filename} cannot be used ({cause})"
+
     return f"the operating system reported an error: {cause} (--debug shows where)"

@@ -31,7 +31,8 @@ def replacing(path: Path, *, mode: int = 0o600) -> Iterator[Path]:
             part.replace(path)
         except BaseException as error:
             part.unlink(missing_ok=True)
-            if isinstance(error, OSError) and error.errno and not error.filename:  # the error of a write has none
+            # The error of a write has none.
+            if isinstance(error, OSError) and error.errno and not error.filename:
                 error.filename = str(path)
             raise
 

@@ -31,7 +31,11 @@ class Location:
     """The parsed input, from which the linter gets the position in a file. It is not stored."""
 
     def as_dict(self) -> dict[str, Any]:
-        return {key: value for key, value in (("field", self.field), ("file", self.file), ("line", self.line)) if value}
+        return {
+            key: value
+            for key, value in (("field", self.field), ("file", self.file), ("line", self.line))
+            if value
+        }
 
 
 class Details(TypedDict, total=False):
@@ -190,17 +194,25 @@ def ref_of(value: object) -> ObjectRef | None:
 
 
 def _required_ref(value: object) -> ObjectRef:
-    if (ref := ref_of(value)) is None:
+    ref = ref_of(value)
+    if ref is None:
         raise TypeError(f"expected a Kubernetes object or an ObjectRef, not {type(value).__name__}")
     return ref
 
 
 def _create(verdict: Verdict, subject: object, seen: str, details: Details) -> Finding:
     fields: dict[str, Any] = dict(details)
-    about, ref = fields.pop("about", None), ref_of(subject)
-    if related := fields.pop("related", None):
+    about = fields.pop("about", None)
+    ref = ref_of(subject)
+    related = fields.pop("related", None)
+    if related:
         fields["related"] = tuple(dict.fromkeys(map(_required_ref, related)))
-    if field := fields.pop("field", ""):
+
+    field = fields.pop("field", "")
+    if field:
         fields["location"] = Location(field)
+
     text = str(ref if ref and isinstance(subject, dict) else subject)
-    return Finding(text, verdict, seen, object=ref if about is None else _required_ref(about), **fields)
+    return Finding(
+        text, verdict, seen, object=ref if about is None else _required_ref(about), **fields
+    )

@@ -29,7 +29,11 @@ class Change:
     @property
     def is_workload_patch(self) -> bool:
         """Whether it patches a Deployment, StatefulSet or DaemonSet."""
-        is_workload = self.api_version == "apps/v1" and self.kind in {"Deployment", "StatefulSet", "DaemonSet"}
+        is_workload = self.api_version == "apps/v1" and self.kind in {
+            "Deployment",
+            "StatefulSet",
+            "DaemonSet",
+        }
         return is_workload and self.action == "patch" and self.patch_type != "json"
 
 
@@ -45,4 +49,8 @@ class Fix:
 
     def as_dict(self) -> dict[str, Any]:
         fallback = {"fallback": self.fallback.as_dict()} if self.fallback else {}
-        return {"summary": self.summary, "changes": [dict(vars(change)) for change in self.changes], **fallback}
+        return {
+            "summary": self.summary,
+            "changes": [dict(vars(change)) for change in self.changes],
+            **fallback,
+        }

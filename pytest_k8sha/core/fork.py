@@ -15,8 +15,10 @@ def start(main: Callable[[], None], *, stdout: int, close: IO[bytes] | None) -> 
     """Returns the id of a child that closes a file, calls ``main``, and exits as an interpreter does."""
     _flush()
     gc.freeze()  # a collection would write to every object, so that the kernel has to copy its page
-    if pid := os.fork():
+    pid = os.fork()
+    if pid:
         return pid
+
     code = 0
     try:
         if close:

@@ -13,6 +13,7 @@ def paused() -> Iterator[None]:
     if not gc.isenabled():
         yield
         return
+
     gc.disable()
     try:
         yield

@@ -40,21 +40,29 @@ def checked(url: str) -> str:
         valid = parts.scheme in {"http", "https"} and parts.hostname and parts.port != 0
     except ValueError:
         valid = False
+
     if not valid:
         raise UsageError("not a valid HTTP URL", value=url, allowed=["http://…", "https://…"])
     return url
 
 
 def ask(
-    method: str, url: str, body: bytes | None = None, *, timeout: float, headers: Mapping[str, str] | None = None
+    method: str,
+    url: str,
+    body: bytes | None = None,
+    *,
+    timeout: float,
+    headers: Mapping[str, str] | None = None,
 ) -> Reply:
     """Sends one request. ``timeout`` is in seconds and covers everything from the end of DNS resolution to the last
     byte of the response.
 
     Raises one of `FAILURES`, such as ``ConnectionRefusedError`` if nothing listens.
     """
-    parts, deadline = urlsplit(url), clock.Deadline(timeout)
-    secure, host = parts.scheme == "https", parts.hostname or ""
+    parts = urlsplit(url)
+    deadline = clock.Deadline(timeout)
+    secure = parts.scheme == "https"
+    host = parts.hostname or ""
     default_port = 443 if secure else 80
     connection = http.client.HTTPConnection(host, parts.port or default_port)
     connection.default_port = default_port
@@ -65,12 +73,17 @@ def ask(
             context.set_alpn_protocols(["http/1.1"])
             link.settimeout(_left(deadline))
             link = context.wrap_socket(link, server_hostname=host)
+
         deadline_socket: Any = _DeadlineSocket(link, deadline)
         connection.sock = deadline_socket
         path = (parts.path or "/") + (f"?{parts.query}" if parts.query else "")
         connection.request(method, path, body, dict(headers or {}))
         response = connection.getresponse()
-        return Reply(response.status, {name.lower(): text for name, text in response.getheaders()}, response.read())
+        return Reply(
+            response.status,
+            {name.lower(): text for name, text in response.getheaders()},
+            response.read(),
+        )
     finally:
         link.close()
 
@@ -85,7 +98,9 @@ def _left(deadline: clock.Deadline) -> float:
 def _connected(host: str, port: int, deadline: clock.Deadline) -> socket.socket:
     """Connects to the first address that accepts. All attempts share one deadline."""
     problem = OSError(f"{host} has no address")
-    for family, kind, protocol, _, address in socket.getaddrinfo(host, port, type=socket.SOCK_STREAM):
+    for family, kind, protocol, _, address in socket.getaddrinfo(
+        host, port, type=socket.SOCK_STREAM
+    ):
         link = socket.socket(family, kind, protocol)
         try:
             link.settimeout(_left(deadline))
@@ -96,6 +111,7 @@ def _connected(host: str, port: int, deadline: clock.Deadline) -> socket.socket:
             problem = error
         else:
             return link
+
     raise problem
 
 
@@ -104,7 +120,8 @@ class _DeadlineSocket(io.RawIOBase):
     socket."""
 
     def __init__(self, link: socket.socket, deadline: clock.Deadline) -> None:
-        self._link, self._clock = link, deadline
+        self._link = link
+        self._clock = deadline
 
     def sendall(self, data: ReadableBuffer) -> None:
         self._link.settimeout(_left(self._clock))

@@ -14,7 +14,8 @@ from typing import IO
 
 from pytest_k8sha.core.errors import FileProblem, FileProblems
 
-MIB, GIB = 1 << 20, 1 << 30
+MIB = 1 << 20
+GIB = 1 << 30
 
 FILE_SIZE = 128 * MIB
 """Bytes of one YAML, JSON or XML file."""
@@ -40,7 +41,9 @@ COMPRESSION_RATIO_FROM = 128 * MIB
 """An archive that unpacks to less than this may have any compression ratio."""
 
 NESTED_TOO_DEEPLY = f"is nested deeper than the limit of {DEPTH} levels"
-OUT_OF_MEMORY = "needs more memory than this process may use; split the file, or raise the memory limit"
+OUT_OF_MEMORY = (
+    "needs more memory than this process may use; split the file, or raise the memory limit"
+)
 
 
 class LimitExceeded(FileProblems):
@@ -53,7 +56,9 @@ class LimitExceeded(FileProblems):
 
 def size_text(size: int) -> str:
     """For example ``128 MiB``."""
-    return f"{size / GIB:.4g} GiB" if size >= GIB else f"{size / MIB:.4g} MiB"
+    if size >= GIB:
+        return f"{size / GIB:.4g} GiB"
+    return f"{size / MIB:.4g} MiB"
 
 
 def too_large(limit: int) -> str:
@@ -85,7 +90,9 @@ def lines(file: IO[bytes], path: Path | str) -> Iterator[bytes]:
     """The lines of a JSON Lines file, with their line ends. Raises `LimitExceeded` at one above `LINE_SIZE`."""
     for number, line in enumerate(iter(lambda: file.readline(LINE_SIZE + 1), b""), start=1):
         if len(line) > LINE_SIZE:
-            raise LimitExceeded(path, f"the line is longer than the limit of {size_text(LINE_SIZE)}", number)
+            raise LimitExceeded(
+                path, f"the line is longer than the limit of {size_text(LINE_SIZE)}", number
+            )
         yield line
 
 
@@ -93,5 +100,6 @@ def nested_too_deeply(value: object) -> bool:
     """Whether parsed JSON has more than `DEPTH` levels."""
     level = [value]
     for _ in range(DEPTH):
-        level = level and gc.get_referents(*level)  # the items of lists and dictionaries, five times as fast as a loop
+        # The items of lists and dictionaries, five times as fast as a loop.
+        level = level and gc.get_referents(*level)
     return any(isinstance(item, dict | list) for item in level)

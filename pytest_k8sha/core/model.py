@@ -15,7 +15,9 @@ LABEL_OWNER = "k8sha.dev/owner"
 LABEL_EXPIRES = "k8sha.dev/expires"
 """Seconds since the epoch after which anybody may delete the object."""
 
-LABEL_KEY = re.compile(r"(?:[a-z0-9](?:[a-z0-9.-]{0,251}[a-z0-9])?/)?[A-Za-z0-9](?:[A-Za-z0-9._-]{0,61}[A-Za-z0-9])?")
+LABEL_KEY = re.compile(
+    r"(?:[a-z0-9](?:[a-z0-9.-]{0,251}[a-z0-9])?/)?[A-Za-z0-9](?:[A-Za-z0-9._-]{0,61}[A-Za-z0-9])?"
+)
 
 PLATFORM = "platform"
 """The owner of cluster-scoped objects, of system namespaces, and of what a run creates."""
@@ -73,7 +75,9 @@ class Severity(IntEnum):
         try:
             return cls[text.strip().upper()]
         except KeyError:
-            raise UsageError("unknown severity", value=text, allowed=[str(s) for s in cls]) from None
+            raise UsageError(
+                "unknown severity", value=text, allowed=[str(s) for s in cls]
+            ) from None
 
     def __str__(self) -> str:
         return self.name.lower()
@@ -132,7 +136,12 @@ class ObjectRef:
         return cls(kind, name, api_version="")
 
     def as_dict(self) -> dict[str, str]:
-        fields = {"kind": self.kind, "name": self.name, "namespace": self.namespace, "api_version": self.api_version}
+        fields = {
+            "kind": self.kind,
+            "name": self.name,
+            "namespace": self.namespace,
+            "api_version": self.api_version,
+        }
         return {key: value for key, value in fields.items() if key != "namespace" or value}
 
     def __str__(self) -> str:

@@ -24,6 +24,7 @@ def duration(value: Any) -> Any:
         return value
     if re.fullmatch(r"0+(\.0+)?", value):
         return 0.0
+
     seconds = durations.seconds(value)
     if seconds is None:
         raise ValueError(f"{value!r} is not a duration; write it as 30s, 15m, 1h30m or 30d")
@@ -31,11 +32,16 @@ def duration(value: Any) -> Any:
 
 
 _AS_SCHEMA = {
-    "anyOf": [{"type": "number", "minimum": 0}, {"type": "string", "examples": ["90s", "15m", "1h30m", "30d"]}]
+    "anyOf": [
+        {"type": "number", "minimum": 0},
+        {"type": "string", "examples": ["90s", "15m", "1h30m", "30d"]},
+    ]
 }
 
 
-Seconds = Annotated[float, BeforeValidator(duration), Field(ge=0, allow_inf_nan=False), WithJsonSchema(_AS_SCHEMA)]
+Seconds = Annotated[
+    float, BeforeValidator(duration), Field(ge=0, allow_inf_nan=False), WithJsonSchema(_AS_SCHEMA)
+]
 
 
 _DATE = re.compile(r"(\d{4})[-/.年](\d{1,2})[-/.月](\d{1,2})日?(?:[t ].*)?", re.ASCII)
@@ -43,7 +49,9 @@ _DATE = re.compile(r"(\d{4})[-/.年](\d{1,2})[-/.月](\d{1,2})日?(?:[t ].*)?", 
 
 def plain_text(value: Any) -> Any:
     """Returns a string stripped, in lower case, and with full-width characters converted to ASCII."""
-    return unicodedata.normalize("NFKC", value).strip().casefold() if isinstance(value, str) else value
+    if not isinstance(value, str):
+        return value
+    return unicodedata.normalize("NFKC", value).strip().casefold()
 
 
 def parse_date(value: Any) -> Any:
@@ -51,9 +59,12 @@ def parse_date(value: Any) -> Any:
     Unix time."""
     if not isinstance(value, str | int | float):
         return value
-    if match := _DATE.fullmatch(plain_text(str(value))):
+
+    match = _DATE.fullmatch(plain_text(str(value)))
+    if match:
         with suppress(ValueError):  # such as a 13th month
             return date(*map(int, match.groups()))
+
     raise ValueError(f"{value!r} is not a date that begins with the year; write it as 2024-01-31")
 
 
@@ -71,11 +82,18 @@ def placed(part: Any, base: Path) -> Any:
     if isinstance(part, Path):
         return base / part
     if isinstance(part, BaseModel):  # by default there is no path
-        return part.model_copy(update={name: placed(getattr(part, name), base) for name in part.model_fields_set})
-    return [placed(item, base) for item in part] if isinstance(part, list) else part
+        return part.model_copy(
+            update={name: placed(getattr(part, name), base) for name in part.model_fields_set}
+        )
+    if not isinstance(part, list):
+        return part
+
+    return [placed(item, base) for item in part]
 
 
-def paths(part: Any, field: tuple[str | int, ...] = ()) -> Iterator[tuple[tuple[str | int, ...], Path]]:
+def paths(
+    part: Any, field: tuple[str | int, ...] = ()
+) -> Iterator[tuple[tuple[str | int, ...], Path]]:
     """Every path in the part, with the keys that lead to it."""
     if isinstance(part, Path):
         yield field, part

@@ -20,13 +20,18 @@ def function(*, die_with_parent: bool, hostname: str | None) -> Callable[[], Non
     The function raises an error if the child did not get ``hostname``."""
     if not sys.platform.startswith("linux") or not (die_with_parent or hostname):
         return None
-    libc = ctypes.CDLL(None, use_errno=True)  # loaded before the fork: nothing may be imported after it
+
+    # loaded before the fork: nothing may be imported after it.
+    libc = ctypes.CDLL(None, use_errno=True)
     name = hostname.encode() if hostname else b""
 
     def preexec() -> None:
         if name:
             # Root can create a UTS namespace. Other users also need a user namespace, which containers refuse.
-            if libc.unshare(_CLONE_NEWUTS) != 0 and libc.unshare(_CLONE_NEWUSER | _CLONE_NEWUTS) != 0:
+            if (
+                libc.unshare(_CLONE_NEWUTS) != 0
+                and libc.unshare(_CLONE_NEWUSER | _CLONE_NEWUTS) != 0
+            ):
                 raise OSError("the system refuses a UTS namespace")
 
             # Ubuntu 24.04 allows the namespaces, but refuses this call in them.

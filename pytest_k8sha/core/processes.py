@@ -32,10 +32,12 @@ def raise_priority() -> None:
     programs that it starts later get normal priority, since they may be CPU-heavy."""
     with contextlib.suppress(OSError):
         os.setpriority(os.PRIO_PROCESS, 0, -10)
+
     # With autogrouping, the nice value applies only within a session (sched(7), "autogroup").
     if os.getsid(0) == os.getpid():
         with contextlib.suppress(OSError):
             Path("/proc/self/autogroup").write_text("-10")
+
     if _LINUX:
         with contextlib.suppress(OSError):
             os.sched_setscheduler(0, os.SCHED_RR | os.SCHED_RESET_ON_FORK, os.sched_param(1))
@@ -70,11 +72,14 @@ class ProcessId:
             except OSError:
                 return None
             return None if state == "Z" else cls(pid, created)
+
         import psutil
 
         try:
             process = psutil.Process(pid)
-            return None if process.status() == psutil.STATUS_ZOMBIE else cls(pid, process.create_time())
+            if process.status() == psutil.STATUS_ZOMBIE:
+                return None
+            return cls(pid, process.create_time())
         except psutil.NoSuchProcess:
             return None
 
@@ -92,6 +97,7 @@ class ProcessId:
         """Sends a signal if the process is still the same one; true when it was sent."""
         if not self.alive:
             return False
+
         with contextlib.suppress(ProcessLookupError):
             os.kill(self.pid, number)
             return True
@@ -131,12 +137,18 @@ def processes_by_path(path: Path, *, programs: Sequence[str]) -> list[ProcessId]
     ``programs``. This finds a program whose process id was never written down."""
     import psutil
 
-    prefix, processes = str(path), list[ProcessId | None]()
+    prefix = str(path)
+    processes = list[ProcessId | None]()
     for process in psutil.process_iter(["cmdline"]):
         line = process.info["cmdline"] or []
         names_it = any(argument == prefix or f"{prefix}/" in argument for argument in line)
-        if names_it and any(argument.endswith(tuple(programs)) for argument in line) and process.pid != os.getpid():
+        if (
+            names_it
+            and any(argument.endswith(tuple(programs)) for argument in line)
+            and process.pid != os.getpid()
+        ):
             processes.append(ProcessId.of(process.pid))
+
     return [process_id for process_id in processes if process_id]
 
 
@@ -148,9 +160,19 @@ class Watchdog:
 
     def __init__(self) -> None:
         # The names are in variables, so that `pkill -f k8sha` does not kill the watchdog too.
-        path = os.pathsep.join(filter(None, [str(Path(__file__).parents[2]), os.environ.get("PYTHONPATH")]))
-        env = {name: text for name, text in os.environ.items() if name.startswith(("PYTHON", "LD_", "DYLD_", "HOME"))}
-        env |= {"WATCHDOG_PYTHON": sys.executable, "WATCHDOG_MODULE": "pytest_k8sha.core.watchdog", "PYTHONPATH": path}
+        path = os.pathsep.join(
+            filter(None, [str(Path(__file__).parents[2]), os.environ.get("PYTHONPATH")])
+        )
+        env = {
+            name: text
+            for name, text in os.environ.items()
+            if name.startswith(("PYTHON", "LD_", "DYLD_", "HOME"))
+        }
+        env |= {
+            "WATCHDOG_PYTHON": sys.executable,
+            "WATCHDOG_MODULE": "pytest_k8sha.core.watchdog",
+            "PYTHONPATH": path,
+        }
         self._shell: subprocess.Popen[bytes] | None = None
         with contextlib.suppress(OSError):  # an image may have no shell
             self._shell = subprocess.Popen(
@@ -163,6 +185,7 @@ class Watchdog:
                 cwd="/",
                 start_new_session=True,
             )
+
         self.pipe = self._shell.stdin if self._shell else None
 
     def watch(self, pid: int) -> ProcessId:
@@ -185,9 +208,14 @@ class Program:
     """
 
     def __init__(
-        self, popen: subprocess.Popen[bytes], name: str, watchdog: Watchdog | None = None, hostname: str | None = None
+        self,
+        popen: subprocess.Popen[bytes],
+        name: str,
+        watchdog: Watchdog | None = None,
+        hostname: str | None = None,
     ) -> None:
-        self._popen, self._watchdog = popen, watchdog
+        self._popen = popen
+        self._watchdog = watchdog
         self.name = name
         self.hostname = hostname
         self.id = ProcessId.of(popen.pid) or ProcessId(popen.pid, 0.0)  # one that has ended already
@@ -206,7 +234,8 @@ class Program:
 
     def forget(self) -> None:
         """Lets the program run on without this object; see `ProcessId.collect`."""
-        self._popen.returncode = 0  # Popen warns of a program that runs when it is thrown away, and would wait for it
+        # Popen warns of a program that runs when it is thrown away, and would wait for it.
+        self._popen.returncode = 0
 
     def signal(self, number: int) -> None:
         if self.code is None:
@@ -260,7 +289,9 @@ def start(
                 env=dict(env) if env is not None else None,
                 cwd=cwd,
                 start_new_session=detached,
-                preexec_fn=preexec.function(die_with_parent=die_with_parent and detached, hostname=name),
+                preexec_fn=preexec.function(
+                    die_with_parent=die_with_parent and detached, hostname=name
+                ),
                 pass_fds=tuple(pass_fds),
             )
 
@@ -276,10 +307,13 @@ def start(
             if watchdog:
                 watchdog.close()
             raise ProgramUnavailable(
-                f"{arguments[0]} could not be started ({error.strerror})", remedy="see `k8sha doctor`"
+                f"{arguments[0]} could not be started ({error.strerror})",
+                remedy="see `k8sha doctor`",
             ) from error
+
     if watchdog:
         watchdog.watch(popen.pid)
+
     return Program(popen, arguments[0], watchdog, own_hostname)
 
 
@@ -314,7 +348,9 @@ def run(
     """
     whole = whole or signals.held()
     arguments = [str(argument) for argument in argv]
-    pipes: dict[str, Any] = dict.fromkeys(("stdout", "stderr", *([] if terminal else ["stdin"])), subprocess.PIPE)
+    pipes: dict[str, Any] = dict.fromkeys(
+        ("stdout", "stderr", *([] if terminal else ["stdin"])), subprocess.PIPE
+    )
     watchdog = Watchdog()
     try:
         popen = subprocess.Popen(
@@ -327,7 +363,10 @@ def run(
         )
     except OSError as error:
         watchdog.close()
-        raise ProgramUnavailable(f"{arguments[0]} could not be started ({error.strerror})") from error
+        raise ProgramUnavailable(
+            f"{arguments[0]} could not be started ({error.strerror})"
+        ) from error
+
     with contextlib.closing(watchdog), popen:
         try:
             watchdog.watch(popen.pid)
@@ -336,20 +375,30 @@ def run(
             if whole:  # kill before reaping: until then the process group id cannot be reused
                 with contextlib.suppress(ProcessLookupError, PermissionError):
                     os.killpg(popen.pid, signal.SIGKILL)
+
             popen.kill()
             if isinstance(error, subprocess.TimeoutExpired):
                 raise ProgramFailed(
-                    f"{arguments[0]} did not end within {timeout:g} s", value=commands.join(arguments)
+                    f"{arguments[0]} did not end within {timeout:g} s",
+                    value=commands.join(arguments),
                 ) from error
             raise
-    result = Completed(popen.returncode, out.decode("utf-8", "replace"), err.decode("utf-8", "replace"))
+
+    result = Completed(
+        popen.returncode, out.decode("utf-8", "replace"), err.decode("utf-8", "replace")
+    )
     if check and result.code != 0:
-        raise ProgramFailed(f"{arguments[0]} ended with {result.code}: {result.stderr.strip()[-2000:]}")
+        raise ProgramFailed(
+            f"{arguments[0]} ended with {result.code}: {result.stderr.strip()[-2000:]}"
+        )
     return result
 
 
 def _outputs(
-    popen: subprocess.Popen[bytes], stdin: bytes, timeout: float, watch: Callable[[str], object] | None
+    popen: subprocess.Popen[bytes],
+    stdin: bytes,
+    timeout: float,
+    watch: Callable[[str], object] | None,
 ) -> tuple[bytes, bytes]:
     deadline = clock.Deadline(timeout)
     while watch and deadline.left > _WATCH_EVERY:
@@ -358,6 +407,7 @@ def _outputs(
         except subprocess.TimeoutExpired as error:  # the next call returns the output so far again
             watch((error.stderr or b"").decode("utf-8", "replace"))
             stdin = b""  # already being sent
+
     return popen.communicate(stdin, deadline.left if watch else timeout)
 
 
@@ -393,11 +443,16 @@ def interactive(
     stdout = sys.stderr.fileno() if stdout_to_stderr else None
     with contextlib.closing(Watchdog()) as watchdog:
         if main is None:
-            popen = subprocess.Popen([str(argument) for argument in argv], env=env, cwd=cwd, stdout=stdout)
+            popen = subprocess.Popen(
+                [str(argument) for argument in argv], env=env, cwd=cwd, stdout=stdout
+            )
             watchdog.watch(popen.pid)
             return _forward_signals(popen.send_signal, popen.wait)
+
         program = watchdog.watch(pid := fork.start(main, stdout=stdout or 1, close=watchdog.pipe))
-        return _forward_signals(program.signal, lambda: os.waitstatus_to_exitcode(os.waitpid(pid, 0)[1]))
+        return _forward_signals(
+            program.signal, lambda: os.waitstatus_to_exitcode(os.waitpid(pid, 0)[1])
+        )
 
 
 def _forward_signals(send: Callable[[int], object], wait: Callable[[], int]) -> tuple[int, bool]:

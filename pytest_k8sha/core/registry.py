@@ -86,7 +86,10 @@ class Lazy:
                 value=system.package + self.target if module.startswith(".") else self.target,
                 remedy="upgrade or uninstall the package that provides it",
             ) from error
-        return list(value) if isinstance(value, list | tuple) else [value]
+
+        if not isinstance(value, list | tuple):
+            return [value]
+        return list(value)
 
 
 @dataclass(frozen=True, eq=False)
@@ -109,7 +112,9 @@ class System:
         for name in map(_type_name, self.provides):
             if name not in TYPE_NAMES:
                 raise UsageError(
-                    f"the system {self.name} provides an unknown type", value=name, allowed=sorted(TYPE_NAMES)
+                    f"the system {self.name} provides an unknown type",
+                    value=name,
+                    allowed=sorted(TYPE_NAMES),
                 )
 
     @property
@@ -153,11 +158,13 @@ def systems() -> tuple[System, ...]:
                 value=point.value,
                 remedy="upgrade or uninstall the package that provides it",
             ) from error
+
     if not any(system.built_in for system in installed.values()):
         raise EnvironmentFailure(
             f"the built-in systems are missing from the entry point {ENTRY_POINT}",
             remedy="reinstall pytest-k8sha from its source folder or wheel",
         )
+
     return tuple(installed[package] for package in sorted(installed))
 
 
@@ -202,7 +209,12 @@ class ExtensionPoint(Generic[T]):
         items = _resolve(system, [entry for entry in system.provides if _type_name(entry) == name])
         invalid = [item for item in items if attribute and not hasattr(item, attribute)]
         if attribute and not invalid:
-            items = [part for item in items for part in _resolve(system, _as_list(getattr(item, attribute)))]
+            items = [
+                part
+                for item in items
+                for part in _resolve(system, _as_list(getattr(item, attribute)))
+            ]
+
         invalid += [item for item in items if not _conforms(item, self.item_type)]
         if invalid:
             raise EnvironmentFailure(
@@ -221,9 +233,12 @@ def _load(point: ExtensionPoint[Any]) -> Sequence[tuple[System, Any]]:
 def _type_name(entry: object) -> str:
     """Returns the name of the type that selects the extension point for an entry of `System.provides`."""
     if isinstance(entry, Lazy):
-        return entry.type_name if isinstance(entry.type_name, str) else _type_name(entry.type_name)
+        if isinstance(entry.type_name, str):
+            return entry.type_name
+        return _type_name(entry.type_name)
     if isinstance(entry, FunctionType):
         return "Check"
+
     bases = entry.__mro__ if isinstance(entry, type) else type(entry).__mro__
     return next((base.__name__ for base in bases if base.__name__ in TYPE_NAMES), bases[0].__name__)
 
@@ -235,7 +250,11 @@ def _as_list(value: object) -> list[Any]:
 
 
 def _resolve(system: System, entries: Iterable[object]) -> list[Any]:
-    return [item for entry in entries for item in (entry.load(system) if isinstance(entry, Lazy) else [entry])]
+    return [
+        item
+        for entry in entries
+        for item in (entry.load(system) if isinstance(entry, Lazy) else [entry])
+    ]
 
 
 def _conforms(item: object, expected: Any) -> bool:
@@ -244,9 +263,12 @@ def _conforms(item: object, expected: Any) -> bool:
         [expected] = get_args(expected)
     if Protocol in expected.__bases__:
         members = [member for member in vars(expected) if not member.startswith("_")]
-        return wants_class == isinstance(item, type) and all(hasattr(item, member) for member in members)
+        return wants_class == isinstance(item, type) and all(
+            hasattr(item, member) for member in members
+        )
     if wants_class and not isinstance(item, type):
         return False
+
     actual = item if wants_class and isinstance(item, type) else type(item)
     # Also by name: pytester restores sys.modules, after which a module that is imported again has new classes.
     return issubclass(actual, expected) or repr(expected) in map(repr, actual.__mro__)

@@ -52,9 +52,12 @@ class Settings:
             cache = Path(get("K8SHA_CACHE") or dirs.user_cache_path.expanduser())
             state = Path(get("K8SHA_STATE") or dirs.user_state_path.expanduser())
         except RuntimeError as error:
-            raise EnvironmentFailure(NO_HOME, remedy="set HOME, or both K8SHA_CACHE and K8SHA_STATE") from error
+            raise EnvironmentFailure(
+                NO_HOME, remedy="set HOME, or both K8SHA_CACHE and K8SHA_STATE"
+            ) from error
 
-        bin_dir, assets = get("K8SHA_BIN_DIR"), get("KUBEBUILDER_ASSETS")
+        bin_dir = get("K8SHA_BIN_DIR")
+        assets = get("KUBEBUILDER_ASSETS")
         return cls(
             cache=cache,
             state=state,
@@ -87,4 +90,7 @@ def bundled(*parts: str) -> Path:
         path = base.joinpath(*parts)
         if path.exists():
             return path
-    raise EnvironmentFailure("a file of the package is missing", value="/".join(parts), remedy="reinstall pytest-k8sha")
+
+    raise EnvironmentFailure(
+        "a file of the package is missing", value="/".join(parts), remedy="reinstall pytest-k8sha"
+    )

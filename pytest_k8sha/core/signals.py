@@ -34,7 +34,9 @@ class Interruption:
     As a context manager it handles SIGINT, SIGTERM and SIGHUP. A caller of `heed` must call `let_go`.
     """
 
-    def __init__(self, *, quiet: bool = False, repeats: bool = False, stopped: threading.Event | None = None) -> None:
+    def __init__(
+        self, *, quiet: bool = False, repeats: bool = False, stopped: threading.Event | None = None
+    ) -> None:
         """``quiet``: omit the hint on how to force an exit, because another process prints it. ``repeats``: until
         `hold`, every Ctrl-C interrupts, as tests and debuggers expect. ``stopped`` is set instead of interrupting, for
         code that polls it and exits by itself."""
@@ -71,12 +73,14 @@ class Interruption:
             self.holds = True
             self._stopped.set()
             return
+
         if not self.holds:
             if self._is_importing(frame):
                 threading.Timer(0.01, os.kill, (self._owner, number)).start()
                 return
             self.holds = not (self._repeats and number == signal.SIGINT)
             raise KeyboardInterrupt(signal.Signals(number).name)
+
         if number == signal.SIGINT and not self._quiet:
             with suppress(OSError):  # bypass buffers and locks, which the interrupted code may hold
                 os.write(2, _FORCE.format(self._owner).encode())
@@ -86,9 +90,11 @@ class Interruption:
         submodules, and can never import it again, not even for the teardown."""
         while frame and not frame.f_code.co_filename.startswith("<frozen importlib."):
             frame = frame.f_back
+
         if frame is None:
             self._import_deadline = None
             return False
+
         self._import_deadline = self._import_deadline or clock.Deadline(LOADING)
         return not self._import_deadline.passed
 
@@ -96,7 +102,9 @@ class Interruption:
         self.heed(signal.SIGINT, *ENDS)
         return self
 
-    def __exit__(self, kind: type[BaseException] | None, error: object, trace: TracebackType | None) -> None:
+    def __exit__(
+        self, kind: type[BaseException] | None, error: object, trace: TracebackType | None
+    ) -> None:
         if kind is not KeyboardInterrupt:
             self.let_go()
             return
@@ -109,5 +117,7 @@ class Interruption:
 def held() -> bool:
     """Whether this process is in its teardown, so that the terminal must not signal the programs that the teardown
     needs."""
-    owners = (getattr(signal.getsignal(number), "__self__", None) for number in (signal.SIGINT, *ENDS))
+    owners = (
+        getattr(signal.getsignal(number), "__self__", None) for number in (signal.SIGINT, *ENDS)
+    )
     return any(isinstance(owner, Interruption) and owner.holds for owner in owners)

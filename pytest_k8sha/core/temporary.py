@@ -58,7 +58,9 @@ def registered(path: Path) -> Iterator[None]:
             state.mkdir(mode=0o700, parents=True, exist_ok=True)
             file = stack.enter_context(lock.open("xb", buffering=0))
             fcntl.flock(file, fcntl.LOCK_EX)
-            file.write(json.dumps(str(path.absolute())).encode())  # a truncated string is not valid JSON
+            # A truncated string is not valid JSON.
+            file.write(json.dumps(str(path.absolute())).encode())
+
         try:
             yield
         finally:
@@ -69,7 +71,8 @@ def registered(path: Path) -> Iterator[None]:
 
 def remove_abandoned(state: Path, *, dry_run: bool = False) -> tuple[list[str], list[str]]:
     """Removes the paths of dead processes. Returns those that were removed, and those that remain with the reason."""
-    removed, remains = [], []
+    removed = []
+    remains = []
     for lock in sorted(state.glob(f"{_LOCK_PREFIX}*.lock")):
         try:
             with lock.open("r+b") as file:
@@ -93,7 +96,10 @@ def _registered_path(content: bytes) -> Path | None:
         path = Path(json.loads(content))
     except (ValueError, TypeError):
         return None
-    return path if path.is_absolute() and "k8sha-" in path.name and os.path.lexists(path) else None
+
+    if path.is_absolute() and "k8sha-" in path.name and os.path.lexists(path):
+        return path
+    return None
 
 
 def _remove(path: Path) -> None:

@@ -28,7 +28,9 @@ def one_line(text: object) -> str:
 def listed(names: Sequence[str], limit: int = LISTED) -> str:
     """Joins the first ``limit`` names and counts the others: ``a, b, c and 2 more``."""
     shown = ", ".join(names[:limit])
-    return f"{shown} and {len(names) - limit} more" if len(names) > limit else shown
+    if len(names) > limit:
+        return f"{shown} and {len(names) - limit} more"
+    return shown
 
 
 def plural_of(kind: str) -> str:
@@ -37,7 +39,9 @@ def plural_of(kind: str) -> str:
         return kind
     if re.search("[^aeiou]y$", kind):
         return f"{kind[:-1]}ies"
-    return f"{kind}es" if kind.endswith(("s", "x", "ch", "sh")) else f"{kind}s"
+    if not kind.endswith(("s", "x", "ch", "sh")):
+        return f"{kind}s"
+    return f"{kind}es"
 
 
 def printable_json(document: str) -> str:
@@ -51,5 +55,7 @@ def csv_cell(value: object) -> object:
     if not isinstance(value, str):
         return value
     text = one_line(value)
-    is_formula = text.startswith(("=", "+", "-", "@")) and not re.fullmatch(r"[+-]?\d+(\.\d+)?", text)
+    is_formula = text.startswith(("=", "+", "-", "@")) and not re.fullmatch(
+        r"[+-]?\d+(\.\d+)?", text
+    )
     return f"'{text}" if is_formula else text

@@ -23,7 +23,9 @@ Item = TypeVar("Item")
 LONGEST = 2000
 """Characters of a value that a condition compares, such as a log."""
 
-LISTENER: ContextVar[Callable[[str, clock.Deadline], None] | None] = ContextVar("wait_listener", default=None)
+LISTENER: ContextVar[Callable[[str, clock.Deadline], None] | None] = ContextVar(
+    "wait_listener", default=None
+)
 """Gets the condition and the deadline of a wait of its thread, after each attempt that failed."""
 
 
@@ -71,16 +73,22 @@ def eventually(
         compared = operand(probe) if not what and describe is repr else ""
         if compared:
             return compared[:LONGEST]
-        return describe(state.outcome.result()) if state.outcome else ""
+        if not state.outcome:
+            return ""
+
+        return describe(state.outcome.result())
 
     def give_up(state: RetryCallState) -> NoReturn:
         last = last_observation(state)
         condition = what or expression(probe)
-        error = WaitTimeout(condition, waited=deadline.spent, attempts=state.attempt_number, last=last)
+        error = WaitTimeout(
+            condition, waited=deadline.spent, attempts=state.attempt_number, last=last
+        )
         raise error from _error_of(state)
 
     retrying = tenacity.Retrying(
-        retry=tenacity.retry_if_exception(_is_retryable) | tenacity.retry_if_result(lambda value: not accept(value)),
+        retry=tenacity.retry_if_exception(_is_retryable)
+        | tenacity.retry_if_result(lambda value: not accept(value)),
         stop=lambda _: deadline.passed,
         wait=next_pause,
         before_sleep=lambda _: report_wait(what, deadline),
@@ -99,7 +107,8 @@ def _error_of(state: RetryCallState) -> BaseException | None:
 
 
 def _is_retryable(error: BaseException) -> bool:
-    if isinstance(error, (WaitTimeout, WaitFailed)):  # a wait inside the probe has already had its time
+    # A wait inside the probe has already had its time.
+    if isinstance(error, (WaitTimeout, WaitFailed)):
         return False
     if isinstance(error, AssertionError):
         return True
@@ -107,7 +116,12 @@ def _is_retryable(error: BaseException) -> bool:
 
 
 def wait_at_most(
-    condition: Callable[[], object], *, goal: str = "", timeout: float, interval: float = 0.1, growth: float = 1.5
+    condition: Callable[[], object],
+    *,
+    goal: str = "",
+    timeout: float,
+    interval: float = 0.1,
+    growth: float = 1.5,
 ) -> bool:
     """Like `eventually`, where a timeout is a result and not an error. Returns whether the condition became true."""
     try:
@@ -117,17 +131,29 @@ def wait_at_most(
     return True
 
 
-def await_no_problem(problem: Callable[[], str], *, goal: str, timeout: float, interval: float = 0.1) -> None:
+def await_no_problem(
+    problem: Callable[[], str], *, goal: str, timeout: float, interval: float = 0.1
+) -> None:
     """Like `eventually`, for a function that says what is still wrong, and returns an empty string when nothing is."""
-    eventually(problem, what=goal, timeout=timeout, interval=interval, accept=lambda text: not text, describe=str)
+    eventually(
+        problem,
+        what=goal,
+        timeout=timeout,
+        interval=interval,
+        accept=lambda text: not text,
+        describe=str,
+    )
 
 
-def parallel_map(function: Callable[[Item], T], items: Iterable[Item], *, workers: int | None) -> list[T]:
+def parallel_map(
+    function: Callable[[Item], T], items: Iterable[Item], *, workers: int | None
+) -> list[T]:
     """Calls ``function`` for each item in a thread pool, and returns the results in the order of the items.
 
     The first error in that order is raised after the running calls have ended; calls that still wait are cancelled.
     """
-    from concurrent.futures import ThreadPoolExecutor  # the linter imports this module, and starts no thread
+    # The linter imports this module, and starts no thread.
+    from concurrent.futures import ThreadPoolExecutor
 
     with ThreadPoolExecutor(workers) as pool:
         return list(pool.map(function, items))
@@ -150,6 +176,7 @@ def at_once(jobs: Mapping[str, Callable[[], T]], timeout: float) -> dict[str, T 
 
     for name, job in jobs.items():
         threading.Thread(target=work, args=(name, job), daemon=True, name=f"job-{name}").start()
+
     outcomes: dict[str, T | Exception] = {}
     while len(outcomes) < len(jobs):
         try:

@@ -20,11 +20,15 @@ from pytest_k8sha.core.processes import ProcessId
 def kill(program: ProcessId) -> None:
     if ProcessId.of(program.pid) not in {program, None}:
         return  # another process has its id now
+
     stopped: list[psutil.Process] = []
     with suppress(psutil.Error, OSError):
         _stop(psutil.Process(program.pid), os.getsid(program.pid), stopped)
-    for process in psutil.process_iter():  # if it leads a session, this finds the members whose parent has exited
+
+    # If it leads a session, this finds the members whose parent has exited.
+    for process in psutil.process_iter():
         _stop(process, program.pid, stopped)
+
     for process in stopped:
         with suppress(psutil.Error):
             process.kill()

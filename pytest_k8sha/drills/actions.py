@@ -25,12 +25,20 @@ if TYPE_CHECKING:
 
 def apply(context: Context, step: Step, location: Location) -> Outcome:
     cluster = context.environment.cluster(step.cluster)
-    namespace, source = step.namespace or "default", context.drill.path.parent / (step.apply or "")
+    namespace = step.namespace or "default"
+    source = context.drill.path.parent / (step.apply or "")
     manifests = context.drill.manifests[location]
-    if package := package_format(source):  # validation rendered it without the version and the APIs of the cluster
-        manifests = in_order(package.render(source, namespace, context.drill.spec.values, client=cluster.client))
+    # validation rendered it without the version and the APIs of the cluster.
+    package = package_format(source)
+    if package:
+        manifests = in_order(
+            package.render(source, namespace, context.drill.spec.values, client=cluster.client)
+        )
+
     objects = cluster.apply(manifests, namespace)
-    return Outcome(f"{len(objects)} objects applied", Verdict.PASSED if objects else Verdict.INCONCLUSIVE)
+    return Outcome(
+        f"{len(objects)} objects applied", Verdict.PASSED if objects else Verdict.INCONCLUSIVE
+    )
 
 
 def wait(context: Context, step: Step) -> Outcome:
@@ -41,14 +49,17 @@ def wait(context: Context, step: Step) -> Outcome:
         return _await_object(context, step, step.wait)
     if context.await_recovery(clock.now(), step.timeout, settled=True):
         return Outcome("the service is up")
-    verdict = Verdict.NOT_EVALUATED if context.is_overdue() else Verdict.INCONCLUSIVE  # the missed RTO is the finding
+
+    # The missed RTO is the finding.
+    verdict = Verdict.NOT_EVALUATED if context.is_overdue() else Verdict.INCONCLUSIVE
     return Outcome(f"the service did not recover in time; {context.monitor.state()}", verdict)
 
 
 def _await_object(context: Context, step: Step, condition: Condition) -> Outcome:
     client = context.environment.cluster(step.cluster).client
     target = ObjectName.parse(client, condition.object, step.namespace or "default")
-    goal, state = conditions.parse(condition.condition), ""
+    goal = conditions.parse(condition.condition)
+    state = ""
 
     def is_reached() -> bool:
         nonlocal state
@@ -57,12 +68,15 @@ def _await_object(context: Context, step: Step, condition: Condition) -> Outcome
 
     if context.wait(is_reached, step.timeout, interval=0.2):
         return Outcome(f"{condition.object}: {state}")
+
     return Outcome(f"{condition.object} after {text_of(step.timeout)}: {state}", Verdict.FAILED)
 
 
 def await_query(context: Context, step: Step, query: SteadyQuery) -> Outcome:
     """Accepts only samples from after the start of the step: older ones may precede the fault."""
-    start, holds, state = clock.now(), cast("bool | None", None), ""
+    start = clock.now()
+    holds = cast("bool | None", None)
+    state = ""
 
     def is_met() -> bool:
         nonlocal holds, state
@@ -71,12 +85,18 @@ def await_query(context: Context, step: Step, query: SteadyQuery) -> Outcome:
 
     if context.wait(is_met, step.timeout, interval=1.0):
         return Outcome(state)
-    return Outcome(f"after {text_of(step.timeout)}: {state}", Verdict.INCONCLUSIVE if holds is None else Verdict.FAILED)
+
+    return Outcome(
+        f"after {text_of(step.timeout)}: {state}",
+        Verdict.INCONCLUSIVE if holds is None else Verdict.FAILED,
+    )
 
 
 def switch(context: Context, step: Step, member: str) -> Outcome:
-    failover, deadline = context.environment.failover, clock.Deadline(step.timeout)
-    mechanism, destination = failover.mechanism, failover.first if member == "failback" else member
+    failover = context.environment.failover
+    deadline = clock.Deadline(step.timeout)
+    mechanism = failover.mechanism
+    destination = failover.first if member == "failback" else member
     if mechanism.status().active == destination:
         return Outcome(f"{destination} is already active")
 
@@ -90,14 +110,21 @@ def switch(context: Context, step: Step, member: str) -> Outcome:
         return True
 
     try:
-        context.wait(order, deadline.left, interval=1.0)  # a mechanism refuses until the member has caught up
+        # A mechanism refuses until the member has caught up.
+        context.wait(order, deadline.left, interval=1.0)
     except WaitTimeout as error:
         if isinstance(error.__cause__, SwitchRefused):
-            return Outcome(f"the mechanism refused for {text_of(step.timeout)}: {error.last}", Verdict.FAILED)
+            return Outcome(
+                f"the mechanism refused for {text_of(step.timeout)}: {error.last}", Verdict.FAILED
+            )
         raise
+
     if context.wait(lambda: mechanism.status().active == destination, deadline.left, interval=0.5):
         return Outcome(f"{destination} is active")
-    return Outcome(f"the mechanism accepted the command, but {destination} is not active", Verdict.FAILED)
+
+    return Outcome(
+        f"the mechanism accepted the command, but {destination} is not active", Verdict.FAILED
+    )
 
 
 def command(context: Context, step: Step, argv: list[str]) -> Outcome:
@@ -105,7 +132,10 @@ def command(context: Context, step: Step, argv: list[str]) -> Outcome:
     env = dict(os.environ)
     if context.drill.clusters:  # never the operator's current context, which may be any cluster
         name = context.drill.cluster_name(step.cluster)
-        env["KUBECONFIG"] = str(context.environment.cluster(name).kubeconfig) if name else os.devnull
+        env["KUBECONFIG"] = (
+            str(context.environment.cluster(name).kubeconfig) if name else os.devnull
+        )
+
     try:
         completed = processes.run(
             argv,
@@ -119,10 +149,14 @@ def command(context: Context, step: Step, argv: list[str]) -> Outcome:
         )
     except ProgramFailed as error:
         return Outcome(error.problem, Verdict.INCONCLUSIVE)
+
     summary = f"{argv[0]} ended with exit code {completed.code}"
     if not completed.code:
         return Outcome(summary)
-    output = context.recorder.redactor.text(completed.stderr.strip() or completed.stdout.strip())[-300:]
+
+    output = context.recorder.redactor.text(completed.stderr.strip() or completed.stdout.strip())[
+        -300:
+    ]
     return Outcome(f"{summary}: {output}" if output else summary, Verdict.FAILED)
 
 
@@ -130,16 +164,25 @@ def manual(context: Context, step: Step, prompt: Manual, step_id: str) -> Outcom
     person = getattr(context.drill.spec.people, prompt.by) if prompt.by else ""
     question = Question(step=step_id, text=prompt.question, person=person, expect=prompt.expect)
     context.checkpoint.ask(question)
-    context.recorder.say(f"question {step_id}: {prompt.question} (k8sha drill answer TEXT --name NAME)")
+    context.recorder.say(
+        f"question {step_id}: {prompt.question} (k8sha drill answer TEXT --name NAME)"
+    )
     try:
         answer = context.wait(lambda: context.checkpoint.answer_to(question), step.timeout)
     finally:
         context.checkpoint.withdraw(question)
+
     if answer is None:
         return Outcome(f"no answer within {text_of(step.timeout)}", Verdict.INCONCLUSIVE)
-    fields = {"answer": answer.text, "answered_by": answer.name, "answered_at": context.recorder.wall()}
+
+    fields = {
+        "answer": answer.text,
+        "answered_by": answer.name,
+        "answered_at": context.recorder.wall(),
+    }
     if prompt.expect and answer.text.casefold() != prompt.expect.casefold():
         return Outcome(f"the answer is not {prompt.expect!r}", Verdict.FAILED, fields=fields)
+
     return Outcome("answered", fields=fields)
 
 
@@ -148,5 +191,8 @@ def notify(context: Context, step: Step, text: str, step_id: str) -> Outcome:
     failures = [delivery for delivery in deliveries if delivery.error]
     for delivery in failures:
         context.recorder.event("deviation", str(delivery), step=step_id)
-    summary = f"{len(deliveries) - len(failures)} of {len(deliveries)} receivers accepted the message"
+
+    summary = (
+        f"{len(deliveries) - len(failures)} of {len(deliveries)} receivers accepted the message"
+    )
     return Outcome(summary, Verdict.NOT_EVALUATED if failures else Verdict.PASSED)

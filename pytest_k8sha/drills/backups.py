@@ -43,13 +43,17 @@ class DatastoreBackup(Protocol):
         """Replaces the data of all members, including those that a fault has stopped."""
 
 
-DATASTORE_BACKUPS: ExtensionPoint[DatastoreBackup] = ExtensionPoint("StorageSystem.datastore_backups", DatastoreBackup)
+DATASTORE_BACKUPS: ExtensionPoint[DatastoreBackup] = ExtensionPoint(
+    "StorageSystem.datastore_backups", DatastoreBackup
+)
 
 
 def _datastore(name: str) -> DatastoreBackup:
     datastores = {datastore.name: datastore for datastore in DATASTORE_BACKUPS}
     if name not in datastores:
-        raise UsageError("no installed system backs up this datastore", value=name, allowed=datastores)
+        raise UsageError(
+            "no installed system backs up this datastore", value=name, allowed=datastores
+        )
     return datastores[name]
 
 
@@ -69,7 +73,10 @@ class _Backup:
         else:
             with self.content.path.open("rb") as file:
                 digest = file_digest(file, sha256)
-        started = {"backup started": self.period[0].isoformat(timespec="seconds")} if self.period else {}
+
+        started = (
+            {"backup started": self.period[0].isoformat(timespec="seconds")} if self.period else {}
+        )
         return {"backup": self.content.path.name, "sha256": digest.hexdigest(), **started}
 
 
@@ -82,7 +89,8 @@ class Backups:
         self._snapshots: dict[str, _Backup] = {}
 
     def snapshot(self, step: Step, snapshot: Snapshot) -> Outcome:
-        cluster, start = self._context.environment.cluster(step.cluster), self._context.recorder.wall()
+        cluster = self._context.environment.cluster(step.cluster)
+        start = self._context.recorder.wall()
         datastore = None if snapshot.of == "manifests" else _datastore(snapshot.of)
         if datastore:
             content, outcome = datastore.take(cluster)
@@ -91,16 +99,21 @@ class Backups:
         else:
             content = manifests.make(cluster, cluster.private / nonce("backup"))
             outcome = Outcome(f"{len(content.objects)} objects")
-        backup = self._snapshots[snapshot.name] = _Backup(content, (start, self._context.recorder.wall()), datastore)
+
+        backup = self._snapshots[snapshot.name] = _Backup(
+            content, (start, self._context.recorder.wall()), datastore
+        )
         return replace(outcome, details=backup.details)
 
     def restore(self, step: Step, source: Restore) -> Outcome:
         context = self._context
         cluster = context.environment.cluster(step.cluster)
-        backup, fault = self._read(cluster, source), Fault(step.name, clock.now(), clock.now())
+        backup = self._read(cluster, source)
+        fault = Fault(step.name, clock.now(), clock.now())
         if context.armed:
             context.monitor.faults.append(fault)
             context.fault = context.fault or fault
+
         if backup.datastore is None:
             outcome = _restore_manifests(cluster, backup.content, step.namespace)
         else:
@@ -108,9 +121,16 @@ class Backups:
                 if experiment.cluster is cluster and experiment.order.spec.members:
                     experiment.over()  # the restore replaces the lost members
             outcome = backup.datastore.restore(cluster, backup.content)
-        if context.armed and context.fault and context.monitor.writes is None and outcome.verdict is Verdict.PASSED:
+
+        if (
+            context.armed
+            and context.fault
+            and context.monitor.writes is None
+            and outcome.verdict is Verdict.PASSED
+        ):
             context.monitor.data_losses.append(self._age(backup, context.fault))
             context.recorder.event("data complete", outcome.summary)
+
         return replace(outcome, details=backup.details | outcome.details)
 
     def _read(self, cluster: Cluster, source: Restore) -> _Backup:
@@ -118,23 +138,33 @@ class Backups:
         if source.etcd:
             datastore = _datastore("etcd")
             return _Backup(datastore.read(cluster, folder / source.etcd), datastore=datastore)
+
         if source.manifests:
             backup = manifests.read(folder / source.manifests)
             if not backup.about:
                 return _Backup(backup)
             about = manifests.About.model_validate(backup.about)
-            return _Backup(backup, (about.started, about.completed + timedelta(seconds=1)))  # in whole seconds
+            # In whole seconds.
+            return _Backup(backup, (about.started, about.completed + timedelta(seconds=1)))
         if source.snapshot not in self._snapshots:
             raise Inconclusive("this run has not taken the snapshot", value=source.snapshot)
+
         return self._snapshots[source.snapshot]
 
     def _age(self, backup: _Backup, fault: Fault) -> tuple[Interval, str]:
         if backup.period is None:
             return UNKNOWN, "the backup does not say when it was taken"
-        start, end = (self._context.recorder.wall(moment) for moment in (fault.start, fault.end or fault.start))
-        age = Interval((start - backup.period[1]).total_seconds(), (end - backup.period[0]).total_seconds())
+
+        start, end = (
+            self._context.recorder.wall(moment)
+            for moment in (fault.start, fault.end or fault.start)
+        )
+        age = Interval(
+            (start - backup.period[1]).total_seconds(), (end - backup.period[0]).total_seconds()
+        )
         if age.hi < 0:
             return UNKNOWN, "the backup was taken after the fault"
+
         return age.at_least(0.0), "age of the backup at the fault"
 
 
@@ -142,21 +172,34 @@ def _restore_manifests(cluster: Cluster, backup: manifests.Backup, namespace: st
     objects = {
         key: obj
         for key, obj in backup.objects.items()
-        if namespace in {"", key.name if key.kind == "Namespace" else key.namespace} and not normalize.skipped(obj)
+        if namespace in {"", key.name if key.kind == "Namespace" else key.namespace}
+        and not normalize.skipped(obj)
     }
     if not objects:
-        return Outcome(f"the backup holds no object of {namespace or 'any namespace'}", Verdict.FAILED)
-    if cluster.guard.journal:  # the cluster outlives the drill, which removes the objects that carry its label
+        return Outcome(
+            f"the backup holds no object of {namespace or 'any namespace'}", Verdict.FAILED
+        )
+
+    # The cluster outlives the drill, which removes the objects that carry its label.
+    if cluster.guard.journal:
         existing, _ = manifests.inventory(cluster)
-        objects = {key: obj if key in existing else cluster.guard.stamp(obj) for key, obj in objects.items()}
+        objects = {
+            key: obj if key in existing else cluster.guard.stamp(obj)
+            for key, obj in objects.items()
+        }
+
     restored = restore_manifests(replace(backup, objects=objects), cluster)
     comparison = completeness.compare(objects, *manifests.inventory(cluster))
     comparison.doubt(restored.unanswered)
-    counts, classes = comparison.counts, completeness.Class
+    counts = comparison.counts
+    classes = completeness.Class
     summary = f"{counts[classes.EQUAL]} of {len(objects)} objects are restored and equal"
     details = {str(name): counts[name] for name in (classes.EQUAL, *completeness.FAILING)}
     for name in completeness.FAILING:
         for key, reason in comparison.of(name).items():
             verdict = Verdict.INCONCLUSIVE if name is classes.UNKNOWN else Verdict.FAILED
-            return Outcome(f"{summary}; {key} is {name}: {restored.refused.get(key, reason)}", verdict, details)
+            return Outcome(
+                f"{summary}; {key} is {name}: {restored.refused.get(key, reason)}", verdict, details
+            )
+
     return Outcome(summary, details=details)

@@ -72,7 +72,9 @@ class Checkpoint(BaseModel):
                 files.write(self.source, source, durable=True)
             files.write(self.folder / "checkpoint.json", self.model_dump_json(), durable=True)
         except OSError as error:
-            raise EnvironmentFailure(f"{self.folder} cannot be written: {error.strerror}") from error
+            raise EnvironmentFailure(
+                f"{self.folder} cannot be written: {error.strerror}"
+            ) from error
 
     def delete(self) -> None:
         (self.folder / "checkpoint.json").unlink(missing_ok=True)
@@ -102,12 +104,15 @@ class Checkpoint(BaseModel):
         if question.person and name.casefold().split() != question.person.casefold().split():
             problem = f"step {question.step} must be answered by another person"
             raise UsageError(problem, value=name, allowed=[question.person])
+
         answer = Answer(text=text.strip(), name=question.person or name.strip())
         files.write(self.folder / f"{question.step}.answer", answer.model_dump_json())
 
     def answer_to(self, question: Question) -> Answer | None:
         path = self.folder / f"{question.step}.answer"
-        return Answer.model_validate_json(path.read_bytes()) if path.exists() else None
+        if not path.exists():
+            return None
+        return Answer.model_validate_json(path.read_bytes())
 
 
 def _root() -> Path:

@@ -51,49 +51,82 @@ class ReadinessPoller(Poller):
 
     def __init__(self, probe: spec.Probe, environment: Environment) -> None:
         super().__init__("readiness")
-        self._probe, self._environment = probe, environment
+        self._probe = probe
+        self._environment = environment
         self.samples: list[Sample] = []
 
     def look(self) -> float:
-        sent, outcome, instance = clock.now(), Outcome.MISSED, ""
+        sent = clock.now()
+        outcome = Outcome.MISSED
+        instance = ""
         for name, cluster in self._environment.clusters.items():
             if self._probe.cluster in {"", name} and not instance:
-                with suppress(K8shaError):  # an API that does not answer says nothing about the pods
-                    outcome, instance = (Outcome.OK, name) if self._is_ready(cluster) else (Outcome.ERROR, "")
-        self.samples.append(Sample(len(self.samples), sent, sent, clock.now(), outcome, instance=instance))
+                # An API that does not answer says nothing about the pods.
+                with suppress(K8shaError):
+                    outcome, instance = (
+                        (Outcome.OK, name) if self._is_ready(cluster) else (Outcome.ERROR, "")
+                    )
+
+        self.samples.append(
+            Sample(len(self.samples), sent, sent, clock.now(), outcome, instance=instance)
+        )
         return max(0.0, sent + 1 / self._probe.rate - clock.now())
 
     def _is_ready(self, cluster: Cluster) -> bool:
         (kind, name), timeout = self._probe.ready.split("/"), self._probe.timeout
         namespace = f"v1/namespaces/{self._probe.namespace or 'default'}"
         try:
-            workload = cluster.client.request("GET", f"/apis/apps/{namespace}/{kind}s/{name}", timeout=timeout)["spec"]
+            workload = cluster.client.request(
+                "GET", f"/apis/apps/{namespace}/{kind}s/{name}", timeout=timeout
+            )["spec"]
         except ApiError as error:
             if error.status == 404:
                 return False
             raise
+
         labels = workload["selector"].get("matchLabels") or {}
         query = {"labelSelector": ",".join(f"{key}={value}" for key, value in labels.items())}
-        pods = cluster.client.request("GET", f"/api/{namespace}/pods", query=query, timeout=timeout)["items"]
-        pods = [pod for pod in pods if selectors.selects(workload["selector"], pod["metadata"].get("labels") or {})]
+        pods = cluster.client.request(
+            "GET", f"/api/{namespace}/pods", query=query, timeout=timeout
+        )["items"]
+        pods = [
+            pod
+            for pod in pods
+            if selectors.selects(workload["selector"], pod["metadata"].get("labels") or {})
+        ]
         stopped = self._environment.stopped_nodes
-        ready = [pod for pod in pods if is_serving(pod) and (cluster.name, pod["spec"].get("nodeName")) not in stopped]
+        ready = [
+            pod
+            for pod in pods
+            if is_serving(pod) and (cluster.name, pod["spec"].get("nodeName")) not in stopped
+        ]
         return len(ready) >= max(1, int(workload["replicas"]))
 
 
 def start_probe(probe: spec.Probe, environment: Environment, stack: ExitStack) -> Source:
     if probe.ready:
         poller = stack.enter_context(ReadinessPoller(probe, environment))
-        return Source(f"readiness of all replicas of {probe.ready}", poller.samples.copy, probe.timeout)
+        return Source(
+            f"readiness of all replicas of {probe.ready}", poller.samples.copy, probe.timeout
+        )
+
     if probe.api:
         target = apiread(environment.cluster(probe.cluster))
     elif probe.inside:
         from pytest_k8sha.faults.probes.pod_target import inside
 
-        target = inside(environment.cluster(probe.cluster), probe.url, expect=probe.expect, namespace=probe.namespace)
+        target = inside(
+            environment.cluster(probe.cluster),
+            probe.url,
+            expect=probe.expect,
+            namespace=probe.namespace,
+        )
     else:
         target = Target(probe.url, expect=probe.expect, fresh=True)
-    running = availability(target, rate=probe.rate, timeout=probe.timeout, journal=environment.folder.journal)
+
+    running = availability(
+        target, rate=probe.rate, timeout=probe.timeout, journal=environment.folder.journal
+    )
     return Source(f"requests to {target.name}", stack.enter_context(running).samples, probe.timeout)
 
 
@@ -113,7 +146,9 @@ class Writes:
         """Returns the writes that were lost since the last comparison. Raises `K8shaError` if the store cannot be
         read."""
         settled = {sample.k for sample in self.samples()} - self._lost
-        records = eventually(self.store.read, what="the writes are read back", accept=lambda _: True)
+        records = eventually(
+            self.store.read, what="the writes are read back", accept=lambda _: True
+        )
         loss = self.ledger.with_outcomes_of(settled).compare(records, inject=inject)
         self._lost.update(loss.lost)
         return loss
@@ -122,7 +157,11 @@ class Writes:
 def start_ledger(options: spec.Ledger, environment: Environment, stack: ExitStack) -> Writes:
     name, store = _store(options, environment, stack)
     ledger = Ledger.open(environment.folder.private / f"{nonce('ledger')}.jsonl")
-    threads = 1 if options.database or options.storage_class else min(64, int(options.rate * options.timeout) + 2)
+    threads = (
+        1
+        if options.database or options.storage_class
+        else min(64, int(options.rate * options.timeout) + 2)
+    )
     stack.enter_context(Measurement()).add_ledger(ledger, store, rate=options.rate, threads=threads)
     return Writes(f"writes to {name}", ledger, store)
 
@@ -131,22 +170,36 @@ def _store(options: spec.Ledger, environment: Environment, stack: ExitStack) -> 
     if options.api:
         cluster = environment.cluster(options.cluster)
         namespace = cluster.create_namespace("k8sha-drill")
-        return f"the API of {cluster.name}", ConfigMapStore(cluster.client, namespace, timeout=options.timeout)
+        return f"the API of {cluster.name}", ConfigMapStore(
+            cluster.client, namespace, timeout=options.timeout
+        )
+
     if options.store:
-        cluster, open_store = environment.cluster(options.cluster), ledger_stores.store_by_name(options.store).open
-        store = stack.enter_context(open_store(cluster, options.namespace or "default", options.timeout))
+        cluster = environment.cluster(options.cluster)
+        open_store = ledger_stores.store_by_name(options.store).open
+        store = stack.enter_context(
+            open_store(cluster, options.namespace or "default", options.timeout)
+        )
         return str(store), store
+
     if options.storage_class:
         from pytest_k8sha.faults.probes.volume_store import volume_store
 
         cluster = environment.cluster(options.cluster)
         where = cluster.create_namespace("k8sha-drill"), options.storage_class, options.node
         volume = stack.enter_context(volume_store(cluster, *where, options.timeout))
-        return f"a volume of {volume}, whose pod is deleted as soon as its node is not ready", volume
+        return (
+            f"a volume of {volume}, whose pod is deleted as soon as its node is not ready",
+            volume,
+        )
+
     if options.database:
-        shards = database_ledger.find(environment.databases(options.cluster, options.namespace or "default"), options)
+        shards = database_ledger.find(
+            environment.databases(options.cluster, options.namespace or "default"), options
+        )
         database = database_ledger.DatabaseStore([LeaderStore(shard, stack) for shard in shards])
         return str(database), database
+
     from pytest_k8sha.disaster_recovery.failover.scenarios.traffic import forget
 
     service = options.url or environment.failover.plan.service.url
@@ -154,5 +207,6 @@ def _store(options: spec.Ledger, environment: Environment, stack: ExitStack) -> 
     if environment.clusters and environment.drill.spec.failover != "example":
         cluster = next(iter(environment.clusters.values()))
         undo.begin(cluster, "the writes of the drill's ledger", way={"of": BOOK, "url": url})
+
     stack.callback(forget, url, 10.0)
     return Target(service).name, HttpStore(url, timeout=options.timeout)

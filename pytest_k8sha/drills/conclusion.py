@@ -10,7 +10,12 @@ from typing import TYPE_CHECKING, Literal
 
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.disaster_recovery.continuity.drill_record import DrillFinding as Finding
-from pytest_k8sha.disaster_recovery.continuity.drill_record import DrillResult, End, Objective, Status
+from pytest_k8sha.disaster_recovery.continuity.drill_record import (
+    DrillResult,
+    End,
+    Objective,
+    Status,
+)
 
 if TYPE_CHECKING:
     from pytest_k8sha.drills.context import Context
@@ -20,31 +25,47 @@ DUE_DAYS = {"high": 30, "medium": 60, "low": 90}
 
 def record_measurements(context: Context, *, complete: bool) -> None:
     """Records the timeline and the objectives. An incomplete drill can miss an objective, but cannot meet one."""
-    monitor, recorder = context.monitor, context.recorder
+    monitor = context.monitor
+    recorder = context.recorder
     has_alarm = any(step.event == "alarm" for _, step in context.drill.planned_steps())
     for fault, recovery in monitor.recoveries():
         failure = monitor.first_failure(fault.start)
-        if failure is None or failure > fault.start + recovery.hi + max(source.timeout for source in monitor.sources):
+        if failure is None or failure > fault.start + recovery.hi + max(
+            source.timeout for source in monitor.sources
+        ):
             continue
+
         if not has_alarm:
             has_alarm = True
             at = min(failure, fault.start + recovery.hi)
             recorder.event("alarm", "first failure that the drill itself measured", at=at)
+
         if recovery.bounded:
-            meanwhile = [later.name for later in monitor.faults if 0 < later.start - fault.start < recovery.lo]
+            meanwhile = [
+                later.name
+                for later in monitor.faults
+                if 0 < later.start - fault.start < recovery.lo
+            ]
             text = ", and after ".join([f"{recovery.rounded()} s after {fault.name}", *meanwhile])
             recorder.event("service back", text, at=fault.start + recovery.hi)
+
     for name, clause in context.drill.objectives.items():
         measurement = monitor.measure(clause)
-        value, verdict, method = measurement.value, measurement.verdict, measurement.method
+        value = measurement.value
+        verdict = measurement.verdict
+        method = measurement.method
         if verdict is Verdict.PASSED and not complete:
-            verdict, method = Verdict.INCONCLUSIVE, f"{method}; the drill did not run all its steps"
+            verdict = Verdict.INCONCLUSIVE
+            method = f"{method}; the drill did not run all its steps"
         elif verdict is Verdict.PASSED and monitor.unrecovered and name == "rpo":
-            verdict, method = Verdict.INCONCLUSIVE, f"{method}; read only after the drill had ended the fault"
+            verdict = Verdict.INCONCLUSIVE
+            method = f"{method}; read only after the drill had ended the fault"
+
         lo = value.rounded().lo if value and math.isfinite(value.lo) else None
         hi = value.rounded().hi if value and value.bounded else None
         fields = {"lo": lo, "hi": hi, "verdict": verdict, "method": method}
         recorder.write(context.drill.planned_objective(name).model_copy(update=fields))
+
     if monitor.sources:
         recorder.attach("samples.jsonl", "".join(_sample_lines(context)))
 
@@ -55,44 +76,78 @@ def _sample_lines(context: Context) -> Iterator[str]:
         for sample in source.samples():
             sent = context.recorder.wall(sample.sent or sample.scheduled).isoformat()
             seconds = round(sample.done - sample.sent, 6)
-            yield json.dumps({"source": name, "sent": sent, "seconds": seconds, "outcome": sample.outcome}) + "\n"
+            yield (
+                json.dumps(
+                    {"source": name, "sent": sent, "seconds": seconds, "outcome": sample.outcome}
+                )
+                + "\n"
+            )
 
 
 def describe(objective: Objective) -> str:
     name = objective.name.upper() if objective.name in {"rto", "rpo"} else objective.name
-    measured = f"measured {objective.measured} {objective.unit}" if objective.measured else "no value"
+    measured = (
+        f"measured {objective.measured} {objective.unit}" if objective.measured else "no value"
+    )
     return f"{name} {objective.relation} {objective.limit:g} {objective.unit}, {measured} ({objective.method})"
 
 
-def conclude(result: DrillResult, status: Status, reason: str = "", leftovers: Iterable[str] = ()) -> End:
+def conclude(
+    result: DrillResult, status: Status, reason: str = "", leftovers: Iterable[str] = ()
+) -> End:
     """Returns the drill's result. It passes if it completed and every step and objective passed. A failed setup or
     initial steady-state step makes it inconclusive. Rollbacks, notifications, the teardown, and an unknown standby
     class that the BIA does not declare do not affect the verdict."""
-    owner, findings = result.plan.people.owner or result.plan.people.operator, list[Finding]()
+    owner = result.plan.people.owner or result.plan.people.operator
+    findings = list[Finding]()
 
     def add(subject: str, text: str, severity: Literal["low", "medium", "high"]) -> None:
         due = result.started.date() + timedelta(days=DUE_DAYS[severity])
-        findings.append(Finding(subject=subject, text=text, severity=severity, owner=owner, due=due))
+        findings.append(
+            Finding(subject=subject, text=text, severity=severity, owner=owner, due=due)
+        )
 
-    steps = [step for step in result.steps.values() if step.phase != "rollback" and step.kind != "notify"]
-    steps = [step for step in steps if (step.kind, step.verdict) != ("standby", Verdict.NOT_EVALUATED)]
-    finished = status == "completed" and not reason and all(step.verdict is Verdict.PASSED for step in steps)
+    steps = [
+        step for step in result.steps.values() if step.phase != "rollback" and step.kind != "notify"
+    ]
+    steps = [
+        step for step in steps if (step.kind, step.verdict) != ("standby", Verdict.NOT_EVALUATED)
+    ]
+    finished = (
+        status == "completed"
+        and not reason
+        and all(step.verdict is Verdict.PASSED for step in steps)
+    )
     for name, objective in result.objectives.items():
         if objective.verdict is Verdict.FAILED:
             add(name, f"objective missed: {describe(objective)}", "high")
         elif objective.verdict is not Verdict.PASSED and finished:
             add(name, f"objective not verified: {describe(objective)}", "medium")
+
     for step in steps:
         if step.verdict in {Verdict.FAILED, Verdict.INCONCLUSIVE}:
             failed = step.verdict is Verdict.FAILED and step.phase != "before"
-            add(step.name, f"step {step.id} ({step.name}): {step.summary}", "high" if failed else "medium")
+            add(
+                step.name,
+                f"step {step.id} ({step.name}): {step.summary}",
+                "high" if failed else "medium",
+            )
+
     findings.sort(key=lambda finding: finding.severity != "high")
     if findings and findings[0].severity == "high":
         verdict = Verdict.FAILED
     else:
         verdict = Verdict.PASSED if finished and not findings else Verdict.INCONCLUSIVE
+
     reason = "; ".join(filter(None, [reason, *(finding.text for finding in findings[:1])]))
     for step in result.steps.values():
         if step.phase == "rollback" and step.verdict in {Verdict.FAILED, Verdict.INCONCLUSIVE}:
             add(step.name, f"step {step.id} ({step.name}): {step.summary}", "high")
-    return End(status=status, verdict=verdict, reason=reason, findings=tuple(findings), leftovers=tuple(leftovers))
+
+    return End(
+        status=status,
+        verdict=verdict,
+        reason=reason,
+        findings=tuple(findings),
+        leftovers=tuple(leftovers),
+    )

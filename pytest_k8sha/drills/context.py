@@ -45,10 +45,17 @@ class Context:
     """
 
     def __init__(
-        self, environment: Environment, recorder: Recorder, checkpoint: Checkpoint, interrupted: threading.Event
+        self,
+        environment: Environment,
+        recorder: Recorder,
+        checkpoint: Checkpoint,
+        interrupted: threading.Event,
     ) -> None:
-        self.drill, self.environment = environment.drill, environment
-        self.recorder, self.checkpoint, self.interrupted = recorder, checkpoint, interrupted
+        self.drill = environment.drill
+        self.environment = environment
+        self.recorder = recorder
+        self.checkpoint = checkpoint
+        self.interrupted = interrupted
         self.monitor = Monitor(self.drill.spec.objectives.stable)
         self.armed = self.rolling_back = False
         self.abort_reason = self.stop_reason = ""
@@ -63,11 +70,14 @@ class Context:
         """Raises `Aborted` when the drill must stop."""
         if self.rolling_back:
             return
+
         with self._lock:
             if not self.abort_reason and (reason := self._reason_to_abort()):
                 self.abort_reason = reason
                 self.recorder.event("abort", reason)
-        if reason := self.abort_reason or self.stop_reason:
+
+        reason = self.abort_reason or self.stop_reason
+        if reason:
             raise Aborted(reason)
 
     def _reason_to_abort(self) -> str:
@@ -87,7 +97,13 @@ class Context:
             return condition()
 
         try:
-            return eventually(attempt, what="the condition is read", timeout=timeout, interval=interval, growth=1.0)
+            return eventually(
+                attempt,
+                what="the condition is read",
+                timeout=timeout,
+                interval=interval,
+                growth=1.0,
+            )
         except WaitTimeout as error:
             if error.__cause__ is not None:
                 raise
@@ -96,12 +112,15 @@ class Context:
     def await_recovery(self, since: float, timeout: float, *, settled: bool = False) -> bool:
         """Waits for the service, and returns whether it is up. Gives up when the outage exceeds the RTO, after a grace
         period of a few seconds for a recent repair to take effect."""
-        recovered, grace = False, clock.now() + self.monitor.stable
+        recovered = False
+        grace = clock.now() + self.monitor.stable
 
         def is_decided() -> bool:
             nonlocal recovered
             recovered = self.monitor.is_up(since, settled=settled)
-            return recovered or (self.monitor.first_failure(grace) is not None and self.is_overdue())
+            return recovered or (
+                self.monitor.first_failure(grace) is not None and self.is_overdue()
+            )
 
         self.wait(is_decided, timeout, interval=0.2)
         return recovered
@@ -110,13 +129,15 @@ class Context:
         """Whether requests are still failing after the RTO has passed."""
         rto = self.drill.objectives.get("rto")
         return rto is not None and any(
-            recovery.lo > rto.limit and not recovery.bounded for _, recovery in self.monitor.recoveries()[-1:]
+            recovery.lo > rto.limit and not recovery.bounded
+            for _, recovery in self.monitor.recoveries()[-1:]
         )
 
     def notify(self, event: str, title: str, text: str) -> list[Delivery]:
         """Sends a notification. A failed delivery is reported, and does not affect the verdict."""
         if not self.drill.receivers:
             return []
+
         notification = Notification(event, f"Drill {self.drill.name}: {title}", text)
         deliveries = list(send(self.drill.receivers, notification, redactor=self.recorder.redactor))
         for delivery in deliveries:

@@ -25,8 +25,11 @@ def no_primary(database: Database, members: Mapping[str, Status | str]) -> Cause
     """Returns the cause if no member is a primary. ``members`` has the status of each, or why it is not known."""
     if any(isinstance(status, Status) and status.primary for status in members.values()):
         return None
+
     states = [
-        f"{member} is a replica" if isinstance(status, Status) else f"{member} could not be asked ({status[:150]})"
+        f"{member} is a replica"
+        if isinstance(status, Status)
+        else f"{member} could not be asked ({status[:150]})"
         for member, status in sorted(members.items())
     ]
     message = "; ".join(["no member reports that it is the primary", *states])
@@ -59,14 +62,18 @@ class DatabaseSearch:
         if result is None or (result.done.is_set() and clock.now() - result.ended > MAX_AGE):
             result = self._results[cluster] = Result()
             arguments = (cluster, namespaces, result)
-            threading.Thread(target=self._search, args=arguments, name="k8sha-databases", daemon=True).start()
+            threading.Thread(
+                target=self._search, args=arguments, name="k8sha-databases", daemon=True
+            ).start()
         if not result.done.wait(deadline.left):
             return Result(unread=["databases: their members have not responded yet"])
         return self._results.pop(cluster)
 
     def _search(self, cluster: str, namespaces: Sequence[str], result: Result) -> None:
         try:
-            for database in (d for name in namespaces for d in self._environment.databases(cluster, name)):
+            for database in (
+                d for name in namespaces for d in self._environment.databases(cluster, name)
+            ):
                 if isinstance(database, PodDatabase):
                     statuses, errors = database.statuses()
                     cause = no_primary(database, {**statuses, **errors})

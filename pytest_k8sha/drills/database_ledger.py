@@ -29,14 +29,22 @@ def find(databases: Sequence[Database], options: spec.Ledger) -> list[Database]:
     if options.name:
         selected = [database for database in databases if database.name == options.name]
     else:
-        selected = [d for d in databases if not (isinstance(d, PodDatabase) and d.exemption())] or list(databases)
+        selected = [
+            d for d in databases if not (isinstance(d, PodDatabase) and d.exemption())
+        ] or list(databases)
+
     count = len({_title(database) for database in selected})
     if count == 1:
         return selected
-    description = f"database named {options.name}" if options.name else f"{operators.engines()} cluster"
+
+    description = (
+        f"database named {options.name}" if options.name else f"{operators.engines()} cluster"
+    )
     problem = f"the ledger needs one {description} in {options.namespace or 'default'}, and there are {count}"
     remedy = "select one with `ledger.name`, or name it under `databases` in the restore plan of the drill's cluster"
-    raise Inconclusive(problem, allowed=sorted({database.name for database in databases}), remedy=remedy)
+    raise Inconclusive(
+        problem, allowed=sorted({database.name for database in databases}), remedy=remedy
+    )
 
 
 def _title(database: Database) -> str:
@@ -52,7 +60,8 @@ class LeaderStore:
     """
 
     def __init__(self, system: Database, stack: ExitStack) -> None:
-        self.database, self._table = as_database(system), nonce("k8sha").replace("-", "_")
+        self.database = as_database(system)
+        self._table = nonce("k8sha").replace("-", "_")
         stack.enter_context(self.database.temporary_tables([self._table]))
         stack.callback(self._await_election)
         self._connections: deque[tuple[str, Connection]] = deque()
@@ -60,8 +69,10 @@ class LeaderStore:
             connection = self.database.connect(member, self._table)
             stack.callback(connection.close)
             self._connections.append((member, connection))
+
         self._members: dict[str, Status | str] = {}
-        self._primary, self._has_writable_replica = "", False
+        self._primary = ""
+        self._has_writable_replica = False
         for member, connection in self._connections:
             self._may_write(member, connection)
 
@@ -76,11 +87,18 @@ class LeaderStore:
 
     def write(self, seq: int, payload: bytes) -> Outcome:
         for member, connection in self._connections.copy():
-            outcome = connection.write(seq, payload) if self._may_write(member, connection) else Outcome.FAIL
+            outcome = (
+                connection.write(seq, payload)
+                if self._may_write(member, connection)
+                else Outcome.FAIL
+            )
             self._primary = member if outcome is Outcome.OK else ""
-            if not isinstance(connection, TableConnection):  # only its responses to writes show its role
+            # Only its responses to writes show its role.
+            if not isinstance(connection, TableConnection):
                 is_known = outcome is not Outcome.INFO
-                self._members[member] = Status(outcome is Outcome.OK) if is_known else "it did not confirm a write"
+                self._members[member] = (
+                    Status(outcome is Outcome.OK) if is_known else "it did not confirm a write"
+                )
             if outcome is not Outcome.OK:
                 self._connections.rotate(-1)
             if outcome is not Outcome.FAIL:  # only a refused write may be sent again
@@ -88,13 +106,17 @@ class LeaderStore:
         return Outcome.FAIL
 
     def _may_write(self, member: str, connection: Connection) -> bool:
-        if not isinstance(connection, TableConnection) or (member == self._primary and not self._has_writable_replica):
+        if not isinstance(connection, TableConnection) or (
+            member == self._primary and not self._has_writable_replica
+        ):
             return True
+
         try:
             status = self._members[member] = connection.status()
         except K8shaError as error:
             self._members[member] = error.problem
             return False
+
         self._has_writable_replica |= bool(status.writable_replica)
         return status.primary
 
@@ -110,7 +132,9 @@ class DatabaseStore:
 
     def __str__(self) -> str:
         first = self.shards[0].database
-        return str(first) if len(self.shards) == 1 else f"the {len(self.shards)} shards of {_title(first)}"
+        if len(self.shards) == 1:
+            return str(first)
+        return f"the {len(self.shards)} shards of {_title(first)}"
 
     def write(self, seq: int, payload: bytes) -> Outcome:
         return self.shards[seq % len(self.shards)].write(seq, payload)

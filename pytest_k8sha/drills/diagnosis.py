@@ -37,24 +37,32 @@ _SERVICE_URL = re.compile(r"://[a-z0-9-]+\.([a-z0-9-]+)\.svc\b")
 
 def diagnose(context: Context) -> Diagnosis:
     """Returns the causes that are visible now, redacted. Only reads; what cannot be read is listed as ``unread``."""
-    search, time = _Search(context), context.recorder.wall()
+    search = _Search(context)
+    time = context.recorder.wall()
     causes = list(search.failover())
-    spec, drill = context.drill.spec, context.drill
-    probed_clusters = {drill.cluster_name(client.cluster) for client in (spec.probe, spec.ledger) if client}
+    spec = context.drill.spec
+    drill = context.drill
+    probed_clusters = {
+        drill.cluster_name(client.cluster) for client in (spec.probe, spec.ledger) if client
+    }
     for name, cluster in context.environment.clusters.items():
         if probed_clusters & {"", name}:
             label = {"cluster": name} if len(drill.clusters) > 1 else {}
             causes += [cause.model_copy(update=label) for cause in search.cluster(cluster)]
+
     if len(causes) > CAUSES:
         search.unread.append(f"{len(causes) - CAUSES} more causes were omitted")
 
     def clean(text: str) -> str:
-        text = one_line(search.masks.text(context.recorder.redactor.text(text)))  # a cut secret would not be recognized
+        # A cut secret would not be recognized.
+        text = one_line(search.masks.text(context.recorder.redactor.text(text)))
         return text if len(text) <= TEXT else f"{text[: TEXT - 1]}…"
 
     return Diagnosis(
         time=time,
-        causes=tuple(Cause(**{key: clean(text) for key, text in cause}) for cause in causes[:CAUSES]),
+        causes=tuple(
+            Cause(**{key: clean(text) for key, text in cause}) for cause in causes[:CAUSES]
+        ),
         searched=tuple(map(clean, search.searched)),
         unread=tuple(map(clean, search.unread)),
     )
@@ -62,7 +70,9 @@ def diagnose(context: Context) -> Diagnosis:
 
 class _Search:
     def __init__(self, context: Context) -> None:
-        self._context, self._environment, self._spec = context, context.environment, context.drill.spec
+        self._context = context
+        self._environment = context.environment
+        self._spec = context.drill.spec
         self.masks = Masks()
         self.searched: list[str] = []
         self.unread: list[str] = []
@@ -70,31 +80,49 @@ class _Search:
     def failover(self) -> Iterator[Cause]:
         if "failover" not in vars(self._environment):  # no step uses the mechanism
             return
-        failover, subject = self._environment.failover, "Failover mechanism"
+
+        failover = self._environment.failover
+        subject = "Failover mechanism"
         try:
             status = failover.mechanism.status()
         except K8shaError as error:
             self.unread.append(f"the status of the failover mechanism: {error.problem}")
             return
+
         self.searched.append("the failover mechanism")
-        if status.active in {experiment.cluster.name for experiment in self._context.experiments.copy()}:
+        if status.active in {
+            experiment.cluster.name for experiment in self._context.experiments.copy()
+        }:
             details = [
                 f"it did not fail over: {status.active} is still active despite the fault",
                 "" if status.ready else "no standby is ready",
                 "" if status.calm else "the cooldown of an earlier failover has not passed",
                 status.said,
             ]
-            remedy = "check its health checks and its standby, or add a switch step if a person decides"
-            yield Cause(reason="NoFailover", subject=subject, message="; ".join(filter(None, details)), remedy=remedy)
+            remedy = (
+                "check its health checks and its standby, or add a switch step if a person decides"
+            )
+            yield Cause(
+                reason="NoFailover",
+                subject=subject,
+                message="; ".join(filter(None, details)),
+                remedy=remedy,
+            )
         elif status.active != failover.first:
             message = f"it made {status.active} active, but requests still failed"
-            remedy = f"check the service on {status.active}, and how long clients cache the old address"
-            yield Cause(reason="FailoverIneffective", subject=subject, message=message, remedy=remedy)
+            remedy = (
+                f"check the service on {status.active}, and how long clients cache the old address"
+            )
+            yield Cause(
+                reason="FailoverIneffective", subject=subject, message=message, remedy=remedy
+            )
 
     def cluster(self, cluster: Cluster) -> list[Cause]:
         reader = Reader(cluster, clock.Deadline(BUDGET), self.masks)
         self.searched.append(f"the control plane of {cluster.name}")
-        stopped = {node for name, node in self._environment.stopped_nodes.copy() if name == cluster.name}
+        stopped = {
+            node for name, node in self._environment.stopped_nodes.copy() if name == cluster.name
+        }
         try:
             listed = reader.get("/api/v1/nodes", limit=OBJECTS)
             nodes = Nodes(listed["items"], stopped, complete=not listed["metadata"].get("continue"))
@@ -103,24 +131,36 @@ class _Search:
                 return [_of_control_plane(cluster, error)]
             reader.missing.append(f"nodes: {error}")
             nodes = Nodes([], stopped, complete=False)
+
         names = self._namespaces(reader)
-        causes = [cause for name in names[:NAMESPACES] for cause in self._namespace(reader, name, nodes)]
+        causes = [
+            cause for name in names[:NAMESPACES] for cause in self._namespace(reader, name, nodes)
+        ]
         causes = self._databases(reader, names[:NAMESPACES]) + causes
         if len(names) > NAMESPACES:
             reader.missing.append(f"{len(names) - NAMESPACES} more namespaces")
+
         self.unread += [f"{cluster.name}: {line}" for line in reader.missing]
         return causes
 
     def _databases(self, reader: Reader, namespaces: list[str]) -> list[Cause]:
         """A database ledger already knows what each member says. Without one, the members are asked."""
-        ledger, writes, name = self._spec.ledger, self._context.monitor.writes, reader.cluster.name
+        ledger = self._spec.ledger
+        writes = self._context.monitor.writes
+        name = reader.cluster.name
         if ledger and writes and isinstance(writes.store, DatabaseStore):
             if self._context.drill.cluster_name(ledger.cluster) != name:
                 return []
+
             self.searched.append(str(writes.store))
-            return [cause for shard in writes.store.shards if (cause := no_primary(shard.database, shard.members()))]
+            return [
+                cause
+                for shard in writes.store.shards
+                if (cause := no_primary(shard.database, shard.members()))
+            ]
         if reader.cluster.ceiling < Impact.DISRUPT or (self._spec.probe and self._spec.probe.ready):
             return []
+
         result = self._context.database_search.poll(name, namespaces, reader.clock)
         self.searched += result.searched
         reader.missing += result.unread
@@ -128,53 +168,105 @@ class _Search:
 
     def _namespaces(self, reader: Reader) -> list[str]:
         """Returns the namespaces that the service may run in, the most likely first."""
-        probe, ledger, drill = self._spec.probe, self._spec.ledger, self._context.drill
+        probe = self._spec.probe
+        ledger = self._spec.ledger
+        drill = self._context.drill
         if probe and probe.ready and not ledger:
             return [probe.namespace or "default"]
+
         clients = [client for client in (probe, ledger) if client and not client.api]
         if not clients:
             return []
-        names = [name for client in clients for name in (*_SERVICE_URL.findall(client.url), client.namespace)]
+
+        names = [
+            name
+            for client in clients
+            for name in (*_SERVICE_URL.findall(client.url), client.namespace)
+        ]
         names += [probe.namespace or "default"] if probe and probe.ready else []
-        names += [ledger.namespace or "default"] if ledger and (ledger.database or ledger.store) else []
+        names += (
+            [ledger.namespace or "default"] if ledger and (ledger.database or ledger.store) else []
+        )
         names += [step.namespace for _, step in walk(self._spec)]
-        names += [target.namespace for run in self._context.experiments.copy() for target in run.report.targets]
-        names += [obj["metadata"].get("namespace", "") for objects in drill.manifests.values() for obj in objects]
+        names += [
+            target.namespace
+            for run in self._context.experiments.copy()
+            for target in run.report.targets
+        ]
+        names += [
+            obj["metadata"].get("namespace", "")
+            for objects in drill.manifests.values()
+            for obj in objects
+        ]
         return list(dict.fromkeys(filter(None, names))) or self._with_pending_pods(reader)
 
     def _with_pending_pods(self, reader: Reader) -> list[str]:
         """For a drill that names no namespace: those with pods that were created during the drill and do not run."""
         try:
-            pods = reader.get("/api/v1/pods", fieldSelector="status.phase=Pending", limit=OBJECTS)["items"]
+            pods = reader.get("/api/v1/pods", fieldSelector="status.phase=Pending", limit=OBJECTS)[
+                "items"
+            ]
         except K8shaError as error:
             reader.missing.append(f"Pending pods: {error}")
             return []
+
         self.searched.append(f"the Pending pods of {reader.cluster.name}")
         started = f"{self._context.recorder.result.started:%Y-%m-%dT%H:%M:%SZ}"
-        return sorted({pod["metadata"]["namespace"] for pod in pods if pod["metadata"]["creationTimestamp"] >= started})
+        return sorted(
+            {
+                pod["metadata"]["namespace"]
+                for pod in pods
+                if pod["metadata"]["creationTimestamp"] >= started
+            }
+        )
 
     def _namespace(self, reader: Reader, name: str, nodes: Nodes) -> list[Cause]:
         def read(api: str, resource: str, **added: Any) -> list[Object] | None:
             items = reader.list(f"{resource} of {name}", f"{api}/namespaces/{name}/{resource}")
-            return None if items is None else [item | added for item in items]
+            if items is None:
+                return None
+            return [item | added for item in items]
 
-        if (pods := read("/api/v1", "pods")) is None:
+        pods = read("/api/v1", "pods")
+        if pods is None:
             return []
+
         self.masks.learn((), (), pods)
         self.searched.append(f"namespace {name} of {reader.cluster.name}")
-        kinds = {kind: read("/apis/apps/v1", f"{kind.lower()}s", kind=kind) for kind in ("Deployment", "StatefulSet")}
-        namespace = Namespace(name, pods, [workload for items in kinds.values() for workload in items or []])
-        if f"pods of {name}" not in reader.partly:  # otherwise a Service may have pods that were not read
+        kinds = {
+            kind: read("/apis/apps/v1", f"{kind.lower()}s", kind=kind)
+            for kind in ("Deployment", "StatefulSet")
+        }
+        namespace = Namespace(
+            name, pods, [workload for items in kinds.values() for workload in items or []]
+        )
+        # Otherwise a Service may have pods that were not read.
+        if f"pods of {name}" not in reader.partly:
             namespace.services = read("/api/v1", "services") or []
-        namespace.budgets = (read("/apis/policy/v1", "poddisruptionbudgets") or []) if nodes.cordoned else []
+
+        namespace.budgets = (
+            (read("/apis/policy/v1", "poddisruptionbudgets") or []) if nodes.cordoned else []
+        )
         namespace.events = read("/api/v1", "events") or []
-        probe, probed = self._spec.probe, None
+        probe = self._spec.probe
+        probed = None
         if probe and probe.ready and name == (probe.namespace or "default"):
             resource, workload = probe.ready.split("/")
             kind = next(kind for kind in kinds if kind.lower() == resource)
             probed = next((item for item in kinds[kind] or [] if name_of(item) == workload), None)
-            if not probed and kinds[kind] is not None and f"{resource}s of {name}" not in reader.partly:
-                return [Cause(reason="NotFound", subject=f"{kind} {name}/{workload}", message="it does not exist")]
+            if (
+                not probed
+                and kinds[kind] is not None
+                and f"{resource}s of {name}" not in reader.partly
+            ):
+                return [
+                    Cause(
+                        reason="NotFound",
+                        subject=f"{kind} {name}/{workload}",
+                        message="it does not exist",
+                    )
+                ]
+
         return workload_causes.find(namespace, nodes, None if self._spec.ledger else probed)
 
 
@@ -182,12 +274,21 @@ def _of_control_plane(cluster: Cluster, error: ApiError | TransportError) -> Cau
     """Returns why the API is unavailable. Only the provider of a cluster that k8sha created knows its members."""
     with suppress(K8shaError, OSError):
         running = len(cluster.faults.running("etcd"))
-        members = int(cluster.state.options.get("members") or cluster.capabilities.counts.get("members", 1))
+        members = int(
+            cluster.state.options.get("members") or cluster.capabilities.counts.get("members", 1)
+        )
         if running < quorum(members):
             message = f"it has no quorum: {running} of {members} members running, {quorum(members)} required"
             remedy = "start the lost members, or restore every member from a snapshot"
             return Cause(reason="QuorumLost", subject="etcd", message=message, remedy=remedy)
+
         if not cluster.faults.running("kube-apiserver"):
-            return Cause(reason="APIUnavailable", subject="Kubernetes API", message="no API server is running")
-    message, remedy = f"it is unavailable: {error}", "check the API servers, their load balancer and etcd"
+            return Cause(
+                reason="APIUnavailable",
+                subject="Kubernetes API",
+                message="no API server is running",
+            )
+
+    message = f"it is unavailable: {error}"
+    remedy = "check the API servers, their load balancer and etcd"
     return Cause(reason="APIUnavailable", subject="Kubernetes API", message=message, remedy=remedy)

@@ -19,7 +19,12 @@ if TYPE_CHECKING:
     from pytest_k8sha.faults.chaos.spec import ExperimentSpec
     from pytest_k8sha.faults.probes.objective import Clause
 
-_PHASES: dict[object, Any] = {"setup": "before", "steady_state": "before", "steps": "steps", "after": "after"}
+_PHASES: dict[object, Any] = {
+    "setup": "before",
+    "steady_state": "before",
+    "steps": "steps",
+    "after": "after",
+}
 
 
 @dataclass
@@ -55,13 +60,17 @@ class Drill:
     @property
     def fails_over(self) -> bool:
         """Whether a step uses the failover plan."""
-        return any(step.switch or isinstance(step.experiment, SiteLoss) for _, step in walk(self.spec))
+        return any(
+            step.switch or isinstance(step.experiment, SiteLoss) for _, step in walk(self.spec)
+        )
 
     @property
     def standby_step(self) -> drill_record.Step | None:
         """The step that a failover drill adds before the first of ``steps``."""
         step = drill_record.Step(id="standby", name="Observe the standby class", kind="standby")
-        return step if (self.fails_over or self.spec.standby) and self.spec.standby != "excluded" else None
+        if (self.fails_over or self.spec.standby) and self.spec.standby != "excluded":
+            return step
+        return None
 
     def cluster_name(self, name: str) -> str:
         """Returns ``name``, or the drill's only cluster if ``name`` is empty."""
@@ -86,17 +95,38 @@ class Drill:
 
     def planned_steps(self) -> list[tuple[Location, Step]]:
         """Returns the steps of a drill that passes, in order."""
-        steps = [(location, step) for location, step in walk(self.spec) if "rollback" not in location]
-        return steps + [(("after", *location[1:]), step) for location, step in steps if location[0] == "steady_state"]
+        steps = [
+            (location, step) for location, step in walk(self.spec) if "rollback" not in location
+        ]
+        return steps + [
+            (("after", *location[1:]), step)
+            for location, step in steps
+            if location[0] == "steady_state"
+        ]
 
     def plan(self) -> drill_record.Plan:
         spec = self.spec
-        copied = {"scenario", "rationale", "type", "scheduled", "service", "scope", "people", "impact", "verifies"}
-        excluded = [f"the {name.upper()} is not measured" for name, limit in spec.objectives if limit == "excluded"]
+        copied = {
+            "scenario",
+            "rationale",
+            "type",
+            "scheduled",
+            "service",
+            "scope",
+            "people",
+            "impact",
+            "verifies",
+        }
+        excluded = [
+            f"the {name.upper()} is not measured"
+            for name, limit in spec.objectives
+            if limit == "excluded"
+        ]
         excluded += ["the standby class is not observed"] if spec.standby == "excluded" else []
         steps = [self.planned_step(*step) for step in self.planned_steps()]
         if self.standby_step:
             steps.insert(sum(step.phase == "before" for step in steps), self.standby_step)
+
         return drill_record.Plan(
             **spec.model_dump(include={*copied, "next_date", "retention"}),
             name=self.name,
@@ -112,24 +142,39 @@ class Drill:
     def planned_objective(self, name: str) -> drill_record.Objective:
         clause = self.objectives[name]
         limit = round(clause.limit * 100, 9) if clause.unit == "%" else clause.limit
-        return drill_record.Objective(name=name, limit=limit, relation=clause.relation, unit=clause.unit)
+        return drill_record.Objective(
+            name=name, limit=limit, relation=clause.relation, unit=clause.unit
+        )
 
     def hold(self, location: Location, step: Step) -> float:
         """Returns the minimum duration of a step's fault."""
         order = self.experiments.get(location)
-        return order.spec.hold if order else float(getattr(step.experiment, "hold", 0.0))
+        if order:
+            return order.spec.hold
+        return float(getattr(step.experiment, "hold", 0.0))
 
     def duration(self, *, longest: bool) -> float:
         """Estimates the duration in seconds from the targets, waits and holds of the steps, or from their timeouts.
         Excludes cluster creation."""
 
         def seconds(location: Location, step: Step) -> float:
-            nested = [seconds((*location, "during", index), child) for index, child in enumerate(step.during)]
+            nested = [
+                seconds((*location, "during", index), child)
+                for index, child in enumerate(step.during)
+            ]
             if step.parallel:
-                return max(seconds((*location, "parallel", index), child) for index, child in enumerate(step.parallel))
+                return max(
+                    seconds((*location, "parallel", index), child)
+                    for index, child in enumerate(step.parallel)
+                )
             if isinstance(step.wait, float):
                 return step.wait
-            least = max(sum(nested), self.hold(location, step))
-            return least + step.timeout if longest else max(least, step.target or 0.0)
 
-        return sum(seconds(location, step) for location, step in self.planned_steps() if len(location) == 2)
+            least = max(sum(nested), self.hold(location, step))
+            if longest:
+                return least + step.timeout
+            return max(least, step.target or 0.0)
+
+        return sum(
+            seconds(location, step) for location, step in self.planned_steps() if len(location) == 2
+        )

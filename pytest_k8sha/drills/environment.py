@@ -39,12 +39,15 @@ class Environment:
     """The clusters of a drill. ``stopped_nodes`` are the (cluster, node) pairs that an experiment has stopped."""
 
     def __init__(self, drill: Drill, folder: RunFolder, progress: Progress) -> None:
-        self.drill, self.folder, self._progress = drill, folder, progress
+        self.drill = drill
+        self.folder = folder
+        self._progress = progress
         self.clusters: dict[str, Cluster] = {}
         self.stopped_nodes: set[tuple[str, str]] = set()
         self.failover_plan = drill.failover
         self.mutexes: dict[str, threading.Lock] = defaultdict(threading.Lock)
-        self._settings, self._registry = Settings.from_environment(), Registry()
+        self._settings = Settings.from_environment()
+        self._registry = Registry()
         self._provisioner = ClusterProvisioner(self._settings, self._registry, progress)
         self._example = ExitStack()
         self._locks: dict[str, ClusterLock] = {}
@@ -59,7 +62,9 @@ class Environment:
         from pytest_k8sha.disaster_recovery.databases import operators
 
         path = self.drill.clusters[self.drill.cluster_name(cluster)].restore
-        return operators.discover(self.cluster(cluster), [namespace], plan.load(path).databases if path else ())
+        return operators.discover(
+            self.cluster(cluster), [namespace], plan.load(path).databases if path else ()
+        )
 
     def fleet_spec(self, name: str = "") -> FleetSpec:
         """Returns the spec of all clusters, or of the named one, with the drill's ceilings. Omits the images and
@@ -80,18 +85,27 @@ class Environment:
     def connect(self) -> None:
         fleet = Fleet.open(self.folder, self._registry)
         if fleet.broken:
-            raise EnvironmentFailure("; ".join(f"cluster {name}: {problem}" for name, problem in fleet.broken.items()))
+            raise EnvironmentFailure(
+                "; ".join(f"cluster {name}: {problem}" for name, problem in fleet.broken.items())
+            )
         self.clusters = dict(fleet)
 
     def facts(self) -> Iterator[dict[str, Any]]:
         """Yields the ``cluster`` lines of the record. Reading them verifies the identity of each cluster."""
         for name, cluster in self.clusters.items():
-            capabilities, state = cluster.capabilities, cluster.state
+            capabilities = cluster.capabilities
+            state = cluster.state
             counts = {key: capabilities.counts.get(key, 0) for key in ("members", "nodes")}
             # An API server that has just started is not in default/kubernetes yet.
             counts["members"] = state.options.get("members", counts["members"])
             identity = {"name": name, "version": capabilities.version, "uid": capabilities.uid}
-            yield {**identity, **counts, "provider": state.provider, "made": state.made, "ceiling": cluster.ceiling}
+            yield {
+                **identity,
+                **counts,
+                "provider": state.provider,
+                "made": state.made,
+                "ceiling": cluster.ceiling,
+            }
 
     def populate(self) -> None:
         """Loads the images and manifests of each cluster, and starts the example service where the drill names it."""
@@ -103,6 +117,7 @@ class Environment:
                 from pytest_k8sha.rules.tenancy.network.probe_pods import image_of
 
                 cluster.apply(manifests.load(order.apply, {"image": image_of(cluster)}))
+
         if self.drill.spec.failover == "example":
             from pytest_k8sha.disaster_recovery.failover.mechanisms.factory import example_service
 
@@ -116,11 +131,14 @@ class Environment:
 
         if self.failover_plan is None:
             raise EnvironmentFailure("the example service is not running")
+
         clusters = self.clusters
-        if self.drill.spec.failover == "example":  # it exits with this process, so there is nothing to undo
+        # It exits with this process, so there is nothing to undo.
+        if self.drill.spec.failover == "example":
             clusters = {name: copy.copy(cluster) for name, cluster in clusters.items()}
             for cluster in clusters.values():
                 cluster.journal = None
+
         return DrillEnvironment.open(clusters, self.failover_plan, self.folder.private)
 
     def journal_failback(self) -> None:
@@ -128,9 +146,13 @@ class Environment:
         `EnvironmentFailure` if another member is active: an operator moved the service, and the drill must not undo
         that."""
         failover = self.failover
-        if (active := failover.mechanism.status().active) != failover.first:
+        active = failover.mechanism.status().active
+        if active != failover.first:
             remedy = commands.command("k8sha failover failback {}", failover.path)
-            raise EnvironmentFailure(f"{active} is active, but a drill must start from {failover.first}", remedy=remedy)
+            raise EnvironmentFailure(
+                f"{active} is active, but a drill must start from {failover.first}", remedy=remedy
+            )
+
         failover.fit(calm=True)
         patch = failover.plan.mechanism.object
         handler = {"of": PATCH if patch else HOME, "plan": str(failover.path)}
@@ -145,6 +167,7 @@ class Environment:
             if not self._holders[name]:
                 self._locks[name] = ClusterLock(cluster, self.drill.name, LOCK_SECONDS).__enter__()
             self._holders[name] += 1
+
         try:
             yield self._locks[name]
         finally:
@@ -157,14 +180,19 @@ class Environment:
         """Undoes the faults and deletes the objects in the journal. Returns the leftovers."""
         try:
             self._example.close()
-            return sweep(self.folder.path, self._settings, self._registry, self._progress, ways=WAYS).remains
+            return sweep(
+                self.folder.path, self._settings, self._registry, self._progress, ways=WAYS
+            ).remains
         except (K8shaError, OSError) as error:
             return [str(error)]
 
     def teardown(self) -> list[str]:
         """Deletes everything that the drill created. Returns the leftovers."""
         remains = self.sweep()
-        remains += [f"cluster {item.cluster}: {item.problem}" for item in self._provisioner.dismiss(self.folder)]
+        remains += [
+            f"cluster {item.cluster}: {item.problem}"
+            for item in self._provisioner.dismiss(self.folder)
+        ]
         try:
             self.folder.close(clean=not remains)
         except (K8shaError, OSError) as error:

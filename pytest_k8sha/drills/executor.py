@@ -28,7 +28,8 @@ class Executor:
     """Runs the steps of a drill. ``done`` holds the ids of the steps that a resumed drill skips."""
 
     def __init__(self, context: Context, done: Collection[str] = ()) -> None:
-        self._context, self._done = context, done
+        self._context = context
+        self._done = done
         self._backups = Backups(context)
         self._lock = threading.Lock()
 
@@ -38,25 +39,31 @@ class Executor:
 
     def roll_back(self) -> None:
         """Runs the rollback of each started step, the latest first. A failure stops only the rest of that rollback."""
-        context, checkpoint = self._context, self._context.checkpoint
+        context = self._context
+        checkpoint = self._context.checkpoint
         context.rolling_back = True
         steps = {step_id(location): (location, step) for location, step in walk(context.drill.spec)}
         while checkpoint.rollbacks:
             location, step = steps[checkpoint.rollbacks[-1]]
             if not self.sequence((*location, "rollback"), step.rollback):
-                context.leftovers.append(f"the rollback of step {step_id(location)} ({step.name}) did not pass")
+                context.leftovers.append(
+                    f"the rollback of step {step_id(location)} ({step.name}) did not pass"
+                )
+
             checkpoint.rollbacks.pop()
             with suppress(EnvironmentFailure):  # a full disk must not stop the next rollback
                 checkpoint.save()
 
     def observe_standby(self) -> None:
         """The drill continues whatever the result, so that it still measures the failover."""
-        if entry := self._context.drill.standby_step:
+        entry = self._context.drill.standby_step
+        if entry:
             self._record(entry, partial(standby.observe, self._context))
 
     def _record(self, entry: RecordedStep, action: Callable[[], Outcome]) -> tuple[Outcome, float]:
         """Returns the outcome of the action, and its duration."""
-        recorder, timer = self._context.recorder, clock.Deadline(0)
+        recorder = self._context.recorder
+        timer = clock.Deadline(0)
         entry = entry.model_copy(update={"started": recorder.wall()})
         recorder.write(entry)
         recorder.say(f"step {entry.id}: {entry.name}")
@@ -67,27 +74,40 @@ class Executor:
         except Exception as error:  # noqa: BLE001 - whatever it is, the drill is rolled back and the record says why
             notes = getattr(error, "__notes__", [])
             outcome = Outcome("; ".join([Judge().conclude(error)[1], *notes]), Verdict.INCONCLUSIVE)
+
         duration = round(timer.spent, 3)
-        fields = {"verdict": outcome.verdict, "summary": outcome.summary, "details": outcome.details, **outcome.fields}
+        fields = {
+            "verdict": outcome.verdict,
+            "summary": outcome.summary,
+            "details": outcome.details,
+            **outcome.fields,
+        }
         recorder.write(entry.model_copy(update={"duration": duration, **fields}))
-        recorder.say(f"step {entry.id}: {outcome.verdict} after {duration:.1f} s: {outcome.summary}")
+        recorder.say(
+            f"step {entry.id}: {outcome.verdict} after {duration:.1f} s: {outcome.summary}"
+        )
         return outcome, duration
 
     def _step(self, location: Location, step: Step) -> bool:
-        context, recorder = self._context, self._context.recorder
-        entry, started = context.drill.planned_step(location, step), clock.now()
+        context = self._context
+        recorder = self._context.recorder
+        entry = context.drill.planned_step(location, step)
+        started = clock.now()
         if entry.id in self._done:
             return True
+
         outcome, duration = self._record(entry, partial(self._perform, location, step))
         if step.target is not None and duration > step.target:
             text = f"'{step.name}' took {duration:.1f} s, planned {step.target:g} s"
             recorder.event("deviation", text, step=entry.id)
+
         if outcome.verdict is Verdict.PASSED and step.event in {"alarm", "decision"}:
             # A restore or switch follows its decision, so the event is at its start. Otherwise it is at the end.
             at = started if step.restore or step.switch else None
             recorder.event(step.event or "alarm", step.name, step=entry.id, at=at)
         if outcome.verdict is Verdict.PASSED or (step.notify and not context.abort_reason):
             return True
+
         context.stop_reason = context.stop_reason or f"step {entry.id} did not pass"
         return False
 
@@ -98,11 +118,15 @@ class Executor:
             with self._lock:
                 context.checkpoint.rollbacks.append(step_id(location))
                 context.checkpoint.save()
+
         if step.experiment:
             during = partial(self.sequence, (*location, "during"), step.during)
             return faults.ExperimentStep(context, step, location).run(during)
+
         if step.event == "fault":
-            return faults.external_fault(context, step, location, partial(self._action, location, step))
+            return faults.external_fault(
+                context, step, location, partial(self._action, location, step)
+            )
         return self._action(location, step)
 
     def _action(self, location: Location, step: Step) -> Outcome:
@@ -134,9 +158,14 @@ class Executor:
     def _parallel(self, location: Location, steps: list[Step]) -> Outcome:
         with ThreadPoolExecutor(len(steps)) as pool:
             try:
-                passed = sum(pool.map(self._step, [(*location, "parallel", i) for i in range(len(steps))], steps))
+                passed = sum(
+                    pool.map(
+                        self._step, [(*location, "parallel", i) for i in range(len(steps))], steps
+                    )
+                )
             except BaseException:
                 self._context.interrupted.set()  # the pool waits for its steps
                 raise
+
         verdict = Verdict.PASSED if passed == len(steps) else Verdict.NOT_EVALUATED
         return Outcome(f"{passed} of {len(steps)} steps passed", verdict)

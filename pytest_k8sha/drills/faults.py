@@ -28,7 +28,9 @@ class ExperimentStep:
     cleanup as the recovery."""
 
     def __init__(self, context: Context, step: Step, location: Location) -> None:
-        self._context, self._step, self._location = context, step, location
+        self._context = context
+        self._step = step
+        self._location = location
         self._cluster = context.environment.cluster(step.cluster)
         self._fault = Fault(step.name, 0.0)
         self._removal = Fault(f"the end of '{step.name}'", 0.0)
@@ -45,10 +47,13 @@ class ExperimentStep:
     def _run(self, during: Callable[[], bool]) -> Outcome:
         context = self._context
         with ExitStack() as stack:
-            self._experiment = self._build(stack.enter_context(context.environment.lock(self._cluster)))
+            self._experiment = self._build(
+                stack.enter_context(context.environment.lock(self._cluster))
+            )
             # One injection at a time, so that each preflight sees what parallel steps have broken.
             with context.environment.mutexes[self._cluster.name]:
                 stack.enter_context(self._experiment.running())
+
             context.experiments.append(self._experiment)
             stack.callback(context.experiments.remove, self._experiment)
             hold = clock.Deadline(context.drill.hold(self._location, self._step))
@@ -57,6 +62,7 @@ class ExperimentStep:
                 self._await_recovery(hold.started)
             else:
                 self._experiment.over()
+
         report = self._experiment.report
         return Outcome(report.effect, details=report.as_dict())
 
@@ -65,45 +71,68 @@ class ExperimentStep:
             from pytest_k8sha.disaster_recovery.failover.scenarios import cluster_faults
 
             part = getattr(cluster_faults, self._step.experiment.lose.upper())
-            loss: Experiment = self._context.environment.failover.experiment(self._cluster.name, part)
-            order, engine = loss.order, loss.engine
+            loss: Experiment = self._context.environment.failover.experiment(
+                self._cluster.name, part
+            )
+            order = loss.order
+            engine = loss.engine
         else:
             order = self._context.drill.experiments[self._location]
             engine = engine_for(self._cluster, order)
-        return Experiment(self._cluster, order, engine, hand=self._check, tell=self._on_phase, within=lock)
+
+        return Experiment(
+            self._cluster, order, engine, hand=self._check, tell=self._on_phase, within=lock
+        )
 
     def _check(self) -> Observation:
         self._context.check()
         return Observation(holds=False, seen="the drill is still running")
 
     def _await_recovery(self, since: float) -> None:
-        context, deadline = self._context, clock.Deadline(self._step.timeout)
+        context = self._context
+        deadline = clock.Deadline(self._step.timeout)
         if not context.drill.objectives.keys() & {"rto", "rpo"}:
             return
         if isinstance(self._step.experiment, SiteLoss) and self._step.experiment.lose != "servers":
             # The lost member may serve until its lease ends; that is not a failover.
             status = context.environment.failover.mechanism.status
             if not context.wait(
-                lambda: status().active != self._cluster.name or context.is_overdue(), deadline.left, 0.5
+                lambda: status().active != self._cluster.name or context.is_overdue(),
+                deadline.left,
+                0.5,
             ):
                 return
+
         self._recovered = context.await_recovery(since, deadline.left, settled=True)
         if self._recovered and (comparison := context.monitor.compare_writes(self._fault)):
             context.recorder.event("data complete", comparison, step=step_id(self._location))
 
     def _on_phase(self, phase: Phase) -> None:
-        context, experiment, now = self._context, self._experiment, clock.now()
-        order, report, identifier = experiment.order, experiment.report, step_id(self._location)
+        context = self._context
+        experiment = self._experiment
+        now = clock.now()
+        order = experiment.order
+        report = experiment.report
+        identifier = step_id(self._location)
         plan = Plan(order, report.targets)
-        nodes = {(self._cluster.name, t.name) for t in plan.targets if order.spec.nodes and order.spec.action == "stop"}
+        nodes = {
+            (self._cluster.name, t.name)
+            for t in plan.targets
+            if order.spec.nodes and order.spec.action == "stop"
+        }
         if phase.name in {"inject", "prove"} and phase.ok is False:
-            context.recorder.event("deviation", f"the fault was not proved: {phase.said}", step=identifier)
+            context.recorder.event(
+                "deviation", f"the fault was not proved: {phase.said}", step=identifier
+            )
+
         match phase.name, phase.ended is not None:
             case "inject", False:
                 self._fault.start, context.fault = now, self._fault
                 context.monitor.faults.append(self._fault)
                 context.environment.stopped_nodes |= nodes
-                context.recorder.event("fault", f"{order.title}: {plan.names}", step=identifier, at=now)
+                context.recorder.event(
+                    "fault", f"{order.title}: {plan.names}", step=identifier, at=now
+                )
             case "inject", True:
                 self._fault.end = now
             case "recover", False if experiment.engine.lasts(plan):
@@ -118,17 +147,23 @@ class ExperimentStep:
                     context.recorder.event("fault removed", order.title, step=identifier)
 
 
-def external_fault(context: Context, step: Step, location: Location, action: Callable[[], Outcome]) -> Outcome:
+def external_fault(
+    context: Context, step: Step, location: Location, action: Callable[[], Outcome]
+) -> Outcome:
     """A step with ``event: fault``. Only a failed request proves that it had an effect."""
     fault = context.fault = Fault(step.name, clock.now())
     context.monitor.faults.append(fault)
     context.recorder.event("fault", step.name, step=step_id(location), at=fault.start)
     outcome = action()
-    fault.end, within = clock.now(), min(step.timeout, PROVE_WITHIN)
+    fault.end = clock.now()
+    within = min(step.timeout, PROVE_WITHIN)
     if outcome.verdict is not Verdict.PASSED:
         return outcome
-    if failure := context.wait(lambda: context.monitor.first_failure(fault.start), within):
+
+    failure = context.wait(lambda: context.monitor.first_failure(fault.start), within)
+    if failure:
         fault.end = min(fault.end, failure)
         return replace(outcome, summary=f"{outcome.summary}; requests fail")
+
     summary = f"the fault had no measured effect: no request failed within {within:g} s"
     return replace(outcome, summary=summary, verdict=Verdict.INCONCLUSIVE)

@@ -47,7 +47,8 @@ def load(
     expected = "one mapping is expected; `k8sha drill new` writes an example"
     document = single_mapping(parse_file(copy_of_file or path, problems), path, problems, expected)
     document = replace(document, default_line=1)
-    data, lines = document.data, document.lines
+    data = document.data
+    lines = document.lines
     spec, errors = validate(lambda: DrillSpec.model_validate(data), lines, describe=_message)
     document.report_all(errors)
     invalid: set[object] = {field[0] for field, _ in errors}
@@ -59,15 +60,21 @@ def load(
             drill.clusters, drill.failover = fleet.clusters, fleet.failover
         elif spec.clusters:
             inline = {"clusters": data["clusters"]}
-            drill.clusters = fleet_spec.from_document(drill.path, inline, lines, Registry(), Models()).clusters
+            drill.clusters = fleet_spec.from_document(
+                drill.path, inline, lines, Registry(), Models()
+            ).clusters
     except FileProblems as error:
         problems += error.problems
         invalid.add("clusters")
+
     if "clusters" not in invalid:
         _override(drill, overrides or {})
+
     Validation(drill, document.report, problems, invalid).run()
     if problems and strict:
-        raise FileProblems(sorted(dict.fromkeys(problems), key=lambda problem: (problem.path, problem.line)))
+        raise FileProblems(
+            sorted(dict.fromkeys(problems), key=lambda problem: (problem.path, problem.line))
+        )
     return drill
 
 
@@ -75,9 +82,13 @@ def _override(drill: Drill, overrides: Mapping[str, fleet_spec.ClusterOrder]) ->
     """Keeps the manifests that the file applies to a cluster, unless the override has its own."""
     for name, order in overrides.items():
         if name not in drill.clusters:
-            raise UsageError(f"the drill {drill.name} has no such cluster", value=name, allowed=drill.clusters)
+            raise UsageError(
+                f"the drill {drill.name} has no such cluster", value=name, allowed=drill.clusters
+            )
         keys = {"apply", "tenants", "restore"} - order.model_fields_set
-        drill.clusters[name] = order.model_copy(update={key: getattr(drill.clusters[name], key) for key in keys})
+        drill.clusters[name] = order.model_copy(
+            update={key: getattr(drill.clusters[name], key) for key in keys}
+        )
 
 
 def _valid_part(data: dict[str, Any]) -> DrillSpec:
@@ -88,15 +99,22 @@ def _valid_part(data: dict[str, Any]) -> DrillSpec:
             return DrillSpec.model_validate(copy.deepcopy(_REQUIRED) | data)
         except ValidationError as error:
             location = error.errors()[0]["loc"]
+
         ends = [
-            i + 1 for i, part in enumerate(location) if i and isinstance(part, int) and location[i - 1] in STEP_LISTS
+            i + 1
+            for i, part in enumerate(location)
+            if i and isinstance(part, int) and location[i - 1] in STEP_LISTS
         ]
         if ends:
             *parents, index = location[: ends[-1]]
             steps: Any = reduce(getitem, parents, data)  # type: ignore[arg-type]
             steps[index] = dict(_STEP)
         else:
-            data = {key: value for key, value in data.items() if key in DrillSpec.model_fields and key != location[0]}
+            data = {
+                key: value
+                for key, value in data.items()
+                if key in DrillSpec.model_fields and key != location[0]
+            }
 
 
 def _message(mistake: Mapping[str, Any]) -> str:
@@ -104,8 +122,16 @@ def _message(mistake: Mapping[str, Any]) -> str:
     match mistake["type"]:
         case "extra_forbidden":
             members = [*vars(drill_spec).values(), *vars(experiment_spec).values()]
-            models = [model for model in members if isinstance(model, type(BaseModel)) and model is not BaseModel]
-            keys = {field.alias or name for model in models for name, field in model.model_fields.items()}
+            models = [
+                model
+                for model in members
+                if isinstance(model, type(BaseModel)) and model is not BaseModel
+            ]
+            keys = {
+                field.alias or name
+                for model in models
+                for name, field in model.model_fields.items()
+            }
             key = str(mistake["loc"][-1])
             near = [] if key in keys else get_close_matches(key, keys, n=1)
             return f"unknown key; {f'did you mean {near[0]!r}? ' if near else ''}`k8sha schema drill` lists the keys"
@@ -115,4 +141,7 @@ def _message(mistake: Mapping[str, Any]) -> str:
             return str(mistake["msg"]).removeprefix("Value error, ")
         case "model_type":
             return f"a mapping is expected, not {value!r}; `k8sha schema drill` lists its keys"
-    return f"{mistake['msg']} (given: {value!r})" if isinstance(value, (str, int, float)) else str(mistake["msg"])
+
+    if isinstance(value, (str, int, float)):
+        return f"{mistake['msg']} (given: {value!r})"
+    return str(mistake["msg"])

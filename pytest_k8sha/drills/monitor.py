@@ -59,7 +59,8 @@ class Monitor:
             if _streak(samples, since) < max(least, self.stable if settled else 0.0):
                 return False
             if since and not (
-                self._is_stable(samples) and Outage(samples).recovery_of(Fault("", since, since)).bounded
+                self._is_stable(samples)
+                and Outage(samples).recovery_of(Fault("", since, since)).bounded
             ):
                 return False
         return True
@@ -68,13 +69,21 @@ class Monitor:
         return not any(map(_failed, samples)) or _streak(samples) >= self.stable
 
     def first_failure(self, since: float) -> float | None:
-        failures = (s.done for source in self.sources for s in source.samples() if _failed(s) and s.done >= since)
+        failures = (
+            s.done
+            for source in self.sources
+            for s in source.samples()
+            if _failed(s) and s.done >= since
+        )
         return min(failures, default=None)
 
     def state(self) -> str:
         """Returns the last sample of each source."""
         last = ((source.name, source.samples()[-1:]) for source in self.sources)
-        return "; ".join(f"{name}: {samples[0].outcome if samples else 'no answer yet'}" for name, samples in last)
+        return "; ".join(
+            f"{name}: {samples[0].outcome if samples else 'no answer yet'}"
+            for name, samples in last
+        )
 
     def abort_reason(self, abort: Abort) -> str:
         """Returns why the drill must abort: a condition is met or has no data. Empty otherwise."""
@@ -83,9 +92,14 @@ class Monitor:
             silence = clock.now() - max((s.done or s.scheduled for s in samples), default=0.0)
             if silence > 2 * source.timeout + LATE + max(clause.over for clause in abort.clauses):
                 return f"no data for the abort condition: no sample of the {source.name} for {silence:.0f} s"
+
             for observation in (clause.look(samples) for clause in abort.clauses):
                 if observation.holds is not False:
-                    cause = "the abort condition holds" if observation.holds else "no data for the abort condition"
+                    cause = (
+                        "the abort condition holds"
+                        if observation.holds
+                        else "no data for the abort condition"
+                    )
                     return f"{cause}: {observation.seen}"
         return ""
 
@@ -97,36 +111,58 @@ class Monitor:
         faults = ordered[:1] + [
             fault
             for fault in ordered[1:]
-            if all(self._is_stable([s for s in samples if s.sent < fault.start]) for samples in series)
+            if all(
+                self._is_stable([s for s in samples if s.sent < fault.start]) for samples in series
+            )
         ]
-        return [(fault, worst(Outage(samples, faults).recovery_of(fault) for samples in series)) for fault in faults]
+        return [
+            (fault, worst(Outage(samples, faults).recovery_of(fault) for samples in series))
+            for fault in faults
+        ]
 
     def compare_writes(self, fault: Fault) -> str:
         """Records the data loss since the last call, and returns its description. Empty if the data cannot be read."""
         if self.writes is None:
             return ""
+
         inject = span(fault)
         try:
             loss = self.writes.compare(inject)
         except K8shaError as error:
-            self.data_losses.append((UNKNOWN, f"the {self.writes.name} could not be read back: {error}"))
+            self.data_losses.append(
+                (UNKNOWN, f"the {self.writes.name} could not be read back: {error}")
+            )
             return ""
+
         self.altered |= loss.altered
         text = f"{self.writes.name}, {loss}"
         rpo = loss.rpo(inject)
         # One lost write misses an RPO of 0, however close to the fault it was acknowledged.
         self.data_losses.append((rpo.at_least(0.001) if loss.lost else rpo, text))
-        return f"up to the recovery point; {text}" if loss.lost else text
+        if not loss.lost:
+            return text
+
+        return f"up to the recovery point; {text}"
 
     def measure(self, clause: Clause) -> ObjectiveResult:
         if clause.figure == "rpo" and self.data_losses:
             value = worst(interval for interval, _ in self.data_losses)
             method = (
-                self.data_losses[-1][1] if self.altered else max(self.data_losses[::-1], key=lambda loss: loss[0].hi)[1]
+                self.data_losses[-1][1]
+                if self.altered
+                else max(self.data_losses[::-1], key=lambda loss: loss[0].hi)[1]
             )
-            return ObjectiveResult(value, Verdict.FAILED if self.altered else clause.judge(value), method)
+            return ObjectiveResult(
+                value, Verdict.FAILED if self.altered else clause.judge(value), method
+            )
+
         if clause.figure == "rto" and (recoveries := self.recoveries()):
-            value = worst([*(interval for _, interval in recoveries), *([UNKNOWN] if self.unrecovered else [])])
+            value = worst(
+                [
+                    *(interval for _, interval in recoveries),
+                    *([UNKNOWN] if self.unrecovered else []),
+                ]
+            )
             method = " and ".join(source.name for source in self.sources)
             if self.unrecovered:
                 method += "; the drill stopped waiting before the service had recovered"
@@ -135,12 +171,20 @@ class Monitor:
             elif len(recoveries) > 1:
                 method += f"; longest after {max(recoveries, key=lambda recovery: recovery[1].hi)[0].name}"
             return ObjectiveResult(value, clause.judge(value), method)
+
         if clause.figure not in {"rto", "rpo"} and self.sources:
             source = self.sources[0]
-            (judgement,) = Outage(sorted(source.samples()), self.faults).judgements(Objective((clause,)))
+            (judgement,) = Outage(sorted(source.samples()), self.faults).judgements(
+                Objective((clause,))
+            )
             value = judgement.value / 0.01 if clause.unit == "%" else judgement.value
-            return ObjectiveResult(value, judgement.verdict, "; ".join(filter(None, (source.name, judgement.reason))))
-        return ObjectiveResult(None, Verdict.NOT_EVALUATED, "the drill ended before this measurement")
+            return ObjectiveResult(
+                value, judgement.verdict, "; ".join(filter(None, (source.name, judgement.reason)))
+            )
+
+        return ObjectiveResult(
+            None, Verdict.NOT_EVALUATED, "the drill ended before this measurement"
+        )
 
 
 def _failed(sample: Sample) -> bool:
@@ -151,4 +195,6 @@ def _streak(samples: list[Sample], since: float = 0.0) -> float:
     """Returns for how many seconds requests have succeeded since both ``since`` and the last failure."""
     start = max([since, *(sample.sent for sample in samples if _failed(sample))])
     successes = [sample.sent for sample in samples if sample.ok and sample.sent > start]
-    return max(successes) - min(successes) if len(successes) >= STEADY_COUNT else 0.0
+    if len(successes) >= STEADY_COUNT:
+        return max(successes) - min(successes)
+    return 0.0

@@ -44,15 +44,22 @@ class OutageWatcher(Poller):
         self._stopped.set()  # without a join: a request may hang
 
     def look(self) -> float:
-        context, started = self._context, clock.now()
+        context = self._context
+        started = clock.now()
         failure = context.monitor.first_failure(self.captures[-1].ended if self.captures else 0.0)
-        if failure is None or context.monitor.first_failure(max(failure + MIN_OUTAGE, started - MIN_OUTAGE)) is None:
+        if (
+            failure is None
+            or context.monitor.first_failure(max(failure + MIN_OUTAGE, started - MIN_OUTAGE))
+            is None
+        ):
             return 0.5
+
         try:
             diagnosis = diagnose(context)
         except Exception as error:  # noqa: BLE001 - an unexpected object must not end the diagnosis or the drill
             problem = f"the search raised {type(error).__name__}"
             diagnosis = Diagnosis(time=context.recorder.wall(started), unread=(problem,))
+
         self.captures.append(Capture(started, clock.now(), diagnosis))
         return min(MAX_PAUSE, max(IDLE_FACTOR * (clock.now() - started), len(self.captures) / 5))
 
@@ -62,7 +69,8 @@ class OutageWatcher(Poller):
         It is the last one before the drill removed the fault. If the service recovered by itself but too late, it is
         the last one within the RTO.
         """
-        monitor, rto = self._context.monitor, self._context.drill.objectives.get("rto")
+        monitor = self._context.monitor
+        rto = self._context.drill.objectives.get("rto")
         start, end = max(
             ((fault.start, fault.start + recovery.hi) for fault, recovery in monitor.recoveries()),
             key=lambda span: span[1] - span[0],
@@ -70,32 +78,55 @@ class OutageWatcher(Poller):
         )
         removal = min((time for time in monitor.removals if time > start), default=math.inf)
         is_late = rto is not None and end - start > rto.limit
-        if monitor.first_failure(start) is None or not (is_late or end >= removal or self._missed_slo()):
+        if monitor.first_failure(start) is None or not (
+            is_late or end >= removal or self._missed_slo()
+        ):
             return None
+
         captures = [
             capture
             for capture in self.captures.copy()
-            if start <= capture.started and capture.ended <= end and monitor.first_failure(capture.ended) is not None
+            if start <= capture.started
+            and capture.ended <= end
+            and monitor.first_failure(capture.ended) is not None
         ]
         if rto or self._context.abort_reason or math.isfinite(end):
             captures = [capture for capture in captures if capture.ended <= removal]
         if rto and end < removal:
-            captures = [capture for capture in captures if capture.ended <= start + rto.limit] or captures[:1]
+            captures = [
+                capture for capture in captures if capture.ended <= start + rto.limit
+            ] or captures[:1]
+
         diagnosis = captures[-1].diagnosis if captures else Diagnosis()
         return diagnosis.model_copy(update={"symptom": self._symptom(start, min(end, removal))})
 
     def _missed_slo(self) -> bool:
         """Whether an objective for downtime or errors failed."""
         objectives = self._context.drill.objectives.values()
-        clauses = [clause for clause in objectives if not re.fullmatch(r"rto|rpo|p[\d.]+", clause.figure)]
-        return any(self._context.monitor.measure(clause).verdict is Verdict.FAILED for clause in clauses)
+        clauses = [
+            clause for clause in objectives if not re.fullmatch(r"rto|rpo|p[\d.]+", clause.figure)
+        ]
+        return any(
+            self._context.monitor.measure(clause).verdict is Verdict.FAILED for clause in clauses
+        )
 
     def _symptom(self, start: float, end: float) -> str:
         """Describes the last failure of each source. Of its detail, only an HTTP status is certainly no secret."""
         parts = []
         for source in self._context.monitor.sources:
-            samples = [sample for sample in source.samples() if start <= sample.done and sample.sent <= end]
-            if failed := [sample for sample in samples if sample.outcome not in {Outcome.OK, Outcome.MISSED}]:
-                last = failed[-1].detail if re.fullmatch(r"HTTP \d+", failed[-1].detail) else failed[-1].outcome
-                parts.append(f"{source.name}: {len(failed)} of {len(samples)} attempts failed (last result: {last})")
+            samples = [
+                sample for sample in source.samples() if start <= sample.done and sample.sent <= end
+            ]
+            failed = [
+                sample for sample in samples if sample.outcome not in {Outcome.OK, Outcome.MISSED}
+            ]
+            if failed:
+                last = (
+                    failed[-1].detail
+                    if re.fullmatch(r"HTTP \d+", failed[-1].detail)
+                    else failed[-1].outcome
+                )
+                parts.append(
+                    f"{source.name}: {len(failed)} of {len(samples)} attempts failed (last result: {last})"
+                )
         return "; ".join(parts)

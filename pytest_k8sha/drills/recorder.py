@@ -17,23 +17,43 @@ from pytest_k8sha.core.model import Run, Verdict, nonce
 from pytest_k8sha.core.safety import hash_chain
 from pytest_k8sha.core.safety.redact import Redactor
 from pytest_k8sha.disaster_recovery.continuity import drill_record
-from pytest_k8sha.disaster_recovery.continuity.drill_record import Attachment, DrillResult, End, Entry, Event, EventKind
+from pytest_k8sha.disaster_recovery.continuity.drill_record import (
+    Attachment,
+    DrillResult,
+    End,
+    Entry,
+    Event,
+    EventKind,
+)
 
-ATTACHMENTS = {"drill.yaml": "the drill file", "samples.jsonl": "every request of the probe and the ledger"}
+ATTACHMENTS = {
+    "drill.yaml": "the drill file",
+    "samples.jsonl": "every request of the probe and the ledger",
+}
 
 
 class Recorder:
     """Writes the record. A failed write does not raise, so that faults are still undone. It sets ``failure``, which
     aborts the drill, and no later line is written."""
 
-    def __init__(self, result: DrillResult, out: Path, run: Run, progress: Callable[[str], None]) -> None:
-        self.result, self.out, self._run, self._progress = result, out, run, progress
+    def __init__(
+        self, result: DrillResult, out: Path, run: Run, progress: Callable[[str], None]
+    ) -> None:
+        self.result = result
+        self.out = out
+        self._run = run
+        self._progress = progress
         self.failure = ""
-        self._redactor, self._secrets = Redactor(), set[str]()
+        self._redactor = Redactor()
+        self._secrets = set[str]()
         self._lock = threading.RLock()
         self._origin = clock.wall(), clock.now()
         # A loss of power can cut the last line short, and such a file cannot be continued.
-        name = f"{nonce('record')}.jsonl" if any(record.problems for record in result.records) else "record.jsonl"
+        name = (
+            f"{nonce('record')}.jsonl"
+            if any(record.problems for record in result.records)
+            else "record.jsonl"
+        )
         self._record = hash_chain.Record(out / name, run, redactor=self._redactor)
         versions = {"tool_version": __version__, "python": platform.python_version()}
         self.append("run.start", {**versions, "clusters": result.plan.clusters})
@@ -68,7 +88,9 @@ class Recorder:
 
     def wall(self, at: float | None = None) -> datetime:
         """Converts a monotonic time to a date, so that changes to the system clock do not reorder the timeline."""
-        return self._origin[0] + timedelta(seconds=(clock.now() if at is None else at) - self._origin[1])
+        return self._origin[0] + timedelta(
+            seconds=(clock.now() if at is None else at) - self._origin[1]
+        )
 
     def say(self, text: str) -> None:
         self._progress(self.redactor.text(text))
@@ -80,18 +102,30 @@ class Recorder:
             self.failure = self.failure or f"{self.out / name} cannot be written: {error.strerror}"
 
     def end(self, end: End) -> None:
-        files = {name: (self.out / name).read_bytes() for name in ATTACHMENTS if (self.out / name).exists()}
+        files = {
+            name: (self.out / name).read_bytes()
+            for name in ATTACHMENTS
+            if (self.out / name).exists()
+        }
         attachments = tuple(
-            Attachment(path=name, sha256=sha256(content).hexdigest(), size=len(content), description=ATTACHMENTS[name])
+            Attachment(
+                path=name,
+                sha256=sha256(content).hexdigest(),
+                size=len(content),
+                description=ATTACHMENTS[name],
+            )
             for name, content in files.items()
         )
         self.write(end.model_copy(update={"attachments": attachments}))
 
     def close(self) -> None:
         """Raises `EnvironmentFailure` when the record is incomplete."""
-        status, duration = int(self.result.verdict is not Verdict.PASSED), round(clock.now() - self._origin[1], 3)
+        status = int(self.result.verdict is not Verdict.PASSED)
+        duration = round(clock.now() - self._origin[1], 3)
         self.append("run.end", {"exitstatus": status, "duration": duration})
         self._record.close()
         if self.failure:
             remedy = "free space on the disk; `k8sha recover` then closes the record"
-            raise EnvironmentFailure(f"the drill was stopped, and has no verdict: {self.failure}", remedy=remedy)
+            raise EnvironmentFailure(
+                f"the drill was stopped, and has no verdict: {self.failure}", remedy=remedy
+            )

@@ -36,14 +36,22 @@ def recover(checkpoint: Checkpoint, progress: Progress, *, close: bool = True) -
         checkpoint.save()
         for question in checkpoint.questions():
             checkpoint.withdraw(question)
+
         result = _recorded(checkpoint)
         if result is None or result.ended:
-            outcome.remains += [f"the rollback of step {step}: the record is gone" for step in checkpoint.rollbacks]
+            outcome.remains += [
+                f"the rollback of step {step}: the record is gone" for step in checkpoint.rollbacks
+            ]
             publish(checkpoint, None, progress) if result else checkpoint.delete()
             return outcome
+
         recorder = Recorder(result, checkpoint.out, Run(nonce("recover"), "", 0), progress)
-        running = [step.id for step in result.steps.values() if step.started and step.duration is None]
-        reason = "the drill's process ended early" + (f", during step {running[-1]}" if running else "")
+        running = [
+            step.id for step in result.steps.values() if step.started and step.duration is None
+        ]
+        reason = "the drill's process ended early" + (
+            f", during step {running[-1]}" if running else ""
+        )
         recorder.event("abort", reason)
         outcome.remains += _roll_back(checkpoint, recorder)
         if checkpoint.run.exists():
@@ -52,6 +60,7 @@ def recover(checkpoint: Checkpoint, progress: Progress, *, close: bool = True) -
             outcome.remains += run.remains
         if close:
             recorder.end(conclusion.conclude(result, "recovered", reason, outcome.remains))
+
         recorder.close()
         if close:
             publish(checkpoint, None, progress)
@@ -69,12 +78,19 @@ def _roll_back(checkpoint: Checkpoint, recorder: Recorder) -> list[str]:
     """Runs the rollbacks of the drill file as it was at the start. Returns what could not be rolled back."""
     if not checkpoint.rollbacks:
         return []
+
     try:
-        overrides = {name: ClusterOrder.model_validate_json(order) for name, order in checkpoint.overrides.items()}
+        overrides = {
+            name: ClusterOrder.model_validate_json(order)
+            for name, order in checkpoint.overrides.items()
+        }
         drill = files.load(checkpoint.file, overrides, copy_of_file=checkpoint.source, strict=False)
-        environment = Environment(drill, RunFolder.join(checkpoint.run, nonce("recover")), recorder.say)
+        environment = Environment(
+            drill, RunFolder.join(checkpoint.run, nonce("recover")), recorder.say
+        )
         try:
-            environment.sweep()  # first, since a fault may have stopped the API that a rollback needs
+            # first, since a fault may have stopped the API that a rollback needs.
+            environment.sweep()
             if drill.clusters:
                 environment.connect()
             context = Context(environment, recorder, checkpoint, threading.Event())
@@ -92,23 +108,49 @@ def claim(drill: Drill, progress: Progress, *, resume: bool) -> Checkpoint | Non
     checkpoint = Checkpoint.of(drill.path)
     if checkpoint is None:
         if resume:
-            raise UsageError("this drill has no killed run to resume", value=str(drill.path), remedy="omit --resume")
+            raise UsageError(
+                "this drill has no killed run to resume",
+                value=str(drill.path),
+                remedy="omit --resume",
+            )
         return None
+
     if checkpoint.owner.alive:
-        raise UsageError(f"this drill is running in process {checkpoint.owner.pid}", remedy="wait until it finishes")
+        raise UsageError(
+            f"this drill is running in process {checkpoint.owner.pid}",
+            remedy="wait until it finishes",
+        )
+
     if not resume:
-        raise UsageError("the last run of this drill was killed", remedy="add --resume, or run `k8sha recover` first")
-    result, remedy = _recorded(checkpoint), "run `k8sha recover`, then start the drill again"
+        raise UsageError(
+            "the last run of this drill was killed",
+            remedy="add --resume, or run `k8sha recover` first",
+        )
+
+    result = _recorded(checkpoint)
+    remedy = "run `k8sha recover`, then start the drill again"
     if result is None or result.ended:
         raise UsageError("the killed drill has no open record", remedy=remedy)
     if result.plan.digest != drill.digest:
         raise UsageError("the drill file has changed since the drill was killed", remedy=remedy)
-    if checkpoint.overrides != {name: order.model_dump_json() for name, order in drill.clusters.items()}:
-        raise UsageError("the killed drill ran on other clusters", remedy="give the same --cluster or --fleet")
-    if findings := conclusion.conclude(result, "recovered").findings:
-        raise UsageError(f"a second attempt would hide a finding: {findings[0].text}", remedy=remedy)
-    if remains := recover(checkpoint, progress, close=False).remains:
-        raise EnvironmentFailure(f"the killed drill could not be rolled back: {'; '.join(remains)}", remedy=remedy)
+    if checkpoint.overrides != {
+        name: order.model_dump_json() for name, order in drill.clusters.items()
+    }:
+        raise UsageError(
+            "the killed drill ran on other clusters", remedy="give the same --cluster or --fleet"
+        )
+
+    findings = conclusion.conclude(result, "recovered").findings
+    if findings:
+        raise UsageError(
+            f"a second attempt would hide a finding: {findings[0].text}", remedy=remedy
+        )
+
+    remains = recover(checkpoint, progress, close=False).remains
+    if remains:
+        raise EnvironmentFailure(
+            f"the killed drill could not be rolled back: {'; '.join(remains)}", remedy=remedy
+        )
     return checkpoint
 
 
@@ -119,9 +161,15 @@ def steps_to_keep(drill: Drill, result: DrillResult) -> list[str]:
     for location, step in drill.planned_steps():
         if step.disrupts or step.rollback:
             break
+
         recorded = result.steps.get(step_id(location))
         persists = step.manual or step.notify or (step.command and not drill.clusters)
-        if persists and location[0] in {"setup", "steps"} and recorded and recorded.verdict is Verdict.PASSED:
+        if (
+            persists
+            and location[0] in {"setup", "steps"}
+            and recorded
+            and recorded.verdict is Verdict.PASSED
+        ):
             kept.append(recorded.id)
     return kept
 

@@ -35,7 +35,9 @@ class Runner:
     started, for a live view. ``error`` is why the steps could not run, such as a cluster that did not start."""
 
     def __init__(self, drill: Drill, out: Path, progress: Progress) -> None:
-        self.drill, self._out, self._progress = drill, out.absolute(), progress
+        self.drill = drill
+        self._out = out.absolute()
+        self._progress = progress
         self.context: Context | None = None
         self.interrupted = threading.Event()
         self.error: BaseException | None = None
@@ -47,6 +49,7 @@ class Runner:
         with ExitStack() as stack:
             with suppress(ValueError):  # only the main thread gets signals
                 stack.enter_context(Interruption(stopped=self.interrupted))
+
             context, executor = self._open(recovery.claim(self.drill, self._say, resume=resume))
             try:
                 self._execute(context, executor)
@@ -55,6 +58,7 @@ class Runner:
             except BaseException as error:  # noqa: BLE001 - raised below, after the teardown
                 self.error = error
             result = self._finish(context, executor)
+
         if self.error and not isinstance(self.error, K8shaError):
             raise self.error
         return result
@@ -64,16 +68,28 @@ class Runner:
             self._progress(text)
 
     def _open(self, killed: Checkpoint | None) -> tuple[Context, Executor]:
-        drill, folder = self.drill, RunFolder.create(Settings.from_environment())
+        drill = self.drill
+        folder = RunFolder.create(Settings.from_environment())
         drill_id = killed.id if killed else re.sub(r"\W+", "-", f"{drill.name}-{folder.run.id[1:]}")
         out = killed.out if killed else self._out / "drills" / drill_id
         checkpoint = Checkpoint(
-            id=drill_id, name=drill.name, file=drill.path, out=out, run=folder.path, owner=folder.owner
+            id=drill_id,
+            name=drill.name,
+            file=drill.path,
+            out=out,
+            run=folder.path,
+            owner=folder.owner,
         )
-        checkpoint.overrides = {name: order.model_dump_json() for name, order in drill.clusters.items()}
-        folder.run.secrets.update(secret for receiver in drill.receivers for secret in receiver.secrets)
+        checkpoint.overrides = {
+            name: order.model_dump_json() for name, order in drill.clusters.items()
+        }
+        folder.run.secrets.update(
+            secret for receiver in drill.receivers for secret in receiver.secrets
+        )
         result = (
-            drill_record.load(out)[-1] if killed else drill_record.DrillResult(drill_id, drill.plan(), clock.wall())
+            drill_record.load(out)[-1]
+            if killed
+            else drill_record.DrillResult(drill_id, drill.plan(), clock.wall())
         )
         try:
             checkpoint.save(drill.source)
@@ -83,47 +99,68 @@ class Runner:
             if not killed:
                 checkpoint.delete()
             raise
+
         done = recovery.steps_to_keep(drill, result)
         if killed:
-            kept = f"steps {', '.join(done)} are kept, the others run again" if done else "all steps run again"
+            kept = (
+                f"steps {', '.join(done)} are kept, the others run again"
+                if done
+                else "all steps run again"
+            )
             recorder.event("resumed", f"the drill was killed and rolled back; {kept}")
         else:
             recorder.write(result.plan)
+
         text = manifests.decoded(drill.source)
         redacted = recorder.redactor.text(text)
         recorder.attach("drill.yaml", drill.source if redacted == text else redacted)
-        self.context = Context(Environment(drill, folder, recorder.say), recorder, checkpoint, self.interrupted)
+        self.context = Context(
+            Environment(drill, folder, recorder.say), recorder, checkpoint, self.interrupted
+        )
         return self.context, Executor(self.context, done)
 
     def _execute(self, context: Context, executor: Executor) -> None:
-        spec, environment = self.drill.spec, context.environment
+        spec = self.drill.spec
+        environment = context.environment
         context.check()
         context.notify("start", "started", spec.scenario)
         environment.provision()
         for facts in environment.facts():
             context.recorder.append("cluster", facts)
+
         context.check()
         environment.populate()
         if self.drill.fails_over:
             environment.journal_failback()
-        if not (executor.sequence(("setup",), spec.setup) and executor.sequence(("steady_state",), spec.steady_state)):
+        if not (
+            executor.sequence(("setup",), spec.setup)
+            and executor.sequence(("steady_state",), spec.steady_state)
+        ):
             return
         if self._measure(context, executor):
             executor.sequence(("after",), spec.steady_state)
 
     def _measure(self, context: Context, executor: Executor) -> bool:
-        spec, monitor, complete = self.drill.spec, context.monitor, False
-        stack, watcher = self._clients, OutageWatcher(context)
+        spec = self.drill.spec
+        monitor = context.monitor
+        complete = False
+        stack = self._clients
+        watcher = OutageWatcher(context)
         try:
             if spec.probe:
                 monitor.sources.append(clients.start_probe(spec.probe, context.environment, stack))
             if spec.ledger:
                 monitor.writes = clients.start_ledger(spec.ledger, context.environment, stack)
-                monitor.sources.append(clients.Source(monitor.writes.name, monitor.writes.samples, spec.ledger.timeout))
+                monitor.sources.append(
+                    clients.Source(monitor.writes.name, monitor.writes.samples, spec.ledger.timeout)
+                )
             if monitor.sources:
                 stack.enter_context(watcher)
             if not context.wait(monitor.is_up, SETTLE):
-                raise Inconclusive(f"the service is not up before the first step; {monitor.state()}")
+                raise Inconclusive(
+                    f"the service is not up before the first step; {monitor.state()}"
+                )
+
             executor.observe_standby()
             context.armed = True
             if executor.sequence(("steps",), spec.steps):
@@ -138,20 +175,26 @@ class Runner:
         return complete
 
     def _await_recovery(self, context: Context) -> None:
-        monitor, rto = context.monitor, self.drill.objectives.get("rto")
+        monitor = context.monitor
+        rto = self.drill.objectives.get("rto")
         # From now, and not from the last fault: a probe that has died since must not pass.
-        if not context.await_recovery(clock.now(), (rto.limit if rto else 0.0) + monitor.stable + SETTLE):
+        if not context.await_recovery(
+            clock.now(), (rto.limit if rto else 0.0) + monitor.stable + SETTLE
+        ):
             monitor.unrecovered = True
             if not context.is_overdue():
                 raise Inconclusive(f"the service is not up after the last step; {monitor.state()}")
         elif context.fault:
             is_first = not monitor.data_losses
-            if (comparison := monitor.compare_writes(context.fault)) and is_first:
+            comparison = monitor.compare_writes(context.fault)
+            if comparison and is_first:
                 context.recorder.event("data complete", comparison)
 
     def _finish(self, context: Context, executor: Executor) -> drill_record.DrillResult:
         recorder = context.recorder
-        reason = context.abort_reason or ((str(self.error) or type(self.error).__name__) if self.error else "")
+        reason = context.abort_reason or (
+            (str(self.error) or type(self.error).__name__) if self.error else ""
+        )
         status: drill_record.Status = "aborted" if reason or context.stop_reason else "completed"
         try:
             if conclusion.conclude(recorder.result, status, reason).verdict is not Verdict.PASSED:
@@ -162,18 +205,26 @@ class Runner:
             recorder.say(str(error))
         finally:
             self._teardown(context, reason or context.stop_reason)
+
         end = conclusion.conclude(recorder.result, status, reason, context.leftovers)
-        recorder.end(end if end.verdict is Verdict.PASSED else end.model_copy(update={"diagnosis": self._diagnosis}))
+        recorder.end(
+            end
+            if end.verdict is Verdict.PASSED
+            else end.model_copy(update={"diagnosis": self._diagnosis})
+        )
         recorder.close()
         result = recovery.publish(context.checkpoint, self.drill, recorder.say)
         lines = [result.end.reason, *map(conclusion.describe, result.objectives.values())]
         lines += result.end.diagnosis_lines
-        context.notify("verdict", str(result.verdict), "\n".join(filter(None, lines)) or "Every step passed.")
+        context.notify(
+            "verdict", str(result.verdict), "\n".join(filter(None, lines)) or "Every step passed."
+        )
         return result
 
     def _teardown(self, context: Context, abort_reason: str) -> None:
         if abort_reason:
             context.notify("abort", "aborted", abort_reason)
+
         try:
             self._clients.close()
         except (K8shaError, OSError) as error:

@@ -8,7 +8,15 @@ from collections.abc import Callable, Iterator
 from pathlib import Path
 from typing import Annotated, Any, Literal
 
-from pydantic import BeforeValidator, ConfigDict, Field, TypeAdapter, WithJsonSchema, WrapValidator, field_validator
+from pydantic import (
+    BeforeValidator,
+    ConfigDict,
+    Field,
+    TypeAdapter,
+    WithJsonSchema,
+    WrapValidator,
+    field_validator,
+)
 
 from pytest_k8sha.core.plan_file import Date, Part, plain_text
 from pytest_k8sha.faults.chaos.spec import Seconds, Spec
@@ -25,7 +33,11 @@ Location = tuple[str | int, ...]
 
 def _by_form(choose: Callable[[Any], Any]) -> WrapValidator:
     """Validates a union as the one member that the value looks like, so that errors name fields of the file."""
-    return WrapValidator(lambda value, _: None if value is None else TypeAdapter(choose(value)).validate_python(value))
+    return WrapValidator(
+        lambda value, _: (
+            None if value is None else TypeAdapter(choose(value)).validate_python(value)
+        )
+    )
 
 
 def _wait_form(value: Any) -> Any:
@@ -37,7 +49,9 @@ def _wait_form(value: Any) -> Any:
 def _experiment_form(value: Any) -> Any:
     if isinstance(value, str):
         return Path
-    return SiteLoss if isinstance(value, dict) and "lose" in value else Spec
+    if isinstance(value, dict) and "lose" in value:
+        return SiteLoss
+    return Spec
 
 
 def _standby_form(value: Any) -> Any:
@@ -53,14 +67,24 @@ def _yes_or_no(value: Any) -> Any:
 
 def _drill_type(value: Any) -> Any:
     """``Tabletop`` and ``table-top`` must not be reported as a drill that was carried out on clusters."""
-    return "tabletop" if isinstance(value, str) and re.fullmatch(r"table.?top\.?", plain_text(value)) else value
+    if isinstance(value, str) and re.fullmatch(r"table.?top\.?", plain_text(value)):
+        return "tabletop"
+    return value
 
 
-_TEXT_OR_LIST = WithJsonSchema({"anyOf": [{"type": "string"}, {"type": "array", "items": {"type": "string"}}]})
+_TEXT_OR_LIST = WithJsonSchema(
+    {"anyOf": [{"type": "string"}, {"type": "array", "items": {"type": "string"}}]}
+)
 Text = Annotated[str, Field(min_length=1)]
-Texts = Annotated[list[Text], BeforeValidator(lambda v: [v] if isinstance(v, str) else v), _TEXT_OR_LIST]
-Argv = Annotated[list[str], BeforeValidator(lambda v: shlex.split(v) if isinstance(v, str) else v), _TEXT_OR_LIST]
-Limit = Annotated[Seconds | Literal["excluded"] | None, _by_form(lambda v: str if v == "excluded" else Seconds)]
+Texts = Annotated[
+    list[Text], BeforeValidator(lambda v: [v] if isinstance(v, str) else v), _TEXT_OR_LIST
+]
+Argv = Annotated[
+    list[str], BeforeValidator(lambda v: shlex.split(v) if isinstance(v, str) else v), _TEXT_OR_LIST
+]
+Limit = Annotated[
+    Seconds | Literal["excluded"] | None, _by_form(lambda v: str if v == "excluded" else Seconds)
+]
 
 
 class _Part(Part):
@@ -74,7 +98,9 @@ class People(_Part):
     operator: Text = Field(description="runs the drill")
     witness: str = Field(default="", description="observes the drill")
     approver: Text = Field(description="signs the report; neither the operator nor the witness")
-    owner: str = Field(default="", description="is responsible for the findings (default: the operator)")
+    owner: str = Field(
+        default="", description="is responsible for the findings (default: the operator)"
+    )
     participants: Texts = Field(default=[])
 
 
@@ -83,8 +109,12 @@ class Objectives(_Part):
 
     rto: Limit = Field(default=None, description="recovery time objective")
     rpo: Limit = Field(default=None, description="recovery point objective")
-    slo: str = Field(default="", description="further objectives, such as 'error_rate < 5%, p99 < 300ms'")
-    stable: Seconds = Field(default=5.0, ge=1, description="the service counts as up after this long without errors")
+    slo: str = Field(
+        default="", description="further objectives, such as 'error_rate < 5%, p99 < 300ms'"
+    )
+    stable: Seconds = Field(
+        default=5.0, ge=1, description="the service counts as up after this long without errors"
+    )
 
 
 class _Client(_Part):
@@ -99,7 +129,9 @@ class Probe(_Client):
 
     url: str = Field(default="", description="http(s)://…, tcp://… or dns://…")
     expect: str = Field(default="", description="text that the response from the url must contain")
-    inside: bool = Field(default=False, description="a pod of the cluster sends the requests to the url")
+    inside: bool = Field(
+        default=False, description="a pod of the cluster sends the requests to the url"
+    )
     api: bool = Field(default=False, description="quorum reads from the Kubernetes API")
     ready: str = Field(
         default="",
@@ -111,14 +143,24 @@ class Probe(_Client):
 class Ledger(_Client):
     """Where the drill writes to measure data loss: one of url, api, database, failover, store and storage_class."""
 
-    url: str = Field(default="", description="a service that supports PUT URL/BOOK/NUMBER and GET URL/BOOK")
+    url: str = Field(
+        default="", description="a service that supports PUT URL/BOOK/NUMBER and GET URL/BOOK"
+    )
     api: bool = Field(default=False, description="ConfigMaps in a namespace of the drill")
     database: bool = Field(default=False, description="a table in the database of `namespace`")
-    name: str = Field(default="", description="the name of that database, if the namespace has several")
+    name: str = Field(
+        default="", description="the name of that database, if the namespace has several"
+    )
     failover: bool = Field(default=False, description="the service of the failover plan")
-    store: str = Field(default="", description="a temporary bucket in this system of `namespace`, such as minio")
-    storage_class: str = Field(default="", description="a file on a new volume of this StorageClass; needs `node`")
-    node: str = Field(default="", description="the node that first mounts the volume of `storage_class`")
+    store: str = Field(
+        default="", description="a temporary bucket in this system of `namespace`, such as minio"
+    )
+    storage_class: str = Field(
+        default="", description="a file on a new volume of this StorageClass; needs `node`"
+    )
+    node: str = Field(
+        default="", description="the node that first mounts the volume of `storage_class`"
+    )
 
 
 class SiteLoss(_Part):
@@ -131,8 +173,12 @@ class SiteLoss(_Part):
 class Standby(_Part):
     """How to observe whether the standby is cold, warm or hot."""
 
-    services: Texts = Field(min_length=1, description="the Services that users depend on, each as NAMESPACE/NAME")
-    cluster: str = Field(default="", description="the standby (default: the second member of the failover plan)")
+    services: Texts = Field(
+        min_length=1, description="the Services that users depend on, each as NAMESPACE/NAME"
+    )
+    cluster: str = Field(
+        default="", description="the standby (default: the second member of the failover plan)"
+    )
     primary: str = Field(default="", description="default: the first member of the failover plan")
 
     @field_validator("services")
@@ -149,12 +195,19 @@ class Workflow(_Part):
 
     file: Path | None = Field(default=None, description="a manifest with one workflow")
     template: str = Field(
-        default="", pattern=r"^[^/\s]+/[^/\s]+$", description="TYPE/NAME, such as workflowtemplate/repair"
+        default="",
+        pattern=r"^[^/\s]+/[^/\s]+$",
+        description="TYPE/NAME, such as workflowtemplate/repair",
     )
-    parameters: dict[str, str] = Field(default={}, description="values for the workflow's parameters")
-    webhook: str = Field(default="", description="the parameter with the URL that the workflow must notify")
+    parameters: dict[str, str] = Field(
+        default={}, description="values for the workflow's parameters"
+    )
+    webhook: str = Field(
+        default="", description="the parameter with the URL that the workflow must notify"
+    )
     expect: Literal["success", "failure"] = Field(
-        default="success", description="failure: the workflow cannot repair this fault, and must say so"
+        default="success",
+        description="failure: the workflow cannot repair this fault, and must say so",
     )
 
     @property
@@ -165,8 +218,12 @@ class Workflow(_Part):
 class Condition(_Part):
     """A state of an object."""
 
-    object: str = Field(pattern=r"^[^/\s]+/[^/\s]+$", description="TYPE/NAME, such as deployment/web")
-    condition: str = Field(default="", alias="for", description="as `kubectl wait --for` (default: it is ready)")
+    object: str = Field(
+        pattern=r"^[^/\s]+/[^/\s]+$", description="TYPE/NAME, such as deployment/web"
+    )
+    condition: str = Field(
+        default="", alias="for", description="as `kubectl wait --for` (default: it is ready)"
+    )
 
 
 class Snapshot(_Part):
@@ -181,15 +238,21 @@ class Restore(_Part):
 
     snapshot: str = Field(default="", description="the name of an earlier snapshot step's backup")
     etcd: Path | None = Field(default=None, description="a snapshot file of this cluster's etcd")
-    manifests: Path | None = Field(default=None, description="a backup of manifests: folder, archive or file")
+    manifests: Path | None = Field(
+        default=None, description="a backup of manifests: folder, archive or file"
+    )
 
 
 class Manual(_Part):
     """A question to a person."""
 
     question: Text
-    expect: Annotated[str, BeforeValidator(_yes_or_no)] = Field(default="", description="any other answer fails")
-    by: Literal["operator", "witness", "approver"] | None = Field(default=None, description="the role that answers")
+    expect: Annotated[str, BeforeValidator(_yes_or_no)] = Field(
+        default="", description="any other answer fails"
+    )
+    by: Literal["operator", "witness", "approver"] | None = Field(
+        default=None, description="the role that answers"
+    )
 
 
 class Step(_Part):
@@ -197,29 +260,48 @@ class Step(_Part):
 
     name: Text
     cluster: str = Field(default="", description="required if the drill has several clusters")
-    namespace: str = Field(default="", description="for apply, wait, workflow, verify, and the restore of manifests")
-    target: Seconds | None = Field(default=None, description="the planned duration; a longer one is a deviation")
-    timeout: Seconds = Field(default=600.0, gt=0, description="the maximum time that the step waits")
+    namespace: str = Field(
+        default="", description="for apply, wait, workflow, verify, and the restore of manifests"
+    )
+    target: Seconds | None = Field(
+        default=None, description="the planned duration; a longer one is a deviation"
+    )
+    timeout: Seconds = Field(
+        default=600.0, gt=0, description="the maximum time that the step waits"
+    )
     event: Literal["fault", "alarm", "decision"] | None = Field(
         default=None, description="the timeline event to record"
     )
     experiment: Annotated[Spec | SiteLoss | Path | None, _by_form(_experiment_form)] = Field(
-        default=None, description="the spec of an experiment, its file, or a loss of the failover plan"
+        default=None,
+        description="the spec of an experiment, its file, or a loss of the failover plan",
     )
     apply: Path | None = Field(default=None, description="manifests, a kustomization or a chart")
     wait: Annotated[Seconds | Literal["recovery"] | Condition | None, _by_form(_wait_form)] = None
     query: SteadyQuery | None = None
     snapshot: Snapshot | None = None
     restore: Restore | None = None
-    switch: Text | None = Field(default=None, description="a member of the failover plan, or `failback`")
+    switch: Text | None = Field(
+        default=None, description="a member of the failover plan, or `failback`"
+    )
     workflow: Workflow | None = None
-    verify: Texts | None = Field(default=None, min_length=1, description="ids of checks, or pytest node ids")
-    command: Argv | None = Field(default=None, min_length=1, description="a program and its arguments; no shell")
+    verify: Texts | None = Field(
+        default=None, min_length=1, description="ids of checks, or pytest node ids"
+    )
+    command: Argv | None = Field(
+        default=None, min_length=1, description="a program and its arguments; no shell"
+    )
     manual: Manual | None = None
     notify: Text | None = Field(default=None, description="a message to the drill's receivers")
-    parallel: list[Step] | None = Field(default=None, min_length=1, description="steps that run at the same time")
-    during: list[Step] = Field(default=[], description="steps that run while the experiment's fault is active")
-    rollback: list[Step] = Field(default=[], description="steps that undo this one when the drill does not pass")
+    parallel: list[Step] | None = Field(
+        default=None, min_length=1, description="steps that run at the same time"
+    )
+    during: list[Step] = Field(
+        default=[], description="steps that run while the experiment's fault is active"
+    )
+    rollback: list[Step] = Field(
+        default=[], description="steps that undo this one when the drill does not pass"
+    )
 
     @property
     def kinds(self) -> list[str]:
@@ -232,7 +314,10 @@ class Step(_Part):
     @property
     def needs_cluster(self) -> bool:
         waits_for_object = isinstance(self.wait, Condition)
-        return self.kind in {"experiment", "apply", "snapshot", "restore", "workflow"} or waits_for_object
+        return (
+            self.kind in {"experiment", "apply", "snapshot", "restore", "workflow"}
+            or waits_for_object
+        )
 
     @property
     def disrupts(self) -> bool:
@@ -243,14 +328,20 @@ class Step(_Part):
 class DrillSpec(_Part):
     """A drill file. Paths are relative to its folder."""
 
-    name: str = Field(default="", pattern=r"^\w[\w .-]{0,62}$", description="default: the name of the file")
+    name: str = Field(
+        default="", pattern=r"^\w[\w .-]{0,62}$", description="default: the name of the file"
+    )
     scenario: Text = Field(description="what happens")
     rationale: str = Field(default="", description="why this scenario is drilled")
     type: Annotated[Text, BeforeValidator(_drill_type)] = Field(
         default="functional", description="functional, tabletop, full-scale …"
     )
-    service: str = Field(default="", description="the business service; with `bia`, one of that file")
-    bia: Path | None = Field(default=None, description="the business impact analysis with the service's objectives")
+    service: str = Field(
+        default="", description="the business service; with `bia`, one of that file"
+    )
+    bia: Path | None = Field(
+        default=None, description="the business impact analysis with the service's objectives"
+    )
     objectives: Objectives = Objectives()
     scope: Texts = Field(default=[])
     exclusions: Texts = Field(default=[])
@@ -258,21 +349,36 @@ class DrillSpec(_Part):
     clusters: dict[str, Any] = Field(default={}, description="as in a fleet file")
     fleet: Path | None = Field(default=None, description="a fleet file, instead of `clusters`")
     impact: Literal["observe", "rehearse", "exercise", "disrupt"] = Field(
-        default="observe", description="the highest impact of a step; it never raises a cluster's ceiling"
+        default="observe",
+        description="the highest impact of a step; it never raises a cluster's ceiling",
     )
-    failover: str = Field(default="", description="a failover plan, or `example` for the bundled example service")
+    failover: str = Field(
+        default="", description="a failover plan, or `example` for the bundled example service"
+    )
     standby: Annotated[Standby | Literal["excluded"] | None, _by_form(_standby_form)] = None
-    values: dict[str, str] = Field(default={}, description="fill `${name}` in the manifests of apply steps")
+    values: dict[str, str] = Field(
+        default={}, description="fill `${name}` in the manifests of apply steps"
+    )
     probe: Probe | None = None
     ledger: Ledger | None = None
-    abort: Texts = Field(default=[], description="conditions such as 'downtime > 2m' or 'error_rate > 50% over 30s'")
+    abort: Texts = Field(
+        default=[], description="conditions such as 'downtime > 2m' or 'error_rate > 50% over 30s'"
+    )
     setup: list[Step] = Field(default=[], description="steps before the measurement starts")
-    steady_state: list[Step] = Field(default=[], description="steps that must pass before and after `steps`")
+    steady_state: list[Step] = Field(
+        default=[], description="steps that must pass before and after `steps`"
+    )
     steps: list[Step] = Field(min_length=1)
     notify: Texts = Field(default=[], description="receivers, each as env:VARIABLE or file:PATH")
-    improvements: Path | None = Field(default=None, description="the file in which findings are opened as improvements")
-    verifies: Texts = Field(default=[], description="ids of the improvements that this drill verifies")
-    scheduled: str = Field(default="", description="the drill's name in the calendar, where it differs")
+    improvements: Path | None = Field(
+        default=None, description="the file in which findings are opened as improvements"
+    )
+    verifies: Texts = Field(
+        default=[], description="ids of the improvements that this drill verifies"
+    )
+    scheduled: str = Field(
+        default="", description="the drill's name in the calendar, where it differs"
+    )
     next_date: Date | None = None
     retention: str = Field(default="", description="how long the evidence is kept")
 
@@ -288,5 +394,8 @@ def walk(parent: DrillSpec | Step, location: Location = ()) -> Iterator[tuple[Lo
 def step_id(location: Location) -> str:
     """Returns a step's id: ``2``, ``2.1`` (inside step 2), ``2.rollback.1``, ``setup.1``, or ``before.1`` and
     ``after.1`` for the steady state."""
-    parts = [str(part + 1) if isinstance(part, int) else part.replace("steady_state", "before") for part in location]
+    parts = [
+        str(part + 1) if isinstance(part, int) else part.replace("steady_state", "before")
+        for part in location
+    ]
     return ".".join(part for part in parts if part not in {"steps", "parallel", "during"})

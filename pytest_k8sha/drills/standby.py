@@ -30,17 +30,24 @@ class Observation:
 
 def observe(context: Context) -> Outcome:
     """Reads the standby before any fault."""
-    drill, environment = context.drill, context.environment
-    if isinstance(standby := drill.spec.standby, Standby):
-        name, primary = standby.cluster or environment.failover.second, standby.primary or environment.failover.first
+    drill = context.drill
+    environment = context.environment
+    standby = drill.spec.standby
+    if isinstance(standby, Standby):
+        name = standby.cluster or environment.failover.second
+        primary = standby.primary or environment.failover.first
         counts = {
-            service: (_count(environment.cluster(name), service), _count(environment.cluster(primary), service))
+            service: (
+                _count(environment.cluster(name), service),
+                _count(environment.cluster(primary), service),
+            )
             for service in standby.services
         }
         observation = by_endpoints(counts, primary)
     else:
         name = environment.failover.second
         observation = _by_request(environment.failover.plan.members[name])
+
     return judge(name, observation, drill.standby_class)
 
 
@@ -58,34 +65,51 @@ def serving_endpoints(slices: Iterable[Object]) -> int:
         for endpoint_slice in slices
         for endpoint in endpoint_slice.get("endpoints") or []
         for conditions in [endpoint.get("conditions") or {}]
-        if conditions.get("serving", conditions.get("ready", True)) and not conditions.get("terminating")
+        if conditions.get("serving", conditions.get("ready", True))
+        and not conditions.get("terminating")
     }
     return len(names)
 
 
 def by_endpoints(counts: Mapping[str, tuple[int, int]], primary: str) -> Observation:
     """``counts`` has the ready endpoints of each Service on the standby and on the primary. The weakest decides."""
-    if idle := [service for service, (_, full) in counts.items() if not full]:
-        return Observation(CLASSES, f"Service {idle[0]} does not exist or has no ready endpoint on {primary}")
+    idle = [service for service, (_, full) in counts.items() if not full]
+    if idle:
+        return Observation(
+            CLASSES, f"Service {idle[0]} does not exist or has no ready endpoint on {primary}"
+        )
+
     observed = "warm" if any(ready < full for ready, full in counts.values()) else "hot"
     if not all(ready for ready, _ in counts.values()):
         observed = "cold"
-    evidence = (f"Service {name}: {ready} ready, {full} on {primary}" for name, (ready, full) in counts.items())
+
+    evidence = (
+        f"Service {name}: {ready} ready, {full} on {primary}"
+        for name, (ready, full) in counts.items()
+    )
     return Observation((observed,), "; ".join(evidence))
 
 
 def _by_request(member: Member) -> Observation:
     """A response shows that the service runs, but not its capacity. A running standby may refuse requests until it is
     promoted, so a failure shows nothing."""
-    if not (url := member.health or member.url):
+    url = member.health or member.url
+    if not url:
         return Observation(CLASSES, "the failover plan has no URL for it")
+
     try:
-        status = http_request.ask("GET", url.replace("{nonce}", "standby"), timeout=_REQUEST_TIMEOUT).status
+        status = http_request.ask(
+            "GET", url.replace("{nonce}", "standby"), timeout=_REQUEST_TIMEOUT
+        ).status
     except http_request.FAILURES:
         return Observation(CLASSES, "its URL in the failover plan does not respond")
+
     if status != 200:
         return Observation(CLASSES, f"its URL in the failover plan returns status {status}")
-    return Observation(CLASSES[1:], "it serves requests before the failover; its capacity was not read")
+
+    return Observation(
+        CLASSES[1:], "it serves requests before the failover; its capacity was not read"
+    )
 
 
 def judge(name: str, observation: Observation, declared: str) -> Outcome:
@@ -94,13 +118,19 @@ def judge(name: str, observation: Observation, declared: str) -> Outcome:
     summary = f"the standby class of {name} is {observed} ({observation.evidence})"
     details = {"standby": name, "observed": observed, "declared": declared}
     if not declared:
-        return Outcome(summary, Verdict.NOT_EVALUATED if observed == "unknown" else Verdict.PASSED, details)
+        return Outcome(
+            summary, Verdict.NOT_EVALUATED if observed == "unknown" else Verdict.PASSED, details
+        )
+
     summary += f"; the BIA declares {declared}"
-    meets = [CLASSES.index(candidate) >= CLASSES.index(declared) for candidate in observation.classes]
+    meets = [
+        CLASSES.index(candidate) >= CLASSES.index(declared) for candidate in observation.classes
+    ]
     if all(meets):
         return Outcome(summary, details=details)
     if any(meets):
         remedy = "list the Services that users depend on in `standby.services`, or set `standby: excluded`"
         return Outcome(f"{summary}; {remedy}", Verdict.INCONCLUSIVE, details)
+
     remedy = f"scale up the service on {name}, or declare {observed}-standby in the BIA"
     return Outcome(f"{summary}; {remedy}", Verdict.FAILED, details)

@@ -61,20 +61,34 @@ class StepValidation:
 
     def _allow(self, cluster: str, impact: Impact) -> None:
         """Raises `UsageError` unless the cluster exists and its impact ceiling allows ``impact``."""
-        drill, name = self.drill, self.drill.cluster_name(cluster)
+        drill = self.drill
+        name = self.drill.cluster_name(cluster)
         if self.invalid & {"clusters", "fleet", "impact"}:
             return
         if not drill.clusters:
-            raise UsageError("this needs a cluster, and the drill has none", remedy="add `clusters` or `fleet`")
+            raise UsageError(
+                "this needs a cluster, and the drill has none", remedy="add `clusters` or `fleet`"
+            )
+
         if name not in drill.clusters:
-            problem = "the drill has no such cluster" if name else "`cluster` must name one of the drill's clusters"
+            problem = (
+                "the drill has no such cluster"
+                if name
+                else "`cluster` must name one of the drill's clusters"
+            )
             raise UsageError(problem, value=name or None, allowed=drill.clusters)
+
         if impact > drill.impact:
             problem = f"this needs {impact}, above the drill's impact {drill.impact}"
             raise UsageError(problem, remedy=f"impact: {impact}")
+
         if impact > drill.ceiling(name):
-            problem = f"this needs {impact}, above the ceiling {drill.ceiling(name)} of cluster {name}"
-            raise UsageError(problem, remedy=f"if that is intended, give the cluster `ceiling: {impact}`")
+            problem = (
+                f"this needs {impact}, above the ceiling {drill.ceiling(name)} of cluster {name}"
+            )
+            raise UsageError(
+                problem, remedy=f"if that is intended, give the cluster `ceiling: {impact}`"
+            )
 
     def _need_provider(self, cluster: str, action: str) -> None:
         order = self.drill.clusters.get(self.drill.cluster_name(cluster))
@@ -85,36 +99,52 @@ class StepValidation:
     def _members(self) -> list[str]:
         if not (self.drill.failover or self.drill.spec.failover):
             raise UsageError("this needs a failover plan", remedy="add `failover: FILE`")
+
         members = self._plan.names if self._plan else list(self.drill.clusters)
         for name in members:
             self._allow(name, Impact.DISRUPT)
         return members
 
     def _need_requests(self) -> None:
-        if not (self.drill.spec.probe or self.drill.spec.ledger or self.invalid & {"probe", "ledger"}):
+        if not (
+            self.drill.spec.probe or self.drill.spec.ledger or self.invalid & {"probe", "ledger"}
+        ):
             raise UsageError("nothing measures the service", remedy="add `probe` or `ledger`")
 
     def _step(self, location: Location, step: Step) -> None:
         if step.during and not step.experiment:
             self.report((*location, "during"), "only an experiment step can have `during`")
         if step.rollback and ("rollback" in location or location[0] == "steady_state"):
-            self.report((*location, "rollback"), "steps of a rollback or of the steady state have no rollback")
+            self.report(
+                (*location, "rollback"),
+                "steps of a rollback or of the steady state have no rollback",
+            )
+
         if location[0] == "steady_state" and step.kind not in {*STEADY_STATE_KINDS, "parallel"}:
             allowed = ", ".join(STEADY_STATE_KINDS)
-            self.report(location, f"steady-state steps must not change anything; allowed: {allowed}")
-        elif (step.experiment or step.event == "fault") and (location[0] != "steps" or "rollback" in location):
+            self.report(
+                location, f"steady-state steps must not change anything; allowed: {allowed}"
+            )
+        elif (step.experiment or step.event == "fault") and (
+            location[0] != "steps" or "rollback" in location
+        ):
             self.report(location, "a fault belongs in `steps`, where it is measured")
+
         if step.event == "fault" and not step.experiment:
             with self._at(*location, "event"):
                 self._need_requests()
                 if self.drill.clusters:
                     self._allow(step.cluster, Impact.DISRUPT)
                 elif self.drill.impact < Impact.DISRUPT:
-                    raise UsageError("a fault is above the drill's impact", remedy="impact: disrupt")
+                    raise UsageError(
+                        "a fault is above the drill's impact", remedy="impact: disrupt"
+                    )
+
         before = len(self.problems)
         if step.cluster or step.needs_cluster:
             with self._at(*location, "cluster"):
                 self._allow(step.cluster, Impact.OBSERVE)
+
         has_cluster = len(self.problems) == before
         with self._at(*location, step.kind):
             impact = self._action(location, step)
@@ -134,7 +164,9 @@ class StepValidation:
         elif step.wait == "recovery":
             self._need_requests()
             if location[0] != "steps" or "rollback" in location:
-                raise UsageError("the service is measured during `steps` only", remedy="wait for an object")
+                raise UsageError(
+                    "the service is measured during `steps` only", remedy="wait for an object"
+                )
         elif step.snapshot:
             if self._snapshots.setdefault(step.snapshot.name, step) is not step:
                 raise UsageError("two snapshots have this name", value=step.snapshot.name)
@@ -144,7 +176,9 @@ class StepValidation:
         elif step.restore:
             self._restore(step, step.restore)
         elif step.switch and step.switch not in (members := [*self._members(), "failback"]):
-            raise UsageError("the failover plan has no such member", value=step.switch, allowed=members)
+            raise UsageError(
+                "the failover plan has no such member", value=step.switch, allowed=members
+            )
         elif step.workflow:
             self._workflow(location, step, step.workflow)
         elif step.verify:
@@ -153,16 +187,26 @@ class StepValidation:
                     self._verify(location, step, reference)
         elif step.command:
             program = step.command[0]
-            if not shutil.which(str(self.drill.path.parent / program) if "/" in program else program):
+            if not shutil.which(
+                str(self.drill.path.parent / program) if "/" in program else program
+            ):
                 raise UsageError("no such executable program", value=program)
-            if operators := {"|", "&&", "||", ">", ">>"}.intersection(step.command):
+
+            operators = {"|", "&&", "||", ">", ">>"}.intersection(step.command)
+            if operators:
                 problem = "the command is not run in a shell"
                 raise UsageError(problem, value=min(operators), remedy="write [sh, -c, '…']")
         elif step.manual and step.manual.by == "witness" and not self.drill.spec.people.witness:
             raise UsageError("the drill has no witness", remedy="add people.witness")
         elif step.notify and not self.drill.receivers and "notify" not in self.invalid:
-            raise UsageError("the drill has no receiver", remedy="add `notify: env:VARIABLE`, or set K8SHA_NOTIFY")
-        return Impact.DISRUPT if step.experiment or step.restore or step.workflow else Impact.OBSERVE
+            raise UsageError(
+                "the drill has no receiver",
+                remedy="add `notify: env:VARIABLE`, or set K8SHA_NOTIFY",
+            )
+
+        if step.experiment or step.restore or step.workflow:
+            return Impact.DISRUPT
+        return Impact.OBSERVE
 
     def _experiment(self, location: Location, step: Step) -> None:
         from pytest_k8sha.faults.chaos import files
@@ -170,37 +214,65 @@ class StepValidation:
 
         match step.experiment:
             case SiteLoss(lose=part):
-                members, action = self._members(), "workload" if part == "cluster" else part
+                members = self._members()
+                action = "workload" if part == "cluster" else part
                 if step.cluster not in members:
-                    raise UsageError("`cluster` must name a member of the failover plan", allowed=members)
+                    raise UsageError(
+                        "`cluster` must name a member of the failover plan", allowed=members
+                    )
                 if part in {"cluster", "servers"}:
                     self._need_provider(step.cluster, "the loss of a control plane")
-                if self._plan and part != "servers" and not getattr(self._plan.members[step.cluster], action):
+                if (
+                    self._plan
+                    and part != "servers"
+                    and not getattr(self._plan.members[step.cluster], action)
+                ):
                     raise UsageError(f"the failover plan has no members.{step.cluster}.{action}")
                 return
             case Spec() as spec:
                 metadata = Metadata(name=f"step-{step_id(location).replace('.', '-')}")
-                orders = [checked(ExperimentSpec.model_validate({"metadata": metadata, "spec": spec}))]
+                orders = [
+                    checked(ExperimentSpec.model_validate({"metadata": metadata, "spec": spec}))
+                ]
             case path:
                 orders = files.load([self._file(str(path))])
+
         if len(orders) != 1:
             remedy = "use one file and one step for each experiment"
             raise UsageError(f"the file has {len(orders)} experiments", remedy=remedy)
+
         self.drill.experiments[location] = orders[0]
-        if orders[0].spec.members or orders[0].spec.action in {"stop", "stop-kubelet", "container-kill", "freeze"}:
+        if orders[0].spec.members or orders[0].spec.action in {
+            "stop",
+            "stop-kubelet",
+            "container-kill",
+            "freeze",
+        }:
             self._need_provider(step.cluster, f"the fault '{orders[0].title}'")
 
     def _apply(self, location: Location, step: Step, path: Path) -> Impact:
         """Loads the manifests, and returns their impact: *exercise* only if all are in namespaces that the drill
         creates."""
-        default, cluster = step.namespace or "default", self.drill.cluster_name(step.cluster)
+        default = step.namespace or "default"
+        cluster = self.drill.cluster_name(step.cluster)
         objects = sources.read(
-            self._file(path), folders=[Path()], namespace=lambda: default, values=self.drill.spec.values
+            self._file(path),
+            folders=[Path()],
+            namespace=lambda: default,
+            values=self.drill.spec.values,
         )
         self.drill.manifests[location] = objects
-        self._namespaces |= {(cluster, obj["metadata"]["name"]) for obj in objects if obj["kind"] == "Namespace"}
-        used = {(cluster, obj["metadata"].get("namespace") or default) for obj in objects if obj["kind"] != "Namespace"}
-        return Impact.EXERCISE if used <= self._namespaces else Impact.DISRUPT
+        self._namespaces |= {
+            (cluster, obj["metadata"]["name"]) for obj in objects if obj["kind"] == "Namespace"
+        }
+        used = {
+            (cluster, obj["metadata"].get("namespace") or default)
+            for obj in objects
+            if obj["kind"] != "Namespace"
+        }
+        if used <= self._namespaces:
+            return Impact.EXERCISE
+        return Impact.DISRUPT
 
     def _workflow(self, location: Location, step: Step, workflow: Workflow) -> None:
         exactly_one(workflow, "file", "template")
@@ -219,15 +291,25 @@ class StepValidation:
         self._need_provider(step.cluster, "a restore")
         source = self._snapshots.get(restore.snapshot)
         is_etcd = restore.etcd or (source and source.snapshot and source.snapshot.of == "etcd")
-        if path := restore.etcd or restore.manifests:
+        path = restore.etcd or restore.manifests
+        if path:
             self._file(path)
         elif source is None:
-            raise UsageError("no earlier step takes this snapshot", value=restore.snapshot, allowed=self._snapshots)
-        elif is_etcd and self.drill.cluster_name(source.cluster) != self.drill.cluster_name(step.cluster):
+            raise UsageError(
+                "no earlier step takes this snapshot",
+                value=restore.snapshot,
+                allowed=self._snapshots,
+            )
+        elif is_etcd and self.drill.cluster_name(source.cluster) != self.drill.cluster_name(
+            step.cluster
+        ):
             problem = "an etcd snapshot can be restored only to its own cluster"
             raise UsageError(problem, remedy="take a snapshot of manifests")
+
         if is_etcd and step.namespace:
-            raise UsageError("a snapshot of etcd restores every namespace", remedy="take a snapshot of manifests")
+            raise UsageError(
+                "a snapshot of etcd restores every namespace", remedy="take a snapshot of manifests"
+            )
 
     def _verify(self, location: Location, step: Step, reference: str) -> None:
         if not ID_PATTERN.fullmatch(reference):
@@ -236,22 +318,32 @@ class StepValidation:
             if names and not (path.is_file() and names[-1] in path.read_text(errors="replace")):
                 raise UsageError(f"{file} has no such test", value=names[-1])
             return
+
         suite = SUITES.get(reference[:3], "")
         if suite not in self._catalogues:
             self._catalogues[suite] = Catalogue.of([bundled("suites", suite)] if suite else [])
+
         catalogue = self._catalogues[suite]
         if reference not in catalogue.checks:
             remedy = "`k8sha catalog` lists them; name a check of your own as FILE::TEST"
             raise UsageError("unknown check", value=reference, remedy=remedy)
+
         self.drill.check_nodes[reference] = catalogue.nodes[reference]
         impact = catalogue.checks[reference].impact
         if impact is Impact.DISRUPT and "during" in location:
-            raise UsageError(f"{reference} injects faults of its own", remedy="run it after the experiment")
-        for name in [step.cluster] if step.cluster or not self.drill.clusters else self.drill.clusters:
+            raise UsageError(
+                f"{reference} injects faults of its own", remedy="run it after the experiment"
+            )
+
+        for name in (
+            [step.cluster] if step.cluster or not self.drill.clusters else self.drill.clusters
+        ):
             self._allow(name, impact)
 
 
 def exactly_one(part: object, *keys: str) -> None:
     present = [key for key in keys if getattr(part, key)]
     if len(present) != 1:
-        raise UsageError(f"exactly one of {', '.join(keys)} is expected, not {' and '.join(present) or 'none'}")
+        raise UsageError(
+            f"exactly one of {', '.join(keys)} is expected, not {' and '.join(present) or 'none'}"
+        )

@@ -26,30 +26,52 @@ class Validation(StepValidation):
     def run(self) -> None:
         self._people()
         self._clusters()
-        rules = {"failover": self._failover, "probe": self._probe, "ledger": self._ledger, "abort": self._abort}
-        rules |= {"standby": self._standby, "notify": self._receivers, "improvements": self._improvements}
+        rules = {
+            "failover": self._failover,
+            "probe": self._probe,
+            "ledger": self._ledger,
+            "abort": self._abort,
+        }
+        rules |= {
+            "standby": self._standby,
+            "notify": self._receivers,
+            "improvements": self._improvements,
+        }
         for key, rule in rules.items():
             with self._at(key):
                 rule()
+
         for location, step in walk(self.drill.spec):
             if len(step.kinds) == 1:
                 self._step(location, step)
             else:
                 actual = " and ".join(step.kinds) or "none"
-                self.report(location, f"a step has exactly one of {', '.join(KINDS)}, parallel; this one has {actual}")
+                self.report(
+                    location,
+                    f"a step has exactly one of {', '.join(KINDS)}, parallel; this one has {actual}",
+                )
                 self.invalid.add(location[0])
+
         self._objectives()
 
     def _people(self) -> None:
         people = self.drill.spec.people
-        for role, other in (("approver", "operator"), ("approver", "witness"), ("witness", "operator")):
+        for role, other in (
+            ("approver", "operator"),
+            ("approver", "witness"),
+            ("witness", "operator"),
+        ):
             name = getattr(people, role)
             if name.casefold().split() == getattr(people, other).casefold().split():
-                self.report(("people", role), f"{name!r} is also the {other}; the {role} must be another person")
+                self.report(
+                    ("people", role),
+                    f"{name!r} is also the {other}; the {role} must be another person",
+                )
 
     def _clusters(self) -> None:
         if self.drill.spec.fleet and self.drill.spec.clusters:
             self.report(("fleet",), "give `clusters` or `fleet`, not both")
+
         for name, order in self.drill.clusters.items():
             with self._at("clusters", name):
                 manifests.load(order.apply, {"image": ""})
@@ -64,33 +86,52 @@ class Validation(StepValidation):
         drill = self.drill
         if drill.spec.failover == "example":
             if len(drill.clusters) != 2 and "clusters" not in self.invalid:
-                raise UsageError("the example service needs two clusters", value=len(drill.clusters))
+                raise UsageError(
+                    "the example service needs two clusters", value=len(drill.clusters)
+                )
             return
+
         drill.failover = self._file(drill.spec.failover) if drill.spec.failover else drill.failover
         if drill.failover:
-            self._plan = failover_plan.load(drill.failover, None if "clusters" in self.invalid else drill.clusters)
+            self._plan = failover_plan.load(
+                drill.failover, None if "clusters" in self.invalid else drill.clusters
+            )
 
     def _standby(self) -> None:
-        if isinstance(standby := self.drill.spec.standby, Standby):
-            members = ["", ""] if standby.primary and standby.cluster else [*self._members(), "", ""]
+        standby = self.drill.spec.standby
+        if isinstance(standby, Standby):
+            members = (
+                ["", ""] if standby.primary and standby.cluster else [*self._members(), "", ""]
+            )
             names = standby.primary or members[0], standby.cluster or members[1]
             for name in names:
                 self._allow(name, Impact.OBSERVE)
+
             if names[0] == names[1]:
-                raise UsageError("the primary and the standby must be different clusters", value=names[0])
+                raise UsageError(
+                    "the primary and the standby must be different clusters", value=names[0]
+                )
 
     def _probe(self) -> None:
-        if probe := self.drill.spec.probe:
+        probe = self.drill.spec.probe
+        if probe:
             exactly_one(probe, "url", "api", "ready")
             if probe.url:
                 target = Target(probe.url, expect=probe.expect)
                 if probe.inside:
                     check_askable(target)
-            if probe.api or probe.inside or probe.cluster or (probe.ready and not self.drill.clusters):
+
+            if (
+                probe.api
+                or probe.inside
+                or probe.cluster
+                or (probe.ready and not self.drill.clusters)
+            ):
                 self._allow(probe.cluster, Impact.EXERCISE if probe.inside else Impact.OBSERVE)
 
     def _ledger(self) -> None:
-        if ledger := self.drill.spec.ledger:
+        ledger = self.drill.spec.ledger
+        if ledger:
             exactly_one(ledger, "url", "api", "database", "failover", "store", "storage_class")
             if bool(ledger.storage_class) != bool(ledger.node):
                 problem = "`storage_class` and `node` need each other"
@@ -98,13 +139,19 @@ class Validation(StepValidation):
             if ledger.store:
                 ledger_stores.store_by_name(ledger.store)
             if ledger.name and not ledger.database:
-                raise UsageError("`name` selects a database", value=ledger.name, remedy="add `database: true`")
+                raise UsageError(
+                    "`name` selects a database", value=ledger.name, remedy="add `database: true`"
+                )
+
             if ledger.failover:
                 self._members()
             elif ledger.url:
                 http_request.checked(ledger.url)
             else:
-                self._allow(ledger.cluster, Impact.DISRUPT if ledger.database or ledger.store else Impact.EXERCISE)
+                self._allow(
+                    ledger.cluster,
+                    Impact.DISRUPT if ledger.database or ledger.store else Impact.EXERCISE,
+                )
 
     def _abort(self) -> None:
         spec = self.drill.spec
@@ -115,69 +162,113 @@ class Validation(StepValidation):
                 self.drill.abort.fit(client.rate)
 
     def _receivers(self) -> None:
-        receivers, folder = self.drill.spec.notify, self.drill.path.parent
+        receivers = self.drill.spec.notify
+        folder = self.drill.path.parent
         if not all(receiver.startswith(("env:", "file:")) for receiver in receivers):
-            problem = "the URL of a receiver is a secret, and the drill file is part of the evidence"
+            problem = (
+                "the URL of a receiver is a secret, and the drill file is part of the evidence"
+            )
             raise UsageError(problem, remedy="write env:VARIABLE or file:PATH")
-        references = [f"file:{folder / text[5:]}" if text.startswith("file:") else text for text in receivers]
+
+        references = [
+            f"file:{folder / text[5:]}" if text.startswith("file:") else text for text in receivers
+        ]
         self.drill.receivers = list(resolve(references))
 
     def _improvements(self) -> None:
         if self.drill.spec.improvements:
             from pytest_k8sha.disaster_recovery.continuity import follow_up
 
-            follow_up.check(self.drill.path.parent / self.drill.spec.improvements, self.drill.spec.verifies)
+            follow_up.check(
+                self.drill.path.parent / self.drill.spec.improvements, self.drill.spec.verifies
+            )
 
     def _objectives(self) -> None:
-        spec, service = self.drill.spec, None
+        spec = self.drill.spec
+        service = None
         if spec.bia:
             with self._at("bia"):
                 analysis = bia.load(self._file(spec.bia))
                 services = {service.name: service for service in analysis.services}
-                if (service := services.get(spec.service)) is None:
-                    error = UsageError("the BIA has no such service", value=spec.service, allowed=services)
+                service = services.get(spec.service)
+                if service is None:
+                    error = UsageError(
+                        "the BIA has no such service", value=spec.service, allowed=services
+                    )
                     self.report(("service",), str(error))
                 elif "standby" in (strategy := analysis.strategy(service) or ""):
                     self.drill.standby_class = strategy.removesuffix("-standby")
         if self.invalid & {"objectives", "steps"}:
             service = None
-        steps = [step for location, step in walk(spec) if location[0] == "steps" and "rollback" not in location]
+
+        steps = [
+            step
+            for location, step in walk(spec)
+            if location[0] == "steps" and "rollback" not in location
+        ]
         for name in ("rto", "rpo"):
             with self._at("objectives", name):
-                self._recovery_objective(name, None if spec.type == "tabletop" else getattr(service, name, None), steps)
+                self._recovery_objective(
+                    name, None if spec.type == "tabletop" else getattr(service, name, None), steps
+                )
+
         if spec.objectives.slo:
             with self._at("objectives", "slo"):
-                self.drill.objectives |= {c.figure: c for c in Objective.parse(spec.objectives.slo).clauses}
+                self.drill.objectives |= {
+                    c.figure: c for c in Objective.parse(spec.objectives.slo).clauses
+                }
                 self._need_requests()
                 if "recovery" in self.drill.objectives:
-                    raise UsageError("the recovery time of a drill is its RTO", remedy="use objectives.rto")
+                    raise UsageError(
+                        "the recovery time of a drill is its RTO", remedy="use objectives.rto"
+                    )
+
         assertions = (
             {"query", "verify", "manual", "command", "restore", "workflow"} & {*step.kinds}
             or isinstance(step.wait, (Condition, str))
             for step in (*steps, *spec.steady_state)
         )
         if not (self.problems or self.drill.objectives or any(assertions)):
-            self.report(("steps",), "nothing can fail this drill; add an objective, or a verify or manual step")
+            self.report(
+                ("steps",),
+                "nothing can fail this drill; add an objective, or a verify or manual step",
+            )
 
     def _recovery_objective(self, name: str, promised: float | None, steps: list[Step]) -> None:
         spec = self.drill.spec
-        limit = promised if getattr(spec.objectives, name) is None else getattr(spec.objectives, name)
+        limit = (
+            promised if getattr(spec.objectives, name) is None else getattr(spec.objectives, name)
+        )
         if limit is None and name == "rpo" and spec.ledger and not self.problems:
             problem = "the ledger measures data loss, but the drill has no RPO"
             raise UsageError(problem, remedy="give an RPO, such as 0s")
         if limit is None or limit == "excluded":
             return
         if promised is not None and limit > promised:
-            raise UsageError(f"{text_of(limit)} is more than the {text_of(promised)} of the BIA", remedy="remove it")
+            raise UsageError(
+                f"{text_of(limit)} is more than the {text_of(promised)} of the BIA",
+                remedy="remove it",
+            )
+
         self.drill.objectives[name] = Clause(name, "<=", limit, f"{name} <= {text_of(limit)}")
         if self.invalid & {"steps", "probe", "ledger"}:
             return
+
         exclude = f"or write `objectives: {{{name}: excluded}}`"
         if not any(step.disrupts for step in steps):
-            raise UsageError("no step is a fault to recover from", remedy=f"add an experiment, {exclude}")
+            raise UsageError(
+                "no step is a fault to recover from", remedy=f"add an experiment, {exclude}"
+            )
+
         if name == "rto":
             self._need_requests()
             if limit == 0:
-                raise UsageError("an RTO of 0 cannot be measured", remedy=f"use `slo: error_rate <= 0%`, {exclude}")
+                raise UsageError(
+                    "an RTO of 0 cannot be measured",
+                    remedy=f"use `slo: error_rate <= 0%`, {exclude}",
+                )
         elif not spec.ledger and not any(step.restore for step in steps):
-            raise UsageError("nothing measures the data loss", remedy=f"add `ledger` or a restore step, {exclude}")
+            raise UsageError(
+                "nothing measures the data loss",
+                remedy=f"add `ledger` or a restore step, {exclude}",
+            )

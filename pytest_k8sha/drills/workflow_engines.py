@@ -36,12 +36,16 @@ class WorkflowEngine:
     status: Callable[[Object], WorkflowStatus]
 
 
-WORKFLOW_ENGINES: ExtensionPoint[WorkflowEngine] = ExtensionPoint("FailoverTool.workflow_engines", WorkflowEngine)
+WORKFLOW_ENGINES: ExtensionPoint[WorkflowEngine] = ExtensionPoint(
+    "FailoverTool.workflow_engines", WorkflowEngine
+)
 
 
 def engine_for(obj: Object) -> WorkflowEngine | None:
     group = obj["apiVersion"].partition("/")[0]
-    return next((e for e in WORKFLOW_ENGINES if e.api_group == group and obj["kind"] in e.kinds), None)
+    return next(
+        (e for e in WORKFLOW_ENGINES if e.api_group == group and obj["kind"] in e.kinds), None
+    )
 
 
 def select(
@@ -56,13 +60,17 @@ def select(
     if len(workflows) != 1:
         kinds = [kind for engine in WORKFLOW_ENGINES for kind in engine.kinds]
         raise UsageError(f"exactly one workflow is expected, not {len(workflows)}", allowed=kinds)
+
     definition, engine = workflows[0]
     try:
         names = engine.parameters(definition, cluster)
     except (AttributeError, LookupError, TypeError) as error:
         problem = "the workflow has a missing field or one of the wrong type"
         raise UsageError(problem, remedy="run k8sha lint") from error
+
     for name in parameters:
         if names is not None and name not in names:
-            raise UsageError("the workflow has no such parameter", value=name, allowed=sorted(names))
+            raise UsageError(
+                "the workflow has no such parameter", value=name, allowed=sorted(names)
+            )
     return definition, engine

@@ -25,7 +25,8 @@ OBSERVATION = 10.0
 
 
 def run(context: Context, step: Step, workflow: Workflow, location: Location) -> Outcome:
-    cluster, monitor = context.environment.cluster(step.cluster), context.monitor
+    cluster = context.environment.cluster(step.cluster)
+    monitor = context.monitor
     objects = context.drill.manifests.get(location) or [
         ObjectName.parse(cluster.client, workflow.template, step.namespace or "default").get()
     ]
@@ -33,16 +34,28 @@ def run(context: Context, step: Step, workflow: Workflow, location: Location) ->
     namespace = definition["metadata"].get("namespace") or step.namespace or "default"
     window = OBSERVATION + max(source.timeout for source in monitor.sources)
     with ExitStack() as stack:
-        parameters, was_notified = dict(workflow.parameters), None
+        parameters = dict(workflow.parameters)
+        was_notified = None
         if workflow.webhook:
             parameters[workflow.webhook], was_notified = stack.enter_context(receiver(cluster))
+
         since = clock.now()
         if not context.wait(lambda: monitor.first_failure(since), window):
-            return Outcome("the workflow was not started, because the service is not down", Verdict.INCONCLUSIVE)
+            return Outcome(
+                "the workflow was not started, because the service is not down",
+                Verdict.INCONCLUSIVE,
+            )
+
         manifest = engine.new_run(definition, parameters)
-        name, runs = nonce("k8sha-drill"), cluster.resource(manifest["apiVersion"], manifest["kind"])
-        manifest["metadata"] = {**manifest.get("metadata", {}), "name": name, "namespace": namespace}
-        deadline, status = clock.Deadline(step.timeout), WorkflowStatus(None, "")
+        name = nonce("k8sha-drill")
+        runs = cluster.resource(manifest["apiVersion"], manifest["kind"])
+        manifest["metadata"] = {
+            **manifest.get("metadata", {}),
+            "name": name,
+            "namespace": namespace,
+        }
+        deadline = clock.Deadline(step.timeout)
+        status = WorkflowStatus(None, "")
 
         def has_ended() -> bool:
             nonlocal status
@@ -55,34 +68,62 @@ def run(context: Context, step: Step, workflow: Workflow, location: Location) ->
         finally:
             if status.succeeded is None:  # it must not change anything during the rollback
                 runs.delete(name, namespace, missing_ok=True)
+
         if status.succeeded is None:
             summary = f"the workflow did not end within {text_of(step.timeout)}, and was deleted: {status.message}"
             return Outcome(summary, Verdict.FAILED)
-        ended, seconds = clock.now(), deadline.spent
+
+        ended = clock.now()
+        seconds = deadline.spent
         timeout = max(window + monitor.stable, deadline.left if status.succeeded else 0.0)
         recovered = context.await_recovery(ended, timeout, settled=True)
         if not recovered and monitor.first_failure(clock.now() - window) is None:
-            return Outcome(f"the state of the service is unknown; {monitor.state()}", Verdict.INCONCLUSIVE)
+            return Outcome(
+                f"the state of the service is unknown; {monitor.state()}", Verdict.INCONCLUSIVE
+            )
         notified = was_notified() if was_notified else None
-    verdict, summary = judge(status, recovered=recovered, notified=notified, repairable=workflow.expect == "success")
-    details = {"workflow": f"{namespace}/{name}", "seconds": round(seconds, 1), "notified": notified}
+
+    verdict, summary = judge(
+        status, recovered=recovered, notified=notified, repairable=workflow.expect == "success"
+    )
+    details = {
+        "workflow": f"{namespace}/{name}",
+        "seconds": round(seconds, 1),
+        "notified": notified,
+    }
     return Outcome(summary, verdict, details)
 
 
-def judge(status: WorkflowStatus, *, recovered: bool, notified: bool | None, repairable: bool) -> tuple[Verdict, str]:
+def judge(
+    status: WorkflowStatus, *, recovered: bool, notified: bool | None, repairable: bool
+) -> tuple[Verdict, str]:
     """``notified`` is None if the drill does not receive the workflow's notification."""
     if status.succeeded and not recovered:
-        return Verdict.FAILED, "the workflow succeeded, but the service is still down; make it verify the recovery"
+        return (
+            Verdict.FAILED,
+            "the workflow succeeded, but the service is still down; make it verify the recovery",
+        )
+
     if recovered and not repairable:
-        return Verdict.INCONCLUSIVE, "the service recovered; use a fault that the workflow cannot repair"
+        return (
+            Verdict.INCONCLUSIVE,
+            "the service recovered; use a fault that the workflow cannot repair",
+        )
+
     if repairable and not status.succeeded:
         service = "although the service recovered" if recovered else "and the service is still down"
         return Verdict.FAILED, f"the workflow failed, {service}: {status.message}"
-    summary = "the workflow succeeded, and the service is up" if repairable else "the workflow failed, as expected"
+
+    summary = (
+        "the workflow succeeded, and the service is up"
+        if repairable
+        else "the workflow failed, as expected"
+    )
     if notified is None:
         return Verdict.PASSED, f"{summary}; its notification was not checked"
     if notified:
         return Verdict.PASSED, f"{summary}; its notification arrived"
+
     remedy = "send one in an exit handler, and allow the workflow's pods to reach other namespaces"
     return Verdict.FAILED, f"{summary}, but no notification arrived; {remedy}"
 
@@ -93,14 +134,21 @@ def receiver(cluster: Cluster) -> Iterator[tuple[str, Callable[[], bool]]]:
     from pytest_k8sha.rules.tenancy import escape_pods
     from pytest_k8sha.rules.tenancy.network import probe_pods
 
-    if missing := cluster.capabilities.missing(["nodes:real"]):
+    missing = cluster.capabilities.missing(["nodes:real"])
+    if missing:
         raise NotEvaluated(f"the receiver of the workflow's notification {missing[0]}")
-    pod = probe_pods.pod_of(nonce("receiver"), {}, None, escape_pods.ensure_image(cluster), (probe_pods.CONTROL,))
+
+    pod = probe_pods.pod_of(
+        nonce("receiver"), {}, None, escape_pods.ensure_image(cluster), (probe_pods.CONTROL,)
+    )
     namespace = pod["metadata"]["namespace"] = cluster.create_namespace("k8sha-receiver")
     try:
         with escape_pods.serving(cluster, [pod]) as (running,):
             address, marker = running["status"]["podIP"], nonce("notification")
             url = f"http://{join_host_port(address, probe_pods.CONTROL)}/echo?msg={marker}"
-            yield url, lambda: marker in cluster.logs(f"pod/{running['metadata']['name']}", namespace)
+            yield (
+                url,
+                lambda: marker in cluster.logs(f"pod/{running['metadata']['name']}", namespace),
+            )
     finally:
         cluster.delete_namespace(namespace, wait=False)

@@ -39,9 +39,13 @@ class Nodes:
     complete: bool = True
 
     def __post_init__(self) -> None:
-        self.not_ready = {name_of(node) for node in self.items if condition(node, "Ready").get("status") != "True"}
+        self.not_ready = {
+            name_of(node) for node in self.items if condition(node, "Ready").get("status") != "True"
+        }
         self.down = self.not_ready | {*self.stopped}
-        self.cordoned = {name_of(node) for node in self.items if (node.get("spec") or {}).get("unschedulable")}
+        self.cordoned = {
+            name_of(node) for node in self.items if (node.get("spec") or {}).get("unschedulable")
+        }
 
 
 @dataclass
@@ -59,16 +63,25 @@ class Namespace:
 def find(namespace: Namespace, nodes: Nodes, only: Object | None = None) -> list[Cause]:
     """Returns the causes, the most specific first. ``only`` limits them to one workload."""
     pods = [pod for pod in namespace.pods if not is_terminated(pod)]
-    pods = [pod for pod in pods if controller(pod).get("kind") != "Job" and (not only or _selects(only, pod))]
+    pods = [
+        pod
+        for pod in pods
+        if controller(pod).get("kind") != "Job" and (not only or _selects(only, pod))
+    ]
     groups: dict[tuple[int, str, str], list[Cause]] = {}
     for pod in pods:
-        if ranked := _of_pod(_without_output(pod), namespace, nodes):
+        ranked = _of_pod(_without_output(pod), namespace, nodes)
+        if ranked:
             rank, cause = ranked
             groups.setdefault((rank, _owner(pod, namespace), cause.reason), []).append(cause)
+
     of_pods = []
     for (_, owner, _), (first, *duplicates) in sorted(groups.items(), key=lambda group: group[0]):
         count = f"{len(duplicates) + 1} pods" if duplicates else "1 pod"
-        of_pods.append(first.model_copy(update={"subject": owner, "message": f"{count} {first.message}"}))
+        of_pods.append(
+            first.model_copy(update={"subject": owner, "message": f"{count} {first.message}"})
+        )
+
     return [
         *_of_workloads([only] if only else namespace.workloads, namespace, is_probed=bool(only)),
         *of_pods,
@@ -82,7 +95,9 @@ def _selects(workload: Object, pod: Object) -> bool:
 
 
 def _owner(pod: Object, namespace: Namespace) -> str:
-    workloads = ({"kind": w["kind"], "name": name_of(w)} for w in namespace.workloads if _selects(w, pod))
+    workloads = (
+        {"kind": w["kind"], "name": name_of(w)} for w in namespace.workloads if _selects(w, pod)
+    )
     owner = next(workloads, None) or controller(pod) or {"kind": "Pod", "name": name_of(pod)}
     return f"{owner['kind']} {namespace.name}/{owner['name']}"
 
@@ -92,7 +107,9 @@ def _without_output(pod: Object) -> Object:
 
     def silent(state: Object) -> Object:
         return {
-            name: details if details.get("reason") in _KUBELET_MESSAGES else {**details, "message": ""}
+            name: details
+            if details.get("reason") in _KUBELET_MESSAGES
+            else {**details, "message": ""}
             for name, details in state.items()
             if details
         }
@@ -100,7 +117,10 @@ def _without_output(pod: Object) -> Object:
     status = dict(pod.get("status") or {})
     for key in ("initContainerStatuses", "containerStatuses"):
         status[key] = [
-            {**container, **{part: silent(container.get(part) or {}) for part in ("state", "lastState")}}
+            {
+                **container,
+                **{part: silent(container.get(part) or {}) for part in ("state", "lastState")},
+            }
             for container in status.get(key) or []
         ]
     return {**pod, "status": status}
@@ -110,12 +130,17 @@ def _of_pod(pod: Object, namespace: Namespace, nodes: Nodes) -> tuple[int, Cause
     """Returns why a pod does not serve, with a rank. The message continues a number of pods."""
     node = pod["spec"].get("nodeName")
     if node in nodes.down:
-        return None if controller(pod).get("kind") == "DaemonSet" else _on_lost_node(pod, nodes)
+        if controller(pod).get("kind") == "DaemonSet":
+            return None
+        return _on_lost_node(pod, nodes)
     if is_serving(pod) or is_being_deleted(pod):
         return None
-    if failure := next(failures.of_pods([pod], namespace.pods, namespace.events), None):
+
+    failure = next(failures.of_pods([pod], namespace.pods, namespace.events), None)
+    if failure:
         if not node:
             return 0, _unschedulable(pod, failure, nodes)
+
         container = f"container {failure.container}: " if failure.container else ""
         message = f"cannot start: {container}{failure.message or failure.reason}"
         command = commands.command(
@@ -125,19 +150,27 @@ def _of_pod(pod: Object, namespace: Namespace, nodes: Nodes) -> tuple[int, Cause
         if failure.reason not in failures.IMAGES | failures.NO_IMAGE:
             remedy = f"read `{command}`" if failure.pod else failure.remedy
         return 0, Cause(reason=failure.reason, message=message, remedy=remedy)
+
     if not node:
         remedy = "check that kube-scheduler is running"
-        return 2, Cause(reason="Pending", message="pending, without a decision of the scheduler", remedy=remedy)
+        return 2, Cause(
+            reason="Pending", message="pending, without a decision of the scheduler", remedy=remedy
+        )
+
     if (pod.get("status") or {}).get("phase") == "Running":
         remedy = "read the container's log, and check its readiness probe and its dependencies"
         return 2, Cause(reason="NotReady", message="running, but not ready", remedy=remedy)
+
     for event in reversed(namespace.events):
         about = (event.get("involvedObject") or {}).get("uid")
         if event.get("reason") in _VOLUME_EVENTS and about == pod["metadata"].get("uid"):
             remedy = "check that the volume exists, and that no other node still has it attached"
             message = f"cannot start: {redact_text(event.get('message'))}"
             return 0, Cause(reason=event["reason"], message=message, remedy=remedy)
-    return 2, Cause(reason="Pending", message=f"still starting ({waiting_reason(pod) or 'no status yet'})")
+
+    return 2, Cause(
+        reason="Pending", message=f"still starting ({waiting_reason(pod) or 'no status yet'})"
+    )
 
 
 def _on_lost_node(pod: Object, nodes: Nodes) -> tuple[int, Cause] | None:
@@ -145,55 +178,85 @@ def _on_lost_node(pod: Object, nodes: Nodes) -> tuple[int, Cause] | None:
     if is_being_deleted(pod):
         if controller(pod).get("kind") != "StatefulSet":
             return None  # it has been replaced
+
         return 0, Cause(
             reason="Terminating",
             message=f"stuck on a node that is down ({node}); a StatefulSet replaces a pod only after it is gone",
             remedy="once the node is certainly powered off, delete it, or taint it with "
             "node.kubernetes.io/out-of-service=nodeshutdown:NoExecute",
         )
+
     remedy = "spread enough replicas over nodes and zones to serve without this node"
     if node not in nodes.not_ready:
         message = f"on a stopped node ({node}) that Kubernetes still reported as Ready, so no replacement was created"
         return 1, Cause(reason="NodeLost", message=message, remedy=remedy)
+
     seconds = [
         toleration["tolerationSeconds"]
         for toleration in pod["spec"].get("tolerations") or []
-        if toleration.get("key") == "node.kubernetes.io/unreachable" and "tolerationSeconds" in toleration
+        if toleration.get("key") == "node.kubernetes.io/unreachable"
+        and "tolerationSeconds" in toleration
     ]
     delay = f" (tolerationSeconds: {min(seconds)})" if seconds else ""
     message = f"on a node that is not ready ({node}), and not evicted yet{delay}"
-    return 1, Cause(reason="NodeNotReady", message=message, remedy=f"{remedy}, or lower tolerationSeconds")
+    return 1, Cause(
+        reason="NodeNotReady", message=message, remedy=f"{remedy}, or lower tolerationSeconds"
+    )
 
 
 def _unschedulable(pod: Object, failure: failures.Failure, nodes: Nodes) -> Cause:
-    message, remedy = "cannot be scheduled", failure.remedy
+    message = "cannot be scheduled"
+    remedy = failure.remedy
     fields = node_affinity.describe(pod["spec"])
     matching = {name_of(node) for node in nodes.items if node_affinity.matches(pod["spec"], node)}
     if fields and nodes.complete and matching <= nodes.down | nodes.cordoned:
         rules = " and ".join(f"{name} {text}" for name, text in fields.items())
-        allowed = f"only nodes that are down or cordoned ({listed(sorted(matching))})" if matching else "no node"
+        allowed = (
+            f"only nodes that are down or cordoned ({listed(sorted(matching))})"
+            if matching
+            else "no node"
+        )
         message += f": {rules} allows {allowed}"
         remedy = f"remove or widen {' and '.join(fields)}, so that the pods can run on the remaining nodes"
-    scheduler = failure.message.partition(" preemption: ")[0].removesuffix(" no new claims to deallocate,")
-    return Cause(reason=failure.reason, message=f"{message}. Scheduler: {scheduler or 'no message'}", remedy=remedy)
+
+    scheduler = failure.message.partition(" preemption: ")[0].removesuffix(
+        " no new claims to deallocate,"
+    )
+    return Cause(
+        reason=failure.reason,
+        message=f"{message}. Scheduler: {scheduler or 'no message'}",
+        remedy=remedy,
+    )
 
 
-def _of_workloads(workloads: Iterable[Object], namespace: Namespace, *, is_probed: bool) -> Iterator[Cause]:
+def _of_workloads(
+    workloads: Iterable[Object], namespace: Namespace, *, is_probed: bool
+) -> Iterator[Cause]:
     for workload in workloads:
         subject = f"{workload['kind']} {namespace.name}/{name_of(workload)}"
         pods = [pod for pod in namespace.pods if _selects(workload, pod)]
         if is_probed and workload["spec"].get("replicas") == 0:
-            yield Cause(reason="ScaledToZero", subject=subject, message="it is scaled to 0 replicas")
+            yield Cause(
+                reason="ScaledToZero", subject=subject, message="it is scaled to 0 replicas"
+            )
         elif failure := failures.of_creation(workload, pods, namespace.pods, namespace.events):
             message = f"its pods cannot be created: {failure.message}"
-            yield Cause(reason=failure.reason, subject=subject, message=message, remedy=failure.remedy)
+            yield Cause(
+                reason=failure.reason, subject=subject, message=message, remedy=failure.remedy
+            )
 
 
 def _of_budgets(namespace: Namespace, pods: list[Object], nodes: Nodes) -> Iterator[Cause]:
-    draining = [pod for pod in pods if pod["spec"].get("nodeName") in nodes.cordoned and not is_being_deleted(pod)]
+    draining = [
+        pod
+        for pod in pods
+        if pod["spec"].get("nodeName") in nodes.cordoned and not is_being_deleted(pod)
+    ]
     for budget in namespace.budgets:
         status = budget.get("status") or {}
-        blocked = {pod["spec"]["nodeName"] for pod in draining if budget_selects(budget, pod["metadata"])}
+        blocked = {
+            pod["spec"]["nodeName"] for pod in draining if budget_selects(budget, pod["metadata"])
+        }
         if blocked and status.get("disruptionsAllowed") == 0:
             yield Cause(
                 reason="EvictionBlocked",
@@ -208,10 +271,19 @@ def _of_services(namespace: Namespace, nodes: Nodes, only: Object | None) -> Ite
     """A pod on a stopped node does not count, although it stays an endpoint until Kubernetes notices the loss."""
     for service in namespace.services:
         selector = service["spec"].get("selector")
-        if not selector or (only and not selectors.covers(selector, labels_of(only["spec"]["template"]))):
+        if not selector or (
+            only and not selectors.covers(selector, labels_of(only["spec"]["template"]))
+        ):
             continue
+
         selected = [pod for pod in namespace.pods if selectors.covers(selector, labels_of(pod))]
         if not any(is_serving(p) and p["spec"].get("nodeName") not in nodes.down for p in selected):
-            why = "none of the pods that it selects is serving" if selected else "its selector matches no pod"
+            why = (
+                "none of the pods that it selects is serving"
+                if selected
+                else "its selector matches no pod"
+            )
             subject = f"Service {namespace.name}/{name_of(service)}"
-            yield Cause(reason="NoEndpoints", subject=subject, message=f"it has no working endpoint: {why}")
+            yield Cause(
+                reason="NoEndpoints", subject=subject, message=f"it has no working endpoint: {why}"
+            )

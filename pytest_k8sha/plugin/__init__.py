@@ -17,7 +17,11 @@ from pytest_k8sha.plugin.fixtures import *  # noqa: F403 - pytest finds a plugin
 from pytest_k8sha.plugin.fixtures import _k8sha, _k8sha_target  # noqa: F401
 from pytest_k8sha.plugin.options import MARKERS, add_options, named
 
-__all__ = sorted(name for name, item in vars(fixtures).items() if getattr(item, "__module__", "") == fixtures.__name__)
+__all__ = sorted(
+    name
+    for name, item in vars(fixtures).items()
+    if getattr(item, "__module__", "") == fixtures.__name__
+)
 
 ROOT_FIXTURE = "_k8sha"
 """Every fixture of this plugin depends on it, so a test uses the plugin if this is in its fixture closure. A project's
@@ -49,10 +53,12 @@ def pytest_collect_file(file_path: Path, parent: pytest.Collector) -> pytest.Col
     disrupts clusters, so neither ``pytest`` nor ``pytest .`` collects one."""
     if not file_path.name.lower().endswith((".drill.yaml", ".drill.yml")):
         return None
+
     start = parent.config.invocation_params.dir
     paths = (path for path in (file_path, *file_path.parents) if not start.is_relative_to(path))
     if not any(map(parent.session.isinitpath, paths)):
         return None
+
     from pytest_k8sha.plugin.drill_items import DrillFile
 
     return DrillFile.from_parent(parent, path=file_path)
@@ -71,13 +77,17 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item
     """Rejects a search that would not run. Also applies ``NODE[``, the prefix that ``--skip`` passes to pytest, to a
     test without parameters."""
     for item in items:
-        is_searchable = type(item).__name__ != "TestCaseFunction" and ROOT_FIXTURE in getattr(item, "fixturenames", ())
+        is_searchable = type(item).__name__ != "TestCaseFunction" and ROOT_FIXTURE in getattr(
+            item, "fixturenames", ()
+        )
         if not is_searchable and item.get_closest_marker("k8sha_search"):
             raise pytest.UsageError(
                 f"{item.nodeid}: k8sha_search needs a test function that uses the fixture `cluster`"
             )
+
     prefixes = set(config.getoption("deselect") or ())
-    if skipped := [item for item in items if f"{item.nodeid}[" in prefixes]:
+    skipped = [item for item in items if f"{item.nodeid}[" in prefixes]
+    if skipped:
         config.hook.pytest_deselected(items=skipped)
         items[:] = [item for item in items if item not in skipped]
 

@@ -23,6 +23,7 @@ def activate(config: pytest.Config) -> Session:
     session = sessions.of(config)
     if session is not None:
         return session
+
     from pytest_k8sha.core.errors import K8shaError
     from pytest_k8sha.plugin import provision, registration
 
@@ -31,6 +32,7 @@ def activate(config: pytest.Config) -> Session:
         session.validate()
     except K8shaError as error:
         raise pytest.UsageError(str(error)) from error
+
     config.stash[sessions.KEY] = session
     registration.register(session)
     return session
@@ -41,6 +43,7 @@ def serve(config: pytest.Config) -> None:
     folder = Path(config.stash.get(MEETING, "-"))
     if not folder.is_dir() or (folder / "run").exists():
         return
+
     from pytest_k8sha.core import files
     from pytest_k8sha.core.errors import K8shaError
 
@@ -55,4 +58,5 @@ def serve(config: pytest.Config) -> None:
     except pytest.exit.Exception as error:
         files.write(folder / "run", f"!{error.msg}")
         raise
+
     files.write(folder / "run", path)

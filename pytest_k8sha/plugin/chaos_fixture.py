@@ -45,14 +45,20 @@ def read(item: Any) -> Wanted | None:
     marker = item.get_closest_marker("chaos")
     if marker is None:
         return None
+
     unknown = sorted(set(marker.kwargs) - set(KEYS))
     if unknown:
-        raise UsageError("the marker chaos has no such argument", value=", ".join(unknown), allowed=KEYS)
+        raise UsageError(
+            "the marker chaos has no such argument", value=", ".join(unknown), allowed=KEYS
+        )
     if not marker.args or not all(isinstance(name, str) for name in marker.args):
         raise UsageError("the marker chaos takes paths of experiment files", value=marker.args)
-    objective, abort = marker.kwargs.get("objective"), marker.kwargs.get("abort")
+
+    objective = marker.kwargs.get("objective")
+    abort = marker.kwargs.get("abort")
     if objective is not None:
         Objective.parse(objective)
+
     orders = tuple(files.load([_resolve_path(item, name) for name in marker.args]))
     return Wanted(orders, objective, Abort.parse(abort) if abort is not None else None)
 
@@ -60,7 +66,9 @@ def read(item: Any) -> Wanted | None:
 def _resolve_path(item: Any, name: str) -> Path:
     """Resolves a path relative to the test file, else to the project's root folder."""
     next_to_test: Path = item.path.parent / name
-    return next_to_test if next_to_test.exists() else item.config.rootpath / name
+    if next_to_test.exists():
+        return Path(next_to_test)
+    return item.config.rootpath / name
 
 
 class Chaos:
@@ -70,8 +78,13 @@ class Chaos:
     `pytest_k8sha.systems.chaos_mesh.build`).
     """
 
-    def __init__(self, cluster: Cluster, requested: Wanted, judge: Judge, engines: Engines, *, compare: bool) -> None:
-        self.cluster, self.wanted, self._judge, self._compare = cluster, requested, judge, compare
+    def __init__(
+        self, cluster: Cluster, requested: Wanted, judge: Judge, engines: Engines, *, compare: bool
+    ) -> None:
+        self.cluster = cluster
+        self.wanted = requested
+        self._judge = judge
+        self._compare = compare
         self._trial = Trial(cluster, requested.orders, requested.abort, engines=engines)
 
     @property
@@ -104,7 +117,12 @@ class Chaos:
         self._validate_probe(probe)
         orders = self._selected((order,) if order is not None else ())
         if len(orders) != 1:
-            raise UsageError("chaos.running() takes exactly one experiment", value=len(orders), remedy="chaos.run()")
+            raise UsageError(
+                "chaos.running() takes exactly one experiment",
+                value=len(orders),
+                remedy="chaos.run()",
+            )
+
         self._trial.orders = orders
         return self._running(orders[0], probe)
 
@@ -118,10 +136,15 @@ class Chaos:
         self.cluster.await_applied()
         with self._trial.judging(probe, self._judge, compare=self._compare) as metrics:
             yield
+
         if probe is not None and metrics:
             # A record sorts its columns by name.
             rows = [
-                {"figure": name, "with the fault": values["fault"], "without a fault": values["control"]}
+                {
+                    "figure": name,
+                    "with the fault": values["fault"],
+                    "without a fault": values["control"],
+                }
                 for name, values in metrics.items()
             ]
             self._judge.table(f"{probe.target.name}: without and with the fault", rows)
@@ -132,6 +155,7 @@ class Chaos:
         if probe is None and (self.wanted.abort is not None or self.wanted.objective is not None):
             problem = "an objective and an abort condition need a probe"
             raise UsageError(problem, remedy="chaos.run(probe), or chaos.running(probe)")
+
         if probe is not None and probe.objective is None and self.wanted.objective is not None:
             problem = "the marker has an objective, and the probe has none"
             remedy = "create the probe with the fixture `availability`, which uses the objective of the marker"
@@ -147,6 +171,8 @@ class Chaos:
         return selected
 
 
-def chaos_of(item: Any, cluster: Cluster, judge: Judge, engines: Engines, *, compare: bool) -> Chaos:
+def chaos_of(
+    item: Any, cluster: Cluster, judge: Judge, engines: Engines, *, compare: bool
+) -> Chaos:
     """Returns the fixture's value. A test that runs no experiment has no subject, and is therefore inconclusive."""
     return Chaos(cluster, read(item) or Wanted((), None, None), judge, engines, compare=compare)

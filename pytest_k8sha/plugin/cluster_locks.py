@@ -43,12 +43,14 @@ class ClusterLocks:
                 names = sorted(self.session.names)
             elif case.cluster:
                 names = [case.cluster]
+
         with ExitStack() as stack:
             if case and names:
                 try:
                     folder = self.session.folder.path
                 except K8shaError:
                     return (yield)  # there is no fleet; the test's set-up reports why
+
                 for name in names:
                     # On a twin, checks write to the namespaces that others read.
                     limit = Impact.EXERCISE if twins(self.session, [name]) else Impact.DISRUPT
@@ -75,7 +77,9 @@ def turn(path: Path, *, alone: bool) -> Iterator[None]:
 def _locked(path: Path, how: int) -> Iterator[int]:
     fd = os.open(path, os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, 0o600)
     try:
-        eventually(lambda: _try(fd, how), what=f"{path.name} is free", timeout=DEADLINE, interval=0.02)
+        eventually(
+            lambda: _try(fd, how), what=f"{path.name} is free", timeout=DEADLINE, interval=0.02
+        )
         yield fd
     finally:
         os.close(fd)

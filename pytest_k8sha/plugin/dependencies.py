@@ -29,7 +29,8 @@ def declared_edges_of(cluster: Cluster, namespaces: Collection[str] = ()) -> lis
 def record_edges(session: Session, cluster: Cluster, edges: Iterable[Edge]) -> None:
     """Adds edges of any source to the cluster's map in the record. Call it while their Services exist: it looks up the
     workloads behind them. An edge that is added again with a ``need`` replaces the earlier one."""
-    if edges := [replace(edge, detail=session.redact(edge.detail)) for edge in edges]:
+    edges = [replace(edge, detail=session.redact(edge.detail)) for edge in edges]
+    if edges:
         _save(session, cluster, declared.with_backends(cluster.snapshot, edges), is_whole=False)
 
 
@@ -40,10 +41,15 @@ def record_declared(session: Session, cluster: Cluster, facts: dict[str, Any]) -
         dependencies = declared.declared_map(cluster.snapshot, selection.namespaces)
     except K8shaError:
         dependencies = DependencyMap(gaps={"the objects": "a request failed"})
-    dependencies = Scope(selection, Owners.of(facts)).narrow_map(dependencies) if selection else dependencies
+
+    dependencies = (
+        Scope(selection, Owners.of(facts)).narrow_map(dependencies) if selection else dependencies
+    )
     _save(session, cluster, dependencies, is_whole=not selection)
 
 
-def _save(session: Session, cluster: Cluster, dependencies: DependencyMap, *, is_whole: bool) -> None:
+def _save(
+    session: Session, cluster: Cluster, dependencies: DependencyMap, *, is_whole: bool
+) -> None:
     line = {"cluster": cluster.name, "whole": is_whole, **dependencies.as_dict()}
     session.save(f"dependencies-{clock.wall():%Y%m%d%H%M%S%f}-{nonce('map')}.json", line)

@@ -23,12 +23,18 @@ class DrillFile(pytest.File):
     """A drill file. An invalid file is a collection error, so no drill starts."""
 
     def collect(self) -> Iterator[pytest.Item]:
-        option, session = self.config.option, sessions.of(self.config)
-        overrides = session.spec.clusters if session and (option.k8sha_cluster or option.k8sha_fleet) else None
+        option = self.config.option
+        session = sessions.of(self.config)
+        overrides = (
+            session.spec.clusters
+            if session and (option.k8sha_cluster or option.k8sha_fleet)
+            else None
+        )
         try:
             drill = files.load(self.path, overrides)
         except K8shaError as error:
             raise self.CollectError(str(error)) from error
+
         yield DrillItem.from_parent(self, name=drill.name, drill=drill)
 
 
@@ -40,9 +46,20 @@ class DrillItem(pytest.Item):
         self.drill = drill
         limit = self.config.option.k8sha_impact or self.config.getini("k8sha_impact")
         if limit and drill.impact > Impact.parse(limit):
-            self.add_marker(pytest.mark.skip(f"not evaluated: the drill needs {drill.impact}, the run allows {limit}"))
-        if self.config.getoption("capture", "no") != "no" and any(step.manual for _, step in drill.planned_steps()):
-            self.add_marker(pytest.mark.skip("not evaluated: the drill has manual steps; -s shows their questions"))
+            self.add_marker(
+                pytest.mark.skip(
+                    f"not evaluated: the drill needs {drill.impact}, the run allows {limit}"
+                )
+            )
+
+        if self.config.getoption("capture", "no") != "no" and any(
+            step.manual for _, step in drill.planned_steps()
+        ):
+            self.add_marker(
+                pytest.mark.skip(
+                    "not evaluated: the drill has manual steps; -s shows their questions"
+                )
+            )
 
     def runtest(self) -> None:
         out = self.config.invocation_params.dir / (self.config.option.k8sha_out or "k8sha-out")
@@ -51,12 +68,17 @@ class DrillItem(pytest.Item):
             result = runner.run()
         except K8shaError as error:
             raise pytest.fail.Exception(str(error), pytrace=False) from None
+
         if runner.interrupted.is_set():
             raise KeyboardInterrupt
-        self.user_properties += [(name, describe(objective)) for name, objective in result.objectives.items()]
+
+        self.user_properties += [
+            (name, describe(objective)) for name, objective in result.objectives.items()
+        ]
         self.user_properties.append(("record", str(result.records[0].path)))
         for leftover in result.end.leftovers:
             self.warn(pytest.PytestWarning(f"remains: {leftover}"))
+
         if result.verdict is not Verdict.PASSED:
             lines = [f"{result.verdict}: {result.end.reason}", *result.end.diagnosis_lines]
             pytest.fail("\n".join(lines), pytrace=False)

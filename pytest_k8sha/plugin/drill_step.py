@@ -14,8 +14,12 @@ if TYPE_CHECKING:
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:
-    parser.addoption("--k8sha-join", type=Path, help="the folder of the run whose clusters the tests use")
-    parser.addoption("--k8sha-outcomes", type=Path, help="the file for name, verdict and reason of each test")
+    parser.addoption(
+        "--k8sha-join", type=Path, help="the folder of the run whose clusters the tests use"
+    )
+    parser.addoption(
+        "--k8sha-outcomes", type=Path, help="the file for name, verdict and reason of each test"
+    )
 
 
 def pytest_configure(config: pytest.Config) -> None:
@@ -33,7 +37,8 @@ class Outcomes:
             self._write(report.nodeid, Verdict.NOT_EVALUATED, _reason(report))
 
     def pytest_runtest_logreport(self, report: pytest.TestReport) -> None:
-        if result := getattr(report, "k8sha", None):
+        result = getattr(report, "k8sha", None)
+        if result:
             self._write(result["check"] or report.nodeid, result["verdict"], result["reason"])
         elif report.skipped:
             self._write(report.nodeid, Verdict.NOT_EVALUATED, _reason(report))

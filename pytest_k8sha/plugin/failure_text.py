@@ -57,7 +57,9 @@ class Body:
             tw.line(line, bold=number == 0, red=number > 0 and line.startswith("✕ "))
 
 
-def compose(data: Mapping[str, Any], traceback: str = "", printed: dict[str, str] | None = None) -> str:
+def compose(
+    data: Mapping[str, Any], traceback: str = "", printed: dict[str, str] | None = None
+) -> str:
     """Returns the failure text for a result, given as its record line. A remedy is printed once: ``printed`` has the
     check and subject that each was first printed for, and may be shared by several results."""
     printed = {} if printed is None else printed
@@ -71,6 +73,7 @@ def compose(data: Mapping[str, Any], traceback: str = "", printed: dict[str, str
     total = max(len(findings), data["subjects"].get(str(verdict), 0))
     for finding in findings[:SHOWN]:
         lines += _finding(finding, data, printed)
+
     if total > SHOWN:
         lines += [f"… and {total - SHOWN} more; the record holds them", ""]
     if not findings:
@@ -83,16 +86,25 @@ def compose(data: Mapping[str, Any], traceback: str = "", printed: dict[str, str
         lines += _field("controls", ", ".join(data["controls"]))
     if traceback:
         lines += ["", traceback]
+
     return printable("\n".join(lines).rstrip())
 
 
-def _finding(finding: Mapping[str, str], data: Mapping[str, Any], printed: dict[str, str]) -> Iterator[str]:
+def _finding(
+    finding: Mapping[str, str], data: Mapping[str, Any], printed: dict[str, str]
+) -> Iterator[str]:
     yield f"{'✕' if finding['verdict'] == Verdict.FAILED else '?'} {one_line(finding['subject'])}"
     yield from _field("seen", finding["seen"], "  ")
     if finding["rule"] and finding["rule"] != data["title"]:
         yield from _field("rule", finding["rule"], "  ")
     if finding["remedy"] and finding["remedy"] != data["remedy"]:
-        yield from _remedy(finding["remedy"], f"{data['check']} {one_line(finding['subject'])}".strip(), printed, "  ")
+        yield from _remedy(
+            finding["remedy"],
+            f"{data['check']} {one_line(finding['subject'])}".strip(),
+            printed,
+            "  ",
+        )
+
     yield ""
 
 
@@ -106,6 +118,9 @@ def _field(label: str, text: str, indent: str = "") -> list[str]:
     rest = indent + " " * _LABEL
     lines: list[str] = []
     for part in text.splitlines() or [""]:
-        lines += textwrap.wrap(part, WIDTH, initial_indent=rest, subsequent_indent=rest, break_on_hyphens=False) or [""]
+        lines += textwrap.wrap(
+            part, WIDTH, initial_indent=rest, subsequent_indent=rest, break_on_hyphens=False
+        ) or [""]
+
     lines[0] = f"{indent}{label:<{_LABEL}}{lines[0][len(rest) :]}"
     return lines

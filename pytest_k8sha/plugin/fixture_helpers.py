@@ -35,10 +35,12 @@ def fresh_namespace(session: Session, cluster: Cluster, item: Any) -> Iterator[s
     if cluster.ceiling < Impact.EXERCISE:
         problem = f"needs a namespace of its own, but the impact ceiling of {cluster.name} is {cluster.ceiling}"
         raise NotEvaluated(problem)
+
     name = cluster.create_namespace("k8sha-test")
     case = case_of(item) if item else None
     if case and case.cluster in {"", cluster.name}:
         case.namespaces.append(name)
+
     yield name
     try:
         cluster.delete_namespace(name, wait=False)
@@ -50,7 +52,9 @@ def further_cluster(session: Session, beside: str) -> Iterator[Cluster]:
     """Yields an additional local cluster for a cluster of the fleet, and deletes it afterwards."""
     name = nonce(f"{beside[:14]}-new")
     provisioner = ClusterProvisioner(session.settings, session.registry, session.progress)
-    state = provisioner.further(session.folder, name, ClusterOrder.model_validate({"provider": "local", "nodes": 1}))
+    state = provisioner.further(
+        session.folder, name, ClusterOrder.model_validate({"provider": "local", "nodes": 1})
+    )
     provider = session.registry.get(state.provider)
     try:
         yield Cluster(state, provider, run=session.folder.run, private=session.folder.private)
@@ -86,6 +90,7 @@ class Applier:
         """
         if isinstance(images, str):  # the value of a placeholder with this name
             images, values = None, {**values, "images": images}
+
         results: list[Object] = []
         caller = Path(sys._getframe(1).f_code.co_filename).parent  # noqa: SLF001 - relative paths start at the caller's file
 
@@ -93,16 +98,24 @@ class Applier:
             return namespace or str(self._request.getfixturevalue("namespace"))
 
         folders = [self._request.path.parent, caller, self._request.config.rootpath]
-        documents = read(what, folders=folders, namespace=own_namespace, values=values, client=self._cluster.client)
+        documents = read(
+            what,
+            folders=folders,
+            namespace=own_namespace,
+            values=values,
+            client=self._cluster.client,
+        )
         objects = manifests.in_order(documents)
         for manifest in replaced(objects, images) if images else objects:
             object_namespace = namespace or manifest["metadata"].get("namespace", "")
             if not object_namespace and self._namespaced(manifest):
                 object_namespace = own_namespace()
+
             try:
                 applied = self._cluster.apply([manifest], object_namespace)
             except ImpactRefused as error:
                 raise NotEvaluated(str(error)) from error
+
             results += applied
             self._made += [ObjectRef.of(o) for o in applied if self._ours(o)]
         return results
@@ -115,15 +128,20 @@ class Applier:
         for ref in reversed(self._made):
             if ref.namespace and ref.namespace in namespaces:
                 continue  # deleted with its namespace
+
             try:
                 with ApiError.suppress(404):
-                    self._cluster.resource(ref.api_version, ref.kind).delete(ref.name, ref.namespace)
+                    self._cluster.resource(ref.api_version, ref.kind).delete(
+                        ref.name, ref.namespace
+                    )
             except K8shaError as error:
                 self._session.leave(str(ref), self._cluster.name, error)
 
     def _namespaced(self, manifest: Mapping[str, Any]) -> bool:
         try:
-            return self._cluster.client.discovery.find(manifest["apiVersion"], manifest["kind"]).namespaced
+            return self._cluster.client.discovery.find(
+                manifest["apiVersion"], manifest["kind"]
+            ).namespaced
         except NotEvaluated:
             return False  # a CRD in the same set may define the kind; the server decides
 
@@ -137,11 +155,14 @@ def prober(session: Session, request: pytest.FixtureRequest) -> Callable[..., Pr
     from pytest_k8sha.faults.probes.availability import availability
 
     def start(target: str | Target, **options: Any) -> Probe:
-        folder = session.options.out or (session.options.record.parent if session.options.record else None)
+        folder = session.options.out or (
+            session.options.record.parent if session.options.record else None
+        )
         if folder:
             options.setdefault("samples", folder / "samples" / f"{nonce('probe')}.jsonl")
         if "chaos" in request.fixturenames:
             options.setdefault("objective", request.getfixturevalue("chaos").objective)
+
         return availability(target, journal=session.folder.journal, **options)
 
     return start
@@ -173,7 +194,9 @@ def examine(session: Session, case: Case) -> diagnostics.Diagnosis | None:
 def examine_fleet(session: Session, case: Case) -> dict[str, diagnostics.Diagnosis]:
     """Like `examine`, but for each cluster that a fleet-wide test has used."""
     alive = [name for name in case.used if name in session.fleet and not session.dead(name)]
-    return {name: diagnostics.collect(session.fleet[name], case.namespaces_on(name)) for name in alive}
+    return {
+        name: diagnostics.collect(session.fleet[name], case.namespaces_on(name)) for name in alive
+    }
 
 
 def _namespaces(case: Case | None) -> list[str]:

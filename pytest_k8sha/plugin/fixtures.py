@@ -42,6 +42,7 @@ def _k8sha_target(request: pytest.FixtureRequest, _k8sha: Session) -> str:
         return str(name)
     if len(_k8sha.names) == 1:
         return _k8sha.names[0]
+
     from pytest_k8sha.core.errors import UsageError
 
     problem = "a test that requests `cluster` by getfixturevalue cannot run on several clusters"
@@ -94,15 +95,20 @@ def federation_engine(_k8sha: Session, fleet: Fleet) -> FederationEngine:
 
 
 @pytest.fixture(scope="session")
-def failover(_k8sha: Session, fleet: Fleet, tmp_path_factory: pytest.TempPathFactory) -> DrillEnvironment:
+def failover(
+    _k8sha: Session, fleet: Fleet, tmp_path_factory: pytest.TempPathFactory
+) -> DrillEnvironment:
     """The environment of the failover plan (see `k8sha schema failover`). ``failover.mechanism.switch("west")`` moves
     the service, and `pytest_k8sha.disaster_recovery.failover.scenarios.scenarios` tests that under traffic."""
     from pytest_k8sha.core.errors import NotEvaluated
     from pytest_k8sha.disaster_recovery.failover.scenarios.environment import DrillEnvironment
 
     if _k8sha.failover_plan is None:
-        remedy = "--k8sha-failover FILE; see `k8sha schema failover`, or try `k8sha failover example`"
+        remedy = (
+            "--k8sha-failover FILE; see `k8sha schema failover`, or try `k8sha failover example`"
+        )
         raise NotEvaluated("no failover plan is specified", remedy=remedy)
+
     return DrillEnvironment.open(fleet, _k8sha.failover_plan, tmp_path_factory.mktemp("failover"))
 
 
@@ -138,14 +144,18 @@ def neighbour(tenants: list[Tenant]) -> Tenant:
     if len(tenants) < 2:
         from pytest_k8sha.core.errors import NotEvaluated
 
-        raise NotEvaluated("needs two tenants, and this cluster has one", remedy="declare a second in the fleet file")
+        raise NotEvaluated(
+            "needs two tenants, and this cluster has one",
+            remedy="declare a second in the fleet file",
+        )
     return tenants[1]
 
 
 @pytest.fixture(scope="session")
 def guests(_k8sha: Session, cluster: Cluster) -> list[Guest]:
     """The tenants of this cluster that have their own API server; see docs/tenancy-models.md."""
-    if declared := _k8sha.guests(cluster):
+    declared = _k8sha.guests(cluster)
+    if declared:
         return declared
     from pytest_k8sha.core.errors import NotEvaluated
 
@@ -220,7 +230,9 @@ def chaos(_k8sha: Session, cluster: Cluster, judge: Judge, request: pytest.Fixtu
     requests to the service, and checks its measurements; see docs/fault-injection.md."""
     from pytest_k8sha.plugin.chaos_fixture import chaos_of
 
-    return chaos_of(request.node, cluster, judge, _k8sha.faults, compare=_k8sha.options.chaos_control)
+    return chaos_of(
+        request.node, cluster, judge, _k8sha.faults, compare=_k8sha.options.chaos_control
+    )
 
 
 @pytest.fixture(scope="session")

@@ -26,7 +26,9 @@ class Html:
         properties = dict(getattr(report, "user_properties", ()))  # collection reports have none
         for offset, (_, key) in enumerate(COLUMNS):
             name = key.rpartition(".")[2]
-            cells.insert(1 + offset, f'<td class="col-{name}">{escape(str(properties.get(key, "")))}</td>')
+            cells.insert(
+                1 + offset, f'<td class="col-{name}">{escape(str(properties.get(key, "")))}</td>'
+            )
 
     @pytest.hookimpl(optionalhook=True)
     def pytest_html_results_table_html(self, report: Any, data: list[str]) -> None:

@@ -51,21 +51,37 @@ class Check:
 
 def find(check_id: str) -> Check:
     """Returns a built-in or third-party check. Raises `UsageError` with similar ids."""
-    ids = {path: ID_PATTERN.findall(path.read_text()) for path in sorted(bundled("suites").rglob("test_*.py"))}
+    ids = {
+        path: ID_PATTERN.findall(path.read_text())
+        for path in sorted(bundled("suites").rglob("test_*.py"))
+    }
     if not any(check_id in in_file for in_file in ids.values()):
         for third_party_id in third_party_checks():
             ids[bundled("suites", SUITES[third_party_id[:3]], INDEX_FILE)].append(third_party_id)
+
     for path in (path for path in ids if check_id in ids[path]):
-        module, conftest = runpy.run_path(str(path)), path.with_name("conftest.py")
+        module = runpy.run_path(str(path))
+        conftest = path.with_name("conftest.py")
         for function in module.values():
-            if (spec := spec_of(function)) and spec.id == check_id:
-                names = [*(runpy.run_path(str(conftest)) if conftest.exists() else {}).items(), *module.items()]
+            spec = spec_of(function)
+            if spec and spec.id == check_id:
+                names = [
+                    *(runpy.run_path(str(conftest)) if conftest.exists() else {}).items(),
+                    *module.items(),
+                ]
                 wrappers = [(name, value) for name, value in names if hasattr(value, "__wrapped__")]
-                fixtures = {name: value.__wrapped__ for name, value in wrappers if not spec_of(value)}
+                fixtures = {
+                    name: value.__wrapped__ for name, value in wrappers if not spec_of(value)
+                }
                 return Check(spec, function, fixtures)
-    similar = get_close_matches(str(check_id).upper(), {name for names in ids.values() for name in names})
+
+    similar = get_close_matches(
+        str(check_id).upper(), {name for names in ids.values() for name in names}
+    )
     hint = f"; similar: {', '.join(similar)}" if similar else ""
-    raise UsageError("the suites have no such check", value=check_id, remedy=f"`k8sha catalog` lists them{hint}")
+    raise UsageError(
+        "the suites have no such check", value=check_id, remedy=f"`k8sha catalog` lists them{hint}"
+    )
 
 
 @dataclass
@@ -92,6 +108,7 @@ class _Request:
         for marker in getattr(function, "pytestmark", ()):
             for name in marker.args if marker.name == "usefixtures" else ():
                 self.getfixturevalue(name)
+
         value = function(**{name: self.getfixturevalue(name) for name in _fixture_names(function)})
         if inspect.isgeneratorfunction(function):
             self.stack.callback(next, value, None)
@@ -121,7 +138,9 @@ def run(
 ) -> None:
     """Runs the checks. Raises `AssertionError` if one failed, else `Inconclusive` if one did not pass; the message
     starts with ``preface``. An ``optional`` check may skip all of its subjects; the test's report then lists it."""
-    texts, verdicts, pending = [], set(), list(checks)
+    texts = []
+    verdicts = set()
+    pending = list(checks)
     remedies: dict[str, str] = {}
     while pending:
         check = pending.pop(0)
@@ -130,29 +149,55 @@ def run(
         verdicts.add(verdict)
         of_test = judge_of(request.node)
         of_test.timelines.extend(judge.timelines)
-        of_test.measures.extend(replace(m, name=f"{spec.id} {m.name}") for m in judge.measures if m.outage)
+        of_test.measures.extend(
+            replace(m, name=f"{spec.id} {m.name}") for m in judge.measures if m.outage
+        )
         if verdict is Verdict.NOT_EVALUATED and error is None and spec.id in optional:
             judge.table("checks that do not apply", [{"check": spec.id, "reason": reason}])
             verdict = Verdict.PASSED
+
         for name, rows in judge.tables.items():
             of_test.table(name, [*of_test.tables.get(name, []), *rows])
+
         if verdict is not Verdict.PASSED:
-            result = {"check": spec.id, "cluster": cluster.name, "verdict": verdict, "reason": reason, "controls": []}
-            findings = {"findings": [finding.as_dict() for finding in judge.findings], "subjects": judge.count()}
+            result = {
+                "check": spec.id,
+                "cluster": cluster.name,
+                "verdict": verdict,
+                "reason": reason,
+                "controls": [],
+            }
+            findings = {
+                "findings": [finding.as_dict() for finding in judge.findings],
+                "subjects": judge.count(),
+            }
             remedy = spec.remedy if verdict is Verdict.FAILED else ""
-            texts.append(compose({**spec.as_dict(), **result, **findings, "remedy": remedy}, printed=remedies))
+            texts.append(
+                compose(
+                    {**spec.as_dict(), **result, **findings, "remedy": remedy}, printed=remedies
+                )
+            )
+
         if spec.id == REPLICATION and not any(map(_can_take_a_fault, judge.findings)):
             blocked = set(DATABASE_CHECKS) - set(optional if verdict is Verdict.FAILED else ())
-            if ids := [other.spec.id for other in pending if other.spec.id in blocked]:
-                texts.append(f"Not run, because {spec.id} found no primary with its replicas: {', '.join(ids)}")
+            ids = [other.spec.id for other in pending if other.spec.id in blocked]
+            if ids:
+                texts.append(
+                    f"Not run, because {spec.id} found no primary with its replicas: {', '.join(ids)}"
+                )
                 pending = [other for other in pending if other.spec.id not in blocked]
+
     if texts:
         message = session.redact("\n\n".join(filter(None, [preface, *texts])))
         raise (AssertionError if Verdict.FAILED in verdicts else Inconclusive)(message)
 
 
 def await_databases(
-    session: Session, cluster: Cluster, namespaces: list[str], request: pytest.FixtureRequest, timeout: float
+    session: Session,
+    cluster: Cluster,
+    namespaces: list[str],
+    request: pytest.FixtureRequest,
+    timeout: float,
 ) -> None:
     """Waits until there is a database, and each has a primary and replicates. The checks report it if that fails."""
     check = find(REPLICATION)
@@ -163,7 +208,9 @@ def await_databases(
 
     if not cluster.capabilities.missing(check.spec.requires):
         with suppress(WaitTimeout):
-            eventually(replicating, what="the new databases replicate", timeout=timeout, interval=1.0)
+            eventually(
+                replicating, what="the new databases replicate", timeout=timeout, interval=1.0
+            )
 
 
 def _can_take_a_fault(finding: Finding) -> bool:
@@ -172,7 +219,11 @@ def _can_take_a_fault(finding: Finding) -> bool:
 
 
 def _evaluate(
-    check: Check, session: Session, cluster: Cluster, namespaces: list[str], request: pytest.FixtureRequest
+    check: Check,
+    session: Session,
+    cluster: Cluster,
+    namespaces: list[str],
+    request: pytest.FixtureRequest,
 ) -> tuple[Judge, Exception | None]:
     """Runs one check. Returns its findings, and the error that ended it."""
 
@@ -181,14 +232,21 @@ def _evaluate(
 
     spec = check.spec
     judge = Judge(rule=spec.title, remedy=spec.remedy)
-    values = {"cluster": cluster, "namespaces": namespaces, "_named_namespaces": namespaces, "judge": judge}
+    values = {
+        "cluster": cluster,
+        "namespaces": namespaces,
+        "_named_namespaces": namespaces,
+        "judge": judge,
+    }
     cluster.snapshot.forget()
     with ExitStack() as stack:
         try:
             names = session.names if spec.suite == "failover" else [cluster.name]
-            if evaluation := twin_checks.start(session, names, spec.id, judge):
+            evaluation = twin_checks.start(session, names, spec.id, judge)
+            if evaluation:
                 stack.callback(evaluation.stop)
                 stack.callback(evaluation.revise)
+
             _check_requirements(session, cluster, spec)
             fixtures = {**check.fixtures, "namespace": scratch_namespace}
             _Request(request, fixtures, values, stack).call(check.function)
@@ -199,7 +257,9 @@ def _evaluate(
 
 def _check_requirements(session: Session, cluster: Cluster, spec: CheckSpec) -> None:
     needs = Needs(spec.impact, spec.requires, spec.clusters, spec.promises)
-    if unfit := unfit_for(session, needs):
+    unfit = unfit_for(session, needs)
+    if unfit:
         raise unfit
+
     for name in session.names if spec.clusters > 1 else [cluster.name]:
         require_of_cluster(session, name, needs)

@@ -69,7 +69,11 @@ class Case:
 
     def namespaces_on(self, cluster: str) -> list[str]:
         """The namespaces of the test on one cluster."""
-        return list(dict.fromkeys([*(self.namespaces if cluster == self.cluster else ()), *self.used.get(cluster, ())]))
+        return list(
+            dict.fromkeys(
+                [*(self.namespaces if cluster == self.cluster else ()), *self.used.get(cluster, ())]
+            )
+        )
 
     def describe(self) -> dict[str, Any]:
         """Returns the record fields of a result that are known before the test runs."""
@@ -102,16 +106,24 @@ def needs_of(item: Any) -> Needs:
     spec = spec_of(getattr(item, "obj", None))
     if spec:
         return Needs(spec.impact, spec.requires, spec.clusters, spec.promises)
+
     impact = "disrupt" if is_search(item) else _one(item, "k8sha_impact", str)
     clusters = _one(item, "k8sha_clusters", int)
-    requires = [requirement for marker in item.iter_markers("k8sha_requires") for requirement in marker.args]
+    requires = [
+        requirement for marker in item.iter_markers("k8sha_requires") for requirement in marker.args
+    ]
     return Needs(Impact.parse(impact) if impact else None, tuple(requires), clusters or 1)
 
 
 def is_search(item: Any) -> bool:
     """Whether an ordinary test is run with faults on the calls of its workloads."""
-    options = item.config.getoption("k8sha_search", default=False) or item.config.getoption("k8sha_break", default=())
-    return bool(options or item.get_closest_marker("k8sha_search")) and spec_of(getattr(item, "obj", None)) is None
+    options = item.config.getoption("k8sha_search", default=False) or item.config.getoption(
+        "k8sha_break", default=()
+    )
+    return (
+        bool(options or item.get_closest_marker("k8sha_search"))
+        and spec_of(getattr(item, "obj", None)) is None
+    )
 
 
 def _one(item: Any, name: str, kind: type) -> Any:
@@ -119,7 +131,9 @@ def _one(item: Any, name: str, kind: type) -> Any:
     if marker is None:
         return None
     if len(marker.args) != 1 or marker.kwargs or not isinstance(marker.args[0], kind):
-        raise UsageError(f"the marker {name} takes one {kind.__name__}", value=(*marker.args, *marker.kwargs))
+        raise UsageError(
+            f"the marker {name} takes one {kind.__name__}", value=(*marker.args, *marker.kwargs)
+        )
     return marker.args[0]
 
 
@@ -128,10 +142,12 @@ def case_of(item: pytest.Item) -> Case | None:
     cached = item.stash.get(CASE, None)
     if cached is not None:
         return cached
+
     names: Sequence[str] = getattr(item, "fixturenames", ())
     spec = spec_of(getattr(item, "obj", None))
     if ROOT not in names and spec is None:
         return None
+
     callspec = getattr(item, "callspec", None)
     cluster = callspec.params.get(TARGET, "") if callspec else ""
     needs = needs_of(item)
@@ -155,6 +171,7 @@ def renew(item: pytest.Item) -> None:
     before = item.stash.get(CASE, None)
     if before is None or not before.concluded:
         return
+
     del item.stash[CASE]
     case = case_of(item)
     if case is not None:

@@ -26,9 +26,11 @@ def keep(session: Session) -> None:
 
     if session.options.out is None or not session.folder.fleet_file.exists():
         return
+
     for name, entry in json.loads(session.folder.fleet_file.read_text())["clusters"].items():
         if entry.get("reused") or not entry.get("place"):
             continue
+
         folder = session.options.out / "logs" / name
         try:
             count = _write(session, ClusterState.load(Path(entry["place"])), folder)
@@ -42,15 +44,21 @@ def keep(session: Session) -> None:
 def _write(session: Session, state: ClusterState, folder: Path) -> int:
     """Writes the logs, most recently modified first, and returns how many were written."""
     logs = session.registry.get(state.provider).logs(state)
-    left, count = MAX_CLUSTER_BYTES, 0
-    for name, path in sorted(logs.items(), key=lambda item: -item[1].stat().st_mtime if item[1].exists() else 0.0):
+    left = MAX_CLUSTER_BYTES
+    count = 0
+    for name, path in sorted(
+        logs.items(), key=lambda item: -item[1].stat().st_mtime if item[1].exists() else 0.0
+    ):
         if left <= 0 or not path.is_file():
             continue
+
         with path.open("rb") as file:
             file.seek(max(0, path.stat().st_size - MAX_LOG_BYTES))
             text = file.read(MAX_LOG_BYTES).decode("utf-8", "replace")
+
         if not text.strip():
             continue
+
         target = folder / f"{re.sub(r'[^A-Za-z0-9._/-]', '_', name)}.log"
         target.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
         target.write_text(str(session.redact(text)))

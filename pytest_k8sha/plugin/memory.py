@@ -18,21 +18,28 @@ MANY_OBJECTS = 800_000
 @pytest.hookimpl(trylast=True)
 def pytest_runtest_logreport(report: pytest.TestReport) -> None:
     """pytest keeps each report until the end, but the findings are in the record by now."""
-    if result := getattr(report, "k8sha", None):
+    result = getattr(report, "k8sha", None)
+    if result:
         vars(report)["k8sha"] = {**result, "findings": []}
 
 
 @pytest.hookimpl(wrapper=True)
-def pytest_runtest_protocol(item: pytest.Item, nextitem: pytest.Item | None) -> Generator[None, object, object]:
+def pytest_runtest_protocol(
+    item: pytest.Item, nextitem: pytest.Item | None
+) -> Generator[None, object, object]:
     """Frees memory between two test files."""
     outcome = yield
     if nextitem and nextitem.path != item.path and sys.getallocatedblocks() > MANY_OBJECTS:
         ends_suite = nextitem.path.parent != item.path.parent
-        fleet = vars(item.config.stash[KEY]).get("fleet", {})  # reading the attribute would create the fleet
+        # reading the attribute would create the fleet.
+        fleet = vars(item.config.stash[KEY]).get("fleet", {})
         for cluster in fleet.values() if ends_suite else ():
             cluster.snapshot.release()
+
         gc.collect(2 if ends_suite else 1)
-        if trim := getattr(ctypes.CDLL(None), "malloc_trim", None):  # glibc keeps freed buffers, such as of pages
+        # glibc keeps freed buffers, such as of pages.
+        trim = getattr(ctypes.CDLL(None), "malloc_trim", None)
+        if trim:
             trim(0)
     return outcome
 

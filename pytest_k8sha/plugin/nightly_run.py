@@ -12,7 +12,11 @@ _TIMEOUT = 20.0
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:
-    parser.addoption("--k8sha-nightly", action="store_true", help="the run is a nightly one, whose impact is fixed")
+    parser.addoption(
+        "--k8sha-nightly",
+        action="store_true",
+        help="the run is a nightly one, whose impact is fixed",
+    )
 
 
 def pytest_sessionfinish(session: pytest.Session) -> None:
@@ -22,10 +26,14 @@ def pytest_sessionfinish(session: pytest.Session) -> None:
     from pytest_k8sha.core.model import Verdict
     from pytest_k8sha.plugin import session as sessions
 
-    run, results = sessions.of(session.config), session.config.pluginmanager.get_plugin("k8sha-results")
+    run = sessions.of(session.config)
+    results = session.config.pluginmanager.get_plugin("k8sha-results")
     if run is None or results is None:
         return
-    inconclusive = Counter(r["cluster"] for r in results.results if r["verdict"] == Verdict.INCONCLUSIVE)
+
+    inconclusive = Counter(
+        r["cluster"] for r in results.results if r["verdict"] == Verdict.INCONCLUSIVE
+    )
     for name in inconclusive.keys() - {"", *results.unusable}:
         try:
             run.fleet[name].client.request("GET", "/version", timeout=_TIMEOUT)

@@ -59,7 +59,9 @@ def add_options(parser: pytest.Parser) -> None:
         f"given several times (default: {DEFAULT_CLUSTER})",
     )
     group.addoption(
-        "--k8sha-fleet", metavar="FILE", help="a fleet file (YAML) instead of --k8sha-cluster; see `k8sha schema fleet`"
+        "--k8sha-fleet",
+        metavar="FILE",
+        help="a fleet file (YAML) instead of --k8sha-cluster; see `k8sha schema fleet`",
     )
     group.addoption(
         "--k8sha-impact",
@@ -146,7 +148,9 @@ def add_options(parser: pytest.Parser) -> None:
         "report compares both, and a service that misses its objective without a fault is inconclusive",
     )
     group.addoption(
-        "--k8sha-search", action="store_true", help="run each selected test as if it had the marker k8sha_search"
+        "--k8sha-search",
+        action="store_true",
+        help="run each selected test as if it had the marker k8sha_search",
     )
     add_repeatable(
         "--k8sha-break",
@@ -155,10 +159,14 @@ def add_options(parser: pytest.Parser) -> None:
     )
     whatif_options.add_options(group)
     group.addoption(
-        "--k8sha-out", metavar="DIR", help="write the record (record.jsonl) and the report (index.html) into DIR"
+        "--k8sha-out",
+        metavar="DIR",
+        help="write the record (record.jsonl) and the report (index.html) into DIR",
     )
     group.addoption(
-        "--k8sha-record", metavar="FILE", help="write the record to FILE; an intact record there is continued"
+        "--k8sha-record",
+        metavar="FILE",
+        help="write the record to FILE; an intact record there is continued",
     )
     add_repeatable(
         "--k8sha-compare",
@@ -178,22 +186,54 @@ def add_options(parser: pytest.Parser) -> None:
         help="keep the clusters after the run, as `k8sha up` does: never (the default), when something failed, or "
         "always; `k8sha down NAME` deletes one",
     )
-    group.addoption("--k8sha-traceback", action="store_true", help="show the Python traceback of failed checks as well")
-    parser.addini("k8sha_clusters", "clusters of the fleet, one per line, as --k8sha-cluster", type="linelist")
-    parser.addini("k8sha_fleet", "a fleet file, relative to the ini file", type="string", default="")
-    parser.addini("k8sha_namespaces", "namespaces, one per line, as --k8sha-namespace", type="linelist")
+    group.addoption(
+        "--k8sha-traceback",
+        action="store_true",
+        help="show the Python traceback of failed checks as well",
+    )
+    parser.addini(
+        "k8sha_clusters", "clusters of the fleet, one per line, as --k8sha-cluster", type="linelist"
+    )
+    parser.addini(
+        "k8sha_fleet", "a fleet file, relative to the ini file", type="string", default=""
+    )
+    parser.addini(
+        "k8sha_namespaces", "namespaces, one per line, as --k8sha-namespace", type="linelist"
+    )
     parser.addini("k8sha_teams", "teams, one per line, as --k8sha-team", type="linelist")
-    parser.addini("k8sha_team_labels", "label keys, one per line, as --k8sha-team-label", type="linelist")
+    parser.addini(
+        "k8sha_team_labels", "label keys, one per line, as --k8sha-team-label", type="linelist"
+    )
     parser.addini("k8sha_slo", "as --k8sha-slo", type="string", default="")
     parser.addini("k8sha_flood", "as --k8sha-flood", type="string", default="")
     parser.addini("k8sha_quota", "as --k8sha-quota", type="string", default="")
-    parser.addini("k8sha_prices", "a price file, relative to the ini file", type="string", default="")
+    parser.addini(
+        "k8sha_prices", "a price file, relative to the ini file", type="string", default=""
+    )
     parser.addini("k8sha_goals", "goals, one per line, as --k8sha-goal", type="linelist")
-    parser.addini("k8sha_restore", "a restore plan, relative to the ini file", type="string", default="")
-    parser.addini("k8sha_federation", "as --k8sha-federation, relative to the ini file", type="string", default="")
-    parser.addini("k8sha_failover", "a failover plan, relative to the ini file", type="string", default="")
-    parser.addini("k8sha_monitoring", "as --k8sha-monitoring, relative to the ini file", type="string", default="")
-    parser.addini("k8sha_objectives", "objectives of trials, one per line, as --k8sha-objective", type="linelist")
+    parser.addini(
+        "k8sha_restore", "a restore plan, relative to the ini file", type="string", default=""
+    )
+    parser.addini(
+        "k8sha_federation",
+        "as --k8sha-federation, relative to the ini file",
+        type="string",
+        default="",
+    )
+    parser.addini(
+        "k8sha_failover", "a failover plan, relative to the ini file", type="string", default=""
+    )
+    parser.addini(
+        "k8sha_monitoring",
+        "as --k8sha-monitoring, relative to the ini file",
+        type="string",
+        default="",
+    )
+    parser.addini(
+        "k8sha_objectives",
+        "objectives of trials, one per line, as --k8sha-objective",
+        type="linelist",
+    )
     parser.addini("k8sha_impact", "as --k8sha-impact", type="string", default="")
     parser.addini("k8sha_reuse", "as --k8sha-reuse", type="string", default="auto")
     parser.addini("k8sha_keep", "as --k8sha-keep", type="string", default="never")
@@ -272,15 +312,20 @@ class Options:
         from pytest_k8sha.whatif.selection import registries
 
         option = config.option
-        clusters, fleet = list(option.k8sha_cluster), option.k8sha_fleet
+        clusters = list(option.k8sha_cluster)
+        fleet = option.k8sha_fleet
         base = config.invocation_params.dir
         if not clusters and not fleet:
-            clusters, fleet = list(config.getini("k8sha_clusters")), config.getini("k8sha_fleet")
+            clusters = list(config.getini("k8sha_clusters"))
+            fleet = config.getini("k8sha_fleet")
             base = config.inipath.parent if config.inipath else base
+
         if clusters and fleet:
             problem = "--k8sha-cluster and --k8sha-fleet are mutually exclusive"
             raise UsageError(problem, value=fleet, remedy="put all clusters into the fleet file")
-        read_goals(option.k8sha_goal or config.getini("k8sha_goals"))  # raises before a cluster is touched
+
+        # raises before a cluster is touched.
+        read_goals(option.k8sha_goal or config.getini("k8sha_goals"))
         impact = option.k8sha_impact or config.getini("k8sha_impact")
         out = config.invocation_params.dir / option.k8sha_out if option.k8sha_out else None
         record = config.invocation_params.dir / option.k8sha_record if option.k8sha_record else None
@@ -291,17 +336,27 @@ class Options:
             record=record or (out / "record.jsonl" if out else None),
             out=out,
             compare=tuple(config.invocation_params.dir / path for path in option.k8sha_compare),
-            reuse=_choice("k8sha_reuse", option.k8sha_reuse or config.getini("k8sha_reuse"), REUSE) == "auto",
+            reuse=_choice("k8sha_reuse", option.k8sha_reuse or config.getini("k8sha_reuse"), REUSE)
+            == "auto",
             keep=_choice("k8sha_keep", option.k8sha_keep or config.getini("k8sha_keep"), KEEP),
             traceback=option.k8sha_traceback,
-            slo=_number("k8sha_slo", option.k8sha_slo or config.getini("k8sha_slo") or SLO, 0.01, 60),
+            slo=_number(
+                "k8sha_slo", option.k8sha_slo or config.getini("k8sha_slo") or SLO, 0.01, 60
+            ),
             quota=_percentages("k8sha_quota", option.k8sha_quota or config.getini("k8sha_quota")),
             price_file=_file(config, option.k8sha_prices, config.getini("k8sha_prices")),
             chaos_control=option.k8sha_chaos_control,
             teams=tuple(option.k8sha_team or config.getini("k8sha_teams")),
             namespaces=tuple(option.k8sha_namespace or config.getini("k8sha_namespaces")),
             team_labels=_label_keys(option.k8sha_team_label or config.getini("k8sha_team_labels")),
-            flood=int(_number("k8sha_flood", option.k8sha_flood or config.getini("k8sha_flood") or FLOOD, 1, 2000)),
+            flood=int(
+                _number(
+                    "k8sha_flood",
+                    option.k8sha_flood or config.getini("k8sha_flood") or FLOOD,
+                    1,
+                    2000,
+                )
+            ),
             restore=_file(config, option.k8sha_restore, config.getini("k8sha_restore")),
             federation=_file(config, option.k8sha_federation, config.getini("k8sha_federation")),
             monitoring=_file(config, option.k8sha_monitoring, config.getini("k8sha_monitoring")),
@@ -337,6 +392,7 @@ def _number(name: str, value: str | float, least: float, most: float) -> float:
         number = float(value)
     except ValueError:
         number = -1.0
+
     if not least <= number <= most:
         raise UsageError(f"{name} must be a number from {least:g} to {most:g}", value=value)
     return number
@@ -348,12 +404,16 @@ def _percentages(name: str, value: str) -> tuple[float, float]:
 
     if not value:
         return QUOTA
+
     warn, comma, full = value.partition(",")
     if not comma:
         raise UsageError(f"{name} must be two numbers", value=value, allowed=["80,90"])
+
     thresholds = _number(name, warn.strip(), 1, 100), _number(name, full.strip(), 1, 100)
     if thresholds[0] > thresholds[1]:
-        raise UsageError(f"{name}: the first number is above the second", value=value, allowed=["80,90"])
+        raise UsageError(
+            f"{name}: the first number is above the second", value=value, allowed=["80,90"]
+        )
     return thresholds
 
 

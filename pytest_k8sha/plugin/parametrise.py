@@ -31,5 +31,8 @@ def generate(metafunc: pytest.Metafunc) -> None:
             read(metafunc.definition)
     except K8shaError as error:
         raise pytest.Collector.CollectError(f"{metafunc.definition.nodeid}: {error}") from error
+
     if TARGET in metafunc.fixturenames:
-        metafunc.parametrize(TARGET, session.names, ids=session.names, indirect=True, scope="session")
+        metafunc.parametrize(
+            TARGET, session.names, ids=session.names, indirect=True, scope="session"
+        )

@@ -47,11 +47,14 @@ class Progress:
             self._depth += 1
             outer = self._depth == 1
             if outer:
-                self._since, self._last = clock.Deadline(DISPLAY_DELAY), activity
+                self._since = clock.Deadline(DISPLAY_DELAY)
+                self._last = activity
+
         timer = threading.Timer(DISPLAY_DELAY, self._late) if outer else None
         if timer:
             timer.daemon = True
             timer.start()
+
         try:
             yield
         finally:
@@ -81,12 +84,14 @@ class Progress:
     def _show(self, text: str, *, is_warning: bool = False) -> None:
         from pytest_k8sha.plugin.progress_view import view_of
 
-        text, view = printable(text), view_of(self._config)
+        text = printable(text)
+        view = view_of(self._config)
         if view is not None:
             (view.warn if is_warning else view.say)(text)
             return
         if self._reporter is None or self._quiet:
             return
+
         disabled = self._capture.global_and_fixture_disabled() if self._capture else nullcontext()
         with suppress(OSError), disabled:  # the terminal may be gone while the operation continues
             if self._reporter._tw.width_of_current_line:  # noqa: SLF001 - `ensure_newline` does not see dots

@@ -47,7 +47,9 @@ class Row:
 
     def words(self) -> str:
         """Returns the counts by verdict, such as ``3 passed, 1 failed``."""
-        return ", ".join(f"{self.verdicts[verdict]} {verdict}" for verdict in Verdict if self.verdicts[verdict])
+        return ", ".join(
+            f"{self.verdicts[verdict]} {verdict}" for verdict in Verdict if self.verdicts[verdict]
+        )
 
 
 class ProgressView:
@@ -61,7 +63,8 @@ class ProgressView:
         self._clock = clock.Deadline(0)
         self._worst: tuple[int, str] = (-1, "")
         self._message = ""
-        self._printed, self._due = 0, PAUSES[0]
+        self._printed = 0
+        self._due = PAUSES[0]
         self._lock = threading.RLock()
         self._live: Live | None = None
 
@@ -98,9 +101,14 @@ class ProgressView:
             rank = severity_rank(result["severity"])
             if result["verdict"] == Verdict.FAILED and rank > self._worst[0]:
                 where = f" on {result['cluster']}" if result["cluster"] else ""
-                self._worst = rank, f"{result['severity']}: {result['check']} failed{where}: {result['title']}"
+                self._worst = (
+                    rank,
+                    f"{result['severity']}: {result['check']} failed{where}: {result['title']}",
+                )
+
             rows = self._rows.values()
-            done, total = sum(row.done for row in rows), sum(row.total for row in rows)
+            done = sum(row.done for row in rows)
+            total = sum(row.total for row in rows)
             failed = sum(row.verdicts[Verdict.FAILED] for row in rows)
             self._print_if_due(f"{done} of {total} checks done, {failed} failed")
 
@@ -123,7 +131,14 @@ class ProgressView:
                 for verdict, colour in COLOURS.items():
                     if row.verdicts[verdict]:
                         counts.append(f"  {row.verdicts[verdict]} {verdict}", style=colour)
-                grid.add_row(cluster or "all clusters", suite, Text("█" * filled + "░" * (BAR - filled)), counts)
+
+                grid.add_row(
+                    cluster or "all clusters",
+                    suite,
+                    Text("█" * filled + "░" * (BAR - filled)),
+                    counts,
+                )
+
             left = self.seconds_left()
             time = f"{self._clock.spent:.0f} s" + (f", about {left:.0f} s left" if left else "")
             lines = [Text(f"{time}  {self._message}", style="dim")]
@@ -134,19 +149,23 @@ class ProgressView:
     def close(self) -> None:
         """Removes the view from the terminal."""
         with self._lock:
-            live, self._live = self._live, None
+            live = self._live
+            self._live = None
         if live is not None:
             live.stop()
 
     def _open(self) -> None:
         if not os.isatty(self._terminal):
             return
+
         from rich.console import Console
         from rich.live import Live
 
         file = os.fdopen(self._terminal, "w", encoding="utf-8", errors="replace", closefd=False)
         console = Console(file=file, highlight=False)
-        self._live = Live(get_renderable=self.render, console=console, refresh_per_second=4, transient=True)
+        self._live = Live(
+            get_renderable=self.render, console=console, refresh_per_second=4, transient=True
+        )
         self._live.start()
 
     def _print_if_due(self, text: str) -> None:
@@ -188,7 +207,11 @@ class Hooks:
             self.view.plan(cases)
 
     @pytest.hookimpl(optionalhook=True, wrapper=True)
-    def pytest_xdist_node_collection_finished(self, node: Any, ids: Sequence[str]) -> Generator[None, None, None]:  # noqa: ARG002
+    def pytest_xdist_node_collection_finished(
+        self,
+        node: Any,
+        ids: Sequence[str],  # noqa: ARG002
+    ) -> Generator[None, None, None]:
         from pytest_k8sha.plugin.xdist_files import collected
 
         self.view.plan(case["result"] for case in collected(node.config).values())
@@ -216,5 +239,9 @@ _terminal = os.dup(1)
 @pytest.hookimpl(trylast=True)
 def pytest_configure(config: pytest.Config) -> None:
     option = config.option
-    if not hasattr(config, "workerinput") and not getattr(option, "usepdb", False) and option.capture != "no":
+    if (
+        not hasattr(config, "workerinput")
+        and not getattr(option, "usepdb", False)
+        and option.capture != "no"
+    ):
         config.pluginmanager.register(Hooks(ProgressView(_terminal)), NAME)

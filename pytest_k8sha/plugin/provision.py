@@ -19,7 +19,13 @@ from pytest_k8sha.clusters.provisioner import LOCK_DEADLINE, ClusterProvisioner
 from pytest_k8sha.clusters.recover import settle, sweep
 from pytest_k8sha.clusters.spec import FleetSpec, TenantOrder
 from pytest_k8sha.core import commands
-from pytest_k8sha.core.errors import ImpactRefused, Inconclusive, K8shaError, NotEvaluated, TransportError
+from pytest_k8sha.core.errors import (
+    ImpactRefused,
+    Inconclusive,
+    K8shaError,
+    NotEvaluated,
+    TransportError,
+)
 from pytest_k8sha.core.model import Impact, nonce
 from pytest_k8sha.core.settings import bundled
 from pytest_k8sha.core.wait import at_once
@@ -57,20 +63,25 @@ def fleet(session: Session) -> Fleet:
         with session.progress.during("creating the clusters of the run"):
             if session.checks:
                 settled(session, patient=True)  # a check may look at every namespace
+
             _provide(session, folder)
             opened = _open(session, folder)
             for cluster in opened.values():
                 cluster.retries.enabled = cluster.only_read
+
             _check_reachable(session, opened)
             _set_up(session, opened)
             for cluster in opened.values():
                 cluster.retries.enabled = False
+
         session.provided = True
         if session.options.filtered:
             teams.validate(session, opened)
+
         _limit(session, opened)
         session.config.hook.pytest_k8sha_fleet(config=session.config, fleet=opened)
         return opened
+
     opened = _open(session, folder)
     _limit(session, opened)
     return opened
@@ -90,11 +101,17 @@ def _provide(session: Session, folder: RunFolder) -> None:
     provisioner = ClusterProvisioner(session.settings, session.registry, session.progress)
     if session.options.keep != "never":
         _keep(session, provisioner)
+
     try:
         if session.options.reuse:
             for name in provisioner.unlike(session.spec):
-                session.progress.warn(f"{name}: the kept cluster has different options, so this run creates its own")
-        provisioner.provide(folder, session.spec, reuse=session.options.reuse or session.options.keep != "never")
+                session.progress.warn(
+                    f"{name}: the kept cluster has different options, so this run creates its own"
+                )
+
+        provisioner.provide(
+            folder, session.spec, reuse=session.options.reuse or session.options.keep != "never"
+        )
     except (K8shaError, OSError) as error:
         # Tried once per run: each test reports the failure without waiting for a retry.
         if not folder.fleet_file.exists():
@@ -139,11 +156,16 @@ def _check_reachable(session: Session, opened: Fleet) -> None:
     existing = [name for name, cluster in opened.items() if not cluster.state.made]
     jobs = {name: partial(getattr, opened[name], "capabilities") for name in existing}
     results = at_once(jobs, REACH)
-    timeout_message = f"no response within {REACH:g} s; its credential plugin may be waiting for a login"
-    missing = {name: str(answer) for name, answer in results.items() if isinstance(answer, TransportError)}
+    timeout_message = (
+        f"no response within {REACH:g} s; its credential plugin may be waiting for a login"
+    )
+    missing = {
+        name: str(answer) for name, answer in results.items() if isinstance(answer, TransportError)
+    }
     missing |= {name: timeout_message for name in jobs if name not in results}
     for name, problem in missing.items():
         opened.lose(name, problem)
+
     if missing:
         entries = {name: entry.as_dict() for name, entry in opened.orders.items()}
         session.save(session.folder.fleet_file.name, {"clusters": entries})
@@ -158,13 +180,20 @@ def _set_up(session: Session, opened: Fleet) -> None:
     with ThreadPoolExecutor(max_workers=max(1, len(opened))) as pool:
         for future in [pool.submit(set_up_cluster, name) for name in opened]:
             future.result()
+
     for name, problem in opened.broken.items():
-        facts = {**_UNKNOWN, "name": name, "provider": session.spec.clusters[name].provider, "problem": problem}
+        facts = {
+            **_UNKNOWN,
+            "name": name,
+            "provider": session.spec.clusters[name].provider,
+            "problem": problem,
+        }
         session.save(Readiness.file(name), asdict(Readiness(problem=problem, facts=facts)))
 
 
 def _ready(session: Session, opened: Fleet, name: str) -> Readiness:
-    cluster, order = opened[name], opened.orders[name]
+    cluster = opened[name]
+    order = opened.orders[name]
     ready = Readiness(facts=_facts(session, cluster))
     step = "could not be read"
     try:
@@ -181,25 +210,30 @@ def _ready(session: Session, opened: Fleet, name: str) -> Readiness:
             step = f"could not load the image {image}"
             session.progress(f"{name}: copying the image {image} to the nodes")
             cluster.load_image(image, order.build.get(image))
+
         if order.apply:
             step = "could not apply the manifests of `apply`"
             session.progress(f"{name}: applying the manifests of the fleet file")
             _apply(cluster, [Path(p) for p in order.apply])
+
         for tenant in session.models.prepare(order.tenants):
             step = f"could not set up tenant {tenant.name}"
             session.progress(f"{name}: tenant {tenant.name} of the model {tenant.model}")
             session.models.create(cluster, tenant)
             ready.tenants.append(tenant.model_dump(mode="json"))
+
         if ready.tenants:
             from pytest_k8sha.rules.tenancy import unmapped
 
             ready.notes = unmapped.notes(cluster, order.tenants)
             for note in ready.notes:
                 session.progress.say(note)
+
         if session.checks or session.options.filtered:
             teams.discover(session, cluster, order.tenants, ready)
             if twin_checks.is_twin_context(cluster):
                 ready.facts[twin_checks.IS_TWIN] = True
+
         if session.options.whatif:
             from pytest_k8sha.plugin import dependencies
 
@@ -219,6 +253,7 @@ def _apply(cluster: Cluster, paths: Iterable[Path]) -> None:
     objects = manifests.load(paths, {PROBE_IMAGE: image})
     if image in json.dumps(objects, default=str):
         ensure_image(cluster)
+
     cluster.apply(objects)
 
 
@@ -232,7 +267,11 @@ def _facts(session: Session, cluster: Cluster) -> dict[str, Any]:
         "impact": str(min(cluster.ceiling, limit) if limit else cluster.ceiling),
         "made": cluster.state.made,
         "context": cluster.state.context,  # for the commands of a fix
-        **({"kubeconfig": cluster.state.kubeconfig} if cluster.state.kubeconfig and not cluster.state.made else {}),
+        **(
+            {"kubeconfig": cluster.state.kubeconfig}
+            if cluster.state.kubeconfig and not cluster.state.made
+            else {}
+        ),
         **cluster.state.details.get("source_facts", {}),
     }
 
@@ -245,7 +284,10 @@ def tenants(session: Session, cluster: Cluster) -> list[Tenant]:
     """
     declared = session.readiness(cluster.name).tenants
     if declared:
-        return [session.models.describe(cluster, TenantOrder.model_validate(data)) for data in declared]
+        return [
+            session.models.describe(cluster, TenantOrder.model_validate(data)) for data in declared
+        ]
+
     file = f"tenants-{cluster.name}.json"
     path = session.folder.path / file
     with FileLock(path.with_suffix(".lock"), timeout=LOCK_DEADLINE):
@@ -255,20 +297,28 @@ def tenants(session: Session, cluster: Cluster) -> list[Tenant]:
             with session.progress.during(f"{cluster.name}: creating two tenants"):
                 session.save(file, _create_default_tenants(session.models, cluster))
         data = json.loads(path.read_text())
+
     if data["problem"]:
         raise (NotEvaluated if data["refused"] else Inconclusive)(data["problem"])
-    return [session.models.describe(cluster, TenantOrder.model_validate(order)) for order in data["tenants"]]
+
+    return [
+        session.models.describe(cluster, TenantOrder.model_validate(order))
+        for order in data["tenants"]
+    ]
 
 
 def _proposed(session: Session, cluster: Cluster) -> dict[str, Any]:
     from pytest_k8sha.rules.tenancy import unmapped
 
     try:
-        orders, note = unmapped.proposed(cluster, session.readiness(cluster.name).teams.get("platform"))
+        orders, note = unmapped.proposed(
+            cluster, session.readiness(cluster.name).teams.get("platform")
+        )
         prepared = [order.model_dump(mode="json") for order in session.models.prepare(orders)]
     except K8shaError as error:
         problem = f"no tenants were found on cluster {cluster.name}: {error}"
         return {"problem": problem, "refused": isinstance(error, NotEvaluated), "tenants": []}
+
     session.progress.say(note)
     return {"problem": "", "refused": False, "tenants": prepared, "notes": [note]}
 
@@ -277,15 +327,28 @@ def _create_default_tenants(models: Models, cluster: Cluster) -> dict[str, Any]:
     orders = []
     try:
         # API Priority and Fairness objects are cluster-scoped, so they need the impact ceiling disrupt.
-        fairness_overlays = [bundled("fixtures", "tenants", "fairness")] if cluster.ceiling >= Impact.DISRUPT else []
+        fairness_overlays = (
+            [bundled("fixtures", "tenants", "fairness")]
+            if cluster.ceiling >= Impact.DISRUPT
+            else []
+        )
         for prefix in ("acme", "globex"):
             order = models.ordinary(nonce(prefix), fairness_overlays)
             models.create(cluster, order)
             orders.append(order.model_dump(mode="json"))
     except ImpactRefused as error:
-        return {"problem": f"cannot create tenants on cluster {cluster.name}: {error}", "refused": True, "tenants": []}
+        return {
+            "problem": f"cannot create tenants on cluster {cluster.name}: {error}",
+            "refused": True,
+            "tenants": [],
+        }
     except K8shaError as error:
-        return {"problem": f"no tenants on cluster {cluster.name}: {error}", "refused": False, "tenants": []}
+        return {
+            "problem": f"no tenants on cluster {cluster.name}: {error}",
+            "refused": False,
+            "tenants": [],
+        }
+
     return {"problem": "", "refused": False, "tenants": orders}
 
 
@@ -296,13 +359,16 @@ def dismiss(session: Session, *, failed: bool, patient: bool = True) -> bool:
     Never raises `K8shaError`.
     """
     folder = session.folder
-    keep_clusters = session.options.keep == "always" or (session.options.keep == "failure" and failed)
+    keep_clusters = session.options.keep == "always" or (
+        session.options.keep == "failure" and failed
+    )
     session.staying = keep_clusters
     settled(session)
     remaining = len(session.leftovers)
     with session.progress.during("deleting the clusters of the run"):
         if failed:
             logs.keep(session)
+
         terminating = not keep_clusters and _sweep(session, folder, patient=patient)
         _dismiss_clusters(session, folder)
         if session.kept and not keep_clusters:
@@ -311,7 +377,10 @@ def dismiss(session: Session, *, failed: bool, patient: bool = True) -> bool:
                 try:
                     provisioner.drop(name)
                 except (K8shaError, OSError) as error:
-                    session.leave(f"cluster {name}", name, error, commands.command("k8sha down {}", name))
+                    session.leave(
+                        f"cluster {name}", name, error, commands.command("k8sha down {}", name)
+                    )
+
     return len(session.leftovers) == remaining and not terminating
 
 
@@ -323,6 +392,7 @@ def _sweep(session: Session, folder: RunFolder, *, patient: bool) -> bool:
     except (K8shaError, OSError) as error:
         session.leave("objects of the run", "", error)
         return False
+
     for text in swept.remains:
         session.leave("objects of the run", "", text)
     return bool(swept.ending)
@@ -335,6 +405,7 @@ def settled(session: Session, *, patient: bool = False) -> None:
     except (K8shaError, OSError) as error:
         session.leave("objects of earlier runs", "", error)
         return
+
     for overdue_run in overdue_runs:
         for text in overdue_run.remains:
             session.leave(f"objects of run {overdue_run.run}", "", text)
@@ -344,8 +415,11 @@ def _dismiss_clusters(session: Session, folder: RunFolder) -> None:
     provisioner = ClusterProvisioner(session.settings, session.registry, session.progress)
     for leftover in provisioner.dismiss(folder):
         session.leave(leftover.what, leftover.cluster, leftover.problem, leftover.remedy)
+
     # After an interruption, some clusters may be complete but missing from fleet.json.
-    recorded = json.loads(folder.fleet_file.read_text())["clusters"] if folder.fleet_file.exists() else {}
+    recorded = (
+        json.loads(folder.fleet_file.read_text())["clusters"] if folder.fleet_file.exists() else {}
+    )
     for path in sorted((folder.path / "clusters").glob(f"*/{STATE_FILE}")):
         if recorded.get(path.parent.name, {}).get("place"):
             continue

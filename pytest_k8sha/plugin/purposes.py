@@ -14,7 +14,11 @@ if TYPE_CHECKING:
     from pytest_k8sha.core.model import Purpose
     from pytest_k8sha.plugin.session import Session
 
-_LISTED_BY_INVENTORY = (("apps/v1", "ReplicaSet"), ("autoscaling/v2", "HorizontalPodAutoscaler"), ("v1", "LimitRange"))
+_LISTED_BY_INVENTORY = (
+    ("apps/v1", "ReplicaSet"),
+    ("autoscaling/v2", "HorizontalPodAutoscaler"),
+    ("v1", "LimitRange"),
+)
 
 
 def label_findings(session: Session, name: str, findings: list[dict[str, Any]]) -> None:
@@ -24,11 +28,15 @@ def label_findings(session: Session, name: str, findings: list[dict[str, Any]]) 
     failed = [finding for finding in findings if finding["verdict"] == Verdict.FAILED]
     with suppress(K8shaError):  # the checks report what cannot be read
         cluster = session.fleet[name]
-        if not failed or any(cluster.snapshot.cached(*kind) is None for kind in _LISTED_BY_INVENTORY):
+        if not failed or any(
+            cluster.snapshot.cached(*kind) is None for kind in _LISTED_BY_INVENTORY
+        ):
             return
+
         by_object = cluster.snapshot.derived(__name__, partial(_read, cluster))
         for finding in failed:
-            if purpose := by_object.get(str(recorded_object(finding))):
+            purpose = by_object.get(str(recorded_object(finding)))
+            if purpose:
                 finding["purpose"] = str(purpose)
 
 

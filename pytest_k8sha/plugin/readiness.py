@@ -37,7 +37,9 @@ class Readiness:
     def load(cls, folder: RunFolder, name: str) -> Readiness:
         path = folder.path / cls.file(name)
         if not path.exists():
-            return cls(problem=f"cluster {name} was not set up: the process that was setting it up exited early")
+            return cls(
+                problem=f"cluster {name} was not set up: the process that was setting it up exited early"
+            )
         return cls(**json.loads(path.read_text()))
 
     def share(self, cluster: Cluster) -> None:

@@ -40,6 +40,7 @@ def register(session: Session) -> None:
         manager.register(Worker(session), "k8sha-worker")
         manager.register(ClusterLocks(session), "k8sha-turns")
         return
+
     from pytest_k8sha.plugin.results import Results
 
     results = Results(session)
@@ -52,6 +53,7 @@ def register(session: Session) -> None:
 
         use_worksteal(session)
         manager.register(Controller(session), "k8sha-controller")
+
     if manager.hasplugin("html"):
         from pytest_k8sha.plugin.html import Html
 
@@ -110,7 +112,9 @@ class End:
             if error.returncode == pytest.ExitCode.USAGE_ERROR:
                 raise pytest.UsageError(error.msg) from error
             raise
-        if self.session.config.option.k8sha_rehearse_patches:  # here, unlike in the teardown, Ctrl-C still works
+
+        # Here, unlike in the teardown, Ctrl-C still works.
+        if self.session.config.option.k8sha_rehearse_patches:
             self.results.rehearse_patches()
         return result
 
@@ -125,6 +129,7 @@ class End:
             exitstatus = session.exitstatus = K8shaError.exit_code
         elif exitstatus == pytest.ExitCode.OK and self.results.nothing_evaluated:
             exitstatus = session.exitstatus = pytest.ExitCode.NO_TESTS_COLLECTED
+
         # -x and --maxfail skip the remaining tests, but exit with the same status as any failed run.
         self.interrupted = self.interrupted or bool(session.shouldfail or session.shouldstop)
         # By now the xdist controller has stopped its workers, and every fixture is torn down.
@@ -139,8 +144,12 @@ class End:
         """Tears down what the run created. Idempotent."""
         if self.done:
             return
+
         self.done = True
-        cut_short = self.interrupted or status in {pytest.ExitCode.INTERRUPTED, pytest.ExitCode.INTERNAL_ERROR}
+        cut_short = self.interrupted or status in {
+            pytest.ExitCode.INTERRUPTED,
+            pytest.ExitCode.INTERNAL_ERROR,
+        }
         self.interrupted = cut_short and not self.results.without_cluster
         from pytest_k8sha.plugin import provision
 
@@ -149,7 +158,9 @@ class End:
             if self.session.begun and not self.session.joined:
                 self.results.before_end()
                 succeeded = status in {pytest.ExitCode.OK, pytest.ExitCode.NO_TESTS_COLLECTED}
-                clean = provision.dismiss(self.session, failed=not succeeded, patient=self.session.checks)
+                clean = provision.dismiss(
+                    self.session, failed=not succeeded, patient=self.session.checks
+                )
         finally:
             self.results.end(status, interrupted=self.interrupted)
             if self.session.begun:

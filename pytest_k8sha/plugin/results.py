@@ -75,15 +75,24 @@ class Results:
             self._unusable(name, problem)
             if isinstance(report.longrepr, str) and report.outcome == "failed":
                 report.longrepr = Body.plain(report.nodeid, report.longrepr)  # type: ignore[assignment]
+
         data: dict[str, Any] | None = getattr(report, "k8sha", None)
         if report.failed and not hasattr(report, "wasxfail") and not hasattr(report, ATTRIBUTE):
-            self.other_failures += data is None or data["verdict"] not in {Verdict.FAILED, Verdict.INCONCLUSIVE}
+            self.other_failures += data is None or data["verdict"] not in {
+                Verdict.FAILED,
+                Verdict.INCONCLUSIVE,
+            }
+
         if data is None:
             self._ran = self._ran or (report.when == "call" and report.outcome != "skipped")
             return
-        self._ran = self._ran or data["verdict"] != Verdict.NOT_EVALUATED or data.get("chosen", False)
+
+        self._ran = (
+            self._ran or data["verdict"] != Verdict.NOT_EVALUATED or data.get("chosen", False)
+        )
         if isinstance(report.longrepr, str) and report.outcome == "failed":
             report.longrepr = Body.of(data, report.longrepr)  # type: ignore[assignment]  # xdist carries the text only
+
         self.add(data)
 
     def pytest_collectreport(self, report: pytest.CollectReport) -> None:
@@ -102,11 +111,13 @@ class Results:
         result = {key: value for key, value in data.items() if key not in {"judged", "chosen"}}
         if self.session.options.filtered:
             result.setdefault("left_out", 0)
+
         self.results.append({**result, "findings": []})
         self.totals[_total_key(result)] += 1
         self._describe(result["cluster"])
         if result["verdict"] == Verdict.FAILED and self._history:
             self._history.date(result, self._uids.get(result["cluster"], ""))
+
         self._write("result", result)
         self.session.config.hook.pytest_k8sha_result(config=self.session.config, result=result)
 
@@ -115,13 +126,17 @@ class Results:
         """The history of the records that this run is compared with; None if none can be read."""
         if not self.session.options.compare:
             return None
+
         from pytest_k8sha import reports
         from pytest_k8sha.reports.findings import History
 
         try:
-            earlier = reports.load(file for path in self.session.options.compare for file in files(path))
+            earlier = reports.load(
+                file for path in self.session.options.compare for file in files(path)
+            )
         except K8shaError:  # the report mentions this
             return None
+
         for digest in earlier.digests:
             if digest.problems:
                 self.session.progress.say(damage_warning(digest.path, digest.problems))
@@ -160,6 +175,7 @@ class Results:
         self._write_dependencies()
         for path in sorted(self.session.folder.path.glob("tenants-*.json")):
             self.session.notes += json.loads(path.read_text()).get("notes", [])
+
         for path in sorted(self.session.folder.path.glob("ready-*.json")):
             name = path.stem.removeprefix("ready-")
             self.session.notes += json.loads(path.read_text()).get("notes", [])
@@ -172,22 +188,37 @@ class Results:
         """Writes the last lines and the report. Never raises: write errors are shown in the summary."""
         if self._record is None and not (self.path and not self.session.dry):
             return
+
         totals: Counter[str] = Counter(result["verdict"] for result in self.results)
         for name, facts in self.unusable.items():
             self._write("cluster", {"name": name, **facts})
+
         for item in self.session.leftovers:
             self._write("teardown", item)
+
         for text in self.session.notes:
             self._write("note", {"text": text})
+
         if not self.problem:  # a record with a missing line must not look complete
-            outcome = {"exitstatus": status, "totals": dict(totals), "duration": round(self._clock.spent, 3)}
-            self._write("run.end", {**outcome, "interrupted": interrupted, "other_failures": self.other_failures})
-        record, self._record = self._record, None
+            outcome = {
+                "exitstatus": status,
+                "totals": dict(totals),
+                "duration": round(self._clock.spent, 3),
+            }
+            self._write(
+                "run.end",
+                {**outcome, "interrupted": interrupted, "other_failures": self.other_failures},
+            )
+
+        record = self._record
+        self._record = None
         if record is None:
             return
+
         record.close()
         if not self.path or self.session.config.pluginmanager.is_blocked(REPORT):
             return
+
         out = self.session.options.out
         try:
             from pytest_k8sha import reports
@@ -195,14 +226,19 @@ class Results:
             self.model = reports.load([record.path])
             if out:
                 with self.session.progress.during("writing the report"):
-                    earlier = [file for path in self.session.options.compare for file in files(path)]
-                    self.report = reports.make([record.path], out, model=self.model, earlier=earlier)
+                    earlier = [
+                        file for path in self.session.options.compare for file in files(path)
+                    ]
+                    self.report = reports.make(
+                        [record.path], out, model=self.model, earlier=earlier
+                    )
         except Exception as error:  # noqa: BLE001 - a report error must not change the verdicts
             self.problem = f"the report could not be generated: {error}; {self.problem or 'the record is complete'}"
 
     def _open(self) -> Record | None:
         if self._record is None and not self.problem:
-            session, config = self.session, self.session.config
+            session = self.session
+            config = self.session.config
             self._clock = clock.Deadline(0)
             try:
                 path = self.path or session.folder.path / "record.jsonl"
@@ -228,6 +264,7 @@ class Results:
         """Writes the record line of a cluster once, before its first result."""
         if not name or name in self._described or not self.session.begun:
             return
+
         path = self.session.folder.path / f"ready-{name}.json"
         if path.exists():
             self._described.add(name)

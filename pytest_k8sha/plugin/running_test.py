@@ -8,10 +8,21 @@ from contextlib import AbstractContextManager, contextmanager
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any
 
-from pytest_k8sha.clusters.resilience_verbs import DATABASE_CHECKS, FaultInjector, TrafficSpec, Users
+from pytest_k8sha.clusters.resilience_verbs import (
+    DATABASE_CHECKS,
+    FaultInjector,
+    TrafficSpec,
+    Users,
+)
 from pytest_k8sha.clusters.verbs.verbs import START
 from pytest_k8sha.core import clock
-from pytest_k8sha.core.errors import ImpactRefused, Inconclusive, K8shaError, NotEvaluated, UsageError
+from pytest_k8sha.core.errors import (
+    ImpactRefused,
+    Inconclusive,
+    K8shaError,
+    NotEvaluated,
+    UsageError,
+)
 from pytest_k8sha.core.model import Impact
 from pytest_k8sha.faults.service_tests.applied_workloads import await_ready, is_custom, is_workload
 from pytest_k8sha.plugin.item_state import case_of, judge_of, needs_of
@@ -86,7 +97,9 @@ class ClusterInTest:
     def _request(self) -> Any:
         request = getattr(self.item(), "_request", None)
         if not request:
-            raise UsageError("no test is running", remedy="call this in a test, or while a fixture is set up")
+            raise UsageError(
+                "no test is running", remedy="call this in a test, or while a fixture is set up"
+            )
         return request
 
     def traffic(self, spec: TrafficSpec) -> AbstractContextManager[Users]:
@@ -97,8 +110,11 @@ class ClusterInTest:
         from pytest_k8sha.faults.service_tests.traffic import Traffic
         from pytest_k8sha.plugin.fixture_helpers import prober
 
-        traffic, request = Traffic(self.cluster, spec), self._request
-        with traffic.running(prober(self.session, request), judge_of(request.node), self._namespaces) as users:
+        traffic = Traffic(self.cluster, spec)
+        request = self._request
+        with traffic.running(
+            prober(self.session, request), judge_of(request.node), self._namespaces
+        ) as users:
             self.running_traffic.append(traffic)
             try:
                 yield users
@@ -125,11 +141,13 @@ class ClusterInTest:
         if self._proxy is None:
             self._proxy = Proxy(self.cluster)
             self._request.addfinalizer(self._stop_proxy)
+
         self._proxy.add_namespaces([*filter(None, namespaces), *self.ready_namespaces()])
         return self._proxy
 
     def _stop_proxy(self) -> None:
-        proxy, self._proxy = self._proxy, None
+        proxy = self._proxy
+        self._proxy = None
         if proxy:
             proxy.stop()
 
@@ -137,7 +155,11 @@ class ClusterInTest:
         """Returns the namespaces of the test and of its fixtures, once the workloads that they applied are ready."""
         namespaces = [*self._namespaces(), *self.fixture_namespaces]
         self._report(
-            await_ready(self.cluster, filter(is_workload, self.cluster.applied_objects.take(namespaces)), START)
+            await_ready(
+                self.cluster,
+                filter(is_workload, self.cluster.applied_objects.take(namespaces)),
+                START,
+            )
         )
         return namespaces
 
@@ -150,12 +172,19 @@ class ClusterInTest:
         from pytest_k8sha.faults.calls.fault import CallFault
         from pytest_k8sha.faults.service_tests.faults import WorkloadFaults
 
-        faults, proxy = list(map(CallFault.parse, lines)), self.proxy("break_calls", [namespace])
-        marker, since = WorkloadFaults(self.cluster, self.running_traffic), len(proxy.calls())
-        with _never_skipped("break_calls"), marker.marked(" and ".join(lines)) as fault, proxy.injected(faults):
+        faults = list(map(CallFault.parse, lines))
+        proxy = self.proxy("break_calls", [namespace])
+        marker = WorkloadFaults(self.cluster, self.running_traffic)
+        since = len(proxy.calls())
+        with (
+            _never_skipped("break_calls"),
+            marker.marked(" and ".join(lines)) as fault,
+            proxy.injected(faults),
+        ):
             fault.end = clock.now()
             yield
             marker.note_end()
+
         require_effect(faults, proxy.calls(since))
 
     def observe_calls(self, namespace: str) -> AbstractContextManager[set[str]]:
@@ -163,13 +192,18 @@ class ClusterInTest:
 
     @contextmanager
     def _observe_calls(self, namespace: str) -> Iterator[set[str]]:
-        proxy, names = self.proxy("observe_calls", [namespace]), set[str]()
-        since, proxy.open = len(proxy.calls()), set()
+        proxy = self.proxy("observe_calls", [namespace])
+        names = set[str]()
+        since = len(proxy.calls())
+        proxy.open = set()
         with _never_skipped("observe_calls"), proxy.observing():
             yield names
+
         observed = proxy.open | {call.dependency for call in proxy.calls(since)}
         names.update(map(str, observed))
-        self.record_edges([proxy.edge(dependency, self._request.node.nodeid) for dependency in sorted(observed)])
+        self.record_edges(
+            [proxy.edge(dependency, self._request.node.nodeid) for dependency in sorted(observed)]
+        )
 
     def record_edges(self, edges: list[Edge]) -> None:
         """Adds observed edges to the dependency map, beside those that their callers' namespaces declare."""
@@ -186,22 +220,39 @@ class ClusterInTest:
         checks = [inline_checks.find(check_id) for check_id in ids]
         for check in checks:
             self._permit(check.spec.id, check.spec.impact)
+
         namespaces = [namespace] if namespace else self._namespaces() or [self.cluster.namespace]
-        foreign = [name for name in namespaces if name != namespace and not self.cluster.guard.owns(name)]
+        foreign = [
+            name for name in namespaces if name != namespace and not self.cluster.guard.owns(name)
+        ]
         disrupts = any(check.spec.impact is Impact.DISRUPT for check in checks)
         if foreign and disrupts:
-            problem = "the check would disrupt every workload of a namespace that this run did not create"
-            raise UsageError(problem, value=foreign[0], remedy="pass namespace=… if that is intended")
+            problem = (
+                "the check would disrupt every workload of a namespace that this run did not create"
+            )
+            raise UsageError(
+                problem, value=foreign[0], remedy="pass namespace=… if that is intended"
+            )
+
         objects = self.cluster.applied_objects.take([*namespaces, *self._namespaces()])
-        not_ready = await_ready(self.cluster, filter(is_workload, objects), START if disrupts else CHECK_START)
+        not_ready = await_ready(
+            self.cluster, filter(is_workload, objects), START if disrupts else CHECK_START
+        )
         if objects and set(ids) & set(DATABASE_CHECKS):
             # A database is formed after its pods are ready. An operator or a Job may have to do that, or create them.
             custom = list(filter(is_custom, objects))
-            timeout = START if custom or any(obj["kind"] == "Job" for obj in objects) else DATABASE_START
-            inline_checks.await_databases(self.session, self.cluster, namespaces, self._request, timeout)
+            timeout = (
+                START if custom or any(obj["kind"] == "Job" for obj in objects) else DATABASE_START
+            )
+            inline_checks.await_databases(
+                self.session, self.cluster, namespaces, self._request, timeout
+            )
             not_ready += await_ready(self.cluster, custom, START)
+
         preface = self._report(not_ready)
-        inline_checks.run(checks, self.session, self.cluster, namespaces, self._request, optional, preface=preface)
+        inline_checks.run(
+            checks, self.session, self.cluster, namespaces, self._request, optional, preface=preface
+        )
 
     def await_applied(self) -> str:
         """Waits for the workloads that the test has applied. Returns a line for each that did not become ready. That is
@@ -210,7 +261,9 @@ class ClusterInTest:
         return self._report(await_ready(self.cluster, filter(is_workload, objects), START))
 
     def _report(self, not_ready: list[dict[str, str]]) -> str:
-        text = "\n".join(f"{row['workload']} did not become ready: {row['state']}" for row in not_ready)
+        text = "\n".join(
+            f"{row['workload']} did not become ready: {row['state']}" for row in not_ready
+        )
         if not_ready:
             judge = judge_of(self._request.node)
             judge.table(NOT_READY, [*judge.tables.get(NOT_READY, []), *not_ready])
@@ -224,7 +277,14 @@ class ClusterInTest:
                 f"`{action}` has the impact {impact}, but the impact ceiling of {cluster.name} is {cluster.ceiling}",
                 remedy=f'raise its ceiling, or skip the test on it with the marker k8sha_impact("{impact}")',
             )
-        if impact is Impact.DISRUPT and self.session.role == "worker" and needs_of(self._request.node).impact != impact:
+
+        if (
+            impact is Impact.DISRUPT
+            and self.session.role == "worker"
+            and needs_of(self._request.node).impact != impact
+        ):
             problem = f"`{action}` would disrupt the tests that other workers run on cluster {cluster.name}"
-            remedy = '@pytest.mark.k8sha_impact("disrupt") gives the test exclusive use of the cluster'
+            remedy = (
+                '@pytest.mark.k8sha_impact("disrupt") gives the test exclusive use of the cluster'
+            )
             raise UsageError(problem, remedy=remedy)

@@ -20,4 +20,6 @@ class ClusterScheduling(LoadScopeScheduling):  # type: ignore[misc]  # xdist has
 
     def _split_scope(self, nodeid: str) -> str:
         case = self._cases.get(nodeid)
-        return case["result"]["cluster"] if case else nodeid.partition("::")[0]
+        if case:
+            return str(case["result"]["cluster"])
+        return nodeid.partition("::")[0]

@@ -92,7 +92,9 @@ class Session:
     def role(self) -> str:
         if hasattr(self.config, "workerinput"):
             return "worker"
-        return "controller" if self.config.pluginmanager.hasplugin("dsession") else "main"
+        if not self.config.pluginmanager.hasplugin("dsession"):
+            return "main"
+        return "controller"
 
     @cached_property
     def settings(self) -> Settings:
@@ -127,7 +129,9 @@ class Session:
         from pytest_k8sha.disaster_recovery.multicluster import federation
 
         path = self.options.federation
-        return federation.load(path, self.names, self.engines) if path else federation.Plan()
+        if path:
+            return federation.load(path, self.names, self.engines)
+        return federation.Plan()
 
     @cached_property
     def faults(self) -> Engines:
@@ -156,11 +160,13 @@ class Session:
         for name, order in self.spec.clusters.items():
             with _collected(problems):
                 manifests.load(order.apply, {PROBE_IMAGE: ""})
+
             try:
                 with _collected(problems):
                     self.models.prepare(order.tenants)
             except UsageError as error:
                 raise UsageError(f"cluster {name}: {error}") from error
+
             restore_plan = order.restore or self.options.restore
             if restore_plan:
                 from pytest_k8sha.disaster_recovery.backup import plan
@@ -170,6 +176,7 @@ class Session:
                     impact = plan.load(restore_plan).bia
                     if impact:
                         bia.load(impact)
+
             if order.provider == "context":
                 # The provider detects this too, but by then other clusters would be starting.
                 options: Any = order.provider_options(self.registry)
@@ -178,27 +185,39 @@ class Session:
                         kubeconfig.load(options.kubeconfig, order.argument)
                 except UsageError as error:
                     unknown.append(error)
+
         if unknown and len(unknown) == len(self.spec.clusters):
             raise unknown[0]  # otherwise the other clusters run, and tests report the error
-        for read in (lambda: self.options.prices, lambda: self.options.federation and self.federation):
+
+        for read in (
+            lambda: self.options.prices,
+            lambda: self.options.federation and self.federation,
+        ):
             with _collected(problems):
                 read()
+
         if self.options.monitoring:
             from pytest_k8sha.disaster_recovery.monitoring import plan as monitoring_plan
 
             with _collected(problems):
                 monitoring_plan.load(self.options.monitoring, self.spec.clusters)
+
         if self.failover_plan:
             from pytest_k8sha.disaster_recovery.failover.plan import load
 
             with _collected(problems):
                 # A single cluster cannot fail over; the plan may be meant for other runs.
-                load(self.failover_plan, self.spec.clusters if len(self.spec.clusters) > 1 else None)
+                load(
+                    self.failover_plan, self.spec.clusters if len(self.spec.clusters) > 1 else None
+                )
         if problems:
             raise FileProblems(dict.fromkeys(problems))
+
         for path in self.options.compare:
             hash_chain.files(path)
-        out, record = self.options.out, self.options.record
+
+        out = self.options.out
+        record = self.options.record
         if out and out.exists() and not out.is_dir():
             raise UsageError("--k8sha-out is not a folder", value=str(out))
         if record and record.exists() and self.role != "worker":
@@ -226,6 +245,7 @@ class Session:
             folder = RunFolder.join(self.joined, nonce("verify"))
         else:
             folder = RunFolder.create(self.settings)
+
         self.begun = True
         return folder
 
@@ -265,6 +285,7 @@ class Session:
             return self.redact
         if self._mask is None or not self._mask.is_current(self.folder.run):
             self._mask = OutputMask(self.folder.run)
+
         mask = self._mask
         return lambda text: mask(self.redact(text))
 
@@ -348,20 +369,28 @@ class Session:
             cluster = self.fleet[name]
         except K8shaError:
             return
+
         path = self._death_marker(name)
         try:
             ended = not path.exists() and not cluster.provider.alive(cluster.state)
         except K8shaError:
             return  # its state is unknown
+
         if ended:
-            files.write(path, f"cluster {name} stopped while the tests ran; its provider reports it as gone")
+            files.write(
+                path, f"cluster {name} stopped while the tests ran; its provider reports it as gone"
+            )
 
     def _death_marker(self, name: str) -> Path:
         return self.folder.path / f"dead-{name}"
 
-    def leave(self, what: str, cluster: str, problem: object, remedy: str = "k8sha recover") -> None:
+    def leave(
+        self, what: str, cluster: str, problem: object, remedy: str = "k8sha recover"
+    ) -> None:
         """Notes something that could not be removed, for the record and the summary. It never changes a verdict."""
-        self.leftovers.append({"what": what, "cluster": cluster, "problem": str(problem), "remedy": remedy})
+        self.leftovers.append(
+            {"what": what, "cluster": cluster, "problem": str(problem), "remedy": remedy}
+        )
 
     def save(self, name: str, data: Mapping[str, Any]) -> None:
         """Atomically stores data for the other processes of the run."""

@@ -18,7 +18,11 @@ WORST = 5
 TABLE_ROWS = 12
 TODO_LIST = "k8sha-todo-list"
 """``-p no:k8sha-todo-list`` omits the problems from the summary. `k8sha run` passes it, and prints them itself."""
-_MARKUP = {Verdict.PASSED: {"green": True}, Verdict.FAILED: {"red": True}, Verdict.INCONCLUSIVE: {"yellow": True}}
+_MARKUP = {
+    Verdict.PASSED: {"green": True},
+    Verdict.FAILED: {"red": True},
+    Verdict.INCONCLUSIVE: {"yellow": True},
+}
 
 
 class Terminal:
@@ -32,20 +36,29 @@ class Terminal:
         self._drop_absent_systems(terminalreporter)
         self._inconclusive(terminalreporter)
         self._short_summary(terminalreporter)
-        if self.results.results or self.results.unusable or self.session.leftovers or self.results.problem:
+        if (
+            self.results.results
+            or self.results.unusable
+            or self.session.leftovers
+            or self.results.problem
+        ):
             self._totals(terminalreporter)
 
     def _drop_absent_systems(self, tr: Any) -> None:
         """Removes the checks of absent systems from pytest's statistics, which -rs and the last line are made from."""
-        if absent := {result["nodeid"] for result in self.results.absent}:
+        absent = {result["nodeid"] for result in self.results.absent}
+        if absent:
             reports = tr.getreports("not evaluated")
-            tr.stats["not evaluated"] = [report for report in reports if report.k8sha["nodeid"] not in absent]
+            tr.stats["not evaluated"] = [
+                report for report in reports if report.k8sha["nodeid"] not in absent
+            ]
 
     def _inconclusive(self, tr: Any) -> None:
         """Shows inconclusive tests in the format of pytest's failures."""
         reports = tr.getreports("inconclusive")
         if not reports or tr.config.option.tbstyle == "no":
             return
+
         tr.write_sep("=", "INCONCLUSIVE")
         for report in reports:
             tr.write_sep("_", report.head_line or report.nodeid, yellow=True, bold=True)
@@ -61,37 +74,54 @@ class Terminal:
         if set(tr.reportchars) & {"f", "E"}:
             for report in tr.getreports("inconclusive"):
                 lines[f"INCONCLUSIVE {report.nodeid} - {Body.message(report.k8sha)}"] = 0
+
         if "s" in tr.reportchars:
             for report in tr.getreports("not evaluated"):
                 lines[f"{report.k8sha['check'] or report.nodeid}: {report.k8sha['reason']}"] += 1
         if lines:
             tr.write_sep("=", "inconclusive and not evaluated")
+
         for text, count in lines.items():
-            tr.write_line(one_line(f"NOT EVALUATED [{count}] {text}" if count else text), yellow=not count)
+            tr.write_line(
+                one_line(f"NOT EVALUATED [{count}] {text}" if count else text), yellow=not count
+            )
 
     def _totals(self, tr: Any) -> None:
         tr.write_sep("=", "clusters (k8sha)")
-        results, closing = self.results, []
+        results = self.results
+        closing = []
         if results.nothing_evaluated:
             closing.append("no check was evaluated, so nothing is proved; the exit code is 5")
         if self.session.kept and self.session.staying:
             command = commands.command("k8sha down {}", list(self.session.kept))
             closing.append(f"kept: {' '.join(self.session.kept)}; delete with `{command}`")
+
         closing += [
-            f"{label}: {path}" for label, path in (("report", results.report), ("record", results.path)) if path
+            f"{label}: {path}"
+            for label, path in (("report", results.report), ("record", results.path))
+            if path
         ]
-        if results.model and results.path and not results.problem and not tr.config.pluginmanager.is_blocked(TODO_LIST):
+        if (
+            results.model
+            and results.path
+            and not results.problem
+            and not tr.config.pluginmanager.is_blocked(TODO_LIST)
+        ):
             from pytest_k8sha.reports.terminal import ROWS, Overview, arguments_for
 
-            overview = Overview(results.model, arguments=arguments_for([results.path]), closing=closing)
+            overview = Overview(
+                results.model, arguments=arguments_for([results.path]), closing=closing
+            )
             # pytest's own separator and last line take a row each.
             lines = overview.details() if tr.config.option.verbose > 0 else overview.lines(ROWS - 2)
             for number, line in enumerate(lines):
                 tr.write_line(line, bold=number == 0)
             return
+
         self._table(tr)
         for line in closing:
             tr.write_line(one_line(line))
+
         if results.problem:
             tr.write_line(results.problem, red=True)
 
@@ -102,14 +132,21 @@ class Terminal:
         rows: dict[tuple[str, str], Counter[str]] = {}
         for (cluster, suite, verdict), count in sorted(self.results.shown_totals.items()):
             rows.setdefault((cluster, suite), Counter())[verdict] += count
+
         if len(rows) > TABLE_ROWS:
-            rows = {(f"{len({cluster for cluster, _ in rows})} clusters", "all suites"): sum(rows.values(), Counter())}
+            rows = {
+                (f"{len({cluster for cluster, _ in rows})} clusters", "all suites"): sum(
+                    rows.values(), Counter()
+                )
+            }
+
         for (cluster, suite), counts in rows.items():
             tr.write(f"{cluster or '(no specific cluster)':<12} {suite:<14}")
             for verdict in Verdict:
                 if counts[verdict]:
                     tr.write(f" {counts[verdict]} {verdict}", **_MARKUP.get(verdict, {}))
             tr.line("")
+
         unusable = [
             f"{name:<12} cannot be used; tests that did not run because of it: {facts['unjudged']}"
             for name, facts in self.results.unusable.items()
@@ -117,7 +154,15 @@ class Terminal:
         leftovers = []
         for item in self.session.leftovers:
             where = f" on {item['cluster']}" if item["cluster"] else ""
-            leftovers.append(cut(f"left behind: {item['what']}{where}: {item['problem']}; remedy: {item['remedy']}", 3))
+            leftovers.append(
+                cut(
+                    f"left behind: {item['what']}{where}: {item['problem']}; remedy: {item['remedy']}",
+                    3,
+                )
+            )
+
         for lines, colour in ((unusable, "red"), (leftovers, "yellow")):
-            for line in lines[:WORST] + ([f"and {len(lines) - WORST} more"] if lines[WORST:] else []):
+            for line in lines[:WORST] + (
+                [f"and {len(lines) - WORST} more"] if lines[WORST:] else []
+            ):
                 tr.write_line(line, **{colour: True})

@@ -35,7 +35,9 @@ class TestNamespaces:
     def attach(self, cluster: Cluster) -> None:
         """Connects the cluster's methods to the running test."""
         cluster.test_namespace = partial(self.of, cluster)
-        cluster.running_test = test = ClusterInTest(self.session, cluster, lambda: self._item, self._traffic)
+        cluster.running_test = test = ClusterInTest(
+            self.session, cluster, lambda: self._item, self._traffic
+        )
         cluster.note_namespace = partial(self._note, test)
         cluster.await_applied = test.await_applied
 
@@ -43,7 +45,9 @@ class TestNamespaces:
         test.note_namespace(namespace)
         if self._fixture_requests and namespace not in test.fixture_namespaces:
             test.fixture_namespaces.append(namespace)
-            self._fixture_requests[-1].addfinalizer(partial(test.fixture_namespaces.remove, namespace))
+            self._fixture_requests[-1].addfinalizer(
+                partial(test.fixture_namespaces.remove, namespace)
+            )
 
     def pytest_runtest_setup(self, item: pytest.Item) -> None:
         self._item = item
@@ -58,6 +62,7 @@ class TestNamespaces:
     ) -> Generator[None, Any, Any]:
         if fixturedef.scope == "function":
             return (yield)
+
         self._fixture_requests.append(request)
         try:
             return (yield)
@@ -71,12 +76,20 @@ class TestNamespaces:
             return self._of(cluster)
 
     def _of(self, cluster: Cluster) -> str:
-        request = self._fixture_requests[-1] if self._fixture_requests else getattr(self._item, "_request", None)
+        request = (
+            self._fixture_requests[-1]
+            if self._fixture_requests
+            else getattr(self._item, "_request", None)
+        )
         if request is None:
-            raise UsageError("no test is running, so there is no default namespace", remedy="pass namespace=…")
+            raise UsageError(
+                "no test is running, so there is no default namespace", remedy="pass namespace=…"
+            )
+
         case = case_of(self._item) if self._item else None
         if not self._fixture_requests and case and case.cluster == cluster.name:
             return str(request.getfixturevalue("namespace"))
+
         key = (id(request), cluster.name)
         if key not in self._created:
             from pytest_k8sha.plugin.fixture_helpers import fresh_namespace

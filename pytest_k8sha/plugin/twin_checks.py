@@ -33,12 +33,15 @@ def mark(session: Session, case: Case) -> dict[str, bool]:
     """Returns the record field of a result that comes from a copy."""
     is_rehearsal = case.spec is not None and case.spec.id.startswith(allowed_checks.REHEARSALS)
     names = _clusters(session, case)
-    return {"on_copy": True} if is_rehearsal or twins(session, names) or _twin_contexts(session, names) else {}
+    if is_rehearsal or twins(session, names) or _twin_contexts(session, names):
+        return {"on_copy": True}
+    return {}
 
 
 def _twin_contexts(session: Session, names: Iterable[str], *, connect: bool = False) -> list[str]:
     """Returns the clusters that are given as a context, and turn out to be twins. ``connect`` opens the fleet."""
-    orders, contexts = session.spec.clusters, []
+    orders = session.spec.clusters
+    contexts = []
     for name in names:
         if (connect or session.provided) and name in orders and orders[name].provider == "context":
             with suppress(K8shaError):  # it cannot be used
@@ -51,7 +54,9 @@ def is_twin_context(cluster: Cluster) -> bool:
     from pytest_k8sha.clusters.providers.twin import origin
 
     namespaces = cluster.snapshot.cached("v1", "Namespace") or ()
-    return cluster.state.provider == "context" and (cluster.capabilities.is_twin or bool(origin.annotation(namespaces)))
+    return cluster.state.provider == "context" and (
+        cluster.capabilities.is_twin or bool(origin.annotation(namespaces))
+    )
 
 
 def start(session: Session, names: Iterable[str], check: str, judge: Judge) -> Evaluation | None:
@@ -59,10 +64,16 @@ def start(session: Session, names: Iterable[str], check: str, judge: Judge) -> E
     name = next(iter(twins(session, names)), None)
     if name is None:
         return None
+
     allowed_checks.require(check, name)
-    if check.startswith("TEN-") and any(order["model"] != "existing" for order in session.readiness(name).tenants):
-        problem = f"cluster {name} is a twin: tenants that the run creates say nothing about the source"
+    if check.startswith("TEN-") and any(
+        order["model"] != "existing" for order in session.readiness(name).tenants
+    ):
+        problem = (
+            f"cluster {name} is a twin: tenants that the run creates say nothing about the source"
+        )
         raise NotEvaluated(problem, remedy="use tenants=existing:FILE, or omit tenants")
+
     from pytest_k8sha.suites.twin.evaluation import Evaluation
 
     evaluation = Evaluation(session.cluster(name), check, judge)
@@ -75,10 +86,12 @@ def set_up(session: Session, case: Case) -> None:
     if case.spec and case.is_bundled:
         for name in _twin_contexts(session, _clusters(session, case), connect=case.overlooks):
             allowed_checks.require(case.spec.id, name)
+
     names = twins(session, _clusters(session, case))
     if names and case.spec and case.is_bundled:
         case.connected = bool(case.cluster)
-        if evaluation := start(session, names, case.spec.id, case.judge):
+        evaluation = start(session, names, case.spec.id, case.judge)
+        if evaluation:
             case.item.stash[_EVALUATION] = evaluation
 
 

@@ -26,8 +26,12 @@ class Unusable(Inconclusive):
     """Clusters did not start, were not set up, or have stopped. ``tests`` counts the tests that do not run, by cluster;
     ``last`` means that the run ends here."""
 
-    def __init__(self, problems: Mapping[str, str], tests: Mapping[str, int], *, last: bool = False) -> None:
-        self.clusters = {n: {"problem": problems[n], "tests": count, "last": last} for n, count in tests.items()}
+    def __init__(
+        self, problems: Mapping[str, str], tests: Mapping[str, int], *, last: bool = False
+    ) -> None:
+        self.clusters = {
+            n: {"problem": problems[n], "tests": count, "last": last} for n, count in tests.items()
+        }
         super().__init__("\n\n".join(dict.fromkeys(problems[name] for name in tests)))
 
 
@@ -37,17 +41,27 @@ def require_usable(session: Session, case: Case, names: list[str]) -> None:
         problems = {name: session.unusable(name) for name in names}
     except K8shaError as error:  # the run's folder could not be created
         problems = dict.fromkeys(session.names, str(error))
+
     problems = {name: problem for name, problem in problems.items() if problem}
     if not problems:
         return
+
     name = next(iter(problems))
     if not _first(session, name):
-        raise pytest.skip.Exception(f"cluster {name} cannot be used") from Unusable(problems, {name: 1})
-    all_problems = {cluster: problems.get(cluster) or _problem(session, cluster) for cluster in session.names}
+        raise pytest.skip.Exception(f"cluster {name} cannot be used") from Unusable(
+            problems, {name: 1}
+        )
+
+    all_problems = {
+        cluster: problems.get(cluster) or _problem(session, cluster) for cluster in session.names
+    }
     if not all(all_problems.values()) or not _needed_by_all(case):
         raise Unusable(problems, {name: 1})
+
     case.item.session.shouldfail = "no cluster can be used"
-    raise Unusable(all_problems, {cluster: _count(case, cluster) for cluster in all_problems}, last=True)
+    raise Unusable(
+        all_problems, {cluster: _count(case, cluster) for cluster in all_problems}, last=True
+    )
 
 
 def _problem(session: Session, name: str) -> str:
@@ -61,6 +75,7 @@ def _first(session: Session, name: str) -> bool:
     """Whether no test of the run, in any of its processes, has reported this cluster before."""
     if name in session.reported_clusters:
         return False
+
     session.reported_clusters.add(name)
     try:
         os.close(os.open(session.folder.path / f"reported-{name}", os.O_CREAT | os.O_EXCL))

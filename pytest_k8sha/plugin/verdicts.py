@@ -61,19 +61,23 @@ class Verdicts:
         """Decides whether the test applies before any fixture is set up. The first test creates the fleet."""
         if self.session.dry:
             return
+
         renew(item)
         case = case_of(item)
         if case is None:
             return
+
         case.started = clock.wall().isoformat(timespec="milliseconds")
         if case.cluster or case.everywhere:
             self._evaluable(case)
 
     def _evaluable(self, case: Case) -> None:
-        needs, session = case.needs, self.session
+        needs = case.needs
+        session = self.session
         skip_reason = unfit_for(session, needs)
         if skip_reason:
             raise skip_reason
+
         fleet = [] if case.overlooks else session.names
         names = [case.cluster] if case.cluster else fleet
         require_usable(session, case, names)
@@ -108,8 +112,12 @@ class Verdicts:
         if case is not None:
             self._judge(case, call, report)
         # The text of a built-in check comes from its result, which is redacted.
-        if (case or self.session.begun) and (report.longrepr or report.sections or report.user_properties):
-            mask_report(report, self.session.output_mask(), traceback=not (case and _is_built_in(case)))
+        if (case or self.session.begun) and (
+            report.longrepr or report.sections or report.user_properties
+        ):
+            mask_report(
+                report, self.session.output_mask(), traceback=not (case and _is_built_in(case))
+            )
         return report
 
     def _judge(self, case: Case, call: pytest.CallInfo[None], report: pytest.TestReport) -> None:
@@ -117,18 +125,28 @@ class Verdicts:
         if call.when == "teardown":
             self._forgive(case, call, report)
             if case.is_bundled:
-                case.judge.findings.clear()  # they are in the record, and a large cluster has 100,000
+                # They are in the record, and a large cluster has 100,000.
+                case.judge.findings.clear()
+
             while self._retrying:
                 retries = self._retrying.pop()
-                retries.enabled, retries.repeated = False, 0
+                retries.enabled = False
+                retries.repeated = 0
         elif not case.concluded:
             self._conclude(case, call, report)
 
     def pytest_report_teststatus(self, report: Any) -> Any:
         data = getattr(report, "k8sha", None)
-        if data is None or hasattr(report, "wasxfail") or report.outcome not in {"failed", "skipped"}:
+        if (
+            data is None
+            or hasattr(report, "wasxfail")
+            or report.outcome not in {"failed", "skipped"}
+        ):
             return None
-        return CATEGORIES.get(Verdict(data["verdict"])) if data["judged"] else None
+        if not data["judged"]:
+            return None
+
+        return CATEGORIES.get(Verdict(data["verdict"]))
 
     def _conclude(self, case: Case, call: pytest.CallInfo[None], report: pytest.TestReport) -> None:
         error = _translate(call.excinfo.value if call.excinfo else None)
@@ -138,9 +156,12 @@ class Verdicts:
             return
         if isinstance(error, (KeyboardInterrupt, pytest.exit.Exception)):
             return
+
         case.concluded = True
-        if repeated := sum(retries.repeated for retries in self._retrying):
+        repeated = sum(retries.repeated for retries in self._retrying)
+        if repeated:
             case.judge.measure("requests repeated", repeated, "requests")
+
         unusable = call.excinfo and (call.excinfo.value.__cause__ or call.excinfo.value)
         if isinstance(unusable, Unusable):
             setattr(report, ATTRIBUTE, self.session.redact(unusable.clusters))
@@ -153,14 +174,26 @@ class Verdicts:
             verdict, reason = case.judge.conclude(error)
         else:
             verdict, reason = _plain_verdict(report, error)
+
         if verdict is Verdict.FAILED:
             case.broken = case.broken or reason
         elif case.broken:
             # No retry may hide a failure.
-            reasons = [f"an earlier attempt of this run failed: {case.broken}", f"this one: {verdict}", reason]
-            verdict, reason = Verdict.INCONCLUSIVE, "; ".join(filter(None, reasons))
-        if case.cluster and verdict in {Verdict.FAILED, Verdict.INCONCLUSIVE} and self.session.begun:
+            reasons = [
+                f"an earlier attempt of this run failed: {case.broken}",
+                f"this one: {verdict}",
+                reason,
+            ]
+            verdict = Verdict.INCONCLUSIVE
+            reason = "; ".join(filter(None, reasons))
+
+        if (
+            case.cluster
+            and verdict in {Verdict.FAILED, Verdict.INCONCLUSIVE}
+            and self.session.begun
+        ):
             self.session.suspect(case.cluster)
+
         data = plain(
             {
                 **case.describe(),
@@ -172,7 +205,11 @@ class Verdicts:
                 "duration": round(case.duration, 6),
                 "started": case.started,
                 **_findings(case, all_passed=self.session.options.filtered),
-                **({"unfinished": case.judge.unfinished(error)} if case.judged and verdict is Verdict.FAILED else {}),
+                **(
+                    {"unfinished": case.judge.unfinished(error)}
+                    if case.judged and verdict is Verdict.FAILED
+                    else {}
+                ),
             }
         )
         if case.judged and verdict is Verdict.INCONCLUSIVE and error is None and not case.broken:
@@ -180,12 +217,21 @@ class Verdicts:
         if case.judged and verdict is Verdict.NOT_EVALUATED and _did_not_run(call, error):
             data["unfinished"] = reason
         if verdict is Verdict.NOT_EVALUATED and (
-            isinstance(error, SystemAbsent) or (call.when == "setup" and self._is_system_absent(case))
+            isinstance(error, SystemAbsent)
+            or (call.when == "setup" and self._is_system_absent(case))
         ):
             data |= {"cause": SYSTEM_ABSENT, "selected": _is_selected_by_id(case.item)}
+
         needs_diagnostics = case.judged or ((case.namespaces or case.used) and call.when == "call")
-        if needs_diagnostics and verdict in {Verdict.FAILED, Verdict.INCONCLUSIVE} and not hasattr(report, "wasxfail"):
-            self._diagnose(case, data, report, explained=isinstance(error, (WaitFailed, WaitTimeout)))
+        if (
+            needs_diagnostics
+            and verdict in {Verdict.FAILED, Verdict.INCONCLUSIVE}
+            and not hasattr(report, "wasxfail")
+        ):
+            self._diagnose(
+                case, data, report, explained=isinstance(error, (WaitFailed, WaitTimeout))
+            )
+
         if case.spec and case.connected:
             if case.cluster:
                 teams.label_findings(self.session, case.cluster, data["findings"])
@@ -194,10 +240,12 @@ class Verdicts:
                 verdict = Verdict(data["verdict"])
             if case.cluster:
                 purposes.label_findings(self.session, case.cluster, data["findings"])
+
         data["findings"] = _kept(case, data["findings"])
         data = self.session.redact(data)
         if not _is_built_in(case):
             mask_result(data, self.session.output_mask())
+
         self._update_report(case, data, verdict, report, error)
         report.k8sha = data  # type: ignore[attr-defined]
         _properties(case, data, report)
@@ -206,16 +254,25 @@ class Verdicts:
         """Returns whether a bundled check belongs to a system that is not on its cluster."""
         if not (case.spec and case.cluster and case.connected and case.is_bundled):
             return False
+
         try:
             if "guests" in getattr(case.item, "fixturenames", ()):
                 return not self.session.guests(self.session.cluster(case.cluster))
             groups = api_groups(case.spec, function_of(case.spec.id))
-            return bool(groups) and lacks_system(self.session.cluster(case.cluster).capabilities, groups)
-        except K8shaError:  # a broken system or cluster must not cost the result, which then stays visible
+            return bool(groups) and lacks_system(
+                self.session.cluster(case.cluster).capabilities, groups
+            )
+        except K8shaError:
+            # A broken system or cluster must not cost the result, which then stays visible.
             return False
 
     def _update_report(
-        self, case: Case, data: dict[str, Any], verdict: Verdict, report: pytest.TestReport, error: BaseException | None
+        self,
+        case: Case,
+        data: dict[str, Any],
+        verdict: Verdict,
+        report: pytest.TestReport,
+        error: BaseException | None,
     ) -> None:
         """Sets the outcome and text of pytest's report from the verdict."""
         if hasattr(report, "wasxfail"):
@@ -225,7 +282,11 @@ class Verdicts:
             line = case.item.location[1]
             report.longrepr = (str(case.item.path), (line or 0) + 1, f"Skipped: {data['reason']}")
         elif not case.judged:
-            if isinstance(error, Inconclusive) and report.when == "setup" and not self.session.options.traceback:
+            if (
+                isinstance(error, Inconclusive)
+                and report.when == "setup"
+                and not self.session.options.traceback
+            ):
                 # A traceback inside the plugin does not help the user.
                 report.longrepr = Body.of(data, data["reason"])  # type: ignore[assignment]
             elif isinstance(error, K8shaError):  # it can quote logs and events of the cluster
@@ -234,24 +295,34 @@ class Verdicts:
             report.outcome = "passed"
         else:
             expected = isinstance(error, (K8shaError, AssertionError)) or error is None
-            shown = str(report.longrepr or "") if self.session.options.traceback or not expected else ""
+            shown = (
+                str(report.longrepr or "") if self.session.options.traceback or not expected else ""
+            )
             traceback = self.session.output_mask()(shown)
             report.outcome = "failed"
             report.longrepr = Body.of(data, compose(data, traceback))  # type: ignore[assignment]
 
-    def _diagnose(self, case: Case, data: dict[str, Any], report: pytest.TestReport, *, explained: bool) -> None:
+    def _diagnose(
+        self, case: Case, data: dict[str, Any], report: pytest.TestReport, *, explained: bool
+    ) -> None:
         """Stores the cluster's state with the result, and shows anomalies unless the error has ``explained`` them. An
         ordinary test has no findings, so it also shows logs."""
         from pytest_k8sha.plugin.fixture_helpers import examine, examine_fleet
 
         for name, state in examine_fleet(self.session, case).items() if case.everywhere else ():
-            data.setdefault("diagnostics", {}).update({f"{name}: {title}": rows for title, rows in state.data.items()})
+            data.setdefault("diagnostics", {}).update(
+                {f"{name}: {title}": rows for title, rows in state.data.items()}
+            )
             if state.with_log and not explained:
-                report.sections.append((f"k8sha: anomalies on cluster {name}", printable(state.with_log)))
+                report.sections.append(
+                    (f"k8sha: anomalies on cluster {name}", printable(state.with_log))
+                )
+
         if not case.cluster or not self.session.begun or self.session.dead(case.cluster):
             return
         if any(retries.server_down for retries in self._retrying):
             return  # each diagnosis would wait for its time-outs
+
         diagnostics = examine(self.session, case)
         if diagnostics:
             data["diagnostics"] = diagnostics.data
@@ -266,7 +337,9 @@ class Verdicts:
         if case.judged and call.excinfo and report.outcome == "failed":
             report.outcome = "passed"
             error = call.excinfo.value
-            problem = str(error) if isinstance(error, K8shaError) else f"{type(error).__name__}: {error}"
+            problem = (
+                str(error) if isinstance(error, K8shaError) else f"{type(error).__name__}: {error}"
+            )
             leftover = {
                 "what": f"the resources of {case.item.nodeid}",
                 "cluster": case.cluster,
@@ -277,7 +350,9 @@ class Verdicts:
             if self.session.options.traceback:
                 report.sections.append(("k8sha: teardown", str(report.longrepr)))
             report.longrepr = None
-        leftovers, self.session.leftovers = self.session.leftovers, []
+
+        leftovers = self.session.leftovers
+        self.session.leftovers = []
         if leftovers:
             before = getattr(report, "k8sha_teardown", [])
             report.k8sha_teardown = [*before, *self.session.redact(plain(leftovers))]  # type: ignore[attr-defined]
@@ -290,15 +365,23 @@ def require_of_cluster(session: Session, name: str, needs: Needs) -> None:
     if needs.impact and needs.impact > cluster.ceiling:
         raise NotEvaluated(
             f"has the impact {needs.impact}, but the impact ceiling of {name} is {cluster.ceiling}",
-            remedy=f"specify the cluster with ceiling={needs.impact}" + ("" if cluster.state.made else " and its uid"),
+            remedy=f"specify the cluster with ceiling={needs.impact}"
+            + ("" if cluster.state.made else " and its uid"),
         )
+
     if needs.requires:
         undecided = cluster.capabilities.undecided(needs.requires)
         missing = cluster.capabilities.missing(n for n in needs.requires if n not in undecided)
         if missing:
-            raise NotEvaluated(f"cluster {name}: " + "; ".join(missing), remedy=remedy(needs.requires))
+            raise NotEvaluated(
+                f"cluster {name}: " + "; ".join(missing), remedy=remedy(needs.requires)
+            )
+
         if undecided:
-            raise Inconclusive(f"cluster {name}: " + "; ".join(cluster.capabilities.missing(undecided)))
+            raise Inconclusive(
+                f"cluster {name}: " + "; ".join(cluster.capabilities.missing(undecided))
+            )
+
     unpromised = session.unpromised(name, needs.promises) if needs.promises else []
     if unpromised:
         raise NotEvaluated(f"cluster {name}: " + "; ".join(unpromised))
@@ -310,10 +393,13 @@ def unfit_for(session: Session, needs: Needs) -> NotEvaluated | None:
     if needs.clusters > len(session.names):
         problem = f"needs {needs.clusters} clusters, and {len(session.names)} are specified"
         return NotEvaluated(problem, remedy="add clusters to the fleet")
+
     if needs.impact and limit and needs.impact > limit:
         if session.config.getoption("k8sha_nightly", default=False):
             problem = f"has the impact {needs.impact}, but a nightly run only reads"
-            return NotEvaluated(problem, remedy=f"run it with `k8sha run`, on a cluster with ceiling={needs.impact}")
+            return NotEvaluated(
+                problem, remedy=f"run it with `k8sha run`, on a cluster with ceiling={needs.impact}"
+            )
         problem = f"has the impact {needs.impact}, but this run is limited to {limit}"
         return NotEvaluated(problem, remedy=f"set the impact of the run to {needs.impact}")
     return None
@@ -328,7 +414,8 @@ def _skipping(item: pytest.Item) -> Iterator[None]:
         case = case_of(item)
         if case is None or _is_test_error(case, error):
             raise
-        raise pytest.skip.Exception(str(error)) from error.with_traceback(None)  # pytest would format it
+        # pytest would format it.
+        raise pytest.skip.Exception(str(error)) from error.with_traceback(None)
 
 
 def _is_test_error(case: Case, error: NotEvaluated) -> bool:
@@ -352,7 +439,9 @@ def _is_selected_by_id(item: pytest.Item) -> bool:
 
 def _is_explicit_skip(error: BaseException) -> bool:
     """Returns whether the test's author skipped it with pytest's own skip."""
-    return isinstance(error, pytest.skip.Exception) and not isinstance(error.__cause__, NotEvaluated)
+    return isinstance(error, pytest.skip.Exception) and not isinstance(
+        error.__cause__, NotEvaluated
+    )
 
 
 def _did_not_run(call: pytest.CallInfo[None], error: BaseException | None) -> bool:
@@ -362,7 +451,11 @@ def _did_not_run(call: pytest.CallInfo[None], error: BaseException | None) -> bo
     """
     if call.excinfo and _is_explicit_skip(call.excinfo.value):
         return True
-    return isinstance(error, NotEvaluated) and not isinstance(error, SystemAbsent) and bool(error.remedy)
+    return (
+        isinstance(error, NotEvaluated)
+        and not isinstance(error, SystemAbsent)
+        and bool(error.remedy)
+    )
 
 
 def _translate(error: BaseException | None) -> BaseException | None:
@@ -382,20 +475,36 @@ def _plain_verdict(report: pytest.TestReport, error: BaseException | None) -> tu
         return Verdict.NOT_EVALUATED, str(error or "")
     if report.outcome == "passed":
         return Verdict.PASSED, ""
-    reason = str(error) if isinstance(error, (K8shaError, AssertionError)) else f"{type(error).__name__}: {error}"
+
+    reason = (
+        str(error)
+        if isinstance(error, (K8shaError, AssertionError))
+        else f"{type(error).__name__}: {error}"
+    )
     return (Verdict.INCONCLUSIVE if report.when == "setup" else Verdict.FAILED), reason
 
 
 def _kept(case: Case, findings: list[dict[str, Any]]) -> list[dict[str, Any]]:
     """Returns the findings that the record stores."""
-    kept, passed, not_passed, workloads = [], itertools.count(1), itertools.count(1), itertools.count(1)
-    trial = case.spec is not None and (case.spec.impact is Impact.DISRUPT or case.spec.suite == "restore")
+    kept = []
+    passed = itertools.count(1)
+    not_passed = itertools.count(1)
+    workloads = itertools.count(1)
+    trial = case.spec is not None and (
+        case.spec.impact is Impact.DISRUPT or case.spec.suite == "restore"
+    )
     for finding in findings:
         has_passed = finding["verdict"] == Verdict.PASSED
-        if has_passed and trial and finding.get("object", {}).get("kind") in {"Deployment", "StatefulSet"}:
-            fits = next(workloads) <= OTHERS_KEPT  # each is the proof for a cell of the table of service by fault
+        if (
+            has_passed
+            and trial
+            and finding.get("object", {}).get("kind") in {"Deployment", "StatefulSet"}
+        ):
+            # Each is the proof for a cell of the table of service by fault.
+            fits = next(workloads) <= OTHERS_KEPT
         else:
             fits = next(passed) <= PASSED_KEPT if has_passed else next(not_passed) <= OTHERS_KEPT
+
         if fits:
             kept.append(finding)
     return kept
@@ -403,10 +512,19 @@ def _kept(case: Case, findings: list[dict[str, Any]]) -> list[dict[str, Any]]:
 
 def _findings(case: Case, *, all_passed: bool) -> dict[str, Any]:
     """Unless ``all_passed``, omits passed findings that `_kept` would drop anyway."""
-    count, findings = case.judge.count(), case.judge.findings
-    if not all_passed and case.spec and case.spec.impact is Impact.OBSERVE and case.spec.suite != "restore":
+    count = case.judge.count()
+    findings = case.judge.findings
+    if (
+        not all_passed
+        and case.spec
+        and case.spec.impact is Impact.OBSERVE
+        and case.spec.suite != "restore"
+    ):
         passed = itertools.count(1)
-        findings = [f for f in findings if f.verdict is not Verdict.PASSED or next(passed) <= PASSED_KEPT]
+        findings = [
+            f for f in findings if f.verdict is not Verdict.PASSED or next(passed) <= PASSED_KEPT
+        ]
+
     return {
         "findings": [finding.as_dict() for finding in findings],
         "subjects": {str(verdict): count[verdict] for verdict in Verdict},
@@ -419,13 +537,21 @@ def _findings(case: Case, *, all_passed: bool) -> dict[str, Any]:
 def _properties(case: Case, data: dict[str, Any], report: pytest.TestReport) -> None:
     """Adds properties for JUnit XML and pytest-html. JUnit reads them from the teardown report."""
     pairs = [("k8sha.verdict", data["verdict"]), ("k8sha.reason", data["reason"])]
-    pairs += [(f"k8sha.{key}", data[key]) for key in ("check", "cluster", "severity", "impact") if data[key]]
+    pairs += [
+        (f"k8sha.{key}", data[key])
+        for key in ("check", "cluster", "severity", "impact")
+        if data[key]
+    ]
     if data.get("on_copy"):
         pairs.append(("k8sha.on_copy", "true"))
     if data["controls"]:
         pairs.append(("k8sha.controls", " ".join(data["controls"])))
-    if data.get("diagnostics") and not case.judged:  # for checks, the HTML report has them (may be hundreds)
-        lines = (f"{section}: {line}" for section, lines in data["diagnostics"].items() for line in lines)
+    # For checks, the HTML report has them (may be hundreds).
+    if data.get("diagnostics") and not case.judged:
+        lines = (
+            f"{section}: {line}" for section, lines in data["diagnostics"].items() for line in lines
+        )
         pairs.append((DIAGNOSTICS, "\n".join(lines)))
+
     case.item.user_properties.extend(pairs)
     report.user_properties.extend(pairs)

@@ -24,10 +24,14 @@ class Waits:
 
     @pytest.hookimpl(wrapper=True)
     def pytest_runtest_protocol(self, item: pytest.Item) -> Generator[None, object, object]:
-        case, config = case_of(item), item.config
-        enabled = config.getoption("verbose", 0) > 0 or config.pluginmanager.hasplugin("k8sha-progress-view")
+        case = case_of(item)
+        config = item.config
+        enabled = config.getoption("verbose", 0) > 0 or config.pluginmanager.hasplugin(
+            "k8sha-progress-view"
+        )
         if case is None or case.spec is None or not enabled:
             return (yield)
+
         check = " on ".join(filter(None, [case.spec.id, case.cluster]))
         shown: set[Deadline] = set()
 

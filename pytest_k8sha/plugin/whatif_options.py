@@ -23,20 +23,38 @@ def add_options(group: pytest.OptionGroup) -> None:
         help="with --k8sha-whatif: after the checks, apply their patches to a copy, and withhold those that fail there",
     )
     for action in ("lose", "drain"):
-        text = f"on a copy, {action} the nodes that match, such as zone=eu-1a or pool=blue; repeatable"
-        group.addoption(f"--k8sha-{action}", action="append", default=[], metavar="SELECTOR", help=text)
-    group.addoption("--k8sha-change", metavar="DIR", help="apply these rendered manifests to a copy, with pruning")
-    group.addoption("--k8sha-base", metavar="DIR", help="the rendered manifests before --k8sha-change")
-    group.addoption("--k8sha-upgrade", metavar="VERSION", help="check an upgrade to this minor version, such as 1.36")
+        text = (
+            f"on a copy, {action} the nodes that match, such as zone=eu-1a or pool=blue; repeatable"
+        )
+        group.addoption(
+            f"--k8sha-{action}", action="append", default=[], metavar="SELECTOR", help=text
+        )
+
+    group.addoption(
+        "--k8sha-change",
+        metavar="DIR",
+        help="apply these rendered manifests to a copy, with pruning",
+    )
+    group.addoption(
+        "--k8sha-base", metavar="DIR", help="the rendered manifests before --k8sha-change"
+    )
+    group.addoption(
+        "--k8sha-upgrade",
+        metavar="VERSION",
+        help="check an upgrade to this minor version, such as 1.36",
+    )
     text = "ask this registry whether the running images still exist; `all` asks every registry; repeatable"
-    group.addoption("--k8sha-check-registry", action="append", default=[], metavar="HOST", help=text)
+    group.addoption(
+        "--k8sha-check-registry", action="append", default=[], metavar="HOST", help=text
+    )
 
 
 def read(config: pytest.Config) -> WhatIf | None:
     """Returns what to rehearse, or None if no option asks for a rehearsal. Raises `K8shaError`."""
     from pytest_k8sha.whatif.selection import WhatIf
 
-    option, folder = config.option, config.invocation_params.dir
+    option = config.option
+    folder = config.invocation_params.dir
     selection = WhatIf(
         lose=tuple(option.k8sha_lose),
         drain=tuple(option.k8sha_drain),
@@ -45,4 +63,6 @@ def read(config: pytest.Config) -> WhatIf | None:
         upgrade=option.k8sha_upgrade or "",
     )
     selection.validate()
-    return selection if option.k8sha_whatif or selection != WhatIf() else None
+    if option.k8sha_whatif or selection != WhatIf():
+        return selection
+    return None

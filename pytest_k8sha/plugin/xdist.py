@@ -27,7 +27,9 @@ def send_rendezvous_path(node: Any) -> None:
     stash = node.config.stash
     if MEETING not in stash:
         # Other users of the machine cannot guess it. It is created only when a worker needs it.
-        stash[MEETING] = str(Path(tempfile.gettempdir()) / f"k8sha-{os.getpid()}-{secrets.token_hex(16)}")
+        stash[MEETING] = str(
+            Path(tempfile.gettempdir()) / f"k8sha-{os.getpid()}-{secrets.token_hex(16)}"
+        )
     node.workerinput[INPUT] = stash[MEETING]
 
 
@@ -38,7 +40,11 @@ def use_worksteal(session: Session) -> None:
     out small batches from the front, so all workers would start on the first cluster.
     """
     option = session.config.option
-    if getattr(option, "dist", "no") == "load" and len(session.names) > 1 and not _has_own_workers(session):
+    if (
+        getattr(option, "dist", "no") == "load"
+        and len(session.names) > 1
+        and not _has_own_workers(session)
+    ):
         option.dist = "worksteal"
 
 
@@ -63,11 +69,13 @@ class Worker:
         rendezvous = self.session.config.workerinput.get(INPUT)  # type: ignore[attr-defined]
         if not rendezvous or not cases or self.session.dry:
             return
+
         folder = Path(rendezvous)
         folder.mkdir(mode=0o700, exist_ok=True)
         described = {
             case.item.nodeid: {
-                "clusters": bool(case.cluster or case.everywhere) and not unfit_for(self.session, case.needs),
+                "clusters": bool(case.cluster or case.everywhere)
+                and not unfit_for(self.session, case.needs),
                 "result": {**case.describe(), "judged": case.judged},
             }
             for case in cases

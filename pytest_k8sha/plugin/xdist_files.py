@@ -43,6 +43,7 @@ def run_folder(config: pytest.Config) -> Path:
     rendezvous = config.workerinput.get(INPUT)  # type: ignore[attr-defined]
     if not rendezvous:
         raise Inconclusive("this worker's controller runs without the plugin, so there is no fleet")
+
     path = Path(rendezvous) / "run"
     eventually(path.exists, what="the controller has created the fleet", timeout=FOLDER_DEADLINE)
     text = path.read_text()

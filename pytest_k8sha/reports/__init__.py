@@ -48,6 +48,7 @@ def make(
     before = earlier if isinstance(earlier, ReportModel) else None
     if not isinstance(earlier, ReportModel) and (paths := list(earlier)):
         before = load(paths)
+
     return write(render(now, compare(now, before) if before else None, exceptions), out)
 
 

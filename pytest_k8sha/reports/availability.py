@@ -37,7 +37,9 @@ class Course:
         names = list(dict.fromkeys(fault.name for fault in self.line.faults if fault.name))
         if not names:
             return "traffic without a fault"
-        return ", then ".join(names[:3]) + (f" and {plural(len(names) - 3, 'further fault')}" if len(names) > 3 else "")
+        return ", then ".join(names[:3]) + (
+            f" and {plural(len(names) - 3, 'further fault')}" if len(names) > 3 else ""
+        )
 
     @property
     def windows(self) -> list[object]:
@@ -64,10 +66,21 @@ def section(results: Iterable[Result]) -> Section | None:
     relevant = [result for result in results if result.suite == SUITE or result.timelines]
     if not relevant:
         return None
-    courses = [_course(result, Timeline.read(data)) for result in relevant for data in result.timelines]
-    courses.sort(key=lambda c: (WORST_FIRST.index(c.verdict), c.result.name, c.result.cluster, c.line.subject))
+
+    courses = [
+        _course(result, Timeline.read(data)) for result in relevant for data in result.timelines
+    ]
+    courses.sort(
+        key=lambda c: (
+            WORST_FIRST.index(c.verdict),
+            c.result.name,
+            c.result.cluster,
+            c.line.subject,
+        )
+    )
     for course in courses[:DRAWN]:
         course.picture = draw(course.line)
+
     totals = Totals.of(relevant)
     return Section(
         totals=totals,
@@ -102,5 +115,6 @@ def advice(totals: Totals) -> str:
             if totals.failed == 0 and totals.inconclusive == 0:
                 return "All that was evaluated passed. Keep it so: run the checks on a schedule, and after each change."
             return (
-                "95 per cent or more passed: fix the rest, starting with the most severe, and run the checks regularly."
+                "95 per cent or more passed: fix the rest, "
+                "starting with the most severe, and run the checks regularly."
             )

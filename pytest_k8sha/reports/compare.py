@@ -103,14 +103,26 @@ def compare(now: ReportModel, before: ReportModel) -> Comparison:
     before = comparable(before, now)
     earlier = [(run.id, run.started) for run in before.runs]
     comparison = Comparison(earlier, trusted=before.verified and not before.crashed)
-    old, new = by_key(before), by_key(now)
+    old = by_key(before)
+    new = by_key(now)
     _findings(comparison, now, before)
     changed = {(o.check, o.cluster) for o in (*comparison.findings_new, *comparison.findings_gone)}
     for key in dict.fromkeys([*new, *old]):
         _verdicts(comparison, old.get(key, []), new.get(key, []), changed=key in changed)
-    for group in (comparison.worse, comparison.better, comparison.other, comparison.gone, comparison.new):
-        group.sort(key=lambda change: (-severity_rank(change.severity), change.check, change.cluster))
-    earlier_figures, today = dict(_figures(before)), dict(_figures(now))
+
+    for group in (
+        comparison.worse,
+        comparison.better,
+        comparison.other,
+        comparison.gone,
+        comparison.new,
+    ):
+        group.sort(
+            key=lambda change: (-severity_rank(change.severity), change.check, change.cluster)
+        )
+
+    earlier_figures = dict(_figures(before))
+    today = dict(_figures(now))
     for name, value in today.items():
         if name in earlier_figures:
             comparison.compared += 1
@@ -135,7 +147,9 @@ def _findings(comparison: Comparison, now: ReportModel, before: ReportModel) -> 
     since, absent = continued(new, old, upgraded=upgraded)
     if new.keys() - since.keys():
         since = symptoms.first_seen(problems(now), old.values()) | since
-    results, earlier_results = by_key(now), by_key(before)
+
+    results = by_key(now)
+    earlier_results = by_key(before)
     for id_, offender in new.items():
         if offender.accepted:
             continue
@@ -143,10 +157,17 @@ def _findings(comparison: Comparison, now: ReportModel, before: ReportModel) -> 
             comparison.findings_known.append(replace(offender, since=since[id_]))
         elif not _may_hold(earlier_results.get((offender.check, offender.cluster), []), results):
             comparison.findings_new.append(offender)
+
     coverage = coverage_of(results, absent)
     comparison.findings_gone = [o for o in absent if coverage[o.check, o.cluster].judged(o)]
     for group in (comparison.findings_new, comparison.findings_gone, comparison.findings_known):
-        group.sort(key=lambda offender: (-severity_rank(offender.severity), offender.check, offender.cluster))
+        group.sort(
+            key=lambda offender: (
+                -severity_rank(offender.severity),
+                offender.check,
+                offender.cluster,
+            )
+        )
 
 
 def continued(
@@ -156,10 +177,16 @@ def continued(
     ``new`` lacks. ``upgraded`` means that another version of this package stored the old findings."""
     matches = match(new.values(), old.values())
     matched = {offender.id for earlier in matches.values() for offender in earlier}
-    absent = {id_: offender for id_, offender in old.items() if id_ not in matched and id_ not in new}
+    absent = {
+        id_: offender for id_, offender in old.items() if id_ not in matched and id_ not in new
+    }
     since = {id_: earlier[0].since for id_, earlier in matches.items()}
     if upgraded:
-        uncoded = {id_: offender for id_, offender in new.items() if not offender.code and id_ not in matches}
+        uncoded = {
+            id_: offender
+            for id_, offender in new.items()
+            if not offender.code and id_ not in matches
+        }
         for id_, offender in reworded(uncoded, absent).items():
             if id_ in absent:
                 since[offender.id] = absent.pop(id_).since
@@ -169,7 +196,10 @@ def continued(
 def reworded(new: dict[str, Offender], old: dict[str, Offender]) -> dict[str, Offender]:
     """Returns the findings without a cause code, keyed by the ids of earlier findings for the same subjects."""
     by_subject = {(o.check, o.cluster, o.name): id_ for id_, o in old.items() if id_ not in new}
-    return {id_ if id_ in old else by_subject.pop((o.check, o.cluster, o.name), id_): o for id_, o in new.items()}
+    return {
+        id_ if id_ in old else by_subject.pop((o.check, o.cluster, o.name), id_): o
+        for id_, o in new.items()
+    }
 
 
 def _may_hold(earlier: list[Result], results: dict[Key, list[Result]]) -> bool:
@@ -192,12 +222,17 @@ def coverage_of(results: dict[Key, list[Result]], findings: list[Offender]) -> d
 
 
 def by_key(model: ReportModel) -> dict[Key, list[Result]]:
-    return grouped(((result.name, result.cluster), result) for result in (*model.results, *model.absent))
+    return grouped(
+        ((result.name, result.cluster), result) for result in (*model.results, *model.absent)
+    )
 
 
-def _verdicts(comparison: Comparison, old: list[Result], new: list[Result], *, changed: bool) -> None:
+def _verdicts(
+    comparison: Comparison, old: list[Result], new: list[Result], *, changed: bool
+) -> None:
     sample = (new or old)[0]
-    before, now = together(old) if old else None, together(new) if new else None
+    before = together(old) if old else None
+    now = together(new) if new else None
     change = Change(sample.name, sample.title, sample.cluster, sample.severity, before, now)
     if before is None:
         comparison.new.append(change)
@@ -224,7 +259,10 @@ def _figures(model: ReportModel) -> Iterator[tuple[Name, Pair]]:
             subject = result.name, result.cluster, parameters, line.subject
             times[subject] += 1
             for figure, value in line.figures.items():
-                yield (result.name, result.cluster, line.subject, figure, parameters, times[subject]), value
+                yield (
+                    (result.name, result.cluster, line.subject, figure, parameters, times[subject]),
+                    value,
+                )
 
 
 def _figure(comparison: Comparison, name: Name, before: Pair, now: Pair) -> None:

@@ -45,12 +45,16 @@ def is_from_other_tenants(name: str) -> bool:
 def without_sources(subject: str) -> str:
     """Replaces the sources of a subject, or of an exception's pattern, with `OTHER_TENANTS`."""
     _, arrow, destination = subject.rpartition(" → ")
-    return f"{OTHER_TENANTS}{arrow}{destination}" if arrow else subject
+    if not arrow:
+        return subject
+    return f"{OTHER_TENANTS}{arrow}{destination}"
 
 
 def excepted(targets: Iterable[str]) -> set[str]:
     """Returns the tenants that existed but lacked the access, for example because of their egress policies."""
-    return {entry.removeprefix(EXCEPT_TENANT) for entry in targets if entry.startswith(EXCEPT_TENANT)}
+    return {
+        entry.removeprefix(EXCEPT_TENANT) for entry in targets if entry.startswith(EXCEPT_TENANT)
+    }
 
 
 def has_opened(subject: str, earlier_targets: Iterable[str]) -> bool:

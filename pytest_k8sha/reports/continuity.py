@@ -43,11 +43,17 @@ class Binder:
     """The pages of a team's files and records as of a day."""
 
     def __init__(self, files: Files, history: History, today: date) -> None:
-        self.files, self.history, self.today = files, history, today
+        self.files = files
+        self.history = history
+        self.today = today
         self.services = readiness.of(files, history.drills, today)
         self.improvements = sorted(
             files.improvements,
-            key=lambda entry: (entry.finished, not entry.overdue(today), _PRIORITIES.index(entry.priority)),
+            key=lambda entry: (
+                entry.finished,
+                not entry.overdue(today),
+                _PRIORITIES.index(entry.priority),
+            ),
         )
         self.runbooks: dict[str, readiness.Readiness] = {}
         for entry in self.services:
@@ -55,29 +61,44 @@ class Binder:
             while stem in self.runbooks:
                 stem += "-2"
             self.runbooks[stem] = entry
+
         self._templates = self._environment()
 
     @property
     def headline(self) -> str:
         """Whether the objectives were met, and how much is left to fix."""
         counts = Counter(entry.verdict for entry in self.services)
-        rest = {Verdict.FAILED: "failed", Verdict.INCONCLUSIVE: "inconclusive", Verdict.NOT_EVALUATED: "not measured"}
+        rest = {
+            Verdict.FAILED: "failed",
+            Verdict.INCONCLUSIVE: "inconclusive",
+            Verdict.NOT_EVALUATED: "not measured",
+        }
         parts = [
             f"{counts[Verdict.PASSED]} of {labels.plural(len(self.services), 'service')} met RTO and RPO in drills"
         ]
-        parts += [f"{counts[verdict]} {label}" for verdict, label in rest.items() if counts[verdict]]
+        parts += [
+            f"{counts[verdict]} {label}" for verdict, label in rest.items() if counts[verdict]
+        ]
         measured = [(entry.worst("rto")[0], entry.worst("rpo")[0]) for entry in self.services]
-        if rto_only := measured.count((Verdict.PASSED, Verdict.NOT_EVALUATED)):
+        rto_only = measured.count((Verdict.PASSED, Verdict.NOT_EVALUATED))
+        if rto_only:
             parts[-1] += f"; {rto_only} met the RTO, and no drill measured the RPO"
+
         unfinished = self.open_improvements()
         overdue = sum(entry.overdue(self.today) for entry in unfinished)
         services = ", ".join(parts) if self.services else "No BIA file was read"
-        return f"{services}. {labels.plural(len(unfinished), 'open improvement')}, {overdue} overdue."
+        return (
+            f"{services}. {labels.plural(len(unfinished), 'open improvement')}, {overdue} overdue."
+        )
 
     def documents(self, *, with_pdf: bool = False) -> dict[str, str | bytes]:
         """Returns the content of each file by its name. Raises `EnvironmentFailure` when the PDF cannot be made."""
-        documents: dict[str, str | bytes] = {f"{stem}.md": text for stem, text in self._pages(".md").items()}
-        documents |= {f"{stem}.html": self._html([text]) for stem, text in self._pages(".html").items()}
+        documents: dict[str, str | bytes] = {
+            f"{stem}.md": text for stem, text in self._pages(".md").items()
+        }
+        documents |= {
+            f"{stem}.html": self._html([text]) for stem, text in self._pages(".html").items()
+        }
         if with_pdf:
             documents["plan.pdf"] = pdf.render(self._html(self._pages("").values()))
         return documents
@@ -96,7 +117,11 @@ class Binder:
 
     def incidents(self, service: readiness.Readiness | None = None) -> list[Incident]:
         """Returns the incidents, optionally only those of a service, newest first."""
-        incidents = [entry for entry in self.files.incidents if not service or service.service.name in entry.services]
+        incidents = [
+            entry
+            for entry in self.files.incidents
+            if not service or service.service.name in entry.services
+        ]
         return sorted(incidents, key=lambda entry: entry.timeline[0].time, reverse=True)
 
     def _pages(self, suffix: str) -> dict[str, str]:
@@ -104,7 +129,9 @@ class Binder:
         links."""
 
         def page(template: str, **context: Any) -> str:
-            text = self._templates.get_template(f"{template}.md.j2").render(suffix=suffix, **context)
+            text = self._templates.get_template(f"{template}.md.j2").render(
+                suffix=suffix, **context
+            )
             return re.sub(r"\n{3,}", "\n\n", text).strip() + "\n"
 
         runbooks = {stem: page("runbook", entry=entry) for stem, entry in self.runbooks.items()}
@@ -114,10 +141,15 @@ class Binder:
         markdown = MarkdownIt("commonmark", {"html": False}).enable("table")
         body = "".join(f"<article>\n{markdown.render(page)}</article>\n" for page in pages)
         for verdict in (Verdict.PASSED, Verdict.FAILED, Verdict.INCONCLUSIVE):
-            body = body.replace(f"<td>{labels.badge(verdict)}", f'<td class="{verdict}">{labels.badge(verdict)}')
+            body = body.replace(
+                f"<td>{labels.badge(verdict)}", f'<td class="{verdict}">{labels.badge(verdict)}'
+            )
+
         body = re.sub(r"<td>([\w-]{1,14})</td>", r'<td class="short">\1</td>', body, flags=re.ASCII)
         title = body.partition("<h1>")[2].partition("</h1>")[0]
-        return Template((TEMPLATES / "page.html").read_text("utf-8")).substitute(title=title, body=body)
+        return Template((TEMPLATES / "page.html").read_text("utf-8")).substitute(
+            title=title, body=body
+        )
 
     def _environment(self) -> Environment:
         redactor = Redactor()
@@ -164,15 +196,22 @@ def _text(value: Any) -> str:
 
 def _clusters(run: DrillResult) -> list[str]:
     """Labels test clusters, so that a rehearsal is not mistaken for a production drill."""
-    return [f"{name} (test cluster)" if run.clusters.get(name, {}).get("made") else name for name in run.plan.clusters]
+    return [
+        f"{name} (test cluster)" if run.clusters.get(name, {}).get("made") else name
+        for name in run.plan.clusters
+    ]
 
 
 def _measured(objective: Objective | None) -> str:
-    return f"{objective.measured} {objective.unit}" if objective and objective.measured else "not measured"
+    if objective and objective.measured:
+        return f"{objective.measured} {objective.unit}"
+    return "not measured"
 
 
 def _mean_time(incidents: list[Incident], span: str) -> str:
     """Formats the mean time. Omits incidents that lack it, and states how many were counted."""
     times = [seconds for incident in incidents if (seconds := incident.time_to(span)) is not None]
     share = f" ({len(times)} of {len(incidents)})" if len(times) < len(incidents) else ""
-    return f"{labels.seconds(fmean(times))}{share}" if times else "unknown"
+    if not times:
+        return "unknown"
+    return f"{labels.seconds(fmean(times))}{share}"

@@ -18,7 +18,16 @@ if TYPE_CHECKING:
 BUNDLED = Path(__file__).with_name("controls.yaml")
 
 StepKind = Literal[
-    "experiment", "apply", "wait", "snapshot", "restore", "switch", "verify", "command", "manual", "notify"
+    "experiment",
+    "apply",
+    "wait",
+    "snapshot",
+    "restore",
+    "switch",
+    "verify",
+    "command",
+    "manual",
+    "notify",
 ]
 
 
@@ -27,7 +36,9 @@ class Control(Part):
 
     id: str = Field(pattern=r"^[^\s:]+:\S+$", description="FRAMEWORK:CONTROL, such as SOC2:A1.3")
     topic: str = ""
-    steps: list[StepKind] = Field([], description="only for a drill that ran a step of one of these kinds")
+    steps: list[StepKind] = Field(
+        [], description="only for a drill that ran a step of one of these kinds"
+    )
 
     @property
     def framework(self) -> str:
@@ -37,22 +48,34 @@ class Control(Part):
 class ControlMapping(Part):
     """The file."""
 
-    confirmed_by: str | None = Field(None, description="the compliance owner who confirmed the mapping")
+    confirmed_by: str | None = Field(
+        None, description="the compliance owner who confirmed the mapping"
+    )
     confirmed_on: date | None = None
     origin: str = Field("", description="how the mapping was derived")
-    system_security_plan: AnyUrl | None = Field(None, description="what the OSCAL assessment plan imports")
-    frameworks: dict[str, str] = Field(description="the prefix of a control's id, and the source that defines it")
+    system_security_plan: AnyUrl | None = Field(
+        None, description="what the OSCAL assessment plan imports"
+    )
+    frameworks: dict[str, str] = Field(
+        description="the prefix of a control's id, and the source that defines it"
+    )
     controls: list[Control]
 
     @property
     def confirmation(self) -> str:
         if self.confirmed_by:
             return f"{self.confirmed_by} confirmed the mapping of drills to controls on {self.confirmed_on}."
-        return "The mapping of drills to controls is a proposal: a compliance owner has to confirm it."
+        return (
+            "The mapping of drills to controls is a proposal: a compliance owner has to confirm it."
+        )
 
     def of(self, drill: DrillResult) -> list[Control]:
         kinds = {step.kind for step in drill.steps.values() if step.started}
-        return [control for control in self.controls if not control.steps or kinds.intersection(control.steps)]
+        return [
+            control
+            for control in self.controls
+            if not control.steps or kinds.intersection(control.steps)
+        ]
 
 
 def load(path: Path | None = None) -> ControlMapping:
@@ -64,6 +87,10 @@ def _mistakes(mapping: ControlMapping) -> Iterator[tuple[tuple[str | int, ...], 
     if bool(mapping.confirmed_by) != bool(mapping.confirmed_on):
         field = "confirmed_by" if mapping.confirmed_by else "confirmed_on"
         yield (field,), "a confirmation needs both confirmed_by and confirmed_on"
+
     for index, control in enumerate(mapping.controls):
         if control.framework not in mapping.frameworks:
-            yield ("controls", index, "id"), f"{control.id} has no source: add {control.framework} to frameworks"
+            yield (
+                ("controls", index, "id"),
+                f"{control.id} has no source: add {control.framework} to frameworks",
+            )

@@ -26,6 +26,7 @@ def notice(model: ReportModel) -> str:
     results = [r for r in results if r.findings or r.verdict is not Verdict.INCONCLUSIVE]
     if not results:
         return ""
+
     copied = [cluster.name for cluster in model.clusters if cluster.on_copy]
     checks = sorted({result.name for result in results if result.cluster not in copied})
     parts = [f"all checks of {listed(copied)}" if copied else "", listed(checks)]

@@ -21,12 +21,18 @@ _WORKLOAD_CHECK = "AVL-WRK-001"
 def all_kept(result: Result) -> bool:
     """Whether the record has every subject of a result that did not pass, skipped ones included."""
     counted = sum(count for verdict, count in result.subjects.items() if verdict != Verdict.PASSED)
-    return not result.partly_kept and counted <= max(1, sum(f.verdict is not Verdict.PASSED for f in result.findings))
+    return not result.partly_kept and counted <= max(
+        1, sum(f.verdict is not Verdict.PASSED for f in result.findings)
+    )
 
 
 def with_objects(findings: Iterable[Finding]) -> list[tuple[ObjectRef, Finding]]:
     """Returns the findings that are about a namespaced object, each after that object."""
-    return [(ref, f) for f in findings if (ref := legacy_findings.namespaced_object(f.object, f.subject))]
+    return [
+        (ref, f)
+        for f in findings
+        if (ref := legacy_findings.namespaced_object(f.object, f.subject))
+    ]
 
 
 class Coverage:
@@ -35,7 +41,9 @@ class Coverage:
     def __init__(self, results: list[Result]) -> None:
         judged = {Verdict.PASSED, Verdict.FAILED}
         self.complete = bool(results) and all(
-            (result.verdict in judged or result.inconclusive_accepted) and all_kept(result) and not result.unfinished
+            (result.verdict in judged or result.inconclusive_accepted)
+            and all_kept(result)
+            and not result.unfinished
             for result in results
         )
         """The check finished with a verdict, and the record has all of its findings."""
@@ -51,11 +59,16 @@ class Coverage:
                     self.unjudged.add(stable(finding.name or finding.subject))
                     # The sources of connections are grouped differently whenever one of them gets another verdict.
                     self.unjudged.update(connections.pairs(stable(finding.subject)))
+
         scopes = [result.namespaces if result.suite == "availability" else () for result in results]
-        self.namespaces = sorted({name for scope in scopes for name in scope}) if all(scopes) else []
+        self.namespaces = (
+            sorted({name for scope in scopes for name in scope}) if all(scopes) else []
+        )
         """The namespaces that ``--namespace`` limited the check to; empty without a limit."""
         self._filtered_out = any(result.left_out for result in results)
-        self._unproved = any(r.on_copy and (r.impact != "observe" or r.verdict not in judged) for r in results)
+        self._unproved = any(
+            r.on_copy and (r.impact != "observe" or r.verdict not in judged) for r in results
+        )
         """A copy shows the configuration of a cluster, but cannot resolve what a trial found on the cluster itself."""
         self._selections = [result.selection for result in results]
 
@@ -63,8 +76,11 @@ class Coverage:
         """Whether ``--namespace`` includes everything that a subject, or an exception's pattern, can match."""
         if not self.namespaces:
             return True
+
         namespace = legacy_findings.namespace_in_pattern(subject)
-        return namespace in self.namespaces if namespace else "*" not in subject
+        if namespace:
+            return namespace in self.namespaces
+        return "*" not in subject
 
     def includes(self, offender: Offender) -> bool:
         """Whether the run selected the namespace and the team of an earlier finding."""
@@ -88,7 +104,8 @@ class Coverage:
         """Whether the filter of a result would have kept the finding."""
         cluster_wide = not offender.namespace and offender.team in {"", PLATFORM}
         return not self._selections or any(
-            selection.includes(offender.namespace, offender.team) or (cluster_wide and not self._filtered_out)
+            selection.includes(offender.namespace, offender.team)
+            or (cluster_wide and not self._filtered_out)
             for selection in self._selections
         )
 
@@ -100,11 +117,13 @@ class Coverage:
 def _names(offender: Offender) -> set[str]:
     """Returns the subjects under which a later run can list what a finding is about."""
     subject = stable(offender.subject)
-    if pairs := connections.pairs(subject):
+    pairs = connections.pairs(subject)
+    if pairs:
         return set(pairs)
 
     names = {subject, *legacy_findings.names(stable(offender.name))}
-    if ref := offender.namespaced_object:
+    ref = offender.namespaced_object
+    if ref:
         names.add(str(ref))
     return names
 
@@ -113,17 +132,25 @@ class Workloads:
     """The workloads that the read-only availability checks saw on one cluster."""
 
     def __init__(self, results: list[Result]) -> None:
-        results = [result for result in results if (result.suite, result.impact) == ("availability", "observe")]
+        results = [
+            result
+            for result in results
+            if (result.suite, result.impact) == ("availability", "observe")
+        ]
         refs = (ref for result in results for ref, _ in with_objects(result.findings))
         self.mentioned = {str(ref) for ref in refs if ref.kind in WORKLOAD_KINDS}
         """The Deployments and StatefulSets in any subject, even if they are scaled to 0."""
         listing = next((r for r in results if r.check == _WORKLOAD_CHECK and r.findings), None)
         findings = listing.findings if listing else ()
         unnamed = max(0, sum(listing.subjects.values()) - len(findings)) if listing else 0
-        self.complete = listing is not None and Coverage([listing]).complete and not (unnamed or listing.teams)
+        self.complete = (
+            listing is not None and Coverage([listing]).complete and not (unnamed or listing.teams)
+        )
         """Whether `running` has every workload of `namespaces`. A record keeps only 50 passed subjects of a check."""
         subjects = with_objects(findings)
-        self.stopped = {str(ref) for ref, finding in subjects if legacy_findings.is_scaled_to_zero(finding)}
+        self.stopped = {
+            str(ref) for ref, finding in subjects if legacy_findings.is_scaled_to_zero(finding)
+        }
         listed = {str(ref) for ref, _ in subjects if ref.kind != "Pod"} - self.stopped
         self.running = listed if self.complete else listed | (self.mentioned - self.stopped)
         self.count = len(listed) + unnamed

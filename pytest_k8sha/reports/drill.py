@@ -19,7 +19,12 @@ from pytest_k8sha.reports.merge import merge, recorded_result
 from pytest_k8sha.reports.model import WORST_FIRST, severity_rank
 
 if TYPE_CHECKING:
-    from pytest_k8sha.disaster_recovery.continuity.drill_record import DrillResult, Event, Objective, Step
+    from pytest_k8sha.disaster_recovery.continuity.drill_record import (
+        DrillResult,
+        Event,
+        Objective,
+        Step,
+    )
 
 MILESTONES = ("fault", "alarm", "decision", "service back", "data complete")
 OBJECTIVE_ROWS, EVENT_ROWS, STEP_ROWS = 6, 10, 14
@@ -27,7 +32,9 @@ OBJECTIVE_ROWS, EVENT_ROWS, STEP_ROWS = 6, 10, 14
 CAUSE_ROWS, ROWS_BESIDE_CAUSES = 3, 4
 """The number of causes on the first page, and of objectives and events that then still fit."""
 
-_PRINTED_AXIS, _AXIS_MARGIN, _MARKER_WIDTH = 680, 12, 21
+_PRINTED_AXIS = 680
+_AXIS_MARGIN = 12
+_MARKER_WIDTH = 21
 _STATUS = {
     "aborted": "The drill was aborted.",
     "recovered": "The drill was killed, and rolled back afterwards.",
@@ -107,36 +114,60 @@ class DrillReport:
         self.steps = _select(
             (step for step in drill.steps.values() if step.started or step.phase != "rollback"),
             STEP_ROWS,
-            lambda step: (min(_urgency(step.verdict), 2), not self.late(step), step.phase != "steps"),
+            lambda step: (
+                min(_urgency(step.verdict), 2),
+                not self.late(step),
+                step.phase != "steps",
+            ),
         )
-        self.findings = sorted(drill.end.findings, key=lambda finding: -severity_rank(finding.severity))
-        checks = [recorded_result(data, drill.started.isoformat(), drill.id) for data in drill.checks]
+        self.findings = sorted(
+            drill.end.findings, key=lambda finding: -severity_rank(finding.severity)
+        )
+        checks = [
+            recorded_result(data, drill.started.isoformat(), drill.id) for data in drill.checks
+        ]
         self.checks = sorted(checks, key=lambda result: _urgency(result.verdict))
         self.deviations = [
             *(f"Not rolled back: {leftover}" for leftover in drill.end.leftovers),
-            *(f"{self.clock(event.time)} · {event.text or event.kind}" for event in drill.deviations),
+            *(
+                f"{self.clock(event.time)} · {event.text or event.kind}"
+                for event in drill.deviations
+            ),
         ]
 
     @property
     def headline(self) -> str:
-        verdict, objectives = str(self.drill.verdict).capitalize(), self.drill.objectives.values()
+        verdict = str(self.drill.verdict).capitalize()
+        objectives = self.drill.objectives.values()
         if not objectives or not self.drill.intact:
             return verdict
+
         met = sum(objective.verdict is Verdict.PASSED for objective in objectives)
-        link = ", with" if met == len(objectives) and self.drill.verdict is not Verdict.PASSED else ":"
+        link = (
+            ", with" if met == len(objectives) and self.drill.verdict is not Verdict.PASSED else ":"
+        )
         return f"{verdict}{link} {met} of {labels.plural(len(objectives), 'objective')} met"
 
     @cached_property
     def warnings(self) -> list[str]:
         drill = self.drill
         sentences = [
-            (not drill.intact, "The record was changed after it was written: do not use this report as evidence."),
+            (
+                not drill.intact,
+                "The record was changed after it was written: do not use this report as evidence.",
+            ),
             (drill.end.status in _STATUS, _STATUS.get(drill.end.status, "")),
-            (any(map(copies.is_twin, drill.clusters.values())), "The drill ran on a copy, not on the cluster itself."),
+            (
+                any(map(copies.is_twin, drill.clusters.values())),
+                "The drill ran on a copy, not on the cluster itself.",
+            ),
             (drill.resumed, "The drill was interrupted and resumed."),
             (bool(drill.end.leftovers), "Not every change was rolled back."),
             (drill.plan.type == "tabletop", "This was a tabletop exercise."),
-            ("withheld" in drill.records[-1].lines[-1]["data"], "Names and addresses are withheld in this copy."),
+            (
+                "withheld" in drill.records[-1].lines[-1]["data"],
+                "Names and addresses are withheld in this copy.",
+            ),
         ]
         return [sentence for applies, sentence in sentences if applies]
 
@@ -146,9 +177,15 @@ class DrillReport:
         descriptions = []
         for name in dict.fromkeys([*self.drill.plan.clusters, *self.drill.clusters]):
             facts = self.drill.clusters.get(name, {})
-            parts = [facts.get("provider"), facts.get("version"), facts.get("made") and "created for testing"]
+            parts = [
+                facts.get("provider"),
+                facts.get("version"),
+                facts.get("made") and "created for testing",
+            ]
             parts.append(facts.get("provider") == "local" and "simulated nodes")
-            descriptions.append(f"{name} ({', '.join(str(part) for part in parts if part) or 'not described'})")
+            descriptions.append(
+                f"{name} ({', '.join(str(part) for part in parts if part) or 'not described'})"
+            )
         return "; ".join(descriptions)
 
     @property
@@ -164,7 +201,8 @@ class DrillReport:
     def markers_on(self, width: int) -> list[tuple[int, float, float]]:
         """For each milestone: its number, its position on an axis, and a position where its label overlaps no
         other."""
-        markers, label_x = [], -math.inf
+        markers = []
+        label_x = -math.inf
         for index, (number, event) in enumerate(self.milestones, start=1):
             rightmost = width - _AXIS_MARGIN - _MARKER_WIDTH * (len(self.milestones) - index)
             label_x = min(max(self._x(event, width), label_x + _MARKER_WIDTH), rightmost)
@@ -173,25 +211,30 @@ class DrillReport:
 
     def outages_on(self, width: int) -> list[tuple[float, float]]:
         """The spans of an axis from a fault to the next ``service back``, or to its end if the service stayed down."""
-        spans, fault = [], None
+        spans = []
+        fault = None
         for _, event in self.timeline:
             if event.kind == "fault" and fault is None:
                 fault = event
             elif event.kind == "service back" and fault is not None:
                 spans.append((self._x(fault, width), self._x(event, width)))
                 fault = None
+
         if fault and self.diagnosis and not spans:
             spans.append((self._x(fault, width), width - _AXIS_MARGIN))
         return spans
 
     def _x(self, event: Event, width: int) -> float:
-        first, last = self.timeline[0][1].time, self.timeline[-1][1].time
+        first = self.timeline[0][1].time
+        last = self.timeline[-1][1].time
         share = (event.time - first) / (last - first) if last > first else 0
         return round(_AXIS_MARGIN + share * (width - 2 * _AXIS_MARGIN), 1)
 
     def offset(self, time: datetime) -> str:
         seconds = (time - (self.fault.time if self.fault else self.drill.started)).total_seconds()
-        return f"{'-' if seconds < 0 else '+'}{labels.seconds(abs(seconds))}" if seconds else "0"
+        if not seconds:
+            return "0"
+        return f"{'-' if seconds < 0 else '+'}{labels.seconds(abs(seconds))}"
 
     @staticmethod
     def clock(time: datetime) -> str:
@@ -203,7 +246,9 @@ class DrillReport:
 
     @staticmethod
     def label(objective: Objective) -> str:
-        return objective.name.upper() if objective.name in {"rto", "rpo"} else objective.name.replace("_", " ")
+        if objective.name in {"rto", "rpo"}:
+            return objective.name.upper()
+        return objective.name.replace("_", " ")
 
     @staticmethod
     def target(objective: Objective) -> str:
@@ -229,9 +274,13 @@ class DrillReport:
     @classmethod
     def prose(cls, value: Any) -> str:
         """Formats the details of a step as text instead of JSON."""
-        if isinstance(value, dict) and {"phase", "ended", "ok", "said"} <= value.keys():  # of an experiment
+        # Of an experiment.
+        if isinstance(value, dict) and {"phase", "ended", "ok", "said"} <= value.keys():
             outcome = "" if value["ok"] else ", failed"
-            return f"{value['phase']} (until {value['ended']} s{outcome}): {value['said']}".removesuffix(": ")
+            return f"{value['phase']} (until {value['ended']} s{outcome}): {value['said']}".removesuffix(
+                ": "
+            )
+
         if isinstance(value, dict):
             texts = {key: cls.prose(item) for key, item in value.items()}
             return ", ".join(
@@ -239,15 +288,23 @@ class DrillReport:
                 for key, text in texts.items()
                 if text
             )
+
         if isinstance(value, list):
-            return ("\n" if value and isinstance(value[0], dict) else "; ").join(map(cls.prose, value))
+            return ("\n" if value and isinstance(value[0], dict) else "; ").join(
+                map(cls.prose, value)
+            )
         if isinstance(value, bool):
             return "yes" if value else "no"
-        return "" if value is None else str(round(value, 4) if isinstance(value, float) else value)
+        if value is None:
+            return ""
+
+        return str(round(value, 4) if isinstance(value, float) else value)
 
 
 def _urgency(verdict: Verdict) -> int:
-    return len(WORST_FIRST) if verdict is Verdict.PASSED else WORST_FIRST.index(verdict)
+    if verdict is Verdict.PASSED:
+        return len(WORST_FIRST)
+    return WORST_FIRST.index(verdict)
 
 
 def _select(rows: Iterable[_Row], limit: int, priority: Callable[[_Row], Any]) -> list[_Row]:

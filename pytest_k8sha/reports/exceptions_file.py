@@ -25,14 +25,17 @@ def add(path: Path, rules: Iterable[Rule]) -> None:
     source = encoding.decoded(original)
     newline = match[0] if (match := re.search(r"\r\n?|\n", source)) else "\n"
     source = re.sub(r"\r\n?", "\n", source)
-    before, text, after = source.partition(documents.parse(path, source)[0].text)  # empty documents may surround it
+    # empty documents may surround it.
+    before, text, after = source.partition(documents.parse(path, source)[0].text)
     yaml = yaml_io.round_trip(text)
     document = yaml.load(text)
     if document["exceptions"] is None:
         document["exceptions"] = []
+
     entries = document["exceptions"]
     for rule in rules:
-        data = rule.model_dump(exclude_defaults=True) | {"until": rule.until.replace()}  # a copy avoids a YAML alias
+        # A copy avoids a YAML alias.
+        data = rule.model_dump(exclude_defaults=True) | {"until": rule.until.replace()}
         data |= {"cluster": rule.cluster} if rule.check else {}  # required, even if it is empty
         position = next((n for n, other in enumerate(existing) if rule.same_finding(other)), None)
         if position is None:
@@ -42,10 +45,13 @@ def add(path: Path, rules: Iterable[Rule]) -> None:
             entries[position].pop("findings", None)
             renewed = "code", "targets", "reason", "owner", "until", "findings"
             entries[position].update({name: data[name] for name in renewed if name in data})
+
     result = (before + yaml_io.dumped(yaml, document) + after).replace("\n", newline)
     try:
         path.parent.mkdir(parents=True, exist_ok=True)
         mode = path.stat().st_mode & 0o777 if path.exists() else 0o644
         files.write(path.resolve(), encoding.encoded_like(result, original), mode=mode)
     except OSError as error:
-        raise EnvironmentFailure(f"the exceptions cannot be written: {error.strerror}", value=str(path)) from error
+        raise EnvironmentFailure(
+            f"the exceptions cannot be written: {error.strerror}", value=str(path)
+        ) from error

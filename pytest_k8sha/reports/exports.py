@@ -19,7 +19,12 @@ from pytest_k8sha.reports.findings import Offender, foreign_clusters, of_result,
 from pytest_k8sha.reports.model import ReportModel, Result, severity_rank
 from pytest_k8sha.reports.openreports import of_run
 from pytest_k8sha.reports.threshold import is_open, unproved
-from pytest_k8sha.rules.lint.engine.sarif import MAX_RESULTS, sarif_log, sarif_notification, sarif_rule
+from pytest_k8sha.rules.lint.engine.sarif import (
+    MAX_RESULTS,
+    sarif_log,
+    sarif_notification,
+    sarif_rule,
+)
 
 LEVELS = {"critical": "error", "high": "error", "medium": "warning", "low": "note", "": "error"}
 _MOST_RESULTS, _MOST_TAGS = MAX_RESULTS, 20
@@ -57,12 +62,25 @@ def as_sarif(model: ReportModel, new: Collection[str] | None = None) -> dict[str
     The invocation is unsuccessful only for a lost cluster or a broken run. GitHub then rejects the file, and so does
     not close the alerts that the file lacks.
     """
-    broken = model.missing or model.crashed or model.interrupted or not (model.verified and model.totals.judged)
+    broken = (
+        model.missing
+        or model.crashed
+        or model.interrupted
+        or not (model.verified and model.totals.judged)
+    )
     gaps = [f"{r.name} on {r.cluster}: {r.reason}" for r in model.results if is_open(r)]
     findings = list(offenders(model))
     if len(findings) > _MOST_RESULTS:
-        gaps.append(f"only the {_MOST_RESULTS} most severe of {len(findings)} findings are in this file")
-        findings.sort(key=lambda finding: (bool(finding.accepted), -severity_rank(finding.severity or "critical")))
+        gaps.append(
+            f"only the {_MOST_RESULTS} most severe of {len(findings)} findings are in this file"
+        )
+        findings.sort(
+            key=lambda finding: (
+                bool(finding.accepted),
+                -severity_rank(finding.severity or "critical"),
+            )
+        )
+
     notifications = [
         sarif_notification(level, text)
         for level, texts in (
@@ -98,7 +116,10 @@ def _result(offender: Offender, new: Collection[str] | None) -> dict[str, Any]:
     name = f"{offender.cluster or 'fleet'}/{offender.name or offender.check}"
     location = {
         # An object of a cluster has no file, and GitHub rejects a result without one.
-        "physicalLocation": {"artifactLocation": {"uri": f"clusters/{quote(name)}"}, "region": {"startLine": 1}},
+        "physicalLocation": {
+            "artifactLocation": {"uri": f"clusters/{quote(name)}"},
+            "region": {"startLine": 1},
+        },
         "logicalLocations": [{"fullyQualifiedName": name, "kind": "resource"}],
     }
     optional = {"team": offender.team, "onCopy": offender.on_copy, **offender.object_fields()}
@@ -106,52 +127,97 @@ def _result(offender: Offender, new: Collection[str] | None) -> dict[str, Any]:
     return {
         "ruleId": offender.check,
         "level": LEVELS[offender.severity],
-        "message": {"text": re.sub(r"[\[\]]", r"\\\g<0>", _text(offender) or name)},  # brackets would make links
+        # brackets would make links.
+        "message": {"text": re.sub(r"[\[\]]", r"\\\g<0>", _text(offender) or name)},
         "locations": [location],
-        "partialFingerprints": {"k8shaFinding/v1": offender.id, "primaryLocationLineHash": offender.id},  # for GitHub
+        # For GitHub.
+        "partialFingerprints": {
+            "k8shaFinding/v1": offender.id,
+            "primaryLocationLineHash": offender.id,
+        },
         **({"properties": properties} if properties else {}),
-        "suppressions": [{"kind": "external", "justification": offender.accepted}] if offender.accepted else [],
+        "suppressions": [{"kind": "external", "justification": offender.accepted}]
+        if offender.accepted
+        else [],
         **({} if new is None else {"baselineState": "new" if offender.id in new else "unchanged"}),
     }
 
 
 def _text(offender: Offender) -> str:
-    text = ": ".join(filter(None, [offender.subject, offender.seen])) + (" (on a copy)" if offender.on_copy else "")
-    return f"{text}; remedy: {offender.remedy}" if offender.remedy else text
+    text = ": ".join(filter(None, [offender.subject, offender.seen])) + (
+        " (on a copy)" if offender.on_copy else ""
+    )
+    if not offender.remedy:
+        return text
+    return f"{text}; remedy: {offender.remedy}"
 
 
 def as_junit(model: ReportModel) -> str:
     """A test suite for each cluster. Inconclusive results and lost clusters are errors; accepted ones are skipped."""
-    root, foreign = ET.Element("testsuites", name="k8sha"), foreign_clusters(model)
+    root = ET.Element("testsuites", name="k8sha")
+    foreign = foreign_clusters(model)
     for cluster in model.clusters:
         suite = ET.SubElement(root, "testsuite", name=cluster.label)
         if model.filter_notice:
             ET.SubElement(
-                ET.SubElement(suite, "properties"), "property", name="k8sha.filter", value=model.filter_notice
+                ET.SubElement(suite, "properties"),
+                "property",
+                name="k8sha.filter",
+                value=model.filter_notice,
             )
         suite.extend(_case(result, foreign=cluster.name in foreign) for result in cluster.results)
-    if problems := _problems(model):
+
+    problems = _problems(model)
+    if problems:
         suite = ET.SubElement(root, "testsuite", name="run")
-        case = ET.SubElement(suite, "testcase", classname="k8sha", name="The run judged each cluster")
+        case = ET.SubElement(
+            suite, "testcase", classname="k8sha", name="The run judged each cluster"
+        )
         ET.SubElement(case, "error", message="; ".join(problems))
+
     for element in (root, *root):
-        for key, tag in {"tests": "testcase", "failures": "failure", "errors": "error", "skipped": "skipped"}.items():
+        for key, tag in {
+            "tests": "testcase",
+            "failures": "failure",
+            "errors": "error",
+            "skipped": "skipped",
+        }.items():
             element.set(key, str(len(element.findall(f".//{tag}"))))
-    return '<?xml version="1.0" encoding="utf-8"?>\n' + _NOT_XML.sub("?", ET.tostring(root, encoding="unicode"))
+
+    return '<?xml version="1.0" encoding="utf-8"?>\n' + _NOT_XML.sub(
+        "?", ET.tostring(root, encoding="unicode")
+    )
 
 
 def _case(result: Result, *, foreign: bool) -> ET.Element:
-    name = f"{result.check} {result.title} {''.join(result.nodeid.partition('[')[1:])}" if result.check else result.name
+    name = (
+        f"{result.check} {result.title} {''.join(result.nodeid.partition('[')[1:])}"
+        if result.check
+        else result.name
+    )
     name = f"{name.strip()} (on a copy)" if result.on_copy else name
     classname = f"{result.cluster or 'fleet'}.{result.suite or 'tests'}"
-    case = ET.Element("testcase", classname=classname, name=name.strip(), time=f"{result.duration:.3f}")
-    ET.SubElement(ET.SubElement(case, "properties"), "property", name="k8sha.verdict", value=str(result.verdict))
+    case = ET.Element(
+        "testcase", classname=classname, name=name.strip(), time=f"{result.duration:.3f}"
+    )
+    ET.SubElement(
+        ET.SubElement(case, "properties"),
+        "property",
+        name="k8sha.verdict",
+        value=str(result.verdict),
+    )
     findings = list(of_result(result, foreign=foreign))
     if result.accepted:
         ET.SubElement(case, "skipped", message=f"accepted {findings[0].accepted}")
     elif result.verdict is Verdict.INCONCLUSIVE and result.inconclusive_accepted:
-        ET.SubElement(case, "skipped", message=f"accepted {result.with_verdict(Verdict.INCONCLUSIVE)[0].accepted}")
+        ET.SubElement(
+            case,
+            "skipped",
+            message=f"accepted {result.with_verdict(Verdict.INCONCLUSIVE)[0].accepted}",
+        )
     elif result.verdict in _TAGS:
-        lines = [f"{offender.id}  {_text(offender)}" for offender in findings if not offender.accepted]
+        lines = [
+            f"{offender.id}  {_text(offender)}" for offender in findings if not offender.accepted
+        ]
         ET.SubElement(case, _TAGS[result.verdict], message=result.reason).text = "\n".join(lines)
     return case

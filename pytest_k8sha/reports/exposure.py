@@ -21,7 +21,10 @@ _RUN_CODE = (
 )
 CODES = {
     "secrets-readable": ("read its Secrets", "get,list,watch secrets"),
-    "pods-accessible": ("run commands in its pods, or create pods that mount its Secrets", _RUN_CODE),
+    "pods-accessible": (
+        "run commands in its pods, or create pods that mount its Secrets",
+        _RUN_CODE,
+    ),
 }
 """For each cause code, what an account may do, and the permissions that allow it."""
 _REMEDY = (
@@ -30,20 +33,33 @@ _REMEDY = (
 )
 
 
-def exposes(name: str, code: str, related: Sequence[ObjectRef], namespace: str, access: str) -> bool:
+def exposes(
+    name: str, code: str, related: Sequence[ObjectRef], namespace: str, access: str
+) -> bool:
     """Whether a finding of `CHECK` with these fields gives its account an access of `CODES` to a namespace."""
-    reviewed = next((ref.name for ref in related if ref.kind == "Namespace"), "")  # the account's own follows
+    # The account's own follows.
+    reviewed = next((ref.name for ref in related if ref.kind == "Namespace"), "")
     applies = reviewed == namespace or any(ref.kind == "ClusterRoleBinding" for ref in related)
     return applies and access in CODES and grants_any(name, code, CODES[access][1])
 
 
-def findings(hidden: Sequence[Finding], namespaces: Iterable[str], owners: Owners) -> Iterator[Finding]:
+def findings(
+    hidden: Sequence[Finding], namespaces: Iterable[str], owners: Owners
+) -> Iterator[Finding]:
     """Yields a finding for each namespace and access that the ``hidden`` findings of `CHECK` give to another team."""
     failed = [(f, owners.locate(f, "tenancy")[1]) for f in hidden if f.verdict is Verdict.FAILED]
     for namespace, (code, (action, _)) in product(sorted(namespaces), CODES.items()):
-        ref, team = ObjectRef.for_namespace(namespace), owners.team_of(namespace)
-        foreign = (finding for finding, owner in failed if owner != team or team in {"", UNASSIGNED})
-        if dates := [f.since for f in foreign if exposes(f.name, f.code, f.related, namespace, code)]:
+        ref = ObjectRef.for_namespace(namespace)
+        team = owners.team_of(namespace)
+        foreign = (
+            finding for finding, owner in failed if owner != team or team in {"", UNASSIGNED}
+        )
+        dates = [f.since for f in foreign if exposes(f.name, f.code, f.related, namespace, code)]
+        if dates:
             observation = f"an account outside the team may {action}"
-            finding = Finding(str(ref), Verdict.FAILED, observation, remedy=_REMEDY, code=code, object=ref)
-            yield replace(finding, namespace=namespace, team=team, since=min(filter(None, dates), default=""))
+            finding = Finding(
+                str(ref), Verdict.FAILED, observation, remedy=_REMEDY, code=code, object=ref
+            )
+            yield replace(
+                finding, namespace=namespace, team=team, since=min(filter(None, dates), default="")
+            )

@@ -32,10 +32,24 @@ class FailedDrills:
 
     def results(self) -> list[Result]:
         ends = sorted(self._ends.items())
-        return [_result(name, time, run, data) for name, (time, run, data) in ends if data["verdict"] == Verdict.FAILED]
+        return [
+            _result(name, time, run, data)
+            for name, (time, run, data) in ends
+            if data["verdict"] == Verdict.FAILED
+        ]
 
 
 def _result(name: str, time: str, run: str, data: dict[str, Any]) -> Result:
-    texts = {"title": f"The drill {name} meets its objectives", "nodeid": f"Drill {name}", "reason": data.get("reason")}
-    texts |= {"why": "What failed in a drill would also fail in a real disaster.", "started": time, "run": run}
-    return read(Result, {**texts, "suite": "drills", "severity": "critical", "verdict": Verdict.FAILED})
+    texts = {
+        "title": f"The drill {name} meets its objectives",
+        "nodeid": f"Drill {name}",
+        "reason": data.get("reason"),
+    }
+    texts |= {
+        "why": "What failed in a drill would also fail in a real disaster.",
+        "started": time,
+        "run": run,
+    }
+    return read(
+        Result, {**texts, "suite": "drills", "severity": "critical", "verdict": Verdict.FAILED}
+    )

@@ -38,28 +38,42 @@ class Else:
         self.default = default[0] if default else MISSING
 
     def __call__(self, _invalid: object) -> Any:
-        return {**self.default} if isinstance(self.default, dict) else self.default
+        if not isinstance(self.default, dict):
+            return self.default
+        return {**self.default}
 
 
 def read(cls: type[T], data: Any) -> T:
     """Builds a dataclass from JSON data, and ignores unknown keys. Raises one of `INVALID`."""
-    get, readers = _instance(dict, data).get, _fields(cast("Any", cls))
-    return cls(**{key: convert(get(key)) for key, convert, required in readers if required or key in data})
+    get = _instance(dict, data).get
+    readers = _fields(cast("Any", cls))
+    return cls(
+        **{key: convert(get(key)) for key, convert, required in readers if required or key in data}
+    )
 
 
 @cache
 def _fields(cls: Any) -> list[tuple[str, Reader, bool]]:
     """Does not use `get_type_hints`, which also evaluates the overridden annotations of base classes."""
-    hints = {field: eval(str(field.type), vars(sys.modules[cls.__module__])) for field in fields(cls)}  # noqa: S307
-    return [(f.name, reader(hint), f.default is f.default_factory is MISSING) for f, hint in hints.items()]
+    hints = {
+        field: eval(str(field.type), vars(sys.modules[cls.__module__]))  # noqa: S307
+        for field in fields(cls)
+    }
+    return [
+        (f.name, reader(hint), f.default is f.default_factory is MISSING)
+        for f, hint in hints.items()
+    ]
 
 
 def reader(annotation: Any) -> Reader:
     """Returns the reader for a type."""
-    origin, arguments = get_origin(annotation), get_args(annotation)
+    origin = get_origin(annotation)
+    arguments = get_args(annotation)
     if origin is Annotated:
         inner = reader(arguments[0]) if isinstance(arguments[1], Else) else arguments[1]
-        return _either(inner, arguments[-1]) if isinstance(arguments[-1], Else) else inner
+        if not isinstance(arguments[-1], Else):
+            return inner
+        return _either(inner, arguments[-1])
     if origin is Literal or isinstance(annotation, EnumType):
         return partial(one_of, {str(value): value for value in arguments or annotation})
     if origin in {Union, UnionType}:
@@ -68,13 +82,21 @@ def reader(annotation: Any) -> Reader:
         return partial(_instance, dict)
     if origin is dict:
         key, item = map(reader, arguments)
-        return lambda data: {key(k): v for k, raw in _instance(dict, data).items() if (v := item(raw)) is not MISSING}
+        return lambda data: {
+            key(k): v for k, raw in _instance(dict, data).items() if (v := item(raw)) is not MISSING
+        }
+
     if origin in {list, tuple}:
         item = reader(arguments[0])
-        return lambda data: origin([v for v in map(item, _instance(_SEQUENCE, data)) if v is not MISSING])
+        return lambda data: origin(
+            [v for v in map(item, _instance(_SEQUENCE, data)) if v is not MISSING]
+        )
     if is_dataclass(annotation):
         return partial(read, cast("Any", annotation))
-    return _SCALARS.get(annotation) or partial(_instance, object if annotation is Any else annotation)
+
+    return _SCALARS.get(annotation) or partial(
+        _instance, object if annotation is Any else annotation
+    )
 
 
 def one_of(values: dict[str, T], name: object) -> T:
@@ -86,7 +108,9 @@ def one_of(values: dict[str, T], name: object) -> T:
 
 def _instance(kind: Any, value: Any) -> Any:
     if not isinstance(value, kind):
-        raise TypeError(f"expected {(get_args(kind) or [kind])[0].__name__}, not {type(value).__name__}")
+        raise TypeError(
+            f"expected {(get_args(kind) or [kind])[0].__name__}, not {type(value).__name__}"
+        )
     return value
 
 

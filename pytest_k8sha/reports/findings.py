@@ -37,7 +37,9 @@ _MADE_BY_CHECKS = "k8sha(?:-[a-z]+)*|acme|globex|app|claim|pod|probe|pv|secret|s
 _NONCE_OF_CHECKS = re.compile(rf"\b((?:{_MADE_BY_CHECKS})-)[0-9a-f]{{10}}\b")
 _LOCAL_PORT = re.compile(r"\b((?:192\.0\.2\.\d+|127\.0\.0\.1):)\d+\b")
 """Local clusters listen on other ports in each run."""
-_EQUAL_NAMESPACES = re.compile(r"\bin [a-z0-9-]+ and \d+ more(?=, where they have the same bindings)")
+_EQUAL_NAMESPACES = re.compile(
+    r"\bin [a-z0-9-]+ and \d+ more(?=, where they have the same bindings)"
+)
 """A permission from a ClusterRoleBinding stays the same finding when tenants are added or removed."""
 _DATE = re.compile(r"\b\d{4}-\d\d-\d\d(?:[T ]\d\d:\d\d(?::\d\d(?:\.\d+)?)?(?:Z|[+-]\d\d:?\d\d)?)?")
 _UNITS = r"ms|s|min|h|(?:second|minute|hour|day|request|write|error|attempt)s?|[KMG]iB"
@@ -80,13 +82,17 @@ class Offender:
     def __post_init__(self) -> None:
         """Completes a finding without an object, whether it comes from a record or a baseline."""
         if self.object is None and self.name:
-            ref, related, symptom_of = legacy_findings.fields(self.name, self.code, self.seen, self.remedy)
+            ref, related, symptom_of = legacy_findings.fields(
+                self.name, self.code, self.seen, self.remedy
+            )
             vars(self).update(object=ref, related=self.related or related)
             vars(self).update(symptom_of=self.symptom_of or symptom_of)
 
     def find(self, *kinds: str) -> ObjectRef | None:
         """Returns the first related object of one of these kinds, or else its own object if that has one of them."""
-        return next((ref for ref in (*self.related, self.object) if ref and ref.kind in kinds), None)
+        return next(
+            (ref for ref in (*self.related, self.object) if ref and ref.kind in kinds), None
+        )
 
     @property
     def namespaced_object(self) -> ObjectRef | None:
@@ -95,13 +101,17 @@ class Offender:
     @property
     def subject_with_sources(self) -> str:
         """Its name, or its subject if the name omits the source tenants of connections."""
-        return stable(self.subject, foreign=True) if connections.is_from_other_tenants(self.name) else self.name
+        if not connections.is_from_other_tenants(self.name):
+            return self.name
+        return stable(self.subject, foreign=True)
 
     @property
     def claim(self) -> narrowing.Claim:
         binding = self.find(*BINDINGS)
         name = self.subject_with_sources
-        return narrowing.Claim(name, self.code, self.cause, self.targets, binding.kind if binding else "")
+        return narrowing.Claim(
+            name, self.code, self.cause, self.targets, binding.kind if binding else ""
+        )
 
     def object_fields(self) -> dict[str, Any]:
         """Returns its object, related objects and location as JSON data."""
@@ -124,9 +134,14 @@ def of_result(result: Result, *, foreign: bool) -> Iterator[Offender]:
     subject, and its reason as the cause."""
     if result.verdict is not Verdict.FAILED:
         return
-    for finding in result.with_verdict(Verdict.FAILED) or [Finding("", Verdict.FAILED, result.reason)]:
+
+    for finding in result.with_verdict(Verdict.FAILED) or [
+        Finding("", Verdict.FAILED, result.reason)
+    ]:
         name = stable(finding.name or finding.subject, foreign=foreign)
-        cause = cause_of(_breach(finding.rule, finding.cause or finding.seen, result.title), foreign=foreign)
+        cause = cause_of(
+            _breach(finding.rule, finding.cause or finding.seen, result.title), foreign=foreign
+        )
         code = stable(finding.code, foreign=foreign)
         yield Offender(
             id=identify(result.name, result.cluster, name, code or cause),
@@ -156,22 +171,35 @@ def of_result(result: Result, *, foreign: bool) -> Iterator[Offender]:
 def inconclusive_subjects(result: Result, *, foreign: bool) -> dict[int, Offender]:
     """Returns the inconclusive subjects that an exception can accept, by their position among the findings. There are
     none after a failed positive control, since the check then proves nothing."""
-    findings = {position: f for position, f in enumerate(result.findings) if f.verdict is Verdict.INCONCLUSIVE}
+    findings = {
+        position: f
+        for position, f in enumerate(result.findings)
+        if f.verdict is Verdict.INCONCLUSIVE
+    }
     if any(finding.subject == CONTROL for finding in findings.values()):
         return {}
-    coded = tuple(replace(finding, verdict=Verdict.FAILED, code=INCONCLUSIVE) for finding in findings.values())
+
+    coded = tuple(
+        replace(finding, verdict=Verdict.FAILED, code=INCONCLUSIVE) for finding in findings.values()
+    )
     subjects = of_result(replace(result, verdict=Verdict.FAILED, findings=coded), foreign=foreign)
     return dict(zip(findings, subjects, strict=False))
 
 
 def all_inconclusive_subjects(model: ReportModel) -> list[Offender]:
     foreign = foreign_clusters(model)
-    return [o for r in model.results for o in inconclusive_subjects(r, foreign=r.cluster in foreign).values()]
+    return [
+        o
+        for r in model.results
+        for o in inconclusive_subjects(r, foreign=r.cluster in foreign).values()
+    ]
 
 
 def _breach(rule: str, observation: str, title: str) -> str:
     """Returns the observation, prefixed with the violated rule if that is more specific than the check's title."""
-    return observation if rule in {"", title} else f"{rule}: {observation}"
+    if rule in {"", title}:
+        return observation
+    return f"{rule}: {observation}"
 
 
 def identify(check: str, cluster: str, name: str, cause: str) -> str:
@@ -179,7 +207,8 @@ def identify(check: str, cluster: str, name: str, cause: str) -> str:
     return sha256(json.dumps([check, cluster, name, cause]).encode()).hexdigest()[:12]
 
 
-@lru_cache(maxsize=16_384)  # many checks name the same objects, and many findings have the same text
+# many checks name the same objects, and many findings have the same text.
+@lru_cache(maxsize=16_384)
 def stable(text: str, *, foreign: bool = False) -> str:
     """Replaces random names, and the ports of local clusters, with `VARIES`.
 
@@ -194,7 +223,11 @@ def stable(text: str, *, foreign: bool = False) -> str:
 
 @lru_cache(maxsize=16_384)
 def _stable_ref(ref: ObjectRef, *, foreign: bool) -> ObjectRef:
-    return replace(ref, name=stable(ref.name, foreign=foreign), namespace=stable(ref.namespace, foreign=foreign))
+    return replace(
+        ref,
+        name=stable(ref.name, foreign=foreign),
+        namespace=stable(ref.namespace, foreign=foreign),
+    )
 
 
 @lru_cache(maxsize=16_384)
@@ -205,7 +238,11 @@ def cause_of(observation: str, *, foreign: bool = False) -> str:
 
 def foreign_clusters(model: ReportModel) -> set[str]:
     """Returns the clusters that the runs did not create, and their twins, whose objects have the same names."""
-    return {view.name for view in model.clusters if view.facts.get("made") is False or copies.is_twin(view.facts)}
+    return {
+        view.name
+        for view in model.clusters
+        if view.facts.get("made") is False or copies.is_twin(view.facts)
+    }
 
 
 def index(findings: Iterable[Offender]) -> dict[str, Offender]:
@@ -231,23 +268,36 @@ def match(current: Iterable[Offender], earlier: Iterable[Offender]) -> dict[str,
     for old in by_id.values():
         for name in () if old.code else legacy_findings.names(old.name):
             uncoded.setdefault((old.check, old.cluster, name), []).append(old)
+
     matches: dict[str, list[Offender]] = {}
     unmatched: dict[str, list[Offender]] = {}
     for new in current:
-        if new.id in by_id and not connections.has_opened(new.subject_with_sources, by_id[new.id].targets):
+        if new.id in by_id and not connections.has_opened(
+            new.subject_with_sources, by_id[new.id].targets
+        ):
             matches[new.id] = [by_id[new.id]]
         elif new.code:
             names = _names(new)
-            candidates = [old for name in names for old in uncoded.get((new.check, new.cluster, name), ())]
-            if continued := [old for old in candidates if _same_cause(old, new, names)]:
+            candidates = [
+                old for name in names for old in uncoded.get((new.check, new.cluster, name), ())
+            ]
+            continued = [old for old in candidates if _same_cause(old, new, names)]
+            if continued:
                 matches[new.id] = sorted(continued, key=lambda old: old.since)
             else:
                 unmatched[new.id] = candidates
-    matches |= _narrowed([new for new in current if new.code and new.id not in matches], current, by_id.values())
+
+    matches |= _narrowed(
+        [new for new in current if new.code and new.id not in matches], current, by_id.values()
+    )
     matched = {old.id for olds in matches.values() for old in olds}
     for id_, candidates in unmatched.items():
         for old in candidates:
-            if id_ not in matches and old.id not in matched and not legacy_findings.is_known(old.name, old.cause):
+            if (
+                id_ not in matches
+                and old.id not in matched
+                and not legacy_findings.is_known(old.name, old.cause)
+            ):
                 matches[id_] = [old]
                 matched.add(old.id)
     return matches
@@ -263,24 +313,37 @@ def _narrowed(
     for old in earlier:
         for claim in narrowing.claims(*old.claim) if old.check in checks else ():
             before.setdefault((old.check, old.cluster, narrowing.holder(claim)), {})[claim] = old
+
     for new in current:
         if new.check in checks:
-            now.setdefault((new.check, new.cluster, narrowing.holder(new.claim)), []).append(new.claim)
+            now.setdefault((new.check, new.cluster, narrowing.holder(new.claim)), []).append(
+                new.claim
+            )
+
     matches = {}
     for new in unmatched:
         key = new.check, new.cluster, narrowing.holder(new.claim)
-        if claims := narrowing.covering(new.claim, list(before.get(key, ())), now[key]):
-            matches[new.id] = sorted(dict.fromkeys(before[key][claim] for claim in claims), key=lambda old: old.since)
+        claims = narrowing.covering(new.claim, list(before.get(key, ())), now[key])
+        if claims:
+            matches[new.id] = sorted(
+                dict.fromkeys(before[key][claim] for claim in claims), key=lambda old: old.since
+            )
     return matches
 
 
 def _names(offender: Offender) -> list[str]:
     """Returns the name of a finding, and its subject, which was the name before the check supplied one."""
-    return list(dict.fromkeys([offender.name, stable(offender.subject), stable(offender.subject, foreign=True)]))
+    return list(
+        dict.fromkeys(
+            [offender.name, stable(offender.subject), stable(offender.subject, foreign=True)]
+        )
+    )
 
 
 def _same_cause(old: Offender, new: Offender, names: list[str]) -> bool:
-    return (old.name in names and old.cause == new.cause) or legacy_findings.has_code(old.name, old.cause, new.code)
+    return (old.name in names and old.cause == new.cause) or legacy_findings.has_code(
+        old.name, old.cause, new.code
+    )
 
 
 class History:
@@ -289,7 +352,9 @@ class History:
     def __init__(self, earlier: ReportModel) -> None:
         self._foreign = foreign_clusters(earlier)
         self._uids = {cluster.name: cluster.uids for cluster in earlier.clusters}
-        self._findings = grouped(((offender.check, offender.cluster), offender) for offender in offenders(earlier))
+        self._findings = grouped(
+            ((offender.check, offender.cluster), offender) for offender in offenders(earlier)
+        )
 
     def date(self, result: dict[str, Any], uid: str = "") -> None:
         """Writes ``since`` into those findings of a result that are not new. ``uid`` is that of the cluster."""
@@ -298,6 +363,7 @@ class History:
         uids = self._uids.get(cluster)
         if foreign and uid and uids and uid not in uids:
             return
+
         recorded = recorded_result(result, "", "")
         current = list(of_result(recorded, foreign=foreign))
         matches = match(current, self._findings.get((recorded.name, cluster), ()))

@@ -36,8 +36,11 @@ class Target:
     @classmethod
     def of(cls, model: ReportModel, name: str) -> Target:
         facts = next((cluster.facts for cluster in model.clusters if cluster.name == name), {})
-        prefix = "source_" if copies.is_twin(facts) else ""  # a fix is for the cluster that was copied
-        return cls(name, *(str(facts.get(prefix + key) or "") for key in ("context", "kubeconfig", "uid")))
+        # A fix is for the cluster that was copied.
+        prefix = "source_" if copies.is_twin(facts) else ""
+        return cls(
+            name, *(str(facts.get(prefix + key) or "") for key in ("context", "kubeconfig", "uid"))
+        )
 
     def __str__(self) -> str:
         context = f"context {self.context}" if self.context else "check your current context"
@@ -45,7 +48,9 @@ class Target:
 
     @property
     def kubectl(self) -> str:
-        return commands.command("kubectl {}", commands.options(kubeconfig=self.kubeconfig, context=self.context))
+        return commands.command(
+            "kubectl {}", commands.options(kubeconfig=self.kubeconfig, context=self.context)
+        )
 
     def command(self, change: Change) -> str:
         """Returns the command for a change, with the options that select this cluster."""
@@ -53,8 +58,11 @@ class Target:
 
     def rollout(self, verb: str, change: Change) -> str:
         """Returns the ``kubectl rollout`` command for the workload of a change."""
-        options, kind = commands.options(kubeconfig=self.kubeconfig, context=self.context), change.kind.lower()
-        return commands.command("kubectl {} -n {} rollout {} {}/{}", options, change.namespace, verb, kind, change.name)
+        options = commands.options(kubeconfig=self.kubeconfig, context=self.context)
+        kind = change.kind.lower()
+        return commands.command(
+            "kubectl {} -n {} rollout {} {}/{}", options, change.namespace, verb, kind, change.name
+        )
 
 
 def can_be_printed(command: str) -> bool:
@@ -104,9 +112,16 @@ def plan(problems: Iterable[Problem], model: ReportModel, context: str = "") -> 
             planned = earlier.get(_key(problem, change), [])
             if any(change == other for other, _ in planned):
                 continue
+
             step.changes.append(change)
-            if conflict := next((number for other, number in planned if _invalidates(other, change)), None):
-                warnings.append(f"step {conflict} changes {_name(change)} too: apply it, then run the checks again")
+            conflict = next(
+                (number for other, number in planned if _invalidates(other, change)), None
+            )
+            if conflict:
+                warnings.append(
+                    f"step {conflict} changes {_name(change)} too: apply it, then run the checks again"
+                )
+
         for change in () if warnings else step.changes:
             earlier.setdefault(_key(problem, change), []).append((change, step.number))
         result.steps.append(step)
@@ -116,7 +131,11 @@ def plan(problems: Iterable[Problem], model: ReportModel, context: str = "") -> 
 def _combined(problems: Sequence[Problem]) -> Iterator[tuple[Fix, list[Problem]]]:
     """Yields the fixes of each cluster with their problems."""
     for cluster in dict.fromkeys(problem.cluster for problem in problems):
-        fixed = [(problem, problem.fix) for problem in problems if problem.fix and problem.cluster == cluster]
+        fixed = [
+            (problem, problem.fix)
+            for problem in problems
+            if problem.fix and problem.cluster == cluster
+        ]
         for fix, indexes in by_workload([fix for _, fix in fixed]):
             yield fix, [fixed[index][0] for index in indexes]
 
@@ -176,26 +195,35 @@ def change_lines(step: Step, *, exits: bool = False) -> Iterator[str]:
     rehearsals = {str(problem.rehearsal): problem.id for problem in reversed(step.problems)}
     for text, problem_id in reversed(rehearsals.items()):
         yield from comment(f"The patch{f' of [{problem_id}]' * (len(rehearsals) > 1)} was {text}.")
+
     for problem in step.problems:
-        if remaining := fix_text.unresolved(problem):
+        remaining = fix_text.unresolved(problem)
+        if remaining:
             explain = commands.command("k8sha explain {}", problem.id)
             rest = f" (and {len(remaining) - 1} more: `{explain}`)" if remaining[1:] else ""
             yield from comment(
                 f"Partial fix of [{problem.id}]. Still open: {remaining[0].subject}: {remaining[0].seen}{rest}"
             )
+
     warnings = list(step.warnings)
     lines = [step.target.command(change) for change in step.changes]
     if not all(map(can_be_printed, lines)):
-        warnings.append("a command contains characters that cannot be printed: `k8sha fix --json` has it")
+        warnings.append(
+            "a command contains characters that cannot be printed: `k8sha fix --json` has it"
+        )
+
     for warning in warnings:
         yield from comment(f"Warning: {warning}.")
+
     if not step.changes:
         yield "# An earlier step makes this change."
+
     for change, command in zip(step.changes, lines, strict=True):
         yield from comment(_description(change) + (":" if change.body is not None else ""))
         yield from (printable(f"#   {line}") for line in _yaml(change).splitlines())
         if can_be_printed(command):
             yield f"# {command}" if warnings else command
+
     for change in () if warnings else step.changes:
         if change.is_workload_patch and "template" in change.body.get("spec", {}):
             wait = f"{step.target.rollout('status', change)} --timeout={ROLLOUT_TIMEOUT}"
@@ -218,6 +246,7 @@ def decision_lines(problems: Sequence[Problem]) -> Iterator[str]:
     """Yields the problems that have no fix, each with its remedy, as shell comments."""
     if problems:
         yield "# These problems need a decision, so they have no patch:"
+
     for problem in problems:
         cluster = f" on {problem.cluster}" if problem.cluster else ""
         yield from comment(f"- {problem.title}{cluster} [{problem.id}]")
@@ -232,19 +261,31 @@ def files(fixes: Plan) -> dict[str, str]:
         folder = _file_name(target.name) or "cluster"
         while folder in folders:
             folder += "_"
+
         folders.add(folder)
         steps = [step for step in fixes.steps if step.target == target]
         contents[f"{folder}/{SCRIPT}"] = "\n".join(_script(target, steps)) + "\n"
-        changes = [(step, change) for step in steps for change in step.changes if change.body is not None]
+        changes = [
+            (step, change) for step in steps for change in step.changes if change.body is not None
+        ]
         for number, (step, change) in enumerate(changes, 1):
             name = _file_name("-".join([change.namespace, change.kind, change.name]))
-            ending = "kustomize.yaml" if change.patch_field else "patch.yaml" if change.action == "patch" else "yaml"
+            ending = (
+                "kustomize.yaml"
+                if change.patch_field
+                else "patch.yaml"
+                if change.action == "patch"
+                else "yaml"
+            )
             notes = [*_titles(step), f"On {target}: {_description(change)}"]
             head = [line for note in (*notes, *step.warnings) for line in comment(note)]
             path = f"{folder}/{number:0{max(2, len(str(len(changes))))}}-{name}.{ending}"
             contents[path] = "\n".join([*head, _yaml(change)])
+
     if fixes.decisions:
-        contents["DECISIONS.txt"] = "".join(f"{line[2:]}\n" for line in decision_lines(fixes.decisions))
+        contents["DECISIONS.txt"] = "".join(
+            f"{line[2:]}\n" for line in decision_lines(fixes.decisions)
+        )
     return contents
 
 
@@ -256,9 +297,12 @@ def _script(target: Target, steps: Iterable[Step]) -> Iterator[str]:
     )
     yield "set -eu"
     if target.uid:
-        message = one_line(f"nothing was changed: kubectl is not connected to the cluster {target.name}")
+        message = one_line(
+            f"nothing was changed: kubectl is not connected to the cluster {target.name}"
+        )
         yield f"uid=$({target.kubectl} get namespace kube-system -o 'jsonpath={{.metadata.uid}}')"
         yield f'[ "$uid" = {commands.quote(target.uid)} ] || {_abort(message)}'
+
     for step in steps:
         yield ""
         yield from step_lines(step, exits=True)

@@ -28,14 +28,21 @@ def command(change: Change, *, kubeconfig: str = "", context: str = "") -> str:
     options = commands.options(kubeconfig=kubeconfig, context=context)
     if change.action == "create":
         return _pipe(change.body, commands.command("kubectl {} create -f -", options))
+
     line = commands.command("kubectl {}", options)
     if change.namespace:
         line = commands.command("kubectl {} -n {}", options, change.namespace)
+
     patch = f" {commands.command('--type {} -p {}', change.patch_type, _json(change.body))}"
     patch = patch if change.action == "patch" else ""
     if not change.name.isprintable():  # JSON can express every name, unlike an argument
-        reference = {"apiVersion": change.api_version, "kind": change.kind, "metadata": {"name": change.name}}
+        reference = {
+            "apiVersion": change.api_version,
+            "kind": change.kind,
+            "metadata": {"name": change.name},
+        }
         return _pipe(reference, f"{line} {commands.command('{} -f -', change.action)}{patch}")
+
     group, _, version = change.api_version.rpartition("/")
     resource = f"{change.kind.lower()}.{version}.{group}" if group else change.kind.lower()
     # Not `-- NAME`: an option that the user appends, such as --dry-run=server, would then be read as another name.
@@ -66,9 +73,11 @@ def as_kustomize(change: Change) -> str:
     """Returns a patch as the ``patches`` of a Kustomization. Empty if the object's manager takes none."""
     if not change.patch_field:
         return ""
+
     target = {"kind": change.kind, "name": re.escape(change.name).replace("\\-", "-")}
     if change.namespace:  # Kustomize treats a manifest without a namespace as one in `default`
         target["namespace"] = f"{change.namespace}|default"
+
     entry = _yaml([{"target": target}], sort_keys=True)
     bodies = (textwrap.indent(_yaml(body), "    ") for body in _kustomize_bodies(change))
     return "patches:\n" + "".join(f"{entry}  patch: |\n{body}" for body in bodies)
@@ -78,11 +87,18 @@ def _kustomize_bodies(change: Change) -> list[Any]:
     """A JSON patch sets the spread constraints, because Kustomize mishandles `REPLACE` if a manifest has none."""
     if change.patch_type == "json":
         return [change.body]
-    body = {"apiVersion": change.api_version, "kind": change.kind, "metadata": {}, **copy.deepcopy(change.body)}
+
+    body = {
+        "apiVersion": change.api_version,
+        "kind": change.kind,
+        "metadata": {},
+        **copy.deepcopy(change.body),
+    }
     body["metadata"]["name"] = change.name
     pod = value_at(body, "spec.template.spec") or {}
     if _SPREAD not in pod or not (change.patch_type == "merge" or REPLACE in pod[_SPREAD]):
         return [body]
+
     constraints = [item for item in pod.pop(_SPREAD) if item != REPLACE]
     return [body, [{"op": "add", "path": f"/spec/template/spec/{_SPREAD}", "value": constraints}]]
 
@@ -92,7 +108,11 @@ def unresolved(problem: Problem) -> list[Offender]:
     shows the same cause, and goes away with it, unless the cause has independent parts."""
     checks = {finding.check for finding in problem.findings if finding.fix}
     cause = cause_table().causes.get(problem.cause)
-    remaining = (finding for finding in problem.findings if problem.fix and not (finding.fix or finding.accepted))
+    remaining = (
+        finding
+        for finding in problem.findings
+        if problem.fix and not (finding.fix or finding.accepted)
+    )
     return [finding for finding in remaining if finding.check in checks or (cause and cause.parts)]
 
 
@@ -108,7 +128,9 @@ def warnings(fix: Fix) -> list[str]:
 
 def ownership_warnings(fix: Fix) -> list[str]:
     """Returns a warning for each object whose manager would revert the change."""
-    return list(dict.fromkeys(_ownership_warning(change) for change in fix.changes if change.managed_by))
+    return list(
+        dict.fromkeys(_ownership_warning(change) for change in fix.changes if change.managed_by)
+    )
 
 
 def _ownership_warning(change: Change) -> str:

@@ -56,12 +56,20 @@ class FleetView:
 
 def fleet(results: Iterable[Result]) -> FleetView | None:
     """Returns the most recent fleet overview, or None."""
-    with_table = [result for result in results if result.tables.get(NAME) and "state" in result.tables[NAME][0]]
+    with_table = [
+        result
+        for result in results
+        if result.tables.get(NAME) and "state" in result.tables[NAME][0]
+    ]
     if not with_table:
         return None
+
     newest = max(with_table, key=lambda result: result.started)
     rows = newest.tables[NAME]
-    columns = [*filter(rows[0].__contains__, COLUMNS), *(key for key in rows[0] if key not in {*FRAME, *COLUMNS})]
+    columns = [
+        *filter(rows[0].__contains__, COLUMNS),
+        *(key for key in rows[0] if key not in {*FRAME, *COLUMNS}),
+    ]
     members = [
         Member(
             str(row.get("cluster", "")),
@@ -74,5 +82,8 @@ def fleet(results: Iterable[Result]) -> FleetView | None:
     ]
     rights_rows = newest.tables.get(RIGHTS, [])[:SHOWN]
     kinds = [key for key in rights_rows[0] if key != "cluster"] if rights_rows else []
-    rights = {str(row.get("cluster", "")): [str(row.get(kind, "")) for kind in kinds] for row in rights_rows}
+    rights = {
+        str(row.get("cluster", "")): [str(row.get(kind, "")) for kind in kinds]
+        for row in rights_rows
+    }
     return FleetView(newest, columns, members, len(rows) - len(members), kinds, rights)

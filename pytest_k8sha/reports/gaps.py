@@ -20,8 +20,14 @@ if TYPE_CHECKING:
 
 def partly_checked(model: ReportModel) -> list[Result]:
     """Returns the results that passed or failed, but have no verdict for some of their subjects."""
-    judged = [result for result in model.results if result.verdict in {Verdict.PASSED, Verdict.FAILED}]
-    return [r for r in judged if r.subjects.get(Verdict.NOT_EVALUATED) or is_open(r) or r.inconclusive_accepted]
+    judged = [
+        result for result in model.results if result.verdict in {Verdict.PASSED, Verdict.FAILED}
+    ]
+    return [
+        r
+        for r in judged
+        if r.subjects.get(Verdict.NOT_EVALUATED) or is_open(r) or r.inconclusive_accepted
+    ]
 
 
 def counts(model: ReportModel) -> str:
@@ -29,10 +35,15 @@ def counts(model: ReportModel) -> str:
     has a verdict for all of its subjects."""
     parts = []
     for verdict in (Verdict.NOT_EVALUATED, Verdict.INCONCLUSIVE):
-        if results := model.with_verdict(verdict):
+        results = model.with_verdict(verdict)
+        if results:
             critical = sum(result.severity == "critical" for result in results)
-            parts.append(f"{len(results):,} {verdict}" + (f" ({critical:,} critical)" if critical else ""))
-    if partial := partly_checked(model):
+            parts.append(
+                f"{len(results):,} {verdict}" + (f" ({critical:,} critical)" if critical else "")
+            )
+
+    partial = partly_checked(model)
+    if partial:
         parts.append(f"{len(partial):,} partial")
     return ", ".join(parts)
 
@@ -40,16 +51,23 @@ def counts(model: ReportModel) -> str:
 def unreliable(model: ReportModel) -> list[str]:
     """Returns the reasons why the record may lack problems, apart from checks without a verdict."""
     reasons = []
-    if damaged := [digest.path for digest in model.digests if digest.problems]:
+    damaged = [digest.path for digest in model.digests if digest.problems]
+    if damaged:
         rest = f" and {len(damaged) - 1} more" if damaged[1:] else ""
         command = commands.command("k8sha verify {}", damaged[0])
         reasons.append(f"the record was changed or is incomplete ({command}{rest})")
     if model.crashed or model.interrupted:
         reasons.append("the run was interrupted" if model.interrupted else "the run did not finish")
-    if count := sum(run.other_failures or 0 for run in model.runs):
+
+    count = sum(run.other_failures or 0 for run in model.runs)
+    if count:
         reasons.append(f"pytest reported {plural(count, 'failure')} outside the checks")
+
     partial = [result for result in model.results if result.partly_kept]
-    if count := sum(result.failed_subjects - len(result.with_verdict(Verdict.FAILED)) for result in partial):
+    count = sum(
+        result.failed_subjects - len(result.with_verdict(Verdict.FAILED)) for result in partial
+    )
+    if count:
         reasons.append(f"the record omits {plural(count, 'further finding')}")
     return reasons
 
@@ -58,19 +76,31 @@ def details(model: ReportModel) -> Iterator[str]:
     """Yields everything that has no verdict, with the reasons, in full."""
     for reason in unreliable(model):
         yield cut(f"warning: {reason}", 10)
+
     for cluster in model.clusters:
         if cluster.problem:
-            yield from wrap(f"{cluster.label}: {plural(cluster.unjudged, 'check')} not run: {cluster.problem}")
+            yield from wrap(
+                f"{cluster.label}: {plural(cluster.unjudged, 'check')} not run: {cluster.problem}"
+            )
+
     for verdict in (Verdict.INCONCLUSIVE, Verdict.NOT_EVALUATED):
         groups = by_reason(model.with_verdict(verdict))
         if groups:
             yield f"{verdict}:"
+
         for reason, results in groups:
             yield from wrap(reason, f"{len(results):>5}  ")
-            yield from wrap(", ".join(dict.fromkeys(_name(result, model) for result in results)), " " * 9)
-    with_subjects = [result for result in model.with_verdict(Verdict.INCONCLUSIVE) if result.findings[1:]]
-    if partial := [*partly_checked(model), *with_subjects]:
+            yield from wrap(
+                ", ".join(dict.fromkeys(_name(result, model) for result in results)), " " * 9
+            )
+
+    with_subjects = [
+        result for result in model.with_verdict(Verdict.INCONCLUSIVE) if result.findings[1:]
+    ]
+    partial = [*partly_checked(model), *with_subjects]
+    if partial:
         yield "partial (these checks have no verdict for some subjects):"
+
     for result in partial:
         yield from wrap(f"{_name(result, model)} {result.verdict}", "  ")
         unjudged = {Verdict.NOT_EVALUATED, Verdict.INCONCLUSIVE}
@@ -79,15 +109,20 @@ def details(model: ReportModel) -> Iterator[str]:
             yield from wrap(f"{', '.join(names)}: {reason}", "    - ")
         if result.unfinished:
             yield from wrap(f"it ended early: {result.unfinished}", "    - ")
+
     for line in missing_rights.lines(model):
         yield cut(line, 10) if not line.startswith(" ") else f"  {cut(line, 10)}"
+
     if model.absent:
         names_absent = ", ".join(sorted({result.name for result in model.absent}))
         yield from wrap(f"not counted, because their system is not on the cluster: {names_absent}")
+
     for note in model.notes:
         yield from wrap(note, "note: ")
 
 
 def _name(result: Result, model: ReportModel) -> str:
     several = sum(bool(cluster.name) for cluster in model.clusters) > 1
-    return f"{result.name} on {result.cluster}" if several and result.cluster else result.name
+    if several and result.cluster:
+        return f"{result.name} on {result.cluster}"
+    return result.name

@@ -129,7 +129,9 @@ class Matrix:
     omitted: int
 
 
-def render(model: ReportModel, comparison: Comparison | None = None, exceptions: Exceptions | None = None) -> str:
+def render(
+    model: ReportModel, comparison: Comparison | None = None, exceptions: Exceptions | None = None
+) -> str:
     """Returns the page as HTML, optionally with the changes since an earlier report and the accepted findings."""
     from markupsafe import Markup
 
@@ -178,7 +180,9 @@ def document(template: str, footer: str, **context: Any) -> str:
     from markupsafe import Markup
 
     escaped = "".join(f"\\{ord(character):x} " for character in footer[:130])
-    style = (TEMPLATES / "print" / "style.css").read_text("utf-8") + f'@page{{@bottom-left{{content:"{escaped}"}}}}'
+    style = (TEMPLATES / "print" / "style.css").read_text(
+        "utf-8"
+    ) + f'@page{{@bottom-left{{content:"{escaped}"}}}}'
     context |= {"style": Markup(style), "style_hash": _csp_hash(style), "version": __version__}  # noqa: S704
     return _environment().get_template(f"print/{template}.html.j2").render(context)
 
@@ -207,7 +211,9 @@ def write(page: str, out: Path) -> Path:
         out.mkdir(parents=True, exist_ok=True)
         files.write(path, page, mode=0o644)
     except OSError as error:
-        raise EnvironmentFailure(f"the report cannot be written: {error.strerror}", value=str(path)) from error
+        raise EnvironmentFailure(
+            f"the report cannot be written: {error.strerror}", value=str(path)
+        ) from error
     return path
 
 
@@ -256,7 +262,9 @@ def _words(value: Any) -> str:
         return "yes" if value else "no"
     if isinstance(value, list):
         return ", ".join(_words(item) for item in value)
-    return json.dumps(value) if isinstance(value, dict) else str(value)
+    if not isinstance(value, dict):
+        return str(value)
+    return json.dumps(value)
 
 
 def _csp_hash(text: str) -> str:
@@ -277,35 +285,44 @@ def _bar(totals: Totals, width: int = 1000) -> list[tuple[Verdict, int, int]]:
     present = [(verdict, totals.counts[verdict]) for verdict in order if totals.counts[verdict]]
     min_width = 14
     free = width - min_width * len(present)
-    segments, at = [], 0
+    segments = []
+    at = 0
     for verdict, count in present:
         size = min_width + free * count // totals.total
         segments.append((verdict, at, size))
         at += size
+
     if segments:
         verdict, start, _ = segments[-1]
         segments[-1] = (verdict, start, width - start)
     return segments
 
 
-def _failures(model: ReportModel, anchors: dict[str, str], budget: int) -> tuple[list[Failure], list[Failure]]:
+def _failures(
+    model: ReportModel, anchors: dict[str, str], budget: int
+) -> tuple[list[Failure], list[Failure]]:
     """Returns the failures shown in full, and those beyond the budget that get one line each. Worst first."""
     full: list[Failure] = []
     brief: list[Failure] = []
     foreign = foreign_clusters(model)
     for group in model.failures:
         failure = Failure(group, anchors[group.name])
-        failed = sorted(group.of(Verdict.FAILED), key=lambda result: (-result.failed_subjects, result.cluster))
+        failed = sorted(
+            group.of(Verdict.FAILED), key=lambda result: (-result.failed_subjects, result.cluster)
+        )
         budget -= 2_500
         if budget <= 0:
             failure.rest = failed
             brief.append(failure)
             continue
+
         for result in failed:
             if len(failure.blocks) < BLOCKS_WHOLE and budget > 0:
                 block, cost = _block(result, budget)
                 offending = of_result(result, foreign=result.cluster in foreign)
-                block.ids = {f: o.id for f, o in zip([*block.shown, *block.folded], offending, strict=False)}
+                block.ids = {
+                    f: o.id for f, o in zip([*block.shown, *block.folded], offending, strict=False)
+                }
                 failure.blocks.append(block)
                 budget -= cost
             else:
@@ -324,6 +341,7 @@ def _block(result: Result, budget: int) -> tuple[Block, int]:
         if cost > budget and shown_count:
             break
         shown_count += 1
+
     diagnostics = _diagnostics(result.diagnostics) if cost < budget else []
     cost += sum(len(name) + len(text) for name, text in diagnostics)
     shown = broken[: min(shown_count, SUBJECTS_OPEN)]
@@ -347,7 +365,16 @@ def _diagnostics(data: dict[str, Any]) -> list[tuple[str, str]]:
     for name, value in data.items():
         if isinstance(value, list) and all(isinstance(line, str) for line in value):
             value = "\n".join(value)
-        texts.append((name, value if isinstance(value, str) else json.dumps(value, indent=2, ensure_ascii=False)))
+
+        texts.append(
+            (
+                name,
+                value
+                if isinstance(value, str)
+                else json.dumps(value, indent=2, ensure_ascii=False),
+            )
+        )
+
     return [(name, cut(text, DIAGNOSTICS_LIMIT)) for name, text in texts if text]
 
 
@@ -359,23 +386,33 @@ def _matrix(model: ReportModel, anchors: dict[str, str]) -> Matrix:
         if count > MATRIX_ROWS and (all_passed or count > 4 * MATRIX_ROWS):
             matrix.omitted += 1
             continue
+
         cells = [_cell(group.by_cluster.get(cluster.name, [])) for cluster in model.clusters]
         row = Row(group, anchors[group.name], cells)
-        (matrix.folded if all_passed and fold else matrix.open).setdefault(group.suite, []).append(row)
+        (matrix.folded if all_passed and fold else matrix.open).setdefault(group.suite, []).append(
+            row
+        )
     return matrix
 
 
 def _cell(results: list[Result]) -> Cell:
     if not results:
         return Cell(None, 0, "")
+
     verdict = together(results)
     matching = [result for result in results if result.verdict is verdict]
     note = ""
     if verdict is Verdict.FAILED:
         accepted = all(result.accepted for result in matching)
-        note = "accepted" if accepted else labels.plural(sum(r.failed_subjects for r in matching), "subject")
+        note = (
+            "accepted"
+            if accepted
+            else labels.plural(sum(r.failed_subjects for r in matching), "subject")
+        )
     elif len(results) > 1:
         note = f"{len(matching)} of {len(results)}"
+
     if verdict is not Verdict.NOT_EVALUATED and any(result.on_copy for result in matching):
         note = f"{note} on a copy".strip()
+
     return Cell(verdict, len(results), note)

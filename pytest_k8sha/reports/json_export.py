@@ -63,15 +63,19 @@ def as_json(
         "comparison": changed,
         "exceptions": _exceptions(exceptions) if exceptions else None,
         "results": [_result(result) for result in model.results],
-        "dependencies": {cluster: dependencies.as_dict() for cluster, dependencies in model.dependencies.items()},
+        "dependencies": {
+            cluster: dependencies.as_dict() for cluster, dependencies in model.dependencies.items()
+        },
         "teardowns": [asdict(item) for item in model.teardowns],
         "notes": model.notes,
         "runs": [
-            asdict(run) | {key: list(getattr(run, key)) for key in ("argv", "clusters", "namespaces", "teams")}
+            asdict(run)
+            | {key: list(getattr(run, key)) for key in ("argv", "clusters", "namespaces", "teams")}
             for run in model.runs
         ],
         "records": [
-            {**asdict(digest), "path": str(digest.path), "problems": list(digest.problems)} for digest in model.digests
+            {**asdict(digest), "path": str(digest.path), "problems": list(digest.problems)}
+            for digest in model.digests
         ],
     }
 
@@ -98,11 +102,27 @@ def problems_as_json(selected: Sequence[Problem], model: ReportModel) -> dict[st
 
 
 def _fix(fix: Fix, target: Target) -> dict[str, Any]:
-    return {**fix.as_dict(), "commands": list(map(target.command, fix.changes)), "warnings": fix_text.warnings(fix)}
+    return {
+        **fix.as_dict(),
+        "commands": list(map(target.command, fix.changes)),
+        "warnings": fix_text.warnings(fix),
+    }
 
 
 def _problem(problem: Problem, target: Target) -> dict[str, Any]:
-    names = ("id", "cause", "title", "severity", "cluster", "object", "namespace", "team", "remedy", "checks", "since")
+    names = (
+        "id",
+        "cause",
+        "title",
+        "severity",
+        "cluster",
+        "object",
+        "namespace",
+        "team",
+        "remedy",
+        "checks",
+        "since",
+    )
     fix = problem.fix
     return {
         **{name: getattr(problem, name) for name in names},
@@ -111,10 +131,15 @@ def _problem(problem: Problem, target: Target) -> dict[str, Any]:
         "minor": problem.minor,
         "dependents": list(problem.dependents),
         "accepted": problem.accepted,
-        "fix": {**_fix(fix, target), "partial": bool(fix_text.unresolved(problem))} if fix else None,
+        "fix": {**_fix(fix, target), "partial": bool(fix_text.unresolved(problem))}
+        if fix
+        else None,
         "rehearsal": {"verdict": str(problem.rehearsal.verdict), "text": problem.rehearsal.text},
         "findings": [
-            {name: getattr(finding, name) for name in ("id", "check", "subject", "seen", "accepted", "on_copy")}
+            {
+                name: getattr(finding, name)
+                for name in ("id", "check", "subject", "seen", "accepted", "on_copy")
+            }
             | finding.object_fields()
             for finding in problem.findings
         ],
@@ -134,7 +159,9 @@ def _exceptions(exceptions: Exceptions) -> dict[str, Any]:
 
 
 def _rule(rule: Rule) -> dict[str, Any]:
-    return rule.model_dump(mode="json", exclude={name for name in ("code", "targets") if not getattr(rule, name)})
+    return rule.model_dump(
+        mode="json", exclude={name for name in ("code", "targets") if not getattr(rule, name)}
+    )
 
 
 def _totals(totals: Totals) -> dict[str, Any]:
@@ -153,8 +180,14 @@ def _result(result: Result) -> dict[str, Any]:
     data["namespaces"], data["teams"] = list(result.namespaces), list(result.teams)
     data["findings"] = [finding.as_dict() for finding in result.findings]
     data["measures"] = {
-        measure.name: {k: v for k, v in vars(measure).items() if k != "name" and v is not None and v is not False}
+        measure.name: {
+            k: v
+            for k, v in vars(measure).items()
+            if k != "name" and v is not None and v is not False
+        }
         for measure in result.measures
     }
-    data["history"] = [{**vars(earlier), "verdict": str(earlier.verdict)} for earlier in result.history]
+    data["history"] = [
+        {**vars(earlier), "verdict": str(earlier.verdict)} for earlier in result.history
+    ]
     return data

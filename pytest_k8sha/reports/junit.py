@@ -51,20 +51,26 @@ def read(path: Path) -> list[Case]:
         message = f"cannot be read ({error.strerror}): pytest writes it with --junitxml, unless it ends before any test"
         raise FileProblems([FileProblem(str(path), 0, "", message)]) from error
     except ET.ParseError as error:
-        raise FileProblems([FileProblem(str(path), error.position[0], "", f"is not XML: {error}")]) from error
+        raise FileProblems(
+            [FileProblem(str(path), error.position[0], "", f"is not XML: {error}")]
+        ) from error
+
     return [_case(element) for element in root.iter("testcase")]
 
 
 def _case(element: Element) -> Case:
-    file, name = element.get("file"), element.get("name", "")
+    file = element.get("file")
+    name = element.get("name", "")
     title = f"{file or element.get('classname', '')}::{name}"
     outcome = next((child for tag in OUTCOMES for child in element.iter(tag)), None)
     if outcome is None:
         return Case(title, Verdict.PASSED)
+
     verdict = OUTCOMES[outcome.tag]
     properties = {item.get("name"): item.get("value") for item in element.iter("property")}
     if verdict is Verdict.FAILED and properties.get("k8sha.verdict") == Verdict.INCONCLUSIVE:
         verdict = Verdict.INCONCLUSIVE
+
     return Case(title, verdict, " ".join(outcome.get("message", "").split()), outcome.text or "")
 
 
@@ -81,12 +87,15 @@ def markdown(cases: Iterable[Case]) -> str:
             break
         lines.append(details)
         shown += 1
+
     if open_cases[shown:]:
         lines += [f"{plural(len(open_cases) - shown, 'further test')} in the report.", ""]
+
     reasons = Counter(case.message for case in cases if case.verdict is Verdict.NOT_EVALUATED)
     for reason, count in reasons.most_common(SHOWN):
         text = _MARKDOWN.sub(r"\\\g<0>", _line(reason))
         lines.append(f"- {plural(count, 'test')} not run: {text}")
+
     return "\n".join(lines).rstrip() + "\n"
 
 
@@ -96,16 +105,25 @@ def headline(cases: list[Case]) -> str:
     ran = len(cases) - counts[Verdict.NOT_EVALUATED]
     if not ran:
         return "No test ran"
-    parts = [f"{counts[Verdict.FAILED]} of {plural(ran, 'test')} failed"] if counts[Verdict.FAILED] else []
-    parts += [f"{counts[Verdict.INCONCLUSIVE]} inconclusive"] if counts[Verdict.INCONCLUSIVE] else []
+
+    parts = (
+        [f"{counts[Verdict.FAILED]} of {plural(ran, 'test')} failed"]
+        if counts[Verdict.FAILED]
+        else []
+    )
+    parts += (
+        [f"{counts[Verdict.INCONCLUSIVE]} inconclusive"] if counts[Verdict.INCONCLUSIVE] else []
+    )
     return ", ".join(parts) or f"{plural(ran, 'test')} passed"
 
 
 def _details(case: Case) -> Iterator[str]:
     text = case.text.strip()
-    if len(encoded := text.encode()) > LONGEST:
+    encoded = text.encode()
+    if len(encoded) > LONGEST:
         end = encoded[-LONGEST:].decode(errors="ignore")
         text = f"…\n{end.partition(chr(10))[2] or end}"
+
     yield f"<details><summary><b>{_line(case.name)}</b> {case.verdict}: {_line(case.message)}</summary>"
     yield from ("", code_block(text), "", "</details>", "")
 
@@ -119,4 +137,6 @@ def code_block(text: str) -> str:
 def _line(text: str) -> str:
     """Returns the text as one short line of HTML. An empty line would end the HTML block, and resume Markdown."""
     line = " ".join(text.split())
-    return escape(line if len(line) <= _LONGEST_LINE else f"{commands.truncate(line, _LONGEST_LINE)}…")
+    return escape(
+        line if len(line) <= _LONGEST_LINE else f"{commands.truncate(line, _LONGEST_LINE)}…"
+    )

@@ -9,7 +9,12 @@ from dataclasses import dataclass, replace
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.reports.model import WORST_FIRST, ClusterView, ReportModel, Result, Totals
 
-SYMBOLS = {Verdict.PASSED: "✓", Verdict.FAILED: "✕", Verdict.INCONCLUSIVE: "?", Verdict.NOT_EVALUATED: "–"}  # noqa: RUF001
+SYMBOLS = {
+    Verdict.PASSED: "✓",
+    Verdict.FAILED: "✕",
+    Verdict.INCONCLUSIVE: "?",
+    Verdict.NOT_EVALUATED: "–",  # noqa: RUF001
+}
 
 MEANING = {
     Verdict.PASSED: "All subjects met the rule, there was at least one, and the positive control worked.",
@@ -38,15 +43,22 @@ def plural(count: int, singular: str, many: str = "") -> str:
 
 def listed(names: Sequence[str], limit: int = 4) -> str:
     """Joins names as ``a``, ``a and b`` or ``a, b and c``. Beyond ``limit``, the rest are counted."""
-    shown = [*names] if len(names) <= limit else [*names[: limit - 1], f"{len(names) - limit + 1} more"]
-    return "".join(shown) if len(shown) <= 1 else f"{', '.join(shown[:-1])} and {shown[-1]}"
+    shown = (
+        [*names] if len(names) <= limit else [*names[: limit - 1], f"{len(names) - limit + 1} more"]
+    )
+    if len(shown) <= 1:
+        return "".join(shown)
+    return f"{', '.join(shown[:-1])} and {shown[-1]}"
 
 
 def judged(totals: Totals, further: int = 0) -> str:
     """Returns a summary such as ``42 of 88 checked, all passed``. ``further`` counts tests without a result."""
     total = totals.total + further
     if not totals.judged:
-        return f"none of {total:,} checked" if total else "nothing checked"
+        if total:
+            return f"none of {total:,} checked"
+        return "nothing checked"
+
     share = f"{totals.judged:,}" if totals.judged == total else f"{totals.judged:,} of {total:,}"
     accepted = f", {totals.accepted:,} of them accepted" if totals.accepted else ""
     return f"{share} checked, {f'{totals.failed:,} failed{accepted}' if totals.failed else 'all passed'}"
@@ -56,8 +68,12 @@ def rate(totals: Totals) -> str:
     """Formats the pass rate. If some results have no verdict, returns how many do, since a rate would mislead."""
     if totals.pass_rate is None:
         return "–"  # noqa: RUF001
+
     complete = totals.judged == totals.total
-    return f"{totals.pass_rate:g} %" if complete else f"{totals.judged:,} of {totals.total:,} checked"
+    if complete:
+        return f"{totals.pass_rate:g} %"
+
+    return f"{totals.judged:,} of {totals.total:,} checked"
 
 
 @dataclass(frozen=True)
@@ -79,7 +95,11 @@ def headline(model: ReportModel) -> Headline:
     copied = [result for result in evaluated if result.on_copy]
     if all(f"a copy of {result.cluster}" in summary.text for result in copied):
         return summary
-    return replace(summary, text=f"{summary.text} ({'' if len(copied) == len(evaluated) else 'partly '}on a copy)")
+
+    return replace(
+        summary,
+        text=f"{summary.text} ({'' if len(copied) == len(evaluated) else 'partly '}on a copy)",
+    )
 
 
 def _headline(model: ReportModel) -> Headline:
@@ -91,7 +111,12 @@ def _headline(model: ReportModel) -> Headline:
     if model.missing:
         return _missing(model)
     if not totals.total:
-        return Headline(Verdict.INCONCLUSIVE, "Nothing was checked", "No result was recorded, so nothing is proved.")
+        return Headline(
+            Verdict.INCONCLUSIVE,
+            "Nothing was checked",
+            "No result was recorded, so nothing is proved.",
+        )
+
     count = Counter(group.verdict for group in model.groups)
     passed = f"{plural(count[Verdict.PASSED], 'check')} passed"
     if totals.inconclusive:
@@ -102,21 +127,38 @@ def _headline(model: ReportModel) -> Headline:
         return Headline(Verdict.INCONCLUSIVE, f"The run did not finish; {passed} until then")
     if totals.accepted:
         count_accepted = plural(len(model.failures), "failed check")
-        return Headline(Verdict.NOT_EVALUATED, f"Every finding is accepted: {count_accepted}, {passed}")
+        return Headline(
+            Verdict.NOT_EVALUATED, f"Every finding is accepted: {count_accepted}, {passed}"
+        )
+
     if not totals.passed:
-        return Headline(Verdict.NOT_EVALUATED, "No check applied", "Every check was skipped, so nothing is proved.")
+        return Headline(
+            Verdict.NOT_EVALUATED,
+            "No check applied",
+            "Every check was skipped, so nothing is proved.",
+        )
+
     if totals.not_evaluated:
         details = " ".join(filter(None, [unjudged_critical(model), _unexplained(model)]))
         return Headline(Verdict.PASSED, judged(totals), details)
+
     names = [_called(cluster) for cluster in model.clusters if cluster.totals.passed]
-    where = f" on {_clusters(names, model)}" if any(cluster.name for cluster in model.clusters) else ""
-    every = "The one check" if count[Verdict.PASSED] == 1 else f"All {plural(count[Verdict.PASSED], 'check')}"
+    where = (
+        f" on {_clusters(names, model)}" if any(cluster.name for cluster in model.clusters) else ""
+    )
+    every = (
+        "The one check"
+        if count[Verdict.PASSED] == 1
+        else f"All {plural(count[Verdict.PASSED], 'check')}"
+    )
     return Headline(Verdict.PASSED, f"{every} passed{where}", _unexplained(model))
 
 
 def unjudged_critical(model: ReportModel) -> str:
     """Lists the critical checks that have no verdict on some cluster. Empty if there are none."""
-    names = sorted({r.name for r in model.results if r.severity == "critical" and r.verdict in _OPEN})
+    names = sorted(
+        {r.name for r in model.results if r.severity == "critical" and r.verdict in _OPEN}
+    )
     if not names:
         return ""
     return f"{plural(len(names), 'critical check')} without a verdict: {listed(names, CRITICAL_LISTED)}."
@@ -133,35 +175,53 @@ def _missing(model: ReportModel) -> Headline:
 def _unexplained(model: ReportModel) -> str:
     """Returns a warning if pytest failed and no result explains it, for example after an import error."""
     explained = {
-        attempt.run for result in model.results for attempt in result.history if attempt.verdict in WORST_FIRST[:2]
+        attempt.run
+        for result in model.results
+        for attempt in result.history
+        if attempt.verdict in WORST_FIRST[:2]
     }
-    if all(run.exitstatus in {None, 0, 5} or run.id in explained for run in model.runs):  # 5: there was no test
+    # 5: there was no test.
+    if all(run.exitstatus in {None, 0, 5} or run.id in explained for run in model.runs):
         return ""
     return "But pytest ended with an error: something other than a check failed, or a file could not be collected."
 
 
 def _failed(model: ReportModel) -> str:
-    names = [_called(cluster) for cluster in model.clusters if cluster.totals.failed > cluster.totals.accepted]
-    passed_clusters = [_called(c) for c in model.clusters if c.name and 0 < c.totals.passed == c.totals.rated]
+    names = [
+        _called(cluster)
+        for cluster in model.clusters
+        if cluster.totals.failed > cluster.totals.accepted
+    ]
+    passed_clusters = [
+        _called(c) for c in model.clusters if c.name and 0 < c.totals.passed == c.totals.rated
+    ]
     count = len(model.open_failures)
     critical = sum(1 for group in model.open_failures if group.severity == "critical")
     worst = ""
     if critical:
         all_of_them = "and it is critical" if count == 1 else "all of them critical"
         worst = f", {all_of_them if critical == count else f'{critical:,} of them critical'}"
+
     text = f"{plural(count, 'check')} failed on {_clusters(names, model)}{worst}"
-    return f"{text}; {_clusters(passed_clusters, model)} passed" if passed_clusters else text
+    if not passed_clusters:
+        return text
+
+    return f"{text}; {_clusters(passed_clusters, model)} passed"
 
 
 def _called(cluster: ClusterView) -> str:
     """Returns the cluster's name for use in a sentence. Its label would give the misleading "no specific cluster
     passed"."""
-    return f"a copy of {cluster.name}" if cluster.on_copy else cluster.name or "the fleet as a whole"
+    if cluster.on_copy:
+        return f"a copy of {cluster.name}"
+    return cluster.name or "the fleet as a whole"
 
 
 def _clusters(names: Sequence[str], model: ReportModel) -> str:
     """Lists up to three cluster names. Returns a count if there are more."""
-    return listed(names) if len(names) <= 3 else f"{len(names)} of {len(model.clusters)} clusters"
+    if len(names) <= 3:
+        return listed(names)
+    return f"{len(names)} of {len(model.clusters)} clusters"
 
 
 def advice(cluster: ClusterView) -> str:
@@ -169,9 +229,11 @@ def advice(cluster: ClusterView) -> str:
 
     A critical failure outweighs a good rate. The text mentions it if inconclusive results lower the rate.
     """
-    totals, failed = cluster.totals, cluster.failed_by_severity
+    totals = cluster.totals
+    failed = cluster.failed_by_severity
     if totals.accepted and totals.accepted == totals.failed and not totals.inconclusive:
         return "Only accepted findings are left. Fix them before their exceptions expire."
+
     critical = failed.get("critical", 0)
     repair = f"Repair the {plural(critical, 'critical failure')} first" if critical else ""
     match totals.band:
@@ -201,9 +263,11 @@ def first_seen(result: Result) -> tuple[str, str]:
     for finding in findings:
         if not finding.accepted:
             return finding.subject, finding.seen
+
     if result.failed_subjects and findings and not result.accepted:
         why = result.unfinished or "see the record"
         return "", f"its findings are accepted, and not every subject was checked: {why}"
+
     return next(((finding.subject, finding.seen) for finding in findings), ("", result.reason))
 
 
@@ -215,9 +279,12 @@ def seconds(value: float | None) -> str:
         return f"{value * 1000:.0f} ms"
     if value < 99.95:
         return f"{value:.1f} s"
+
     minutes, rest = divmod(round(value), 60)
     hours, minutes = divmod(minutes, 60)
-    return f"{hours} h {minutes} min" if hours else f"{minutes} min {rest} s"
+    if hours:
+        return f"{hours} h {minutes} min"
+    return f"{minutes} min {rest} s"
 
 
 def figure(value: object) -> str:
@@ -225,5 +292,9 @@ def figure(value: object) -> str:
     if isinstance(value, bool) or not isinstance(value, (int, float)):
         return str(value)
     if isinstance(value, int) or float(value).is_integer():
-        return f"{int(value):,}" if abs(value) < 1e15 else f"{value:.3e}"
-    return f"{value:,.0f}" if abs(value) >= 10_000 else f"{value:.4g}"
+        if abs(value) < 1e15:
+            return f"{int(value):,}"
+        return f"{value:.3e}"
+    if abs(value) >= 10_000:
+        return f"{value:,.0f}"
+    return f"{value:.4g}"

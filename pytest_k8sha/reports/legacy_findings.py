@@ -32,12 +32,16 @@ _LABEL = "[a-z0-9][a-z0-9…-]*"
 """Like `NAME`, with a placeholder for a random part."""
 _REF = re.compile(rf"([A-Z]\w+) (?:({_LABEL})/)?(\S+)")
 _NAMESPACED = re.compile(rf"\b[A-Z]\w+ {_LABEL}/[^\s,;:()]+")
-_LEADING_OBJECT = re.compile(rf"(?:users of )?(\w[\w.]*) ({_LABEL})/([a-z0-9](?:[a-z0-9.…-]*[a-z0-9…])?)")
+_LEADING_OBJECT = re.compile(
+    rf"(?:users of )?(\w[\w.]*) ({_LABEL})/([a-z0-9](?:[a-z0-9.…-]*[a-z0-9…])?)"
+)
 _LEADING_NAMESPACE = re.compile(rf"(?:[Nn]amespace )({_LABEL})|({_LABEL})(?=$|[:,] | ->)")
 _LEADING_TENANT = re.compile(r"(?:tenants? .+ → )?tenant ([^\s,:]+)")
 _PERSONA = re.compile(r"[\w -]+ \(([^\s()]+)\)")
 _BINDING = re.compile(r"\b(?:Cluster)?RoleBinding [^\s,]+")
-_WORKLOAD_OF_BUDGET = re.compile(rf"(?: replicas \(|allows no eviction of )({_NAMESPACED.pattern})(?:\)|, because)")
+_WORKLOAD_OF_BUDGET = re.compile(
+    rf"(?: replicas \(|allows no eviction of )({_NAMESPACED.pattern})(?:\)|, because)"
+)
 _CONNECTION_TARGET = re.compile(rf" → ({_LABEL})/")
 
 _NAMESPACES = (
@@ -57,31 +61,43 @@ _ZONE = re.compile(r"\b(?:of|in) zone \S")
 # --- objects ----------------------------------------------------------------------------------------------------------
 
 
-def fields(name: str, code: str, message: str, remedy: str) -> tuple[ObjectRef, tuple[ObjectRef, ...], str]:
+def fields(
+    name: str, code: str, message: str, remedy: str
+) -> tuple[ObjectRef, tuple[ObjectRef, ...], str]:
     """Returns ``object``, ``related`` and ``symptom_of`` of a failed finding."""
-    ref, related = _object(name), []
+    ref = _object(name)
+    related = []
     if ref.kind == "PodDisruptionBudget" and (workload := _WORKLOAD_OF_BUDGET.search(message)):
         related.append(parse_ref(workload[1]))
-    if code == "single-replica" and "minReplicas" in remedy:  # it usually has the name of its workload
+    # It usually has the name of its workload.
+    if code == "single-replica" and "minReplicas" in remedy:
         related.append(ObjectRef("HorizontalPodAutoscaler", ref.name, ref.namespace, ""))
-    if grant := _GRANT.search(message):
+
+    grant = _GRANT.search(message)
+    if grant:
         binding, _, namespace = grant[2].partition("/")
         related.append(ObjectRef(grant[1], binding, namespace, ""))
     elif match := _BINDING.match(name) or _BINDING.search(code):
         related.append(parse_ref(match[0]))
-    if persona := _PERSONA.match(name):
+
+    persona = _PERSONA.match(name)
+    if persona:
         related.append(ObjectRef.for_name(persona[1], "User"))
     if " → tenant " in name and (targets := _CONNECTION_TARGET.findall(message)):
         related.append(ObjectRef.for_namespace(min(targets)))
+
     symptom_of = "single-replica" if "minAvailable: 1 of 1 " in message else ""
     return ref, tuple(other for other in related if other != ref), symptom_of
 
 
 @lru_cache(maxsize=16_384)
 def _object(name: str) -> ObjectRef:
-    if tenant := _LEADING_TENANT.match(name):
+    tenant = _LEADING_TENANT.match(name)
+    if tenant:
         return ObjectRef.for_name(tenant[1], "Tenant")
-    if match := _NAMESPACED.search(name) or _PERSONA.match(name):
+
+    match = _NAMESPACED.search(name) or _PERSONA.match(name)
+    if match:
         return parse_ref(match[0])
     if name.startswith("cluster "):
         return ObjectRef.for_name(name.removeprefix("cluster "), "Cluster")
@@ -91,7 +107,9 @@ def _object(name: str) -> ObjectRef:
 def parse_ref(text: str) -> ObjectRef:
     """The inverse of ``str(ref)``, without the API version."""
     match = _REF.fullmatch(text)
-    return ObjectRef(match[1], match[3], match[2] or "", "") if match else ObjectRef.for_name(text)
+    if match:
+        return ObjectRef(match[1], match[3], match[2] or "", "")
+    return ObjectRef.for_name(text)
 
 
 def namespaced_object(ref: ObjectRef | None, text: str) -> ObjectRef | None:
@@ -99,8 +117,12 @@ def namespaced_object(ref: ObjectRef | None, text: str) -> ObjectRef | None:
     of a text, such as ``Deployment shop/web container web``."""
     if ref and ref.kind:
         return ref if ref.namespace else None
+
     match = _LEADING_OBJECT.match(text)
-    return ObjectRef(match[1], match[3], match[2], "") if match else None
+    if not match:
+        return None
+
+    return ObjectRef(match[1], match[3], match[2], "")
 
 
 def recorded_object(finding: Mapping[str, Any]) -> ObjectRef | None:
@@ -165,7 +187,9 @@ def tenant_in(name: str) -> str:
 
 def destinations(finding: Finding) -> str | None:
     """Returns the destinations of a connection, one on each line. None for any other finding."""
-    return "\n".join(_DESTINATION.findall(f"{finding.subject}\n{finding.seen}")) if "→" in finding.subject else None
+    if "→" not in finding.subject:
+        return None
+    return "\n".join(_DESTINATION.findall(f"{finding.subject}\n{finding.seen}"))
 
 
 def concerns_any_namespace(finding: Finding) -> bool:
@@ -193,7 +217,9 @@ def _causes() -> dict[str, re.Pattern[str]]:
 
 def names(stored: str) -> list[str]:
     """Returns a stored subject, followed by each name that a check may report for the same object now."""
-    renamed = (match.expand(name) for pattern, name in _subjects() if (match := pattern.fullmatch(stored)))
+    renamed = (
+        match.expand(name) for pattern, name in _subjects() if (match := pattern.fullmatch(stored))
+    )
     return list(dict.fromkeys([stored, *renamed]))
 
 
@@ -203,20 +229,27 @@ def has_code(name: str, cause: str, code: str) -> bool:
     The stored text must have each value of the code too: ``missing-request:cpu,memory`` does not match a finding that
     named only ``cpu``.
     """
-    return _describes(name, cause, code) or all(_describes(name, cause, part) for part in code.split(","))
+    return _describes(name, cause, code) or all(
+        _describes(name, cause, part) for part in code.split(",")
+    )
 
 
 def _describes(name: str, cause: str, code: str) -> bool:
-    text, causes = f"{name}: {cause}", _causes()
+    text = f"{name}: {cause}"
+    causes = _causes()
     kind, _, values = code.partition(":")
     keys = [f"{kind}:{value}" for value in values.split(",")]
     if all(key in causes for key in keys):
         return all(causes[key].search(text) for key in keys)
+
     key = code
     while key and key not in causes:
         key = key.rpartition(":")[0]
+
     values = code[len(key) + 1 :]
-    return bool(key) and any(_has_values(match, values, len(name)) for match in causes[key].finditer(text))
+    return bool(key) and any(
+        _has_values(match, values, len(name)) for match in causes[key].finditer(text)
+    )
 
 
 def _has_values(match: re.Match[str], values: str, subject_end: int) -> bool:
@@ -224,25 +257,37 @@ def _has_values(match: re.Match[str], values: str, subject_end: int) -> bool:
     for any value. The group named ``exact`` must hold the same words in the same order."""
     groups = [number for number, group in enumerate(match.groups(), 1) if group is not None]
     for number, value in zip(groups, values.split(":", len(groups) - 1), strict=False):
-        stored, current = _WORDS.findall(match[number]), _WORDS.findall(value)
+        stored = _WORDS.findall(match[number])
+        current = _WORDS.findall(value)
         patterns = stored if match.end(number) <= subject_end else []
         if number == match.re.groupindex.get("exact") and stored != current:
             return False
-        if not all(term in stored or any(fnmatchcase(term, pattern) for pattern in patterns) for term in current):
+        if not all(
+            term in stored or any(fnmatchcase(term, pattern) for pattern in patterns)
+            for term in current
+        ):
             return False
     return True
 
 
 def access_code(name: str, cause: str) -> str:
     """Returns the cause code for the stored text of a finding about permissions or connections; otherwise empty."""
-    text, causes = f"{name}: {cause}", _causes()
-    if match := causes["access-allowed"].search(text):
+    text = f"{name}: {cause}"
+    causes = _causes()
+    match = causes["access-allowed"].search(text)
+    if match:
         listed = match[1].replace(", ", ",").replace("; ", ";")
-        return f"access-allowed:{listed}:{match[2]}" if match[2] else f"access-allowed:{listed}"
-    if match := causes["permission-granted"].search(text):
+        if match[2]:
+            return f"access-allowed:{listed}:{match[2]}"
+        return f"access-allowed:{listed}"
+
+    match = causes["permission-granted"].search(text)
+    if match:
         return f"permission-granted:{match[1].replace(', ', ',')}"
+
     for kind in ("ingress-not-isolated", "ingress-from-all-namespaces"):
-        if match := causes[kind].search(text):
+        match = causes[kind].search(text)
+        if match:
             return f"{kind}:{','.join(_OPEN_PORTS.findall(match[1]))}"
     return ""
 
@@ -261,4 +306,7 @@ def granted_by(cause: str) -> tuple[str, str]:
 
 def is_known(name: str, cause: str) -> bool:
     """Whether the table has a code for a stored subject and cause. Entries that match any text do not count."""
-    return any(pattern.search(f"{name}: {cause}") and not pattern.search("a: b") for pattern in _causes().values())
+    return any(
+        pattern.search(f"{name}: {cause}") and not pattern.search("a: b")
+        for pattern in _causes().values()
+    )

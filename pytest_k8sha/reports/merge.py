@@ -46,7 +46,9 @@ Entry = tuple[datetime, int, str, Result]
 def merge(records: Iterable[RecordFile]) -> ReportModel:
     """Merges the records into one model. Lines with missing fields still count."""
     merger = _Merger()
-    for record in sorted(records, key=lambda record: (record.lines[0]["time"] if record.lines else "", record.head)):
+    for record in sorted(
+        records, key=lambda record: (record.lines[0]["time"] if record.lines else "", record.head)
+    ):
         merger.add(record)
     return merger.model()
 
@@ -63,7 +65,9 @@ def merge_files(paths: Iterable[Path]) -> ReportModel:
 
 def _beginning(path: Path) -> tuple[str, str, str]:
     first = next(Reader(path).lines, None)
-    return (first["time"], first["hash"], str(path)) if first else ("", "", str(path))
+    if first:
+        return (first["time"], first["hash"], str(path))
+    return ("", "", str(path))
 
 
 class _Merger:
@@ -94,11 +98,16 @@ class _Merger:
                 run = self._start(line)
             self.seen[line["hash"]] = run
             self._line(line, run)
+
         problems = tuple(str(problem) for problem in record.problems)
         if not record.length:  # the run died before its first line, so its scope is unknown
             self.runs.append(RunView("unknown", crashed=True))
-        elif any((d.head, d.length, d.problems) == (record.head, record.length, problems) for d in self.digests):
+        elif any(
+            (d.head, d.length, d.problems) == (record.head, record.length, problems)
+            for d in self.digests
+        ):
             return
+
         intact = all(problem.kind == "cut" for problem in record.problems)
         self.digests.append(Digest(record.path, record.head, record.length, intact, problems))
 
@@ -107,6 +116,7 @@ class _Merger:
         run = read(RunView, {**data, "id": data.get("run") or "unknown", "started": line["time"]})
         if not run.namespaces:  # records of earlier releases have them only in the command line
             run.namespaces = tuple(_NAMESPACE_OPTION.findall(" ".join(run.argv)))
+
         run.crashed = True  # until its end is read
         self.runs.append(run)
         return run
@@ -116,28 +126,42 @@ class _Merger:
         match line["kind"]:
             case "result":
                 result = recorded_result(data, line["time"], run.id)
-                result.namespaces, result.teams = run.namespaces, run.teams
+                result.namespaces = run.namespaces
+                result.teams = run.teams
                 if "cause" in data:
-                    self.causes[id(result)] = {"cause": data["cause"], "selected": data.get("selected")}
+                    self.causes[id(result)] = {
+                        "cause": data["cause"],
+                        "selected": data.get("selected"),
+                    }
+
                 run.results += 1
-                self.results.append((run, (moment(result.started) or _EARLIEST, line["seq"], line["hash"], result)))
+                self.results.append(
+                    (run, (moment(result.started) or _EARLIEST, line["seq"], line["hash"], result))
+                )
             case "cluster":
                 self._cluster(_text(data.get("name")), line["time"], data, run)
             case "drill.start" | "drill.end":
                 self.drills.add(line, run.id)
             case "patches":
-                self.patches |= {(run.id, key): p for key, p in _PATCHES(data.get("patches")).items()}
+                self.patches |= {
+                    (run.id, key): p for key, p in _PATCHES(data.get("patches")).items()
+                }
             case "dependencies":
                 name = _text(data.get("cluster"))
-                self.dependencies[name] = self.dependencies.get(name, DependencyMap()).with_line(data)
+                self.dependencies[name] = self.dependencies.get(name, DependencyMap()).with_line(
+                    data
+                )
             case "teardown":
                 self.teardowns.append(read(Teardown, {**data, "run": run.id}))
             case "note":
                 self.notes.append(_text(data.get("text")))
             case "run.end":
                 end = read(RunView, data)
-                run.crashed, run.ended, run.interrupted = False, line["time"], end.interrupted
-                run.duration, run.exitstatus = end.duration, end.exitstatus
+                run.crashed = False
+                run.ended = line["time"]
+                run.interrupted = end.interrupted
+                run.duration = end.duration
+                run.exitstatus = end.exitstatus
                 run.other_failures = end.other_failures
             case kind if kind not in KINDS:
                 note = f"Lines of the kind {kind!r} are not shown: a newer release wrote them. Upgrade pytest-k8sha."
@@ -149,7 +173,10 @@ class _Merger:
     def _cluster(self, name: str, time: str, data: dict[str, Any], run: RunView) -> None:
         if copies.is_twin(data):
             self.twins.add((id(run), name))
-        if uid := _text(data.get("source_uid" if copies.is_twin(data) else "uid")):  # each twin has a new one
+
+        # Each twin has a new one.
+        uid = _text(data.get("source_uid" if copies.is_twin(data) else "uid"))
+        if uid:
             self.uids.setdefault(name, {})[uid] = None
         if uid or data.get("made"):
             run.uids[name] = "" if data.get("made") else uid
@@ -160,10 +187,20 @@ class _Merger:
         by_identity: dict[tuple[object, ...], list[Entry]] = {}
         for run, entry in self.results:
             result = entry[-1]
-            where = [(name, self._uid(name, run)) for name in ([result.cluster] if result.cluster else run.clusters)]
+            where = [
+                (name, self._uid(name, run))
+                for name in ([result.cluster] if result.cluster else run.clusters)
+            ]
             result.on_copy |= any((id(run), name) in self.twins for name, _ in where)
-            identity = (result.check, result.cluster, result.nodeid, result.selection, *sorted(where))
+            identity = (
+                result.check,
+                result.cluster,
+                result.nodeid,
+                result.selection,
+                *sorted(where),
+            )
             by_identity.setdefault(identity, []).append(entry)
+
         results = [_counting(entries) for entries in by_identity.values()]
         results.sort(key=lambda result: (result.suite, result.check, result.nodeid, result.cluster))
         results, absent = self._set_aside(results)
@@ -171,35 +208,55 @@ class _Merger:
         for result in results:
             if result.cluster in of_cluster:
                 result.findings = of_cluster[result.cluster].assign(result.findings, result.suite)
+
         by_cluster: dict[str, list[Result]] = {}
         for run in self.runs:
             by_cluster.update((name, []) for name in run.clusters if name not in by_cluster)
-        for name in sorted({*self.facts, *(result.cluster for result in results)} - by_cluster.keys()):
+
+        for name in sorted(
+            {*self.facts, *(result.cluster for result in results)} - by_cluster.keys()
+        ):
             by_cluster[name] = []
+
         for result in results:
             by_cluster[result.cluster].append(result)
+
         if "" in by_cluster:
             by_cluster[""] = by_cluster.pop("")  # results without a single cluster come last
+
         clusters = [
-            ClusterView(name, results_of, self.facts.get(name, ("", {}))[1], tuple(self.uids.get(name, ())))
+            ClusterView(
+                name, results_of, self.facts.get(name, ("", {}))[1], tuple(self.uids.get(name, ()))
+            )
             for name, results_of in by_cluster.items()
         ]
-        model = ReportModel(results, clusters, self.runs, self.digests, self.teardowns, self.notes, absent)
-        model.failed_drills, model.patches = self.drills.results(), self.patches
+        model = ReportModel(
+            results, clusters, self.runs, self.digests, self.teardowns, self.notes, absent
+        )
+        model.failed_drills = self.drills.results()
+        model.patches = self.patches
         model.dependencies = self.dependencies
         selections = list(dict.fromkeys(result.selection for result in results))
         if len(selections) == 1 and selections[0]:
             from pytest_k8sha.reports.teams import narrow
 
             return narrow(model, selections[0])
-        model.notes += [f"Some results are filtered to {selection}." for selection in selections if selection]
+
+        model.notes += [
+            f"Some results are filtered to {selection}." for selection in selections if selection
+        ]
         return model
 
     def _set_aside(self, results: list[Result]) -> tuple[list[Result], list[Result]]:
         """Returns the results that reports show, and those of absent systems."""
-        fields = [{"cluster": r.cluster, "verdict": r.verdict, **self.causes.get(id(r), {})} for r in results]
+        fields = [
+            {"cluster": r.cluster, "verdict": r.verdict, **self.causes.get(id(r), {})}
+            for r in results
+        ]
         flagged = list(zip(results, omitted(fields), strict=True))
-        return [result for result, omit in flagged if not omit], [result for result, omit in flagged if omit]
+        return [result for result, omit in flagged if not omit], [
+            result for result, omit in flagged if omit
+        ]
 
     def _uid(self, name: str, run: RunView) -> str:
         """Returns the UID of a run's cluster. If its record lacks it, uses the UID on which the other records agree."""
@@ -212,7 +269,9 @@ class _Merger:
 def _counting(entries: list[Entry]) -> Result:
     """Returns the newest evaluated result, or else the newest, with the others as its history."""
     results = [entry[-1] for entry in sorted(entries, key=lambda entry: entry[:-1], reverse=True)]
-    counts = next((result for result in results if result.verdict is not Verdict.NOT_EVALUATED), results[0])
+    counts = next(
+        (result for result in results if result.verdict is not Verdict.NOT_EVALUATED), results[0]
+    )
     counts.history = tuple(Earlier(r.verdict, r.started, r.run) for r in results if r is not counts)
     return counts
 

@@ -24,14 +24,19 @@ def open_question(result: Result) -> str:
     partly_accepted = result.unfinished == "" and any(finding.accepted for finding in findings)
     if result.verdict is not Verdict.FAILED and not partly_accepted:
         return result.reason
-    open_subjects = (f"{finding.subject}: {finding.seen}" for finding in findings if not finding.accepted)
+
+    open_subjects = (
+        f"{finding.subject}: {finding.seen}" for finding in findings if not finding.accepted
+    )
     return result.unfinished or next(open_subjects, "some subjects could not be checked")
 
 
 def missing_right(result: Result) -> str:
     """Returns ``USER may not VERB RESOURCE`` if that is why a result is incomplete."""
     match = _FORBIDDEN.search(open_question(result)) if is_open(result) else None
-    return f"{match[1]} may not {match[2]} {match[3]}" if match else ""
+    if not match:
+        return ""
+    return f"{match[1]} may not {match[2]} {match[3]}"
 
 
 def lines(model: ReportModel) -> list[str]:
@@ -42,6 +47,10 @@ def lines(model: ReportModel) -> list[str]:
     kinds = {"read Secrets" if match[2] else "impersonate users" for match in matches}
     for right, name in missing:
         checks.setdefault(_SENSITIVE.sub(" or ".join(sorted(kinds)), right), set()).add(name)
+
     rights = sorted(checks, key=lambda right: (-len(checks[right]), right))
     text = [f"  {right}: {plural(len(checks[right]), 'check')}" for right in rights]
-    return ["missing permissions (`k8sha rbac` prints the role):", *text] if text else []
+    if not text:
+        return []
+
+    return ["missing permissions (`k8sha rbac` prints the role):", *text]

@@ -38,7 +38,9 @@ def severity_rank(severity: str) -> int:
 
 
 _Mapping = Annotated[dict[str, Any], Else()]
-_Severity = Annotated[str, lambda value: str(value).lower() if str(value).lower() in SEVERITIES else ""]
+_Severity = Annotated[
+    str, lambda value: str(value).lower() if str(value).lower() in SEVERITIES else ""
+]
 
 
 @dataclass(frozen=True, slots=True)
@@ -57,11 +59,19 @@ class Finding(RuleFinding):
     team: Words = field(default="", kw_only=True)
     fix: Annotated[Fix | None, Else(None)] = field(default=None, kw_only=True, compare=False)
     targets: Texts = field(default=(), kw_only=True)
-    object: Annotated[ObjectRef | None, Else(None)] = field(default=None, kw_only=True, compare=False)
-    related: Annotated[tuple[ObjectRef, ...], Else(())] = field(default=(), kw_only=True, compare=False)
-    location: Annotated[Location, Else(Location())] = field(default=Location(), kw_only=True, compare=False)
+    object: Annotated[ObjectRef | None, Else(None)] = field(
+        default=None, kw_only=True, compare=False
+    )
+    related: Annotated[tuple[ObjectRef, ...], Else(())] = field(
+        default=(), kw_only=True, compare=False
+    )
+    location: Annotated[Location, Else(Location())] = field(
+        default=Location(), kw_only=True, compare=False
+    )
     symptom_of: Words = field(default="", kw_only=True, compare=False)
-    purpose: Annotated[Purpose | None, Else(None)] = field(default=None, kw_only=True, compare=False)
+    purpose: Annotated[Purpose | None, Else(None)] = field(
+        default=None, kw_only=True, compare=False
+    )
     since: Words = ""
     """When an earlier run first reported it. Empty if it is new, or if the run was not compared."""
 
@@ -86,7 +96,10 @@ class Measure:
 
 
 def _measures(items: dict[str, Any]) -> tuple[Measure, ...]:
-    values = {name: item if isinstance(item, dict) else {"value": item} for name, item in dict.items(items)}
+    values = {
+        name: item if isinstance(item, dict) else {"value": item}
+        for name, item in dict.items(items)
+    }
     return tuple(read(Measure, {**item, "name": name}) for name, item in values.items())
 
 
@@ -100,7 +113,11 @@ class RehearsedPatch:
     """The fix that was rehearsed in place of the problem's own."""
 
     def as_dict(self) -> dict[str, Any]:
-        return {"verdict": str(self.verdict), "text": self.text, "fix": self.fix and self.fix.as_dict()}
+        return {
+            "verdict": str(self.verdict),
+            "text": self.text,
+            "fix": self.fix and self.fix.as_dict(),
+        }
 
     def __str__(self) -> str:
         return ": ".join(filter(None, [_PATCH_LABELS[self.verdict], self.text]))
@@ -146,7 +163,9 @@ class Result:
     subjects: Counts = field(default_factory=dict)
     measures: Annotated[tuple[Measure, ...], _measures, Else(())] = ()
     diagnostics: Annotated[dict[str, Any], Else({})] = field(default_factory=dict)
-    tables: Annotated[dict[str, Annotated[list[_Mapping], Else()]], Else({})] = field(default_factory=dict)
+    tables: Annotated[dict[str, Annotated[list[_Mapping], Else()]], Else({})] = field(
+        default_factory=dict
+    )
     timelines: Annotated[tuple[_Mapping, ...], Else(())] = ()
     """The probe summaries from the record (see `pytest_k8sha.reports.timeline`)."""
     history: tuple[Earlier, ...] = ()
@@ -167,7 +186,9 @@ class Result:
     @property
     def selection(self) -> Selection:
         """The teams and namespaces that it is filtered by."""
-        return Selection() if self.left_out is None else Selection.of(self.teams, self.namespaces)
+        if self.left_out is None:
+            return Selection()
+        return Selection.of(self.teams, self.namespaces)
 
     @property
     def name(self) -> str:
@@ -188,21 +209,27 @@ class Result:
     @property
     def open_subjects(self) -> int:
         """How many subjects broke the rule and are not accepted."""
-        return self.failed_subjects - sum(1 for finding in self.with_verdict(Verdict.FAILED) if finding.accepted)
+        return self.failed_subjects - sum(
+            1 for finding in self.with_verdict(Verdict.FAILED) if finding.accepted
+        )
 
     @property
     def accepted(self) -> bool:
         """Every subject was checked, and exceptions accept each one that broke the rule."""
         if self.verdict is not Verdict.FAILED or self.open_subjects or self.unfinished != "":
             return False
-        has_inconclusive = self.subjects.get(Verdict.INCONCLUSIVE) or self.with_verdict(Verdict.INCONCLUSIVE)
+        has_inconclusive = self.subjects.get(Verdict.INCONCLUSIVE) or self.with_verdict(
+            Verdict.INCONCLUSIVE
+        )
         return not has_inconclusive or self.inconclusive_accepted
 
     @property
     def inconclusive_accepted(self) -> bool:
         """The check finished with inconclusive subjects, and exceptions accept each of them."""
         findings = self.with_verdict(Verdict.INCONCLUSIVE)
-        if self.unfinished != "" or len(findings) < max(1, self.subjects.get(Verdict.INCONCLUSIVE, 0)):
+        if self.unfinished != "" or len(findings) < max(
+            1, self.subjects.get(Verdict.INCONCLUSIVE, 0)
+        ):
             return False
         return all(finding.accepted for finding in findings)
 
@@ -265,7 +292,9 @@ class ClusterView:
 
     @property
     def label(self) -> str:
-        return f"{self.name} (on a copy)" if self.on_copy else self.name or "no specific cluster"
+        if self.on_copy:
+            return f"{self.name} (on a copy)"
+        return self.name or "no specific cluster"
 
     @cached_property
     def on_copy(self) -> bool:
@@ -301,7 +330,11 @@ class ClusterView:
     @cached_property
     def failed_by_severity(self) -> dict[str, int]:
         """The number of failed, unaccepted results for each severity, worst first."""
-        failed = [result for result in self.results if result.verdict is Verdict.FAILED and not result.accepted]
+        failed = [
+            result
+            for result in self.results
+            if result.verdict is Verdict.FAILED and not result.accepted
+        ]
         count = Counter(result.severity for result in failed)
         return {severity: count[severity] for severity in SEVERITIES if count[severity]}
 
@@ -339,6 +372,7 @@ class ReportModel:
         """Says how the report is filtered. Empty if it is not."""
         if not self.selection:
             return ""
+
         count = f"{self.left_out:,} {'finding' if self.left_out == 1 else 'findings'}"
         unread = any(run.namespaces for run in self.runs)
         rest = ", and the run did not check all workloads" if unread else ""
@@ -363,12 +397,18 @@ class ReportModel:
     def failures(self) -> list[Group]:
         """Checks with a failure, the worst first: by severity, then by the number of subjects."""
         failed = [group for group in self.groups if group.verdict is Verdict.FAILED]
-        return sorted(failed, key=lambda g: (-severity_rank(g.severity), -g.failed_subjects, g.name))
+        return sorted(
+            failed, key=lambda g: (-severity_rank(g.severity), -g.failed_subjects, g.name)
+        )
 
     @cached_property
     def open_failures(self) -> list[Group]:
         """The failures that no exception accepts."""
-        return [group for group in self.failures if not all(result.accepted for result in group.of(Verdict.FAILED))]
+        return [
+            group
+            for group in self.failures
+            if not all(result.accepted for result in group.of(Verdict.FAILED))
+        ]
 
     @cached_property
     def missing(self) -> list[ClusterView]:
@@ -378,7 +418,9 @@ class ReportModel:
     def with_verdict(self, verdict: Verdict) -> list[Result]:
         """Results with one verdict, the most severe first."""
         matching = [result for result in self.results if result.verdict is verdict]
-        return sorted(matching, key=lambda r: (-severity_rank(r.severity), r.name, r.cluster, r.nodeid))
+        return sorted(
+            matching, key=lambda r: (-severity_rank(r.severity), r.name, r.cluster, r.nodeid)
+        )
 
     @property
     def crashed(self) -> bool:

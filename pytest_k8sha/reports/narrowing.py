@@ -52,6 +52,7 @@ class _Permission(NamedTuple):
         if not (self.resource and other.resource):
             by_prefix = self.name.endswith("*") and other.name.startswith(self.name[:-1])
             return self.resource == other.resource and (by_prefix or self.name == other.name)
+
         resources = "*", other.resource, f"*/{other.resource.partition('/')[2]}"
         return self.resource in resources and self.name in {"*", other.name}
 
@@ -65,15 +66,21 @@ class _Access:
     permissions: frozenset[_Permission] = frozenset()
 
 
-def claims(name: str, code: str, cause: str, targets: Iterable[str] = (), binding_kind: str = "") -> list[Claim]:
+def claims(
+    name: str, code: str, cause: str, targets: Iterable[str] = (), binding_kind: str = ""
+) -> list[Claim]:
     """Returns the claim of a stored finding or exception. One without a code has one for each name it may have now."""
-    return [Claim(name, code, cause, tuple(targets), binding_kind)] if code else _claims_by_text(name, cause)
+    if code:
+        return [Claim(name, code, cause, tuple(targets), binding_kind)]
+    return _claims_by_text(name, cause)
 
 
 @lru_cache(maxsize=8192)  # each exception is compared with each finding that none accepts
 def _claims_by_text(name: str, cause: str) -> list[Claim]:
     code = legacy_findings.access_code(name, cause)
-    return [Claim(current, code, cause) for current in legacy_findings.names(name)] if code else []
+    if not code:
+        return []
+    return [Claim(current, code, cause) for current in legacy_findings.names(name)]
 
 
 def holder(claim: Claim) -> str:
@@ -94,11 +101,18 @@ def covering(claim: Claim, earlier: Sequence[Claim], current: Sequence[Claim]) -
     access = _access(claim.name, claim.code)
     if not access.scopes:
         codes = {other.code for other in current}
-        return [old for old in earlier if old.code not in codes and _has_values(old.code, claim.code)]
+        return [
+            old for old in earlier if old.code not in codes and _has_values(old.code, claim.code)
+        ]
+
     used: list[Claim] = []
     for scope in access.scopes:
         in_scope = [old for old in earlier if _applies_in(old, scope, current)]
-        covered = _by_permissions(claim, in_scope, current) if access.permissions else _by_connections(claim, in_scope)
+        covered = (
+            _by_permissions(claim, in_scope, current)
+            if access.permissions
+            else _by_connections(claim, in_scope)
+        )
         if not covered:
             return []
         used += covered
@@ -107,7 +121,8 @@ def covering(claim: Claim, earlier: Sequence[Claim], current: Sequence[Claim]) -
 
 def _has_values(earlier: str, code: str) -> bool:
     """Whether ``earlier`` lists each value of ``code``. A code is ``cause:a,b``, or several codes joined by commas."""
-    count_before, count_now = _COUNTED.fullmatch(earlier), _COUNTED.fullmatch(code)
+    count_before = _COUNTED.fullmatch(earlier)
+    count_now = _COUNTED.fullmatch(code)
     if count_before and count_now:  # more of what there was too little of is an improvement
         return count_before[1] == count_now[1] and int(count_before[2]) <= int(count_now[2])
 
@@ -130,12 +145,17 @@ def _access(name: str, code: str) -> _Access:
         public = _PUBLIC.fullmatch(code)
         subject, listed = public.groups() if public else _first_rule(code)
         return _Access(f"{name} {subject}", [name], _permissions(listed))
+
     if kind in {"list-allowed", "list-allowed-in-several-namespaces"}:
         resource, _, namespace = values.partition(":")
         return _Access(
-            f"{name} lists", [f"in {namespace}" if namespace else _SEVERAL], _permissions(f"list {resource}")
+            f"{name} lists",
+            [f"in {namespace}" if namespace else _SEVERAL],
+            _permissions(f"list {resource}"),
         )
-    if scoped := _SCOPED.fullmatch(name):
+
+    scoped = _SCOPED.fullmatch(name)
+    if scoped:
         user, _, resource = scoped[1].rpartition("): ")
         listings = {
             "access-allowed": legacy_findings.without_count(values)[0],
@@ -177,6 +197,7 @@ def _applies_in(old: Claim, scope: str, current: Sequence[Claim]) -> bool:
     is_one_of_several = scope.startswith("in ") and _SEVERAL in _access(old.name, old.code).scopes
     if not is_one_of_several:
         return False
+
     return all(_SEVERAL not in _access(other.name, other.code).scopes for other in current)
 
 
@@ -190,19 +211,28 @@ def _scopes(old: Claim, current: Sequence[Claim]) -> Collection[str]:
     return [*scopes, _SEVERAL] if has_joined else scopes
 
 
-def _by_permissions(claim: Claim, earlier: Sequence[Claim], current: Sequence[Claim]) -> list[Claim]:
+def _by_permissions(
+    claim: Claim, earlier: Sequence[Claim], current: Sequence[Claim]
+) -> list[Claim]:
     granted = _access(claim.name, claim.code).permissions
     by_claim = {
-        old: _access(old.name, old.code).permissions | _omitted(old, claim, earlier, current) for old in earlier
+        old: _access(old.name, old.code).permissions | _omitted(old, claim, earlier, current)
+        for old in earlier
     }
     if _beyond(granted, frozenset[_Permission]().union(*by_claim.values())):
         return []
-    return [old for old, permissions in by_claim.items() if _beyond(granted, permissions) != granted]
+    return [
+        old for old, permissions in by_claim.items() if _beyond(granted, permissions) != granted
+    ]
 
 
 def _beyond(granted: frozenset[_Permission], covered: frozenset[_Permission]) -> set[_Permission]:
     """Returns the permissions that none of the known ones includes."""
-    return {permission for permission in granted - covered if not any(other.includes(permission) for other in covered)}
+    return {
+        permission
+        for permission in granted - covered
+        if not any(other.includes(permission) for other in covered)
+    }
 
 
 def _by_connections(claim: Claim, earlier: Sequence[Claim]) -> list[Claim]:
@@ -216,16 +246,27 @@ def _by_connections(claim: Claim, earlier: Sequence[Claim]) -> list[Claim]:
                     yield target, protocol, int(start), int(end or start)
 
     kinds = _INGRESS[: _INGRESS.index(claim.code.partition(":")[0]) + 1]
-    if not any(old.code.startswith(kinds) or (kinds[1:] and ALL_NAMESPACES in old.targets) for old in earlier):
+    if not any(
+        old.code.startswith(kinds) or (kinds[1:] and ALL_NAMESPACES in old.targets)
+        for old in earlier
+    ):
         return []
+
     workloads = {"*", *(target for target, *_ in ranges(claim))}
     broader = [old for old in earlier if any(target in workloads for target, *_ in ranges(old))]
-    open_before = sorted((entry for old in broader for entry in ranges(old)), key=lambda entry: entry[2])
+    open_before = sorted(
+        (entry for old in broader for entry in ranges(old)), key=lambda entry: entry[2]
+    )
     for target, protocol, start, end in ranges(claim):
         first_unknown = start
         for old_target, old_protocol, low, high in open_before:
-            if old_target in {"*", target} and old_protocol == protocol and low <= first_unknown <= high:
+            if (
+                old_target in {"*", target}
+                and old_protocol == protocol
+                and low <= first_unknown <= high
+            ):
                 first_unknown = high + 1
+
         if first_unknown <= end:
             return []
     return broader
@@ -241,25 +282,41 @@ def _first_rule(code: str) -> tuple[str, str]:
     return subject, f"{verbs} {resources}"
 
 
-def _omitted(old: Claim, claim: Claim, earlier: Sequence[Claim], current: Sequence[Claim]) -> frozenset[_Permission]:
+def _omitted(
+    old: Claim, claim: Claim, earlier: Sequence[Claim], current: Sequence[Claim]
+) -> frozenset[_Permission]:
     """Returns the permissions that a shortened code stood for: those that the same role has now, provided that they
     agree with what the codes do list."""
     if old.code.startswith("public-binding:") and not _PUBLIC.fullmatch(old.code):
-        first = _permissions(public[2].partition(";")[0]) if (public := _PUBLIC.fullmatch(claim.code)) else frozenset()
+        first = (
+            _permissions(public[2].partition(";")[0])
+            if (public := _PUBLIC.fullmatch(claim.code))
+            else frozenset()
+        )
         without_groups = frozenset(permission._replace(group="") for permission in first)
         is_same = not _beyond(without_groups, _access(old.name, old.code).permissions)
-        return _access(claim.name, claim.code).permissions if is_same else frozenset()
+        if not is_same:
+            return frozenset()
+        return _access(claim.name, claim.code).permissions
     if not old.code.startswith("access-allowed:") or not legacy_findings.without_count(old.code)[1]:
         return frozenset()
+
     # Overlapping bindings shared the permissions at random, so only all codes of the user together have them all.
-    listed = frozenset[_Permission]().union(*(_access(other.name, other.code).permissions for other in earlier))
-    shortened = [parts for other in earlier if (parts := legacy_findings.without_count(other.code))[1]]
+    listed = frozenset[_Permission]().union(
+        *(_access(other.name, other.code).permissions for other in earlier)
+    )
+    shortened = [
+        parts for other in earlier if (parts := legacy_findings.without_count(other.code))[1]
+    ]
     last_listed = min(_position(code.rpartition(";")[2].partition(" ")[2]) for code, _ in shortened)
-    role, permissions = legacy_findings.granted_by(old.cause)[1], frozenset[_Permission]()
+    role = legacy_findings.granted_by(old.cause)[1]
+    permissions = frozenset[_Permission]()
     for other in current:
         if other.name == claim.name and role in {"", legacy_findings.granted_by(other.cause)[1]}:
             rules = other.code.partition(":")[2].split(";")
-            unlisted = [rule.partition(" ")[2] for rule in rules if _beyond(_permissions(rule), listed)]
+            unlisted = [
+                rule.partition(" ")[2] for rule in rules if _beyond(_permissions(rule), listed)
+            ]
             fits = len(unlisted) <= sum(count for _, count in shortened)
             if fits and all(_position(resource) > last_listed for resource in unlisted):
                 permissions |= _access(other.name, other.code).permissions

@@ -56,7 +56,10 @@ class Owners:
         teams = facts.get(TEAMS_FACT)
         if not isinstance(teams, dict):
             return cls()
-        return cls({name: team for name, team in teams.items() if isinstance(team, str)}, not facts.get(PROBLEM_FACT))
+        return cls(
+            {name: team for name, team in teams.items() if isinstance(team, str)},
+            not facts.get(PROBLEM_FACT),
+        )
 
     @classmethod
     def merged(cls, clusters: Iterable[Owners]) -> Owners:
@@ -64,7 +67,11 @@ class Owners:
         clusters = list(clusters)
         teams: dict[str, str] = {}
         for owners in clusters:
-            teams |= {name: team for name, team in owners.teams.items() if teams.get(name, UNASSIGNED) == UNASSIGNED}
+            teams |= {
+                name: team
+                for name, team in owners.teams.items()
+                if teams.get(name, UNASSIGNED) == UNASSIGNED
+            }
         return cls(teams, any(owners.complete for owners in clusters))
 
     @cached_property
@@ -86,16 +93,21 @@ class Owners:
 
     def locate(self, finding: Finding, suite: str) -> tuple[str, str]:
         """Returns the namespace and the team of a finding. A finding about a whole tenant has only a team."""
-        if namespace := namespace_of(finding):
+        namespace = namespace_of(finding)
+        if namespace:
             return namespace, finding.team or self.team_of(namespace)
         if finding.object and finding.object.kind == "Tenant":
             tenant = finding.object.name
-        elif (namespace := legacy_findings.possible_namespace(finding.subject, suite)) in self.teams:
+        elif (
+            namespace := legacy_findings.possible_namespace(finding.subject, suite)
+        ) in self.teams:
             return namespace, finding.team or self.team_of(namespace)
         else:
             tenant = legacy_findings.tenant_in(finding.name or finding.subject)
+
         if tenant and tenant in self.names:
             return "", finding.team or tenant
+
         namespace = tenant if tenant in self.teams else ""
         return namespace, finding.team or self.team_of(namespace)
 
@@ -103,6 +115,7 @@ class Owners:
         """Returns the findings, with the namespace and the team set on the failed ones."""
         if not (self.teams or self.complete):
             return findings
+
         assigned = list(findings)
         for index, finding in enumerate(findings):
             if finding.verdict is Verdict.FAILED:

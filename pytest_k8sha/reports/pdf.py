@@ -43,8 +43,10 @@ def browser() -> str:
     """Returns the path of the browser to use. Raises `ProgramUnavailable`."""
     configured = os.environ.get("K8SHA_CHROMIUM")
     for name in [configured] if configured else BROWSERS:
-        if path := shutil.which(name):
+        path = shutil.which(name)
+        if path:
             return path
+
     raise ProgramUnavailable(
         "K8SHA_CHROMIUM is not an executable"
         if configured
@@ -57,15 +59,21 @@ def browser() -> str:
 def render(page: str, *, timeout: float = 180) -> bytes:
     """Converts HTML to PDF. Its ``@page`` rule sets the paper size. Raises `ProgramUnavailable` or `ProgramFailed`."""
     program = browser()
-    sandbox = ["--no-sandbox"] if os.geteuid() == 0 else []  # Chromium refuses to start its sandbox as root
+    # Chromium refuses to start its sandbox as root.
+    sandbox = ["--no-sandbox"] if os.geteuid() == 0 else []
     with temporary.folder() as folder:
-        source, target = Path(folder, "page.html"), Path(folder, "page.pdf")
+        source = Path(folder, "page.html")
+        target = Path(folder, "page.pdf")
         source.write_text(_PREAMBLE + page, "utf-8")
         files = [f"--user-data-dir={folder}/profile", f"--print-to-pdf={target}", source.as_uri()]
         # Chromium creates a socket below TMPDIR, for which an absolute path may be too long.
-        argv, env = [str(Path(program).absolute()), *_FLAGS, *sandbox, *files], os.environ | {"TMPDIR": "."}
-        completed = processes.run(argv, timeout=timeout, env=env, cwd=folder, whole=True, die_with_parent=True)
+        argv = [str(Path(program).absolute()), *_FLAGS, *sandbox, *files]
+        env = os.environ | {"TMPDIR": "."}
+        completed = processes.run(
+            argv, timeout=timeout, env=env, cwd=folder, whole=True, die_with_parent=True
+        )
         document = target.read_bytes() if target.exists() else b""
+
     if not document.rstrip().endswith(b"%%EOF"):
         raise ProgramFailed(
             f"{program} wrote no PDF: {completed.stderr.strip()[-500:] or 'it gave no reason'}",
@@ -80,7 +88,9 @@ def write(page: str, path: Path) -> Path:
         path.parent.mkdir(parents=True, exist_ok=True)
         files.write(path, render(page), mode=0o644)
     except OSError as error:
-        raise EnvironmentFailure(f"the PDF cannot be written: {error.strerror}", value=str(path)) from error
+        raise EnvironmentFailure(
+            f"the PDF cannot be written: {error.strerror}", value=str(path)
+        ) from error
     return path
 
 

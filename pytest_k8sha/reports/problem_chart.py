@@ -42,7 +42,8 @@ class Chart:
     def description(self) -> str:
         """All figures, for a screen reader."""
         return "; ".join(
-            f"{row.label[:80]}: " + ", ".join(f"{count} {kind.label}" for kind, count in sorted(row.counts.items()))
+            f"{row.label[:80]}: "
+            + ", ".join(f"{count} {kind.label}" for kind, count in sorted(row.counts.items()))
             for row in self.rows
         )
 
@@ -55,14 +56,26 @@ def chart(problems: Sequence[Problem]) -> Chart | None:
     """Counts by team. If all have the same team, counts by namespace or cluster. The most urgent row comes first."""
     if not problems:
         return None
-    varied = (name for name in ("team", "namespace", "cluster") if len({getattr(p, name) for p in problems}) > 1)
+
+    varied = (
+        name
+        for name in ("team", "namespace", "cluster")
+        if len({getattr(p, name) for p in problems}) > 1
+    )
     dimension = next(varied, "team" if problems[0].team else "namespace")
     counts: dict[str, Counter[Consequence]] = {}
     for problem in problems:
         counts.setdefault(getattr(problem, dimension), Counter())[problem.consequence] += 1
-    rows = [ChartRow(value or f"no {dimension}", value, by_kind) for value, by_kind in counts.items()]
-    rows.sort(key=lambda row: ([-row.counts[consequence] for consequence in Consequence], row.label))
+
+    rows = [
+        ChartRow(value or f"no {dimension}", value, by_kind) for value, by_kind in counts.items()
+    ]
+    rows.sort(
+        key=lambda row: ([-row.counts[consequence] for consequence in Consequence], row.label)
+    )
     if len(rows) > ROWS:
         rest = rows[ROWS - 1 :]
-        rows[ROWS - 1 :] = [ChartRow(f"{len(rest):,} others", None, sum((row.counts for row in rest), Counter()))]
+        rows[ROWS - 1 :] = [
+            ChartRow(f"{len(rest):,} others", None, sum((row.counts for row in rest), Counter()))
+        ]
     return Chart(dimension, rows)

@@ -36,6 +36,7 @@ def fit(parts: Sequence[Part], limit: int) -> list[str]:
         if extra <= limit and (part.after is None or id(part.after) in chosen):
             chosen[id(part)] = lines
             limit -= extra
+
     return [line for part in parts for line in chosen.get(id(part), ())]
 
 
@@ -47,7 +48,8 @@ def rows(lines: Iterable[str]) -> int:
 def cut(text: str, limit: int, suffix: str = "") -> str:
     """Returns one line of at most ``limit`` rows. Only ``text`` is shortened, so ``suffix`` can be a command. If the
     suffix is too long for that, the line is longer."""
-    text, suffix = one_line(text), printable(suffix)
+    text = one_line(text)
+    suffix = printable(suffix)
     room = max(limit * _usable(text + suffix) - _width(suffix), 40)
     if _width(text) > room:
         length = room - 1
@@ -57,12 +59,15 @@ def cut(text: str, limit: int, suffix: str = "") -> str:
     return text + suffix
 
 
-def wrap(text: str, first: str = "", *, limit: int | None = None, suffix: str = "", if_cut: str = "") -> list[str]:
+def wrap(
+    text: str, first: str = "", *, limit: int | None = None, suffix: str = "", if_cut: str = ""
+) -> list[str]:
     """Wraps text into at most ``limit`` lines, with a hanging indent after the prefix ``first``.
 
     ``suffix`` is appended without a line break in it. ``if_cut`` replaces it if the text had to be shortened.
     """
-    text, indent = one_line(text), " " * len(first)
+    text = one_line(text)
+    indent = " " * len(first)
     scale = 1 if _width(text) == len(text) else 2
     room = COLUMNS - len(first)
     lines = _lines(text, room // scale) or [""]
@@ -72,9 +77,14 @@ def wrap(text: str, first: str = "", *, limit: int | None = None, suffix: str = 
         suffix = if_cut or suffix
         kept = (room - _width(suffix)) // scale - 1
         if kept < 20:  # the suffix gets a line of its own
-            lines = [*lines[: limit - 1], f"{commands.truncate(lines[limit - 1], room // scale - 1)}…", ""]
+            lines = [
+                *lines[: limit - 1],
+                f"{commands.truncate(lines[limit - 1], room // scale - 1)}…",
+                "",
+            ]
         else:
             lines = [*lines[: limit - 1], f"{commands.truncate(lines[limit - 1], kept).rstrip()}…"]
+
     lines[-1] = (lines[-1] + suffix).strip()
     return [printable((indent if number else first) + line) for number, line in enumerate(lines)]
 
@@ -89,12 +99,19 @@ def listing(entries: Sequence[str], command: str) -> Part:
     return Part([(priority, first(*length)) for priority, length in enumerate(_LENGTHS)])
 
 
-def table(columns: Sequence[str], body: Iterable[Sequence[object]], limit: int) -> tuple[list[str], list[str]]:
+def table(
+    columns: Sequence[str], body: Iterable[Sequence[object]], limit: int
+) -> tuple[list[str], list[str]]:
     """Returns the lines of the heading and of the body of a table. The widest columns wrap until it fits ``limit``."""
-    texts = [map(one_line, columns), *([printable(str(cell)).expandtabs() for cell in row] for row in body)]
+    texts = [
+        map(one_line, columns),
+        *([printable(str(cell)).expandtabs() for cell in row] for row in body),
+    ]
     cells = [[text.split("\n") for text in row] for row in texts]
     padding = [(n > 0) + (n < len(columns) - 1) for n in range(len(columns))]
-    widths = [max(_width(line) for row in cells for line in row[n]) + pad for n, pad in enumerate(padding)]
+    widths = [
+        max(_width(line) for row in cells for line in row[n]) + pad for n, pad in enumerate(padding)
+    ]
     limit = max(0, limit - len(columns) - 1)  # a space before, between and after the columns
     widths = [min(width, limit) for width in widths]
     while (excess := sum(widths) - limit) > 0:
@@ -103,12 +120,18 @@ def table(columns: Sequence[str], body: Iterable[Sequence[object]], limit: int) 
         for done, n in enumerate(widest):
             share = min(step, round(excess / (len(widest) - done)))
             widths[n], excess = widths[n] - share, excess - share
+
     room = [max(1, width - pad) for width, pad in zip(widths, padding, strict=True)]
 
     def lines(row: list[list[str]]) -> list[str]:
-        wrapped = [[part for line in cell for part in _fold(line, n)] for cell, n in zip(row, room, strict=True)]
+        wrapped = [
+            [part for line in cell for part in _fold(line, n)]
+            for cell, n in zip(row, room, strict=True)
+        ]
         grid = (zip(parts, room, strict=True) for parts in zip_longest(*wrapped, fillvalue=""))
-        return [f" {'   '.join(text + ' ' * (n - _width(text)) for text, n in line)} " for line in grid]
+        return [
+            f" {'   '.join(text + ' ' * (n - _width(text)) for text, n in line)} " for line in grid
+        ]
 
     rule = f" {'───'.join('─' * n for n in room)} "
     heading, *rest = map(lines, cells)
@@ -118,20 +141,30 @@ def table(columns: Sequence[str], body: Iterable[Sequence[object]], limit: int) 
 def _fold(text: str, width: int) -> list[str]:
     """Wraps a line between words. A longer word starts on its own line, and is split."""
     count = max(1, width if _width(text) == len(text) else width // 2)
-    return [text] if _width(text) <= width else re.findall(rf"(.{{0,{count - 1}}}\S(?!\S)|.{{{count}}})\s*", text)
+    if _width(text) <= width:
+        return [text]
+    return re.findall(rf"(.{{0,{count - 1}}}\S(?!\S)|.{{{count}}})\s*", text)
 
 
 def _lines(text: str, width: int) -> list[str]:
     """Wraps text. A command in backticks stays on one line, even if it is wider, so that it can be copied."""
     joined = commands.replace_spaces(text, "\0")
     lines = []
-    for line in textwrap.wrap(joined, width, break_on_hyphens=False, break_long_words=joined == text):
-        lines += [line.replace("\0", " ")] if "\0" in line else textwrap.wrap(line, width, break_on_hyphens=False)
+    for line in textwrap.wrap(
+        joined, width, break_on_hyphens=False, break_long_words=joined == text
+    ):
+        lines += (
+            [line.replace("\0", " ")]
+            if "\0" in line
+            else textwrap.wrap(line, width, break_on_hyphens=False)
+        )
     return lines
 
 
 def _width(text: str) -> int:
-    return len(text) if text.isascii() else sum(1 + (east_asian_width(char) in "WF") for char in text)
+    if text.isascii():
+        return len(text)
+    return sum(1 + (east_asian_width(char) in "WF") for char in text)
 
 
 def _usable(line: str) -> int:

@@ -18,11 +18,15 @@ class Selection:
         return cls(tuple(sorted(set(teams))), tuple(sorted(set(namespaces))))
 
     def includes(self, namespace: str, team: str) -> bool:
-        return (not self.teams or team in self.teams) and (not self.namespaces or namespace in self.namespaces)
+        return (not self.teams or team in self.teams) and (
+            not self.namespaces or namespace in self.namespaces
+        )
 
     def __bool__(self) -> bool:
         return bool(self.teams or self.namespaces)
 
     def __str__(self) -> str:
         parts = (("namespace", self.namespaces), ("team", self.teams))
-        return " of ".join(f"{kind}{'s' if names[1:] else ''} {', '.join(names)}" for kind, names in parts if names)
+        return " of ".join(
+            f"{kind}{'s' if names[1:] else ''} {', '.join(names)}" for kind, names in parts if names
+        )

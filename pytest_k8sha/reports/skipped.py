@@ -15,16 +15,23 @@ WIDTH = 240
 def results(model: ReportModel) -> list[Result]:
     """Returns the results with skipped subjects by severity. Passed ones come first, since a pass looks complete."""
     partial = [result for result in model.results if result.subjects.get(Verdict.NOT_EVALUATED)]
-    return sorted(partial, key=lambda result: (result.verdict is not Verdict.PASSED, -severity_rank(result.severity)))
+    return sorted(
+        partial,
+        key=lambda result: (result.verdict is not Verdict.PASSED, -severity_rank(result.severity)),
+    )
 
 
 def lines(model: ReportModel, limit: int = 5) -> list[str]:
     """Returns the lines for the terminal. A check that skipped every subject is listed as not evaluated instead."""
     partial = [result for result in results(model) if result.verdict is not Verdict.NOT_EVALUATED]
     text = [f"  {_line(result)}" for result in partial[:limit]]
-    if rest := partial[limit:]:
+    rest = partial[limit:]
+    if rest:
         names = ", ".join(dict.fromkeys(result.name for result in rest))
-        text.append("  " + _cut(f"and {plural(len(rest), 'more result')}, which the report lists: {names}"))
+        text.append(
+            "  " + _cut(f"and {plural(len(rest), 'more result')}, which the report lists: {names}")
+        )
+
     return ["skipped subjects:", *text] if text else []
 
 
@@ -39,4 +46,6 @@ def _line(result: Result) -> str:
 
 def _cut(text: str) -> str:
     line = one_line(text)
-    return line if len(line) <= WIDTH else f"{commands.truncate(line, WIDTH)}…"
+    if len(line) <= WIDTH:
+        return line
+    return f"{commands.truncate(line, WIDTH)}…"

@@ -10,7 +10,14 @@ from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.core.safety.hash_chain import damage_warning
 from pytest_k8sha.reports import copies, missing_rights, skipped
-from pytest_k8sha.reports.labels import first_seen, headline, judged, listed, plural, unjudged_critical
+from pytest_k8sha.reports.labels import (
+    first_seen,
+    headline,
+    judged,
+    listed,
+    plural,
+    unjudged_critical,
+)
 from pytest_k8sha.reports.model import ClusterView, ReportModel, Result, severity_rank
 
 if TYPE_CHECKING:
@@ -36,30 +43,45 @@ class Worst:
     def __str__(self) -> str:
         finding = f"{self.subject}: {self.seen}" if self.subject else self.seen
         rest = f" (and {self.more} more)" if self.more else ""
-        parts = [self.severity or "unrated", self.check, self.cluster, " ".join(finding.split()) + rest]
+        parts = [
+            self.severity or "unrated",
+            self.check,
+            self.cluster,
+            " ".join(finding.split()) + rest,
+        ]
         return "  ".join(part for part in parts if part)
 
 
 def worst(model: ReportModel, n: int = 10) -> list[Worst]:
     """Returns the ``n`` worst failures, one per check and cluster: by severity, then by the number of subjects."""
     failed = (result for group in model.open_failures for result in group.of(Verdict.FAILED))
-    by_check = grouped(((result.name, result.cluster), result) for result in failed if not result.accepted)
+    by_check = grouped(
+        ((result.name, result.cluster), result) for result in failed if not result.accepted
+    )
     rows = []
     for (name, cluster), results in by_check.items():
         count = max(1, sum(result.open_subjects for result in results))
         severity = max((result.severity for result in results), key=severity_rank)
-        rows.append(Worst(severity, name, results[0].title, cluster, *first_seen(results[0]), count - 1))
-    return sorted(rows, key=lambda row: (-severity_rank(row.severity), -row.more, row.check, row.cluster))[:n]
+        rows.append(
+            Worst(severity, name, results[0].title, cluster, *first_seen(results[0]), count - 1)
+        )
+
+    return sorted(
+        rows, key=lambda row: (-severity_rank(row.severity), -row.more, row.check, row.cluster)
+    )[:n]
 
 
 def lines(model: ReportModel, n: int = 5, *, earlier: ReportModel | None = None) -> list[str]:
     """Returns the terminal summary: the headline, the totals of each cluster, the ``n`` worst failures, and the changes
     since an ``earlier`` report."""
     text = [headline(model).text + "."]
-    for cluster in (c for c in model.clusters if c.name or c.totals.judged or c.totals.inconclusive):
+    for cluster in (
+        c for c in model.clusters if c.name or c.totals.judged or c.totals.inconclusive
+    ):
         text.append(f"{cluster.label}: {verdicts(cluster)}")
         if cluster.unjudged:
             text.append(f"  {cluster.problem}")
+
     text += filter(None, [copies.notice(model)])
     text += left_out(model) + skipped.lines(model) + missing_rights.lines(model)
     shown = worst(model, n)
@@ -70,7 +92,9 @@ def lines(model: ReportModel, n: int = 5, *, earlier: ReportModel | None = None)
     if earlier:
         text += changes(model, earlier, n)
     if model.teardowns:
-        text.append(f"{plural(len(model.teardowns), 'item')} could not be removed: see the report, or k8sha recover")
+        text.append(
+            f"{plural(len(model.teardowns), 'item')} could not be removed: see the report, or k8sha recover"
+        )
     return text
 
 
@@ -93,7 +117,10 @@ def left_out(model: ReportModel, n: int = REASONS) -> list[str]:
     text += [f"{len(results):>5}  {' '.join(reason.split())}" for reason, results in groups[:n]]
     if groups[n:]:
         rest = sum(len(results) for _, results in groups[n:])
-        text.append(f"{rest:>5}  for {plural(len(groups) - n, 'further reason')}, which the report lists")
+        text.append(
+            f"{rest:>5}  for {plural(len(groups) - n, 'further reason')}, which the report lists"
+        )
+
     return [*text, *filter(None, [unjudged_critical(model)])]
 
 
@@ -102,12 +129,18 @@ def by_reason(results: Iterable[Result]) -> list[tuple[str, list[Result]]]:
     groups: dict[tuple[bool, str], list[Result]] = {}
     for result in results:
         reason = result.reason.removeprefix(f"cluster {result.cluster}: ")
-        groups.setdefault((reason != result.reason, reason or "no reason was recorded"), []).append(result)
+        groups.setdefault((reason != result.reason, reason or "no reason was recorded"), []).append(
+            result
+        )
+
     labelled = []
     for (names_cluster, reason), members in groups.items():
         names = sorted({result.cluster for result in members})
-        clusters = f"cluster{'s' if len(names) > 1 else ''} {listed(names)}: " if names_cluster else ""
+        clusters = (
+            f"cluster{'s' if len(names) > 1 else ''} {listed(names)}: " if names_cluster else ""
+        )
         labelled.append((clusters + reason, members))
+
     return sorted(labelled, key=lambda item: (-len(item[1]), item[0]))
 
 
@@ -120,28 +153,45 @@ def changes(model: ReportModel, earlier: ReportModel, n: int = 5) -> list[str]:
     figures = f"{plural(len(comparison.figures_worse), 'measurement')} worse beyond the error bars"
     text = [f"since the earlier run: {verdicts}, {len(comparison.gone)} gone; {figures}"]
     if not comparison.trusted:
-        text.append("the earlier record was changed or is incomplete, so the comparison is unreliable")
-        text += [damage_warning(digest.path, digest.problems) for digest in earlier.digests if digest.problems]
-    text += [f"worse: {c.check} on {c.cluster or 'no cluster'}: {c.before}, now {c.now}" for c in comparison.worse[:n]]
+        text.append(
+            "the earlier record was changed or is incomplete, so the comparison is unreliable"
+        )
+        text += [
+            damage_warning(digest.path, digest.problems)
+            for digest in earlier.digests
+            if digest.problems
+        ]
+
+    text += [
+        f"worse: {c.check} on {c.cluster or 'no cluster'}: {c.before}, now {c.now}"
+        for c in comparison.worse[:n]
+    ]
     dates = [offender.since[:10] for offender in comparison.findings_known]
     text.append(
         f"findings: {len(comparison.findings_new)} new, {len(comparison.findings_gone)} resolved, {len(dates)} open"
         + (f", the oldest since {min(dates)}" if dates else "")
     )
-    text += [f"{name} is not the same cluster as in the earlier run" for name in comparison.replaced]
+    text += [
+        f"{name} is not the same cluster as in the earlier run" for name in comparison.replaced
+    ]
     text += [f"new: {_finding(offender)}" for offender in comparison.findings_new[:n]]
-    text += [f"worse: {m.name} of {m.subject}: {m.was}, now {m.is_now}" for m in comparison.figures_worse[:n]]
+    text += [
+        f"worse: {m.name} of {m.subject}: {m.was}, now {m.is_now}"
+        for m in comparison.figures_worse[:n]
+    ]
     return text
 
 
 def accepted(exceptions: Exceptions, n: int = 5) -> list[str]:
     """Counts the accepted problems, and lists the expired and unused exceptions."""
     expired = dict.fromkeys(
-        f"expired on {rule.until}{rule.owner and f' ({rule.owner})'}: {rule.label}" for _, rule in exceptions.expired
+        f"expired on {rule.until}{rule.owner and f' ({rule.owner})'}: {rule.label}"
+        for _, rule in exceptions.expired
     )
     counts = [f"{plural(exceptions.problems, 'problem')} accepted"]
     for count, state in ((len(expired), "expired"), (len(exceptions.unused), "unused")):
         counts += [f"{plural(count, 'exception')} {state}"] if count else []
+
     unused = [f"unused: {rule.label}: {why}" for rule, why in exceptions.unused[:n]]
     return [f"{exceptions.path}: {', '.join(counts)}", *list(expired)[:n], *unused]
 

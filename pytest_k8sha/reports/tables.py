@@ -110,9 +110,14 @@ class Shown:
 def drawn(results: Iterable[Result]) -> list[Shown]:
     """The tables of all results, those of failed results first, within the budget of a report."""
     with_tables = [result for result in results if result.tables]
-    with_tables.sort(key=lambda result: (WORST_FIRST.index(result.verdict), result.name, result.cluster))
+    with_tables.sort(
+        key=lambda result: (WORST_FIRST.index(result.verdict), result.name, result.cluster)
+    )
     budget = _Budget(BUDGET, GRID_CELLS)
-    return [Shown(r, [_draw(name, rows, budget) for name, rows in r.tables.items()]) for r in with_tables]
+    return [
+        Shown(r, [_draw(name, rows, budget) for name, rows in r.tables.items()])
+        for r in with_tables
+    ]
 
 
 @dataclass
@@ -123,14 +128,25 @@ class _Budget:
 
 def _draw(name: str, rows: Rows, budget: _Budget) -> Drawn:
     keys = list(dict.fromkeys(key for row in rows[:ROWS_SHOWN] for key in row))
-    columns = [*filter(keys.__contains__, FIRST), *(key for key in keys if key not in FIRST)][:COLUMNS_SHOWN]
+    columns = [*filter(keys.__contains__, FIRST), *(key for key in keys if key not in FIRST)][
+        :COLUMNS_SHOWN
+    ]
     if not set(columns) >= TRUTH:
         columns = keys[:COLUMNS_SHOWN]
         cells = _take(rows, columns, budget)
-        return Drawn(name, len(rows), columns, cells, len(rows) - len(cells), narrowed=len(keys) - len(columns))
+        return Drawn(
+            name,
+            len(rows),
+            columns,
+            cells,
+            len(rows) - len(cells),
+            narrowed=len(keys) - len(columns),
+        )
+
     different = [row for row in rows if _differs(row)]
     matching = [row for row in rows if not _differs(row)]
-    differing, rest = _take(different, columns, budget), _take(matching, columns, budget)
+    differing = _take(different, columns, budget)
+    rest = _take(matching, columns, budget)
     return Drawn(
         name,
         len(rows),
@@ -161,8 +177,11 @@ def _text(value: object) -> str:
         return "yes" if value else "no"
     if value is None:
         return ""
+
     text = f"{value:,.4g}" if isinstance(value, float) else str(value)
-    return text if len(text) <= TEXT_SHOWN else f"{text[:TEXT_SHOWN]}…"
+    if len(text) <= TEXT_SHOWN:
+        return text
+    return f"{text[:TEXT_SHOWN]}…"
 
 
 def _differs(row: Mapping[str, Any]) -> bool:
@@ -173,7 +192,9 @@ def _verdict(row: Mapping[str, Any]) -> Verdict | None:
     """Returns the verdict of a row, or None if it has no expected value."""
     if str(row.get("agrees")) in {"yes", "no"}:
         return Verdict.FAILED if _differs(row) else Verdict.PASSED
-    return None if row.get("expected") == UNDEFINED else Verdict.INCONCLUSIVE
+    if row.get("expected") == UNDEFINED:
+        return None
+    return Verdict.INCONCLUSIVE
 
 
 def _count(rows: Rows) -> list[tuple[str, Verdict | None, int]]:
@@ -198,8 +219,15 @@ def _grid(rows: Rows, budget: _Budget) -> Grid | None:
     budget.cells -= len(sources) * len(targets)
     if budget.cells < 0:
         return None
-    groups = [(group, len(list(members))) for group, members in groupby(target.group for target in targets)]
-    drawn_rows = [(source, [_square(paths.get((source, target), [])) for target in targets]) for source in sources]
+
+    groups = [
+        (group, len(list(members)))
+        for group, members in groupby(target.group for target in targets)
+    ]
+    drawn_rows = [
+        (source, [_square(paths.get((source, target), [])) for target in targets])
+        for source in sources
+    ]
     sides = {"sources": hidden_sources, "targets": hidden_targets}
     hidden = [f"{count:,} further {side}" for side, count in sides.items() if count]
     return Grid(targets, groups, drawn_rows, " and ".join(hidden))
@@ -211,33 +239,44 @@ def _chosen(paths: Mapping[tuple[Place, Place], Rows], side: int) -> tuple[list[
     broken: Counter[Place] = Counter()
     for pair, rows in paths.items():
         broken[pair[side]] += sum(map(_differs, rows))
+
     kept = sorted(broken, key=lambda endpoint: -broken[endpoint])[:GRID_SIDE]
     groups = list(dict.fromkeys(endpoint.group for endpoint in broken))
     groups.sort(key=lambda group: not group)  # the unnamed group comes last
-    return sorted(kept, key=lambda endpoint: (groups.index(endpoint.group), endpoint.name)), len(broken) - len(kept)
+    return sorted(kept, key=lambda endpoint: (groups.index(endpoint.group), endpoint.name)), len(
+        broken
+    ) - len(kept)
 
 
 def _place(row: Mapping[str, Any], side: str) -> Place:
     """Parses a source or target. A pod is NAMESPACE/NAME. All other names share one unnamed group."""
-    name, node = str(row.get(side, "")), str(row.get(f"{side}_node", "") or "")
+    name = str(row.get(side, ""))
+    node = str(row.get(f"{side}_node", "") or "")
     group, slash, inner = name.partition("/")
-    return Place(group, inner, node) if slash and " " not in name else Place("", name, "" if node in name else node)
+    if slash and " " not in name:
+        return Place(group, inner, node)
+
+    return Place("", name, "" if node in name else node)
 
 
 def _square(rows: Rows) -> Square:
     if not rows:
         return Square(None)
+
     different = [row for row in rows if _differs(row)]
     if different:
         note = f"not {_common_value(different, 'expected')}, {len(different)}/{len(rows)}"
         return Square(Verdict.FAILED, _common_value(different, "observed"), note)
+
     unproved = [row for row in rows if _verdict(row) is Verdict.INCONCLUSIVE]
     if unproved:
         note = f"{len(unproved)}/{len(rows)} not proved"
         return Square(Verdict.INCONCLUSIVE, _common_value(unproved, "observed"), note)
+
     kept = [row for row in rows if _verdict(row) is Verdict.PASSED]
     if not kept:
         return Square(None, UNDEFINED)
+
     return Square(Verdict.PASSED, _common_value(kept, "expected"), f"{len(kept)}")
 
 

@@ -59,6 +59,7 @@ def arguments_for(records: Iterable[Path], options: Iterable[str] = ()) -> str:
     for record in records:
         is_only_record = record.is_file() and list(record.parent.glob("record*.jsonl")) == [record]
         paths.append(_short(record.parent if is_only_record else record))
+
     arguments = [] if paths == [str(DEFAULT_RUN)] else [f"--record={path}" for path in paths]
     text = commands.join([*arguments, *options])
     return f" {text if len(text) <= 100 and can_be_printed(text) else '--record=RUN'}".rstrip()
@@ -66,13 +67,17 @@ def arguments_for(records: Iterable[Path], options: Iterable[str] = ()) -> str:
 
 def _short(path: Path) -> str:
     absolute = Path(os.path.abspath(path))  # noqa: PTH100 - symbolic links are not resolved
-    return str(absolute.relative_to(Path.cwd()) if absolute.is_relative_to(Path.cwd()) else absolute)
+    return str(
+        absolute.relative_to(Path.cwd()) if absolute.is_relative_to(Path.cwd()) else absolute
+    )
 
 
 def reference(item: TodoItem) -> str:
     """Returns the id of an entry for a command line. A cause that is not a plain name is replaced by a problem id."""
     name = item.id or item.cause
-    return name if re.fullmatch(r"\w[\w.-]{0,69}", name, re.ASCII) else item.problems[0].id
+    if re.fullmatch(r"\w[\w.-]{0,69}", name, re.ASCII):
+        return name
+    return item.problems[0].id
 
 
 @dataclass(frozen=True)
@@ -88,18 +93,31 @@ class Overview:
 
     def lines(self, limit: int = ROWS) -> list[str]:
         """Returns lines that take at most ``limit`` rows of 100 columns. A command is never shortened or split."""
-        closing = [Part([(_ESSENTIAL - 1, [cut(line, 2)]), (_EXPLANATIONS, [cut(line, 4)])]) for line in self.closing]
+        closing = [
+            Part([(_ESSENTIAL - 1, [cut(line, 2)]), (_EXPLANATIONS, [cut(line, 4)])])
+            for line in self.closing
+        ]
         is_whatif = answer.is_whole_run(self.model)  # its list has the inconclusive findings
         caveats = self.caveats(inconclusive_rows=1 if is_whatif else 3)
-        rest = [*self._outages(), *caveats, *self._changes(), *self._exceptions(), *self._notes(), *closing]
+        rest = [
+            *self._outages(),
+            *caveats,
+            *self._changes(),
+            *self._exceptions(),
+            *self._notes(),
+            *closing,
+        ]
         gap = [Part([(_EXPLANATIONS, [""])])] if rest else []
         if is_whatif:
             return fit([_status(f"{headline(self.model).text}."), *self._answers(), *rest], limit)
+
         items = todo_list(problems(self.model))
         shown = [item for item in items if not item.add_on][:ENTRIES]
         while True:  # the footer counts the entries that do not fit
             entries = self._entries(shown)
-            lines = fit([*self._outcome(items), *entries, *self._footer(items, shown), *gap, *rest], limit)
+            lines = fit(
+                [*self._outcome(items), *entries, *self._footer(items, shown), *gap, *rest], limit
+            )
             if len(shown) <= 1 or any(line.startswith(f"{len(shown):>2}. ") for line in lines):
                 return lines
             shown.pop()
@@ -110,24 +128,40 @@ class Overview:
         text = [*summary.changes(self.model, self.earlier, everything)] if self.earlier else []
         text += summary.accepted(self.exceptions, everything) if self.exceptions else []
         outcome = [f"{headline(self.model).text}."]
-        outcome += [f"{cluster.label}: {summary.verdicts(cluster)}" for cluster in self.model.clusters]
+        outcome += [
+            f"{cluster.label}: {summary.verdicts(cluster)}" for cluster in self.model.clusters
+        ]
         items = todo_list(problems(self.model))
         parts = [*self._entries(items), *self._footer(items, items)]
         entries = [line for part in parts for line in part.versions[-1][1]]
         rest = map(one_line, [*text, *self._leftovers(), *self.closing])
         outcome += filter(None, [copies.notice(self.model)])
         answers = [
-            line for part in answer_text.parts(self.model, _ESSENTIAL, self.arguments) for line in part.versions[-1][1]
+            line
+            for part in answer_text.parts(self.model, _ESSENTIAL, self.arguments)
+            for line in part.versions[-1][1]
         ]
-        return [*map(one_line, outcome), *answers, *entries, "", *outages(self.model), *gaps.details(self.model), *rest]
+        return [
+            *map(one_line, outcome),
+            *answers,
+            *entries,
+            "",
+            *outages(self.model),
+            *gaps.details(self.model),
+            *rest,
+        ]
 
     def _outages(self) -> Iterator[Part]:
-        lines, versions = outages(self.model), []
+        lines = outages(self.model)
+        versions = []
         for priority, count in ((_TITLES, 1), (_OTHER_FIXES, OUTAGES)):
             rest = (
-                [f"  and {len(lines) - count - 1:,} more in the report"] if lines[count + 2 :] else lines[count + 1 :]
+                [f"  and {len(lines) - count - 1:,} more in the report"]
+                if lines[count + 2 :]
+                else lines[count + 1 :]
             )
             versions.append((priority, [*lines[: count + 1], *rest]))
+
         yield Part(versions if lines else [])
 
     def _answers(self) -> Iterator[Part]:
@@ -143,16 +177,29 @@ class Overview:
         if items and len(with_name) == 1:
             yield _status(f"{with_name[0].label}: {count}, most urgent first")
             return
+
         yield _status(f"{headline(self.model).text}.")
         # Checks across clusters get a line only if they need attention.
-        clusters = [c for c in self.model.clusters if c.name or c.totals.failed or c.totals.inconclusive]
+        clusters = [
+            c for c in self.model.clusters if c.name or c.totals.failed or c.totals.inconclusive
+        ]
         if len(clusters) > CLUSTERS:
-            clusters.sort(key=lambda cluster: (-cluster.totals.failed, -cluster.totals.inconclusive))
+            clusters.sort(
+                key=lambda cluster: (-cluster.totals.failed, -cluster.totals.inconclusive)
+            )
+
         shown = clusters if len(clusters) <= CLUSTERS else clusters[: CLUSTERS - 1]
-        lines = [cut(cluster.label, 1, f": {judged(cluster.totals, cluster.unjudged)}") for cluster in shown]
-        if rest := clusters[len(shown) :]:
+        lines = [
+            cut(cluster.label, 1, f": {judged(cluster.totals, cluster.unjudged)}")
+            for cluster in shown
+        ]
+        rest = clusters[len(shown) :]
+        if rest:
             totals = Totals.of(result for cluster in rest for result in cluster.results)
-            lines.append(f"{len(rest)} other clusters: {judged(totals, sum(cluster.unjudged for cluster in rest))}")
+            lines.append(
+                f"{len(rest)} other clusters: {judged(totals, sum(cluster.unjudged for cluster in rest))}"
+            )
+
         yield Part([(_EXPLANATIONS, lines)])
         if items:
             heading = f"{count}, most urgent first:"
@@ -170,33 +217,53 @@ class Overview:
         """Counts the problems that have no numbered entry, and gives the commands that list them."""
         if not items:
             return
-        add_ons = [f"{item.add_on} ({len(item.problems):,})" for item in items if item.add_on and item not in shown]
+
+        add_ons = [
+            f"{item.add_on} ({len(item.problems):,})"
+            for item in items
+            if item.add_on and item not in shown
+        ]
         if add_ons:
             text = f"add-ons with minor problems: {listed(add_ons, ADD_ONS)}"
             yield Part([(_TITLES, [cut(text, 1)]), (_TOP_FIXES, [cut(text, 2)])])
         if any(problem.dependents for item in shown if not item.minor for problem in item.problems):
             yield Part([(_TITLES, [POSSIBLE])])
-        hidden = Counter(problem.minor for item in items if item not in shown for problem in item.problems)
-        counts = [f"{hidden[minor]:,} {kind}" for minor, kind in ((False, "urgent"), (True, "minor")) if hidden[minor]]
+
+        hidden = Counter(
+            problem.minor for item in items if item not in shown for problem in item.problems
+        )
+        counts = [
+            f"{hidden[minor]:,} {kind}"
+            for minor, kind in ((False, "urgent"), (True, "minor"))
+            if hidden[minor]
+        ]
         label = f"not listed: {' and '.join(counts)}; all problems" if counts else "details"
         yield Part([(_ESSENTIAL, [f"{label}: k8sha findings{self.arguments}"])])
         if any(problem.fix for item in items for problem in item.problems):
             yield Part([(_TOP_FIXES, [f"patches{_rehearsals(items)}: k8sha fix{self.arguments}"])])
 
-    def _entry(self, number: int, item: TodoItem, heading: list[str], previous: Part | None) -> Part:
-        title, label = item.title, f" [{reference(item)}]"
+    def _entry(
+        self, number: int, item: TodoItem, heading: list[str], previous: Part | None
+    ) -> Part:
+        title = item.title
+        label = f" [{reference(item)}]"
         if sum(bool(cluster.name) for cluster in self.model.clusters) > 1:
-            names = list(dict.fromkeys(problem.cluster for problem in item.problems if problem.cluster))
+            names = list(
+                dict.fromkeys(problem.cluster for problem in item.problems if problem.cluster)
+            )
             title = f"{listed(names, 2)}: {title}" if names else title
+
         short = [*heading, *wrap(title, f"{number:>2}. ", limit=1, suffix=label)]
         start = [*heading, *wrap(title, f"{number:>2}. ", limit=3, suffix=label)]
         finding = item.problems[0].findings[0]
         observed = ": ".join(filter(None, [finding.subject, finding.seen]))
         evidence = wrap(f"{finding.check}: {observed}", _INDENT, limit=3)
         fix = self._fix(item)
-        titles, fixes = _TITLES, _TOP_FIXES if number <= 3 else _OTHER_FIXES
+        titles = _TITLES
+        fixes = _TOP_FIXES if number <= 3 else _OTHER_FIXES
         if item.minor and number > 3:
             titles = _OTHER_FIXES
+
         versions = [(_ESSENTIAL, short)] if number == 1 else []
         versions += [(titles, start), (fixes, [*start, *fix]), (_EXTRAS, [*start, *evidence, *fix])]
         return Part(versions, previous)
@@ -204,33 +271,55 @@ class Overview:
     def _fix(self, item: TodoItem) -> list[str]:
         """Returns the commands for the first problem of an entry if they are short, and otherwise its remedy."""
         fix_command = commands.command("k8sha fix {}", reference(item)) + self.arguments
-        problem, count = item.problems[0], len(item.problems)
+        problem = item.problems[0]
+        count = len(item.problems)
         warnings = fix_text.warnings(problem.fix) if problem.fix else []
         if problem.fix and problem.rehearsal.verdict is not Verdict.NOT_EVALUATED:
-            patches = sum(p.fix is not None and p.rehearsal.verdict is not Verdict.NOT_EVALUATED for p in item.problems)
+            patches = sum(
+                p.fix is not None and p.rehearsal.verdict is not Verdict.NOT_EVALUATED
+                for p in item.problems
+            )
             scope = f" for {patches} of {count}" * (patches < count)
             is_alike = all(p.rehearsal == problem.rehearsal for p in item.problems if p.fix)
             result = problem.rehearsal if is_alike else f"the first was {problem.rehearsal}"
-            label = "partial patch" if fix_text.unresolved(problem) else "patch" if patches == 1 else "patches"
+            label = (
+                "partial patch"
+                if fix_text.unresolved(problem)
+                else "patch"
+                if patches == 1
+                else "patches"
+            )
             return wrap(f"{label}{scope}: `{fix_command}`, {result}", _INDENT, limit=2)
+
         if problem.fix and not (warnings and count > 1):
             target = Target.of(self.model, problem.cluster)
             if warnings:
                 text = f"fix: {problem.fix.summary} {warnings[0]}."
                 return wrap(text, _INDENT, limit=3, suffix=f" Patch: {fix_command}")
+
             shown_commands = [_INDENT + target.command(change) for change in problem.fix.changes]
-            scope = ("partial " if fix_text.unresolved(problem) else "") + "fix" + f" for 1 of {count}" * (count > 1)
+            scope = (
+                ("partial " if fix_text.unresolved(problem) else "")
+                + "fix"
+                + f" for 1 of {count}" * (count > 1)
+            )
             text = f"{scope} on {problem.cluster or 'no specific cluster'}: {problem.fix.summary}"
             description = wrap(text, _INDENT, suffix=f" All: {fix_command}" if count > 1 else "")
-            is_printable = rows(shown_commands) <= COMMAND_ROWS and all(map(can_be_printed, shown_commands))
+            is_printable = rows(shown_commands) <= COMMAND_ROWS and all(
+                map(can_be_printed, shown_commands)
+            )
             # The summary states the side effects, so a command is shown only with all of it.
             if is_printable and len(description) <= 3:
                 return [*description, *shown_commands]
         if not (item.remedy or problem.remedy):
             return []
-        text = f"fix: {item.remedy}" if item.remedy else f"fix for {problem.object}: {problem.remedy}"
+
+        text = (
+            f"fix: {item.remedy}" if item.remedy else f"fix for {problem.object}: {problem.remedy}"
+        )
         if any(problem.fix for problem in item.problems):
             return wrap(text, _INDENT, limit=2, suffix=f" (patch: {fix_command})")
+
         explain = f" ({commands.command('k8sha explain {}', reference(item))}{self.arguments})"
         return wrap(text, _INDENT, limit=2, if_cut=explain)
 
@@ -239,43 +328,78 @@ class Overview:
         model = self.model
         if model.filter_notice:
             yield _status(model.filter_notice)
-        if notice := copies.notice(model):
+
+        notice = copies.notice(model)
+        if notice:
             yield _status(notice)
-        if incomplete := [f"{name}: {m.gap_text}" for name, m in model.dependencies.items() if m.gaps]:
+
+        incomplete = [f"{name}: {m.gap_text}" for name, m in model.dependencies.items() if m.gaps]
+        if incomplete:
             yield _status(f"incomplete dependency map of {listed(incomplete, 2)}")
-        if reasons := gaps.unreliable(model):
+
+        reasons = gaps.unreliable(model)
+        if reasons:
             yield _status(f"warning: {'; '.join(sorted(reasons, key=len))}", 3)
-        if unusable := [cluster for cluster in model.clusters if cluster.problem]:
+
+        unusable = [cluster for cluster in model.clusters if cluster.problem]
+        if unusable:
             names = listed([cluster.label for cluster in unusable])
             count = plural(sum(cluster.unjudged for cluster in unusable), "check")
             yield _status(f"could not use {names} ({count} not run): {unusable[0].problem}", 3)
+
         open_results = [result for result in model.results if is_open(result)]
-        if stopped := [r for r in open_results if r.check.startswith("AVL-WIF-") and not r.findings]:
+        stopped = [r for r in open_results if r.check.startswith("AVL-WIF-") and not r.findings]
+        if stopped:
             yield _status(f"losses and drains were not rehearsed: {stopped[0].reason}", 3)
             open_results = [result for result in open_results if result not in stopped]
-        if rights := missing_rights.lines(model)[1:]:
+
+        rights = missing_rights.lines(model)[1:]
+        if rights:
             rest = f"and {len(rights) - 1} more; " if rights[1:] else ""
-            yield _status(f"missing permission: {rights[0]}", suffix=f" ({rest}`k8sha rbac` prints the role)")
-        if inconclusive := [result for result in open_results if not missing_rights.missing_right(result)]:
+            yield _status(
+                f"missing permission: {rights[0]}", suffix=f" ({rest}`k8sha rbac` prints the role)"
+            )
+
+        inconclusive = [
+            result for result in open_results if not missing_rights.missing_right(result)
+        ]
+        if inconclusive:
             first, *further = inconclusive
             where = f" on {first.cluster}" if first.cluster else ""
             subject = f"{first.name}{where}" + (f" (and {len(further):,} more)" if further else "")
-            yield _status(f"inconclusive: {subject}: {missing_rights.open_question(first)}", inconclusive_rows)
+            yield _status(
+                f"inconclusive: {subject}: {missing_rights.open_question(first)}", inconclusive_rows
+            )
+
         for number, (reason, results) in enumerate(summary.by_reason(self._expected())[:5]):
             names = listed(list(dict.fromkeys(result.name for result in results)), 2)
             text = f"not evaluated: {names}: {reason}"
             yield _status(text, 3) if number == 0 else Part([(_EXPLANATIONS, [cut(text, 3)])])
+
         skipped = (f for r in model.results if r.check.startswith("AVL-WIF-") for f in r.findings)
-        unknown = {f.subject: f for f in skipped if f.verdict is Verdict.NOT_EVALUATED and f.code in _UNREHEARSED}
+        unknown = {
+            f.subject: f
+            for f in skipped
+            if f.verdict is Verdict.NOT_EVALUATED and f.code in _UNREHEARSED
+        }
         if unknown and not answer.is_whole_run(model):
             subject, finding = next(iter(unknown.items()))
             count = f" (and {len(unknown) - 1:,} more)" * (len(unknown) > 1)
             yield _status(f"not rehearsed: {subject}{count}: {finding.seen}")
-        if counts := gaps.counts(model):
-            yield Part([(_ESSENTIAL, [f"{counts}: k8sha findings --not-evaluated{self.arguments}"])])
+
+        counts = gaps.counts(model)
+        if counts:
+            yield Part(
+                [(_ESSENTIAL, [f"{counts}: k8sha findings --not-evaluated{self.arguments}"])]
+            )
+
         leftovers = self._leftovers()
         if leftovers:
-            rest = f" (and {len(leftovers) - 1} more: see the report, or k8sha recover)" if leftovers[1:] else ""
+            rest = (
+                f" (and {len(leftovers) - 1} more: see the report, or k8sha recover)"
+                if leftovers[1:]
+                else ""
+            )
             yield _status(leftovers[0], 3, suffix=rest)
 
     def _expected(self) -> list[Result]:
@@ -284,9 +408,19 @@ class Overview:
         results = self.model.with_verdict(Verdict.NOT_EVALUATED)
         if not self.model.totals.rated:
             return results
-        arguments = [argument for run in self.model.runs for argument in run.argv if not argument.startswith("-")]
+
+        arguments = [
+            argument
+            for run in self.model.runs
+            for argument in run.argv
+            if not argument.startswith("-")
+        ]
         selected = {_test_name(argument) for argument in arguments}
-        return [result for result in results if not result.check or _test_name(result.nodeid) in selected - {""}]
+        return [
+            result
+            for result in results
+            if not result.check or _test_name(result.nodeid) in selected - {""}
+        ]
 
     def _leftovers(self) -> list[str]:
         return [
@@ -298,22 +432,43 @@ class Overview:
     def _changes(self) -> Iterator[Part]:
         if self.earlier is None:
             return
+
         from pytest_k8sha.reports.compare import compare
 
         comparison = compare(self.model, self.earlier)
         new = comparison.findings_new
-        counts = [f"{plural(len(new), 'finding')} new", f"{len(comparison.findings_gone):,} resolved"]
-        for count, name in ((len(comparison.worse), "verdict"), (len(comparison.figures_worse), "measurement")):
+        counts = [
+            f"{plural(len(new), 'finding')} new",
+            f"{len(comparison.findings_gone):,} resolved",
+        ]
+        for count, name in (
+            (len(comparison.worse), "verdict"),
+            (len(comparison.figures_worse), "measurement"),
+        ):
             counts += [f"{plural(count, name)} worse"] if count else []
+
         text = f"since the earlier run: {', '.join(counts)}"
         yield _status(text, suffix=" (the report lists them)" if new or comparison.worse else "")
-        doubts = [f"{listed(comparison.replaced)}: not the same cluster as before"] if comparison.replaced else []
+        doubts = (
+            [f"{listed(comparison.replaced)}: not the same cluster as before"]
+            if comparison.replaced
+            else []
+        )
         if not comparison.trusted:
-            doubts.insert(0, "the earlier record was changed or is incomplete, so the comparison is unreliable")
+            doubts.insert(
+                0,
+                "the earlier record was changed or is incomplete, so the comparison is unreliable",
+            )
         if doubts:
             yield _status("; ".join(doubts))
-        examples = [f"new: {finding.check}: {finding.subject}: {finding.seen}" for finding in new[:3]]
-        examples += [f"worse: {m.name} of {m.subject}: {m.was}, now {m.is_now}" for m in comparison.figures_worse[:2]]
+
+        examples = [
+            f"new: {finding.check}: {finding.subject}: {finding.seen}" for finding in new[:3]
+        ]
+        examples += [
+            f"worse: {m.name} of {m.subject}: {m.was}, now {m.is_now}"
+            for m in comparison.figures_worse[:2]
+        ]
         for number, example in enumerate(examples):
             yield Part([(_EXPLANATIONS if number == 0 else _EXTRAS, [cut(example, 1)])])
 
@@ -324,27 +479,42 @@ class Overview:
             yield from (Part([(_EXTRAS, [cut(line, 2)])]) for line in rest)
 
     def _notes(self) -> Iterator[Part]:
-        if notes := [note for note in self.model.notes if note != self.model.filter_notice]:
+        notes = [note for note in self.model.notes if note != self.model.filter_notice]
+        if notes:
             rest = f" (and {len(notes) - 1} more in the report)" if notes[1:] else ""
             yield _status(f"note: {notes[0]}", 4, suffix=rest)
 
 
 def outages(model: ReportModel) -> list[str]:
     """Returns a heading and a line for each measured outage, the longest first. Returns nothing if there is none."""
-    lines, is_fleet = [], sum(bool(cluster.name) for cluster in model.clusters) > 1
+    lines = []
+    is_fleet = sum(bool(cluster.name) for cluster in model.clusters) > 1
     for result in model.results:
         for measure in (measure for measure in result.measures if measure.outage):
-            lo, hi = (bound if isinstance(bound, (int, float)) else inf for bound in (measure.lo or 0, measure.value))
+            lo, hi = (
+                bound if isinstance(bound, (int, float)) else inf
+                for bound in (measure.lo or 0, measure.value)
+            )
             seconds = f"{lo:.1f} to {hi:.1f} s" if hi < inf else f"{lo:.1f} s or more"
             where = " ".join(filter(None, [result.cluster * is_fleet, result.check, measure.name]))
             lines.append((-hi, "  " + cut(f"{seconds}: {where}", 2)))
-    return ["measured outages, longest first:", *(line for _, line in sorted(lines))] if lines else []
+
+    if not lines:
+        return []
+
+    return ["measured outages, longest first:", *(line for _, line in sorted(lines))]
 
 
 def _rehearsals(items: Sequence[TodoItem]) -> str:
     """Says how many patches were rehearsed and withheld."""
-    counts = Counter(p.rehearsal.verdict for item in items for p in item.problems if p.fix or p.rehearsal.text)
-    labels = [f"{counts[key]:,} " * (len(counts) > 1) + text for key, text in _PATCHES.items() if counts[key]]
+    counts = Counter(
+        p.rehearsal.verdict for item in items for p in item.problems if p.fix or p.rehearsal.text
+    )
+    labels = [
+        f"{counts[key]:,} " * (len(counts) > 1) + text
+        for key, text in _PATCHES.items()
+        if counts[key]
+    ]
     return f" ({', '.join(labels)})"
 
 

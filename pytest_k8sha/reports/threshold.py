@@ -20,7 +20,10 @@ those of tests without one. ``new`` is what the earlier record does not have."""
 
 
 def reasons(
-    model: ReportModel, level: str, earlier: ReportModel | None = None, exceptions: Exceptions | None = None
+    model: ReportModel,
+    level: str,
+    earlier: ReportModel | None = None,
+    exceptions: Exceptions | None = None,
 ) -> list[str]:
     """Returns the reasons why a run fails, or an empty list. Accepted findings never count.
 
@@ -31,7 +34,8 @@ def reasons(
         return problems + _new(model, earlier, exceptions)
     count = Counter(result.verdict for result in failing(model, level))
     return problems + _counts(
-        (count[Verdict.FAILED], "failed result"), (count[Verdict.INCONCLUSIVE], "inconclusive result")
+        (count[Verdict.FAILED], "failed result"),
+        (count[Verdict.INCONCLUSIVE], "inconclusive result"),
     )
 
 
@@ -45,18 +49,24 @@ def failing(model: ReportModel, level: str) -> list[Result]:
 
 def unproved(model: ReportModel) -> list[str]:
     """Returns the reasons why the run is incomplete or cannot be trusted."""
-    passed_in_part = any(r.inconclusive_accepted and r.subjects.get(Verdict.PASSED) for r in model.results)
+    passed_in_part = any(
+        r.inconclusive_accepted and r.subjects.get(Verdict.PASSED) for r in model.results
+    )
     problems = {
         "the record was changed": not model.verified,
         "the run did not finish": model.crashed or model.interrupted,
         "nothing was checked": not (model.totals.judged or passed_in_part),
-        "tests failed that are not in the record": any(run.other_failures != 0 for run in model.runs),
+        "tests failed that are not in the record": any(
+            run.other_failures != 0 for run in model.runs
+        ),
     }
     problems |= {f"cluster {cluster.name} could not be used": True for cluster in model.missing}
     return [problem for problem, holds in problems.items() if holds]
 
 
-def _new(model: ReportModel, earlier: ReportModel | None, exceptions: Exceptions | None) -> list[str]:
+def _new(
+    model: ReportModel, earlier: ReportModel | None, exceptions: Exceptions | None
+) -> list[str]:
     """Describes what is new since the earlier record. A modified earlier record is ignored."""
     expired = {offender.id for offender, _ in exceptions.expired} if exceptions else set()
     findings = {offender.id for offender in offenders(model) if not offender.accepted}
@@ -68,19 +78,42 @@ def _new(model: ReportModel, earlier: ReportModel | None, exceptions: Exceptions
         changes = compare(model, earlier)
         findings = {offender.id for offender in changes.findings_new}
         results = comparable(earlier, model).results
-        before = {_key(result): result for result in results if result.cluster not in changes.replaced}
-    unjudged = [r for r in model.results if is_open(r) and not (_key(r) in before and is_open(before[_key(r)]))]
-    grown = [r for r in model.results if r.partly_kept and r.failed_subjects > _failed_before(r, before)]
+        before = {
+            _key(result): result for result in results if result.cluster not in changes.replaced
+        }
+
+    unjudged = [
+        r
+        for r in model.results
+        if is_open(r) and not (_key(r) in before and is_open(before[_key(r)]))
+    ]
+    grown = [
+        r for r in model.results if r.partly_kept and r.failed_subjects > _failed_before(r, before)
+    ]
     return _counts(
         (len(findings - expired), "new finding"),
-        (len(expired), "finding whose exception has expired", "findings whose exceptions have expired"),
-        (len(unjudged), "result that was not inconclusive before", "results that were not inconclusive before"),
-        (len(grown), "check with more findings than before", "checks with more findings than before"),
+        (
+            len(expired),
+            "finding whose exception has expired",
+            "findings whose exceptions have expired",
+        ),
+        (
+            len(unjudged),
+            "result that was not inconclusive before",
+            "results that were not inconclusive before",
+        ),
+        (
+            len(grown),
+            "check with more findings than before",
+            "checks with more findings than before",
+        ),
     )
 
 
 def _failed_before(result: Result, before: dict[tuple[str, str, str], Result]) -> int:
-    return before[_key(result)].failed_subjects if _key(result) in before else 0
+    if _key(result) not in before:
+        return 0
+    return before[_key(result)].failed_subjects
 
 
 def is_open(result: Result) -> bool:
@@ -91,6 +124,7 @@ def is_open(result: Result) -> bool:
         return bool(result.unfinished or result.subjects.get(Verdict.INCONCLUSIVE))
     if result.verdict is Verdict.NOT_EVALUATED:  # a revoked permission must not silence a check
         return UNKNOWN in result.reason
+
     return result.verdict is Verdict.INCONCLUSIVE
 
 

@@ -6,7 +6,17 @@ from dataclasses import dataclass
 from typing import Annotated, Any
 
 from pytest_k8sha.reports import fields
-from pytest_k8sha.reports.fields import Count, Counts, Else, Finite, Number, Pair, RecordedVerdict, Size, Text
+from pytest_k8sha.reports.fields import (
+    Count,
+    Counts,
+    Else,
+    Finite,
+    Number,
+    Pair,
+    RecordedVerdict,
+    Size,
+    Text,
+)
 
 COLUMNS = 2000
 """The maximum number of columns drawn for a time series."""
@@ -97,8 +107,14 @@ class Timeline:
     def read(cls, data: dict[str, Any]) -> Timeline:
         """Parses the data from a record."""
         strip = data["strip"] if isinstance(data.get("strip"), dict) else {}
-        strip = {key: value[:COLUMNS] if isinstance(value, list | tuple) else value for key, value in strip.items()}
-        return fields.read(cls, data | {key: strip.get(key) for key in ("step", "half", "most", "failed", "missed")})
+        strip = {
+            key: value[:COLUMNS] if isinstance(value, list | tuple) else value
+            for key, value in strip.items()
+        }
+        return fields.read(
+            cls,
+            data | {key: strip.get(key) for key in ("step", "half", "most", "failed", "missed")},
+        )
 
     @property
     def lost(self) -> int:
@@ -135,6 +151,7 @@ def interval(value: Pair, unit: str) -> str:
     """Formats an interval as ``[0.9, 1.1] s``. Rates are in percent, and an unbounded end is ``…``."""
     if value == (None, None):
         return "unbounded"
+
     factor = 100.0 if unit == "%" else 1.0
     ends = ["…" if end is None else _short(end * factor) for end in value]
     text = ends[0] if ends[0] == ends[1] and ends[0] != "…" else f"[{ends[0]}, {ends[1]}]"

@@ -81,6 +81,7 @@ class _Drawing:
         self._objective()
         if self._line.most:
             self._latencies()
+
         self._axis()
         self._made.height = round(self._y, 1)
         self._made.words = self._words()
@@ -91,8 +92,17 @@ class _Drawing:
         share = min(1.0, max(0.0, value / self._until))
         return round(LEFT + share * (WIDTH - LEFT - RIGHT), 2)
 
-    def _box(self, begin: float | None, end: float | None, y: float, height: float, kind: str, title: str = "") -> None:
-        x, to = self._x(begin, 0.0), self._x(end, self._until)
+    def _box(
+        self,
+        begin: float | None,
+        end: float | None,
+        y: float,
+        height: float,
+        kind: str,
+        title: str = "",
+    ) -> None:
+        x = self._x(begin, 0.0)
+        to = self._x(end, self._until)
         self._made.boxes.append(Box(x, y, round(max(to - x, LEAST), 2), height, kind, title))
 
     def _name(self, text: str, y: float) -> None:
@@ -109,13 +119,30 @@ class _Drawing:
             level = next((n for n, end in enumerate(reached) if end < begin), len(reached))
             if level > 5:
                 continue  # the table beneath has all of them
+
             reached[level : level + 1] = [begin + width + 8]
             y = self._y + level * 30
             label_x, anchor = (max(x, LEFT + width), "end") if left else (x, "start")
             self._made.labels.append(Label(label_x, y + 11, text, anchor))
             if fault.undone is not None:
-                self._box(fault.start, fault.undone, y + 16, 8, "tl-hold", f"{fault.name}: until it was removed")
-            self._box(fault.start, fault.end, y + 16, 8, "tl-fault", f"{fault.name}: injected at {fault.start:.3f} s")
+                self._box(
+                    fault.start,
+                    fault.undone,
+                    y + 16,
+                    8,
+                    "tl-hold",
+                    f"{fault.name}: until it was removed",
+                )
+
+            self._box(
+                fault.start,
+                fault.end,
+                y + 16,
+                8,
+                "tl-fault",
+                f"{fault.name}: injected at {fault.start:.3f} s",
+            )
+
         if reached:
             self._name("fault", self._y + 24)
             self._y += len(reached) * 30 + 4
@@ -126,24 +153,49 @@ class _Drawing:
         for window in self._line.windows:
             lasted = f"down for {interval(window.lasted, 's')}, {window.said}"
             self._box(window.start[0], window.end[1], self._y, 28, "tl-maybe", lasted)
-            if window.start[1] is not None and window.end[0] is not None and window.end[0] > window.start[1]:
+            if (
+                window.start[1] is not None
+                and window.end[0] is not None
+                and window.end[0] > window.start[1]
+            ):
                 self._box(window.start[1], window.end[0], self._y, 28, "tl-down", lasted)
+
         self._y += 34
 
     def _objective(self) -> None:
-        timed = [d for d in self._line.objective if d.unit == "s" and d.limit and not d.figure.startswith("p")]
+        timed = [
+            d
+            for d in self._line.objective
+            if d.unit == "s" and d.limit and not d.figure.startswith("p")
+        ]
         begin = min((f.start for f in self._line.faults), default=None)
         if begin is None:
-            begin = min((w.start[1] for w in self._line.windows if w.start[1] is not None), default=0.0)
+            begin = min(
+                (w.start[1] for w in self._line.windows if w.start[1] is not None), default=0.0
+            )
+
         for clause in timed[:6]:
             assert clause.limit is not None  # noqa: S101 - filtered above
             end = begin + clause.limit
             self._name("objective", self._y + 10)
-            self._box(begin, min(end, self._until), self._y + 3, 4, "tl-limit", f"objective: {clause.text}")
+            self._box(
+                begin,
+                min(end, self._until),
+                self._y + 3,
+                4,
+                "tl-limit",
+                f"objective: {clause.text}",
+            )
             if end < self._until:
                 self._made.boxes.append(Box(self._x(end), self._y - 1, 1.5, 12, "tl-limit"))
-            text = clause.text if end <= self._until else f"{clause.text}, beyond the end of this chart"
-            x, width = self._x(min(end, self._until)), 7.0 * len(text)
+
+            text = (
+                clause.text
+                if end <= self._until
+                else f"{clause.text}, beyond the end of this chart"
+            )
+            x = self._x(min(end, self._until))
+            width = 7.0 * len(text)
             if x + 8 + width <= WIDTH:
                 self._made.labels.append(Label(x + 8, self._y + 10, text))
                 self._y += 18
@@ -156,36 +208,54 @@ class _Drawing:
         line = self._line
         measured = [v for v in line.most if v is not None]
         top = max([*measured, 1e-3])
-        limits = [(c.text, c.limit) for c in line.objective if c.figure.startswith("p") and c.limit is not None]
+        limits = [
+            (c.text, c.limit)
+            for c in line.objective
+            if c.figure.startswith("p") and c.limit is not None
+        ]
         # A limit near the measured latencies sets the scale. One far above them would flatten the plot.
         near = [(text, limit) for text, limit in limits if limit * 1000 <= 4 * top]
         top = max([top, *(limit * 1000 for _, limit in near)])
         base = self._y + LATENCY
         self._name("latency", self._y + LATENCY / 2 + 4)
-        self._made.labels.append(Label(LEFT - 10, self._y + 10, milliseconds(top), "end", "tl-small"))
+        self._made.labels.append(
+            Label(LEFT - 10, self._y + 10, milliseconds(top), "end", "tl-small")
+        )
         self._made.labels.append(Label(LEFT - 10, base, "0", "end", "tl-small"))
         self._made.boxes.append(Box(LEFT, base, WIDTH - LEFT - RIGHT, 0.8, "tl-rule"))
-        bars, middle, pen = [], [], "M"
+        bars = []
+        middle = []
+        pen = "M"
         edges = [self._x(n * line.step) for n in range(len(line.most) + 1)]
         for n, most in enumerate(line.most):
-            x, to = edges[n], edges[n + 1]
+            x = edges[n]
+            to = edges[n + 1]
             median = line.half[n] if n < len(line.half) else None
             if most is None or median is None:
                 pen = "M"
                 continue
+
             y = base - LATENCY * min(1.0, most / top)
             bars.append(f"M{x:g} {base:g}V{y:.1f}H{max(to, x + 0.5):g}V{base:g}z")
             middle.append(f"{pen}{x:g} {base - LATENCY * min(1.0, median / top):.1f}H{to:g}")
             pen = "L"
+
         self._made.paths.append(Path("".join(bars), "tl-most"))
         self._made.paths.append(Path("".join(middle), "tl-half"))
         for text, limit in near:
             y = round(base - LATENCY * limit * 1000 / top, 1)
-            self._made.boxes.append(Box(LEFT, y, WIDTH - LEFT - RIGHT, 1.2, "tl-limit", f"objective: {text}"))
-        for counts, kind, label in ((line.failed, "tl-down", "failed"), (line.missed, "tl-missed", "missed")):
+            self._made.boxes.append(
+                Box(LEFT, y, WIDTH - LEFT - RIGHT, 1.2, "tl-limit", f"objective: {text}")
+            )
+
+        for counts, kind, label in (
+            (line.failed, "tl-down", "failed"),
+            (line.missed, "tl-missed", "missed"),
+        ):
             for first, last, count in _runs(counts):
                 title = f"{count} {label}"
                 self._box(first * line.step, (last + 1) * line.step, base + 2, 5, kind, title)
+
         self._y = base + 10
 
     def _axis(self) -> None:
@@ -198,6 +268,7 @@ class _Drawing:
                 anchor = "start"
             text = f"{n * step:g} s" if n == 0 or step < 60 else f"{n * step / 60:g} min"
             self._made.labels.append(Label(x, self._y + 17, text, anchor, "tl-small"))
+
         self._y += 22
 
     def _words(self) -> str:
@@ -212,11 +283,16 @@ class _Drawing:
 
 def milliseconds(value: float) -> str:
     """Formats a latency for display."""
-    return f"{value:.0f} ms" if value < 1000 else f"{value / 1000:.1f} s"
+    if value < 1000:
+        return f"{value:.0f} ms"
+    return f"{value / 1000:.1f} s"
 
 
 def _moment(pair: Pair) -> str:
-    return " or ".join(f"{end:.2f}" for end in dict.fromkeys(pair) if end is not None) or "an unknown moment"
+    return (
+        " or ".join(f"{end:.2f}" for end in dict.fromkeys(pair) if end is not None)
+        or "an unknown moment"
+    )
 
 
 def _nice(least: float) -> float:

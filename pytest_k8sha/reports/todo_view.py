@@ -41,6 +41,7 @@ def cut(text: object, limit: int = TEXT_LIMIT) -> str:
     full = str(text)
     if len(full) <= limit:
         return full
+
     start = commands.truncate(full, limit)
     short = f"{start}… ({len(full) - len(start):,} characters more in the record)"
     return min(full, short, key=len)  # the note may be longer than the text that it replaces
@@ -55,7 +56,9 @@ class Part(NamedTuple):
     note: str = ""
 
 
-_NO_DETAILS = [Part("text", "Details", "This page has no room for them. `k8sha explain ID` shows them.")]
+_NO_DETAILS = [
+    Part("text", "Details", "This page has no room for them. `k8sha explain ID` shows them.")
+]
 
 
 @dataclass
@@ -118,6 +121,7 @@ class _Texts:
             if text not in self.positions:
                 self.positions[text] = len(self.positions)
                 self.size += len(json.dumps(text)) + 5 * text.count("<")
+
         self.size += 4 * len(texts)
         return [self.positions[text] for text in texts]
 
@@ -128,35 +132,60 @@ def todo_view(model: ReportModel, anchors: Mapping[str, str]) -> TodoView:
     items = todo_list(every)
     entries = []
     for item in items[:ENTRIES]:
-        rows = [Row(p, cut(p.title if item.add_on else p.object or p.title, 200)) for p in item.problems]
+        rows = [
+            Row(p, cut(p.title if item.add_on else p.object or p.title, 200)) for p in item.problems
+        ]
         entries.append(Entry(f"todo-{item.id}", item.title, rows, item))
+
     further = [problem for item in items[ENTRIES:] for problem in item.problems]
     for anchor, title, members in (
         ("further-problems", "Problems with further causes", further),
-        ("accepted-problems", "Accepted problems", [problem for problem in every if problem.accepted]),
+        (
+            "accepted-problems",
+            "Accepted problems",
+            [problem for problem in every if problem.accepted],
+        ),
     ):
         if members:
-            entries.append(Entry(anchor, title, [Row(problem, cut(problem.title, 300)) for problem in members]))
+            entries.append(
+                Entry(anchor, title, [Row(problem, cut(problem.title, 300)) for problem in members])
+            )
+
     targets = {name: Target.of(model, name) for name in {problem.cluster for problem in every}}
     data, omitted = _fill(entries, anchors, targets)
-    return TodoView(items, [problem for problem in every if not problem.accepted], entries, data, omitted)
+    return TodoView(
+        items, [problem for problem in every if not problem.accepted], entries, data, omitted
+    )
 
 
-def _fill(entries: list[Entry], anchors: Mapping[str, str], targets: Mapping[str, Target]) -> tuple[str, int]:
+def _fill(
+    entries: list[Entry], anchors: Mapping[str, str], targets: Mapping[str, Target]
+) -> tuple[str, int]:
     """Gives the rows their details, and returns the JSON and the number of problems that are not in it.
 
     The first rows of all entries come before the later ones, so that one large entry cannot use up a budget.
     """
-    texts, html_size = _Texts(), 0
-    rows = [(position, n, row) for n, entry in enumerate(entries) for position, row in enumerate(entry.rows)]
+    texts = _Texts()
+    html_size = 0
+    rows = [
+        (position, n, row)
+        for n, entry in enumerate(entries)
+        for position, row in enumerate(entry.rows)
+    ]
     rows.sort(key=lambda row: row[0] // ROWS)
     records: list[list[object]] = []
     for _, n, row in rows:
         if texts.size > INDEX_BUDGET:
             break
+
         p = row.problem
-        names = texts.add(p.id, cut(p.title, 300), row.label, p.team, p.namespace, p.cluster, p.cause, *p.checks)
-        records.append([n, int(p.consequence), severity_rank(p.severity), int(p.fix is not None), names])
+        names = texts.add(
+            p.id, cut(p.title, 300), row.label, p.team, p.namespace, p.cluster, p.cause, *p.checks
+        )
+        records.append(
+            [n, int(p.consequence), severity_rank(p.severity), int(p.fix is not None), names]
+        )
+
     patches: dict[str, str] = {}
     for (position, n, row), record in zip(rows, records, strict=False):
         entry = entries[n]
@@ -166,7 +195,10 @@ def _fill(entries: list[Entry], anchors: Mapping[str, str], targets: Mapping[str
         if position < ROWS and html_size < HTML_BUDGET:
             entry.shown += 1
             html_size += sum(150 + len(part.text) for part in row.parts)
-    checks = {check: anchors[check] for _, _, row in rows[: len(records)] for check in row.problem.checks}
+
+    checks = {
+        check: anchors[check] for _, _, row in rows[: len(records)] for check in row.problem.checks
+    }
     document = {
         "texts": list(texts.positions),
         "problems": records,
@@ -174,40 +206,72 @@ def _fill(entries: list[Entry], anchors: Mapping[str, str], targets: Mapping[str
         "consequences": {kind.value: [kind.name.lower(), kind.label] for kind in Consequence},
         "rows": ROWS,
     }
-    return json.dumps(document, separators=(",", ":")).replace("<", "\\u003c"), len(rows) - len(records)
+    return json.dumps(document, separators=(",", ":")).replace("<", "\\u003c"), len(rows) - len(
+        records
+    )
 
 
 def _parts(row: Row, entry: Entry, target: Target, patches: dict[str, str]) -> Iterator[Part]:
     """Yields what the problem's entry does not say already. ``patches`` caches YAML, which is slow to write."""
-    problem, item = row.problem, entry.item
+    problem = row.problem
+    item = entry.item
     if item and problem.title != item.title:
         yield Part("text", "Problem", cut(problem.title))
     if problem.dependents:
         yield Part("text", "Dependents", cut(depend_on(problem.dependents, limit=10)), POSSIBLE)
     if problem.remedy and not (item and problem.remedy == item.remedy):
         yield Part("text", "Remedy", cut(problem.remedy))
-    if fix := problem.fix:
-        yield Part("text", "Partial patch" if fix_text.unresolved(problem) else "Patch", cut(fix.summary))
+
+    fix = problem.fix
+    if fix:
+        yield Part(
+            "text", "Partial patch" if fix_text.unresolved(problem) else "Patch", cut(fix.summary)
+        )
         yield Part("text", "Rehearsal", cut(f"The patch was {problem.rehearsal}."))
         yield from (Part("warning", "Warning", cut(warning)) for warning in fix_text.warnings(fix))
         commands = "\n".join(map(target.command, fix.changes))
         if len(commands) > PATCH_LIMIT:
-            yield Part("text", "kubectl", "The patch is too long for this page. `k8sha fix` prints it.")
+            yield Part(
+                "text", "kubectl", "The patch is too long for this page. `k8sha fix` prints it."
+            )
         else:
-            yield Part("code", "kubectl", commands, f"for cluster {problem.cluster}" if problem.cluster else "")
+            yield Part(
+                "code",
+                "kubectl",
+                commands,
+                f"for cluster {problem.cluster}" if problem.cluster else "",
+            )
             for change in fix.changes:
                 if change.body is not None:
                     key = repr(change if change.patch_field else change.body)
-                    patches[key] = patches.get(key) or fix_text.as_kustomize(change) or fix_text.as_yaml(change)
+                    patches[key] = (
+                        patches.get(key)
+                        or fix_text.as_kustomize(change)
+                        or fix_text.as_yaml(change)
+                    )
                     patch_type = "Kustomize" if change.patch_field else change.patch_type
                     form = f"{patch_type} patch" if change.action == "patch" else "manifest"
-                    yield Part("code", "YAML", patches[key], f"{form} of the {cut(change.kind, 80)}")
+                    yield Part(
+                        "code", "YAML", patches[key], f"{form} of the {cut(change.kind, 80)}"
+                    )
+
     for finding in problem.findings[:FINDINGS]:
         text = f"{cut(finding.subject, 400)}: {finding.seen}" if finding.subject else finding.seen
-        yield Part("finding", finding.check, cut(text), f"Accepted {cut(finding.accepted)}" if finding.accepted else "")
-    if rest := problem.findings[FINDINGS:]:
+        yield Part(
+            "finding",
+            finding.check,
+            cut(text),
+            f"Accepted {cut(finding.accepted)}" if finding.accepted else "",
+        )
+
+    rest = problem.findings[FINDINGS:]
+    if rest:
         checks = ", ".join(dict.fromkeys(finding.check for finding in rest))
         yield Part("text", "More", cut(f"{plural(len(rest), 'further finding')} of {checks}"))
+
     if problem.omitted:
-        yield Part("text", "Not recorded", f"Its checks had {plural(problem.omitted, 'further finding')}.")
+        yield Part(
+            "text", "Not recorded", f"Its checks had {plural(problem.omitted, 'further finding')}."
+        )
+
     yield Part("text", "First seen", cut(problem.since[:10]) or "not recorded")

@@ -29,7 +29,10 @@ class Totals:
     @classmethod
     def of(cls, results: Iterable[_Counted]) -> Totals:
         results = list(results)
-        return cls(Counter(result.verdict for result in results), sum(result.accepted for result in results))
+        return cls(
+            Counter(result.verdict for result in results),
+            sum(result.accepted for result in results),
+        )
 
     @property
     def total(self) -> int:

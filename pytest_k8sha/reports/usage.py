@@ -82,20 +82,25 @@ def _bars(rows: Iterable[Mapping[str, Any]]) -> list[Bar]:
                 width=round(min(100.0, max(0.0, percent)) * 10),
             )
         )
+
     return sorted(bars, key=lambda bar: (-bar.width, bar.tenant, bar.place))
 
 
 def _accounts(rows: Iterable[Mapping[str, Any]]) -> list[Account]:
     by_tenant: dict[str, Account] = {}
     for row in rows:
-        account = by_tenant.setdefault(str(row.get("tenant", "")), Account(str(row.get("tenant", ""))))
+        account = by_tenant.setdefault(
+            str(row.get("tenant", "")), Account(str(row.get("tenant", "")))
+        )
         cost = _number(row.get("cost"))
         account.total = round(account.total + cost, 2)
         account.currency = str(row.get("currency", ""))
         amount, price, hours = (_number(row.get(key)) for key in ("amount", "price", "hours"))
         quantity = f"{row.get('item', '')}: {amount:g} {row.get('unit', '')}"
         account.items.append(f"{quantity} * {price:g} * {hours:g} h = {cost:.2f}")
+
     most = max((account.total for account in by_tenant.values()), default=0.0)
     for account in by_tenant.values():
         account.width = round(account.total / most * 1000) if most else 0
+
     return sorted(by_tenant.values(), key=lambda account: (-account.total, account.tenant))

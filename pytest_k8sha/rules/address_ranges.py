@@ -5,7 +5,14 @@ from __future__ import annotations
 from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
 from dataclasses import dataclass, field
 from functools import cache, cached_property
-from ipaddress import IPv4Network, IPv6Network, collapse_addresses, ip_address, ip_network, summarize_address_range
+from ipaddress import (
+    IPv4Network,
+    IPv6Network,
+    collapse_addresses,
+    ip_address,
+    ip_network,
+    summarize_address_range,
+)
 from itertools import combinations, product
 from typing import TYPE_CHECKING, Any, Literal, Protocol
 
@@ -40,9 +47,11 @@ def networks_of(text: str) -> list[IPv4Network | IPv6Network]:
         if "/" not in text:
             raise ValueError("it has no prefix length")
         return [ip_network(text.strip(), strict=False)]
+
     first, last = (ip_address(part.strip()) for part in text.split("-", 1))
     if first.version != last.version:
         raise ValueError("it mixes IPv4 and IPv6")
+
     return list(summarize_address_range(first, last))
 
 
@@ -68,7 +77,10 @@ class AddressRange:
             return []
 
     def overlaps(self, other: AddressRange) -> bool:
-        return any(a.version == b.version and a.overlaps(b) for a, b in product(self.networks, other.networks))
+        return any(
+            a.version == b.version and a.overlaps(b)
+            for a, b in product(self.networks, other.networks)
+        )
 
     def __str__(self) -> str:
         return f"{NOUNS[self.purpose]} {self.value} ({self.source})"
@@ -102,10 +114,18 @@ def cluster_reader(cluster: Cluster) -> Reader:
 
     @cache
     def read(group: str, kind: str, name: str = "") -> list[Object]:
-        served = next((k for k in cluster.client.discovery.preferred if (k.group, k.kind) == (group, kind)), None)
+        served = next(
+            (k for k in cluster.client.discovery.preferred if (k.group, k.kind) == (group, kind)),
+            None,
+        )
         if served is None:
             return []
-        cached = cluster.snapshot.cached(served.api_version, kind) if cluster.only_read and not name else None
+
+        cached = (
+            cluster.snapshot.cached(served.api_version, kind)
+            if cluster.only_read and not name
+            else None
+        )
         return cached or cluster.resource(served.api_version, kind).list(
             fields=f"metadata.name={name}" if name else None
         )
@@ -122,12 +142,17 @@ def manifest_reader(objects: Callable[[str, str], list[Object]]) -> Reader:
 
 def ranges_of(read: Reader, declared: Sequence[AddressRange] = ()) -> list[AddressRange]:
     """Returns the ranges that Kubernetes and the systems show. ``declared`` ones replace those with their purpose."""
-    ranges = [*_kubernetes_ranges(read), *(entry for source in ADDRESS_RANGES for entry in source.ranges(read))]
+    ranges = [
+        *_kubernetes_ranges(read),
+        *(entry for source in ADDRESS_RANGES for entry in source.ranges(read)),
+    ]
     assigned = {entry.purpose for entry in ranges if not entry.fallback}
     replaced = {entry.purpose for entry in declared}
     result = list(declared)
     for entry in ranges:
-        is_used = entry.purpose not in replaced and not (entry.fallback and entry.purpose in assigned)
+        is_used = entry.purpose not in replaced and not (
+            entry.fallback and entry.purpose in assigned
+        )
         if is_used and not any(_contains(earlier, entry) for earlier in result):
             result.append(entry)
     return result
@@ -150,6 +175,7 @@ def _kubernetes_ranges(read: Reader) -> Iterator[AddressRange]:
     for obj in read("networking.k8s.io", "ServiceCIDR"):
         for cidr in value_at(obj, "spec.cidrs") or ():
             yield AddressRange("services", cidr, f"ServiceCIDR {name_of(obj)}")
+
     cidrs = (cidr for node in read("", "Node") for cidr in value_at(node, "spec.podCIDRs") or ())
     nodes = [ip_network(cidr, strict=False) for cidr in cidrs]
     ipv4 = collapse_addresses(network for network in nodes if isinstance(network, IPv4Network))
@@ -168,4 +194,8 @@ def overlaps_between(
 ) -> list[tuple[AddressRange, AddressRange]]:
     """Returns the overlaps of two connected clusters. A routed range must differ from every range of the other cluster,
     which would otherwise deliver its packets locally. Two ranges that are not routed may overlap."""
-    return [(a, b) for a, b in product(first, second) if (a.purpose in routed or b.purpose in routed) and a.overlaps(b)]
+    return [
+        (a, b)
+        for a, b in product(first, second)
+        if (a.purpose in routed or b.purpose in routed) and a.overlaps(b)
+    ]

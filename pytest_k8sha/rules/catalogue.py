@@ -30,7 +30,9 @@ SUITES = {"TEN": "tenancy", "AVL": "availability", "FLT": "failover", "RST": "re
 
 F = TypeVar("F", bound=Callable[..., Any])
 
-OnCopy = Literal["", "configuration", "authorization", "admission", "pod-security", "acceptance", "rehearsal"]
+OnCopy = Literal[
+    "", "configuration", "authorization", "admission", "pod-security", "acceptance", "rehearsal"
+]
 """What decides a check, if its result on a copy of a cluster is also true of the cluster:
 
 - ``configuration``: the objects that it reads.
@@ -100,9 +102,16 @@ class CheckSpec:
         return SUITES.get(prefix, prefix.lower())
 
     def as_dict(self) -> dict[str, Any]:
-        fields = {key: list(value) if isinstance(value, tuple) else value for key, value in vars(self).items()}
+        fields = {
+            key: list(value) if isinstance(value, tuple) else value
+            for key, value in vars(self).items()
+        }
         del fields["fixtures"]
-        fields |= {"severity": str(self.severity), "impact": str(self.impact), "on_manifests": bool(self.on_manifests)}
+        fields |= {
+            "severity": str(self.severity),
+            "impact": str(self.impact),
+            "on_manifests": bool(self.on_manifests),
+        }
         fields["causes"] = [cause.as_dict() for cause in self.causes]
         return {"id": self.id, "title": self.title, "suite": self.suite, **fields}
 
@@ -143,9 +152,15 @@ def check(
     if not ID_PATTERN.fullmatch(id):
         raise UsageError("a check id has the form ABC-DEF-123", value=id)
     if on_copy not in get_args(OnCopy):
-        raise UsageError(f"on_copy of {id} is not valid", value=on_copy, allowed=get_args(OnCopy)[1:])
+        raise UsageError(
+            f"on_copy of {id} is not valid", value=on_copy, allowed=get_args(OnCopy)[1:]
+        )
+
     if isinstance(reads, str) or not all(map(_RESOURCE.fullmatch, reads)):
-        raise UsageError(f"reads of {id} must be a list of names such as deployments.apps", value=repr(reads))
+        raise UsageError(
+            f"reads of {id} must be a list of names such as deployments.apps", value=repr(reads)
+        )
+
     spec = CheckSpec(
         id=id,
         title=title,
@@ -176,7 +191,9 @@ def include(function: F) -> F:
 
     Returns a copy that belongs to that file, so pytest also collects it with ``collect_imported_tests = false``.
     """
-    copy = FunctionType(function.__code__, function.__globals__, None, function.__defaults__, function.__closure__)
+    copy = FunctionType(
+        function.__code__, function.__globals__, None, function.__defaults__, function.__closure__
+    )
     update_wrapper(copy, function)
     copy.__kwdefaults__ = function.__kwdefaults__
     copy.__module__ = sys._getframe(1).f_globals["__name__"]  # noqa: SLF001 - documented, despite its name
@@ -220,18 +237,23 @@ class Catalogue:
         loader = importlib.util.spec_from_file_location(name, path)
         if loader is None or loader.loader is None:
             return
+
         module = importlib.util.module_from_spec(loader)
         sys.modules[name] = module  # dataclasses look their module up while it is being read
         try:
             loader.loader.exec_module(module)
         finally:
             del sys.modules[name]
+
         for attribute, item in vars(module).items():
             spec = spec_of(item)
             if spec is None or getattr(item, "__module__", name) != name:
                 continue
             if spec.id in self.checks:
-                raise UsageError(f"two checks share an id: {self.places[spec.id]} and {path}", value=spec.id)
+                raise UsageError(
+                    f"two checks share an id: {self.places[spec.id]} and {path}", value=spec.id
+                )
+
             self.checks[spec.id] = spec
             self.functions[spec.id] = item
             self.places[spec.id] = f"{path.parent.name}/{path.name}"

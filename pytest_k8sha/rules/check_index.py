@@ -45,20 +45,32 @@ def bundled_checks() -> Mapping[str, CheckSpec]:
 
 def function_of(check_id: str) -> str:
     """Returns ``MODULE:NAME`` of a bundled check's function; empty for any other check."""
-    return _functions.get(check_id, "") if check_id in bundled_checks() else ""
+    if check_id not in bundled_checks():
+        return ""
+    return _functions.get(check_id, "")
 
 
 def functions_for(kinds: Container[tuple[str, ...]]) -> list[str]:
     """Returns ``MODULE:NAME`` of each bundled `resource_check` that lints one of these apiVersions and kinds."""
-    return [_functions[check_id] for check_id in bundled_checks() if tuple(_kinds.get(check_id, ())) in kinds]
+    return [
+        _functions[check_id]
+        for check_id in bundled_checks()
+        if tuple(_kinds.get(check_id, ())) in kinds
+    ]
 
 
 def _spec(entry: dict[str, Any]) -> CheckSpec:
-    fields: dict[str, Any] = {key: tuple(value) if isinstance(value, list) else value for key, value in entry.items()}
-    fields["severity"], fields["impact"] = Severity.parse(entry["severity"]), Impact.parse(entry["impact"])
+    fields: dict[str, Any] = {
+        key: tuple(value) if isinstance(value, list) else value for key, value in entry.items()
+    }
+    fields["severity"], fields["impact"] = (
+        Severity.parse(entry["severity"]),
+        Impact.parse(entry["impact"]),
+    )
     fields["causes"] = tuple(Cause(**cause) for cause in entry.get("causes", ()))
     if "on_manifests" in entry:
         fields["on_manifests"] = partial(_run_on_manifests, entry["on_manifests"])
+
     return CheckSpec(**{"why": "", "remedy": "", **fields})
 
 
@@ -66,13 +78,21 @@ def bundled_test(check_id: str) -> Callable[..., Any]:
     """Adds a bundled check to the calling test file. Its module is imported only if the check is evaluated."""
     caller, function = sys._getframe(1), function_of(check_id)  # noqa: SLF001 - documented, despite its name
     if not function:
-        raise UsageError("the index of the bundled checks lacks an id", value=check_id, remedy="run ci/docs")
+        raise UsageError(
+            "the index of the bundled checks lacks an id", value=check_id, remedy="run ci/docs"
+        )
+
     spec = bundled_checks()[check_id]
     test: Any = lambda *args, **fixtures: _load(function)(*args, **fixtures)  # noqa: E731 - it must have one line
     # pytest shows this as the test's location, and takes the fixtures from the signature.
-    test.__code__ = test.__code__.replace(co_filename=caller.f_code.co_filename, co_firstlineno=caller.f_lineno)
-    test.__signature__ = Signature([Parameter(name, Parameter.POSITIONAL_OR_KEYWORD) for name in spec.fixtures])
-    test.__module__, test.__name__ = caller.f_globals["__name__"], function.partition(":")[2]
+    test.__code__ = test.__code__.replace(
+        co_filename=caller.f_code.co_filename, co_firstlineno=caller.f_lineno
+    )
+    test.__signature__ = Signature(
+        [Parameter(name, Parameter.POSITIONAL_OR_KEYWORD) for name in spec.fixtures]
+    )
+    test.__module__ = caller.f_globals["__name__"]
+    test.__name__ = function.partition(":")[2]
     setattr(test, ATTRIBUTE, spec)
     return cast("Callable[..., Any]", test)
 

@@ -34,16 +34,27 @@ _QUOTED = r'"(?P<name>(?:[^"\\]|\\.)*)"'
 
 _DENIAL_PATTERNS: tuple[tuple[str, re.Pattern[str]], ...] = (
     (RBAC, re.compile(rf"User {_QUOTED} cannot \S+ (?:resource|path) \"")),
-    (ESCALATION, re.compile(rf"user {_QUOTED} .*is attempting to grant RBAC permissions not currently held")),
+    (
+        ESCALATION,
+        re.compile(rf"user {_QUOTED} .*is attempting to grant RBAC permissions not currently held"),
+    ),
     (QUOTA, re.compile(r"exceeded quota: (?P<name>[\w.-]+)")),
     (UNSPECIFIED, re.compile(r"failed quota: (?P<name>[\w.-]+)")),
     (LIMITS, re.compile(r"\[?(?P<name>(?:maximum|minimum) [\w./-]+) usage per \w+ is ")),
     (LIMITS, re.compile(r"\[?(?P<name>[\w./-]+ max limit to request ratio) per \w+ is ")),
     (POD_SECURITY, re.compile(rf"violates PodSecurity {_QUOTED}")),
-    (POLICY, re.compile(r"ValidatingAdmissionPolicy '(?P<name>[^']+)' with binding '[^']+' denied request")),
+    (
+        POLICY,
+        re.compile(
+            r"ValidatingAdmissionPolicy '(?P<name>[^']+)' with binding '[^']+' denied request"
+        ),
+    ),
     (WEBHOOK, re.compile(rf"admission webhook {_QUOTED} denied the request")),
     (NODE, re.compile(rf"node {_QUOTED} is not allowed to ")),
-    (NODE_SELECTOR, re.compile(r"pod (?P<name>node label selector)(?: labels)? conflicts? with its namespace ")),
+    (
+        NODE_SELECTOR,
+        re.compile(r"pod (?P<name>node label selector)(?: labels)? conflicts? with its namespace "),
+    ),
     (EXTERNAL_IPS, re.compile(r"Use of (?P<name>external IPs) is denied by admission control")),
 )
 
@@ -83,10 +94,12 @@ def attribute(error: Exception | None) -> Denial | None:
     """
     if not isinstance(error, ApiError):
         return None
+
     forbidden = error.status == 403 and error.reason in {"", "Forbidden"}
     reason = _FORBIDDEN_PREFIX.sub("", error.message, count=1)
     if forbidden and not reason and error.path.endswith(_UPGRADES):
         return Denial(RBAC, "", error.message)
+
     for by, pattern in _DENIAL_PATTERNS:
         match = pattern.match(reason)
         if not match:
@@ -137,7 +150,8 @@ def expect_denied(
     objects: Details = {"about": about, "related": related}
     try:
         yield
-    except (RequestError, EnvironmentFailure) as error:  # the latter: the login failed, and nothing was sent
+    except (RequestError, EnvironmentFailure) as error:
+        # The latter: the login failed, and nothing was sent.
         denial = attribute(error)
         if denial and denial.by in deniers and naming in denial.name:
             judge.passed(subject, f"denied by {denial}", **objects)
@@ -148,7 +162,16 @@ def expect_denied(
             judge.inconclusive(subject, f"an error is not a denial: {error}", **objects)
     else:
         observation = allowed if isinstance(allowed, str) else allowed()
-        observation = observation or f"the request succeeded; {' or '.join(deniers)} should have denied it"
+        observation = (
+            observation or f"the request succeeded; {' or '.join(deniers)} should have denied it"
+        )
         judge.failed(
-            subject, seen=observation, rule=rule, remedy=remedy, name=name, code=code, about=about, related=related
+            subject,
+            seen=observation,
+            rule=rule,
+            remedy=remedy,
+            name=name,
+            code=code,
+            about=about,
+            related=related,
         )

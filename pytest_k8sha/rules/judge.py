@@ -31,7 +31,9 @@ class Measure:
     outage: bool = False
 
     def as_dict(self) -> dict[str, Any]:
-        return {k: v for k, v in vars(self).items() if v is not None and v is not False and k != "name"}
+        return {
+            k: v for k, v in vars(self).items() if v is not None and v is not False and k != "name"
+        }
 
 
 @dataclass
@@ -59,8 +61,11 @@ class Judge:
         """Records the findings of a rule."""
         for finding in findings:
             if finding.is_failed:
-                rule, remedy = finding.rule or self.rule, finding.remedy or self.remedy
-                finding = replace(finding, rule=rule, remedy=remedy, namespace=finding.namespace or self.namespace)
+                rule = finding.rule or self.rule
+                remedy = finding.remedy or self.remedy
+                finding = replace(
+                    finding, rule=rule, remedy=remedy, namespace=finding.namespace or self.namespace
+                )
             else:  # a record keeps many of these, and needs little of each
                 name = finding.name if finding.verdict is Verdict.INCONCLUSIVE else ""
                 # The values in a code may name other teams, and only a failure needs them for its identity.
@@ -131,7 +136,9 @@ class Judge:
 
     def unfinished(self, error: BaseException | None = None) -> str:
         """Returns why the check ended before it had evaluated every subject; empty if it finished."""
-        return "" if error is None else str(error) or type(error).__name__
+        if error is None:
+            return ""
+        return str(error) or type(error).__name__
 
     def conclude(self, error: BaseException | None = None) -> tuple[Verdict, str]:
         """Returns the verdict and its reason, from the findings and the error that ended the check, if any.
@@ -154,13 +161,23 @@ class Judge:
         if error is not None:
             name = "" if isinstance(error, K8shaError) else f"{type(error).__name__}: "
             return Verdict.INCONCLUSIVE, f"{name}{error}"
+
         for finding in self.findings:
             if finding.is_inconclusive:
                 return Verdict.INCONCLUSIVE, f"{finding.subject}: {finding.seen}"
+
         if not count[Verdict.PASSED]:
             if count[Verdict.NOT_EVALUATED]:
-                return Verdict.NOT_EVALUATED, f"every subject was skipped: {skipped_subjects(self.findings)}"
-            return Verdict.INCONCLUSIVE, "zero subjects: there was nothing to check, which does not count as a pass"
+                return (
+                    Verdict.NOT_EVALUATED,
+                    f"every subject was skipped: {skipped_subjects(self.findings)}",
+                )
+
+            return (
+                Verdict.INCONCLUSIVE,
+                "zero subjects: there was nothing to check, which does not count as a pass",
+            )
+
         return Verdict.PASSED, passed_reason(self.findings, count)
 
 
@@ -170,11 +187,16 @@ class _ObjectJudge(Judge):
     related: tuple[ObjectRef, ...] = ()
 
     def add(self, findings: Iterable[Finding]) -> None:
-        super().add(finding if finding.subject == CONTROL else self._with_objects(finding) for finding in findings)
+        super().add(
+            finding if finding.subject == CONTROL else self._with_objects(finding)
+            for finding in findings
+        )
 
     def _with_objects(self, finding: Finding) -> Finding:
         ref = finding.object or self.about or ObjectRef.for_name(finding.name or finding.subject)
-        related = dict.fromkeys(other for other in (*self.related, *finding.related) if other != ref)
+        related = dict.fromkeys(
+            other for other in (*self.related, *finding.related) if other != ref
+        )
         return replace(finding, object=ref, related=tuple(related))
 
 
@@ -193,16 +215,22 @@ def about(judge: Judge, obj: object, *related: object) -> Judge:
 def passed_reason(findings: Sequence[Finding], count: Mapping[str, int]) -> str:
     """Returns a text such as ``passed for 12 subjects; 3 skipped: …``. ``count`` is the number of subjects by
     verdict."""
-    passed, skipped = count.get(Verdict.PASSED, 0), count.get(Verdict.NOT_EVALUATED, 0)
+    passed = count.get(Verdict.PASSED, 0)
+    skipped = count.get(Verdict.NOT_EVALUATED, 0)
     reason = f"passed for {passed} subject{'' if passed == 1 else 's'}"
-    return f"{reason}; {skipped} skipped: {skipped_subjects(findings)}".removesuffix(": ") if skipped else reason
+    if not skipped:
+        return reason
+
+    return f"{reason}; {skipped} skipped: {skipped_subjects(findings)}".removesuffix(": ")
 
 
 def skipped_subjects(findings: Sequence[Finding]) -> str:
     """Returns the first skipped subjects, grouped by their reason."""
     by_reason = grouped((f.seen, f.subject) for f in findings if f.verdict is Verdict.NOT_EVALUATED)
-    groups = sorted(by_reason.items(), key=lambda group: len(group[1]))  # a rare reason is the more surprising one
+    # A rare reason is the more surprising one.
+    groups = sorted(by_reason.items(), key=lambda group: len(group[1]))
     parts = [f"{listed(subjects, LISTED)} ({reason})" for reason, subjects in groups[:LISTED]]
-    if remaining := sum(len(subjects) for _, subjects in groups[LISTED:]):
+    remaining = sum(len(subjects) for _, subjects in groups[LISTED:])
+    if remaining:
         parts.append(f"{remaining} more for other reasons")
     return "; ".join(parts)

@@ -65,19 +65,24 @@ class Spoil(BaseModel):
             return
         if not path.exists():
             raise ValueError(f"the mutant cannot damage {self.file}: the file does not exist")
+
         match self.op:
             case "cut":
                 data = path.read_bytes()
                 path.write_bytes(data[: len(data) - self.bytes])
             case "flip":
                 content = bytearray(path.read_bytes())
-                zeros = max(re.finditer(rb"\x00{64,}", content), key=lambda run: run.end() - run.start())
+                zeros = max(
+                    re.finditer(rb"\x00{64,}", content), key=lambda run: run.end() - run.start()
+                )
                 content[(zeros.start() + zeros.end()) // 2] = 0xFF
                 path.write_bytes(content)
             case "edit":
                 text = path.read_text()
                 if self.find not in text:
-                    raise ValueError(f"the mutant cannot edit {self.file}: it does not contain {self.find!r}")
+                    raise ValueError(
+                        f"the mutant cannot edit {self.file}: it does not contain {self.find!r}"
+                    )
                 path.write_text(text.replace(self.find, self.replace))
             case "remove":
                 shutil.rmtree(path) if path.is_dir() else path.unlink()
@@ -93,10 +98,16 @@ class Change(BaseModel):
     model_config = ConfigDict(extra="forbid")
 
     kind: str
-    name: str = Field("", description="the name as written in the file; empty means every object of the kind")
+    name: str = Field(
+        "", description="the name as written in the file; empty means every object of the kind"
+    )
     namespace: str = ""
-    patch: dict[str, Any] | None = Field(None, description="a merge patch: null removes a key, a list is replaced")
-    steps: list[Step] = Field(default_factory=list, description="a JSON patch, for fields inside lists")
+    patch: dict[str, Any] | None = Field(
+        None, description="a merge patch: null removes a key, a list is replaced"
+    )
+    steps: list[Step] = Field(
+        default_factory=list, description="a JSON patch, for fields inside lists"
+    )
     delete: bool = Field(False, description="omit the object")  # noqa: FBT003 - a default of pydantic
 
     def fits(self, manifest: Manifest) -> bool:
@@ -113,18 +124,26 @@ class ExpectedFinding(BaseModel):
 
     model_config = ConfigDict(extra="forbid")
 
-    check: str = Field("", description="the check that reports it; empty means each of the mutant's checks")
-    code: str = Field(min_length=1, description="the cause code, whole or up to any colon; `a | b` accepts either")
+    check: str = Field(
+        "", description="the check that reports it; empty means each of the mutant's checks"
+    )
+    code: str = Field(
+        min_length=1, description="the cause code, whole or up to any colon; `a | b` accepts either"
+    )
     object: str = Field("*", description="the finding's name, or its subject if it has no name")
     contains: list[str] = Field(
-        default_factory=list, description="data that the finding must quote, such as a name or a number; no wording"
+        default_factory=list,
+        description="data that the finding must quote, such as a name or a number; no wording",
     )
 
     def matches(self, name: str, code: str, text: str) -> bool:
         """Whether a failed finding with this object, cause code and text is the expected one."""
         return (
             _matches(self.object, name)
-            and any(_matches(pattern, code) or _matches(f"{pattern}:*", code) for pattern in self.code.split(" | "))
+            and any(
+                _matches(pattern, code) or _matches(f"{pattern}:*", code)
+                for pattern in self.code.split(" | ")
+            )
             and all(value in text for value in self.contains)
         )
 
@@ -140,21 +159,35 @@ class Mutant(BaseModel):
 
     title: str = Field(description="what is broken, in one sentence")
     checks: list[str] = Field(min_length=1, description="the checks that must fail")
-    findings: list[ExpectedFinding] = Field(default_factory=list, description="findings that the checks must report")
-    says: list[str] = Field(default_factory=list, description="strings that must all appear in the failed findings")
-    base: str = Field("good", description="the template (tenancy) or the workloads (availability) it starts from")
+    findings: list[ExpectedFinding] = Field(
+        default_factory=list, description="findings that the checks must report"
+    )
+    says: list[str] = Field(
+        default_factory=list, description="strings that must all appear in the failed findings"
+    )
+    base: str = Field(
+        "good", description="the template (tenancy) or the workloads (availability) it starts from"
+    )
     cluster: dict[str, Any] = Field(
         default_factory=dict, description="provider options; the mutant gets its own cluster"
     )
     files: dict[str, str] = Field(
-        default_factory=dict, description="files that the options of the cluster name as `${folder}/NAME`"
+        default_factory=dict,
+        description="files that the options of the cluster name as `${folder}/NAME`",
     )
     overlay: list[dict[str, Any]] = Field(
-        default_factory=list, description="manifests applied over the good set-up; `${tenant}`, `${neighbour}`"
+        default_factory=list,
+        description="manifests applied over the good set-up; `${tenant}`, `${neighbour}`",
     )
-    patch: list[Change] = Field(default_factory=list, description="changes to objects of the good set-up")
-    faults: list[Break] = Field(default_factory=list, description="faults in control plane components")
-    options: list[str] = Field(default_factory=list, description="additional options of the run, such as --k8sha-goal")
+    patch: list[Change] = Field(
+        default_factory=list, description="changes to objects of the good set-up"
+    )
+    faults: list[Break] = Field(
+        default_factory=list, description="faults in control plane components"
+    )
+    options: list[str] = Field(
+        default_factory=list, description="additional options of the run, such as --k8sha-goal"
+    )
     together: str = Field(
         "",
         description="mutants with the same value share a cluster; their options, files, faults and plans are merged",
@@ -169,9 +202,13 @@ class Mutant(BaseModel):
         description="additional clusters of the fleet, as contexts. dead: no response; slow: each response takes more "
         "than a second; poor: few permissions, with a one-hour token; twin: the first cluster under a second name",
     )
-    spoil: list[Spoil] = Field(default_factory=list, description="damage to the backups, in this order")
+    spoil: list[Spoil] = Field(
+        default_factory=list, description="damage to the backups, in this order"
+    )
     fix: bool = Field(False, description="true if the failed findings have fixes that resolve them")  # noqa: FBT003
-    no_fix: str = Field("", description="why the failed findings have no fix: the decision that the user must make")
+    no_fix: str = Field(
+        "", description="why the failed findings have no fix: the decision that the user must make"
+    )
     name: str = ""
     suite: str = ""
 
@@ -185,11 +222,15 @@ class Mutant(BaseModel):
 
     @field_validator("findings")
     @classmethod
-    def _of_own_checks(cls, value: list[ExpectedFinding], info: ValidationInfo) -> list[ExpectedFinding]:
+    def _of_own_checks(
+        cls, value: list[ExpectedFinding], info: ValidationInfo
+    ) -> list[ExpectedFinding]:
         checks = info.data.get("checks")
         for finding in value:
             if checks and finding.check and finding.check not in checks:
-                raise ValueError(f"{finding.check} is not one of the mutant's checks: {', '.join(checks)}")
+                raise ValueError(
+                    f"{finding.check} is not one of the mutant's checks: {', '.join(checks)}"
+                )
         return value
 
     def changed(self, objects: Sequence[Manifest]) -> list[Manifest]:
@@ -201,15 +242,19 @@ class Mutant(BaseModel):
         for change in self.patch:
             matches = [o for o in result if change.fits(o)]
             if not matches:
-                raise ValueError(f"mutant {self.name}: there is no {change.kind} {change.name} to change")
+                raise ValueError(
+                    f"mutant {self.name}: there is no {change.kind} {change.name} to change"
+                )
             if change.delete:
                 result = [o for o in result if o not in matches]
+
             for manifest in matches:
                 merged = merge(manifest, change.patch) if change.patch else dict(manifest)
                 for step in change.steps:
                     apply_step(merged, step)
                 manifest.clear()
                 manifest.update(merged)
+
         return [*result, *copy.deepcopy(self.overlay)]
 
 
@@ -223,13 +268,20 @@ def union(mutants: Sequence[Mutant]) -> Mutant:
     for mutant in mutants:
         for key, value in mutant.cluster.items():
             if cluster.setdefault(key, value) != value:
-                raise ValueError(f"mutant {mutant.name}: {key} is {cluster[key]!r} in another one of {mutant.together}")
+                raise ValueError(
+                    f"mutant {mutant.name}: {key} is {cluster[key]!r} in another one of {mutant.together}"
+                )
+
         added = merge(plan, mutant.plan)
         if merge(added, plan) != added:
-            raise ValueError(f"mutant {mutant.name}: its plan contradicts another one of {mutant.together}")
+            raise ValueError(
+                f"mutant {mutant.name}: its plan contradicts another one of {mutant.together}"
+            )
+
         plan = added
         if mutant.patch or mutant.base != mutants[0].base:
             raise ValueError(f"mutant {mutant.name}: changes to the base cannot be shared")
+
     return mutants[0].model_copy(
         update={
             "title": "; ".join(mutant.title for mutant in mutants),
@@ -240,7 +292,9 @@ def union(mutants: Sequence[Mutant]) -> Mutant:
             "files": {name: text for mutant in mutants for name, text in mutant.files.items()},
             "overlay": [manifest for mutant in mutants for manifest in mutant.overlay],
             "faults": [fault for mutant in mutants for fault in mutant.faults],
-            "contexts": {name: state for mutant in mutants for name, state in mutant.contexts.items()},
+            "contexts": {
+                name: state for mutant in mutants for name, state in mutant.contexts.items()
+            },
             "options": [option for mutant in mutants for option in mutant.options],
             "name": mutants[0].together,
         }
@@ -252,14 +306,19 @@ def load(paths: Iterable[Path]) -> dict[str, Mutant]:
 
     Raises `FileProblems` with the validation errors of all files.
     """
-    files = (file for path in paths for file in (sorted(path.rglob("*.yaml")) if path.is_dir() else [path]))
+    files = (
+        file
+        for path in paths
+        for file in (sorted(path.rglob("*.yaml")) if path.is_dir() else [path])
+    )
     return _read({file: file.parent.name for file in files})
 
 
 def of_system(system: System) -> dict[str, Mutant]:
     """Reads the mutants in ``fixtures/mutants/`` of a system, like `load`. For a file that is not in a subfolder, SUITE
     is the name of the system's package."""
-    folder, package = system.fixtures / "mutants", system.package.rpartition(".")[2]
+    folder = system.fixtures / "mutants"
+    package = system.package.rpartition(".")[2]
     files = sorted(folder.rglob("*.yaml"))
     return _read({file: package if file.parent == folder else file.parent.name for file in files})
 
@@ -275,7 +334,11 @@ def built_in() -> dict[str, Mutant]:
 
 def read_only(mutants: Mapping[str, Mutant], checks: Mapping[str, CheckSpec]) -> dict[str, Mutant]:
     """Returns the mutants that name a read-only check."""
-    return {name: m for name, m in mutants.items() if any(checks[c].impact is Impact.OBSERVE for c in m.checks)}
+    return {
+        name: m
+        for name, m in mutants.items()
+        if any(checks[c].impact is Impact.OBSERVE for c in m.checks)
+    }
 
 
 def _read(suites_by_file: Mapping[Path, str]) -> dict[str, Mutant]:
@@ -283,12 +346,16 @@ def _read(suites_by_file: Mapping[Path, str]) -> dict[str, Mutant]:
     mutants: dict[str, Mutant] = {}
     for file, suite in suites_by_file.items():
         try:
-            mutant = models.load(file, Mutant, expected="one mutant is expected, as one YAML mapping")
+            mutant = models.load(
+                file, Mutant, expected="one mutant is expected, as one YAML mapping"
+            )
         except FileProblems as error:
             problems += error.problems
             continue
+
         mutant.name, mutant.suite = mutant.name or file.stem, mutant.suite or suite
         mutants[f"{mutant.suite}/{mutant.name}"] = mutant
+
     if problems:
         raise FileProblems(problems)
     return mutants

@@ -10,7 +10,8 @@ from pytest_k8sha.core.registry import ReadRule, systems
 from pytest_k8sha.rules.catalogue import SUITES, CheckSpec
 from pytest_k8sha.rules.check_index import installed_checks
 
-NAME, FIRST_LOOK = "k8sha-observe", "k8sha-first-look"
+NAME = "k8sha-observe"
+FIRST_LOOK = "k8sha-first-look"
 EVERY = " ".join(SUITES.values())
 READING = ("get", "list", "watch")
 
@@ -21,7 +22,9 @@ def of_group(names: str, group: str = "") -> tuple[str, ...]:
 
 
 EVERY_RUN = (
-    *of_group("configmaps events limitranges namespaces nodes persistentvolumeclaims pods resourcequotas services"),
+    *of_group(
+        "configmaps events limitranges namespaces nodes persistentvolumeclaims pods resourcequotas services"
+    ),
     *of_group("clusterrolebindings clusterroles rolebindings roles", "rbac.authorization.k8s.io"),
     *of_group("daemonsets deployments statefulsets", "apps"),
     *of_group("nodes pods", "metrics.k8s.io"),
@@ -55,8 +58,13 @@ _NEW_PODS = (
         "admissionregistration.k8s.io",
     ),
     *of_group("cronjobs jobs", "batch"),
-    *of_group("deviceclasses resourceclaims resourceclaimtemplates resourceslices", "resource.k8s.io"),
-    *of_group("csidrivers csinodes csistoragecapacities storageclasses volumeattachments", "storage.k8s.io"),
+    *of_group(
+        "deviceclasses resourceclaims resourceclaimtemplates resourceslices", "resource.k8s.io"
+    ),
+    *of_group(
+        "csidrivers csinodes csistoragecapacities storageclasses volumeattachments",
+        "storage.k8s.io",
+    ),
     "priorityclasses.scheduling.k8s.io",
     "runtimeclasses.node.k8s.io",
     "serviceaccounts",
@@ -83,7 +91,9 @@ FIXTURES = {
     "tenants": ("serviceaccounts", "tenants.multitenancy.example.com"),
     "fleet_overview": (*of_group("daemonsets deployments", "apps"), "leases.coordination.k8s.io"),
     "manifest_backup": (
-        *of_group("endpoints persistentvolumes podtemplates replicationcontrollers secrets serviceaccounts"),
+        *of_group(
+            "endpoints persistentvolumes podtemplates replicationcontrollers secrets serviceaccounts"
+        ),
         *(f"*.{group}" for group in _BACKED_UP_GROUPS.split()),
     ),
 }
@@ -107,6 +117,7 @@ def _read_rules() -> Iterator[ReadRule]:
     for suite, name in names:
         resource, _, group = name.partition(".")
         yield ReadRule(group, [resource], [suite])
+
     for system in systems():
         yield from system.reads
 
@@ -117,7 +128,10 @@ def readable(suites: Collection[str]) -> dict[str, list[str]]:
     for rule in _read_rules():
         if set(rule.suites) & set(suites):
             resources.setdefault(rule.api_group, set()).update(rule.resources)
-    return {group: ["*"] if "*" in resources[group] else sorted(resources[group]) for group in sorted(resources)}
+    return {
+        group: ["*"] if "*" in resources[group] else sorted(resources[group])
+        for group in sorted(resources)
+    }
 
 
 def rules(
@@ -131,39 +145,55 @@ def rules(
     resources of `IMPERSONATED`; None allows any name. All kinds of ``further_groups`` are readable. ``secrets``
     grants or withholds Secrets; None grants them if one of the suites reads them."""
     backed_up = {
-        rule.api_group for rule in _read_rules() if ([*rule.resources], [*rule.suites]) == (["*"], ["restore"])
+        rule.api_group
+        for rule in _read_rules()
+        if ([*rule.resources], [*rule.suites]) == (["*"], ["restore"])
     }
-    wildcard_groups, by_group = [], readable(suites)
+    wildcard_groups = []
+    by_group = readable(suites)
     if "secrets" in by_group.get("", ()):
         by_group[""].remove("secrets")
         secrets = secrets is not False
+
     for group, resources in by_group.items():
         if resources == ["*"] and group in backed_up:
             wildcard_groups.append(group)
         elif group not in further_groups:
             yield "", _rule([group], resources, READING)
+
     if secrets:
-        yield "lets its holder read every Secret: `--no-secrets` omits it", _rule([""], ["secrets"], READING)
+        yield (
+            "lets its holder read every Secret: `--no-secrets` omits it",
+            _rule([""], ["secrets"], READING),
+        )
+
     if wildcard_groups:
         comment = "a backup is compared with the objects of every kind; custom resources: `k8sha rbac --api-group NAME`"
         yield comment, _rule(wildcard_groups, ["*"], READING)
-    if further := sorted({*further_groups} - {*wildcard_groups}):
+
+    further = sorted({*further_groups} - {*wildcard_groups})
+    if further:
         yield "the API groups of custom resources", _rule(further, ["*"], READING)
     if "tenancy" in suites:
         review = _rule(["authorization.k8s.io"], ["subjectaccessreviews"], ["create"])
         yield "access reviews; the API server stores none of them", review
         yield from _impersonation(identities)
+
     paths = ["/metrics", "/livez", "/livez/*", "/readyz", "/readyz/*"]
     yield "the health of the API server", {"nonResourceURLs": paths, "verbs": ["get"]}
 
 
-def _impersonation(identities: Mapping[str, Collection[str]] | None) -> Iterator[tuple[str, dict[str, Any]]]:
+def _impersonation(
+    identities: Mapping[str, Collection[str]] | None,
+) -> Iterator[tuple[str, dict[str, Any]]]:
     if identities is None:
         comment = "lets its holder act as any user: `k8sha rbac --tenants FILE` limits it to the users of a mapping"
         yield comment, _rule([""], IMPERSONATED, ["impersonate"])
         return
+
     for resource in IMPERSONATED:
-        if names := identities.get(resource):
+        names = identities.get(resource)
+        if names:
             rule = _rule([""], [resource], ["impersonate"])
             yield f"the {resource} that the mapping names", {**rule, "resourceNames": sorted(names)}
 
@@ -191,5 +221,7 @@ def as_yaml(name: str, labelled_rules: Iterable[tuple[str, dict[str, Any]]]) -> 
     return text
 
 
-def _rule(groups: Collection[str], resources: Collection[str], verbs: Collection[str]) -> dict[str, Any]:
+def _rule(
+    groups: Collection[str], resources: Collection[str], verbs: Collection[str]
+) -> dict[str, Any]:
     return {"apiGroups": [*groups], "resources": [*resources], "verbs": [*verbs]}

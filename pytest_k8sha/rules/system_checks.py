@@ -42,7 +42,11 @@ def built_in_ids() -> set[str]:
 def built_in_nodes(folders: Iterable[Path]) -> dict[str, str]:
     """Returns the node id of each check in bundled suites. It reads them as text, which is faster than an import."""
     paths = (path for folder in folders for path in sorted(folder.rglob("test_*.py")))
-    return {id_: f"{path}::{name}" for path in paths for name, id_ in _TEST.findall(path.read_text("utf-8"))}
+    return {
+        id_: f"{path}::{name}"
+        for path in paths
+        for name, id_ in _TEST.findall(path.read_text("utf-8"))
+    }
 
 
 def checks_by_id() -> Mapping[str, tuple[System, CheckFunction]]:
@@ -58,16 +62,19 @@ def _checks_by_id(installed: tuple[System, ...]) -> Mapping[str, tuple[System, C
     reserved = set() if all(system.built_in for system in installed) else built_in_ids()
     checks: dict[str, tuple[System, CheckFunction]] = {}
     for system, function in CHECKS.items():
-        owner, spec = f"the system {system.name}", spec_of(function)
+        owner = f"the system {system.name}"
+        spec = spec_of(function)
         if spec is None:
             raise UsageError(
                 f"CHECKS of {owner} contains an item that is not a check",
                 value=getattr(function, "__name__", repr(function)),
                 remedy="decorate the function with @check",
             )
+
         if spec.id[:3] not in SUITES:
             message = f"a check id of {owner} does not start with the prefix of a suite"
             raise UsageError(message, value=spec.id, allowed=SUITES)
+
         takes_built_in_id = spec.id in reserved and not system.built_in
         if takes_built_in_id or spec.id in checks:
             other = "pytest-k8sha" if takes_built_in_id else f"the system {checks[spec.id][0].name}"
@@ -84,7 +91,11 @@ def third_party_checks() -> dict[str, CheckFunction]:
     """Returns the checks of the installed systems that are not built in, by id. Raises like `checks_by_id`."""
     if not has_third_party_systems():
         return {}  # the usual case, which imports no system
-    return {check_id: function for check_id, (system, function) in checks_by_id().items() if not system.built_in}
+    return {
+        check_id: function
+        for check_id, (system, function) in checks_by_id().items()
+        if not system.built_in
+    }
 
 
 def api_groups(spec: CheckSpec, function: str = "") -> set[str]:
@@ -93,27 +104,40 @@ def api_groups(spec: CheckSpec, function: str = "") -> set[str]:
     ``function``, the ``MODULE:NAME`` of a bundled check, no checks are imported."""
     from pytest_k8sha.clusters.capabilities import alternatives
 
-    if groups := {group for need in spec.requires for group in alternatives(need)}:
+    groups = {group for need in spec.requires for group in alternatives(need)}
+    if groups:
         return groups
-    if required := {need.partition(".")[2] for need in spec.requires if need.startswith("kind:")}:
+
+    required = {need.partition(".")[2] for need in spec.requires if need.startswith("kind:")}
+    if required:
         return required
     if function:
-        system = next((system for system in systems() if function.startswith(f"{system.package}.")), None)
+        system = next(
+            (system for system in systems() if function.startswith(f"{system.package}.")), None
+        )
     else:
         system, _ = checks_by_id().get(spec.id, (None, None))
-    return {rule.api_group for rule in system.reads} if system else set()
+
+    if not system:
+        return set()
+
+    return {rule.api_group for rule in system.reads}
 
 
 def lacks_system(capabilities: Capabilities, groups: Collection[str]) -> bool:
     """Returns whether a cluster is known to serve none of a system's API groups. A failed discovery proves nothing."""
     served_or_unknown = {*capabilities.known, *capabilities.unread, *capabilities.forbidden}
-    return bool(groups) and served_or_unknown.isdisjoint({"api", *(f"api:{group or 'core'}" for group in groups)})
+    return bool(groups) and served_or_unknown.isdisjoint(
+        {"api", *(f"api:{group or 'core'}" for group in groups)}
+    )
 
 
 def omitted(results: Collection[Mapping[str, Any]]) -> list[bool]:
     """Returns for each result of a record whether summaries and reports omit it, because its system is not on the
     cluster. A result stays if the user selected its check by id, or if nothing was evaluated on its cluster."""
-    evaluated = {result["cluster"] for result in results if result["verdict"] != Verdict.NOT_EVALUATED}
+    evaluated = {
+        result["cluster"] for result in results if result["verdict"] != Verdict.NOT_EVALUATED
+    }
     return [
         result["verdict"] == Verdict.NOT_EVALUATED
         and result.get("cause") == SYSTEM_ABSENT
@@ -125,7 +149,11 @@ def omitted(results: Collection[Mapping[str, Any]]) -> list[bool]:
 
 def is_system_absent(check_id: str | None, reason: str) -> bool:
     """Returns whether the reason of a system's check names a missing kind. Deprecated: use the result's ``cause``."""
-    return "needs kind:" in reason and "which this cluster does not have" in reason and check_id in checks_by_id()
+    return (
+        "needs kind:" in reason
+        and "which this cluster does not have" in reason
+        and check_id in checks_by_id()
+    )
 
 
 def third_party_tests(suite: str, module: str) -> dict[str, CheckFunction]:

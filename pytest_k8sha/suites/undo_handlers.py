@@ -8,7 +8,16 @@ from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.clusters import undo_names
 from pytest_k8sha.clusters.undo import UNDO_HANDLERS, OutOfClusterUndo
-from pytest_k8sha.clusters.undo_names import ACTION, BOOK, COMMAND, HOME, IMAGES, MARK, PATCH, TABLES
+from pytest_k8sha.clusters.undo_names import (
+    ACTION,
+    BOOK,
+    COMMAND,
+    HOME,
+    IMAGES,
+    MARK,
+    PATCH,
+    TABLES,
+)
 from pytest_k8sha.core.errors import EnvironmentFailure, RequestError, UsageError
 
 if TYPE_CHECKING:
@@ -55,17 +64,26 @@ def _run_command(cluster: Cluster, undo: Mapping[str, Any]) -> None:
     is nothing left to undo."""
     from pytest_k8sha.clusters.kube.execute import execute
 
-    namespace, problems = undo["namespace"], []
+    namespace = undo["namespace"]
+    problems = []
     for pod in cluster.resource("v1", "Pod").list(namespace, labels=undo["labels"]):
         name = pod["metadata"]["name"]
         try:
-            result = execute(cluster.client, name, namespace, undo["command"], container=undo.get("container", ""))
+            result = execute(
+                cluster.client,
+                name,
+                namespace,
+                undo["command"],
+                container=undo.get("container", ""),
+            )
         except RequestError as error:
             problems.append(str(error))
             continue
+
         if result.code == 0:
             return
         problems.append(f"pod {name}: {result.stderr.strip()[-200:]}")
+
     if problems:
         problem = f"the undo command failed in every pod of {namespace} with {undo['labels']}: {'; '.join(problems)}"
         raise EnvironmentFailure(problem)
@@ -122,7 +140,9 @@ class _Handlers(Mapping[str, "Way | OutOfClusterUndo"]):
     does not prevent a core fault from being undone."""
 
     def __getitem__(self, name: str) -> Way | OutOfClusterUndo:
-        return _CORE_HANDLERS[name] if name in _CORE_HANDLERS else self._all()[name]
+        if name in _CORE_HANDLERS:
+            return _CORE_HANDLERS[name]
+        return self._all()[name]
 
     def __iter__(self) -> Iterator[str]:
         return iter(self._all())
@@ -136,7 +156,9 @@ class _Handlers(Mapping[str, "Way | OutOfClusterUndo"]):
         for system, item in UNDO_HANDLERS.items():
             if item.name in handlers:
                 remedy = f"rename the handler in {system.package}, or uninstall that package"
-                raise UsageError("two undo handlers have the same name", value=item.name, remedy=remedy)
+                raise UsageError(
+                    "two undo handlers have the same name", value=item.name, remedy=remedy
+                )
             handlers[item.name] = item.handler
         return handlers
 

@@ -4,4 +4,8 @@ docs/writing-systems.md."""
 from importlib import import_module
 from pkgutil import iter_modules
 
-SYSTEMS = [import_module(package.name).SYSTEM for package in iter_modules(__path__, f"{__name__}.") if package.ispkg]
+SYSTEMS = [
+    import_module(package.name).SYSTEM
+    for package in iter_modules(__path__, f"{__name__}.")
+    if package.ispkg
+]

@@ -24,7 +24,9 @@ if TYPE_CHECKING:
     from pytest_k8sha.clusters.kube.resources import Object
     from pytest_k8sha.whatif.replicas import Replica, Source
 
-_SET_LATER = frozenset({"nodeName", "priority", "preemptionPolicy", "overhead", "ephemeralContainers"})
+_SET_LATER = frozenset(
+    {"nodeName", "priority", "preemptionPolicy", "overhead", "ephemeralContainers"}
+)
 _MOUNTED = {"Secret": "secrets", "ConfigMap": "configmaps"}
 
 
@@ -51,7 +53,8 @@ class Admission:
     """Sends one dry-run request for each revision of a workload."""
 
     def __init__(self, source: Source, client: Client) -> None:
-        self._source, self._client = source, client
+        self._source = source
+        self._client = client
         self._replacements: dict[str, Replacement] = {}
         self._webhooks = list(_webhooks(source))
         self.quotas: defaultdict[str, list[Object]] = defaultdict(list)
@@ -67,63 +70,100 @@ class Admission:
         return {**replica.pod, "spec": self.replacement(replica).manifest["spec"]}
 
     def _evaluate(self, replica: Replica) -> Replacement:
-        running, pod = replica.pod, stateful_sets.next_pod(self._source, replica)
+        running = replica.pod
+        pod = stateful_sets.next_pod(self._source, replica)
         replica = replace(replica, pod=pod)
         if replica.returns_to_node:
             return Replacement(pod)
         if not replica.controller:
             return Replacement(pod, Cause("no-controller", "no controller replaces the pod"))
+
         result = Replacement(pod, self._missing_reference(replica), list(_conditions(replica)))
         try:
             result.manifest = self._dry_run(replica)
         except ApiError as error:
             if error.status not in {400, 403, 404, 422}:
                 raise
+
             message = error.message.partition(" is forbidden: ")[2] or error.message
             is_policy = "ValidatingAdmissionPolicy" in message
             if "failed to configure" not in message if is_policy else error.status == 403:
                 result.cause = Cause("rejected", f"admission rejects a new pod ({message})")
             else:
-                result.conditions.append(f"the cluster admits a pod that the copy could not evaluate ({message})")
-        namespace = self._source.find("namespaces", replica.namespace) or {"metadata": {"name": replica.namespace}}
+                result.conditions.append(
+                    f"the cluster admits a pod that the copy could not evaluate ({message})"
+                )
+
+        namespace = self._source.find("namespaces", replica.namespace) or {
+            "metadata": {"name": replica.namespace}
+        }
         request = admission_requests.to_create(pod, namespace)
         for webhook in self._webhooks:
-            if (matches := request.matched_by(webhook.configuration)) is not False:
+            matches = request.matched_by(webhook.configuration)
+            if matches is not False:
                 result.webhooks.append(webhook if matches else Webhook(webhook.configuration, None))
+
         for name in policies.unenforced(self._source.snapshot):
             scope = self._source.find(policies.POLICIES, name)["spec"]["matchConstraints"]
             if request.matched_by({**scope, "rules": scope.get("resourceRules")}):
                 result.conditions.append(f"ValidatingAdmissionPolicy {name} admits the new pods")
-        result.exceeds_quota = bool(pod_quotas.rejection(self.quotas[replica.namespace], result.manifest, [running]))
+
+        result.exceeds_quota = bool(
+            pod_quotas.rejection(self.quotas[replica.namespace], result.manifest, [running])
+        )
         return result
 
     def _dry_run(self, replica: Replica) -> Object:
         """The pod with the priority and the default resources that it would get today."""
-        pod, client = replica.pod, self._client
+        pod = replica.pod
+        client = self._client
         spec = {key: value for key, value in pod["spec"].items() if key not in _SET_LATER}
         for key in spec.keys() & {"affinity", "topologySpreadConstraints"}:
             spec[key] = _without_label_keys(spec[key])
-        priority_class = self._source.find("priorityclasses.scheduling.k8s.io", spec.get("priorityClassName", ""))
-        if not priority_class and not replica.template.get("priorityClassName"):  # an earlier global default
+
+        priority_class = self._source.find(
+            "priorityclasses.scheduling.k8s.io", spec.get("priorityClassName", "")
+        )
+        # An earlier global default.
+        if not priority_class and not replica.template.get("priorityClassName"):
             spec.pop("priorityClassName", None)
-        metadata = {key: pod["metadata"].get(key) for key in ("labels", "annotations", "ownerReferences", "name")}
-        if not replica.has_operator and (account := admission_requests.POD_CONTROLLERS.get(replica.controller)):
+
+        metadata = {
+            key: pod["metadata"].get(key)
+            for key in ("labels", "annotations", "ownerReferences", "name")
+        }
+        if not replica.has_operator and (
+            account := admission_requests.POD_CONTROLLERS.get(replica.controller)
+        ):
             client = client.impersonate(f"system:serviceaccount:kube-system:{account}")
+
         body = {"apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": spec}
         path = f"/api/v1/namespaces/{replica.namespace}/pods"
         admitted = client.request("POST", path, query={"dryRun": "All"}, body=body)["spec"]
-        changes = {key: admitted[key] for key in ("priority", "priorityClassName", "overhead") if key in admitted}
+        changes = {
+            key: admitted[key]
+            for key in ("priority", "priorityClassName", "overhead")
+            if key in admitted
+        }
         for key in spec.keys() & {"containers", "initContainers"}:
             pairs = zip(spec[key], admitted.get(key, []), strict=True)
             changes[key] = [{**old, "resources": new.get("resources", {})} for old, new in pairs]
+
         return {**pod, "spec": {**pod["spec"], **changes}}
 
     def _missing_reference(self, replica: Replica) -> Cause | None:
         for reference in pod_references.references(replica.pod["spec"]):
             resource = _MOUNTED.get(reference.kind, "")
-            if resource not in self._source.snapshot.objects or resource in self._source.snapshot.unread:
+            if (
+                resource not in self._source.snapshot.objects
+                or resource in self._source.snapshot.unread
+            ):
                 continue
-            if problem := reference.problem(self._source.find(resource, reference.name, replica.namespace)):
+
+            problem = reference.problem(
+                self._source.find(resource, reference.name, replica.namespace)
+            )
+            if problem:
                 return Cause("missing-reference", f"{reference.kind} {reference.name} {problem}")
         return None
 
@@ -137,7 +177,9 @@ def _conditions(replica: Replica) -> Iterator[str]:
     spec = replica.pod["spec"]
     if replica.has_operator:
         yield f"the operator of {replica.controller} {owner_of(replica.pod)['name']} replaces the pods"
-    if scheduler := other_scheduler(replica):
+
+    scheduler = other_scheduler(replica)
+    if scheduler:
         yield f"scheduler {scheduler} decides as the default scheduler does"
     if spec.get("resourceClaims"):
         yield "the devices that it claims are free on another node"
@@ -149,18 +191,36 @@ def _without_label_keys(value: Any) -> Any:
     """The API server has merged these keys into the selectors of the running pod, and would reject them as
     duplicates."""
     if isinstance(value, dict):
-        return {key: _without_label_keys(item) for key, item in value.items() if not key.endswith("matchLabelKeys")}
-    return list(map(_without_label_keys, value)) if isinstance(value, list) else value
+        return {
+            key: _without_label_keys(item)
+            for key, item in value.items()
+            if not key.endswith("matchLabelKeys")
+        }
+    if not isinstance(value, list):
+        return value
+    return list(map(_without_label_keys, value))
 
 
 def _webhooks(source: Source) -> Iterator[Webhook]:
     for kind in ("mutating", "validating"):
-        for configuration in source.snapshot[f"{kind}webhookconfigurations.admissionregistration.k8s.io"]:
+        for configuration in source.snapshot[
+            f"{kind}webhookconfigurations.admissionregistration.k8s.io"
+        ]:
             for webhook in configuration.get("webhooks") or []:
                 service = value_at(webhook, "clientConfig.service") or {"name": "", "namespace": ""}
-                selector = value_at(source.find("services", service["name"], service["namespace"]), "spec.selector")
+                selector = value_at(
+                    source.find("services", service["name"], service["namespace"]), "spec.selector"
+                )
                 servers = None
                 if selector and webhook.get("failurePolicy") != "Ignore":
-                    candidates = (r for r in source.replicas if r.namespace == service["namespace"] and r.ready)
-                    servers = [replica for replica in candidates if covers(selector, labels_of(replica.pod))]
+                    candidates = (
+                        r
+                        for r in source.replicas
+                        if r.namespace == service["namespace"] and r.ready
+                    )
+                    servers = [
+                        replica
+                        for replica in candidates
+                        if covers(selector, labels_of(replica.pod))
+                    ]
                 yield Webhook(webhook, servers)

@@ -12,7 +12,12 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube.objects import group_of, is_terminated, name_of, owner_of
 from pytest_k8sha.clusters.providers.local import nodes
-from pytest_k8sha.clusters.providers.local.commands import APISERVER, CONTROLLER_MANAGER, KWOK, SCHEDULER
+from pytest_k8sha.clusters.providers.local.commands import (
+    APISERVER,
+    CONTROLLER_MANAGER,
+    KWOK,
+    SCHEDULER,
+)
 from pytest_k8sha.clusters.providers.local.control import Control
 from pytest_k8sha.clusters.providers.local.provider import LocalProvider
 from pytest_k8sha.clusters.providers.twin import control_plane, definitions
@@ -34,7 +39,13 @@ if TYPE_CHECKING:
     from pytest_k8sha.whatif.replicas import Source
 
 _WORKLOADS = ("deployments.apps", "replicasets.apps", "statefulsets.apps")
-_REQUIRED = ("namespaces", "persistentvolumes", "persistentvolumeclaims", *_WORKLOADS, "poddisruptionbudgets.policy")
+_REQUIRED = (
+    "namespaces",
+    "persistentvolumes",
+    "persistentvolumeclaims",
+    *_WORKLOADS,
+    "poddisruptionbudgets.policy",
+)
 _ADMISSION = ("namespaces", "limitranges", POLICIES, BINDINGS, *control_plane.ADMISSION_PLUGINS)
 """The API server caches them for admission."""
 _SCHEDULING = (
@@ -61,24 +72,35 @@ class UsedCopy:
 
 
 @contextmanager
-def start(source: Source, journal: Journal, used: UsedCopy | None = None) -> Iterator[tuple[Placement, Faults]]:
+def start(
+    source: Source, journal: Journal, used: UsedCopy | None = None
+) -> Iterator[tuple[Placement, Faults]]:
     """Takes over the control plane of ``used``, or else creates one. The controller manager, which only drains need, is
     left stopped. Raises `Inconclusive` if the snapshot lacks a resource that decides where pods go."""
     snapshot = source.snapshot
-    if unread := [resource for resource in _REQUIRED if resource in snapshot.unread]:
+    unread = [resource for resource in _REQUIRED if resource in snapshot.unread]
+    if unread:
         reason = snapshot.unread[unread[0]]
-        raise Inconclusive(f"{', '.join(unread)} could not be read ({reason})", remedy=remedy_for(reason))
+        raise Inconclusive(
+            f"{', '.join(unread)} could not be read ({reason})", remedy=remedy_for(reason)
+        )
+
     options = TwinOptions().local(snapshot, rehearsal=True)
     options = options.model_copy(update={"apiserver_args": (*options.apiserver_args, _NO_EVENTS)})
     create = partial(control_plane.start, version=snapshot.version, options=options, etcd_only=True)
     with nullcontext(used.state) if used else control_plane.temporary(journal, create) as state:
-        etcd, faults = control_plane.etcd(state), (TwinProvider() if used else LocalProvider()).faults(state)
+        etcd = control_plane.etcd(state)
+        faults = (TwinProvider() if used else LocalProvider()).faults(state)
         client = nodes.connect(Path(state.kubeconfig), Path(state.place) / "config")
-        placement, store = Placement(source, client, Store(etcd, batch=1)), Store(etcd)
+        placement = Placement(source, client, Store(etcd, batch=1))
+        store = Store(etcd)
         with etcd.keep_alive(0, timeout=TIMEOUT):
             for component in (CONTROLLER_MANAGER, SCHEDULER, KWOK):
                 faults.kill(component)
-            order = partial(Control(Path(state.place)).order, component=CONTROLLER_MANAGER, member=0)
+
+            order = partial(
+                Control(Path(state.place)).order, component=CONTROLLER_MANAGER, member=0
+            )
             order("flag", name="controllers", value="disruption,serviceaccount")
             objects = _for_admission(snapshot)
             if used and not used.snapshot[_MUTATING] and objects == _for_admission(used.snapshot):
@@ -86,17 +108,32 @@ def start(source: Source, journal: Journal, used: UsedCopy | None = None) -> Ite
             elif used:
                 faults.kill(APISERVER)
                 used.snapshot = replace(snapshot, objects={**snapshot.objects, _MUTATING: []})
-            objects |= {name: [] if name in _ABSENT else snapshot[name] for name in (*_ABSENT, *_SCHEDULING)}
+
+            objects |= {
+                name: [] if name in _ABSENT else snapshot[name] for name in (*_ABSENT, *_SCHEDULING)
+            }
             objects["nodes"] = list(map(stripped_objects.node, snapshot["nodes"]))
-            if not any(group_of(policy["spec"].get("paramKind") or {}) == "apps" for policy in snapshot[POLICIES]):
-                objects |= {name: list(map(stripped_objects.workload, snapshot[name])) for name in _WORKLOADS}
+            if not any(
+                group_of(policy["spec"].get("paramKind") or {}) == "apps"
+                for policy in snapshot[POLICIES]
+            ):
+                objects |= {
+                    name: list(map(stripped_objects.workload, snapshot[name]))
+                    for name in _WORKLOADS
+                }
+
             for resource, items in objects.items():
                 store.replace(resource, items)
-            store.replace("pods", chain(placement.original_pods(source.replicas), _finished_pods(source)))
+
+            store.replace(
+                "pods", chain(placement.original_pods(source.replicas), _finished_pods(source))
+            )
             control_plane.start_api_server(state, client)
             for kind in client.discovery.preferred if used else ():
-                if kind.qualified in {*objects, "pods"}:  # a consistent read waits for the watch cache
+                # A consistent read waits for the watch cache.
+                if kind.qualified in {*objects, "pods"}:
                     client.get(kind.path(), limit=1)
+
             faults.start(SCHEDULER)
             placement.open()
             with closing(placement):
@@ -106,15 +143,29 @@ def start(source: Source, journal: Journal, used: UsedCopy | None = None) -> Ite
 def _finished_pods(source: Source) -> Iterator[Object]:
     """A budget without an integer ``minAvailable`` needs the scale of their owners too. The scheduler ignores them."""
     for number, pod in enumerate(filter(is_terminated, source.snapshot["pods"])):
-        if any(not isinstance(b["spec"].get("minAvailable"), int) for b in source.inventory.budgets_of_pod(pod)):
-            yield stripped_objects.pod(pod, f"k8sha-finished-{number}") | {"status": {"phase": pod["status"]["phase"]}}
+        if any(
+            not isinstance(b["spec"].get("minAvailable"), int)
+            for b in source.inventory.budgets_of_pod(pod)
+        ):
+            yield stripped_objects.pod(pod, f"k8sha-finished-{number}") | {
+                "status": {"phase": pod["status"]["phase"]}
+            }
 
 
 def _for_admission(snapshot: ClusterSnapshot) -> dict[str, list[Object]]:
     """Includes the custom resources that own pods, which budgets count, and the parameters of policies."""
     snapshot = definitions.with_schemas(snapshot, ())
-    references = [owner_of(obj) for resource in ("pods", "replicasets.apps") for obj in snapshot[resource]]
+    references = [
+        owner_of(obj) for resource in ("pods", "replicasets.apps") for obj in snapshot[resource]
+    ]
     references += [policy["spec"].get("paramKind") or {} for policy in snapshot[POLICIES]]
     kinds = {(group_of(reference), reference.get("kind")) for reference in references}
-    crds = [crd for crd in snapshot[DEFINITIONS] if (crd["spec"]["group"], crd["spec"]["names"]["kind"]) in kinds]
-    return {DEFINITIONS: crds, **{resource: snapshot[resource] for resource in (*_ADMISSION, *map(name_of, crds))}}
+    crds = [
+        crd
+        for crd in snapshot[DEFINITIONS]
+        if (crd["spec"]["group"], crd["spec"]["names"]["kind"]) in kinds
+    ]
+    return {
+        DEFINITIONS: crds,
+        **{resource: snapshot[resource] for resource in (*_ADMISSION, *map(name_of, crds))},
+    }

@@ -31,11 +31,17 @@ class ControlPlane:
         for pod in pods:
             if pod["spec"].get("nodeName") in nodes and (component := node_roles.component_of(pod)):
                 static[component][pod["spec"]["nodeName"]] = is_ready(pod)
+
         servers = {name: True for name, node in nodes.items() if node_roles.runs_api_server(node)}
         etcd = {name: True for name, node in nodes.items() if node_roles.runs_etcd(node)}
-        components = {"etcd": etcd | static["etcd"], **{name: static[name] or servers for name in _STATELESS}}
+        components = {
+            "etcd": etcd | static["etcd"],
+            **{name: static[name] or servers for name in _STATELESS},
+        }
         self._members = {
-            name: Members(frozenset(ready), frozenset(n for n in ready if ready[n] and is_ready(nodes[n])))
+            name: Members(
+                frozenset(ready), frozenset(n for n in ready if ready[n] and is_ready(nodes[n]))
+            )
             for name, ready in components.items()
         }
 
@@ -51,7 +57,8 @@ class ControlPlane:
     def outage(self, lost: AbstractSet[str]) -> str:
         """Why it is down without these nodes; empty if that is not certain."""
         for component, (nodes, ready) in self._members.items():
-            remaining, needed = len(ready - lost), len(nodes) // 2 + 1 if component == "etcd" else 1
+            remaining = len(ready - lost)
+            needed = len(nodes) // 2 + 1 if component == "etcd" else 1
             if remaining < needed and nodes & lost:
                 return f"{remaining} of {len(nodes)} {component} members remain"
         return ""

@@ -31,9 +31,13 @@ class Drain:
     """After a budget has blocked a node, its pods stay, and the drain continues to find the other blockers."""
 
     def __init__(self, state: Rescheduling, scenario: Scenario) -> None:
-        self._state, self._placement, self._scenario = state, state.placement, scenario
+        self._state = state
+        self._placement = state.placement
+        self._scenario = scenario
         self._blockers: dict[str, Blocker] = {}
-        self._budgets = {r: state.source.inventory.budgets_of_pod(r.pod) for r in state.source.replicas}
+        self._budgets = {
+            r: state.source.inventory.budgets_of_pod(r.pod) for r in state.source.replicas
+        }
         self._selected: defaultdict[str, list[Replica]] = defaultdict(list)
         for replica, selecting in self._budgets.items():
             for budget in selecting:
@@ -52,7 +56,11 @@ class Drain:
                 self._drain(node)
                 self._cordon()
                 self._replace()
-        blockers = [*self._blockers.values(), *autoscaler_blockers(self._state.source, self._scenario)]
+
+        blockers = [
+            *self._blockers.values(),
+            *autoscaler_blockers(self._state.source, self._scenario),
+        ]
         return Outcome(self._scenario, self._state.effects(), blockers)
 
     def _cordon(self, *nodes: str) -> None:
@@ -62,65 +70,102 @@ class Drain:
         self._state.cordoned = set(nodes)
 
     def _replace(self) -> None:
-        self._placement.write_status([replica for replica in self._state.replace() if self._budgets[replica]])
+        self._placement.write_status(
+            [replica for replica in self._state.replace() if self._budgets[replica]]
+        )
 
     def _drain(self, node: str) -> None:
         pods = self._placement.pods
         remaining = {
             replica: pod
             for replica, pod in pods.items()
-            if pod.node == node and not replica.belongs_to_node and replica not in self._state.missing
+            if pod.node == node
+            and not replica.belongs_to_node
+            and replica not in self._state.missing
         }
         settled = clock.Deadline(TIMEOUT)
         while remaining:
             self._placement.delete([replica for replica in remaining if not self._budgets[replica]])
             protected = [replica for replica in remaining if self._budgets[replica]]
-            selecting = {subject(budget): budget for replica in protected for budget in self._budgets[replica]}
+            selecting = {
+                subject(budget): budget
+                for replica in protected
+                for budget in self._budgets[replica]
+            }
             current = {name: self._counted(budget) for name, budget in selecting.items()}
             refused = [replica for replica in protected if not self._evict(replica)]
             if len(refused) == len(remaining):
                 # The status may have been read before the controller saw an earlier deletion of pods.
-                single = [current[subject(self._budgets[r][0])] for r in refused if not self._budgets[r][1:]]
-                if any(budget["status"].get("disruptionsAllowed") for budget in single) and not settled.passed:
+                single = [
+                    current[subject(self._budgets[r][0])]
+                    for r in refused
+                    if not self._budgets[r][1:]
+                ]
+                if (
+                    any(budget["status"].get("disruptionsAllowed") for budget in single)
+                    and not settled.passed
+                ):
                     clock.pause(0.05)
                     continue
-                blockers = {r: self._blocker(r, node, current[subject(self._budgets[r][0])]) for r in refused}
+
+                blockers = {
+                    r: self._blocker(r, node, current[subject(self._budgets[r][0])])
+                    for r in refused
+                }
                 handled = [replica for replica in refused if blockers[replica].handled][:1]
                 for blocker in (blockers[replica] for replica in handled or refused):
                     if self._blockers.setdefault(blocker.subject, blocker).handled:
                         self._blockers[blocker.subject] = blocker
+
                 if not handled:
                     return
+
                 self._placement.delete(handled)  # as its operator would
                 refused.remove(handled[0])
+
             self._state.deleted([replica for replica in remaining if replica not in refused])
             self._replace()
-            remaining = {replica: pod for replica, pod in remaining.items() if pods.get(replica) == pod}
+            remaining = {
+                replica: pod for replica, pod in remaining.items() if pods.get(replica) == pod
+            }
 
     def _evict(self, replica: Replica) -> bool:
         error = self._placement.evict(replica)
-        if error and "disruption budget" not in error.message and "PodDisruptionBudget" not in error.message:
+        if (
+            error
+            and "disruption budget" not in error.message
+            and "PodDisruptionBudget" not in error.message
+        ):
             raise error
         return error is None
 
     def _counted(self, budget: Object) -> Object:
         """The budget, once its status reflects the current pods."""
-        healthy = sum(r.ready and self._state.is_running(r) for r in self._selected[subject(budget)])
+        healthy = sum(
+            r.ready and self._state.is_running(r) for r in self._selected[subject(budget)]
+        )
         resource = self._placement.client.resource("policy/v1", "PodDisruptionBudget")
-        name, namespace = name_of(budget), budget["metadata"]["namespace"]
+        name = name_of(budget)
+        namespace = budget["metadata"]["namespace"]
         overlaps = any(self._budgets[replica][1:] for replica in self._selected[subject(budget)])
 
         def read() -> Object:
-            if overlaps:  # when a pod with several budgets changes, the controller updates only one of them
-                return resource.patch(name, {"metadata": {"annotations": {"k8sha.dev/resync": nonce()}}}, namespace)
+            # When a pod with several budgets changes, the controller updates only one of them.
+            if overlaps:
+                return resource.patch(
+                    name, {"metadata": {"annotations": {"k8sha.dev/resync": nonce()}}}, namespace
+                )
             return resource.get(name, namespace)
 
         def is_current(obj: Object) -> bool:
             status = obj.get("status") or {}
             observed = status.get("observedGeneration", 0) >= obj["metadata"].get("generation", 0)
             counted = status.get("currentHealthy") == healthy and not status.get("disruptedPods")
-            error = _sync_error(obj)  # that of the source is redacted, so the controller of the copy replaces it
-            return error != _sync_error(budget) if error else bool(observed and counted)
+            # That of the source is redacted, so the controller of the copy replaces it.
+            error = _sync_error(obj)
+            if error:
+                return error != _sync_error(budget)
+            return bool(observed and counted)
 
         return eventually(
             read,
@@ -133,28 +178,47 @@ class Drain:
 
     def _blocker(self, replica: Replica, node: str, current: Object) -> Blocker:
         budget, *overlapping = self._budgets[replica]
-        name, status, state = Subject(budget), current["status"], self._state
+        name = Subject(budget)
+        status = current["status"]
+        state = self._state
         related = tuple(workload.ref for workload in state.source.inventory.selected_by(budget))
         refused = replica.workload, state.source.ready[replica.workload]
-        blocker = partial(Blocker, name, node, related=related, field=bound_field(budget), refused=refused)
+        blocker = partial(
+            Blocker, name, node, related=related, field=bound_field(budget), refused=refused
+        )
         if overlapping:
             text = f"{name_of(overlapping[0])} selects the same pods, and a pod with two budgets cannot be evicted"
             return blocker(Cause("overlapping-budgets", text), field="spec.selector")
-        if error := _sync_error(current):
+
+        error = _sync_error(current)
+        if error:
             unless = "" if _sync_error(budget) else "only the copy lacks the owner of the pods"
-            return blocker(Cause("budget-not-counted", f"its pods cannot be counted ({error})"), unless)
+            return blocker(
+                Cause("budget-not-counted", f"its pods cannot be counted ({error})"), unless
+            )
+
         for other in self._selected[name]:
             if other.ready and (cause := state.missing.get(other)):
-                surge = "a node is added first" if other in state.pending and self._scenario.action == "upgrade" else ""
+                surge = (
+                    "a node is added first"
+                    if other in state.pending and self._scenario.action == "upgrade"
+                    else ""
+                )
                 text = f"an evicted pod is not replaced, because {cause.text}"
                 return blocker(Cause("replacement-not-ready", text), surge, workload=other.workload)
+
         counts = f"it requires {status['desiredHealthy']} healthy pods and has {status['currentHealthy']}"
         is_healthy = status["desiredHealthy"] >= status["expectedPods"]
         cause = Cause("eviction-blocked" if is_healthy else "unhealthy-pods", counts)
         if is_healthy and (handling := budgets.drain_handling(state.source.inventory, budget)):
-            return blocker(cause, f"it refuses an eviction on the copy, but {handling}", handled=True)
+            return blocker(
+                cause, f"it refuses an eviction on the copy, but {handling}", handled=True
+            )
+
         owner = owner_of(budget) if state.source.ready[replica.workload] > 1 else {}
-        unless = f"the operator of {owner['kind']} {owner['name']} moves the pod first" if owner else ""
+        unless = (
+            f"the operator of {owner['kind']} {owner['name']} moves the pod first" if owner else ""
+        )
         return blocker(cause, unless)
 
 
@@ -163,16 +227,29 @@ def autoscaler_blockers(source: Source, scenario: Scenario) -> list[Blocker]:
     of kubectl. A pod that is no replica of a workload, such as that of a Job, is only named."""
     blockers: dict[tuple[str, bool], Blocker] = {}
     replicas = (replica for node in scenario.nodes for replica in source.by_node[node])
-    for replica, autoscaler in product(replicas, NodeAutoscalers(source.inventory).by_name.values()):
+    for replica, autoscaler in product(
+        replicas, NodeAutoscalers(source.inventory).by_name.values()
+    ):
         for finding in autoscaler.pod_blockers(replica.owner, [replica.pod]):
             handled = not (finding.is_failed and replica.workload)
-            unless = finding.seen if handled else "kubectl drains the nodes" if scenario.action == "drain" else ""
-            cause, owner = Cause("autoscaler-blocked", finding.seen, remedy=finding.remedy), replica.owner
-            blocker = Blocker(owner, replica.node, cause, unless, handled, refused=(owner, source.ready[owner]))
+            unless = (
+                finding.seen
+                if handled
+                else "kubectl drains the nodes"
+                if scenario.action == "drain"
+                else ""
+            )
+            cause = Cause("autoscaler-blocked", finding.seen, remedy=finding.remedy)
+            owner = replica.owner
+            blocker = Blocker(
+                owner, replica.node, cause, unless, handled, refused=(owner, source.ready[owner])
+            )
             blockers.setdefault((owner, handled), blocker)
     return list(blockers.values())
 
 
 def _sync_error(budget: Object) -> str:
     allowed = condition(budget, "DisruptionAllowed")
-    return str(allowed.get("message") or "SyncFailed") if allowed.get("reason") == "SyncFailed" else ""
+    if allowed.get("reason") != "SyncFailed":
+        return ""
+    return str(allowed.get("message") or "SyncFailed")

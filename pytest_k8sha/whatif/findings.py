@@ -67,7 +67,12 @@ class _Problem(NamedTuple):
     remedy: str = ""
 
 
-def report(judge: Judge, outcomes: Sequence[Outcome], workloads: Collection[str], namespaces: Collection[str]) -> None:
+def report(
+    judge: Judge,
+    outcomes: Sequence[Outcome],
+    workloads: Collection[str],
+    namespaces: Collection[str],
+) -> None:
     """One finding for each object and cause, which describes its worst scenario. With ``namespaces``, the objects of
     other namespaces are left out. A name that is not a `Subject` has no object, and is never left out."""
 
@@ -76,42 +81,81 @@ def report(judge: Judge, outcomes: Sequence[Outcome], workloads: Collection[str]
         return not namespaces or ref is None or ref.namespace in namespaces
 
     groups: defaultdict[tuple[str, Verdict, str], list[_Problem]] = defaultdict(list)
-    effects = [(outcome, e) for outcome in outcomes for e in outcome.effects.values() if is_selected(e.workload)]
-    scenarios, rows = [], [_effect_row(outcome, effect) for outcome, effect in effects]
+    effects = [
+        (outcome, e)
+        for outcome in outcomes
+        for e in outcome.effects.values()
+        if is_selected(e.workload)
+    ]
+    scenarios = []
+    rows = [_effect_row(outcome, effect) for outcome, effect in effects]
     for outcome in outcomes:
-        problems = sorted(_problems(outcome, is_selected), key=lambda p: (p.verdict is not Verdict.FAILED, p.rank))
+        problems = sorted(
+            _problems(outcome, is_selected), key=lambda p: (p.verdict is not Verdict.FAILED, p.rank)
+        )
         scenarios.append(_scenario_row(outcome, problems))
         for problem in problems:
             groups[problem[:3]].append(problem)
+
         for blocker in (blocker for blocker in outcome.blockers if is_selected(blocker.subject)):
             if blocker.handled:
-                judge.skipped(blocker.subject, blocker.condition, code=blocker.cause.code, related=blocker.related)
+                judge.skipped(
+                    blocker.subject,
+                    blocker.condition,
+                    code=blocker.cause.code,
+                    related=blocker.related,
+                )
             elif blocker.refused[0]:
                 rows.append(_blocker_row(outcome, blocker))
+
     for (subject, verdict, code), problems in groups.items():
         first = min(problems, key=lambda problem: problem.rank)
         worst_of = f" (worst of {len(problems)} scenarios)" if problems[1:] else ""
         text = _observation(subject, first.sentence) + worst_of
         if verdict is Verdict.FAILED:
-            remedy, owner = first.remedy or REMEDIES.get(code, ""), judge.within(_namespace(subject))
-            owner.failed(subject, seen=text, code=code, remedy=remedy, related=first.related, field=first.field)
+            remedy = first.remedy or REMEDIES.get(code, "")
+            owner = judge.within(_namespace(subject))
+            owner.failed(
+                subject,
+                seen=text,
+                code=code,
+                remedy=remedy,
+                related=first.related,
+                field=first.field,
+            )
         else:
             judge.inconclusive(subject, text, code=code, related=first.related)
-    worst = {e.workload: (o, e) for o, e in sorted(effects, key=lambda pair: (-pair[1].after, -pair[1].lowest))}
-    for workload in sorted({*filter(is_selected, workloads)} - {subject for subject, _, _ in groups}):
-        text = _observation(workload, verdicts.describe(*worst[workload])) if workload in worst else "it loses no pod"
-        if risks := [outcome for outcome in outcomes if workload in outcome.other_victims]:
+
+    worst = {
+        e.workload: (o, e)
+        for o, e in sorted(effects, key=lambda pair: (-pair[1].after, -pair[1].lowest))
+    }
+    for workload in sorted(
+        {*filter(is_selected, workloads)} - {subject for subject, _, _ in groups}
+    ):
+        text = (
+            _observation(workload, verdicts.describe(*worst[workload]))
+            if workload in worst
+            else "it loses no pod"
+        )
+        risks = [outcome for outcome in outcomes if workload in outcome.other_victims]
+        if risks:
             _report_preemption_risk(judge, workload, risks)
         else:
             judge.passed(workload, text)
+
     judge.table("whatif", rows)
     judge.table("whatif scenarios", scenarios)
 
 
 def _report_preemption_risk(judge: Judge, workload: str, outcomes: Sequence[Outcome]) -> None:
-    remaining, ready, setting = min((*o.other_victims[workload], verdicts.setting(o.scenario)) for o in outcomes)
+    remaining, ready, setting = min(
+        (*o.other_victims[workload], verdicts.setting(o.scenario)) for o in outcomes
+    )
     reason = "the scheduler preempts pods, and may choose other victims than on the copy"
-    text = _observation(workload, f"{setting}, it may keep only {remaining} of {ready} ready pods: {reason}")
+    text = _observation(
+        workload, f"{setting}, it may keep only {remaining} of {ready} ready pods: {reason}"
+    )
     (judge.passed if 2 * remaining > ready else judge.inconclusive)(workload, text)
 
 
@@ -120,22 +164,28 @@ def _problems(outcome: Outcome, is_selected: Callable[[str], bool]) -> Iterator[
     if outcome.control_plane:
         sentence = f"{setting}, the control plane is down: {outcome.control_plane}"
         yield _Problem(_CONTROL_PLANE, Verdict.FAILED, "control-plane", sentence, -2)
+
     if outcome.control_plane_uncertainty:
         sentence = f"{setting}, the control plane may be down: {outcome.control_plane_uncertainty}"
         yield _Problem(_CONTROL_PLANE, Verdict.INCONCLUSIVE, "control-plane", sentence, -2)
+
     for blocker in outcome.blockers:
         if not blocker.handled and is_selected(blocker.subject):
             verdict = Verdict.INCONCLUSIVE if blocker.condition else Verdict.FAILED
             sentence = verdicts.describe_blocker(outcome.scenario, blocker)
             details = blocker.related, blocker.field, blocker.cause.remedy
             yield _Problem(blocker.subject, verdict, blocker.cause.code, sentence, -1, *details)
+
     effects = [effect for effect in outcome.effects.values() if is_selected(effect.workload)]
     for effect in effects:
-        if (verdict := verdicts.verdict_of(effect)) is not Verdict.PASSED:
-            sentence, rank = verdicts.describe(outcome, effect), (effect.after + 0.01) / effect.before
+        verdict = verdicts.verdict_of(effect)
+        if verdict is not Verdict.PASSED:
+            sentence = verdicts.describe(outcome, effect)
+            rank = (effect.after + 0.01) / effect.before
             code = verdicts.code_of(effect)
             remedy = effect.cause.remedy if effect.cause and effect.cause.code == code else ""
             yield _Problem(effect.workload, verdict, code, sentence, rank, remedy=remedy)
+
     is_affected = any(e.order_dependent or (e.cause and e.cause.code == CAPACITY) for e in effects)
     if is_affected and (shortage := outcome.shortage):
         verdict = Verdict.INCONCLUSIVE if shortage.mitigation else Verdict.FAILED
@@ -146,10 +196,15 @@ def _problems(outcome: Outcome, is_selected: Callable[[str], bool]) -> Iterator[
 def _scenario_row(outcome: Outcome, problems: Sequence[_Problem]) -> dict[str, Any]:
     sentences = [problem.sentence for problem in problems[:1]]
     if outcome.shortage and any(problem.code == "too-few-nodes" for problem in problems[1:]):
-        mitigation = "" if outcome.shortage.mitigation in sentences[0] else outcome.shortage.mitigation
-        shortage = verdicts.describe_shortage(replace(outcome.shortage, like=(), mitigation=mitigation))
+        mitigation = (
+            "" if outcome.shortage.mitigation in sentences[0] else outcome.shortage.mitigation
+        )
+        shortage = verdicts.describe_shortage(
+            replace(outcome.shortage, like=(), mitigation=mitigation)
+        )
         is_related = problems[0].code in {CAPACITY, "replacement-not-ready"}
         sentences.append(shortage if is_related else f"In addition, {shortage}")
+
     return {
         "scenario": outcome.scenario.name,
         "action": outcome.scenario.action,
@@ -160,7 +215,11 @@ def _scenario_row(outcome: Outcome, problems: Sequence[_Problem]) -> dict[str, A
 
 
 def _effect_row(outcome: Outcome, effect: Effect) -> dict[str, Any]:
-    webhooks = f"; webhooks assumed to admit the new pods: {', '.join(effect.webhooks)}" if effect.webhooks else ""
+    webhooks = (
+        f"; webhooks assumed to admit the new pods: {', '.join(effect.webhooks)}"
+        if effect.webhooks
+        else ""
+    )
     return {
         "scenario": outcome.scenario.name,
         "action": outcome.scenario.action,
@@ -186,7 +245,9 @@ def _blocker_row(outcome: Outcome, blocker: Blocker) -> dict[str, Any]:
 
 def _observation(subject: str, sentence: str) -> str:
     """The sentence as it follows its subject in a finding."""
-    return sentence[0].lower() + (sentence[1:].replace(subject, "it", 1) if "/" in subject else sentence[1:])
+    return sentence[0].lower() + (
+        sentence[1:].replace(subject, "it", 1) if "/" in subject else sentence[1:]
+    )
 
 
 def _namespace(subject: str) -> str:

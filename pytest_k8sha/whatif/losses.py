@@ -15,41 +15,61 @@ if TYPE_CHECKING:
 
 _NO_SCHEDULE = {"key": "node.kubernetes.io/unreachable", "effect": "NoSchedule"}
 _NO_EXECUTE = {**_NO_SCHEDULE, "effect": "NoExecute"}
-_NOT_EVICTED = Cause("tolerates-lost-node", "its pods tolerate an unreachable node without a time limit")
+_NOT_EVICTED = Cause(
+    "tolerates-lost-node", "its pods tolerate an unreachable node without a time limit"
+)
 
 
 def lose(state: Rescheduling, scenario: Scenario) -> Outcome:
     state.lost, control_plane = set(scenario.nodes), state.source.control_plane
-    replicas = [r for node in scenario.nodes for r in state.source.by_node[node] if not r.belongs_to_node]
+    replicas = [
+        r for node in scenario.nodes for r in state.source.by_node[node] if not r.belongs_to_node
+    ]
     state.placement.taint(scenario.nodes, _NO_SCHEDULE, _NO_EXECUTE)
     state.placement.delete(replicas)
-    if outage := control_plane.outage(state.lost):
-        state.deleted(replicas, Cause("control-plane", "the control plane is down, so no pod is replaced"))
+    outage = control_plane.outage(state.lost)
+    if outage:
+        state.deleted(
+            replicas, Cause("control-plane", "the control plane is down, so no pod is replaced")
+        )
     else:
         state.deleted(replicas)
         state.deleted(list(filter(_is_never_evicted, replicas)), _NOT_EVICTED)
         state.replace()
-    effects, paused = state.effects(), _zones_without_eviction(state)
+
+    effects = state.effects()
+    paused = _zones_without_eviction(state)
     for replica in replicas:
         effect = effects.get(replica.workload)
         if effect and replica not in state.missing and FENCING not in effect.conditions:
-            is_exclusive = replica.controller == "StatefulSet" or state.source.has_attached_volume(replica)
+            is_exclusive = replica.controller == "StatefulSet" or state.source.has_attached_volume(
+                replica
+            )
             if is_exclusive or state.source.zone_of(replica.node) in paused:
                 effect.conditions.append(FENCING)
+
     uncertainty = "" if outage else control_plane.uncertainty(state.lost)
     if uncertainty and control_plane.loses_majority(state.lost):
         for effect in effects.values():
             effect.conditions.append("etcd keeps its quorum")
+
     return Outcome(scenario, effects, control_plane=outage, control_plane_uncertainty=uncertainty)
 
 
 def _zones_without_eviction(state: Rescheduling) -> set[str]:
     """By default, the node controller evicts nothing from a zone of up to 50 nodes if at least 3 and 55% of them, but
     not all, are unhealthy."""
-    nodes, zone_of = state.source.nodes, state.source.zone_of
+    nodes = state.source.nodes
+    zone_of = state.source.zone_of
     sizes = Counter(map(zone_of, nodes))
-    unhealthy = Counter(zone_of(name) for name, node in nodes.items() if name in state.lost or not is_ready(node))
-    return {zone for zone, count in unhealthy.items() if max(3, 0.55 * sizes[zone]) <= count < sizes[zone] <= 50}
+    unhealthy = Counter(
+        zone_of(name) for name, node in nodes.items() if name in state.lost or not is_ready(node)
+    )
+    return {
+        zone
+        for zone, count in unhealthy.items()
+        if max(3, 0.55 * sizes[zone]) <= count < sizes[zone] <= 50
+    }
 
 
 def _is_never_evicted(replica: Replica) -> bool:

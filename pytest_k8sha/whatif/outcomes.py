@@ -66,7 +66,9 @@ class Effect:
     @property
     def remaining(self) -> int:
         """The ready replicas after rescheduling, if other workloads get the room first."""
-        return self.lowest if self.order_dependent and not self.voluntary else self.after
+        if self.order_dependent and not self.voluntary:
+            return self.lowest
+        return self.after
 
 
 @dataclass(frozen=True)

@@ -35,7 +35,9 @@ class Placement:
     _watch: PodWatch
 
     def __init__(self, source: Source, client: Client, store: Store) -> None:
-        self.source, self.client, self._store = source, client, store
+        self.source = source
+        self.client = client
+        self._store = store
         self.pods: dict[Replica, Pod] = {}
         self.moved: dict[Replica, None] = {}
         """The replicas that no longer have their original pod, as an ordered set."""
@@ -47,7 +49,10 @@ class Placement:
 
     def original_pods(self, replicas: Iterable[Replica]) -> Iterator[Object]:
         """Registers and yields the pods of these replicas as they are in the source."""
-        return (self._manifest(replica, self._register(replica, replica.node, replica.pod)) for replica in replicas)
+        return (
+            self._manifest(replica, self._register(replica, replica.node, replica.pod))
+            for replica in replicas
+        )
 
     def open(self) -> None:
         """The positive control: raises `Inconclusive` unless the API server has the nodes and pods of the source."""
@@ -55,15 +60,24 @@ class Placement:
 
         def collect(page: list[Object]) -> None:
             running = itertools.filterfalse(is_terminated, page)
-            actual.update((name_of(pod), pod["spec"].get("nodeName", ""), is_ready(pod)) for pod in running)
+            actual.update(
+                (name_of(pod), pod["spec"].get("nodeName", ""), is_ready(pod)) for pod in running
+            )
             page.clear()
 
         pods = self.client.resource("v1", "Pod")
         pods.list(each_page=collect)
-        expected = {(self.pods[replica].name, replica.node, replica.ready) for replica in self.source.replicas}
+        expected = {
+            (self.pods[replica].name, replica.node, replica.ready)
+            for replica in self.source.replicas
+        }
         nodes = set(map(name_of, self.client.resource("v1", "Node").list()))
-        if differences := len(actual ^ expected) + len(nodes ^ self.source.nodes.keys()):
-            raise Inconclusive(f"the copy differs from the source in {differences} pods or nodes before any fault")
+        differences = len(actual ^ expected) + len(nodes ^ self.source.nodes.keys())
+        if differences:
+            raise Inconclusive(
+                f"the copy differs from the source in {differences} pods or nodes before any fault"
+            )
+
         self._watch = PodWatch(pods)
 
     def close(self) -> None:
@@ -88,24 +102,34 @@ class Placement:
 
     def taint(self, names: Iterable[str], *taints: Object) -> None:
         """Gives the nodes these taints in addition to those that they have in the source."""
-        specs = ((self.source.nodes[name], self.source.nodes[name].get("spec") or {}) for name in names)
-        self.put_nodes({**n, "spec": {**spec, "taints": [*(spec.get("taints") or []), *taints]}} for n, spec in specs)
+        specs = (
+            (self.source.nodes[name], self.source.nodes[name].get("spec") or {}) for name in names
+        )
+        self.put_nodes(
+            {**n, "spec": {**spec, "taints": [*(spec.get("taints") or []), *taints]}}
+            for n, spec in specs
+        )
 
     def node_of(self, replica: Replica) -> str:
         return self.pods[replica].node if replica in self.pods else ""
 
     def delete(self, replicas: Iterable[Replica]) -> None:
         pods = [(replica, self._forget(replica)) for replica in replicas if replica in self.pods]
-        self._store.delete("pods", [{"metadata": {"namespace": r.namespace, "name": pod.name}} for r, pod in pods])
+        self._store.delete(
+            "pods", [{"metadata": {"namespace": r.namespace, "name": pod.name}} for r, pod in pods]
+        )
 
     def evict(self, replica: Replica) -> ApiError | None:
         """Returns the error with which the eviction API refuses."""
         name = self.pods[replica].name
         body = {"apiVersion": "policy/v1", "kind": "Eviction", "metadata": {"name": name}}
         try:
-            self.client.request("POST", f"/api/v1/namespaces/{replica.namespace}/pods/{name}/eviction", body=body)
+            self.client.request(
+                "POST", f"/api/v1/namespaces/{replica.namespace}/pods/{name}/eviction", body=body
+            )
         except ApiError as error:
             return error
+
         self._forget(replica)
         return None
 
@@ -115,14 +139,23 @@ class Placement:
         self.delete(manifests)
         if not self._nodes_synced:
             self._sync_nodes()
-        pods = {replica: self._register(replica, "", manifest) for replica, manifest in manifests.items()}
+
+        pods = {
+            replica: self._register(replica, "", manifest)
+            for replica, manifest in manifests.items()
+        }
         self._store.put("pods", map(self._unscheduled, pods.values()))
         for pod in pods.values():
             self._watch.decision(pod.name)
+
         # A pod that was unschedulable at first may have been bound since.
         decisions = {replica: self._watch.decision(pod.name) for replica, pod in pods.items()}
-        self.pods.update({replica: pods[replica]._replace(node=node) for replica, (node, _) in decisions.items()})
-        unschedulable = {replica: message for replica, (node, message) in decisions.items() if not node}
+        self.pods.update(
+            {replica: pods[replica]._replace(node=node) for replica, (node, _) in decisions.items()}
+        )
+        unschedulable = {
+            replica: message for replica, (node, message) in decisions.items() if not node
+        }
         self.delete(unschedulable)
         return unschedulable
 
@@ -144,7 +177,10 @@ class Placement:
 
     def write_status(self, replicas: Collection[Replica]) -> None:
         """Makes the bound pods ready, and gives the other replicas a Pending pod, for the disruption controller."""
-        pods = {replica: self.pods.get(replica) or self._register(replica, "", replica.pod) for replica in replicas}
+        pods = {
+            replica: self.pods.get(replica) or self._register(replica, "", replica.pod)
+            for replica in replicas
+        }
         self._store.put("pods", itertools.starmap(self._manifest, pods.items()))
 
     @staticmethod
@@ -177,11 +213,18 @@ class Placement:
         }
 
         def is_synced() -> bool:
-            probe = stripped_objects.pod({"metadata": {"namespace": "kube-system"}, "spec": spec}, next(self._names))
+            probe = stripped_objects.pod(
+                {"metadata": {"namespace": "kube-system"}, "spec": spec}, next(self._names)
+            )
             self._store.put("pods", [probe])
             message = self._watch.decision(name_of(probe)).message
             self._store.delete("pods", [probe])
             return "Too many pods" in message
 
-        eventually(is_synced, what="the scheduler of the copy sees the changed nodes", timeout=TIMEOUT, interval=0.005)
+        eventually(
+            is_synced,
+            what="the scheduler of the copy sees the changed nodes",
+            timeout=TIMEOUT,
+            interval=0.005,
+        )
         self._nodes_synced = True

@@ -33,7 +33,9 @@ class PodWatch:
         self._deleted: list[str] = []
         self._ended = ""
         version = pods.client.get(pods.kind.path(), limit=1)["metadata"]["resourceVersion"]
-        threading.Thread(target=self._run, args=(version,), name="k8sha-pod-watch", daemon=True).start()
+        threading.Thread(
+            target=self._run, args=(version,), name="k8sha-pod-watch", daemon=True
+        ).start()
 
     def close(self, reason: str = "the watch was closed") -> None:
         with self._changed:
@@ -52,7 +54,8 @@ class PodWatch:
     def deleted(self) -> list[str]:
         """The pods that were deleted since the last call."""
         with self._changed:
-            names, self._deleted = self._deleted, []
+            names = self._deleted
+            self._deleted = []
             for name in names:
                 self._decisions.pop(name, None)
         return names
@@ -70,13 +73,16 @@ class PodWatch:
             self.close(str(error))
 
     def _record(self, change: str, pod: Object) -> None:
-        name, scheduled = name_of(pod), condition(pod, "PodScheduled")
+        name = name_of(pod)
+        scheduled = condition(pod, "PodScheduled")
         with self._changed:
             if change == "DELETED":
                 self._deleted.append(name)
             elif node := pod["spec"].get("nodeName"):
                 self._decisions[name] = Decision(node)
-            elif scheduled.get("reason") == "Unschedulable" and not value_at(pod, "status.nominatedNodeName"):
+            elif scheduled.get("reason") == "Unschedulable" and not value_at(
+                pod, "status.nominatedNodeName"
+            ):
                 self._decisions[name] = Decision("", scheduled.get("message", ""))
             else:
                 self._decisions.pop(name, None)

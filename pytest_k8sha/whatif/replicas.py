@@ -72,7 +72,11 @@ class Replica:
     @cached_property
     def claims(self) -> tuple[str, ...]:
         volumes = self.pod["spec"].get("volumes") or []
-        return tuple(filter(None, (value_at(volume, "persistentVolumeClaim.claimName") for volume in volumes)))
+        return tuple(
+            filter(
+                None, (value_at(volume, "persistentVolumeClaim.claimName") for volume in volumes)
+            )
+        )
 
     @cached_property
     def owner(self) -> str:
@@ -80,7 +84,9 @@ class Replica:
         if self.workload or self.controller in {"", "Node"}:
             return self.workload or Subject(self.pod)
         owner = owner_of(self.pod)
-        return Subject(ObjectRef(self.controller, owner["name"], self.namespace, owner["apiVersion"]))
+        return Subject(
+            ObjectRef(self.controller, owner["name"], self.namespace, owner["apiVersion"])
+        )
 
     @property
     def priority(self) -> int:
@@ -95,7 +101,11 @@ class Replica:
         """Whether it never moves to another existing node, and a rehearsed drain leaves it in place."""
         if self.returns_to_node:
             return False
-        return node_roles.is_static(self.pod) or "DaemonSet" in self.controller or bool(self.skip_reason)
+        return (
+            node_roles.is_static(self.pod)
+            or "DaemonSet" in self.controller
+            or bool(self.skip_reason)
+        )
 
     @cached_property
     def node_bound(self) -> node_bound_pods.NodeBoundPods | None:
@@ -113,13 +123,18 @@ class Replica:
             return self.node_bound.description
         if self.has_operator and operators.is_node_agent(owner_of(self.pod)):
             return f"their operator decides when the pods of {self.controller} objects may leave a node"
-        return "Fargate creates a node for each pod" if self.pod["spec"].get("schedulerName") == _FARGATE else ""
+        if self.pod["spec"].get("schedulerName") != _FARGATE:
+            return ""
+
+        return "Fargate creates a node for each pod"
 
     @property
     def revision(self) -> str:
         """Equal for pods that were created from the same template and are interchangeable."""
         is_fungible = self.controller == "ReplicaSet" and not self.has_operator
-        return str(owner_of(self.pod)["uid"]) if is_fungible else f"{self.namespace}/{name_of(self.pod)}"
+        if is_fungible:
+            return str(owner_of(self.pod)["uid"])
+        return f"{self.namespace}/{name_of(self.pod)}"
 
 
 class Source:
@@ -130,10 +145,14 @@ class Source:
         self.nodes = {name_of(node): node for node in snapshot["nodes"]}
         self.inventory = _inventory(snapshot)
         self.replicas = _replicas(self.inventory)
-        self.ready = Counter(replica.workload for replica in self.replicas if replica.ready and replica.workload)
+        self.ready = Counter(
+            replica.workload for replica in self.replicas if replica.ready and replica.workload
+        )
         self.desired = {str(workload): workload.replicas for workload in self.inventory.scalable}
         self.by_revision = {replica.revision: replica for replica in self.replicas}
-        self.by_node = defaultdict(list, grouped((replica.node, replica) for replica in self.replicas))
+        self.by_node = defaultdict(
+            list, grouped((replica.node, replica) for replica in self.replicas)
+        )
         self._by_name: dict[str, dict[tuple[str, str], Object]] = {}
         self._matching: dict[str, frozenset[str]] = {}
 
@@ -145,7 +164,9 @@ class Source:
         """The object; empty if there is none."""
         if resource not in self._by_name:
             objects = self.snapshot[resource]
-            self._by_name[resource] = {(obj["metadata"].get("namespace", ""), name_of(obj)): obj for obj in objects}
+            self._by_name[resource] = {
+                (obj["metadata"].get("namespace", ""), name_of(obj)): obj for obj in objects
+            }
         return self._by_name[resource].get((namespace, name), {})
 
     def constraints(self, replica: Replica) -> list[Object]:
@@ -153,25 +174,41 @@ class Source:
         spec = replica.pod["spec"]
         affinity = {"nodeAffinity": value_at(spec, "affinity.nodeAffinity")}
         tolerations = spec.get("tolerations") or []
-        constraints = [{"nodeSelector": spec.get("nodeSelector"), "affinity": affinity, "tolerations": tolerations}]
+        constraints = [
+            {
+                "nodeSelector": spec.get("nodeSelector"),
+                "affinity": affinity,
+                "tolerations": tolerations,
+            }
+        ]
         for name in replica.claims:
             claim = self.find("persistentvolumeclaims", name, replica.namespace)
             volume = self.find("persistentvolumes", value_at(claim, "spec.volumeName"))
-            if required := value_at(volume, "spec.nodeAffinity.required"):
-                constraints.append({**node_affinity.requiring(required), "tolerations": [{"operator": "Exists"}]})
+            required = value_at(volume, "spec.nodeAffinity.required")
+            if required:
+                constraints.append(
+                    {**node_affinity.requiring(required), "tolerations": [{"operator": "Exists"}]}
+                )
         return constraints
 
     def matching(self, *constraints: Object) -> frozenset[str]:
         """The ready and schedulable nodes of the source that meet all constraints."""
         key = json.dumps(constraints)
         if key not in self._matching:
-            self._matching[key] = frozenset(name_of(n) for n in self.inventory.nodes if accepts(n, *constraints))
+            self._matching[key] = frozenset(
+                name_of(n) for n in self.inventory.nodes if accepts(n, *constraints)
+            )
         return self._matching[key]
 
     def has_attached_volume(self, replica: Replica) -> bool:
         """Whether one of its volumes must be detached from its node before another node can use it."""
         for name in replica.claims:
-            modes = value_at(self.find("persistentvolumeclaims", name, replica.namespace), "spec.accessModes") or ()
+            modes = (
+                value_at(
+                    self.find("persistentvolumeclaims", name, replica.namespace), "spec.accessModes"
+                )
+                or ()
+            )
             if not any(mode.endswith("Many") for mode in modes):
                 return True
         return False
@@ -181,7 +218,10 @@ class Source:
 
 
 def accepts(node: Object, *constraints: Object) -> bool:
-    return all(node_affinity.matches(spec, node) and taints.admits(node, spec["tolerations"]) for spec in constraints)
+    return all(
+        node_affinity.matches(spec, node) and taints.admits(node, spec["tolerations"])
+        for spec in constraints
+    )
 
 
 def _inventory(snapshot: ClusterSnapshot) -> Inventory:
@@ -195,7 +235,9 @@ def _inventory(snapshot: ClusterSnapshot) -> Inventory:
 
     def scale_of(obj: Object) -> tuple[int, str] | None:
         path = paths.get((group_of(obj), obj["kind"]))
-        return (count, path) if path and isinstance(count := value_at(obj, path), int) else None
+        if path and isinstance(count := value_at(obj, path), int):
+            return (count, path)
+        return None
 
     def is_usable(node: Object) -> bool:
         return is_ready(node) and not value_at(node, "spec.unschedulable")
@@ -217,11 +259,16 @@ def _replicas(inventory: Inventory) -> list[Replica]:
     replicas = {id(pod): Replica(pod, "", {}) for pod in inventory.pods}
     for owner, pods in unmanaged_pods.by_owner(inventory).items():
         for pod in pods:
-            replicas[id(pod)].workload = "" if unmanaged_pods.runs_to_completion(pod) else Subject(owner)
+            replicas[id(pod)].workload = (
+                "" if unmanaged_pods.runs_to_completion(pod) else Subject(owner)
+            )
+
     for workload in inventory.workloads:
-        name, template = Subject(inventory.indexes.replica_group(workload) or workload), workload.pod
+        name = Subject(inventory.indexes.replica_group(workload) or workload)
+        template = workload.pod
         for pod in inventory.pods_of(workload):
             replicas[id(pod)] = Replica(pod, name, template)
+
     for replica in replicas.values():
         if replica.returns_to_node:
             replica.template = {"nodeName": replica.node}

@@ -25,7 +25,9 @@ class Rescheduling:
     """The state of one scenario."""
 
     def __init__(self, placement: Placement, admission: Admission) -> None:
-        self.placement, self.admission, self.source = placement, admission, placement.source
+        self.placement = placement
+        self.admission = admission
+        self.source = placement.source
         self.lost: set[str] = set()
         self.cordoned: set[str] = set()
         self.retired: set[str] = set()
@@ -43,6 +45,7 @@ class Rescheduling:
         self.missing.update(dict.fromkeys(replicas, cause))
         if cause:
             self._final.update(replicas)
+
         for workload, count in self._missing_counts().items():
             remaining = self.source.ready[workload] - count
             self._lowest[workload] = min(remaining, self._lowest.get(workload, remaining))
@@ -52,32 +55,48 @@ class Rescheduling:
         tried: dict[Replica, None] = {}
         self.pending.clear()
         for _ in range(_MAX_ROUNDS):
-            batch = self._admitted(r for r in self.missing if r not in self._final and r not in self.pending)
+            batch = self._admitted(
+                r for r in self.missing if r not in self._final and r not in self.pending
+            )
             if not batch:
                 return list(tried)
             tried.update(dict.fromkeys(batch))
             self._schedule(batch)
-        raise Inconclusive(f"the pods of the copy were still being rescheduled after {_MAX_ROUNDS} rounds")
+
+        raise Inconclusive(
+            f"the pods of the copy were still being rescheduled after {_MAX_ROUNDS} rounds"
+        )
 
     def _schedule(self, batch: dict[Replica, Object]) -> None:
         messages = self.placement.schedule(batch)
         unavailable = self.lost | self.cordoned
         for replica in batch:
             if replica in messages:
-                self.missing[replica] = unschedulable.explain(self.source, replica, messages[replica], unavailable)
+                self.missing[replica] = unschedulable.explain(
+                    self.source, replica, messages[replica], unavailable
+                )
             elif self.placement.node_of(replica) in self.lost:
-                cause = Cause("tolerates-lost-node", "its tolerations let the scheduler choose the lost node again")
+                cause = Cause(
+                    "tolerates-lost-node",
+                    "its tolerations let the scheduler choose the lost node again",
+                )
                 self.deleted([replica], cause)
             else:
                 del self.missing[replica]
+
         self.pending |= messages
-        if victims := self.placement.preempted():
+        victims = self.placement.preempted()
+        if victims:
             self.victims.update(victims)
             self.deleted(victims)
             self.pending.clear()
         elif len(messages) < len(batch):  # the new pods may satisfy the rules of the pending ones
             retried = ("pod affinity", "topology spread")
-            self.pending = {r: text for r, text in self.pending.items() if not any(map(text.__contains__, retried))}
+            self.pending = {
+                r: text
+                for r, text in self.pending.items()
+                if not any(map(text.__contains__, retried))
+            }
 
     def _admitted(self, replicas: Iterable[Replica]) -> dict[Replica, Object]:
         batch: dict[Replica, Object] = {}
@@ -89,9 +108,14 @@ class Rescheduling:
 
     def _manifest(self, replica: Replica) -> Object:
         manifest = self.admission.manifest(replica)
-        if node := replica.template.get("nodeName"):  # such a pod bypasses the scheduler, and so ignores a cordon
+        # Such a pod bypasses the scheduler, and so ignores a cordon.
+        node = replica.template.get("nodeName")
+        if node:
             term = {"matchFields": [{"key": "metadata.name", "operator": "In", "values": [node]}]}
-            pinned = {**node_affinity.requiring({"nodeSelectorTerms": [term]}), "tolerations": [{"operator": "Exists"}]}
+            pinned = {
+                **node_affinity.requiring({"nodeSelectorTerms": [term]}),
+                "tolerations": [{"operator": "Exists"}],
+            }
             return {**manifest, "spec": {**manifest["spec"], **pinned}}
         return manifest
 
@@ -114,24 +138,47 @@ class Rescheduling:
         if replacement.cause:
             return replacement.cause
         if replica.returns_to_node and replica.node in self.lost | self.cordoned:
-            return Cause("node-name", f"it returns only when node {replica.node} is schedulable again")
-        if (node := replica.template.get("nodeName")) in self.lost or node in self.retired:
+            return Cause(
+                "node-name", f"it returns only when node {replica.node} is schedulable again"
+            )
+
+        node = replica.template.get("nodeName")
+        if node in self.lost or node in self.retired:
             return Cause("node-name", "its pod template sets nodeName")
+
         for earlier in stateful_sets.predecessors(self.source, replica):
             if not earlier.ready:
-                return Cause("ordered-start", f"its pods start in order, and {name_of(earlier.pod)} is not ready")
-            if (cause := self.missing.get(earlier)) and cause.code != CAPACITY:  # a shortage counts all pods
+                return Cause(
+                    "ordered-start",
+                    f"its pods start in order, and {name_of(earlier.pod)} is not ready",
+                )
+
+            # A shortage counts all pods.
+            cause = self.missing.get(earlier)
+            if cause and cause.code != CAPACITY:
                 return cause
+
         for webhook in replacement.webhooks:
             if webhook.servers is not None and not any(map(self.is_running, webhook.servers)):
                 text = f"webhook {webhook.configuration['name']} has no ready pod, so new pods are rejected"
                 return Cause("webhook-unavailable", text)
+
         if replacement.exceeds_quota:
             # A pod that stays on a lost node still counts.
-            moved = [r for r in self.placement.moved if r.namespace == replica.namespace and r not in self._final]
-            added = [self.admission.manifest(r) for r in moved if r in batch or r in self.pending or self.is_running(r)]
-            quotas, removed = self.admission.quotas[replica.namespace], [other.pod for other in moved]
-            if reason := pod_quotas.rejection(quotas, replacement.manifest, removed, added):
+            moved = [
+                r
+                for r in self.placement.moved
+                if r.namespace == replica.namespace and r not in self._final
+            ]
+            added = [
+                self.admission.manifest(r)
+                for r in moved
+                if r in batch or r in self.pending or self.is_running(r)
+            ]
+            quotas = self.admission.quotas[replica.namespace]
+            removed = [other.pod for other in moved]
+            reason = pod_quotas.rejection(quotas, replacement.manifest, removed, added)
+            if reason:
                 return Cause("quota", f"a quota rejects a new pod ({reason})")
         return None
 
@@ -140,41 +187,64 @@ class Rescheduling:
         return bool(node) and node not in self.lost
 
     def _missing_counts(self) -> Counter[str]:
-        return Counter(replica.workload for replica in self.missing if replica.ready and replica.workload)
+        return Counter(
+            replica.workload for replica in self.missing if replica.ready and replica.workload
+        )
 
     def effects(self) -> dict[str, Effect]:
-        missing, ready = self._missing_counts(), self.source.ready
+        missing = self._missing_counts()
+        ready = self.source.ready
         effects = {
-            name: Effect(name, ready[name], lowest, ready[name] - missing[name], voluntary=not self.lost)
+            name: Effect(
+                name, ready[name], lowest, ready[name] - missing[name], voluntary=not self.lost
+            )
             for name, lowest in sorted(self._lowest.items())
         }
         for replica in self.placement.moved:
             if not (replica.ready and (effect := effects.get(replica.workload))):
                 continue
+
             effect.stateful |= replica.controller == "StatefulSet" or replica.has_operator
             effect.desired = self.source.desired.get(replica.workload, 0)
             effect.preempted |= replica in self.victims
             if replica in self.missing:
                 effect.cause = effect.cause or self.missing[replica]
-                is_certain = replica not in self.pending or (effect.cause and effect.cause.code == "volume-topology")
+                is_certain = replica not in self.pending or (
+                    effect.cause and effect.cause.code == "volume-topology"
+                )
                 if not is_certain and (scheduler := other_scheduler(replica)):
                     effect.mitigation = f"scheduler {scheduler} may decide differently"
                 continue
+
             replacement = self.admission.replacement(replica)
             if self.placement.node_of(replica) in self.retired:
-                effect.conditions.append("the drained nodes stay, since its new pods tolerate the cordon")
+                effect.conditions.append(
+                    "the drained nodes stay, since its new pods tolerate the cordon"
+                )
                 effect.stays_on_drained_node = True
+
             effect.conditions = list(dict.fromkeys([*effect.conditions, *replacement.conditions]))
-            effect.webhooks = sorted({webhook.configuration["name"] for webhook in replacement.webhooks})
+            effect.webhooks = sorted(
+                {webhook.configuration["name"] for webhook in replacement.webhooks}
+            )
+
         self._mark_races_for_quota(effects)
         return effects
 
     def _mark_races_for_quota(self, effects: dict[str, Effect]) -> None:
         """Controllers race for the rest of an exceeded quota, so any of their workloads may be the one that loses."""
-        causes = {r.namespace: cause for r, cause in self.missing.items() if cause and cause.code == "quota"}
+        causes = {
+            r.namespace: cause
+            for r, cause in self.missing.items()
+            if cause and cause.code == "quota"
+        }
         for namespace, cause in causes.items():
             moved = (replica for replica in self.placement.moved if replica.namespace == namespace)
-            rivals = {replica.workload for replica in moved if self.admission.replacement(replica).exceeds_quota}
+            rivals = {
+                replica.workload
+                for replica in moved
+                if self.admission.replacement(replica).exceeds_quota
+            }
             for name in rivals & effects.keys():
                 effects[name].cause = effects[name].cause or cause
                 effects[name].order_dependent = len(rivals) > 1

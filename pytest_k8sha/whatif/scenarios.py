@@ -36,23 +36,33 @@ def parse(selector: str) -> dict[str, list[str]]:
     for term in selector.split(","):
         key, _, values = (part.strip() for part in term.partition("="))
         if not (LABEL_KEY.fullmatch(key) and re.fullmatch(r"[\w.-]+(\+[\w.-]+)*", values)):
-            remedy = "write zone=NAME, pool=NAME, node=NAME or LABEL=VALUE; join several values with +"
+            remedy = (
+                "write zone=NAME, pool=NAME, node=NAME or LABEL=VALUE; join several values with +"
+            )
             raise UsageError("invalid node selector", value=selector, remedy=remedy)
         terms.setdefault(key, []).extend(values.split("+"))
     return terms
 
 
-def selected(snapshot: ClusterSnapshot, action: Literal["lose", "drain"], selector: str) -> Scenario:
+def selected(
+    snapshot: ClusterSnapshot, action: Literal["lose", "drain"], selector: str
+) -> Scenario:
     """Raises `UsageError` for a value that no node has, since a typo would otherwise pass."""
-    candidates, terms = _sorted_nodes(snapshot), parse(selector)
+    candidates = _sorted_nodes(snapshot)
+    terms = parse(selector)
     for key, values in terms.items():
         existing = {value for node in candidates for value in _values(node, key)}
         if not existing:
             keys = {label for node in candidates for label in labels_of(node)}
             raise UsageError("no node has this label", value=key, allowed=sorted({"node", *keys}))
-        if unknown := sorted({*values} - existing):
-            raise UsageError(f"no node matches {selector}", value=unknown[0], allowed=sorted(existing))
+
+        unknown = sorted({*values} - existing)
+        if unknown:
+            raise UsageError(
+                f"no node matches {selector}", value=unknown[0], allowed=sorted(existing)
+            )
         candidates = [node for node in candidates if {*values} & {*_values(node, key)}]
+
     name = ", ".join(f"{key} {' and '.join(values)}" for key, values in terms.items())
     return Scenario(action, name, tuple(map(name_of, candidates)))
 
@@ -70,13 +80,22 @@ def nodes(snapshot: ClusterSnapshot) -> list[Scenario]:
 
 def upgrade(snapshot: ClusterSnapshot) -> Scenario:
     """The drain of each ready node, in the order of their names."""
-    return Scenario("upgrade", "upgrade", tuple(name_of(node) for node in _sorted_nodes(snapshot) if is_ready(node)))
+    return Scenario(
+        "upgrade",
+        "upgrade",
+        tuple(name_of(node) for node in _sorted_nodes(snapshot) if is_ready(node)),
+    )
 
 
 def _values(node: Object, key: str) -> list[str]:
     labels = labels_of(node)
-    return [name_of(node)] if key == "node" else list(filter(None, map(labels.get, (*_ALIASES.get(key, ()), key))))
+    if key == "node":
+        return [name_of(node)]
+    return list(filter(None, map(labels.get, (*_ALIASES.get(key, ()), key))))
 
 
 def _sorted_nodes(snapshot: ClusterSnapshot) -> list[Object]:
-    return sorted(snapshot["nodes"], key=lambda node: re.sub(r"\d+", lambda number: number[0].zfill(9), name_of(node)))
+    return sorted(
+        snapshot["nodes"],
+        key=lambda node: re.sub(r"\d+", lambda number: number[0].zfill(9), name_of(node)),
+    )

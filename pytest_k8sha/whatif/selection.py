@@ -46,15 +46,22 @@ class WhatIf:
         """Raises `UsageError` or `FileProblems` for the mistakes that show without a cluster."""
         if self.base and not self.change:
             message = "the manifests before a change are specified, but no change"
-            raise UsageError(message, value=str(self.base), remedy="add --change DIR, or --k8sha-change DIR for pytest")
+            raise UsageError(
+                message,
+                value=str(self.base),
+                remedy="add --change DIR, or --k8sha-change DIR for pytest",
+            )
+
         for selector in (*self.lose, *self.drain):
             from pytest_k8sha.whatif import scenarios
 
             scenarios.parse(selector)
+
         if self.upgrade:
             from pytest_k8sha.whatif.upgrade import versions
 
             versions.parse(self.upgrade)
+
         for path in filter(None, (self.change, self.base)):
             from pytest_k8sha.whatif.change import manifests
 

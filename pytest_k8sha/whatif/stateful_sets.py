@@ -16,16 +16,25 @@ def predecessors(source: Source, replica: Replica) -> list[Replica]:
     owner = _owner(source, replica)
     if not owner or value_at(owner, "spec.podManagementPolicy") == "Parallel":
         return []
-    keys = (f"{replica.namespace}/{name_of(owner)}-{ordinal}" for ordinal in range(_ordinal(replica)))
+    keys = (
+        f"{replica.namespace}/{name_of(owner)}-{ordinal}" for ordinal in range(_ordinal(replica))
+    )
     return [source.by_revision[key] for key in keys if key in source.by_revision]
 
 
 def next_pod(source: Source, replica: Replica) -> Object:
     """The running pod; or, if a rollout has not reached it, that pod with the fields of the current template."""
-    owner, pod = _owner(source, replica), replica.pod
-    is_current = value_at(owner, "status.updateRevision") in {None, labels_of(pod).get("controller-revision-hash")}
-    if is_current or _ordinal(replica) < (value_at(owner, "spec.updateStrategy.rollingUpdate.partition") or 0):
+    owner = _owner(source, replica)
+    pod = replica.pod
+    is_current = value_at(owner, "status.updateRevision") in {
+        None,
+        labels_of(pod).get("controller-revision-hash"),
+    }
+    if is_current or _ordinal(replica) < (
+        value_at(owner, "spec.updateStrategy.rollingUpdate.partition") or 0
+    ):
         return pod
+
     spec = {**pod["spec"], **replica.template}
     for key in ("containers", "initContainers", "volumes"):  # injected ones and claims stay
         items = (*(pod["spec"].get(key) or ()), *(replica.template.get(key) or ()))

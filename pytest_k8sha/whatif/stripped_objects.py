@@ -19,15 +19,30 @@ def pod(original: Object, name: str, *, ready: bool = False, **overrides: Any) -
     kubelet."""
     spec = original["spec"]
     stripped = {**_only(spec, *_SCHEDULING), "terminationGracePeriodSeconds": 0, **overrides}
-    stripped["volumes"] = [volume for volume in spec.get("volumes") or [] if "persistentVolumeClaim" in volume]
+    stripped["volumes"] = [
+        volume for volume in spec.get("volumes") or [] if "persistentVolumeClaim" in volume
+    ]
     for key in ("containers", "initContainers"):
-        stripped[key] = [_only(c, "name", "image", "resources", "ports", "restartPolicy") for c in spec.get(key) or []]
+        stripped[key] = [
+            _only(c, "name", "image", "resources", "ports", "restartPolicy")
+            for c in spec.get(key) or []
+        ]
+
     status = {"conditions": [{"type": "Ready", "status": str(ready)}], "phase": "Pending"}
     if stripped.get("nodeName"):
         status |= _only(original.get("status") or {}, "phase", "startTime")
-    metadata = _only(original["metadata"], "namespace", "labels", "ownerReferences", "creationTimestamp")
+
+    metadata = _only(
+        original["metadata"], "namespace", "labels", "ownerReferences", "creationTimestamp"
+    )
     metadata |= {"name": name, "uid": name}
-    return {"apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": stripped, "status": status}
+    return {
+        "apiVersion": "v1",
+        "kind": "Pod",
+        "metadata": metadata,
+        "spec": stripped,
+        "status": status,
+    }
 
 
 def node(original: Object) -> Object:
@@ -36,7 +51,9 @@ def node(original: Object) -> Object:
         "kind": "Node",
         "metadata": _only(original["metadata"], "name", "uid", "labels"),
         "spec": _only(original.get("spec") or {}, "taints", "unschedulable"),
-        "status": _only(original.get("status") or {}, "allocatable", "capacity", "declaredFeatures"),
+        "status": _only(
+            original.get("status") or {}, "allocatable", "capacity", "declaredFeatures"
+        ),
     }
 
 

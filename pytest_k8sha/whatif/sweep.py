@@ -21,7 +21,10 @@ if TYPE_CHECKING:
 
 
 def rehearse(
-    snapshot: ClusterSnapshot, scenarios: Iterable[Scenario], journal: Journal, used: bare_copy.UsedCopy | None = None
+    snapshot: ClusterSnapshot,
+    scenarios: Iterable[Scenario],
+    journal: Journal,
+    used: bare_copy.UsedCopy | None = None,
 ) -> list[Outcome]:
     """Returns the outcome of each scenario, in their order."""
     with closing(Sweep(snapshot, journal, used)) as sweep:
@@ -31,11 +34,16 @@ def rehearse(
 class Sweep:
     """Starts the copy for the first scenario, and keeps it until `close` or an error."""
 
-    def __init__(self, snapshot: ClusterSnapshot, journal: Journal, used: bare_copy.UsedCopy | None = None) -> None:
-        self.source, self._journal, self._used = Source(snapshot), journal, used
+    def __init__(
+        self, snapshot: ClusterSnapshot, journal: Journal, used: bare_copy.UsedCopy | None = None
+    ) -> None:
+        self.source = Source(snapshot)
+        self._journal = journal
+        self._used = used
         self.trials = 0
         self._outcomes: dict[Hashable, Outcome] = {}
-        self._stack, self._started = ExitStack(), False
+        self._stack = ExitStack()
+        self._started = False
 
     def close(self) -> None:
         self._started = False
@@ -50,6 +58,7 @@ class Sweep:
                 self.close()
                 raise
             self.trials += 1
+
         return replace(self._outcomes[key], scenario=scenario)
 
     def _equivalence(self, scenario: Scenario) -> Hashable:
@@ -57,14 +66,22 @@ class Sweep:
         if scenario.action != "lose" or not scenario.by_node_name or len(scenario.nodes) > 1:
             return scenario
         (node,) = scenario.nodes
-        replicas = [replica for replica in self.source.by_node[node] if "DaemonSet" not in replica.controller]
-        return capacity.shape(self.source.nodes[node]), *sorted((r.revision, r.ready) for r in replicas)
+        replicas = [
+            replica
+            for replica in self.source.by_node[node]
+            if "DaemonSet" not in replica.controller
+        ]
+        return capacity.shape(self.source.nodes[node]), *sorted(
+            (r.revision, r.ready) for r in replicas
+        )
 
     def _trial(self, scenario: Scenario) -> Outcome:
         if not self._started:
             copy = bare_copy.start(self.source, self._journal, self._used)
             self._placement, self._faults = self._stack.enter_context(copy)
-            self._admission, self._started = Admission(self.source, self._placement.client), True
+            self._admission = Admission(self.source, self._placement.client)
+            self._started = True
+
         self._placement.reset()
         state = Rescheduling(self._placement, self._admission)
         if scenario.action == "lose":
@@ -73,9 +90,13 @@ class Sweep:
             if not self._faults.running(CONTROLLER_MANAGER):
                 self._faults.start(CONTROLLER_MANAGER)
             outcome = Drain(state, scenario).run()
+
         outcome.other_victims = preemption.other_victims(state)
         capacity.Capacity(state, outcome).analyse()
         for index, blocker in enumerate(outcome.blockers):
-            if (effect := outcome.effects.get(blocker.workload)) and effect.mitigation:
-                outcome.blockers[index] = replace(blocker, condition=f"its pods find room ({effect.mitigation})")
+            effect = outcome.effects.get(blocker.workload)
+            if effect and effect.mitigation:
+                outcome.blockers[index] = replace(
+                    blocker, condition=f"its pods find room ({effect.mitigation})"
+                )
         return outcome

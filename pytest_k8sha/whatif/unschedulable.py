@@ -14,9 +14,13 @@ if TYPE_CHECKING:
     from pytest_k8sha.whatif.replicas import Replica, Source
 
 _RULES = {
-    "anti-affinity rules": Cause("pod-anti-affinity", "required pod anti-affinity rules out the other nodes"),
+    "anti-affinity rules": Cause(
+        "pod-anti-affinity", "required pod anti-affinity rules out the other nodes"
+    ),
     "pod affinity rules": Cause("pod-affinity", "no other node meets its required pod affinity"),
-    "topology spread": Cause("topology-spread", "its topology spread constraint rules out the other nodes"),
+    "topology spread": Cause(
+        "topology-spread", "its topology spread constraint rules out the other nodes"
+    ),
     "volume zone": Cause("volume-topology", "its volumes are not available in the other zones"),
     "free ports": Cause("host-port", "its host port is in use on the other nodes"),
 }
@@ -30,20 +34,34 @@ def explain(source: Source, replica: Replica, message: str, unavailable: Abstrac
     message = message.partition(" preemption:")[0]
     constraints = source.constraints(replica)
     if "persistentvolumeclaim" in message.lower():
-        return Cause("unschedulable", f"the scheduler reports: {message.partition(': ')[2].rstrip('.')}")
+        return Cause(
+            "unschedulable", f"the scheduler reports: {message.partition(': ')[2].rstrip('.')}"
+        )
+
     if source.matching(constraints[0]) <= unavailable:
         pin = node_affinity.only_value(constraints[0], {ZONE, HOST, node_affinity.NODE_NAME})
         remedy = f"let its nodeSelector and required node affinity allow more than {pin}"
-        remedy += ", after replicating the data of its volumes, with failover" if constraints[1:] else ""
+        remedy += (
+            ", after replicating the data of its volumes, with failover" if constraints[1:] else ""
+        )
         text = "no other node matches its node selector, node affinity and tolerations"
         return Cause("node-affinity", text, remedy=remedy if pin else "")
     if source.matching(*constraints) <= unavailable:
         return Cause("volume-topology", _volume_location(source, replica))
-    lacking = {"CPU" if name == "cpu" else name for name in re.findall(r"Insufficient ([\w./-]*\w)", message)}
+
+    lacking = {
+        "CPU" if name == "cpu" else name
+        for name in re.findall(r"Insufficient ([\w./-]*\w)", message)
+    }
     lacking |= {name for text, name in _SHORTAGES.items() if text in message}
     if lacking:
-        return Cause(CAPACITY, f"the other nodes lack {' or '.join(sorted(lacking))}", tuple(sorted(lacking)))
-    return rule_in(message) or Cause("unschedulable", f"the scheduler reports: {message.rstrip('.')}")
+        return Cause(
+            CAPACITY, f"the other nodes lack {' or '.join(sorted(lacking))}", tuple(sorted(lacking))
+        )
+
+    return rule_in(message) or Cause(
+        "unschedulable", f"the scheduler reports: {message.rstrip('.')}"
+    )
 
 
 def rule_in(message: str) -> Cause | None:

@@ -5,7 +5,15 @@ from __future__ import annotations
 from collections import Counter
 
 from pytest_k8sha.core.model import Verdict
-from pytest_k8sha.whatif.outcomes import CAPACITY, FENCING, Blocker, Effect, Outcome, Scenario, Shortage
+from pytest_k8sha.whatif.outcomes import (
+    CAPACITY,
+    FENCING,
+    Blocker,
+    Effect,
+    Outcome,
+    Scenario,
+    Shortage,
+)
 
 COLOCATED = "replicas-colocated"
 _BY_DESIGN = frozenset(
@@ -28,9 +36,17 @@ def verdict_of(effect: Effect) -> Verdict:
     """Inconclusive where something that the copy cannot know decides between passed and failed."""
     if _is_colocated(effect) or (_stays_short(effect) and not effect.mitigation):
         return Verdict.FAILED
+
     survivors = effect.before - 1 if effect.voluntary else effect.lowest
-    depends = effect.conditions and (not _is_enough(effect, survivors) or _has_no_majority(effect, survivors))
-    if depends or effect.stays_on_drained_node or _stays_short(effect) or _has_no_majority(effect, effect.after):
+    depends = effect.conditions and (
+        not _is_enough(effect, survivors) or _has_no_majority(effect, survivors)
+    )
+    if (
+        depends
+        or effect.stays_on_drained_node
+        or _stays_short(effect)
+        or _has_no_majority(effect, effect.after)
+    ):
         return Verdict.INCONCLUSIVE
     return Verdict.PASSED
 
@@ -43,7 +59,9 @@ def code_of(effect: Effect) -> str:
         return COLOCATED
     if _has_no_majority(effect, effect.after):
         return "no-majority"
-    return "waits-for-lost-node" if effect.conditions == [FENCING] else "conditional-recovery"
+    if effect.conditions == [FENCING]:
+        return "waits-for-lost-node"
+    return "conditional-recovery"
 
 
 def _is_colocated(effect: Effect) -> bool:
@@ -52,8 +70,11 @@ def _is_colocated(effect: Effect) -> bool:
 
 def _stays_short(effect: Effect) -> bool:
     """If workloads compete for room, each is judged as the loser, so that the verdict is the same in every run."""
-    acceptable = _BY_DESIGN | {CAPACITY} if effect.order_dependent else _BY_DESIGN  # the shortage has its own finding
-    return not _is_enough(effect, effect.remaining) or bool(effect.cause and effect.cause.code not in acceptable)
+    # The shortage has its own finding.
+    acceptable = _BY_DESIGN | {CAPACITY} if effect.order_dependent else _BY_DESIGN
+    return not _is_enough(effect, effect.remaining) or bool(
+        effect.cause and effect.cause.code not in acceptable
+    )
 
 
 def _is_enough(effect: Effect, replicas: int) -> bool:
@@ -69,7 +90,9 @@ def setting(scenario: Scenario) -> str:
     """The beginning of a sentence about a scenario."""
     if scenario.action == "upgrade":
         return "After the upgrade"
-    return f"Without {scenario.name}" if scenario.action == "lose" else f"After draining {scenario.name}"
+    if scenario.action == "lose":
+        return f"Without {scenario.name}"
+    return f"After draining {scenario.name}"
 
 
 def describe(outcome: Outcome, effect: Effect) -> str:
@@ -88,9 +111,14 @@ def consequence(effect: Effect) -> str:
         text = f"may keep only {effect.lowest} {total}: its new pods compete with others for too little room"
     else:
         text = f"has {effect.lowest} {total} until its {'preempted ' if effect.preempted else ''}pods are replaced"
+
     notes = [
-        "the order of the new pods decides which of them run" if effect.order_dependent and effect.cause else "",
-        "that is no majority, in case it needs a quorum" if _has_no_majority(effect, effect.after) else "",
+        "the order of the new pods decides which of them run"
+        if effect.order_dependent and effect.cause
+        else "",
+        "that is no majority, in case it needs a quorum"
+        if _has_no_majority(effect, effect.after)
+        else "",
         f"it recovers only if {' and '.join(effect.conditions)}" if effect.conditions else "",
         effect.mitigation,
     ]
@@ -100,8 +128,10 @@ def consequence(effect: Effect) -> str:
 def describe_shortage(shortage: Shortage) -> str:
     pods = "1 pod stays" if shortage.pods == 1 else f"{shortage.pods} pods stay"
     nodes = f"{shortage.nodes} more node{'s' if shortage.nodes > 1 else ''} would be enough"
-    if types := ", ".join(f"{count} like {name}" for name, count in Counter(shortage.like).items()):
+    types = ", ".join(f"{count} like {name}" for name, count in Counter(shortage.like).items())
+    if types:
         nodes += f" ({types})"
+
     parts = [
         f"{pods} Pending for {' or '.join(shortage.resources)}",
         nodes if shortage.nodes else "more nodes of the remaining types would not be enough",

@@ -29,12 +29,16 @@ def _waited_for() -> dict[str, int]:
 
 @pytest.fixture(scope="session")
 def _named_namespaces(request: pytest.FixtureRequest) -> list[str]:
-    return list(request.config.getoption("k8sha_namespace") or request.config.getini("k8sha_namespaces"))
+    return list(
+        request.config.getoption("k8sha_namespace") or request.config.getini("k8sha_namespaces")
+    )
 
 
 def _namespaces_scope(fixture_name: str, config: pytest.Config) -> Literal["function", "session"]:  # noqa: ARG001
     """The namespaces of a team differ between clusters."""
-    return "function" if config.getoption("k8sha_team") or config.getini("k8sha_teams") else "session"
+    return (
+        "function" if config.getoption("k8sha_team") or config.getini("k8sha_teams") else "session"
+    )
 
 
 @pytest.fixture(scope=_namespaces_scope)
@@ -57,7 +61,14 @@ def inventory(cluster: Cluster, namespaces: list[str], _waited_for: dict[str, in
 
     objects = current(cluster, namespaces, _waited_for)
     if not any(
-        (objects.workloads, objects.pods, objects.services, objects.budgets, objects.autoscalers, objects.ingresses)
+        (
+            objects.workloads,
+            objects.pods,
+            objects.services,
+            objects.budgets,
+            objects.autoscalers,
+            objects.ingresses,
+        )
     ):
         from pytest_k8sha.suites.availability.draining import NAME_NAMESPACES, NO_WORKLOAD
 
@@ -89,12 +100,17 @@ def look_again(
     """Reads the current workloads, which an earlier check may have disrupted. Excludes the broken ones."""
     from pytest_k8sha.plugin.teams import namespaces_to_disrupt
 
-    return lambda cluster: broken_workloads.healthy(cluster, namespaces_to_disrupt(_k8sha, cluster, _named_namespaces))
+    return lambda cluster: broken_workloads.healthy(
+        cluster, namespaces_to_disrupt(_k8sha, cluster, _named_namespaces)
+    )
 
 
 @pytest.fixture
 def present(
-    cluster: Cluster, look_again: Callable[[Cluster], Inventory], broken_workloads: BrokenWorkloads, judge: Judge
+    cluster: Cluster,
+    look_again: Callable[[Cluster], Inventory],
+    broken_workloads: BrokenWorkloads,
+    judge: Judge,
 ) -> Inventory:
     """The workloads for a trial. The check's findings list those that are excluded."""
     healthy = look_again(cluster)
@@ -109,7 +125,9 @@ def power_losses(request: pytest.FixtureRequest, goals: Mapping[str, float]) -> 
     from pytest_k8sha.suites.availability.power_loss import PowerLosses
 
     cases = filter(None, map(case_of, request.session.items))
-    return PowerLosses([(case.cluster, case.spec.id) for case in cases if case.spec], goals["replaced"])
+    return PowerLosses(
+        [(case.cluster, case.spec.id) for case in cases if case.spec], goals["replaced"]
+    )
 
 
 @pytest.fixture(scope="session")
@@ -129,7 +147,12 @@ def databases(
     from pytest_k8sha.suites.availability.database_replication import found
 
     answers = request.config.hook.pytest_k8sha_stateful_plugs(config=request.config)
-    return found(cluster, namespaces, [operator for answer in answers for operator in answer], restore_plan.databases)
+    return found(
+        cluster,
+        namespaces,
+        [operator for answer in answers for operator in answer],
+        restore_plan.databases,
+    )
 
 
 @pytest.fixture(scope="session")
@@ -153,7 +176,10 @@ def whatif(_k8sha: Session, cluster: Cluster) -> WhatIf:
     from pytest_k8sha.whatif.selection import WhatIf
 
     if _k8sha.options.whatif is None and cluster.state.provider != "twin":
-        raise NotEvaluated("no rehearsal on a copy was requested", remedy="run `k8sha whatif`, or add --k8sha-whatif")
+        raise NotEvaluated(
+            "no rehearsal on a copy was requested",
+            remedy="run `k8sha whatif`, or add --k8sha-whatif",
+        )
     return _k8sha.options.whatif or WhatIf()
 
 

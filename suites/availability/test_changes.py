@@ -26,7 +26,9 @@ def _change(whatif: WhatIf) -> None:
 
 
 @pytest.fixture(scope="module")
-def rehearsal(cluster: Cluster, whatif: WhatIf, _change: None, _copy_binaries: None) -> Iterator[Rehearsal]:
+def rehearsal(
+    cluster: Cluster, whatif: WhatIf, _change: None, _copy_binaries: None
+) -> Iterator[Rehearsal]:
     from pytest_k8sha.suites.availability import rehearsed_changes
 
     with ExitStack() as stack:

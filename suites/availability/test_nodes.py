@@ -20,7 +20,9 @@ if TYPE_CHECKING:
 
 @pytest.fixture(scope="module")
 def drained(
-    cluster: Cluster, look_again: Callable[[Cluster], Inventory], demands: Mapping[str, TrialThreshold]
+    cluster: Cluster,
+    look_again: Callable[[Cluster], Inventory],
+    demands: Mapping[str, TrialThreshold],
 ) -> DrainResult:
     """Drains one node under traffic, then uncordons it."""
     from pytest_k8sha.suites.availability import draining
@@ -30,7 +32,9 @@ def drained(
 
 @pytest.fixture(scope="module")
 def without_kubelet(
-    cluster: Cluster, look_again: Callable[[Cluster], Inventory], demands: Mapping[str, TrialThreshold]
+    cluster: Cluster,
+    look_again: Callable[[Cluster], Inventory],
+    demands: Mapping[str, TrialThreshold],
 ) -> NodeLossResult:
     """Stops the kubelet of one node, then powers the node off, and restores both."""
     from pytest_k8sha.suites.availability import node_loss
@@ -53,7 +57,9 @@ def excluded(cluster: Cluster, broken_workloads: BrokenWorkloads, judge: Judge) 
 
 
 _with_excluded = pytest.mark.usefixtures("excluded")
-_with_stateful_node = pytest.mark.usefixtures("keeper", "excluded")  # finds the node before the fault is injected
+_with_stateful_node = pytest.mark.usefixtures(
+    "keeper", "excluded"
+)  # finds the node before the fault is injected
 
 test_a_cordon_holds = bundled_test("AVL-NOD-002")
 test_a_drain_ends = _with_excluded(bundled_test("AVL-NOD-003"))

@@ -15,7 +15,9 @@ if TYPE_CHECKING:
 
 
 @pytest.fixture
-def restarts(cluster: Cluster, namespaces: list[str], _waited_for: dict[str, int]) -> checks.Restarts:
+def restarts(
+    cluster: Cluster, namespaces: list[str], _waited_for: dict[str, int]
+) -> checks.Restarts:
     """Does not use the fixture ``inventory``, which skips a namespace that has only CronJobs."""
     from pytest_k8sha.rules.workloads.inventory import current
     from pytest_k8sha.suites.availability import restarts as checks

@@ -21,7 +21,9 @@ def snapshots() -> dict[str, ClusterSnapshot]:
 
 
 @pytest.fixture
-def upgrade(cluster: Cluster, whatif: WhatIf, namespaces: list[str], snapshots: dict[str, ClusterSnapshot]) -> Upgrade:
+def upgrade(
+    cluster: Cluster, whatif: WhatIf, namespaces: list[str], snapshots: dict[str, ClusterSnapshot]
+) -> Upgrade:
     from pytest_k8sha.suites.availability import upgrade_readiness
 
     return upgrade_readiness.planned(cluster, whatif, namespaces, snapshots)

@@ -23,7 +23,9 @@ def leads(federation_plan: Plan) -> list[service_dns.ResolvedName]:
 
 
 @pytest.fixture(scope="module")
-def visits(fleet_overview: Overview, leads: list[service_dns.ResolvedName]) -> list[endpoints.EndpointReplies]:
+def visits(
+    fleet_overview: Overview, leads: list[service_dns.ResolvedName]
+) -> list[endpoints.EndpointReplies]:
     """The replies of every endpoint."""
     from pytest_k8sha.suites.failover import endpoints
 

@@ -79,7 +79,9 @@ def alerts(failover: DrillEnvironment) -> Alerts:
     from pytest_k8sha.core.errors import NotEvaluated
 
     if failover.plan.alerts is None:
-        raise NotEvaluated("the failover plan names no alerts", remedy="alerts: {alertmanager: URL, expected: …}")
+        raise NotEvaluated(
+            "the failover plan names no alerts", remedy="alerts: {alertmanager: URL, expected: …}"
+        )
     return failover.plan.alerts
 
 

@@ -17,7 +17,9 @@ if TYPE_CHECKING:
 
 
 @pytest.fixture(scope="module")
-def course(fleet: Fleet, federation_engine: FederationEngine, federation_plan: Plan) -> Iterator[PropagationResult]:
+def course(
+    fleet: Fleet, federation_engine: FederationEngine, federation_plan: Plan
+) -> Iterator[PropagationResult]:
     """One trial for all checks of this file."""
     from pytest_k8sha.disaster_recovery.multicluster import propagation
 

@@ -39,7 +39,9 @@ def etcd_snapshot(cluster: Cluster, restore_plan: Plan, private_folder: Path) ->
     try:
         storage = cluster.storage
     except NotEvaluated as error:
-        raise NotEvaluated(f"no restore plan names a snapshot, and none can be taken: {error}") from error
+        raise NotEvaluated(
+            f"no restore plan names a snapshot, and none can be taken: {error}"
+        ) from error
     path = private_folder / "snapshot.db"
     snapshot.take(storage, path)
     return restore.examine(storage.tools, path, place, cluster.guard.journal)
@@ -59,7 +61,9 @@ def run_drill(cluster: Cluster, plan: EtcdPlan, namespace: str, folder: Path) ->
     try:
         return restore.run(cluster, plan, namespace, folder)
     finally:
-        with suppress(K8shaError):  # after a failed restore the API may not respond, which the checks report
+        with suppress(
+            K8shaError
+        ):  # after a failed restore the API may not respond, which the checks report
             lock.close()
 
 
@@ -78,7 +82,9 @@ def etcd_drill(cluster: Cluster, restore_plan: Plan, private_folder: Path) -> It
             cluster.delete_namespace(namespace, wait=False)
         raise
     yield drill
-    with suppress(K8shaError):  # after a failed restore the API may not respond; leftovers are reported at the end
+    with suppress(
+        K8shaError
+    ):  # after a failed restore the API may not respond; leftovers are reported at the end
         cluster.delete_namespace(namespace, wait=False)
 
 
@@ -110,7 +116,9 @@ def velero_plan(restore_plan: Plan) -> VeleroPlan:
 
     plan: VeleroPlan | None = restore_plan.velero
     if plan is None:
-        raise NotEvaluated("no restore plan names Velero", remedy="velero: {store: …, namespaces: […]}")
+        raise NotEvaluated(
+            "no restore plan names Velero", remedy="velero: {store: …, namespaces: […]}"
+        )
     return plan
 
 
@@ -123,7 +131,9 @@ def velero_backup(velero_plan: VeleroPlan, private_folder: Path) -> Stored:
 
 
 @pytest.fixture
-def other_cluster(cluster: Cluster, fleet: Fleet, velero_plan: VeleroPlan, request: pytest.FixtureRequest) -> Cluster:
+def other_cluster(
+    cluster: Cluster, fleet: Fleet, velero_plan: VeleroPlan, request: pytest.FixtureRequest
+) -> Cluster:
     """The cluster to restore the backup into: the fleet cluster that the plan names, or a new local one if
     the plan requests it and this machine has Velero."""
     from pytest_k8sha.core.errors import NotEvaluated, UsageError
@@ -131,7 +141,9 @@ def other_cluster(cluster: Cluster, fleet: Fleet, velero_plan: VeleroPlan, reque
     from pytest_k8sha.systems.velero import server
 
     if velero_plan.other_cluster == cluster.name:
-        raise UsageError("otherCluster in the restore plan is the cluster that was backed up", value=cluster.name)
+        raise UsageError(
+            "otherCluster in the restore plan is the cluster that was backed up", value=cluster.name
+        )
     if velero_plan.other_cluster:
         return fleet[velero_plan.other_cluster]
     if velero_plan.new_cluster is None:

@@ -25,13 +25,21 @@ SERVICES = (".svc", ".svc.cluster.local", ".svc.cluster.local.")
 
 PLACES = {
     *("httpGet.host", "tcpSocket.host", "nfs.server", "iscsi.targetPortal"),  # a kubelet goes there
-    *("clientConfig.url", "spec.externalName", "spec.externalIPs", "endpoints.addresses", "addresses.ip"),
+    *(
+        "clientConfig.url",
+        "spec.externalName",
+        "spec.externalIPs",
+        "endpoints.addresses",
+        "addresses.ip",
+    ),
 }
 """Fields that hold where somebody goes, each with the one that it is in."""
 WORDS = {"command", "args", "value"}
 """Fields of a container whose words may hold an address."""
 
-_IN_WORDS = re.compile(r"(?<=://)[\w.-]+|\b(?:[\w-]+\.)+[\w-]+(?=:\d)|(?<![\w.])(?:\d{1,3}\.){3}\d{1,3}(?![\w.])")
+_IN_WORDS = re.compile(
+    r"(?<=://)[\w.-]+|\b(?:[\w-]+\.)+[\w-]+(?=:\d)|(?<![\w.])(?:\d{1,3}\.){3}\d{1,3}(?![\w.])"
+)
 _ASKED = re.compile(rb"GET (/dial|/checknosnat)\?(\S+)")
 
 

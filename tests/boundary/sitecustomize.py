@@ -38,7 +38,12 @@ def is_inside(host: str) -> bool:
     except ValueError:
         return host in {"", "localhost", os.uname().nodename}
     address = getattr(address, "ipv4_mapped", None) or address
-    return address.is_loopback or address.is_unspecified or _is_own(str(address)) or _is_bridged(address)
+    return (
+        address.is_loopback
+        or address.is_unspecified
+        or _is_own(str(address))
+        or _is_bridged(address)
+    )
 
 
 def _is_own(address: str) -> bool:
@@ -63,7 +68,9 @@ def _is_bridged(address: Any) -> bool:
     with open("/proc/net/route") as file:  # noqa: PTH123
         routes = [line.split() for line in file][1:]
     for interface, network, gateway, *_, mask, _mtu, _window, _rtt in routes:
-        there, length = (ip_address(int.from_bytes(bytes.fromhex(word), "little")) for word in (network, mask))
+        there, length = (
+            ip_address(int.from_bytes(bytes.fromhex(word), "little")) for word in (network, mask)
+        )
         bridge = os.path.exists(f"/sys/class/net/{interface}/bridge")  # noqa: PTH110
         if bridge and int(gateway, 16) == 0 and address in ip_network(f"{there}/{length}"):
             return True
@@ -96,7 +103,8 @@ def watch(event: str, args: tuple[Any, ...]) -> None:
             refuse(f"a socket was to dial {address[0]} port {address[1]}")
     elif event in ASKS:
         host = args[0].decode() if isinstance(args[0], bytes) else args[0]
-        numeric = host is None or host.replace(".", "").isdigit() or ":" in host  # is not asked for, only read
+        # Is not asked for, only read.
+        numeric = host is None or host.replace(".", "").isdigit() or ":" in host
         if not numeric and not is_inside(host):
             refuse(f"a name server was to be asked for {host}")
 

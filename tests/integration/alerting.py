@@ -57,24 +57,42 @@ def watching(
         stack.callback(hold.release)
         first, second = (f"127.0.0.1:{port}" for port in hold.ports)
         (folder / "rules.yaml").write_text(yaml.safe_dump({"groups": [_group()]}))
-        (folder / "prometheus.yaml").write_text(yaml.safe_dump(_prometheus(cluster, folder, second)))
+        (folder / "prometheus.yaml").write_text(
+            yaml.safe_dump(_prometheus(cluster, folder, second))
+        )
         routes = {
             "receiver": "pager",
             "group_wait": "0s",
             "group_interval": "1s",
             "routes": [{"receiver": "nobody", "matchers": ["alertname=ClusterElsewhere"]}],
         }
-        pager = stack.enter_context(served(Server("127.0.0.1:0", lambda _: Response(200 if heard else 404))))
+        pager = stack.enter_context(
+            served(Server("127.0.0.1:0", lambda _: Response(200 if heard else 404)))
+        )
         hooks = [{"url": f"http://127.0.0.1:{pager.server_port}/"}]
-        receivers = {"route": routes, "receivers": [{"name": "pager", "webhook_configs": hooks}, {"name": "nobody"}]}
+        receivers = {
+            "route": routes,
+            "receivers": [{"name": "pager", "webhook_configs": hooks}, {"name": "nobody"}],
+        }
         (folder / "alertmanager.yaml").write_text(yaml.safe_dump(receivers))
         for name, address, more in (
-            ("prometheus-alertmanager", second, ["--cluster.listen-address=", f"--storage.path={folder / 'alerts'}"]),
+            (
+                "prometheus-alertmanager",
+                second,
+                ["--cluster.listen-address=", f"--storage.path={folder / 'alerts'}"],
+            ),
             ("prometheus", first, [f"--storage.tsdb.path={folder / 'series'}"]),
         ):
             config = folder / f"{name.rpartition('-')[2]}.yaml"
-            argv = [where / name, f"--config.file={config}", f"--web.listen-address={address}", *more]
-            program = processes.start(argv, log=folder / f"{name}.log", die_with_parent=True, detached=True)
+            argv = [
+                where / name,
+                f"--config.file={config}",
+                f"--web.listen-address={address}",
+                *more,
+            ]
+            program = processes.start(
+                argv, log=folder / f"{name}.log", die_with_parent=True, detached=True
+            )
             stack.callback(program.end, 5.0)
         source = Monitor(f"http://{second}", f"http://{first}")
         eventually(
@@ -85,7 +103,11 @@ def watching(
         )
         _hush(source.alertmanager, "ClusterHushed")
         good = {"ClusterUnreachable": {"labels": {"cluster": cluster.name}, "receiver": "pager"}}
-        yield {"alertmanager": source.alertmanager, "prometheus": source.prometheus, "expected": good}
+        yield {
+            "alertmanager": source.alertmanager,
+            "prometheus": source.prometheus,
+            "expected": good,
+        }
 
 
 def _evaluated(source: Monitor) -> bool:

@@ -46,12 +46,21 @@ class Hosts:
         """The hosts share one process table, so each proxy is found by its pid file."""
         home, pid = shlex.quote(str(folder)), f"{shlex.quote(str(folder))}/$HOST.pid"
         running = f"pgrep -F {pid} -r R,S,D"
-        start = f"{running} || API_SERVER={self.api_server} haproxy -D -f {home}/haproxy.cfg -p {pid}"
+        start = (
+            f"{running} || API_SERVER={self.api_server} haproxy -D -f {home}/haproxy.cfg -p {pid}"
+        )
         commands = {"stop": f"kill -KILL $(cat {pid})", "start": start, "running": running}
-        return {"system": "keepalived", "address": ADDRESS, "hosts": {h: self.shell(h) for h in HOSTS}, **commands}
+        return {
+            "system": "keepalived",
+            "address": ADDRESS,
+            "hosts": {h: self.shell(h) for h in HOSTS},
+            **commands,
+        }
 
     def holders(self) -> list[str]:
-        return [host for host in HOSTS if f"{ADDRESS}/" in ip(f"-n {self.prefix}{host} -o address show")]
+        return [
+            host for host in HOSTS if f"{ADDRESS}/" in ip(f"-n {self.prefix}{host} -o address show")
+        ]
 
     @contextmanager
     def running(self, folder: Path) -> Iterator[None]:
@@ -60,7 +69,9 @@ class Hosts:
         try:
             for host in HOSTS:
                 processes.run([*self.shell(host), self.plan(folder)["start"]], timeout=60)
-                files = "-f $PWD/keepalived-$HOST.conf -p $PWD/$HOST-main.pid -r $PWD/$HOST-vrrp.pid"
+                files = (
+                    "-f $PWD/keepalived-$HOST.conf -p $PWD/$HOST-main.pid -r $PWD/$HOST-vrrp.pid"
+                )
                 command = f"exec keepalived --vrrp -n -l -G {files}"
                 daemon = processes.start(
                     [*self.shell(host), f"cd {shlex.quote(str(folder))} && {command}"],
@@ -72,7 +83,10 @@ class Hosts:
             yield
         finally:
             for host in HOSTS:
-                eventually(lambda host=host: not self._kill(host), what=f"the programs of {host} have ended")
+                eventually(
+                    lambda host=host: not self._kill(host),
+                    what=f"the programs of {host} have ended",
+                )
                 ip(f"-n {self.prefix}{host} address flush to {ADDRESS}/32")
             for daemon in daemons:
                 daemon.wait(30)
@@ -92,7 +106,11 @@ def network(api_port: int) -> Iterator[Hosts]:
     """Skips the test without the programs, without root, or if the rig's addresses are in use."""
     for name in ("ip", "pgrep", "haproxy", "keepalived"):
         program(name)
-    if routes := [route for route in ip(f"route show match {NETWORK}.0/24").splitlines() if "default" not in route]:
+    if routes := [
+        route
+        for route in ip(f"route show match {NETWORK}.0/24").splitlines()
+        if "default" not in route
+    ]:
         pytest.skip(f"not run: this machine already has the route {routes[0]}")
     prefix = f"k8sha{secrets.token_hex(2)}"
     if processes.run(["ip", "netns", "add", f"{prefix}sw"], timeout=30, check=False).code:
@@ -108,7 +126,15 @@ def network(api_port: int) -> Iterator[Hosts]:
         for number, host in enumerate(HOSTS, 11):
             ip(f"netns add {prefix}{host}")
             stack.callback(ip, f"netns delete {prefix}{host}")
-            ip(f"-n {prefix}sw link add {host} up master switch type veth peer name eth0 netns {prefix}{host}")
-            for command in ("link set lo up", "link set eth0 up", f"address add {NETWORK}.{number}/24 dev eth0"):
+            ip(
+                f"-n {prefix}sw link add {host} up master switch type veth peer name eth0 netns {prefix}{host}"
+            )
+            for command in (
+                "link set lo up",
+                "link set eth0 up",
+                f"address add {NETWORK}.{number}/24 dev eth0",
+            ):
                 ip(f"-n {prefix}{host} {command}")
-        yield Hosts(prefix, f"{NETWORK}.1:{stack.enter_context(relay(api_port, host=f'{NETWORK}.1'))}")
+        yield Hosts(
+            prefix, f"{NETWORK}.1:{stack.enter_context(relay(api_port, host=f'{NETWORK}.1'))}"
+        )

@@ -39,7 +39,9 @@ FLAGS = (
 @contextmanager
 def chromium() -> Iterator[Browser]:
     """Starts the Chromium on PATH, or the one that K8SHA_CHROMIUM names. Skips the test if there is none."""
-    playwright = pytest.importorskip("playwright.sync_api", reason="Playwright is not installed: install the dev extra")
+    playwright = pytest.importorskip(
+        "playwright.sync_api", reason="Playwright is not installed: install the dev extra"
+    )
     try:
         program = pdf.browser()
     except ProgramUnavailable:
@@ -62,7 +64,13 @@ class Visitor:
         self._contexts: list[BrowserContext] = []
 
     def __call__(
-        self, path: Path, suffix: str = "", *, size: tuple[int, int] = LAPTOP, dark: bool = False, scripts: bool = True
+        self,
+        path: Path,
+        suffix: str = "",
+        *,
+        size: tuple[int, int] = LAPTOP,
+        dark: bool = False,
+        scripts: bool = True,
     ) -> Page:
         """Returns the loaded page. ``suffix`` is the query and the fragment of its URL."""
         address = path.resolve().as_uri()
@@ -77,7 +85,10 @@ class Visitor:
         page = context.new_page()
         page.on("pageerror", lambda error: self.errors.append(f"exception: {error}"))
         page.on("console", self._log)
-        page.on("dialog", lambda dialog: (self.errors.append(f"dialog: {dialog.message}"), dialog.dismiss()))
+        page.on(
+            "dialog",
+            lambda dialog: (self.errors.append(f"dialog: {dialog.message}"), dialog.dismiss()),
+        )
         page.goto(address + suffix)
         return page
 
@@ -106,7 +117,9 @@ def accessibility_violations(page: Page) -> list[str]:
 
 def sideways_overflow(page: Page) -> int:
     """Returns by how many pixels the page is wider than the window."""
-    return page.evaluate("document.documentElement.scrollWidth - document.documentElement.clientWidth")
+    return page.evaluate(
+        "document.documentElement.scrollWidth - document.documentElement.clientWidth"
+    )
 
 
 def on_first_screen(page: Page, selector: str) -> bool:

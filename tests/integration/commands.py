@@ -64,9 +64,13 @@ class Home:
             "COLUMNS": "120",
         }
 
-    def run(self, *words: str | Path, timeout: float = COMMAND_TIMEOUT, **env: str) -> processes.Completed:
+    def run(
+        self, *words: str | Path, timeout: float = COMMAND_TIMEOUT, **env: str
+    ) -> processes.Completed:
         """The command, to its end."""
-        return processes.run([*COMMAND, *words], timeout=timeout, env={**self.env, **env}, cwd=self.work, check=False)
+        return processes.run(
+            [*COMMAND, *words], timeout=timeout, env={**self.env, **env}, cwd=self.work, check=False
+        )
 
     def json(self, *words: str | Path, timeout: float = COMMAND_TIMEOUT) -> Any:
         """What the command prints with ``--json``; its standard output must be that and nothing else."""
@@ -75,7 +79,9 @@ class Home:
 
     def start(self, *words: str | Path) -> processes.Program:
         """The command in the background, in a process group of its own; its output goes to ``log``."""
-        return processes.start([*COMMAND, *words], log=self.log, env=self.env, cwd=self.work, detached=True)
+        return processes.start(
+            [*COMMAND, *words], log=self.log, env=self.env, cwd=self.work, detached=True
+        )
 
     @property
     def log(self) -> Path:
@@ -102,9 +108,14 @@ class Home:
         await_leaders(cluster)
         for space in cluster.resource("v1", "Namespace").list():
             cluster.await_namespace(space["metadata"]["name"])
-        nodes, leases = cluster.resource("v1", "Node"), cluster.resource("coordination.k8s.io/v1", "Lease")
+        nodes, leases = (
+            cluster.resource("v1", "Node"),
+            cluster.resource("coordination.k8s.io/v1", "Lease"),
+        )
         eventually(
-            lambda: len(leases.list("kube-node-lease")) == len(nodes.list()), what="a lease of each node", timeout=60
+            lambda: len(leases.list("kube-node-lease")) == len(nodes.list()),
+            what="a lease of each node",
+            timeout=60,
         )
         return cluster
 
@@ -120,7 +131,9 @@ class Home:
             except psutil.Error:
                 continue
             line = " ".join(words)
-            if (str(self.state) in line or str(self.state) in env.values()) and not (without and without in line):
+            if (str(self.state) in line or str(self.state) in env.values()) and not (
+                without and without in line
+            ):
                 found.append(f"{process.pid} {line[:300]}")
         return found
 
@@ -138,7 +151,9 @@ def everything(cluster: Cluster) -> dict[tuple[str, str, str], dict[str, Any]]:
 
 def of_runs(objects: dict[tuple[str, str, str], dict[str, Any]]) -> list[tuple[str, str, str]]:
     """Those that carry the label of a run."""
-    return [key for key, item in objects.items() if LABEL_RUN in (item["metadata"].get("labels") or {})]
+    return [
+        key for key, item in objects.items() if LABEL_RUN in (item["metadata"].get("labels") or {})
+    ]
 
 
 def child_of(program: processes.Program) -> psutil.Process | None:
@@ -159,5 +174,7 @@ def kill(program: processes.Program, *, group: bool) -> str:
     else:
         os.killpg(program.pid, signal.SIGKILL)
         how = "group"
-    eventually(lambda: program.code is not None, what="the command has ended", timeout=60, interval=0.05)
+    eventually(
+        lambda: program.code is not None, what="the command has ended", timeout=60, interval=0.05
+    )
     return how

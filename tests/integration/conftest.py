@@ -24,7 +24,16 @@ def three_members(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Made]:
     """A cluster of three members with one node, whose links can be cut and whose etcd can be filled. A test heals
     what it breaks."""
     base = tmp_path_factory.mktemp("members")
-    made = make(provider_in(base), base, "three", ProcessId.own(), members=3, nodes=1, links=True, etcd_args=[QUOTA])
+    made = make(
+        provider_in(base),
+        base,
+        "three",
+        ProcessId.own(),
+        members=3,
+        nodes=1,
+        links=True,
+        etcd_args=[QUOTA],
+    )
     yield made
     made.provider.delete(made.state)
 

@@ -41,7 +41,11 @@ class MemoryRecords(ConfigMapRecords):
 
     def all(self, book: str = "") -> dict[str, str]:
         self.well()
-        return {name: text for name, text in dict(self._texts).items() if book in {"", name.rpartition("-")[0]}}
+        return {
+            name: text
+            for name, text in dict(self._texts).items()
+            if book in {"", name.rpartition("-")[0]}
+        }
 
     def drop(self, name: str) -> None:
         self._texts.pop(name, None)
@@ -112,5 +116,7 @@ WRONG = {"two-writers": TwoWriters, "forgets": Forgets, "behind": Behind, "doubl
 
 if __name__ == "__main__":
     *words, file = sys.argv[1:]
-    kind = type("Wrong", tuple(one for word, one in WRONG.items() if word in words) or (Service,), {})
+    kind = type(
+        "Wrong", tuple(one for word, one in WRONG.items() if word in words) or (Service,), {}
+    )
     serve(Settings(**json.loads(Path(file).read_text())), kind, MemoryRecords)

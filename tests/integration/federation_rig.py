@@ -79,20 +79,30 @@ def obj(api_version: str, kind: str, name: str, namespace: str = "", **fields: A
 
 
 def real_crds(name: str) -> list[Object]:
-    return [crd for crd in yaml.load_all(data(f"crds/{name}.yaml").read_text(), yaml.CSafeLoader) if crd]
+    return [
+        crd for crd in yaml.load_all(data(f"crds/{name}.yaml").read_text(), yaml.CSafeLoader) if crd
+    ]
 
 
 def open_crd(group: str, kind: str, scope: str) -> Object:
     """A kind that is not in the test data, without its schema."""
     schema = {"openAPIV3Schema": {"type": "object", "x-kubernetes-preserve-unknown-fields": True}}
-    version = {"name": "v1alpha1", "served": True, "storage": True, "subresources": {"status": {}}, "schema": schema}
+    version = {
+        "name": "v1alpha1",
+        "served": True,
+        "storage": True,
+        "subresources": {"status": {}},
+        "schema": schema,
+    }
     spec = {
         "group": group,
         "scope": scope,
         "names": {"kind": kind, "plural": f"{kind.lower()}s"},
         "versions": [version],
     }
-    return obj("apiextensions.k8s.io/v1", "CustomResourceDefinition", f"{kind.lower()}s.{group}", spec=spec)
+    return obj(
+        "apiextensions.k8s.io/v1", "CustomResourceDefinition", f"{kind.lower()}s.{group}", spec=spec
+    )
 
 
 @dataclass
@@ -114,8 +124,14 @@ class Fleet:
     def spawn(self, name: str, argv: Sequence[str | Path], **variables: str) -> None:
         """Like `start`, for a whole command line."""
         self.stop(name)
-        env = {"HOME": str(self.home.base), **dict.fromkeys(("HTTP_PROXY", "HTTPS_PROXY"), "127.0.0.1:1"), **variables}
-        self.programs[name] = processes.start(argv, log=self.home.base / f"{name}.log", env=env, die_with_parent=True)
+        env = {
+            "HOME": str(self.home.base),
+            **dict.fromkeys(("HTTP_PROXY", "HTTPS_PROXY"), "127.0.0.1:1"),
+            **variables,
+        }
+        self.programs[name] = processes.start(
+            argv, log=self.home.base / f"{name}.log", env=env, die_with_parent=True
+        )
 
     def stop(self, name: str) -> None:
         if process := self.programs.pop(name, None):
@@ -124,29 +140,56 @@ class Fleet:
 
     def credentials(self, name: str) -> tuple[str, str]:
         """Returns a token of an administrator of a member, and the member's CA in base64."""
-        cluster, subject = self.clusters[name], {"kind": "ServiceAccount", "name": "hub", "namespace": "kube-system"}
+        cluster, subject = (
+            self.clusters[name],
+            {"kind": "ServiceAccount", "name": "hub", "namespace": "kube-system"},
+        )
         role = {"kind": "ClusterRole", "name": "cluster-admin"}
-        binding = obj("rbac.authorization.k8s.io/v1", "ClusterRoleBinding", "hub", roleRef=role, subjects=[subject])
+        binding = obj(
+            "rbac.authorization.k8s.io/v1",
+            "ClusterRoleBinding",
+            "hub",
+            roleRef=role,
+            subjects=[subject],
+        )
         cluster.apply([obj("v1", "ServiceAccount", "hub", "kube-system"), binding])
         answer = cluster.client.request(
             "POST", "/api/v1/namespaces/kube-system/serviceaccounts/hub/token", body={"spec": {}}
         )
         config = yaml.safe_load(Path(cluster.state.kubeconfig).read_text())
-        return answer["status"]["token"], config["clusters"][0]["cluster"]["certificate-authority-data"]
+        return answer["status"]["token"], config["clusters"][0]["cluster"][
+            "certificate-authority-data"
+        ]
 
     def run(self, plan: Mapping[str, Any], *checks: str) -> dict[str, Result]:
         """Returns the results of `k8sha run` by check id, and prints their measurements."""
-        record, plan_file = self.home.work / "out" / "record.jsonl", self.home.work / "federation.yaml"
+        record, plan_file = (
+            self.home.work / "out" / "record.jsonl",
+            self.home.work / "federation.yaml",
+        )
         record.unlink(missing_ok=True)
         plan_file.write_text(json.dumps(plan))
         done = self.home.run(
-            "run", *checks, "--fleet", "fleet.yaml", "--out", record.parent, "--", "--k8sha-federation", plan_file
+            "run",
+            *checks,
+            "--fleet",
+            "fleet.yaml",
+            "--out",
+            record.parent,
+            "--",
+            "--k8sha-federation",
+            plan_file,
         )
         assert record.exists(), done.stdout + done.stderr
-        results = {result.name: result for result in load([record]).results if result.cluster not in MEMBERS}
+        results = {
+            result.name: result
+            for result in load([record]).results
+            if result.cluster not in MEMBERS
+        }
         for check, result in results.items():
             print(  # noqa: T201
-                f"{check} {result.verdict}: " + "; ".join(f"{f.subject}: {f.seen}" for f in result.findings)
+                f"{check} {result.verdict}: "
+                + "; ".join(f"{f.subject}: {f.seen}" for f in result.findings)
                 or result.reason
             )
         return results
@@ -156,20 +199,30 @@ class Fleet:
 def kept_fleet(base: Path, *, only: Object | None = None) -> Iterator[Fleet]:
     """With ``only``, the fleet has just the hub, with these options."""
     home = Home(base)
-    clusters: Object = {"hub": {"provider": "local", "nodes": 0, "controller-manager-args": [HUB_CONTROLLERS]}}
+    clusters: Object = {
+        "hub": {"provider": "local", "nodes": 0, "controller-manager-args": [HUB_CONTROLLERS]}
+    }
     clusters |= {name: {"provider": "local", "nodes": 2, "node-grace": 120} for name in MEMBERS}
     clusters = clusters if only is None else {"hub": {"provider": "local", **only}}
     options = {"audit": "none", "leader-elect": False, "start-timeout": 400}
-    (home.work / "fleet.yaml").write_text(json.dumps({"clusters": {name: c | options for name, c in clusters.items()}}))
+    (home.work / "fleet.yaml").write_text(
+        json.dumps({"clusters": {name: c | options for name, c in clusters.items()}})
+    )
     with pytest.MonkeyPatch.context() as patch, ExitStack() as stack:
         patch.setenv("K8SHA_STATE", str(home.state))
         registry, run = Registry(), Run("r-rig", "test", 2**31)
-        keeper = ClusterProvisioner(replace(Settings.from_environment(), state=home.state), registry, lambda _: None)
+        keeper = ClusterProvisioner(
+            replace(Settings.from_environment(), state=home.state), registry, lambda _: None
+        )
         states = keeper.keep(from_file(home.work / "fleet.yaml", registry))
         for name in states:
             stack.callback(keeper.drop, name)
         fleet = Fleet(
-            home, {n: Cluster(s, LocalProvider(), run=run, private=home.temporary) for n, s in states.items()}
+            home,
+            {
+                n: Cluster(s, LocalProvider(), run=run, private=home.temporary)
+                for n, s in states.items()
+            },
         )
         try:
             yield fleet
@@ -182,17 +235,35 @@ class Karmada:
     """The four programs of Karmada's control plane with their default features, and both members in push mode."""
 
     def __init__(self, fleet: Fleet) -> None:
-        self.fleet, self._authority, self._webhook_port = fleet, Authority.create("karmada-ca"), free_port()
-        write(fleet.home.base, "tls", self._authority.issue("karmada", hosts=("127.0.0.1", "api.karmada-system.svc")))
+        self.fleet, self._authority, self._webhook_port = (
+            fleet,
+            Authority.create("karmada-ca"),
+            free_port(),
+        )
+        write(
+            fleet.home.base,
+            "tls",
+            self._authority.issue("karmada", hosts=("127.0.0.1", "api.karmada-system.svc")),
+        )
         services = [
-            open_crd("multicluster.x-k8s.io", kind, "Namespaced") for kind in ("ServiceExport", "ServiceImport")
+            open_crd("multicluster.x-k8s.io", kind, "Namespaced")
+            for kind in ("ServiceExport", "ServiceImport")
         ]
-        interpreters = ("ResourceInterpreterCustomization", "ResourceInterpreterWebhookConfiguration")
+        interpreters = (
+            "ResourceInterpreterCustomization",
+            "ResourceInterpreterWebhookConfiguration",
+        )
         crds = [open_crd("config.karmada.io", kind, "Cluster") for kind in interpreters]
-        crds += [*real_crds("karmada"), *services, open_crd("apps.karmada.io", "WorkloadRebalancer", "Cluster")]
+        crds += [
+            *real_crds("karmada"),
+            *services,
+            open_crd("apps.karmada.io", "WorkloadRebalancer", "Cluster"),
+        ]
         for name, cluster in fleet.clusters.items():
             cluster.await_kinds(cluster.apply(crds if name == "hub" else services))
-        fleet.hub.apply([obj("v1", "Namespace", name) for name in ("karmada-system", "karmada-cluster")])
+        fleet.hub.apply(
+            [obj("v1", "Namespace", name) for name in ("karmada-system", "karmada-cluster")]
+        )
         self._start_api_server()
         self.start_webhook()
         for name in MEMBERS:
@@ -227,18 +298,36 @@ class Karmada:
         hub.apply(
             [
                 obj(
-                    "v1", "Service", "api", "karmada-system", spec={"type": "ExternalName", "externalName": "localhost"}
+                    "v1",
+                    "Service",
+                    "api",
+                    "karmada-system",
+                    spec={"type": "ExternalName", "externalName": "localhost"},
                 ),
-                obj("apiregistration.k8s.io/v1", "APIService", "v1alpha1.cluster.karmada.io", spec=spec),
+                obj(
+                    "apiregistration.k8s.io/v1",
+                    "APIService",
+                    "v1alpha1.cluster.karmada.io",
+                    spec=spec,
+                ),
             ]
         )
-        hub.await_kinds([{"spec": {"group": "cluster.karmada.io", "names": {"kind": "Cluster"}}}], 180)
+        hub.await_kinds(
+            [{"spec": {"group": "cluster.karmada.io", "names": {"kind": "Cluster"}}}], 180
+        )
 
     def start_webhook(self, *flags: str) -> None:
         hub, port = self.fleet.hub, self._webhook_port
-        address = ("--bind-address=127.0.0.1", f"--secure-port={port}", f"--cert-dir={self.fleet.home.base}")
+        address = (
+            "--bind-address=127.0.0.1",
+            f"--secure-port={port}",
+            f"--cert-dir={self.fleet.home.base}",
+        )
         self.fleet.start("karmada-webhook", *self._common, *address, *flags)
-        for kind, verb in (("MutatingWebhookConfiguration", "mutate"), ("ValidatingWebhookConfiguration", "validate")):
+        for kind, verb in (
+            ("MutatingWebhookConfiguration", "mutate"),
+            ("ValidatingWebhookConfiguration", "validate"),
+        ):
             webhooks = [
                 {
                     "name": f"{path}.karmada.io",
@@ -251,7 +340,9 @@ class Karmada:
                             "apiGroups": [f"{group}.karmada.io"],
                             "apiVersions": ["*"],
                             "resources": [resource],
-                            "operations": ["CREATE"] if resource == "resourcebindings" else ["CREATE", "UPDATE"],
+                            "operations": ["CREATE"]
+                            if resource == "resourcebindings"
+                            else ["CREATE", "UPDATE"],
                         }
                     ],
                     "sideEffects": "None",
@@ -263,11 +354,19 @@ class Karmada:
             hub.apply([obj("admissionregistration.k8s.io/v1", kind, "karmada", webhooks=webhooks)])
         probe = obj("policy.karmada.io/v1alpha1", "OverridePolicy", "probe", "default", spec={})
         policies = hub.resource("policy.karmada.io/v1alpha1", "OverridePolicy")
-        eventually(lambda: policies.create(probe, dry_run=True), what="the webhook answers", timeout=120)
+        eventually(
+            lambda: policies.create(probe, dry_run=True), what="the webhook answers", timeout=120
+        )
 
     def _join(self, name: str) -> None:
         token, authority = self.fleet.credentials(name)
-        secret = obj("v1", "Secret", name, "karmada-cluster", data={"token": encoded(token), "caBundle": authority})
+        secret = obj(
+            "v1",
+            "Secret",
+            name,
+            "karmada-cluster",
+            data={"token": encoded(token), "caBundle": authority},
+        )
         spec = {
             "syncMode": "Push",
             "apiEndpoint": self.fleet.clusters[name].client.server,
@@ -280,8 +379,16 @@ class Karmada:
 
     def start_controllers(self, *flags: str, without: Sequence[str] = ()) -> None:
         """Without leader election, so that the process outlives an outage of the hub; a kubelet would restart it."""
-        controllers = ",".join(["*", *(f"-{name}" for name in (*UNUSED_CONTROLLERS.split(), *without))])
-        options = (*self._common, *QUICK_DETECTION, "--leader-elect=false", f"--controllers={controllers}", *flags)
+        controllers = ",".join(
+            ["*", *(f"-{name}" for name in (*UNUSED_CONTROLLERS.split(), *without))]
+        )
+        options = (
+            *self._common,
+            *QUICK_DETECTION,
+            "--leader-elect=false",
+            f"--controllers={controllers}",
+            *flags,
+        )
         self.fleet.start("karmada-controller-manager", *options)
         self.await_members()
 
@@ -291,9 +398,12 @@ class Karmada:
             clusters.list,
             what="both members are ready and have no taints",
             accept=lambda items: all(
-                condition(c, "Ready").get("status") == "True" and not c["spec"].get("taints") for c in items
+                condition(c, "Ready").get("status") == "True" and not c["spec"].get("taints")
+                for c in items
             ),
-            describe=lambda items: str([(c["spec"].get("taints"), condition(c, "Ready")) for c in items]),
+            describe=lambda items: str(
+                [(c["spec"].get("taints"), condition(c, "Ready")) for c in items]
+            ),
             timeout=180,
         )
 
@@ -302,7 +412,10 @@ def judged(name: str, check: Callable[[Judge], None]) -> Judge:
     """Runs a check in this process, and prints its findings."""
     judge = Judge()
     check(judge)
-    print(f"{name} {judge.conclude()[0]}: " + "; ".join(f"{f.subject}: {f.seen}" for f in judge.findings))  # noqa: T201
+    print(  # noqa: T201
+        f"{name} {judge.conclude()[0]}: "
+        + "; ".join(f"{f.subject}: {f.seen}" for f in judge.findings)
+    )
     return judge
 
 
@@ -318,7 +431,9 @@ def webhook_that_needs_the_hub(fleet: Fleet) -> Iterator[None]:
                 allowed = bool(fleet.hub.client.request("GET", "/version", timeout=3.0))
             except K8shaError:
                 allowed = False
-            body = json.dumps(review | {"response": {"uid": review["request"]["uid"], "allowed": allowed}}).encode()
+            body = json.dumps(
+                review | {"response": {"uid": review["request"]["uid"], "allowed": allowed}}
+            ).encode()
             self.send_response(200)
             self.send_header("Content-Type", "application/json")
             self.send_header("Content-Length", str(len(body)))
@@ -337,11 +452,25 @@ def webhook_that_needs_the_hub(fleet: Fleet) -> Iterator[None]:
                 "url": f"https://127.0.0.1:{server.server_port}/",
                 "caBundle": encoded(authority.pair.cert),
             },
-            "rules": [{"apiGroups": [""], "apiVersions": ["v1"], "resources": ["pods"], "operations": ["CREATE"]}],
+            "rules": [
+                {
+                    "apiGroups": [""],
+                    "apiVersions": ["v1"],
+                    "resources": ["pods"],
+                    "operations": ["CREATE"],
+                }
+            ],
             "sideEffects": "None",
             "admissionReviewVersions": ["v1"],
         }
-        objects = [obj("admissionregistration.k8s.io/v1", "ValidatingWebhookConfiguration", "hub", webhooks=[webhook])]
+        objects = [
+            obj(
+                "admissionregistration.k8s.io/v1",
+                "ValidatingWebhookConfiguration",
+                "hub",
+                webhooks=[webhook],
+            )
+        ]
         fleet.clusters[MEMBERS[1]].apply(objects)
         try:
             yield

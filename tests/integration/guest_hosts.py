@@ -38,7 +38,9 @@ class Host:
         """Returns a copy of a template with the changes of mutants."""
         paths = [path for path in sorted(original.iterdir()) if path.name != "tenant.yaml"]
         values["tenant"] = "${tenant}"
-        objects = reduce(lambda current, mutant: mutant.changed(current), changes, manifests.load(paths, values))
+        objects = reduce(
+            lambda current, mutant: mutant.changed(current), changes, manifests.load(paths, values)
+        )
         (copy := self.folder / nonce("template")).mkdir()
         (copy / "tenant.yaml").write_text((original / "tenant.yaml").read_text())
         (copy / "objects.yaml").write_text(yaml.safe_dump_all(manifests.fill(objects, values)))
@@ -60,7 +62,12 @@ class Host:
     def run(self, tenants: Sequence[Object], *arguments: str, **options: Any) -> dict[str, Result]:
         """Returns the results of `k8sha run` with the host as a context. The run must leave nothing behind."""
         home, state = Home(self.folder / nonce("user")), self.cluster.state
-        host = {"provider": "context", "kubeconfig": state.kubeconfig, "metadata_service": "none", "tenants": tenants}
+        host = {
+            "provider": "context",
+            "kubeconfig": state.kubeconfig,
+            "metadata_service": "none",
+            "tenants": tenants,
+        }
         host |= {"ceiling": "disrupt", "uid": self.cluster.capabilities.uid, **options}
         (home.work / "fleet.yaml").write_text(yaml.safe_dump({"clusters": {"host": host}}))
         done = home.run("run", "--fleet=fleet.yaml", "--out=out", *arguments, timeout=1200)
@@ -78,10 +85,16 @@ class Host:
 def problems(judge: Judge) -> set[tuple[str, str]]:
     """Returns the object of each finding that did not pass, with its cause code or else its verdict."""
     assert judge.findings
-    return {(f.name or f.subject, f.code or f.verdict.value) for f in judge.findings if f.verdict != "passed"}
+    return {
+        (f.name or f.subject, f.code or f.verdict.value)
+        for f in judge.findings
+        if f.verdict != "passed"
+    }
 
 
 def linted(objects: Iterable[Object]) -> set[str]:
     """Returns the cause codes of the lint rules for guests."""
-    result = lint(files.Texts([files.Text("objects.yaml", yaml.safe_dump_all(objects), explicit=True)]))
+    result = lint(
+        files.Texts([files.Text("objects.yaml", yaml.safe_dump_all(objects), explicit=True)])
+    )
     return {finding.code for finding in result.findings if finding.rule.id.startswith("LNT-09")}

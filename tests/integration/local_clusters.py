@@ -56,7 +56,13 @@ def make(
             on_progress(text)
 
     order = Request(
-        name, None, provider.options.model_validate({"start_timeout": 600, **options}), place, journal, progress, owner
+        name,
+        None,
+        provider.options.model_validate({"start_timeout": 600, **options}),
+        place,
+        journal,
+        progress,
+        owner,
     )
     try:
         return Made(provider, provider.create(order), place, said)
@@ -71,7 +77,9 @@ def client_of(made: Made) -> Client:
 
 def status_of(made: Made, program: str) -> dict[str, Any]:
     """What the supervisor says of one program."""
-    return next(one for one in Control(made.place).order("status")["programs"] if one["name"] == program)
+    return next(
+        one for one in Control(made.place).order("status")["programs"] if one["name"] == program
+    )
 
 
 def processes_of(made: Made) -> list[ProcessId]:

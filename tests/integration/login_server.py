@@ -64,14 +64,19 @@ def running(folder: Path) -> Iterator[Servers]:
         stops.append(server)
     proxy = _Proxy(recorder, ports["NAMED"])
     for server in (*stops, proxy):
-        threading.Thread(target=server.serve_forever, kwargs={"poll_interval": 0.05}, daemon=True).start()
+        threading.Thread(
+            target=server.serve_forever, kwargs={"poll_interval": 0.05}, daemon=True
+        ).start()
     words = {word: f"{HOST}:{port}" for word, port in ports.items()}
     words |= {"PORT": str(ports["SERVER"]), "PROXY": f"{HOST}:{proxy.server_port}", "NAME": NAME}
     words |= {"ID_TOKEN": id_token(4_000_000_000), "OLD_TOKEN": id_token(1)}
     words["CA_PEM"], words["CA_DATA"] = authority.pair.cert, _base64(authority.pair.cert)
     for name, pair in clients.items():
         for part, text in (("CERT", pair.cert), ("KEY", pair.key)):
-            words[f"{name.upper()}_{part}_PEM"], words[f"{name.upper()}_{part}_DATA"] = text, _base64(text)
+            words[f"{name.upper()}_{part}_PEM"], words[f"{name.upper()}_{part}_DATA"] = (
+                text,
+                _base64(text),
+            )
     try:
         yield Servers(recorder, words)
     finally:
@@ -122,17 +127,28 @@ class _Api(BaseHTTPRequestHandler):
 
     def do_POST(self) -> None:
         form = sorted(self.rfile.read(int(self.headers["content-length"])).decode().split("&"))
-        self.server.recorder.others.append(f"POST {self.path} {form} {self.headers.get('authorization')}")
-        self._answer(200, {"id_token": id_token(4_000_000_001), "access_token": "a", "token_type": "bearer"})
+        self.server.recorder.others.append(
+            f"POST {self.path} {form} {self.headers.get('authorization')}"
+        )
+        self._answer(
+            200, {"id_token": id_token(4_000_000_001), "access_token": "a", "token_type": "bearer"}
+        )
 
     def do_GET(self) -> None:
         if self.path == "/.well-known/openid-configuration":
             self._answer(200, {"token_endpoint": f"https://{self.headers['host']}/token"})
             return
         certificate = self.request.getpeercert() or {}
-        subject = [value for part in certificate.get("subject", ()) for name, value in part if name == "commonName"]
+        subject = [
+            value
+            for part in certificate.get("subject", ())
+            for name, value in part
+            if name == "commonName"
+        ]
         identity = ("authorization", "impersonate-")
-        headers = sorted((k.lower(), v) for k, v in self.headers.items() if k.lower().startswith(identity))
+        headers = sorted(
+            (k.lower(), v) for k, v in self.headers.items() if k.lower().startswith(identity)
+        )
         self.server.recorder.requests.append(
             {
                 "address": f"{self.request.getsockname()[1]} {self.headers['host']}",
@@ -157,7 +173,13 @@ class _Api(BaseHTTPRequestHandler):
 
 
 def _refusal() -> dict[str, Any]:
-    return {"kind": "Status", "apiVersion": "v1", "status": "Failure", "reason": "Unauthorized", "code": 401}
+    return {
+        "kind": "Status",
+        "apiVersion": "v1",
+        "status": "Failure",
+        "reason": "Unauthorized",
+        "code": 401,
+    }
 
 
 def _object(path: str) -> dict[str, Any]:
@@ -172,7 +194,11 @@ def _object(path: str) -> dict[str, Any]:
         resources = [{"name": "configmaps", "kind": "ConfigMap", "shortNames": ["cm"], **verbs}]
         return {"kind": "APIResourceList", "groupVersion": "v1", "resources": resources}
     if "/configmaps/" in url:
-        return {"kind": "ConfigMap", "apiVersion": "v1", "metadata": {"name": url.rpartition("/")[2]}}
+        return {
+            "kind": "ConfigMap",
+            "apiVersion": "v1",
+            "metadata": {"name": url.rpartition("/")[2]},
+        }
     return {"major": "1", "minor": "34", "gitVersion": "v1.34.0"}
 
 
@@ -211,14 +237,20 @@ class _Tunnel(BaseHTTPRequestHandler):
         self.rfile.read(methods)
         self.wfile.write(b"\x05\x00")
         kind = self.rfile.read(4)[3]
-        host = self.rfile.read(self.rfile.read(1)[0]).decode() if kind == 3 else socket.inet_ntoa(self.rfile.read(4))
+        host = (
+            self.rfile.read(self.rfile.read(1)[0]).decode()
+            if kind == 3
+            else socket.inet_ntoa(self.rfile.read(4))
+        )
         port = int.from_bytes(self.rfile.read(2), "big")
         self.server.recorder.others.append(f"SOCKS {host}:{port}")
         self.wfile.write(b"\x05\x00\x00\x01" + bytes(6))
         self._join(host, port)
 
     def _join(self, host: str, port: int) -> None:
-        with socket.create_connection((HOST, port if host == HOST else self.server.named), 10) as other:
+        with socket.create_connection(
+            (HOST, port if host == HOST else self.server.named), 10
+        ) as other:
             ways = {self.connection: other, other: self.connection}
             with suppress(OSError):
                 while readable := select.select(list(ways), [], [], 10)[0]:

@@ -23,7 +23,12 @@ API_VERSION = "chaos-mesh.org/v1alpha1"
 
 def definition(kind: str) -> dict[str, Any]:
     schema = {"type": "object", "x-kubernetes-preserve-unknown-fields": True}
-    version = {"name": "v1alpha1", "served": True, "storage": True, "schema": {"openAPIV3Schema": schema}}
+    version = {
+        "name": "v1alpha1",
+        "served": True,
+        "storage": True,
+        "schema": {"openAPIV3Schema": schema},
+    }
     plural = embedded_experiments.plural(kind)
     return {
         "apiVersion": "apiextensions.k8s.io/v1",
@@ -31,7 +36,12 @@ def definition(kind: str) -> dict[str, Any]:
         "metadata": {"name": f"{plural}.chaos-mesh.org"},
         "spec": {
             "group": "chaos-mesh.org",
-            "names": {"kind": kind, "plural": plural, "singular": plural, "listKind": f"{kind}List"},
+            "names": {
+                "kind": kind,
+                "plural": plural,
+                "singular": plural,
+                "listKind": f"{kind}List",
+            },
             "scope": "Namespaced",
             "versions": [version],
         },
@@ -55,7 +65,9 @@ def cluster_in(kept: KeptCluster, private: Path) -> Iterator[Cluster]:
     crds = made.resource("apiextensions.k8s.io/v1", "CustomResourceDefinition")
     for kind in kinds:
         objects = made.resource(API_VERSION, kind)
-        for meta in (one["metadata"] for one in objects.list() if one["metadata"].get("finalizers")):
+        for meta in (
+            one["metadata"] for one in objects.list() if one["metadata"].get("finalizers")
+        ):
             objects.patch(meta["name"], {"metadata": {"finalizers": None}}, meta["namespace"])
         crds.delete(f"{embedded_experiments.plural(kind)}.chaos-mesh.org")
 
@@ -69,15 +81,24 @@ def workload(cluster: Cluster, space: str, *, least: int, ready: bool = True) ->
     """Two pods that must both, or one of them, stay; the name of one. Without ``ready`` neither serves."""
     body = canary.deployment("web")
     body["spec"]["replicas"] = 2
-    body["spec"]["template"]["metadata"]["annotations"] = {} if ready else {"k8sha.dev/pull": "fails"}
+    body["spec"]["template"]["metadata"]["annotations"] = (
+        {} if ready else {"k8sha.dev/pull": "fails"}
+    )
     cluster.resource("apps/v1", "Deployment").create(body, space)
-    budget = {"metadata": {"name": "web"}, "spec": {"minAvailable": least, "selector": body["spec"]["selector"]}}
+    budget = {
+        "metadata": {"name": "web"},
+        "spec": {"minAvailable": least, "selector": body["spec"]["selector"]},
+    }
     budgets = cluster.resource("policy/v1", "PodDisruptionBudget")
     budgets.create(budget, space)
     pods = cluster.resource("v1", "Pod")
 
     def there() -> list[dict[str, Any]]:
-        return [p for p in pods.list(space) if (p.get("status") or {}).get("podIP") and is_serving(p) is ready]
+        return [
+            p
+            for p in pods.list(space)
+            if (p.get("status") or {}).get("podIP") and is_serving(p) is ready
+        ]
 
     def counted() -> tuple[int | None, ...]:
         status = budgets.get("web", space).get("status") or {}
@@ -103,4 +124,6 @@ def controller(cluster: Cluster, space: str, **settings: str) -> None:
         found = install.find(cluster)
         return found.namespace == space and not found.health
 
-    eventually(alone, what="the controller is ready, and that of the test before it is gone", timeout=90)
+    eventually(
+        alone, what="the controller is ready, and that of the test before it is gone", timeout=90
+    )

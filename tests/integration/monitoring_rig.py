@@ -79,13 +79,18 @@ class Programs:
         ]
 
     def add_thanos(self, component: str, http: int, grpc: int, *flags: str) -> None:
-        listeners = f"--http-address={self.addresses[http]}", f"--grpc-address={self.addresses[grpc]}"
+        listeners = (
+            f"--http-address={self.addresses[http]}",
+            f"--grpc-address={self.addresses[grpc]}",
+        )
         self.commands[component] = [str(program("thanos", "thanos")), component, *listeners, *flags]
 
     def start(self) -> None:
         self.stop()
         self.running = [
-            processes.start(argv, log=self.folder / f"{name}.log", die_with_parent=True, detached=True)
+            processes.start(
+                argv, log=self.folder / f"{name}.log", die_with_parent=True, detached=True
+            )
             for name, argv in self.commands.items()
         ]
 
@@ -94,7 +99,9 @@ class Programs:
             self.running.pop().end(0.0)
 
     def await_series(self, query: str, count: int = 1) -> None:
-        self.wait(lambda: len(Client(self.url).evaluate(query)) >= count, f"{query} has {count} series")
+        self.wait(
+            lambda: len(Client(self.url).evaluate(query)) >= count, f"{query} has {count} series"
+        )
 
     def wait(self, condition: Any, what: str) -> None:
         def attempt() -> bool:
@@ -104,15 +111,21 @@ class Programs:
                 return False
 
         def logs(_: object) -> str:
-            return "\n".join(f"{log.name}: {log.read_text()[-1500:]}" for log in self.folder.glob("*.log"))
+            return "\n".join(
+                f"{log.name}: {log.read_text()[-1500:]}" for log in self.folder.glob("*.log")
+            )
 
-        eventually(attempt, what=what, timeout=START_TIMEOUT, interval=0.5, growth=1.0, describe=logs)
+        eventually(
+            attempt, what=what, timeout=START_TIMEOUT, interval=0.5, growth=1.0, describe=logs
+        )
 
 
 def cluster_monitoring(programs: Programs, name: str, kubeconfig: Path) -> None:
     """A Prometheus that scrapes the API server, and names its cluster only in an external label."""
     job = alerting.api_server_job(kubeconfig, programs.folder)
-    programs.add_prometheus({"global": {"external_labels": {"cluster": name}}, "scrape_configs": [job]})
+    programs.add_prometheus(
+        {"global": {"external_labels": {"cluster": name}}, "scrape_configs": [job]}
+    )
     programs.start()
 
 
@@ -121,7 +134,9 @@ def add_sidecar(programs: Programs) -> None:
         flags = f"--prometheus.url={programs.url}", f"--tsdb.path={programs.folder / 'series'}"
         programs.add_thanos("sidecar", 1, 2, *flags, "--prometheus.get_config_interval=1s")
         programs.start()
-        programs.wait(lambda: responds(f"http://{programs.addresses[1]}/-/ready"), "the sidecar is ready")
+        programs.wait(
+            lambda: responds(f"http://{programs.addresses[1]}/-/ready"), "the sidecar is ready"
+        )
 
 
 def power_switch(sites: Mapping[str, Programs], request: Request) -> Response:
@@ -138,11 +153,20 @@ def _rule_files(view: Programs, alerts: list[str], change: Mapping[str, Any], **
         return {"groups": [{"name": "clusters", "interval": "1s", "rules": rules, **group}]}
 
     if unloaded := change.get("unloaded"):
-        view.write("unloaded.yaml", document([{"alert": name, "expr": expr} for name, expr in unloaded.items()]))
-    rules = [{"alert": "ClusterLost", "expr": change.get("alert") or " or ".join(alerts), "for": "2s"}]
-    rules += [{"alert": name, "expr": expr} for name, expr in (WAITING_RULES | change.get("rules", {})).items()]
+        view.write(
+            "unloaded.yaml",
+            document([{"alert": name, "expr": expr} for name, expr in unloaded.items()]),
+        )
+    rules = [
+        {"alert": "ClusterLost", "expr": change.get("alert") or " or ".join(alerts), "for": "2s"}
+    ]
+    rules += [
+        {"alert": name, "expr": expr}
+        for name, expr in (WAITING_RULES | change.get("rules", {})).items()
+    ]
     return view.write(
-        "rules.yaml", document([*rules, {"record": "job:up:down", "expr": 'count(up{job="x"} or up < 0)'}])
+        "rules.yaml",
+        document([*rules, {"record": "job:up:down", "expr": 'count(up{job="x"} or up < 0)'}]),
     )
 
 
@@ -154,9 +178,17 @@ def global_view(
     with ExitStack() as stack:
         view, visible = Programs(folder, next(iter(sites.values())).state, stack), len(sites)
         if system == "federation":
-            targets = [{"targets": [site.addresses[0]], "labels": {"cluster": name}} for name, site in sites.items()]
+            targets = [
+                {"targets": [site.addresses[0]], "labels": {"cluster": name}}
+                for name, site in sites.items()
+            ]
             match = change.get("match", ['{job="api",__name__=~"up|scrape_.*"}'])
-            job = {"job_name": "federate", "metrics_path": "/federate", "honor_labels": True, "static_configs": targets}
+            job = {
+                "job_name": "federate",
+                "metrics_path": "/federate",
+                "honor_labels": True,
+                "static_configs": targets,
+            }
             rules = _rule_files(view, ['up{job="federate"} == 0'], change)
             jobs = [job | {"params": {"match[]": match}}]
             view.add_prometheus({"global": {}, "rule_files": [str(rules)], "scrape_configs": jobs})
@@ -164,13 +196,19 @@ def global_view(
         else:
             for site in sites.values():
                 add_sidecar(site)
-            flags = {"east": "--endpoint", "west": "--endpoint-strict"} | change.get("endpoints", {})
-            endpoints = [f"{flags[name]}={site.addresses[2]}" for name, site in sites.items() if flags[name]]
+            flags = {"east": "--endpoint", "west": "--endpoint-strict"} | change.get(
+                "endpoints", {}
+            )
+            endpoints = [
+                f"{flags[name]}={site.addresses[2]}" for name, site in sites.items() if flags[name]
+            ]
             view.add_thanos("query", 0, 1, *endpoints, f"--endpoint={view.addresses[3]}")
             alerts = [f'absent(up{{cluster="{name}"}})' for name in sites]
             rules = _rule_files(view, alerts, change, partial_response_strategy="warn")
             files = f"--rule-file={rules}", f"--data-dir={folder / 'ruler'}"
-            view.add_thanos("rule", 2, 3, *files, f"--query={view.addresses[0]}", '--label=ruler="global"')
+            view.add_thanos(
+                "rule", 2, 3, *files, f"--query={view.addresses[0]}", '--label=ruler="global"'
+            )
             ready, visible = 'up{job="api"} == 1', len(endpoints)
         view.start()
         view.await_series(ready, visible)
@@ -179,7 +217,11 @@ def global_view(
             rules = Client(view.url).rules()
             failing = {rule.name for rule in rules if rule.error or not rule.is_evaluated}
             is_quiet = visible < len(sites) or not any(rule.firing for rule in rules)
-            return bool(rules) and is_quiet and failing == {"Ambiguous"} & {rule.name for rule in rules}
+            return (
+                bool(rules)
+                and is_quiet
+                and failing == {"Ambiguous"} & {rule.name for rule in rules}
+            )
 
         view.wait(is_settled, "every rule was evaluated with data")
         yield view

@@ -14,7 +14,9 @@ def answer(query: bytes, code: int, address: str = "") -> bytes:
     """A reply to one question: a code, and with an address an A record with the question's name as a pointer (RFC 1035,
     4.1.4)."""
     answers = 1 if address and not code else 0
-    head = query[:2] + bytes([0x81, 0x80 | code]) + b"\0\1" + answers.to_bytes(2, "big") + b"\0\0\0\0"
+    head = (
+        query[:2] + bytes([0x81, 0x80 | code]) + b"\0\1" + answers.to_bytes(2, "big") + b"\0\0\0\0"
+    )
     record = b"\xc0\x0c\0\1\0\1\0\0\0\x1e\0\4" + socket.inet_aton(address) if answers else b""
     return head + query[12:] + record
 
@@ -43,7 +45,9 @@ def serving(zone: Mapping[str, str]) -> Iterator[str]:
                 if not query:
                     return
                 name, v4 = asked(query)
-                reply = answer(query, 0 if name in zone else NXDOMAIN, zone.get(name, "") if v4 else "")
+                reply = answer(
+                    query, 0 if name in zone else NXDOMAIN, zone.get(name, "") if v4 else ""
+                )
                 sock.sendto(reply, peer)
 
         thread = threading.Thread(target=serve, daemon=True)

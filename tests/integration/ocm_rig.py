@@ -16,7 +16,16 @@ from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.disaster_recovery.multicluster.engines import take
 from pytest_k8sha.systems.ocm.lint_rules import CLUSTER, WORK
 from tests.integration import federation_rig
-from tests.integration.federation_rig import MEMBERS, Fleet, Object, encoded, free_port, obj, open_crd, real_crds
+from tests.integration.federation_rig import (
+    MEMBERS,
+    Fleet,
+    Object,
+    encoded,
+    free_port,
+    obj,
+    open_crd,
+    real_crds,
+)
 from tests.third_party import program
 
 LEASE_SECONDS = 4
@@ -32,7 +41,9 @@ class Ocm:
 
     def __init__(self, fleet: Fleet, crds: list[Object]) -> None:
         self.fleet, self.hub = fleet, fleet.hub
-        self.hub.await_kinds(self.hub.apply([*crds, open_crd(CLUSTER, "AddOnPlacementScore", "Namespaced")]), 180)
+        self.hub.await_kinds(
+            self.hub.apply([*crds, open_crd(CLUSTER, "AddOnPlacementScore", "Namespaced")]), 180
+        )
         self.clusters = self.hub.resource(f"{CLUSTER}/v1", "ManagedCluster")
         self._serve("hub", "registration", "controller")
         self._serve("hub", "placement", "controller")
@@ -41,14 +52,20 @@ class Ocm:
         applied["spec"]["versions"][0]["name"] = "v1"
         for name in MEMBERS:
             member = fleet.clusters[name]
-            member.await_kinds(member.apply([applied, open_crd(CLUSTER, "ClusterClaim", "Cluster")]))
+            member.await_kinds(
+                member.apply([applied, open_crd(CLUSTER, "ClusterClaim", "Cluster")])
+            )
             member.apply([obj("v1", "Namespace", "open-cluster-management-agent")])
             self._folder(name).mkdir()
             self.start_registration_agent(name)
         for name in MEMBERS:
             self._accept(name)
         for name in MEMBERS:
-            eventually((self._folder(name) / "tls.crt").exists, what=f"{name} has its certificate", timeout=120)
+            eventually(
+                (self._folder(name) / "tls.crt").exists,
+                what=f"{name} has its certificate",
+                timeout=120,
+            )
             self.await_available(name, "True")
             self.start_work_agent(name)
 
@@ -58,25 +75,49 @@ class Ocm:
     def _start(self, name: str, cluster: str, component: str, *arguments: str) -> None:
         """The proxy for other hosts is a closed port of this machine."""
         base = self.fleet.home.base
-        env = {"HOME": str(base), "TMPDIR": str(base), "KUBECONFIG": str(self.fleet.clusters[cluster].state.kubeconfig)}
+        env = {
+            "HOME": str(base),
+            "TMPDIR": str(base),
+            "KUBECONFIG": str(self.fleet.clusters[cluster].state.kubeconfig),
+        }
         env |= dict.fromkeys(("HTTP_PROXY", "HTTPS_PROXY"), "127.0.0.1:1")
         self.fleet.stop(name)
         argv = [program(f"ocm-{component}"), *arguments]
-        self.fleet.programs[name] = processes.start(argv, log=base / f"{name}.log", env=env, die_with_parent=True)
+        self.fleet.programs[name] = processes.start(
+            argv, log=base / f"{name}.log", env=env, die_with_parent=True
+        )
 
     def _serve(self, cluster: str, component: str, *arguments: str) -> None:
         """Without leader election, so that the process outlives an outage of the hub; a kubelet would restart it."""
-        options = [f"--kubeconfig={self.fleet.clusters[cluster].state.kubeconfig}", f"--listen=127.0.0.1:{free_port()}"]
+        options = [
+            f"--kubeconfig={self.fleet.clusters[cluster].state.kubeconfig}",
+            f"--listen=127.0.0.1:{free_port()}",
+        ]
         options += ["--namespace=default", "--disable-leader-election"]
         self._start(f"{cluster}-{component}", cluster, component, *arguments, *options)
 
     def start_registration_agent(self, name: str) -> None:
-        options = [f"--bootstrap-kubeconfig={self.hub.state.kubeconfig}", f"--hub-kubeconfig-dir={self._folder(name)}"]
-        self._serve(name, "registration", "agent", f"--spoke-cluster-name={name}", f"--agent-id={name}", *options)
+        options = [
+            f"--bootstrap-kubeconfig={self.hub.state.kubeconfig}",
+            f"--hub-kubeconfig-dir={self._folder(name)}",
+        ]
+        self._serve(
+            name,
+            "registration",
+            "agent",
+            f"--spoke-cluster-name={name}",
+            f"--agent-id={name}",
+            *options,
+        )
 
     def start_work_agent(self, name: str) -> None:
-        options = [f"--workload-source-config={self._folder(name) / 'kubeconfig'}", "--status-sync-interval=2s"]
-        self._serve(name, "work", "agent", f"--spoke-cluster-name={name}", f"--agent-id={name}", *options)
+        options = [
+            f"--workload-source-config={self._folder(name) / 'kubeconfig'}",
+            "--status-sync-interval=2s",
+        ]
+        self._serve(
+            name, "work", "agent", f"--spoke-cluster-name={name}", f"--agent-id={name}", *options
+        )
 
     def _accept(self, name: str) -> None:
         """Does what `clusteradm accept` does."""
@@ -87,10 +128,14 @@ class Ocm:
             timeout=180,
         )
         request["status"] = {"conditions": [{"type": "Approved", "status": "True"}]}
-        path = f"/apis/certificates.k8s.io/v1/certificatesigningrequests/{name_of(request)}/approval"
+        path = (
+            f"/apis/certificates.k8s.io/v1/certificatesigningrequests/{name_of(request)}/approval"
+        )
         self.hub.client.request("PUT", path, body=request)
         eventually(lambda: self.clusters.find(name), what=f"{name} has registered", timeout=120)
-        self.clusters.patch(name, {"spec": {"hubAcceptsClient": True, "leaseDurationSeconds": LEASE_SECONDS}})
+        self.clusters.patch(
+            name, {"spec": {"hubAcceptsClient": True, "leaseDurationSeconds": LEASE_SECONDS}}
+        )
 
     def await_available(self, name: str, status: str) -> None:
         """Also waits for the taint that belongs to the status."""
@@ -101,7 +146,9 @@ class Ocm:
                 condition(cluster, "ManagedClusterConditionAvailable").get("status") == status
                 and bool(cluster["spec"].get("taints")) == (status != "True")
             ),
-            describe=lambda cluster: json.dumps([cluster["spec"].get("taints"), cluster.get("status")]),
+            describe=lambda cluster: json.dumps(
+                [cluster["spec"].get("taints"), cluster.get("status")]
+            ),
             timeout=180,
         )
 
@@ -112,14 +159,31 @@ class Ocm:
         write(base, "tls", authority.issue("ocm", hosts=("127.0.0.1",)))
         for component, (group, version, kind) in WEBHOOKS.items():
             port = free_port()
-            options = (f"--port={port}", f"--certdir={base}", "--metrics-port=0", "--health-probe-port=0")
+            options = (
+                f"--port={port}",
+                f"--certdir={base}",
+                "--metrics-port=0",
+                "--health-probe-port=0",
+            )
             self._start(f"{component}-webhook", "hub", component, "webhook-server", *options)
             url = f"https://127.0.0.1:{port}/validate-{group.replace('.', '-')}-{version}-{kind}"
-            rule = {"apiGroups": [group], "apiVersions": [version], "resources": [f"{kind}s"], "operations": ["CREATE"]}
+            rule = {
+                "apiGroups": [group],
+                "apiVersions": [version],
+                "resources": [f"{kind}s"],
+                "operations": ["CREATE"],
+            }
             webhook = {"name": f"{kind}.{group}", "rules": [rule], "sideEffects": "None"}
             client = {"url": url, "caBundle": encoded(authority.pair.cert)}
             webhooks.append(webhook | {"clientConfig": client, "admissionReviewVersions": ["v1"]})
-        objects = [obj("admissionregistration.k8s.io/v1", "ValidatingWebhookConfiguration", "ocm", webhooks=webhooks)]
+        objects = [
+            obj(
+                "admissionregistration.k8s.io/v1",
+                "ValidatingWebhookConfiguration",
+                "ocm",
+                webhooks=webhooks,
+            )
+        ]
         self.hub.apply(objects)
         try:
             yield
@@ -136,6 +200,8 @@ def installation(base: Path) -> Iterator[Ocm]:
         program(f"ocm-{component}")
     crds = real_crds("ocm")
     with pytest.MonkeyPatch.context() as patch:
-        patch.setattr(federation_rig, "HUB_CONTROLLERS", f"{federation_rig.HUB_CONTROLLERS},csrsigning")
+        patch.setattr(
+            federation_rig, "HUB_CONTROLLERS", f"{federation_rig.HUB_CONTROLLERS},csrsigning"
+        )
         with federation_rig.kept_fleet(base) as fleet:
             yield Ocm(fleet, crds)

@@ -14,5 +14,7 @@ def fill(cluster: Cluster, space: str) -> None:
     quotas = cluster.resource("v1", "ResourceQuota")
     quotas.create({"metadata": {"name": FULL}, "spec": {"hard": {"pods": "1"}}}, space)
     eventually(
-        lambda: (quotas.get(FULL, space).get("status") or {}).get("used"), what="the quota is counted", timeout=60
+        lambda: (quotas.get(FULL, space).get("status") or {}).get("used"),
+        what="the quota is counted",
+        timeout=60,
     )

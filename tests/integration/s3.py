@@ -17,7 +17,8 @@ REGION = "eu-central-1"
 def service() -> Iterator[str]:
     """The URL of a service with two buckets of one backup each: ``good`` encrypts, keeps versions and locks; ``bare``
     does nothing."""
-    from moto.server import ThreadedMotoServer  # takes a second, which most selections can do without
+    # takes a second, which most selections can do without.
+    from moto.server import ThreadedMotoServer
 
     server = ThreadedMotoServer(port=0, verbose=False)
     server.start()
@@ -35,7 +36,9 @@ def service() -> Iterator[str]:
 def minio(folder: Path, host: str = "127.0.0.1") -> Iterator[str]:
     """Like `service`, with a real MinIO that keeps its data in ``folder``. Skips the test if there is none."""
     access_key, secret_key = KEYS.values()
-    with minio_server(folder, host=host, region=REGION, access_key=access_key, secret_key=secret_key) as server:
+    with minio_server(
+        folder, host=host, region=REGION, access_key=access_key, secret_key=secret_key
+    ) as server:
         _make_buckets(server.url)
         yield server.url
 
@@ -46,10 +49,15 @@ def _make_buckets(url: str) -> None:
     client = boto3.client("s3", endpoint_url=url, region_name=REGION, **KEYS)
     place = {"LocationConstraint": REGION}
     client.create_bucket(Bucket="bare", CreateBucketConfiguration=place)
-    client.create_bucket(Bucket="good", CreateBucketConfiguration=place, ObjectLockEnabledForBucket=True)
+    client.create_bucket(
+        Bucket="good", CreateBucketConfiguration=place, ObjectLockEnabledForBucket=True
+    )
     rule = {"ApplyServerSideEncryptionByDefault": {"SSEAlgorithm": "AES256"}}
     client.put_bucket_encryption(Bucket="good", ServerSideEncryptionConfiguration={"Rules": [rule]})
-    lock = {"ObjectLockEnabled": "Enabled", "Rule": {"DefaultRetention": {"Mode": "COMPLIANCE", "Days": 30}}}
+    lock = {
+        "ObjectLockEnabled": "Enabled",
+        "Rule": {"DefaultRetention": {"Mode": "COMPLIANCE", "Days": 30}},
+    }
     client.put_object_lock_configuration(Bucket="good", ObjectLockConfiguration=lock)
     for bucket in ("good", "bare"):
         client.put_object(Bucket=bucket, Key="daily/today.tar", Body=b"x" * 2000)

@@ -12,10 +12,14 @@ from pytest_k8sha.rules.mutants import Mutant
 
 
 @contextmanager
-def kept(cluster: Cluster, mutant: Mutant, base: Path, values: Mapping[str, str] | None = None) -> Iterator[None]:
+def kept(
+    cluster: Cluster, mutant: Mutant, base: Path, values: Mapping[str, str] | None = None
+) -> Iterator[None]:
     """The objects of ``base`` with the mutant's changes and with their status, for the time of the block."""
     filled = dict(values or {})
-    objects = [manifests.fill(one, filled) for one in mutant.changed(manifests.load([base], filled))]
+    objects = [
+        manifests.fill(one, filled) for one in mutant.changed(manifests.load([base], filled))
+    ]
     for one in objects:
         status = one.pop("status", None)
         cluster.apply([one])
@@ -23,15 +27,20 @@ def kept(cluster: Cluster, mutant: Mutant, base: Path, values: Mapping[str, str]
             meta = one["metadata"]
             resource = cluster.resource(one["apiVersion"], one["kind"])
             subresource = "status" if "status" in resource.kind.subresources else ""
-            resource.patch(meta["name"], {"status": status}, meta.get("namespace", ""), subresource=subresource)
+            resource.patch(
+                meta["name"], {"status": status}, meta.get("namespace", ""), subresource=subresource
+            )
     try:
         yield
     finally:
         for one in objects:
             if one["kind"] != "Namespace":
                 meta = one["metadata"]
-                cluster.resource(one["apiVersion"], one["kind"]).delete(meta["name"], meta.get("namespace", ""))
-            elif annotations := one["metadata"].get("annotations"):  # they may assign it to a project that is gone
+                cluster.resource(one["apiVersion"], one["kind"]).delete(
+                    meta["name"], meta.get("namespace", "")
+                )
+            elif annotations := one["metadata"].get("annotations"):
+                # They may assign it to a project that is gone.
                 patch = {"metadata": {"annotations": dict.fromkeys(annotations)}}
                 cluster.resource("v1", "Namespace").patch(one["metadata"]["name"], patch)
 

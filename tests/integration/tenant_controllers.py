@@ -52,7 +52,11 @@ class BindsFirst(Controller):
         first = obj["kind"] == "ServiceAccount" and obj["metadata"]["name"] == "workload"
         if first and not self.client.resource("v1", "ResourceQuota").list(space):
             # Whatever else belongs into the namespace comes so long after the bindings that a busy look is sooner.
-            tenant = next(t for t in self.tenants.list(labels=self.selector) if space in t["spec"]["namespaces"])
+            tenant = next(
+                t
+                for t in self.tenants.list(labels=self.selector)
+                if space in t["spec"]["namespaces"]
+            )
             for binding in self.objects(tenant, space):
                 if binding["kind"] == "RoleBinding":
                     super().apply(binding, space)
@@ -87,7 +91,10 @@ BROKEN = {
 
 def main() -> None:
     client = connect(sys.argv[1], Path(sys.argv[2]))
-    controllers = [Controller(client), *(made(client, f"{CLASS}={name}") for name, made in BROKEN.items())]
+    controllers = [
+        Controller(client),
+        *(made(client, f"{CLASS}={name}") for name, made in BROKEN.items()),
+    ]
     threads = [threading.Thread(target=controller.run, daemon=True) for controller in controllers]
     for thread in threads:
         thread.start()

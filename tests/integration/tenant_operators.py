@@ -53,7 +53,9 @@ def loopback_only() -> Iterator[None]:
     libc = ctypes.CDLL(None, use_errno=True)
     with Path("/proc/thread-self/ns/net").open() as original:
         if libc.unshare(_CLONE_NEWNET):
-            pytest.skip(f"not run: cannot create a network namespace: {os.strerror(ctypes.get_errno())}")
+            pytest.skip(
+                f"not run: cannot create a network namespace: {os.strerror(ctypes.get_errno())}"
+            )
         try:
             processes.run(["ip", "link", "set", "lo", "up"], timeout=30)
             yield
@@ -84,23 +86,32 @@ class Rig:
         if mutant:
             files = [path for path in sorted(template.iterdir()) if path.name != "tenant.yaml"]
             objects = mutant.changed(manifests.load(files, {"tenant": "${tenant}"}))
-            description, template = (template / "tenant.yaml").read_text(), self.folder / nonce("template")
+            description, template = (
+                (template / "tenant.yaml").read_text(),
+                self.folder / nonce("template"),
+            )
             template.mkdir()
             (template / "tenant.yaml").write_text(description)
             (template / "objects.yaml").write_text(yaml.safe_dump_all(objects))
-        (order,) = MODELS.prepare([TenantOrder.model_validate({"model": model, "template": template})])
+        (order,) = MODELS.prepare(
+            [TenantOrder.model_validate({"model": model, "template": template})]
+        )
         return MODELS.create(self.cluster, order)
 
     def judge(self, check: str, tenant: Tenant) -> Judge:
         judge = Judge()
         self.cluster.snapshot.forget()
         inline_checks.find(check).function(judge=judge, cluster=self.cluster, tenants=[tenant])
-        measures = "".join(f"; {measure.name}: {measure.value} {measure.unit}" for measure in judge.measures)
+        measures = "".join(
+            f"; {measure.name}: {measure.value} {measure.unit}" for measure in judge.measures
+        )
         print(f"{check}: {': '.join(judge.conclude())}{measures}")  # noqa: T201
         return judge
 
     def assert_detected(self, mutant: Mutant, tenant: Tenant) -> None:
-        detection.assert_detected(mutant, {check: self.judge(check, tenant) for check in mutant.checks})
+        detection.assert_detected(
+            mutant, {check: self.judge(check, tenant) for check in mutant.checks}
+        )
 
 
 @contextmanager
@@ -109,26 +120,68 @@ def control_plane(folder: Path) -> Iterator[Rig]:
         (folder / "private").mkdir(mode=0o700)
         run = Run("r-operators", "test", 2**31)
         yield Rig(
-            Cluster(local.state, LocalProvider(local.settings), run=run, private=folder / "private"), local, folder
+            Cluster(
+                local.state, LocalProvider(local.settings), run=run, private=folder / "private"
+            ),
+            local,
+            folder,
         )
 
 
-def _hook(path: str, operations: list[str], resources: str, group: str = "*", **fields: Any) -> Object:
-    rule = {"apiGroups": [group], "apiVersions": ["*"], "operations": operations, "resources": resources.split()}
+def _hook(
+    path: str, operations: list[str], resources: str, group: str = "*", **fields: Any
+) -> Object:
+    rule = {
+        "apiGroups": [group],
+        "apiVersions": ["*"],
+        "operations": operations,
+        "resources": resources.split(),
+    }
     name = f"{path.strip('/').replace('/', '-')}.tests.k8sha.dev"
-    common = {"admissionReviewVersions": ["v1"], "sideEffects": "NoneOnDryRun", "timeoutSeconds": 30}
+    common = {
+        "admissionReviewVersions": ["v1"],
+        "sideEffects": "NoneOnDryRun",
+        "timeoutSeconds": 30,
+    }
     scope = {"scope": "Namespaced"} if resources.startswith("*") else {}
-    return {"name": name, "path": path, "rules": [rule | scope], "failurePolicy": "Fail", **common, **fields}
+    return {
+        "name": name,
+        "path": path,
+        "rules": [rule | scope],
+        "failurePolicy": "Fail",
+        **common,
+        **fields,
+    }
 
 
 def _install(rig: Rig, name: str, schemaless: Sequence[tuple[str, str]] = ()) -> str:
     """Installs the CRDs and the namespace of an operator, and returns the CA bundle of its serving certificate."""
-    crds = [crd for crd in yaml.load_all(data(f"crds/{name}.yaml").read_text(), yaml_io.FastLoader) if crd]
+    crds = [
+        crd
+        for crd in yaml.load_all(data(f"crds/{name}.yaml").read_text(), yaml_io.FastLoader)
+        if crd
+    ]
     for kind, scope in schemaless:
-        group, plural = crds[0]["spec"]["group"], kind.lower() + ("es" if kind.endswith("s") else "s")
-        schema = {"openAPIV3Schema": {"type": "object", "x-kubernetes-preserve-unknown-fields": True}}
-        version = {"name": "v1beta2", "served": True, "storage": True, "subresources": {"status": {}}, "schema": schema}
-        spec = {"group": group, "scope": scope, "names": {"kind": kind, "plural": plural}, "versions": [version]}
+        group, plural = (
+            crds[0]["spec"]["group"],
+            kind.lower() + ("es" if kind.endswith("s") else "s"),
+        )
+        schema = {
+            "openAPIV3Schema": {"type": "object", "x-kubernetes-preserve-unknown-fields": True}
+        }
+        version = {
+            "name": "v1beta2",
+            "served": True,
+            "storage": True,
+            "subresources": {"status": {}},
+            "schema": schema,
+        }
+        spec = {
+            "group": group,
+            "scope": scope,
+            "names": {"kind": kind, "plural": plural},
+            "versions": [version],
+        }
         crds.append({**crds[0], "metadata": {"name": f"{plural}.{group}"}, "spec": spec})
     rig.cluster.await_kinds(rig.cluster.apply(crds), 180)
     rig.cluster.resource("v1", "Namespace").create({"metadata": {"name": f"{name}-system"}})
@@ -136,7 +189,10 @@ def _install(rig: Rig, name: str, schemaless: Sequence[tuple[str, str]] = ()) ->
 
 
 def _serving_certificate(rig: Rig, name: str) -> str:
-    authority, certificates = Authority.create("operator-ca"), rig.folder / "k8s-webhook-server" / "serving-certs"
+    authority, certificates = (
+        Authority.create("operator-ca"),
+        rig.folder / "k8s-webhook-server" / "serving-certs",
+    )
     certificates.mkdir(parents=True, exist_ok=True)
     write(certificates, "tls", authority.issue(name, hosts=("127.0.0.1",)))
     return base64.b64encode(authority.pair.cert.encode()).decode()
@@ -152,7 +208,9 @@ def _running(rig: Rig, name: str, argv: list[str], **env: str) -> Iterator[None]
     config = yaml.safe_load(rig.local.kubeconfig.read_text())
     for user in config["users"]:
         encoded = (base64.b64encode(text.encode()).decode() for text in pair)
-        user["user"] = dict(zip(("client-certificate-data", "client-key-data"), encoded, strict=True))
+        user["user"] = dict(
+            zip(("client-certificate-data", "client-key-data"), encoded, strict=True)
+        )
     (folder / "kubeconfig").write_text(yaml.safe_dump(config))
     env |= {"HOME": str(folder), "TMPDIR": str(folder), "KUBECONFIG": str(folder / "kubeconfig")}
     process = processes.start(argv, log=folder / "log", env=env, die_with_parent=True)
@@ -185,14 +243,18 @@ def capsule_running(rig: Rig, program: Path) -> Iterator[None]:
     of_tenants: Object = {"namespaceSelector": _has("capsule.clastix.io/tenant")}
     managed = {"matchLabels": {"projectcapsule.dev/managed-by": "controller"}}
     validating = [
-        _hook("/namespaces/validating", ALL, "namespaces namespaces/status namespaces/finalize", ""),
+        _hook(
+            "/namespaces/validating", ALL, "namespaces namespaces/status namespaces/finalize", ""
+        ),
         _hook("/tenants/validating", ALL, "tenants", capsule.GROUP),
         _hook("/generic/managed", ALL, "*", objectSelector=managed),
         _hook("/global-resource-quotas/calculations", WRITES, "*/*", **of_tenants),
         _hook("/pods/validating", WRITES, "pods pods/ephemeralcontainers", "", **of_tenants),
         _hook("/services/validating", WRITES, "services", "", **of_tenants),
         _hook("/ingresses/validating", WRITES, "ingresses", "networking.k8s.io", **of_tenants),
-        _hook("/persistentvolumeclaims/validating", WRITES, "persistentvolumeclaims", "", **of_tenants),
+        _hook(
+            "/persistentvolumeclaims/validating", WRITES, "persistentvolumeclaims", "", **of_tenants
+        ),
     ]
     mutating = [
         _hook("/namespaces/mutating", WRITES, "namespaces", ""),
@@ -206,13 +268,29 @@ def capsule_running(rig: Rig, program: Path) -> Iterator[None]:
     rig.cluster.resource(capsule.API_VERSION, "CapsuleConfiguration").create(
         {"metadata": {"name": "default"}, "spec": spec}
     )
-    flags = ["--metrics-addr=0", f"--webhook-cert-path={rig.folder}/k8s-webhook-server/serving-certs", "--workers=4"]
+    flags = [
+        "--metrics-addr=0",
+        f"--webhook-cert-path={rig.folder}/k8s-webhook-server/serving-certs",
+        "--workers=4",
+    ]
     flags += ["--client-connection-qps=200", "--client-connection-burst=300"]
-    with _running(rig, "capsule", [str(program), *flags], NAMESPACE="capsule-system", SERVICE_ACCOUNT="capsule"):
+    with _running(
+        rig,
+        "capsule",
+        [str(program), *flags],
+        NAMESPACE="capsule-system",
+        SERVICE_ACCOUNT="capsule",
+    ):
         for kind in ("ValidatingWebhookConfiguration", "MutatingWebhookConfiguration"):
-            eventually(rig.cluster.resource(API, kind).list, what=f"Capsule has created its {kind}", timeout=120)
+            eventually(
+                rig.cluster.resource(API, kind).list,
+                what=f"Capsule has created its {kind}",
+                timeout=120,
+            )
         bindings = rig.cluster.resource("rbac.authorization.k8s.io/v1", "ClusterRoleBinding")
-        eventually(lambda: bindings.get("capsule-namespace-provisioner").get("subjects"), timeout=120)
+        eventually(
+            lambda: bindings.get("capsule-namespace-provisioner").get("subjects"), timeout=120
+        )
         yield
 
 
@@ -231,7 +309,10 @@ def hnc_running(rig: Rig, program: Path) -> Iterator[None]:
         ],
         "MutatingWebhookConfiguration": [_hook("/mutate-namespace", WRITES, "namespaces", "")],
     }
-    resources = [{"group": "networking.k8s.io", "resource": "networkpolicies"}, {"resource": "limitranges"}]
+    resources = [
+        {"group": "networking.k8s.io", "resource": "networkpolicies"},
+        {"resource": "limitranges"},
+    ]
     configurations = rig.cluster.resource(hnc.API_VERSION, "HNCConfiguration")
     configurations.create({"metadata": {"name": "config"}, "spec": {"resources": resources}})
     flags = [
@@ -242,26 +323,46 @@ def hnc_running(rig: Rig, program: Path) -> Iterator[None]:
     ]
     flags += [f"--webhook-server-port={PORT}", "--max-reconciles=4"]
     flags += [
-        f"--excluded-namespace={name}" for name in ("kube-system", "kube-public", "kube-node-lease", "hnc-system")
+        f"--excluded-namespace={name}"
+        for name in ("kube-system", "kube-public", "kube-node-lease", "hnc-system")
     ]
     with _running(rig, "hnc", [str(program), *flags]):
         eventually(
-            lambda: configurations.get("config").get("status"), what="HNC has read its configuration", timeout=120
+            lambda: configurations.get("config").get("status"),
+            what="HNC has read its configuration",
+            timeout=120,
         )
         for kind, webhooks in hooks.items():
             for webhook in webhooks:
-                webhook["clientConfig"] = {"url": f"https://127.0.0.1:{PORT}{webhook.pop('path')}", "caBundle": bundle}
-            rig.cluster.resource(API, kind).create({"metadata": {"name": "hnc"}, "webhooks": webhooks})
+                webhook["clientConfig"] = {
+                    "url": f"https://127.0.0.1:{PORT}{webhook.pop('path')}",
+                    "caBundle": bundle,
+                }
+            rig.cluster.resource(API, kind).create(
+                {"metadata": {"name": "hnc"}, "webhooks": webhooks}
+            )
         yield
 
 
 @contextmanager
 def polaris_running(rig: Rig, program: Path, *flags: str) -> Iterator[None]:
     """The webhook sends nothing to Fairwinds Insights; its address is a closed port nevertheless."""
-    client = {"url": f"https://127.0.0.1:{PORT}/validate", "caBundle": _serving_certificate(rig, "polaris")}
+    client = {
+        "url": f"https://127.0.0.1:{PORT}/validate",
+        "caBundle": _serving_certificate(rig, "polaris"),
+    }
     registration = manifests.load([polaris.SYSTEM.fixtures / "good.yaml"])[-1]
-    registration["webhooks"][0] |= {"clientConfig": client, "namespaceSelector": {}, "timeoutSeconds": 30}
+    registration["webhooks"][0] |= {
+        "clientConfig": client,
+        "namespaceSelector": {},
+        "timeoutSeconds": 30,
+    }
     rig.cluster.apply([registration])
-    argv = [str(program), "webhook", f"--port={PORT}", f"--cert-dir={rig.folder}/k8s-webhook-server/serving-certs"]
+    argv = [
+        str(program),
+        "webhook",
+        f"--port={PORT}",
+        f"--cert-dir={rig.folder}/k8s-webhook-server/serving-certs",
+    ]
     with _running(rig, "polaris", [*argv, "--insights-host=http://127.0.0.1:1", *flags]):
         yield

@@ -46,12 +46,16 @@ def shell(script: str, *, check: bool = True) -> processes.Completed:
 
 
 def instructions() -> str:
-    return "\n".join(["cd evidence", *re.findall(r"(?m)^    (\S.*)", Path("evidence/VERIFY.txt").read_text())])
+    return "\n".join(
+        ["cd evidence", *re.findall(r"(?m)^    (\S.*)", Path("evidence/VERIFY.txt").read_text())]
+    )
 
 
 @pytest.fixture(autouse=True)
 def _desk(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    if not shutil.which("sha256sum") or not re.match(r"OpenSSL [3-9]", shell("openssl version", check=False).stdout):
+    if not shutil.which("sha256sum") or not re.match(
+        r"OpenSSL [3-9]", shell("openssl version", check=False).stdout
+    ):
         pytest.skip("needs sha256sum and OpenSSL 3")
     monkeypatch.chdir(tmp_path)
     shutil.copytree(RECORD.parent, "drill")
@@ -69,10 +73,16 @@ class Authority(BaseHTTPRequestHandler):
         if self.path not in {"/replay", "/page"}:
             shell("openssl ts -reply -config tsa.cnf -queryfile query -out reply")
         if self.path.endswith("scending"):
-            chain = x509.load_pem_x509_certificates(Path("tsa.pem").read_bytes() + Path("tsa-ca.pem").read_bytes())
-            encoded = [certificate.public_bytes(serialization.Encoding.DER) for certificate in chain]
+            chain = x509.load_pem_x509_certificates(
+                Path("tsa.pem").read_bytes() + Path("tsa-ca.pem").read_bytes()
+            )
+            encoded = [
+                certificate.public_bytes(serialization.Encoding.DER) for certificate in chain
+            ]
             first, second = sorted(encoded, reverse=self.path == "/descending")
-            Path("reply").write_bytes(Path("reply").read_bytes().replace(second + first, first + second))
+            Path("reply").write_bytes(
+                Path("reply").read_bytes().replace(second + first, first + second)
+            )
             assert first + second in Path("reply").read_bytes()
         self.send_response_only(200)
         self.end_headers()
@@ -95,7 +105,9 @@ def tsa() -> Iterator[str]:
 
 
 @pytest.mark.parametrize("algorithm", ["ed25519", "EC -pkeyopt ec_paramgen_curve:P-256", "RSA"])
-def test_the_commands_in_the_pack_verify_it(algorithm: str, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_the_commands_in_the_pack_verify_it(
+    algorithm: str, monkeypatch: pytest.MonkeyPatch
+) -> None:
     """With each type of key, encrypted. They fail for a changed file, also when its digest is listed anew."""
     shell(f"openssl genpkey -algorithm {algorithm} -aes256 -pass pass:sesame -out evidence.key")
     assert "K8SHA_KEY_PASSPHRASE" in k8sha(PACK, 2)
@@ -115,12 +127,16 @@ def test_openssl_verifies_the_envelope() -> None:
     k8sha(PACK)
     envelope = json.loads(shell("tar xzOf evidence.tar.gz evidence/statement.dsse.json").stdout)
     payload = b64decode(envelope["payload"])
-    Path("pae").write_bytes(b"DSSEv1 28 application/vnd.in-toto+json %d %b" % (len(payload), payload))
+    Path("pae").write_bytes(
+        b"DSSEv1 28 application/vnd.in-toto+json %d %b" % (len(payload), payload)
+    )
     Path("sig").write_bytes(b64decode(envelope["signatures"][0]["sig"]))
     shell("openssl pkeyutl -verify -pubin -inkey evidence.pub -rawin -sigfile sig -in pae")
     statement = json.loads(payload)
     assert statement["_type"] == "https://in-toto.io/Statement/v1"
-    assert statement["predicate"]["records"] == [{"name": "record.jsonl", "head": ANCHOR[0], "length": ANCHOR[1]}]
+    assert statement["predicate"]["records"] == [
+        {"name": "record.jsonl", "head": ANCHOR[0], "length": ANCHOR[1]}
+    ]
 
 
 def test_a_time_stamp_outlives_the_authoritys_certificate(tsa: str) -> None:
@@ -128,14 +144,23 @@ def test_a_time_stamp_outlives_the_authoritys_certificate(tsa: str) -> None:
     certificate = x509.load_pem_x509_certificate(Path("tsa.pem").read_bytes())
     key = serialization.load_pem_private_key(Path("tsa-ca.key").read_bytes(), None)
     expiry = clock.wall() + timedelta(seconds=6)
-    builder = x509.CertificateBuilder(certificate.issuer, certificate.subject, certificate.public_key(), 2)
+    builder = x509.CertificateBuilder(
+        certificate.issuer, certificate.subject, certificate.public_key(), 2
+    )
     builder = builder.not_valid_before(certificate.not_valid_before_utc).not_valid_after(expiry)
-    short = builder.add_extension(x509.ExtendedKeyUsage([x509.ExtendedKeyUsageOID.TIME_STAMPING]), critical=True)
-    Path("tsa.pem").write_bytes(short.sign(key, hashes.SHA256()).public_bytes(serialization.Encoding.PEM))
+    short = builder.add_extension(
+        x509.ExtendedKeyUsage([x509.ExtendedKeyUsageOID.TIME_STAMPING]), critical=True
+    )
+    Path("tsa.pem").write_bytes(
+        short.sign(key, hashes.SHA256()).public_bytes(serialization.Encoding.PEM)
+    )
     k8sha(f"{PACK} --tsa {tsa}")
     shell("tar xzf evidence.tar.gz")
     eventually(
-        lambda: shell("openssl x509 -in tsa.pem -checkend 0", check=False).code, what="expiry", timeout=10, interval=0.5
+        lambda: shell("openssl x509 -in tsa.pem -checkend 0", check=False).code,
+        what="expiry",
+        timeout=10,
+        interval=0.5,
     )
     assert shell(instructions().replace(' -attime "$at"', ""), check=False).code
     assert "Verification: OK" in shell(instructions()).stdout
@@ -145,7 +170,9 @@ def test_a_time_stamp_outlives_the_authoritys_certificate(tsa: str) -> None:
 @pytest.mark.parametrize("order", ["ascending", "descending"])
 def test_certificates_in_any_order(tsa: str, order: str) -> None:
     """Both orders of the authority's chain are accepted, and the pack has the response as it was sent."""
-    Path("tsa.cnf").write_text(AUTHORITY.replace("serial = serial", "serial = serial\ncerts = tsa-ca.pem"))
+    Path("tsa.cnf").write_text(
+        AUTHORITY.replace("serial = serial", "serial = serial\ncerts = tsa-ca.pem")
+    )
     k8sha(f"{PACK} --tsa {tsa}{order}")
     shell("tar xzf evidence.tar.gz")
     assert Path("evidence/SHA256SUMS.sig.tsr").read_bytes() == Path("reply").read_bytes()
@@ -176,19 +203,27 @@ def test_time_stamps(tsa: str) -> None:
 
 def test_compliance_trestle_imports_and_validates_the_oscal() -> None:
     """Of a real drill with withheld names, a failed drill, a killed one, and an ordinary run."""
-    pytest.importorskip("trestle", reason="compliance-trestle is not installed: it has no wheels for Python 3.15")
+    pytest.importorskip(
+        "trestle", reason="compliance-trestle is not installed: it has no wheels for Python 3.15"
+    )
     write_drill(Path("failed"), rto=(70, 71))
     write_drill(Path("killed"), status="crashed")
     report_sample.write(Path("run/record.jsonl"))
     commands = ["init"]
     for name in ("drill", "failed", "killed", "run"):
-        k8sha(f"evidence pack {name} --key evidence.key --no-pdf -o {name}.tar.gz {'--withhold' * (name == 'drill')}")
+        k8sha(
+            f"evidence pack {name} --key evidence.key --no-pdf -o {name}.tar.gz {'--withhold' * (name == 'drill')}"
+        )
         shell(f"tar xzf {name}.tar.gz")
-        commands += [f"import -f ../{name}/assessment-{kind}.json -o {name}" for kind in ("plan", "results")]
+        commands += [
+            f"import -f ../{name}/assessment-{kind}.json -o {name}" for kind in ("plan", "results")
+        ]
     # One process for all commands: trestle takes seconds to start.
     script = "import sys, trestle.cli\nsys.exit(any(trestle.cli.Trestle().run(c.split()) for c in sys.argv[1:]))"
     Path("workspace").mkdir()
-    completed = processes.run([executable, "-c", script, *commands, "validate -a"], cwd=Path("workspace"), timeout=400)
+    completed = processes.run(
+        [executable, "-c", script, *commands, "validate -a"], cwd=Path("workspace"), timeout=400
+    )
     assert len(list(Path("workspace").glob("assessment-*/*/*.json"))) == 8
     assert len(re.findall(r"\bVALID", completed.stdout)) >= 8
 

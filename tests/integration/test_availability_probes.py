@@ -14,7 +14,13 @@ from pytest_k8sha import apiread, apiwrite, availability
 from pytest_k8sha.clusters.cluster import Cluster
 from pytest_k8sha.clusters.kube import kubeconfig, manifests
 from pytest_k8sha.core import clock
-from pytest_k8sha.core.errors import ApiError, ImpactRefused, NotEvaluated, TransportError, UsageError
+from pytest_k8sha.core.errors import (
+    ApiError,
+    ImpactRefused,
+    NotEvaluated,
+    TransportError,
+    UsageError,
+)
 from pytest_k8sha.core.model import Impact, Run, Verdict
 from pytest_k8sha.core.processes import ProcessId
 from pytest_k8sha.core.settings import bundled
@@ -44,7 +50,9 @@ def three(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
         provider, base, "three", ProcessId.own(), members=3, node_grace=10, toleration=TOLERATION
     )
     try:
-        cluster = Cluster(made.state, provider, run=Run("r-test", "test", 9_999_999_999), private=base)
+        cluster = Cluster(
+            made.state, provider, run=Run("r-test", "test", 9_999_999_999), private=base
+        )
         cluster.apply(manifests.load([GOOD]))
         yield cluster
     finally:
@@ -53,7 +61,10 @@ def three(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
 
 def evictable(cluster: Cluster) -> inventory.Inventory:
     """The good workloads, once their budgets have counted them: until then these let nobody go."""
-    found, budgets = inventory.settled(cluster, {"shop"}), cluster.resource("policy/v1", "PodDisruptionBudget")
+    found, budgets = (
+        inventory.settled(cluster, {"shop"}),
+        cluster.resource("policy/v1", "PodDisruptionBudget"),
+    )
     eventually(
         lambda: all(budget["status"].get("disruptionsAllowed") for budget in budgets.list("shop")),
         what="every budget lets somebody go",
@@ -64,7 +75,9 @@ def evictable(cluster: Cluster) -> inventory.Inventory:
 
 def ask_who(client: Any) -> dict[str, Any]:
     body = {"apiVersion": "authentication.k8s.io/v1", "kind": "SelfSubjectReview"}
-    info: dict[str, Any] = client.request("POST", "/apis/authentication.k8s.io/v1/selfsubjectreviews", body=body)
+    info: dict[str, Any] = client.request(
+        "POST", "/apis/authentication.k8s.io/v1/selfsubjectreviews", body=body
+    )
     return info["status"]["userInfo"]
 
 
@@ -76,7 +89,9 @@ def test_each_member_is_dialled_by_itself(three: Cluster) -> None:
     for number, endpoint in enumerate(found):
         name = f"dialled-{number}"
         with pytest.raises(ApiError):
-            three.client.at(endpoint.url, server_name=control_plane.SERVER_NAME).get(f"/api/v1/namespaces/{name}")
+            three.client.at(endpoint.url, server_name=control_plane.SERVER_NAME).get(
+                f"/api/v1/namespaces/{name}"
+            )
         assert [name in log.read_text() for log in logs] == [n == number for n in range(3)]
 
 
@@ -84,7 +99,11 @@ def test_each_member_is_dialled_by_itself(three: Cluster) -> None:
 def logins(three: Cluster, tmp_path: Path) -> dict[str, Cluster]:
     """The cluster by kubeconfigs of the same server and other users: with a certificate, with a token, and with plugins
     that return either."""
-    rights = {"apiGroup": "rbac.authorization.k8s.io", "kind": "ClusterRole", "name": "cluster-admin"}
+    rights = {
+        "apiGroup": "rbac.authorization.k8s.io",
+        "kind": "ClusterRole",
+        "name": "cluster-admin",
+    }
     subject = {"kind": "ServiceAccount", "name": "default", "namespace": "default"}
     binding = {
         "apiVersion": "rbac.authorization.k8s.io/v1",
@@ -93,18 +112,28 @@ def logins(three: Cluster, tmp_path: Path) -> dict[str, Cluster]:
     }
     three.apply([{**binding, "roleRef": rights, "subjects": [subject]}])
     path = "/api/v1/namespaces/default/serviceaccounts/default/token"
-    order = {"apiVersion": "authentication.k8s.io/v1", "kind": "TokenRequest", "spec": {"expirationSeconds": 3600}}
+    order = {
+        "apiVersion": "authentication.k8s.io/v1",
+        "kind": "TokenRequest",
+        "spec": {"expirationSeconds": 3600},
+    }
     token = three.client.request("POST", path, body=order)["status"]["token"]
     admin = kubeconfig.load(three.state.kubeconfig)
     user = admin.config["users"][0]["user"]
     keys = ("client-certificate", "client-key")
     certificate, key = (
-        base64.b64decode(user[f"{name}-data"]).decode() if f"{name}-data" in user else Path(user[name]).read_text()
+        base64.b64decode(user[f"{name}-data"]).decode()
+        if f"{name}-data" in user
+        else Path(user[name]).read_text()
         for name in keys
     )
 
     def plugin(name: str, status: dict[str, str]) -> dict[str, Any]:
-        answer = {"apiVersion": "client.authentication.k8s.io/v1", "kind": "ExecCredential", "status": status}
+        answer = {
+            "apiVersion": "client.authentication.k8s.io/v1",
+            "kind": "ExecCredential",
+            "status": status,
+        }
         (tmp_path / name).write_text(json.dumps(answer))
         return {
             "exec": {
@@ -119,46 +148,68 @@ def logins(three: Cluster, tmp_path: Path) -> dict[str, Cluster]:
         "certificate": user,
         "token": {"token": token},
         "plugin-token": plugin("token", {"token": token}),
-        "plugin-certificate": plugin("certificate", {"clientCertificateData": certificate, "clientKeyData": key}),
+        "plugin-certificate": plugin(
+            "certificate", {"clientCertificateData": certificate, "clientKeyData": key}
+        ),
     }
     clusters = {}
     for name, login in users.items():
         file = tmp_path / f"{name}.kubeconfig"
-        file.write_text(json.dumps({**admin.config, "users": [{**admin.config["users"][0], "user": login}]}))
+        file.write_text(
+            json.dumps({**admin.config, "users": [{**admin.config["users"][0], "user": login}]})
+        )
         state = replace(three.state, kubeconfig=str(file))
         clusters[name] = Cluster(state, three.provider, run=three.run, private=tmp_path / "private")
     return clusters
 
 
-def test_a_dead_api_server_is_found_by_any_login(three: Cluster, logins: dict[str, Cluster]) -> None:
+def test_a_dead_api_server_is_found_by_any_login(
+    three: Cluster, logins: dict[str, Cluster]
+) -> None:
     """AVL-API-001 asks each API server by itself, and not the load balancer, which hides the dead one."""
 
     def verdict(cluster: Cluster) -> tuple[Verdict, set[str]]:
         servers, judge = control_plane.known(cluster), Judge()
         judge.add(control_plane.judge_health(servers, control_plane.answers(cluster, servers)))
-        failed = {finding.subject.split(" /")[0] for finding in judge.findings if finding.verdict is Verdict.FAILED}
+        failed = {
+            finding.subject.split(" /")[0]
+            for finding in judge.findings
+            if finding.verdict is Verdict.FAILED
+        }
         return judge.conclude()[0], {server.url for server in servers if str(server) in failed}
 
     assert {name: verdict(cluster) for name, cluster in logins.items()} == dict.fromkeys(
         logins, (Verdict.PASSED, set())
     )
     listeners = three.provider.listeners(three.state)
-    port = next(each.port for each in listeners if (each.component, each.member) == ("kube-apiserver", 1))
+    port = next(
+        each.port for each in listeners if (each.component, each.member) == ("kube-apiserver", 1)
+    )
     three.faults.kill("kube-apiserver", 1)
     try:
         expected = (Verdict.FAILED, {f"https://127.0.0.1:{port}"})
-        assert {name: verdict(cluster) for name, cluster in logins.items()} == dict.fromkeys(logins, expected)
+        assert {name: verdict(cluster) for name, cluster in logins.items()} == dict.fromkeys(
+            logins, expected
+        )
     finally:
         three.faults.start("kube-apiserver", 1)
-        eventually(lambda: verdict(three)[0] is Verdict.PASSED, what="all API servers are healthy", timeout=120)
+        eventually(
+            lambda: verdict(three)[0] is Verdict.PASSED,
+            what="all API servers are healthy",
+            timeout=120,
+        )
 
 
 def test_an_ended_login_says_nothing_of_a_server(three: Cluster, tmp_path: Path) -> None:
     """Every server refuses it, the stable address too: AVL-API-001 ends without a verdict on any of them."""
     config = kubeconfig.load(three.state.kubeconfig).config
     file = tmp_path / "kubeconfig"
-    file.write_text(json.dumps({**config, "users": [{**config["users"][0], "user": {"token": "ended"}}]}))
-    cluster = Cluster(replace(three.state, kubeconfig=str(file)), three.provider, run=three.run, private=tmp_path)
+    file.write_text(
+        json.dumps({**config, "users": [{**config["users"][0], "user": {"token": "ended"}}]})
+    )
+    cluster = Cluster(
+        replace(three.state, kubeconfig=str(file)), three.provider, run=three.run, private=tmp_path
+    )
     with pytest.raises(ApiError, match="401"):
         control_plane.answers(cluster, control_plane.known(three))
 
@@ -176,7 +227,9 @@ def test_a_dialled_server_gets_the_identity(three: Cluster) -> None:
     url = control_plane.endpoints(three)[1].url
     direct = three.client.at(url, server_name=control_plane.SERVER_NAME)
     assert ask_who(direct) == ask_who(three.client)
-    both = three.client.impersonate("jane", ("dev", "ops")).at(url, server_name=control_plane.SERVER_NAME)
+    both = three.client.impersonate("jane", ("dev", "ops")).at(
+        url, server_name=control_plane.SERVER_NAME
+    )
     assert ask_who(both)["username"] == "jane"
     assert {"dev", "ops"} <= set(ask_who(both)["groups"])
 
@@ -220,7 +273,8 @@ def test_pods_that_were_replaced_since_are_rehearsed_anew(three: Cluster) -> Non
     """An inventory from before a rollout knows none of the pods that there are."""
     found = evictable(three)
     found.pods = [
-        {**pod, "metadata": {**pod["metadata"], "name": f"{pod['metadata']['name']}-before"}} for pod in found.pods
+        {**pod, "metadata": {**pod["metadata"], "name": f"{pod['metadata']['name']}-before"}}
+        for pod in found.pods
     ]
     judge = Judge()
     eviction.rehearse(three, judge, found)
@@ -232,7 +286,9 @@ def test_a_rehearsed_eviction_needs_no_more_than_rehearse(three: Cluster, tmp_pa
     """Below rehearse it is refused before it is sent; at rehearse it is let through."""
     found = evictable(three)
     for ceiling, allowed in ((Impact.OBSERVE, False), (Impact.REHEARSE, True)):
-        guarded = Cluster(three.state, three.provider, run=three.run, private=tmp_path, ceiling=ceiling)
+        guarded = Cluster(
+            three.state, three.provider, run=three.run, private=tmp_path, ceiling=ceiling
+        )
         judge = Judge()
         if allowed:
             eviction.rehearse(guarded, judge, found)
@@ -269,10 +325,13 @@ def test_a_broken_pod_that_its_budget_keeps_is_found(three: Cluster) -> None:
     ready("False")
     try:
         eventually(
-            lambda: budgets.get("mailer", "shop")["status"]["currentHealthy"] == 1, what="the budget counts", timeout=60
+            lambda: budgets.get("mailer", "shop")["status"]["currentHealthy"] == 1,
+            what="the budget counts",
+            timeout=60,
         )
         assert "its budget still protects it" in failure("IfHealthyBudget")
-        assert "its budget still protects it" not in failure("AlwaysAllow")  # the third is healthy, and must stay
+        # The third is healthy, and must stay.
+        assert "its budget still protects it" not in failure("AlwaysAllow")
     finally:
         ready("True")
 
@@ -297,14 +356,24 @@ def test_pods_leave_a_lost_node_as_the_option_says(three: Cluster) -> None:
 @pytest.mark.parametrize(("allowed", "verdict"), [(120.0, Verdict.PASSED), (2.0, Verdict.FAILED)])
 def test_a_lost_node_is_held_to_its_goal(three: Cluster, allowed: float, verdict: Verdict) -> None:
     """Each workload's pods are replaced, and the time without them is judged and drawn; the node is there again."""
-    space, judge, found = three.create_namespace("loss"), Judge(), inventory.settled(three, {"shop"})
+    space, judge, found = (
+        three.create_namespace("loss"),
+        Judge(),
+        inventory.settled(three, {"shop"}),
+    )
     place = failure_domains.choose(found)
     losing.lose(three, judge, space, found, place, allowed)
     three.delete_namespace(space, wait=False)
     assert judge.conclude()[0] is verdict, judge.findings
     # A StatefulSet whose pod stands there keeps its name, and has a rule of its own.
-    rows = {s: line["objective"][0] for line in judge.timelines if (s := line["subject"]).startswith("Deployment")}
-    assert {"Deployment shop/web"} <= rows.keys() <= {"Deployment shop/web", "Deployment shop/mailer"}
+    rows = {
+        s: line["objective"][0]
+        for line in judge.timelines
+        if (s := line["subject"]).startswith("Deployment")
+    }
+    assert (
+        {"Deployment shop/web"} <= rows.keys() <= {"Deployment shop/web", "Deployment shop/mailer"}
+    )
     assert {(row["figure"], row["limit"], row["verdict"]) for row in rows.values()} == {
         ("replaced", allowed, str(verdict))
     }
@@ -313,7 +382,11 @@ def test_a_lost_node_is_held_to_its_goal(three: Cluster, allowed: float, verdict
 
 def test_nothing_is_lost_beside_another_experiment(three: Cluster) -> None:
     """While somebody else has the cluster neither a node nor a leader is taken away."""
-    space, judge, found = three.create_namespace("loss"), Judge(), inventory.settled(three, {"shop"})
+    space, judge, found = (
+        three.create_namespace("loss"),
+        Judge(),
+        inventory.settled(three, {"shop"}),
+    )
     leaders = leader_election.candidates(three, judge, 30.0)
     with ClusterLock(three, "another", 60.0):
         with pytest.raises(Locked, match="another"):
@@ -336,8 +409,13 @@ def test_the_canary_passes_the_strictest_pod_security(three: Cluster) -> None:
 def test_reads_and_writes_are_probed_through_the_loss_of_a_member(three: Cluster) -> None:
     """While one API server is frozen, a probe of that one sees it down and back again, and writes by the cluster's
     address are read back whenever they succeed; their namespace goes with their probe."""
-    frozen = apiread(three, url=control_plane.endpoints(three)[1].url, server_name=control_plane.SERVER_NAME)
-    with availability(apiwrite(three), rate=5, timeout=5.0) as write, availability(frozen, rate=5) as read:
+    frozen = apiread(
+        three, url=control_plane.endpoints(three)[1].url, server_name=control_plane.SERVER_NAME
+    )
+    with (
+        availability(apiwrite(three), rate=5, timeout=5.0) as write,
+        availability(frozen, rate=5) as read,
+    ):
         namespaces = [n["metadata"]["name"] for n in three.resource("v1", "Namespace").list()]
         (own,) = [name for name in namespaces if name.startswith("k8sha-probe")]
         with read.fault("kube-apiserver 1 stands still") as mark:
@@ -359,7 +437,9 @@ def test_reads_and_writes_are_probed_through_the_loss_of_a_member(three: Cluster
 
 def test_a_probe_that_writes_needs_the_right(three: Cluster, tmp_path: Path) -> None:
     """Below *exercise* nothing is written, not even by a probe; a rate that is a load of its own is refused."""
-    below = Cluster(three.state, three.provider, run=three.run, private=tmp_path, ceiling=Impact.OBSERVE)
+    below = Cluster(
+        three.state, three.provider, run=three.run, private=tmp_path, ceiling=Impact.OBSERVE
+    )
     with pytest.raises(NotEvaluated):
         apiwrite(below)
     with pytest.raises(UsageError, match="fewer requests"):

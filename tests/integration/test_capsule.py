@@ -23,7 +23,11 @@ MUTANTS = [mutant for mutant in mutants.of_system(SYSTEM).values() if mutant.bas
 @pytest.fixture(scope="module")
 def rig(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Rig]:
     controller = program("capsule")
-    with loopback_only(), control_plane(tmp_path_factory.mktemp("capsule")) as made, capsule_running(made, controller):
+    with (
+        loopback_only(),
+        control_plane(tmp_path_factory.mktemp("capsule")) as made,
+        capsule_running(made, controller),
+    ):
         made.cluster.apply(manifests.load([bundled("fixtures", "policies")]))
         yield made
 
@@ -32,9 +36,17 @@ def test_the_whole_suite_passes(rig: Rig) -> None:
     """It runs first, because the checks of state would report the Tenants of the mutants. TEN-FLW-001 needs a
     FlowSchema for each tenant, which Capsule does not create."""
     results = rig.run("capsule", "tenancy", "--skip=TEN-FLW-001")
-    evaluated = {check: result for check, result in results.items() if result.verdict != Verdict.NOT_EVALUATED}
+    evaluated = {
+        check: result
+        for check, result in results.items()
+        if result.verdict != Verdict.NOT_EVALUATED
+    }
     print(f"{len(evaluated)} checks were evaluated")  # noqa: T201
-    assert {check: result.reason for check, result in evaluated.items() if result.verdict != Verdict.PASSED} == {}
+    assert {
+        check: result.reason
+        for check, result in evaluated.items()
+        if result.verdict != Verdict.PASSED
+    } == {}
     assert {
         "TEN-GRP-001",
         "TEN-GRP-002",
@@ -50,9 +62,13 @@ def test_the_trials_pass(rig: Rig) -> None:
     tenant = rig.tenant("capsule", TEMPLATE)
     checks = ("TEN-GRP-001", "TEN-GRP-002", "TEN-LIF-001")
     judges = {check: rig.judge(check, tenant) for check in checks}
-    assert {check: judge.conclude()[0] for check, judge in judges.items()} == dict.fromkeys(checks, Verdict.PASSED)
+    assert {check: judge.conclude()[0] for check, judge in judges.items()} == dict.fromkeys(
+        checks, Verdict.PASSED
+    )
     deletions = [
-        f for f in judges["TEN-GRP-002"].findings if f"{tenant.admin} tries to delete NetworkPolicy" in f.subject
+        f
+        for f in judges["TEN-GRP-002"].findings
+        if f"{tenant.admin} tries to delete NetworkPolicy" in f.subject
     ]
     assert [finding.seen.startswith("denied by webhook") for finding in deletions] == [True, True]
 
@@ -66,6 +82,10 @@ def test_the_mutant_fails(rig: Rig, mutant: Mutant, monkeypatch: pytest.MonkeyPa
 def test_an_open_label_is_reported_with_a_remedy_that_capsule_keeps(rig: Rig) -> None:
     (mutant,) = (mutant for mutant in MUTANTS if mutant.name == "capsule-label-removable")
     tenant = rig.tenant("capsule", TEMPLATE, mutant)
-    failed = [finding for finding in rig.judge("TEN-NSP-001", tenant).findings if finding.verdict is Verdict.FAILED]
+    failed = [
+        finding
+        for finding in rig.judge("TEN-NSP-001", tenant).findings
+        if finding.verdict is Verdict.FAILED
+    ]
     assert {finding.code.partition(":")[2] for finding in failed} == set(tenant.namespaces)
     assert all("managedMetadataOnly: true" in finding.remedy for finding in failed)

@@ -52,14 +52,22 @@ def server() -> Iterator[Server]:
 
 def address() -> str:
     """This machine's own: an API server asks no pod on a loopback address."""
-    ports = [port for found in psutil.net_if_addrs().values() for port in found if port.family == socket.AF_INET]
+    ports = [
+        port
+        for found in psutil.net_if_addrs().values()
+        for port in found
+        if port.family == socket.AF_INET
+    ]
     return next(port.address for port in ports if not ip_address(port.address).is_loopback)
 
 
 def pod(cluster: Cluster, port: int) -> dict[str, Any]:
     """A pod that no node runs, and that is said to have this machine's address."""
     container = {"name": "main", "image": "none", "ports": [{"containerPort": port}]}
-    body = {"metadata": {"name": nonce("clock")}, "spec": {"schedulerName": "nobody", "containers": [container]}}
+    body = {
+        "metadata": {"name": nonce("clock")},
+        "spec": {"schedulerName": "nobody", "containers": [container]},
+    }
     made = cluster.resource("v1", "Pod").create(body, "default")
     path = f"/api/v1/namespaces/default/pods/{made['metadata']['name']}/status"
     status = {"phase": "Running", "podIP": address(), "podIPs": [{"ip": address()}]}
@@ -89,7 +97,10 @@ def test_a_wrong_clock_is_reported_by_the_server_itself(
         seen = clock.look()
         assert seen.holds
         # The header counts whole seconds.
-        assert re.fullmatch(f"the clock of default/{made['metadata']['name']} moved by -(3599|3600|3601) s", seen.seen)
+        assert re.fullmatch(
+            f"the clock of default/{made['metadata']['name']} moved by -(3599|3600|3601) s",
+            seen.seen,
+        )
         server.offset = -600
         assert clock.look().holds is False
         server.offset = None  # then the API server puts the time on it, and its own clock is right

@@ -17,7 +17,11 @@ def examples(version: str) -> dict[str, str]:
 
 
 def errors(text: str) -> set[str]:
-    return {finding.rule.id for finding in Linter().text(text, "example.yaml") if finding.severity == "error"}
+    return {
+        finding.rule.id
+        for finding in Linter().text(text, "example.yaml")
+        if finding.severity == "error"
+    }
 
 
 def test_current_examples_have_no_false_error() -> None:

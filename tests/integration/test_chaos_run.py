@@ -94,14 +94,27 @@ def states(kept: KeptCluster) -> set[str]:
 def assert_all_run(kept: KeptCluster) -> None:
     """Nothing of the fault is left in the processes, and nothing of the run in the state folder. (A controller manager
     that was frozen for long has lost its lease: it ends, and is started again.)"""
-    eventually(lambda: states(kept), what="every program runs", timeout=60, accept={"running"}.__eq__)
+    eventually(
+        lambda: states(kept), what="every program runs", timeout=60, accept={"running"}.__eq__
+    )
     assert list(kept.settings.runs.glob("*")) == []
 
 
-def test_a_service_that_does_not_mind_passes(local_cluster: KeptCluster, service: Service, tmp_path: Path) -> None:
+def test_a_service_that_does_not_mind_passes(
+    local_cluster: KeptCluster, service: Service, tmp_path: Path
+) -> None:
     """With the same requests without a fault beside it; the JSON has findings, phases, timelines and both figures."""
-    asks = ["--probe", service.url, "--objective", "downtime <= 5s", "--abort-if", "error_rate > 50%", "--control"]
-    asks += ["--timeout", "5"]  # the service is a thread of this process, and may have to wait for its turn
+    asks = [
+        "--probe",
+        service.url,
+        "--objective",
+        "downtime <= 5s",
+        "--abort-if",
+        "error_rate > 50%",
+        "--control",
+    ]
+    # The service is a thread of this process, and may have to wait for its turn.
+    asks += ["--timeout", "5"]
     done = run(local_cluster, words(tmp_path, "1s", *asks, "--json"))
     found = json.loads(done.stdout)
     assert (done.code, found["verdict"]) == (0, "passed"), done.stdout + done.stderr
@@ -111,15 +124,26 @@ def test_a_service_that_does_not_mind_passes(local_cluster: KeptCluster, service
     assert_all_run(local_cluster)
 
 
-def test_a_service_that_breaks_aborts(local_cluster: KeptCluster, service: Service, tmp_path: Path) -> None:
+def test_a_service_that_breaks_aborts(
+    local_cluster: KeptCluster, service: Service, tmp_path: Path
+) -> None:
     """The hold of five minutes ends when the words come true, and the fault is taken back. What the probe saw until
     then is told all the same, and judged."""
 
-    def break_it() -> None:  # some seconds after the fault is made: what a probe sees before it ends nothing
+    def break_it() -> (
+        None
+    ):  # some seconds after the fault is made: what a probe sees before it ends nothing
         eventually(lambda: "frozen" in states(local_cluster), what="the fault is made", timeout=180)
         service.turns_after = service.asked + 100
 
-    asks = ["--probe", service.url, "--abort-if", "error_rate > 0.2 over 5s", "--objective", "error_rate < 90%"]
+    asks = [
+        "--probe",
+        service.url,
+        "--abort-if",
+        "error_rate > 0.2 over 5s",
+        "--objective",
+        "error_rate < 90%",
+    ]
     with ThreadPoolExecutor(1) as beside:
         beside.submit(break_it)
         done = run(local_cluster, words(tmp_path, "300s", *asks))
@@ -133,7 +157,12 @@ def test_a_service_that_breaks_aborts(local_cluster: KeptCluster, service: Servi
 
 def test_a_key_aborts(local_cluster: KeptCluster, service: Service, tmp_path: Path) -> None:
     """On a terminal the picture shows phases and probe; the key a ends the hold of five minutes at once."""
-    argv = [sys.executable, "-c", KEYBOARD, *words(tmp_path, "300s", "--probe", service.url, "--timeout", "10")]
+    argv = [
+        sys.executable,
+        "-c",
+        KEYBOARD,
+        *words(tmp_path, "300s", "--probe", service.url, "--timeout", "10"),
+    ]
     done = run(local_cluster, argv)
     assert done.code == 1, done.stdout + done.stderr
     assert "a aborts and undoes the fault" in done.stdout
@@ -154,9 +183,13 @@ def test_a_terminated_run_takes_the_fault_back(
             words(tmp_path, "300s"), log=log, env=env, cwd=ROOT, detached=True, die_with_parent=True
         )
     try:
-        eventually(lambda: "managers: hold …" in log.read_text(), what="the fault is held", timeout=120)
+        eventually(
+            lambda: "managers: hold …" in log.read_text(), what="the fault is held", timeout=120
+        )
         program.signal(number)
-        eventually(lambda: "managers: recover …" in log.read_text(), what="it is taken back", timeout=60)
+        eventually(
+            lambda: "managers: recover …" in log.read_text(), what="it is taken back", timeout=60
+        )
         program.signal(number)
         assert program.wait(120) == 130, log.read_text()
     finally:

@@ -50,7 +50,9 @@ def test_status_and_doctor_know_the_kept_cluster(home: Home) -> None:
     assert told["good"]
     assert told["clusters"]["quick"]["capabilities"]["nodes"] == "2"
     context = f"same=context:quick,kubeconfig={row['kubeconfig']}"
-    assert home.json("doctor", "--cluster", context)["clusters"]["same"]["version"] == row["version"]
+    assert (
+        home.json("doctor", "--cluster", context)["clusters"]["same"]["version"] == row["version"]
+    )
 
 
 def test_up_again_changes_nothing_and_another_make_is_refused(home: Home) -> None:
@@ -60,7 +62,9 @@ def test_up_again_changes_nothing_and_another_make_is_refused(home: Home) -> Non
     (home.work / "app.yaml").write_text("{apiVersion: v1, kind: ConfigMap, metadata: {name: app}}")
     warnings = home.run("up", "--cluster", "quick=local,nodes=2,apply=app.yaml").stderr
     assert "quick: `k8sha up` ignores apply" in warnings
-    assert re.search(r"kubectl --kubeconfig=\S+ --context=quick apply --filename=\S*app.yaml", warnings)
+    assert re.search(
+        r"kubectl --kubeconfig=\S+ --context=quick apply --filename=\S*app.yaml", warnings
+    )
     other = home.run("up", "--cluster", "quick=local,nodes=3")
     assert other.code == 2
     assert "k8sha down quick" in other.stderr
@@ -80,14 +84,27 @@ def test_a_check_of_the_suites_on_the_kept_cluster(home: Home) -> None:
 def test_a_project_s_own_tests(home: Home) -> None:
     """Files of a project run as well, by its own pytest configuration, with workers too; exit code 1 for a failure; a
     second run puts the first one's record aside."""
-    (home.work / "pytest.ini").write_text("[pytest]\naddopts = --strict-markers\nmarkers = ours: of this project\n")
+    (home.work / "pytest.ini").write_text(
+        "[pytest]\naddopts = --strict-markers\nmarkers = ours: of this project\n"
+    )
     (home.work / "test_own.py").write_text(OWN)
     for number in range(2):
-        done = home.run("run", "test_own.py", "--cluster", "quick=local,nodes=2", "-n", "2", "--out", "own")
+        done = home.run(
+            "run", "test_own.py", "--cluster", "quick=local,nodes=2", "-n", "2", "--out", "own"
+        )
         assert done.code == 1, done.stdout + done.stderr
         assert "1 failed" in done.stdout
         assert len(list((home.work / "own").glob("earlier/*.jsonl"))) == number
-    one = home.run("run", "test_own.py::test_mine", "--cluster", "quick=local,nodes=2", "--out", "own", "--", "-q")
+    one = home.run(
+        "run",
+        "test_own.py::test_mine",
+        "--cluster",
+        "quick=local,nodes=2",
+        "--out",
+        "own",
+        "--",
+        "-q",
+    )
     assert one.code == 0, one.stdout + one.stderr
 
 

@@ -10,7 +10,13 @@ import pytest
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.disaster_recovery.continuity.drill_record import Step, load
 from pytest_k8sha.reports import drill
-from tests.integration.browser import LAPTOP, PHONE, accessibility_violations, on_first_screen, sideways_overflow
+from tests.integration.browser import (
+    LAPTOP,
+    PHONE,
+    accessibility_violations,
+    on_first_screen,
+    sideways_overflow,
+)
 from tests.unit.drill_sample import DIAGNOSIS, write_drill
 
 if TYPE_CHECKING:
@@ -45,7 +51,9 @@ OUT_OF_VIEW = """() => [...document.querySelectorAll('.tag, tbody td, dd, .cause
 def report(tmp_path_factory: pytest.TempPathFactory) -> Path:
     folder = tmp_path_factory.mktemp("drill")
     (result,) = load(write_drill(folder, rto=(70.2, 71), diagnosis=DIAGNOSIS))
-    result.steps["4"] = Step(id="1.rollback.1", name="Undo", kind="experiment", verdict=Verdict.INCONCLUSIVE)
+    result.steps["4"] = Step(
+        id="1.rollback.1", name="Undo", kind="experiment", verdict=Verdict.INCONCLUSIVE
+    )
     result.steps["5"] = Step(id="after.1", name="The shop accepts orders again", kind="snapshot")
     return drill.write(result, folder)
 
@@ -55,12 +63,16 @@ def layout_problems(page: Page) -> tuple[int, list[str], list[str]]:
 
 
 @pytest.mark.parametrize("width", [320, 390, 600, 768, 900, 1280])
-def test_every_verdict_is_in_view_and_no_word_is_broken(visit: Visitor, report: Path, width: int) -> None:
+def test_every_verdict_is_in_view_and_no_word_is_broken(
+    visit: Visitor, report: Path, width: int
+) -> None:
     assert layout_problems(visit(report, size=(width, 844))) == (0, [], [])
 
 
 @pytest.mark.parametrize("size", [PHONE, LAPTOP], ids=["phone", "laptop"])
-def test_the_first_screen_has_the_verdict_and_its_cause(visit: Visitor, report: Path, size: tuple[int, int]) -> None:
+def test_the_first_screen_has_the_verdict_and_its_cause(
+    visit: Visitor, report: Path, size: tuple[int, int]
+) -> None:
     page = visit(report, size=size)
     assert (on_first_screen(page, ".verdict"), on_first_screen(page, ".cause")) == (True, True)
     assert "0/6 nodes are available" in page.locator(".cause").first.inner_text()
@@ -71,5 +83,7 @@ def test_the_printed_first_page_has_the_whole_first_cause(visit: Visitor, report
     page = visit(report, size=A4_CONTENT)
     page.emulate_media(media="print")
     assert on_first_screen(page, ".sheet")
-    assert page.locator(".cause p").first.evaluate("(text) => text.scrollHeight <= text.clientHeight + 1")
+    assert page.locator(".cause p").first.evaluate(
+        "(text) => text.scrollHeight <= text.clientHeight + 1"
+    )
     assert layout_problems(page) == (0, [], [])

@@ -26,7 +26,8 @@ CLUSTERS = {"east": "east=local,nodes=6,zones=3,toleration=2", "west": "west=loc
 """As the bundled drills order them."""
 
 needs_haproxy = pytest.mark.skipif(
-    not shutil.which("haproxy", path=f"{os.environ['PATH']}:/usr/sbin"), reason="HAProxy is not installed"
+    not shutil.which("haproxy", path=f"{os.environ['PATH']}:/usr/sbin"),
+    reason="HAProxy is not installed",
 )
 
 
@@ -68,18 +69,27 @@ def test_lost_quorum(home: Home, tmp_path: Path) -> None:
     result = run(home, "lost-quorum", tmp_path)
     assert result.objectives["rto"].lo
     assert result.objectives["rpo"].lo
-    assert {"fault", "alarm", "decision", "service back", "data complete"} <= {e.kind for e in result.timeline}
+    assert {"fault", "alarm", "decision", "service back", "data complete"} <= {
+        e.kind for e in result.timeline
+    }
     assert any(e.kind == "service back" and ", and after " in e.text for e in result.timeline)
 
 
-@pytest.mark.parametrize(("name", "cluster"), [("lost-pod", "east"), ("lost-zone", "east"), ("lost-node", "west")])
+@pytest.mark.parametrize(
+    ("name", "cluster"), [("lost-pod", "east"), ("lost-zone", "east"), ("lost-node", "west")]
+)
 def test_lost_replicas(home: Home, tmp_path: Path, name: str, cluster: str) -> None:
     """The replicas are back while the nodes are still down."""
     keep(home, cluster)
     result = run(home, name, tmp_path)
     if name != "lost-pod":
         assert result.objectives["rto"].lo
-        assert [event.kind for event in result.timeline][:4] == ["fault", "alarm", "service back", "fault removed"]
+        assert [event.kind for event in result.timeline][:4] == [
+            "fault",
+            "alarm",
+            "service back",
+            "fault removed",
+        ]
 
 
 def test_replicas_that_cannot_move_miss_the_rto(home: Home, tmp_path: Path) -> None:
@@ -87,13 +97,21 @@ def test_replicas_that_cannot_move_miss_the_rto(home: Home, tmp_path: Path) -> N
     keep(home, "east")
     for name in ("shop.yaml", "lost-zone.drill.yaml"):
         text = bundled("fixtures", "drills", name).read_text()
-        text = text.replace("Policy: Honor", "Policy: Ignore").replace("rto: 2m", "rto: 4s, stable: 1s")
+        text = text.replace("Policy: Honor", "Policy: Ignore").replace(
+            "rto: 2m", "rto: 4s, stable: 1s"
+        )
         (tmp_path / name).write_text(text.replace("action: stop", "action: drain"))
     result = run(home, tmp_path / "lost-zone.drill.yaml", tmp_path, Verdict.FAILED)
-    assert (result.objectives["rto"].hi, [finding.subject for finding in result.end.findings]) == (None, ["rto"])
+    assert (result.objectives["rto"].hi, [finding.subject for finding in result.end.findings]) == (
+        None,
+        ["rto"],
+    )
     assert result.end.diagnosis
     (cause,) = result.end.diagnosis.causes
-    assert (cause.reason, "didn't match pod topology spread" in cause.message) == ("Unschedulable", True)
+    assert (cause.reason, "didn't match pod topology spread" in cause.message) == (
+        "Unschedulable",
+        True,
+    )
 
 
 def test_a_workload_that_is_pinned_to_the_lost_zone(home: Home, tmp_path: Path) -> None:
@@ -115,8 +133,13 @@ def test_a_workload_that_is_pinned_to_the_lost_zone(home: Home, tmp_path: Path) 
         ("Deployment drill-shop/web", "Unschedulable"),
         ("Service drill-shop/web", "NoEndpoints"),
     ], diagnosis
-    first_page = result.records[0].path.with_name("index.html").read_text().partition("</section>")[0]
-    for text in ("3 pods cannot be scheduled: nodeSelector topology.kubernetes.io/zone=local-a", "0/6 nodes are"):
+    first_page = (
+        result.records[0].path.with_name("index.html").read_text().partition("</section>")[0]
+    )
+    for text in (
+        "3 pods cannot be scheduled: nodeSelector topology.kubernetes.io/zone=local-a",
+        "0/6 nodes are",
+    ):
         assert (text in completed.stdout, text in first_page) == (True, True), completed.stdout
 
 
@@ -133,13 +156,17 @@ def test_a_quorum_that_is_not_restored(home: Home, tmp_path: Path) -> None:
     """
     diagnosis = run(home, drill_file(tmp_path, body), tmp_path, Verdict.FAILED).end.diagnosis
     assert diagnosis
-    assert [cause.message for cause in diagnosis.causes] == ["it has no quorum: 0 of 1 members running, 1 required"]
+    assert [cause.message for cause in diagnosis.causes] == [
+        "it has no quorum: 0 of 1 members running, 1 required"
+    ]
 
 
 def test_tenant_breakout(home: Home, tmp_path: Path) -> None:
     """Two parallel verify steps share the drill's tenants."""
     keep(home, "west")
-    assert [check["verdict"] for check in run(home, "tenant-breakout", tmp_path).checks] == ["passed"] * 5
+    assert [check["verdict"] for check in run(home, "tenant-breakout", tmp_path).checks] == [
+        "passed"
+    ] * 5
 
 
 def test_killed_drill_is_taken_back(home: Home, tmp_path: Path) -> None:
@@ -158,16 +185,24 @@ def test_killed_drill_is_taken_back(home: Home, tmp_path: Path) -> None:
     target = home.json("drill", "check", path)["actions"]["1"]
     drill = home.start("drill", "run", path, "--out", tmp_path)
     try:
-        eventually(lambda: list(home.state.glob("drills/*/*.question")) or drill.code, timeout=COMMAND_TIMEOUT)
+        eventually(
+            lambda: list(home.state.glob("drills/*/*.question")) or drill.code,
+            timeout=COMMAND_TIMEOUT,
+        )
     finally:
         drill.signal(signal.SIGKILL)
         drill.wait(60)
-    (cordoned,) = [node["metadata"]["name"] for node in nodes.list() if node["spec"].get("unschedulable")]
+    (cordoned,) = [
+        node["metadata"]["name"] for node in nodes.list() if node["spec"].get("unschedulable")
+    ]
     assert cordoned in target
     assert home.json("recover")["remains"] == 0
     assert not any(node["spec"].get("unschedulable") for node in nodes.list())
     (result,) = drill_record.load(*tmp_path.glob("drills/*"))
-    assert (result.end.status, result.steps["1.rollback.1"].verdict) == ("recovered", Verdict.PASSED)
+    assert (result.end.status, result.steps["1.rollback.1"].verdict) == (
+        "recovered",
+        Verdict.PASSED,
+    )
 
 
 def test_cluster_in_use(home: Home, tmp_path: Path) -> None:
@@ -206,7 +241,11 @@ def test_namespace_restore(home: Home, tmp_path: Path) -> None:
 
 @pytest.mark.parametrize(
     ("replicas", "declared", "observed", "verdict"),
-    [(3, "hot", "hot", Verdict.PASSED), (1, "hot", "warm", Verdict.FAILED), (0, "warm", "cold", Verdict.FAILED)],
+    [
+        (3, "hot", "hot", Verdict.PASSED),
+        (1, "hot", "warm", Verdict.FAILED),
+        (0, "warm", "cold", Verdict.FAILED),
+    ],
 )
 def test_standby_class(
     home: Home, tmp_path: Path, replicas: int, declared: str, observed: str, verdict: Verdict
@@ -214,7 +253,9 @@ def test_standby_class(
     """A standby that is colder than the BIA declares fails the drill, whose steps still run."""
     keep(home, "east", "west")
     shop = bundled("fixtures", "drills", "shop.yaml")
-    (tmp_path / "west.yaml").write_text(shop.read_text().replace("replicas: 3", f"replicas: {replicas}"))
+    (tmp_path / "west.yaml").write_text(
+        shop.read_text().replace("replicas: 3", f"replicas: {replicas}")
+    )
     service = f"{{name: shop, criticality: high, rto: 1h, rpo: 1h, strategy: {declared}-standby}}"
     (tmp_path / "bia.yaml").write_text(f"services: [{service}]")
     body = f"""
@@ -233,7 +274,10 @@ def test_standby_class(
     steps: [{{name: Go on, command: "true"}}]
     """
     result = run(home, drill_file(tmp_path, body), tmp_path, verdict)
-    assert (result.steps["standby"].details["observed"], result.steps["1"].verdict) == (observed, Verdict.PASSED)
+    assert (result.steps["standby"].details["observed"], result.steps["1"].verdict) == (
+        observed,
+        Verdict.PASSED,
+    )
     assert f"is {observed} " in next(tmp_path.glob("drills/*/index.html")).read_text()
 
 
@@ -253,7 +297,10 @@ def test_restore_from_files(home: Home, tmp_path: Path) -> None:
         path = drill_file(tmp_path, f"clusters: {clusters}\nimpact: disrupt\nsteps: [{step}]", name)
         return run(home, path, tmp_path / name, verdict).steps["1"].summary
 
-    manifests, etcd = f"namespace: {namespace}, restore: {{manifests: backup}}", "restore: {etcd: west.db}"
+    manifests, etcd = (
+        f"namespace: {namespace}, restore: {{manifests: backup}}",
+        "restore: {etcd: west.db}",
+    )
     assert "2 of 2 objects are restored" in restore("manifests", "east", manifests, Verdict.PASSED)
     assert "from another cluster" in restore("foreign", "east", etcd, Verdict.INCONCLUSIVE)
     settings.delete("settings", namespace)

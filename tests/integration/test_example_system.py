@@ -44,7 +44,9 @@ def home(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Home]:
     """A user who has installed the example, and keeps a cluster with its CRD."""
     user = Home(tmp_path_factory.mktemp("example"))
     with pytest.MonkeyPatch.context() as patch:
-        patch.setenv("PYTHONPATH", str(example_system.install_wheel(user.base / "site")), prepend=os.pathsep)
+        patch.setenv(
+            "PYTHONPATH", str(example_system.install_wheel(user.base / "site")), prepend=os.pathsep
+        )
         try:
             started = user.run("up", "--cluster", CLUSTER)
             assert started.code == 0, started.stderr
@@ -80,13 +82,23 @@ def requests_of(home: Home, record: Path) -> set[tuple[str, str]]:
     return {(event["verb"], event["requestURI"].partition("?")[0]) for event in events}
 
 
-def test_pytest_passes_the_good_manifest_and_absent_systems_cost_nothing(home: Home, tmp_path: Path) -> None:
+def test_pytest_passes_the_good_manifest_and_absent_systems_cost_nothing(
+    home: Home, tmp_path: Path
+) -> None:
     """The checks of systems that are not on the cluster add no request and no line, except for one selected by id."""
     apply(home, good())
-    example, alone, mixed = bundled("suites", "availability", "test_systems.py"), tmp_path / "alone", tmp_path / "mixed"
+    example, alone, mixed = (
+        bundled("suites", "availability", "test_systems.py"),
+        tmp_path / "alone",
+        tmp_path / "mixed",
+    )
     stateful, restore = example.with_name("test_stateful.py"), bundled("suites", "restore")
-    completed = run_pytest(home, example, f"{stateful}::test_minio_is_whole", f"--k8sha-out={alone}", "-rs")
-    assert (completed.code, "1 passed, 1 not evaluated" in completed.stdout) == (0, True), completed.stdout
+    completed = run_pytest(
+        home, example, f"{stateful}::test_minio_is_whole", f"--k8sha-out={alone}", "-rs"
+    )
+    assert (completed.code, "1 passed, 1 not evaluated" in completed.stdout) == (0, True), (
+        completed.stdout
+    )
     assert "AVL-STO-003: cluster cache: needs kind:tenants.minio.min.io" in completed.stdout
 
     files = [example, stateful, restore / "test_velero.py", "--import-mode=importlib"]
@@ -96,7 +108,9 @@ def test_pytest_passes_the_good_manifest_and_absent_systems_cost_nothing(home: H
     assert "not evaluated" not in completed.stdout.lower()
     model = reports.load([mixed / "record.jsonl"])
     assert [result.check for result in model.results] == [CHECK]
-    assert {"AVL-DBS-004", "AVL-STO-001", "AVL-STO-005", "RST-VEL-001"} <= {result.check for result in model.absent}
+    assert {"AVL-DBS-004", "AVL-STO-001", "AVL-STO-005", "RST-VEL-001"} <= {
+        result.check for result in model.absent
+    }
     requests = requests_of(home, mixed / "record.jsonl")
     assert ("list", "/apis/cache.example.com/v1/memcacheds") in requests
     assert requests - requests_of(home, alone / "record.jsonl") == set()
@@ -108,19 +122,27 @@ def test_the_commands_without_a_cluster_know_the_system(home: Home) -> None:
     assert "memcacheds" in home.run("rbac").stdout
     (home.work / "cache.yaml").write_text(yaml.safe_dump_all(broken()))
     completed = home.run("lint", "cache.yaml")
-    assert (completed.code, CHECK in completed.stdout) == (1, True), completed.stdout + completed.stderr
+    assert (completed.code, CHECK in completed.stdout) == (1, True), (
+        completed.stdout + completed.stderr
+    )
 
 
 def test_run_fails_the_mutant(home: Home) -> None:
     apply(home, broken())
     completed = home.run("run", CHECK, "--cluster", CLUSTER, "--out", "mutant")
-    assert (completed.code, CHECK in completed.stdout) == (1, True), completed.stdout + completed.stderr
+    assert (completed.code, CHECK in completed.stdout) == (1, True), (
+        completed.stdout + completed.stderr
+    )
     (result,) = reports.load([home.work / "mutant" / "record.jsonl"]).results
     detection.assert_detected(MUTANT, {CHECK: result})
 
 
-@pytest.mark.parametrize(("objects", "verdict"), [(good(), "passed"), (broken(), "failed")], ids=["good", "mutant"])
-def test_a_drill_verifies_the_check(home: Home, tmp_path: Path, objects: list[dict[str, Any]], verdict: str) -> None:
+@pytest.mark.parametrize(
+    ("objects", "verdict"), [(good(), "passed"), (broken(), "failed")], ids=["good", "mutant"]
+)
+def test_a_drill_verifies_the_check(
+    home: Home, tmp_path: Path, objects: list[dict[str, Any]], verdict: str
+) -> None:
     apply(home, objects)
     body = f"""
     clusters: {{cache: {{nodes: 1}}}}

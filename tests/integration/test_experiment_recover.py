@@ -105,14 +105,19 @@ def settings(three_members: Made, tmp_path: Path, monkeypatch: pytest.MonkeyPatc
 
 def start(settings: Settings, log: Path, code: str, *args: str) -> processes.Program:
     words = [sys.executable, "-c", code, *args]
-    return processes.start(words, log=log, env={**os.environ, "K8SHA_STATE": str(settings.state)}, detached=True)
+    return processes.start(
+        words, log=log, env={**os.environ, "K8SHA_STATE": str(settings.state)}, detached=True
+    )
 
 
 def killed(driver: processes.Program, log: Path, moment: str) -> None:
     """Kills the driver when it has said that it is so far."""
     try:
         assert eventually(
-            lambda: driver.code is not None or moment in log.read_text(), what=moment, timeout=180, interval=0.05
+            lambda: driver.code is not None or moment in log.read_text(),
+            what=moment,
+            timeout=180,
+            interval=0.05,
         )
         assert driver.code is None, log.read_text()
     finally:
@@ -126,7 +131,8 @@ def recovered(settings: Settings, made: Made, tmp_path: Path) -> list[str]:
     [result] = recover.recover(settings, Registry(), lambda _: None, ways=WAYS)
     assert result.remains == [], result
     control = Control(made.place)
-    eventually(  # a program that missed its API server for long ends by itself, and is started again
+    # A program that missed its API server for long ends by itself, and is started again.
+    eventually(
         lambda: {one["state"] for one in control.order("status")["programs"]},
         what="every program runs",
         timeout=60,
@@ -134,9 +140,18 @@ def recovered(settings: Settings, made: Made, tmp_path: Path) -> list[str]:
     )
     assert control.order("status")["links"] == []
     assert recover.recover(settings, Registry(), lambda _: None) == []
-    cluster = Cluster(made.state, made.provider, run=Run("r-look", "test", 9_999_999_999), private=tmp_path)
-    assert cluster.resource("coordination.k8s.io/v1", "Lease").find(lock.NAME, lock.NAMESPACE) is None
-    eventually(lambda: steady(cluster), what="all is well", timeout=60, accept=lambda seen: seen.holds is True)
+    cluster = Cluster(
+        made.state, made.provider, run=Run("r-look", "test", 9_999_999_999), private=tmp_path
+    )
+    assert (
+        cluster.resource("coordination.k8s.io/v1", "Lease").find(lock.NAME, lock.NAMESPACE) is None
+    )
+    eventually(
+        lambda: steady(cluster),
+        what="all is well",
+        timeout=60,
+        accept=lambda seen: seen.holds is True,
+    )
     return result.removed
 
 
@@ -144,7 +159,10 @@ def recovered(settings: Settings, made: Made, tmp_path: Path) -> list[str]:
     "case", CASES, ids=lambda case: f"{case[0]}-{case[1]['component']}-{case[3].replace(' ', '-')}"
 )
 def test_a_killed_driver_leaves_nothing(
-    settings: Settings, three_members: Made, tmp_path: Path, case: tuple[str, dict[str, object], dict[str, str], str]
+    settings: Settings,
+    three_members: Made,
+    tmp_path: Path,
+    case: tuple[str, dict[str, object], dict[str, str], str],
 ) -> None:
     """Also when the API servers or the quorum were what the fault took: all run again, every link is open, the lock is
     gone."""
@@ -159,7 +177,9 @@ def test_a_driver_killed_in_a_trial_of_workloads_leaves_nothing(
     """The node takes pods and is not said to be lost, the workload has its own template, and its data bear no mark. (No
     pod runs here that could: it is the way to them that is tried.)"""
     made, log = three_members, tmp_path / "driver.log"
-    cluster = Cluster(made.state, made.provider, run=Run("r-look", "test", 9_999_999_999), private=tmp_path)
+    cluster = Cluster(
+        made.state, made.provider, run=Run("r-look", "test", 9_999_999_999), private=tmp_path
+    )
     space = cluster.create_namespace("kept")
     canary.placed(cluster, space, "web")
     [node] = [one["metadata"]["name"] for one in cluster.resource("v1", "Node").list()]
@@ -167,7 +187,9 @@ def test_a_driver_killed_in_a_trial_of_workloads_leaves_nothing(
 
     def hurt() -> list[bool]:
         spec = cluster.resource("v1", "Node").get(node)["spec"]
-        notes = cluster.resource("apps/v1", "Deployment").get("web", space)["spec"]["template"]["metadata"]
+        notes = cluster.resource("apps/v1", "Deployment").get("web", space)["spec"]["template"][
+            "metadata"
+        ]
         lost = any(taint["key"] == OUT_OF_SERVICE["key"] for taint in spec.get("taints") or [])
         return [bool(spec.get("unschedulable")), lost, STAMP in (notes.get("annotations") or {})]
 
@@ -175,14 +197,17 @@ def test_a_driver_killed_in_a_trial_of_workloads_leaves_nothing(
     removed = recovered(settings, made, tmp_path)
     assert hurt() == [False, False, False]
     undone = [
-        f"fault on {on} of cluster three" for on in (f"Node {node}", f"Deployment {space}/web", "the data of web")
+        f"fault on {on} of cluster three"
+        for on in (f"Node {node}", f"Deployment {space}/web", "the data of web")
     ]
     assert set(undone) <= set(removed)
     cluster.delete_namespace(space, wait=False)
 
 
 @pytest.mark.skipif(not MOMENTS, reason="K8SHA_EXPERIMENT_MOMENTS is not set")
-def test_a_driver_killed_at_any_moment(settings: Settings, three_members: Made, tmp_path: Path) -> None:
+def test_a_driver_killed_at_any_moment(
+    settings: Settings, three_members: Made, tmp_path: Path
+) -> None:
     """As above, at moments that nobody chose."""
     chance = random.Random(20)  # noqa: S311 - moments, not secrets
     for number in range(MOMENTS):

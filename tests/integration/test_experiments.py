@@ -34,7 +34,11 @@ from pytest_k8sha.faults.chaos.preflight import Refused
 from pytest_k8sha.faults.chaos.spec import ExperimentSpec, order
 from pytest_k8sha.faults.probes.control_plane import LEADERS
 from pytest_k8sha.rules.judge import Judge
-from pytest_k8sha.suites.availability import control_plane_loss, control_plane_thresholds, leader_election
+from pytest_k8sha.suites.availability import (
+    control_plane_loss,
+    control_plane_thresholds,
+    leader_election,
+)
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator, Mapping
@@ -74,7 +78,9 @@ class Nothing(ChaosEngine):
 
     name = "nothing"
 
-    def __init__(self, *, effective: bool | None = False, lasting: bool = True, stuck: bool = False) -> None:
+    def __init__(
+        self, *, effective: bool | None = False, lasting: bool = True, stuck: bool = False
+    ) -> None:
         self.effective, self.lasting, self.stuck = effective, lasting, stuck
         self.calls: list[str] = []
 
@@ -106,20 +112,36 @@ class Nothing(ChaosEngine):
 def test_the_leader_of_etcd_is_stopped_and_comes_back(cluster: Cluster, tmp_path: Path) -> None:
     """The whole way: the leader is found, stopped, seen not to answer, written past, started, and all agree again."""
     before = etcd_leader(cluster)
-    wanted = order("leader", "stop", members={"component": "etcd", "which": "leader"}, blastRadius="34%")
+    wanted = order(
+        "leader", "stop", members={"component": "etcd", "which": "leader"}, blastRadius="34%"
+    )
     made = experiment(cluster, tmp_path, wanted)
     with made.running():
-        after = eventually(lambda: etcd_leader(cluster), what="another leads", accept=lambda member: member is not None)
+        after = eventually(
+            lambda: etcd_leader(cluster),
+            what="another leads",
+            accept=lambda member: member is not None,
+        )
         assert after != before
         body = {"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"generateName": "written-"}}
-        write = partial(cluster.client.request, "POST", "/api/v1/namespaces/default/configmaps", body=body)
+        write = partial(
+            cluster.client.request, "POST", "/api/v1/namespaces/default/configmaps", body=body
+        )
         eventually(write, what="a write past the fault", timeout=60)
         assert open_faults(tmp_path) != []
         [target] = made.report.targets
         assert (target.kind, target.member) == ("etcd", before)
     report = made.report
     names = [phase.name for phase in report.phases]
-    assert names == ["preflight", "steady before", "inject", "prove", "hold", "recover", "steady after"]
+    assert names == [
+        "preflight",
+        "steady before",
+        "inject",
+        "prove",
+        "hold",
+        "recover",
+        "steady after",
+    ]
     assert all(phase.ok and phase.ended is not None for phase in report.phases)
     assert "does not answer at" in report.effect
     assert report.injected[0] <= report.injected[1] <= clock.now()
@@ -129,7 +151,12 @@ def test_the_leader_of_etcd_is_stopped_and_comes_back(cluster: Cluster, tmp_path
 
 def test_a_frozen_api_server_is_measured(cluster: Cluster, tmp_path: Path) -> None:
     """A stopped process accepts connections and says nothing: that is seen at its own address, and not a refusal."""
-    wanted = order("frozen", "freeze", members={"component": "kube-apiserver", "numbers": [1]}, blastRadius="34%")
+    wanted = order(
+        "frozen",
+        "freeze",
+        members={"component": "kube-apiserver", "numbers": [1]},
+        blastRadius="34%",
+    )
     made = experiment(cluster, tmp_path, wanted)
     made.run()
     assert "no answer within" in made.report.effect
@@ -137,7 +164,12 @@ def test_a_frozen_api_server_is_measured(cluster: Cluster, tmp_path: Path) -> No
 
 def test_a_restart_is_another_process(cluster: Cluster, tmp_path: Path) -> None:
     """A restart does not last: it is proved by another process, and no longer looked for afterwards."""
-    wanted = order("again", "restart", members={"component": "kube-scheduler", "numbers": [0]}, blastRadius="34%")
+    wanted = order(
+        "again",
+        "restart",
+        members={"component": "kube-scheduler", "numbers": [0]},
+        blastRadius="34%",
+    )
     made = experiment(cluster, tmp_path, wanted)
     made.run()
     assert "a new process" in made.report.effect
@@ -145,7 +177,9 @@ def test_a_restart_is_another_process(cluster: Cluster, tmp_path: Path) -> None:
 
 def test_a_member_that_is_cut_off_knows_of_no_leader(cluster: Cluster, tmp_path: Path) -> None:
     """Cut off from its peers the leader gives up, which it says itself; the others write on, and it follows again."""
-    wanted = order("alone", "cut", members={"component": "etcd", "which": "leader"}, blastRadius="34%")
+    wanted = order(
+        "alone", "cut", members={"component": "etcd", "which": "leader"}, blastRadius="34%"
+    )
     made = experiment(cluster, tmp_path, wanted)
     with made.running():
         [target] = made.report.targets
@@ -157,16 +191,26 @@ def test_a_member_that_is_cut_off_knows_of_no_leader(cluster: Cluster, tmp_path:
     assert "agree" in made.report.phase("steady after").said
 
 
-def test_an_api_server_that_is_cut_off_from_etcd_is_left_out(cluster: Cluster, tmp_path: Path) -> None:
+def test_an_api_server_that_is_cut_off_from_etcd_is_left_out(
+    cluster: Cluster, tmp_path: Path
+) -> None:
     """Its own check of etcd fails, and the stable address goes on without it."""
-    wanted = order("blind", "cut", members={"component": "kube-apiserver", "numbers": [2]}, blastRadius="34%")
+    wanted = order(
+        "blind", "cut", members={"component": "kube-apiserver", "numbers": [2]}, blastRadius="34%"
+    )
     made = experiment(cluster, tmp_path, wanted)
     with made.running():
-        eventually(lambda: cluster.client.get("/api/v1/namespaces/default"), what="the others serve", timeout=60)
+        eventually(
+            lambda: cluster.client.get("/api/v1/namespaces/default"),
+            what="the others serve",
+            timeout=60,
+        )
     assert "etcd" in made.report.effect or "not ready" in made.report.effect
 
 
-def test_a_slow_link_is_measured_by_a_read_that_needs_a_quorum(cluster: Cluster, tmp_path: Path) -> None:
+def test_a_slow_link_is_measured_by_a_read_that_needs_a_quorum(
+    cluster: Cluster, tmp_path: Path
+) -> None:
     """50 ms in each direction are a round trip of 100 ms: no read by quorum at that member is quicker."""
     spec = {"members": {"component": "etcd", "which": "followers", "count": 1}, "latency": "50ms"}
     made = experiment(cluster, tmp_path, order("slow", "delay", **spec))
@@ -197,19 +241,31 @@ def test_a_full_etcd_takes_writes_again(cluster: Cluster, tmp_path: Path) -> Non
 @pytest.mark.parametrize(
     ("spec", "said"),
     [
-        ({"members": {"component": "etcd", "numbers": [0, 1]}, "blastRadius": "67%"}, "a quorum needs 2"),
-        ({"members": {"component": "etcd", "count": 2}, "accept": ["quorum"]}, "above the blast radius of 50%"),
-        ({"members": {"component": "kube-apiserver"}, "blastRadius": "100%"}, "no kube-apiserver would remain"),
+        (
+            {"members": {"component": "etcd", "numbers": [0, 1]}, "blastRadius": "67%"},
+            "a quorum needs 2",
+        ),
+        (
+            {"members": {"component": "etcd", "count": 2}, "accept": ["quorum"]},
+            "above the blast radius of 50%",
+        ),
+        (
+            {"members": {"component": "kube-apiserver"}, "blastRadius": "100%"},
+            "no kube-apiserver would remain",
+        ),
         ({"members": {"component": "etcd", "count": 4}, "blastRadius": "100%"}, "zero targets"),
         ({"members": {"component": "etcd", "numbers": [7]}}, "has no such member"),
     ],
 )
-def test_the_preflight_refuses(cluster: Cluster, tmp_path: Path, spec: dict[str, Any], said: str) -> None:
+def test_the_preflight_refuses(
+    cluster: Cluster, tmp_path: Path, spec: dict[str, Any], said: str
+) -> None:
     """A quorum, a component or a blast radius that would be lost, zero targets and unknown members: nothing is made."""
     made = experiment(cluster, tmp_path, order("too-much", "stop", **spec))
     with pytest.raises(UsageError, match=said), made.running():
         pytest.fail("it went on")
-    assert {entry.what for entry in journal.read(tmp_path / "journal.jsonl").entries} <= {"object"}  # the lock alone
+    # The lock alone.
+    assert {entry.what for entry in journal.read(tmp_path / "journal.jsonl").entries} <= {"object"}
 
 
 def test_what_was_not_measured_was_not_injected(cluster: Cluster, tmp_path: Path) -> None:
@@ -218,7 +274,8 @@ def test_what_was_not_measured_was_not_injected(cluster: Cluster, tmp_path: Path
         engine = Nothing(effective=effective)
         wanted = order("nil", "stop", members={"component": "etcd"}, proveWithin="300ms")
         with pytest.raises(
-            Inconclusive, match=r"the effect of the fault was not measured within 0\.3 s: nothing happened"
+            Inconclusive,
+            match=r"the effect of the fault was not measured within 0\.3 s: nothing happened",
         ):
             experiment(cluster, tmp_path, wanted, engine=engine).run()
         assert engine.calls[0] == "inject"
@@ -228,7 +285,9 @@ def test_what_was_not_measured_was_not_injected(cluster: Cluster, tmp_path: Path
 def test_a_fault_that_ends_by_itself_is_inconclusive(cluster: Cluster, tmp_path: Path) -> None:
     """When the effect is gone before the fault is taken back, what was measured meanwhile means nothing."""
     engine = Nothing(effective=True)
-    made = experiment(cluster, tmp_path, order("short", "stop", members={"component": "etcd"}), engine=engine)
+    made = experiment(
+        cluster, tmp_path, order("short", "stop", members={"component": "etcd"}), engine=engine
+    )
     with pytest.raises(Inconclusive, match="ended before it was undone"), made.running():
         engine.effective = False
     assert engine.calls[-1] == "recover"
@@ -238,13 +297,19 @@ def test_a_fault_that_ends_by_itself_is_inconclusive(cluster: Cluster, tmp_path:
 @pytest.mark.parametrize(
     "said", [Observation(holds=True, seen="5 of 9 failed"), Observation(holds=None, seen="silence")]
 )
-def test_an_abort_takes_back(cluster: Cluster, tmp_path: Path, said: Observation, phase: str) -> None:
+def test_an_abort_takes_back(
+    cluster: Cluster, tmp_path: Path, said: Observation, phase: str
+) -> None:
     """From the injection on the abort predicate ends the fault at once when it holds, and when it has no data."""
     engine = Nothing(effective=True)
     wanted = order("held", "stop", members={"component": "etcd"}, hold="5m")
 
     def abort() -> Observation:
-        return said if made.report.phases[-1].name == phase else Observation(holds=False, seen="all is well")
+        return (
+            said
+            if made.report.phases[-1].name == phase
+            else Observation(holds=False, seen="all is well")
+        )
 
     made = experiment(cluster, tmp_path, wanted, engine=engine, abort=abort)
     with pytest.raises(Aborted, match=said.seen):
@@ -259,7 +324,10 @@ def test_errors_on_the_way_back_are_all_reported(cluster: Cluster, tmp_path: Pat
     wanted = order("stuck", "stop", members={"component": "etcd"})
     with pytest.raises(NotRecovered, match="it does not let go"):
         experiment(cluster, tmp_path, wanted, engine=engine).run()
-    with pytest.raises(AssertionError) as caught, experiment(cluster, tmp_path, wanted, engine=engine).running():
+    with (
+        pytest.raises(AssertionError) as caught,
+        experiment(cluster, tmp_path, wanted, engine=engine).running(),
+    ):
         raise AssertionError("seen")
     assert any("it does not let go" in note for note in caught.value.__notes__)
 
@@ -272,7 +340,10 @@ def test_not_steady_before_is_inconclusive_and_nothing_is_made(
     engine = Nothing(effective=True)
     wanted = order("ill", "stop", members={"component": "etcd"})
     ill = lambda: Observation(holds=False, seen="the shop is closed")  # noqa: E731
-    with pytest.raises(Inconclusive, match=r"the steady state before the fault was not measured.*the shop is closed"):
+    with pytest.raises(
+        Inconclusive,
+        match=r"the steady state before the fault was not measured.*the shop is closed",
+    ):
         experiment(cluster, tmp_path, wanted, engine=engine, steady=ill).run()
     assert engine.calls == []
 
@@ -285,7 +356,8 @@ def test_one_experiment_at_a_time(cluster: Cluster, tmp_path: Path) -> None:
             experiment(cluster, tmp_path, wanted, engine=Nothing()).run()
         elsewhere = Experiment(cluster, wanted, Nothing(), folder=tmp_path / "another-machine")
         with pytest.raises(
-            lock.Locked, match=r"first is running on cluster three, started by r-experiment/test/\d+.*expires in"
+            lock.Locked,
+            match=r"first is running on cluster three, started by r-experiment/test/\d+.*expires in",
         ):
             elsewhere.run()
 
@@ -294,7 +366,10 @@ def test_a_lock_is_kept_while_its_holder_lives(cluster: Cluster, tmp_path: Path)
     """A block may hold its fault for longer than its order says: nobody else begins one meanwhile."""
     with lock.ClusterLock(cluster, "long", 6, folder=tmp_path / "here"):
         clock.pause(9)
-        with pytest.raises(lock.Locked, match="long is running"), lock.ClusterLock(cluster, "x", 3, folder=tmp_path):
+        with (
+            pytest.raises(lock.Locked, match="long is running"),
+            lock.ClusterLock(cluster, "x", 3, folder=tmp_path),
+        ):
             pytest.fail("it was taken over")
 
 
@@ -317,15 +392,23 @@ def test_an_expired_lock_is_taken_over(cluster: Cluster, tmp_path: Path) -> None
         assert held["metadata"]["labels"]["k8sha.dev/run"] == "r-experiment"
 
 
-def test_below_disrupt_nothing_is_done(cluster: Cluster, tmp_path: Path, three_members: Made) -> None:
+def test_below_disrupt_nothing_is_done(
+    cluster: Cluster, tmp_path: Path, three_members: Made
+) -> None:
     """Under a lower ceiling an experiment is not evaluated, and what would change etcd is not sent."""
-    low = Cluster(cluster.state, cluster.provider, run=cluster.run, private=tmp_path, ceiling=Impact.EXERCISE)
+    low = Cluster(
+        cluster.state, cluster.provider, run=cluster.run, private=tmp_path, ceiling=Impact.EXERCISE
+    )
     wanted = order("low", "stop", members={"component": "etcd"})
     with pytest.raises(NotEvaluated, match="faults need disrupt"):
         experiment(low, tmp_path, wanted, engine=Nothing()).run()
     etcd = Etcd(three_members.provider.etcd(three_members.state), Impact.EXERCISE)
     assert etcd.healthy(0)
-    for change in (lambda: etcd.compact(0, 1), lambda: etcd.disarm(0, "1", "NOSPACE"), lambda: etcd.put(0, "a", b"b")):
+    for change in (
+        lambda: etcd.compact(0, 1),
+        lambda: etcd.disarm(0, "1", "NOSPACE"),
+        lambda: etcd.put(0, "a", b"b"),
+    ):
         with pytest.raises(ImpactRefused):
             change()
 
@@ -347,7 +430,12 @@ def test_what_is_not_ours_is_refused(cluster: Cluster, tmp_path: Path) -> None:
 def test_an_undo_by_request_is_journalled(cluster: Cluster, tmp_path: Path) -> None:
     """A fault that requests make is in the journal with its way back before it is made, and gone when it was taken."""
     steps = [
-        undo.Undo("PATCH", "/api/v1/nodes/node-0", {"spec": {"unschedulable": None}}, "application/merge-patch+json")
+        undo.Undo(
+            "PATCH",
+            "/api/v1/nodes/node-0",
+            {"spec": {"unschedulable": None}},
+            "application/merge-patch+json",
+        )
     ]
     number = undo.begin(cluster, "node node-0", steps)
     [entry] = [e for e in journal.read(tmp_path / "journal.jsonl").open if e.what == "fault"]
@@ -362,23 +450,33 @@ def test_a_leader_is_reported_for_each_program(cluster: Cluster) -> None:
     """The leaders of etcd, scheduler and controller manager are found by what they say themselves."""
     engine = MembersEngine(cluster)
     for program in ("etcd", *LEADERS):  # nobody leads while one is elected
-        eventually(partial(engine.leader, program), what=f"a leader of {program}", accept={0, 1, 2}.__contains__)
+        eventually(
+            partial(engine.leader, program),
+            what=f"a leader of {program}",
+            accept={0, 1, 2}.__contains__,
+        )
 
 
 def two_members(bench: control_plane_loss.LossMeasurement, way: str) -> None:
     """The quorum is lost. Nothing is acknowledged meanwhile, which a restart is too short to show."""
     control_plane_loss.quorum(bench, [way])
     silent = [
-        f.seen for f in bench.judge.findings if f.subject == f"writes while 2 of 3 members of etcd were {DONE[way]}"
+        f.seen
+        for f in bench.judge.findings
+        if f.subject == f"writes while 2 of 3 members of etcd were {DONE[way]}"
     ]
     assert silent == ([] if way == "restart" else ["none was acknowledged"])
-    assert f"first write after 2 of 3 members of etcd were {DONE[way]}" in {m.name for m in bench.judge.measures}
+    assert f"first write after 2 of 3 members of etcd were {DONE[way]}" in {
+        m.name for m in bench.judge.measures
+    }
 
 
 def leaders(bench: control_plane_loss.LossMeasurement, way: str) -> None:
     """Both at once; but an API server is cut off with its leader, and so one after the other."""
     for names in [[name] for name in LEADERS] if way == "cut" else [LEADERS]:
-        found = leader_election.candidates(bench.cluster, bench.judge, bench.goals["takeover"], names)
+        found = leader_election.candidates(
+            bench.cluster, bench.judge, bench.goals["takeover"], names
+        )
         assert [one.name for one in found] == list(names)
         for one in found:
             one.action = way
@@ -392,14 +490,19 @@ def leaders(bench: control_plane_loss.LossMeasurement, way: str) -> None:
 @pytest.mark.parametrize("way", ["kill", "freeze", "restart", "cut"])
 @pytest.mark.parametrize("lose", [two_members, leaders])
 def test_every_way_to_lose_them(
-    cluster: Cluster, tmp_path: Path, lose: Callable[[control_plane_loss.LossMeasurement, str], None], way: str
+    cluster: Cluster,
+    tmp_path: Path,
+    lose: Callable[[control_plane_loss.LossMeasurement, str], None],
+    way: str,
 ) -> None:
     """Two members of etcd, and the leaders of scheduler and controller manager, are killed, stopped, restarted and cut
     off: writes go on and none is lost, others lead and work goes on, and how long that took is measured."""
     judge, space = Judge(), cluster.create_namespace("ways")
     # Held to generous goals: that it works is proved here, how quickly depends on who else is on the machine.
     held = {**control_plane_thresholds.read([]), "quorum": 60.0, "takeover": 60.0}
-    lose(control_plane_loss.LossMeasurement(cluster, judge, space, held, availability, tmp_path), way)
+    lose(
+        control_plane_loss.LossMeasurement(cluster, judge, space, held, availability, tmp_path), way
+    )
     verdict, reason = judge.conclude()
     assert verdict is Verdict.PASSED, reason
     cluster.delete_namespace(space, wait=False)

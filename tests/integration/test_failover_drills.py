@@ -50,7 +50,9 @@ from tests.plain_shop import plain_shop
 ROOT = Path(__file__).parents[2]
 SUITE = ROOT / "suites" / "failover" / "test_failover.py"
 CHECKS = Catalogue.of([SUITE])
-MUTANTS = {m.name: m for m in mutants.load([ROOT / "fixtures" / "mutants" / "failover-drills"]).values()}
+MUTANTS = {
+    m.name: m for m in mutants.load([ROOT / "fixtures" / "mutants" / "failover-drills"]).values()
+}
 BROKEN = "tests.integration.failover_services"
 SMALL = "nodes=0,leader-elect=false"
 ORDERS = [f"{name}=local,{SMALL}" for name in ("east", "west")]
@@ -89,7 +91,12 @@ class Pair:
     def argv(self, plan: Path, record: Path, checks: list[str]) -> list[str]:
         argv = [sys.executable, "-m", "pytest", "-p", "no:cacheprovider", "-q", "--tb=short"]
         argv += [f"--k8sha-cluster={order}" for order in ORDERS]
-        return [*argv, f"--k8sha-failover={plan}", f"--k8sha-record={record}", *[CHECKS.nodes[c] for c in checks]]
+        return [
+            *argv,
+            f"--k8sha-failover={plan}",
+            f"--k8sha-record={record}",
+            *[CHECKS.nodes[c] for c in checks],
+        ]
 
     @contextmanager
     def alerting_plan(self, name: str, *, heard: bool = True) -> Iterator[list[dict[str, Any]]]:
@@ -105,9 +112,13 @@ class Pair:
     def judged(self, plan: Path, name: str, checks: list[str]) -> dict[str, Any]:
         """The results by check."""
         record = self.folder / f"{name}.jsonl"
-        done = processes.run(self.argv(plan, record, checks), env=self.env, cwd=ROOT, timeout=TIMEOUT, check=False)
+        done = processes.run(
+            self.argv(plan, record, checks), env=self.env, cwd=ROOT, timeout=TIMEOUT, check=False
+        )
         lines = hash_chain.read(record).lines if record.exists() else []
-        results = {line["data"]["check"]: line["data"] for line in lines if line["kind"] == "result"}
+        results = {
+            line["data"]["check"]: line["data"] for line in lines if line["kind"] == "result"
+        }
         for check in checks:
             assert check in results, done.stdout + done.stderr
         return results
@@ -116,13 +127,20 @@ class Pair:
         """What the checks of a group of mutants came to: one world has them all, each for its own checks."""
         if word not in self.done:
             group = [mutant for mutant in MUTANTS.values() if mutant.together == word]
-            gate, run_plan = ([mutant.plan.get(part, {}) for mutant in group] for part in ("gate", "told"))
+            gate, run_plan = (
+                [mutant.plan.get(part, {}) for mutant in group] for part in ("gate", "told")
+            )
             words = tuple(mutant.base for mutant in group if mutant.base != "good")
             folder = self.folder / word
             with ExitStack() as stack:
                 if any("alerts" in patch for patch in run_plan):
-                    run_plan = stack.enter_context(self.alerting_plan(word, heard=word != "unheard")) + run_plan
-                    run_plan = [patch for patch in run_plan if not (self.untold and "alerts" in patch)]
+                    run_plan = (
+                        stack.enter_context(self.alerting_plan(word, heard=word != "unheard"))
+                        + run_plan
+                    )
+                    run_plan = [
+                        patch for patch in run_plan if not (self.untold and "alerts" in patch)
+                    ]
                 world = stack.enter_context(
                     ExampleEnvironment(
                         self.clusters,
@@ -152,12 +170,16 @@ def pair(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Pair]:
             place, order = settings.fleets / name, spec.clusters[name]
             place.mkdir(mode=0o700, parents=True)
             journal = Journal(place / "journal.jsonl", run=f"up-{name}", label="k8sha-up")
-            return keeper._make(name, order, order.provider_options(registry), place, journal, run.owner)
+            return keeper._make(
+                name, order, order.provider_options(registry), place, journal, run.owner
+            )
 
         with ThreadPoolExecutor(2) as pool:
             states = dict(zip(spec.clusters, pool.map(keep, spec.clusters), strict=True))
         clusters = {
-            name: Cluster(state, registry.get("local"), run=run.run, private=run.private, journal=run.journal)
+            name: Cluster(
+                state, registry.get("local"), run=run.run, private=run.private, journal=run.journal
+            )
             for name, state in states.items()
         }
         yield Pair(settings, clusters, folder, *alerting.programs())
@@ -179,16 +201,25 @@ def test_every_check_passes_on_the_example(pair: Pair) -> None:
     come to the time that users felt."""
     with (
         pair.alerting_plan("good") as alerts,
-        ExampleEnvironment(pair.clusters, pair.folder / "good", plan_patches=[LIGHT, *alerts]) as world,
+        ExampleEnvironment(
+            pair.clusters, pair.folder / "good", plan_patches=[LIGHT, *alerts]
+        ) as world,
     ):
         results = pair.judged(world.plan, "good", list(CHECKS.checks))
-    wrong = {check: (r["verdict"], r["reason"]) for check, r in results.items() if r["verdict"] != "passed"}
+    wrong = {
+        check: (r["verdict"], r["reason"])
+        for check, r in results.items()
+        if r["verdict"] != "passed"
+    }
     untold = {check for check in wrong if pair.untold and check in ALERT_CHECKS}
     assert set(wrong) == untold, wrong
     recovered = {one.check: one for one in reliability.recoveries([pair.folder / "good.jsonl"])}
     assert set(recovered) == LOSSES
     for check, one in recovered.items():
-        assert one.rta, (check, [f for f in results[check]["findings"] if f["verdict"] == "not evaluated"])
+        assert one.rta, (
+            check,
+            [f for f in results[check]["findings"] if f["verdict"] == "not evaluated"],
+        )
         parts = one.rta.detect + one.rta.decide + one.rta.recover
         assert max(parts.lo, one.took.lo) <= min(parts.hi, one.took.hi), (check, one)
     if pair.untold:
@@ -222,13 +253,21 @@ def test_what_a_killed_run_broke_is_mended(pair: Pair, world: ExampleEnvironment
     assert shows
     assert http_request.ask("GET", shows.shows, timeout=10).status == 200
     assert stage.mechanism.status().active == "east"
-    eventually(lambda: _records(pair), what="no record remains", timeout=30, accept=lambda found: found == before)
+    eventually(
+        lambda: _records(pair),
+        what="no record remains",
+        timeout=30,
+        accept=lambda found: found == before,
+    )
 
 
 def _records(pair: Pair) -> dict[str, set[str]]:
     """The books of the example, by the cluster that has something of them."""
     return {
-        name: {item["metadata"]["labels"][BOOK] for item in cluster.resource("v1", "ConfigMap").list(labels=BOOK)}
+        name: {
+            item["metadata"]["labels"][BOOK]
+            for item in cluster.resource("v1", "ConfigMap").list(labels=BOOK)
+        }
         for name, cluster in pair.clusters.items()
     }
 
@@ -236,7 +275,10 @@ def _records(pair: Pair) -> dict[str, set[str]]:
 def test_one_cluster_under_two_names_is_refused(pair: Pair, tmp_path: Path) -> None:
     """Nothing fails over from a cluster to itself, and nothing is tried."""
     east = pair.clusters["east"]
-    with plain_shop(tmp_path) as shop, pytest.raises(DuplicateCluster, match="west is the same cluster as east"):
+    with (
+        plain_shop(tmp_path) as shop,
+        pytest.raises(DuplicateCluster, match="west is the same cluster as east"),
+    ):
         DrillEnvironment.open({"east": east, "west": east}, shop.plan(), pair.folder)
 
 
@@ -245,7 +287,9 @@ def test_a_plain_web_service_fails_over(pair: Pair, tmp_path: Path) -> None:
     expected = dict.fromkeys(("FLT-LOS-003", "FLT-SWI-002"), "passed")
     expected |= dict.fromkeys(("FLT-DAT-001", "FLT-DAT-002", "FLT-FNC-001"), "not evaluated")
     with plain_shop(tmp_path) as shop:
-        results = pair.judged(shop.plan({"rto": "1m", "pause": "5s"}, rate=20), "plain", list(expected))
+        results = pair.judged(
+            shop.plan({"rto": "1m", "pause": "5s"}, rate=20), "plain", list(expected)
+        )
     assert {check: result["verdict"] for check, result in results.items()} == expected, results
     assert all("a PUT returned 501" in result["reason"] for result in results.values())
     assert {"RTO", "RTA detect"} <= results["FLT-LOS-003"]["measures"].keys()
@@ -257,7 +301,9 @@ def test_an_object_names_the_active_member(pair: Pair) -> None:
     sent."""
     cluster = pair.clusters["east"]
     space = cluster.create_namespace("k8sha-controller")
-    cluster.resource("v1", "ConfigMap").create({"metadata": {"name": "site"}, "data": {"active": "eu"}}, space)
+    cluster.resource("v1", "ConfigMap").create(
+        {"metadata": {"name": "site"}, "data": {"active": "eu"}}, space
+    )
     keys = Patched(
         cluster="east",
         api_version="v1",
@@ -279,7 +325,13 @@ def test_an_object_names_the_active_member(pair: Pair) -> None:
         ObjectPatch(gone, ["east", "west"], cluster).switch("west")
     with pytest.raises(MechanismFailed, match="404"):
         ObjectPatch(gone, ["east", "west"], cluster).status()
-    low = Cluster(cluster.state, cluster.provider, run=cluster.run, private=pair.folder, ceiling=Impact.OBSERVE)
+    low = Cluster(
+        cluster.state,
+        cluster.provider,
+        run=cluster.run,
+        private=pair.folder,
+        ceiling=Impact.OBSERVE,
+    )
     with pytest.raises(ImpactRefused, match="it was not sent"):
         ObjectPatch(keys, ["east", "west"], low).switch("west")
     assert how.status().active == "east"
@@ -297,7 +349,15 @@ def _by_hand(pair: Pair, keys: Patched) -> None:
     file.write_text(yaml.safe_dump(plan))
 
     def say(*words: str) -> tuple[int, str]:
-        argv = [sys.executable, "-m", "pytest_k8sha.cli", "failover", words[0], str(file), *words[1:]]
+        argv = [
+            sys.executable,
+            "-m",
+            "pytest_k8sha.cli",
+            "failover",
+            words[0],
+            str(file),
+            *words[1:],
+        ]
         done = processes.run(argv, env=pair.env, timeout=60, cwd=ROOT, check=False)
         return done.code, done.stdout + done.stderr
 
@@ -305,7 +365,10 @@ def _by_hand(pair: Pair, keys: Patched) -> None:
     assert say("drain", "east") == (0, "west is active\n")
     code, said = say("failback", where)
     assert (code, "add uid=" in said) == (2, True), said
-    assert say("failback", f"{where},uid={pair.clusters['east'].capabilities.uid}") == (0, "east is active\n")
+    assert say("failback", f"{where},uid={pair.clusters['east'].capabilities.uid}") == (
+        0,
+        "east is active\n",
+    )
 
 
 @pytest.mark.parametrize("name", marked(MUTANTS))
@@ -315,6 +378,8 @@ def test_the_mutant_fails_its_checks(name: str, pair: Pair) -> None:
     if pair.untold and {*mutant.checks} <= {*ALERT_CHECKS}:
         pytest.skip(f"not run, since {pair.untold}")
     results = pair.together(mutant.together)
-    verdicts = {check: (results[check]["verdict"], results[check]["reason"]) for check in mutant.checks}
+    verdicts = {
+        check: (results[check]["verdict"], results[check]["reason"]) for check in mutant.checks
+    }
     assert {verdict for verdict, _ in verdicts.values()} == {"failed"}, verdicts
     detection.assert_detected(mutant, results)

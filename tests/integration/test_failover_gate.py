@@ -24,7 +24,11 @@ from pytest_k8sha.core.errors import ProgramUnavailable
 from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.disaster_recovery.failover import plan as plans
 from pytest_k8sha.disaster_recovery.failover.http_server import Request, Response, Server
-from pytest_k8sha.disaster_recovery.failover.mechanisms.base import MechanismFailed, Status, SwitchRefused
+from pytest_k8sha.disaster_recovery.failover.mechanisms.base import (
+    MechanismFailed,
+    Status,
+    SwitchRefused,
+)
 from pytest_k8sha.disaster_recovery.failover.mechanisms.factory import mechanism
 from pytest_k8sha.systems.haproxy import proxy as haproxy
 
@@ -52,7 +56,9 @@ class Member:
         while not stopped.wait(0.1):
             said = {"member": self.name, "term": term, "level": ["east", "west"], "word": word}
             with suppress(*http_request.FAILURES):
-                reply = http_request.ask("POST", f"{self.arbiter}/lease", json.dumps(said).encode(), timeout=5)
+                reply = http_request.ask(
+                    "POST", f"{self.arbiter}/lease", json.dumps(said).encode(), timeout=5
+                )
                 lease = json.loads(reply.body)
                 term, word = lease["term"], lease["word"]
 
@@ -82,7 +88,9 @@ class Gate:
 
     def served(self, method: str = "GET", requests: int = 1) -> Counter[str]:
         """Who answers users."""
-        return Counter(http_request.ask(method, self.users, timeout=30).text for _ in range(requests))
+        return Counter(
+            http_request.ask(method, self.users, timeout=30).text for _ in range(requests)
+        )
 
     def until(self, active: str, *, ready: bool = True) -> None:
         def status() -> Status | None:
@@ -92,7 +100,11 @@ class Gate:
                 return None
             return found
 
-        eventually(status, timeout=60, accept=lambda s: s is not None and (s.active, s.ready) == (active, ready))
+        eventually(
+            status,
+            timeout=60,
+            accept=lambda s: s is not None and (s.active, s.ready) == (active, ready),
+        )
 
 
 @pytest.fixture
@@ -110,7 +122,9 @@ def gate(tmp_path: Path, request: pytest.FixtureRequest) -> Iterator[Gate]:
             server = Server("127.0.0.1:0", members[name].answer)
             stack.callback(server.server_close)
             stack.callback(server.shutdown)
-            threading.Thread(target=server.serve_forever, kwargs={"poll_interval": 0.05}, daemon=True).start()
+            threading.Thread(
+                target=server.serve_forever, kwargs={"poll_interval": 0.05}, daemon=True
+            ).start()
             threading.Thread(target=members[name].keep_asking, args=(stopped,), daemon=True).start()
             url = f"http://127.0.0.1:{server.server_port}"
             described[name] = {
@@ -121,7 +135,13 @@ def gate(tmp_path: Path, request: pytest.FixtureRequest) -> Iterator[Gate]:
                 "right": f"{url}/right",
             }
         # The members are threads of this process, which must not be taken for lost when it has to wait for its turn.
-        rules = {"every": "100ms", "timeout": "10s", "lease": "10s", "cooldown": "1h", "failbackAfter": 0}
+        rules = {
+            "every": "100ms",
+            "timeout": "10s",
+            "lease": "10s",
+            "cooldown": "1h",
+            "failbackAfter": 0,
+        }
         listen = {"listen": f"127.0.0.1:{users}", "control": f"127.0.0.1:{control}"}
         made = {
             "service": {"url": f"http://127.0.0.1:{users}"},
@@ -169,7 +189,15 @@ def test_orders_by_hand(gate: Gate) -> None:
     plan = gate.folder / "plan.yaml"
 
     def say(*words: str) -> tuple[int, str]:
-        argv = [sys.executable, "-m", "pytest_k8sha.cli", "failover", words[0], str(plan), *words[1:]]
+        argv = [
+            sys.executable,
+            "-m",
+            "pytest_k8sha.cli",
+            "failover",
+            words[0],
+            str(plan),
+            *words[1:],
+        ]
         done = processes.run(argv, timeout=60, cwd=Path(__file__).parents[2], check=False)
         return done.code, done.stdout + done.stderr
 
@@ -187,9 +215,16 @@ def test_it_begins_again_where_it_ended(gate: Gate) -> None:
     """SIGKILL to HAProxy, which is started again; and to the gate, with which it ends. The same member serves."""
     gate.until("east")
     gate.how.switch("west")
-    [proxy] = (child for child in psutil.Process(gate.program.pid).children() if "haproxy" in child.name())
+    [proxy] = (
+        child for child in psutil.Process(gate.program.pid).children() if "haproxy" in child.name()
+    )
     proxy.kill()
-    eventually(lambda: _served(gate), what="users are served again", timeout=30, accept=lambda s: s == {"west": 1})
+    eventually(
+        lambda: _served(gate),
+        what="users are served again",
+        timeout=30,
+        accept=lambda s: s == {"west": 1},
+    )
     gate.program.signal(signal.SIGKILL)
     gate.program.wait(10)
     eventually(lambda: _served(gate) is None, what="HAProxy has ended with the gate", timeout=30)
@@ -212,10 +247,17 @@ def test_a_reload_of_an_external_proxy_is_mended(gate: Gate) -> None:
 
     def proxy() -> processes.Program:
         own = [haproxy.program(), "-db", "-f", config.name]
-        return processes.start(own, log=config.with_suffix(".log"), cwd=gate.folder, die_with_parent=True)
+        return processes.start(
+            own, log=config.with_suffix(".log"), cwd=gate.folder, die_with_parent=True
+        )
 
     def until_served() -> None:
-        eventually(lambda: _served(gate), what="users are served", timeout=60, accept=lambda s: s == {"east": 1})
+        eventually(
+            lambda: _served(gate),
+            what="users are served",
+            timeout=60,
+            accept=lambda s: s == {"east": 1},
+        )
 
     running = proxy()
     gate.program = start(plan)

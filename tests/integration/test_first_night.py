@@ -73,7 +73,9 @@ def upgrade(request, production, releases, upgrades, tmp_path):
     commit = request.param
     if commit not in upgrades:
         name, env = production
-        upgrades[commit] = run_upgrade(releases[commit], tmp_path, env, TRULY_NEW.get((name, commit), set()))
+        upgrades[commit] = run_upgrade(
+            releases[commit], tmp_path, env, TRULY_NEW.get((name, commit), set())
+        )
     return upgrades[commit]
 
 
@@ -81,7 +83,9 @@ def run_upgrade(old, folder, env, truly_new):
     """Runs a night of the old release, lets it accept all findings, and runs a night of this one in the same store."""
 
     def baseline():
-        return Baseline.model_validate_json((folder / "k8sha-records" / "baseline.json").read_bytes()).of("prod")
+        return Baseline.model_validate_json(
+            (folder / "k8sha-records" / "baseline.json").read_bytes()
+        ).of("prod")
 
     old.run(*NIGHTLY, "--night=old", "--out=old", cwd=folder, env=env)
     before = baseline()
@@ -125,5 +129,11 @@ def test_the_exceptions_cover_all_that_is_not_new(upgrade):
     """An exception is unused only if its finding is gone, and then the advice is to remove it."""
     outcome = exceptions.apply(upgrade.tonight, upgrade.rules)
 
-    assert {finding.id for finding in offenders(upgrade.tonight) if not finding.accepted} == upgrade.new_ids
-    assert [(rule.label, why) for rule, why in outcome.unused if not why.endswith("remove the exception")] == []
+    assert {
+        finding.id for finding in offenders(upgrade.tonight) if not finding.accepted
+    } == upgrade.new_ids
+    assert [
+        (rule.label, why)
+        for rule, why in outcome.unused
+        if not why.endswith("remove the exception")
+    ] == []

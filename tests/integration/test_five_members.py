@@ -31,7 +31,13 @@ def five(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
     made = local_clusters.make(provider, base, "five", ProcessId.own(), members=5, nodes=0)
     log = Journal(base / "faults.jsonl", run="r-five", label="test")
     try:
-        yield Cluster(made.state, provider, run=Run("r-five", "test", 9_999_999_999), private=base, journal=log)
+        yield Cluster(
+            made.state,
+            provider,
+            run=Run("r-five", "test", 9_999_999_999),
+            private=base,
+            journal=log,
+        )
     finally:
         log.close(clean=False)
         provider.delete(made.state)
@@ -52,7 +58,10 @@ def counted(cluster: Cluster) -> Iterator[list[int]]:
 
 @pytest.mark.parametrize(
     ("loss", "left", "faults"),
-    [(control_plane_loss.store_members, 3, ["kill", "freeze", "restart", "kill"]), (control_plane_loss.quorum, 2, [])],
+    [
+        (control_plane_loss.store_members, 3, ["kill", "freeze", "restart", "kill"]),
+        (control_plane_loss.quorum, 2, []),
+    ],
 )
 def test_losses_of_five(
     five: Cluster,

@@ -37,7 +37,9 @@ from tests.mutants import fleets
 ROOT = Path(__file__).parents[2]
 FIXTURES, SUITE = ROOT / "fixtures", ROOT / "suites" / "failover"
 MUTANTS = {m.name: m for m in mutants.load([FIXTURES / "mutants" / "federation"]).values()}
-CATALOGUE = Catalogue.of([SUITE / f"test_{name}.py" for name in ("drift", "discovery", "propagation")])
+CATALOGUE = Catalogue.of(
+    [SUITE / f"test_{name}.py" for name in ("drift", "discovery", "propagation")]
+)
 LOOK = [name for name, mutant in MUTANTS.items() if mutant.together == "look"]
 ZONE = {
     "kubernetes.default.svc": "127.0.0.2",
@@ -75,7 +77,13 @@ class Fleet:
         cluster.resource("v1", "Service").patch("web", status, "shop", subresource="status")
 
     def judged(
-        self, name: str, checks: Sequence[str], plan: Mapping[str, Any], more: Sequence[str] = (), *, lost: bool = False
+        self,
+        name: str,
+        checks: Sequence[str],
+        plan: Mapping[str, Any],
+        more: Sequence[str] = (),
+        *,
+        lost: bool = False,
     ) -> Results:
         """The results by check of a run as a user starts it; with a third cluster that is ``lost`` where that is so."""
         folder = self.folder / name
@@ -94,12 +102,23 @@ class Fleet:
         (folder / "fleet.yaml").write_text(yaml.safe_dump({"clusters": orders}))
         (folder / "plan.yaml").write_text(yaml.safe_dump(manifests.fill(dict(plan), self.values)))
         record = folder / "record.jsonl"
-        argv = [sys.executable, "-m", "pytest", "-p", "no:cacheprovider", "-q", "--assert=plain", *more]
+        argv = [
+            sys.executable,
+            "-m",
+            "pytest",
+            "-p",
+            "no:cacheprovider",
+            "-q",
+            "--assert=plain",
+            *more,
+        ]
         argv += ["--k8sha-fleet", folder / "fleet.yaml", "--k8sha-federation", folder / "plan.yaml"]
         argv += ["--k8sha-record", record, *(CATALOGUE.nodes[check] for check in checks)]
         done = processes.run(argv, env=self.env, cwd=ROOT, timeout=600, check=False)
         lines = hash_chain.read(record).lines if record.exists() else []
-        results = {line["data"]["check"]: line["data"] for line in lines if line["kind"] == "result"}
+        results = {
+            line["data"]["check"]: line["data"] for line in lines if line["kind"] == "result"
+        }
         assert set(results) == set(checks), done.stdout + done.stderr
         return results
 
@@ -124,7 +143,10 @@ def fleet(local_cluster: KeptCluster, tmp_path_factory: pytest.TempPathFactory) 
     other = make(provider, folder, "west", ProcessId.own(), nodes=0)
     run = Run("r-federation", "test", 2**31)
     states = {"east": local_cluster.state, "west": other.state}
-    clusters = {n: Cluster(replace(s, name=n), LocalProvider(), run=run, private=folder) for n, s in states.items()}
+    clusters = {
+        n: Cluster(replace(s, name=n), LocalProvider(), run=run, private=folder)
+        for n, s in states.items()
+    }
     env = {**os.environ, **local_cluster.env, "PYTHONPATH": str(ROOT)}
     crds = manifests.load([FIXTURES / "crds" / "multicluster.yaml"])
     try:
@@ -138,19 +160,27 @@ def fleet(local_cluster: KeptCluster, tmp_path_factory: pytest.TempPathFactory) 
                 cluster.apply(crds)
                 cluster.await_kinds(crds)
                 made.put(name, shop())
-            name = {"apiVersion": "about.k8s.io/v1beta1", "kind": "ClusterProperty", "spec": {"value": "blue"}}
+            name = {
+                "apiVersion": "about.k8s.io/v1beta1",
+                "kind": "ClusterProperty",
+                "spec": {"value": "blue"},
+            }
             clusters["west"].apply([{**name, "metadata": {"name": "cluster.clusterset.k8s.io"}}])
             yield made
     finally:
         for one in crds:
-            clusters["east"].resource(one["apiVersion"], one["kind"]).delete(one["metadata"]["name"])
+            clusters["east"].resource(one["apiVersion"], one["kind"]).delete(
+                one["metadata"]["name"]
+            )
         clusters["east"].resource("v1", "Namespace").delete("shop")
         provider.delete(other.state)
 
 
 def _ways(stack: ExitStack, clusters: Mapping[str, Cluster]) -> int:
     """One port at three addresses, as a service has it behind three load balancers."""
-    ports = {name: int(cluster.client.server.rpartition(":")[2]) for name, cluster in clusters.items()}
+    ports = {
+        name: int(cluster.client.server.rpartition(":")[2]) for name, cluster in clusters.items()
+    }
     with socket.create_server(("127.0.0.2", 0)) as free:
         own = int(free.getsockname()[1])
     stack.enter_context(fleets.relay(ports["east"], host="127.0.0.2", own=own))
@@ -202,15 +232,20 @@ def looks(fleet: Fleet) -> Results:
             west.resource(one["apiVersion"], one["kind"]).delete(one["metadata"]["name"], "shop")
     try:
         faults = {**plan(*chosen), "propagation": {"within": "1s"}}
-        return fleet.judged("look", sorted({check for mutant in chosen for check in mutant.checks}), faults, lost=True)
+        return fleet.judged(
+            "look",
+            sorted({check for mutant in chosen for check in mutant.checks}),
+            faults,
+            lost=True,
+        )
     finally:
         fleet.put("west", shop())
 
 
 def _fails(mutant: Mutant, results: Results) -> None:
-    assert {check: results[check]["verdict"] for check in mutant.checks} == dict.fromkeys(mutant.checks, "failed"), (
-        results
-    )
+    assert {check: results[check]["verdict"] for check in mutant.checks} == dict.fromkeys(
+        mutant.checks, "failed"
+    ), results
     detection.assert_detected(mutant, results)
 
 

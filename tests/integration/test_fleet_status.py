@@ -32,7 +32,9 @@ def kubeconfig(path: Path, good: Path, names: list[str], bad: dict[str, dict[str
     """A kubeconfig of many contexts: ``names`` all lead to the good cluster, ``bad`` gives cluster and user entries."""
     base = yaml.safe_load(good.read_text())
     cluster, user = base["clusters"][0]["cluster"], base["users"][0]["user"]
-    entries = dict.fromkeys(names, (cluster, user)) | {n: (v["cluster"], v["user"]) for n, v in bad.items()}
+    entries = dict.fromkeys(names, (cluster, user)) | {
+        n: (v["cluster"], v["user"]) for n, v in bad.items()
+    }
     config = {
         "apiVersion": "v1",
         "kind": "Config",
@@ -55,7 +57,13 @@ def test_contexts_that_hang_cost_one_time_out(local_cluster: KeptCluster, tmp_pa
     """Of nine contexts five hang, one of them in the command that gets its credentials. Together they cost one
     time-out; the others are told in full, and the one cluster behind them is seen to be one."""
     names = [f"good-{n}" for n in range(4)]
-    hanging = {"exec": {"apiVersion": "client.authentication.k8s.io/v1", "command": "sleep", "args": ["60"]}}
+    hanging = {
+        "exec": {
+            "apiVersion": "client.authentication.k8s.io/v1",
+            "command": "sleep",
+            "args": ["60"],
+        }
+    }
     with silent() as port:
         quiet = {"server": f"https://127.0.0.1:{port}", "insecure-skip-tls-verify": True}
         bad = {f"quiet-{n}": {"cluster": quiet, "user": {"token": "x"}} for n in range(4)}
@@ -76,7 +84,9 @@ def test_contexts_that_hang_cost_one_time_out(local_cluster: KeptCluster, tmp_pa
     assert len(same) == 3
 
 
-def test_a_missing_context_stops_no_other_cluster(local_cluster: KeptCluster, tmp_path: Path) -> None:
+def test_a_missing_context_stops_no_other_cluster(
+    local_cluster: KeptCluster, tmp_path: Path
+) -> None:
     """An unknown context is told of by name, and what there is instead; the others are looked at."""
     file = kubeconfig(tmp_path / "config", local_cluster.kubeconfig, ["east"], {})
     code, seen, _ = status("--context", "east", "--context", "weest", "--kubeconfig", str(file))
@@ -87,7 +97,9 @@ def test_a_missing_context_stops_no_other_cluster(local_cluster: KeptCluster, tm
     assert "east" in by_name["weest"]["failure"]
 
 
-def test_only_reads_are_sent(local_cluster: KeptCluster, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_only_reads_are_sent(
+    local_cluster: KeptCluster, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     """Kept clusters are looked at without any option, with every part read and nothing wrong."""
     for name, value in local_cluster.env.items():
         monkeypatch.setenv(name, value)
@@ -115,5 +127,9 @@ def test_drift_of_one_cluster_is_refused(local_cluster: KeptCluster, tmp_path: P
     ]
     alone = processes.run([*argv, "--context", "east"], timeout=60, check=False)
     assert (alone.code, "two or more clusters" in alone.stderr) == (2, True), alone.stderr
-    twins = processes.run([*argv, "--context", "east", "--context", "west"], timeout=60, check=False)
-    assert (twins.code, "west is the same cluster as east" in twins.stderr) == (2, True), twins.stderr
+    twins = processes.run(
+        [*argv, "--context", "east", "--context", "west"], timeout=60, check=False
+    )
+    assert (twins.code, "west is the same cluster as east" in twins.stderr) == (2, True), (
+        twins.stderr
+    )

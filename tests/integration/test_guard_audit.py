@@ -42,7 +42,11 @@ class Audited(Home):
         assert done.code in {0, 1}, done.stdout + done.stderr
         record = read(self.work / f"out-{impact}" / "record.jsonl")
         run = record.lines[0]["data"]["run"]
-        seen = [line for line in self.lines()[before:] if line.get("userAgent") == f"{AGENT}0.1.0 (run {run})"]
+        seen = [
+            line
+            for line in self.lines()[before:]
+            if line.get("userAgent") == f"{AGENT}0.1.0 (run {run})"
+        ]
         return seen, record.lines[-1]["data"]["totals"]
 
 
@@ -61,12 +65,16 @@ def home(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Audited]:
 def cluster_at(home: Audited, ceiling: Impact) -> Cluster:
     cluster = home.kept("audited")
     run = Run(id=nonce("run"), owner="test", expires=0)
-    return Cluster(cluster.state, cluster.provider, run=run, private=home.base / "private", ceiling=ceiling)
+    return Cluster(
+        cluster.state, cluster.provider, run=run, private=home.base / "private", ceiling=ceiling
+    )
 
 
 def is_review(line: dict[str, Any]) -> bool:
     target = line.get("objectRef", {})
-    return line["verb"] == "create" and (target.get("apiGroup", ""), target.get("resource")) in REVIEWS
+    return (
+        line["verb"] == "create" and (target.get("apiGroup", ""), target.get("resource")) in REVIEWS
+    )
 
 
 def is_dry(line: dict[str, Any]) -> bool:
@@ -111,11 +119,18 @@ def test_above_the_ceiling_nothing_is_sent(home: Audited, ceiling: Impact) -> No
         lambda: maps.patch(name, {"data": {}}, "default"),
         lambda: maps.replace(body, "default"),
         lambda: maps.delete(name, "default"),
-        lambda: cluster.client.request("DELETE", "/api/v1/namespaces/default/configmaps", query={"dryRun": "all"}),
-        lambda: cluster.client.request("GET", f"/api/v1/namespaces/default/pods/{name}/exec"),
-        lambda: cluster.client.request("POST", f"/api/v1/namespaces/default/pods/{name}/eviction", body={}),
         lambda: cluster.client.request(
-            "DELETE", f"/api/v1/nodes/{name}", query={"dryRun": "All"}, body={"kind": "DeleteOptions"}
+            "DELETE", "/api/v1/namespaces/default/configmaps", query={"dryRun": "all"}
+        ),
+        lambda: cluster.client.request("GET", f"/api/v1/namespaces/default/pods/{name}/exec"),
+        lambda: cluster.client.request(
+            "POST", f"/api/v1/namespaces/default/pods/{name}/eviction", body={}
+        ),
+        lambda: cluster.client.request(
+            "DELETE",
+            f"/api/v1/nodes/{name}",
+            query={"dryRun": "All"},
+            body={"kind": "DeleteOptions"},
         ),
         lambda: cluster.create_namespace(name),
         lambda: cluster.service_account(name, "default").request("DELETE", f"/api/v1/nodes/{name}"),
@@ -126,7 +141,9 @@ def test_above_the_ceiling_nothing_is_sent(home: Audited, ceiling: Impact) -> No
         with pytest.raises(ImpactRefused, match="was not sent"):
             attempt()
     # `apply` looks first whether the object is there; reading is allowed.
-    changes = [line for line in home.lines() if name in json.dumps(line) and line["verb"] not in READS]
+    changes = [
+        line for line in home.lines() if name in json.dumps(line) and line["verb"] not in READS
+    ]
     assert changes == []
 
 
@@ -136,8 +153,12 @@ def test_a_rehearsed_delete_leaves_the_object(home: Audited) -> None:
     cluster, name = cluster_at(home, Impact.DISRUPT), nonce("dry")
     maps = cluster.resource("v1", "ConfigMap")
     maps.create({"metadata": {"name": name}}, "default")
-    cluster_at(home, Impact.REHEARSE).resource("v1", "ConfigMap").delete(name, "default", dry_run=True)
+    cluster_at(home, Impact.REHEARSE).resource("v1", "ConfigMap").delete(
+        name, "default", dry_run=True
+    )
     assert maps.find(name, "default") is not None
     path = f"/api/v1/namespaces/default/configmaps/{name}"
-    cluster.client.request("DELETE", path, query={"dryRun": "All"}, body={"kind": "DeleteOptions", "apiVersion": "v1"})
+    cluster.client.request(
+        "DELETE", path, query={"dryRun": "All"}, body={"kind": "DeleteOptions", "apiVersion": "v1"}
+    )
     assert maps.find(name, "default") is None

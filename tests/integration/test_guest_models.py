@@ -63,35 +63,59 @@ class Planes:
     beta: Cluster
 
     def store(self, namespace: str, name: str, key: str, text: str) -> None:
-        secret = {"apiVersion": "v1", "kind": "Secret", "metadata": {"name": name}, "stringData": {key: text}}
+        secret = {
+            "apiVersion": "v1",
+            "kind": "Secret",
+            "metadata": {"name": name},
+            "stringData": {key: text},
+        }
         self.host.apply([secret], namespace)
 
     def publish(self, name: str, server: Cluster) -> None:
         """Does what Kamaji does for a TenantControlPlane."""
         control_planes = self.host.resource(*CONTROL_PLANES)
-        eventually(lambda: control_planes.find(name, name), what="the control plane exists", timeout=120)
+        eventually(
+            lambda: control_planes.find(name, name), what="the control plane exists", timeout=120
+        )
         self.store(name, f"{name}-admin-kubeconfig", "admin.conf", embedded(server))
-        control_planes.patch(name, {"spec": {"controlPlane": {"service": {"serviceType": "NodePort"}}}}, name)
+        control_planes.patch(
+            name, {"spec": {"controlPlane": {"service": {"serviceType": "NodePort"}}}}, name
+        )
         status = {"kubeconfig": {"admin": {"secretName": f"{name}-admin-kubeconfig"}}}
         control_planes.patch(name, {"status": status}, name, subresource="status")
 
     def write_fleet(self, home: Home, *, probes: bool = True) -> None:
         guest = {"existing": True, "allowProbes": probes}
-        tenants = [{"name": "alpha", "model": "kamaji", **guest}, {"name": "beta", "model": "cluster-api", **guest}]
-        host = {"provider": "context", "kubeconfig": self.host.state.kubeconfig, "metadata_service": "none"}
+        tenants = [
+            {"name": "alpha", "model": "kamaji", **guest},
+            {"name": "beta", "model": "cluster-api", **guest},
+        ]
+        host = {
+            "provider": "context",
+            "kubeconfig": self.host.state.kubeconfig,
+            "metadata_service": "none",
+        }
         host |= {"ceiling": "disrupt", "uid": self.host.capabilities.uid}
-        (home.work / "fleet.yaml").write_text(yaml.safe_dump({"clusters": {"host": {**host, "tenants": tenants}}}))
+        (home.work / "fleet.yaml").write_text(
+            yaml.safe_dump({"clusters": {"host": {**host, "tenants": tenants}}})
+        )
 
     def run(self, home: Home, *checks: str) -> dict[str, Result]:
         done = home.run("run", "--fleet=fleet.yaml", "--out=out", *checks)
         assert (home.work / "out" / "record.jsonl").exists(), done.stdout + done.stderr
         key = Access.of_host(self.alpha).user["client-key-data"].encode()
         assert key.decode() not in done.stdout + done.stderr
-        assert [path for path in home.base.rglob("*") if path.is_file() and key in path.read_bytes()] == []
-        return {result.name: result for result in load([home.work / "out" / "record.jsonl"]).results}
+        assert [
+            path for path in home.base.rglob("*") if path.is_file() and key in path.read_bytes()
+        ] == []
+        return {
+            result.name: result for result in load([home.work / "out" / "record.jsonl"]).results
+        }
 
     def probe_definitions(self) -> list[str]:
-        definitions = (crd for guest in (self.alpha, self.beta) for crd in guest.resource(*CRDS).list())
+        definitions = (
+            crd for guest in (self.alpha, self.beta) for crd in guest.resource(*CRDS).list()
+        )
         return [name_of(crd) for crd in definitions if not crd["metadata"].get("deletionTimestamp")]
 
 
@@ -102,10 +126,16 @@ def planes(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Planes]:
         for name in ("host", "alpha", "beta"):
             folder = tmp_path_factory.mktemp(name)
             state = stack.enter_context(kept(folder / "kept", f"{name}=local,nodes=1")).state
-            clusters.append(Cluster(state, LocalProvider(), run=Run("r-guests", "test", 2**31), private=folder))
+            clusters.append(
+                Cluster(state, LocalProvider(), run=Run("r-guests", "test", 2**31), private=folder)
+            )
         planes = Planes(*clusters)
         host = planes.host
-        host.await_kinds(host.apply([system.SYSTEM.fixtures / "crd.yaml" for system in (kamaji, kcp, cluster_api)]))
+        host.await_kinds(
+            host.apply(
+                [system.SYSTEM.fixtures / "crd.yaml" for system in (kamaji, kcp, cluster_api)]
+            )
+        )
         for name, (api_version, kind) in {
             "alpha": CONTROL_PLANES,
             "beta": ("cluster.x-k8s.io/v1beta2", "Cluster"),
@@ -147,7 +177,9 @@ def test_guests_on_one_control_plane_fail(planes: Planes, tmp_path: Path) -> Non
         results = planes.run(home, *TRIALS)
     finally:
         planes.store("beta", "beta-kubeconfig", "value", embedded(planes.beta))
-    accepted, copied = (detection.failures(results[check]) for check in ("TEN-GST-001", "TEN-GST-002"))
+    accepted, copied = (
+        detection.failures(results[check]) for check in ("TEN-GST-001", "TEN-GST-002")
+    )
     assert ("the administrator of guest alpha at guest beta", "credentials-accepted") in accepted
     kind = "CustomResourceDefinition"
     assert (f"a {kind} of guest alpha at guest beta", f"object-copied:{kind}") in copied
@@ -159,7 +191,11 @@ def test_an_existing_guest_gets_no_object_without_consent(planes: Planes) -> Non
         judge, planes.host, [create(planes.host, model="kamaji", name="alpha", existing=True)]
     )
     verdict, reason = judge.conclude()
-    assert (verdict, "allowProbes" in reason, planes.probe_definitions()) == (Verdict.NOT_EVALUATED, True, [])
+    assert (verdict, "allowProbes" in reason, planes.probe_definitions()) == (
+        Verdict.NOT_EVALUATED,
+        True,
+        [],
+    )
 
 
 def test_recover_deletes_what_a_killed_run_left_in_a_guest(planes: Planes, tmp_path: Path) -> None:
@@ -174,8 +210,12 @@ def test_recover_deletes_what_a_killed_run_left_in_a_guest(planes: Planes, tmp_p
     assert (done.code, planes.probe_definitions()) == (0, []), done.stdout + done.stderr
 
 
-@pytest.mark.parametrize("user", [{"exec": {"command": "false"}}, {"tokenFile": "/no/such/file"}], ids=str)
-def test_a_kubeconfig_in_a_secret_runs_no_command_and_reads_no_file(planes: Planes, user: dict[str, Any]) -> None:
+@pytest.mark.parametrize(
+    "user", [{"exec": {"command": "false"}}, {"tokenFile": "/no/such/file"}], ids=str
+)
+def test_a_kubeconfig_in_a_secret_runs_no_command_and_reads_no_file(
+    planes: Planes, user: dict[str, Any]
+) -> None:
     planes.store("beta", "written-by-a-tenant", "value", embedded(planes.beta, **user))
     with pytest.raises(EnvironmentFailure, match="embedded credentials"):
         Access.from_secret(planes.host, "beta", "written-by-a-tenant", "value")
@@ -207,9 +247,13 @@ def workspaces(servers: dict[str, Cluster]) -> Iterator[str]:
             configuration = servers[workspace].client.api_client.configuration
             files = {"ca_certs": configuration.ssl_ca_cert, "cert_file": configuration.cert_file}
             body = self.rfile.read(int(self.headers.get("Content-Length", 0)))
-            headers = urllib3.HTTPHeaderDict([h for h in self.headers.items() if h[0] not in {"Authorization", "Host"}])
+            headers = urllib3.HTTPHeaderDict(
+                [h for h in self.headers.items() if h[0] not in {"Authorization", "Host"}]
+            )
             with urllib3.PoolManager(key_file=configuration.key_file, **files) as pool:
-                answer = pool.request(self.command, f"{configuration.host}/{path}", body=body, headers=headers)
+                answer = pool.request(
+                    self.command, f"{configuration.host}/{path}", body=body, headers=headers
+                )
             self.send_response(answer.status)
             self.send_header("Content-Type", answer.headers["Content-Type"])
             self.send_header("Content-Length", str(len(answer.data)))

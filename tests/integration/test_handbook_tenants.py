@@ -34,12 +34,18 @@ class HandbookController(Controller):
 
     def handle(self, tenant: Object) -> None:
         name = tenant["metadata"]["name"]
-        super().handle(normalized(tenant, [name, f"{name}-staging"]) | {"stored": tenant.get("status")})
+        super().handle(
+            normalized(tenant, [name, f"{name}-staging"]) | {"stored": tenant.get("status")}
+        )
 
     def policies(self, tenant: Object, space: str) -> list[Object]:
         outside = {"ipBlock": {"cidr": "192.0.2.0/24"}}
         spec = {"podSelector": {}, "policyTypes": ["Egress"], "egress": [{"to": [outside]}]}
-        external = {"apiVersion": "networking.k8s.io/v1", "kind": "NetworkPolicy", "metadata": {"name": "external"}}
+        external = {
+            "apiVersion": "networking.k8s.io/v1",
+            "kind": "NetworkPolicy",
+            "metadata": {"name": "external"},
+        }
         return [*super().policies(tenant, space), external | {"spec": spec}]
 
     def report(
@@ -49,10 +55,14 @@ class HandbookController(Controller):
         conditions: dict[str, tuple[bool, str, str]],
         usage: dict[str, dict[str, str]] | None = None,
     ) -> None:
-        used = {key: (usage or {}).get(name, {}).get("used", "0") for key, name in RESOURCES.items()}
+        used = {
+            key: (usage or {}).get(name, {}).get("used", "0") for key, name in RESOURCES.items()
+        }
         status = {
             "phase": "Active" if phase == "Ready" else phase,
-            "conditions": [{"type": kind, "status": str(holds)} for kind, (holds, _, _) in conditions.items()],
+            "conditions": [
+                {"type": kind, "status": str(holds)} for kind, (holds, _, _) in conditions.items()
+            ],
             "resourceUsage": {**used, "pods": int(used["pods"])},
         }
         if status != tenant["stored"]:
@@ -67,20 +77,35 @@ class WholeQuota(HandbookController):
 class PoliciesWritable(HandbookController):
     def objects(self, tenant: Object, space: str) -> list[Object]:
         objects = super().objects(tenant, space)
-        (role,) = (obj for obj in objects if (obj["kind"], obj["metadata"]["name"]) == ("Role", "tenant-admin"))
+        (role,) = (
+            obj
+            for obj in objects
+            if (obj["kind"], obj["metadata"]["name"]) == ("Role", "tenant-admin")
+        )
         assert role["apiVersion"] == f"{RBAC}/v1"
-        role["rules"].append({"apiGroups": ["networking.k8s.io"], "resources": ["networkpolicies"], "verbs": ["*"]})
+        role["rules"].append(
+            {"apiGroups": ["networking.k8s.io"], "resources": ["networkpolicies"], "verbs": ["*"]}
+        )
         return objects
 
 
 @pytest.fixture(scope="module")
 def rig(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Rig]:
     with control_plane(tmp_path_factory.mktemp("handbook")) as made:
-        made.cluster.await_kinds(made.cluster.apply(manifests.load([SYSTEM.fixtures / "handbook-crd.yaml"])))
-        client, stopped = connect(str(made.local.kubeconfig), tmp_path_factory.mktemp("controller")), threading.Event()
-        broken = [WholeQuota(client, f"{CLASS}=whole-quota"), PoliciesWritable(client, f"{CLASS}=policies-writable")]
+        made.cluster.await_kinds(
+            made.cluster.apply(manifests.load([SYSTEM.fixtures / "handbook-crd.yaml"]))
+        )
+        client, stopped = (
+            connect(str(made.local.kubeconfig), tmp_path_factory.mktemp("controller")),
+            threading.Event(),
+        )
+        broken = [
+            WholeQuota(client, f"{CLASS}=whole-quota"),
+            PoliciesWritable(client, f"{CLASS}=policies-writable"),
+        ]
         threads = [
-            threading.Thread(target=c.run, args=(stopped.is_set,)) for c in (HandbookController(client), *broken)
+            threading.Thread(target=c.run, args=(stopped.is_set,))
+            for c in (HandbookController(client), *broken)
         ]
         for thread in threads:
             thread.start()
@@ -111,23 +136,36 @@ def test_a_good_object_passes(rig: Rig) -> None:
     assert [judge.conclude()[0] for judge in judges(rig, good).values()] == [Verdict.PASSED] * 2
 
 
-@pytest.mark.parametrize("mutant", [m for m in MUTANTS if m.base == "handbook"], ids=lambda mutant: mutant.name)
+@pytest.mark.parametrize(
+    "mutant", [m for m in MUTANTS if m.base == "handbook"], ids=lambda mutant: mutant.name
+)
 def test_a_wrong_object_fails(rig: Rig, mutant: Mutant) -> None:
     detection.assert_detected(mutant, judges(rig, mutant))
 
 
 def test_the_checks_of_the_object_and_the_trials_pass(rig: Rig) -> None:
     tenant = rig.tenant("tenant-crd", TEMPLATE)
-    assert (tenant.expects.pod_security, tenant.expects.registries) == ("restricted", ["registry.k8s.io/"])
+    assert (tenant.expects.pod_security, tenant.expects.registries) == (
+        "restricted",
+        ["registry.k8s.io/"],
+    )
     checks = ("TEN-OBJ-001", "TEN-OBJ-002", "TEN-GRP-001", "TEN-GRP-002", "TEN-LIF-001")
-    assert {check: rig.judge(check, tenant).conclude()[0] for check in checks} == dict.fromkeys(checks, Verdict.PASSED)
+    assert {check: rig.judge(check, tenant).conclude()[0] for check in checks} == dict.fromkeys(
+        checks, Verdict.PASSED
+    )
 
 
-@pytest.mark.parametrize("mutant", [m for m in MUTANTS if m.base == "tenant"], ids=lambda mutant: mutant.name)
-def test_a_broken_controller_fails(rig: Rig, mutant: Mutant, monkeypatch: pytest.MonkeyPatch) -> None:
+@pytest.mark.parametrize(
+    "mutant", [m for m in MUTANTS if m.base == "tenant"], ids=lambda mutant: mutant.name
+)
+def test_a_broken_controller_fails(
+    rig: Rig, mutant: Mutant, monkeypatch: pytest.MonkeyPatch
+) -> None:
     """These controllers never correct anything, so the test does not wait as long as the checks would."""
     monkeypatch.setattr(inherited_policies, "RESTORE_WITHIN", 0.5)
-    label = Change(kind="Tenant", patch={"metadata": {"labels": {CLASS: mutant.cluster["controller"]}}})
+    label = Change(
+        kind="Tenant", patch={"metadata": {"labels": {CLASS: mutant.cluster["controller"]}}}
+    )
     tenant = rig.tenant("tenant-crd", TEMPLATE, mutant.model_copy(update={"patch": [label]}))
 
     def state() -> list[Object]:

@@ -20,17 +20,30 @@ TEMPLATE = SYSTEM.fixtures / "tenant"
 @pytest.fixture(scope="module")
 def rig(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Rig]:
     manager = program("hnc-manager")
-    with loopback_only(), control_plane(tmp_path_factory.mktemp("hnc")) as plane, hnc_running(plane, manager):
+    with (
+        loopback_only(),
+        control_plane(tmp_path_factory.mktemp("hnc")) as plane,
+        hnc_running(plane, manager),
+    ):
         yield plane
 
 
 def test_the_trials_pass(rig: Rig) -> None:
     """The run creates its tenants, and leaves none of their namespaces."""
-    checks = ("TEN-GRP-001", "TEN-GRP-002", "TEN-HNC-001", "TEN-HNC-002", "TEN-LIF-001", "TEN-LIF-002")
+    checks = (
+        "TEN-GRP-001",
+        "TEN-GRP-002",
+        "TEN-HNC-001",
+        "TEN-HNC-002",
+        "TEN-LIF-001",
+        "TEN-LIF-002",
+    )
     results = rig.run("hnc", *checks)
     for check, result in results.items():
         print(f"{check}: {result.verdict}: {result.reason}; {result.measures}")  # noqa: T201
-    assert {check: result.verdict for check, result in results.items()} == dict.fromkeys(checks, Verdict.PASSED)
+    assert {check: result.verdict for check, result in results.items()} == dict.fromkeys(
+        checks, Verdict.PASSED
+    )
     assert rig.cluster.resource("v1", "Namespace").list(labels="k8sha.dev/tenant") == []
 
 
@@ -43,6 +56,10 @@ def test_a_writable_source_fails(rig: Rig, monkeypatch: pytest.MonkeyPatch) -> N
 def test_a_quota_without_its_webhook_fails(rig: Rig) -> None:
     """Each namespace can then use the whole quota. The last test, because the webhook stays unregistered."""
     configurations = rig.cluster.resource(API, "ValidatingWebhookConfiguration")
-    webhooks = [hook for hook in configurations.get("hnc")["webhooks"] if "resourcequotas" not in hook["name"]]
+    webhooks = [
+        hook
+        for hook in configurations.get("hnc")["webhooks"]
+        if "resourcequotas" not in hook["name"]
+    ]
     configurations.patch("hnc", {"webhooks": webhooks})
     assert rig.judge("TEN-GRP-001", rig.tenant("hnc", TEMPLATE)).conclude()[0] is Verdict.FAILED

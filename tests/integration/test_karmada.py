@@ -35,7 +35,10 @@ from tests.third_party import data, program
 
 pytestmark = pytest.mark.proof
 
-MUTANTS = {mutant.name: mutant for mutant in mutants.load([system.SYSTEM.fixtures / "mutants" / "trials"]).values()}
+MUTANTS = {
+    mutant.name: mutant
+    for mutant in mutants.load([system.SYSTEM.fixtures / "mutants" / "trials"]).values()
+}
 PLAN = {"engine": "karmada", "rto": "90s", "propagation": {"within": "90s", "steady": "2s"}}
 IMPATIENT = {"propagation": {"within": "30s", "steady": "1s"}}
 
@@ -67,8 +70,12 @@ def karmada(defaults: Karmada) -> Karmada:
 CHECKS = {
     "FLT-FED-001": federation_trials.check_placement,
     "FLT-FED-002": federation_trials.check_weights,
-    "FLT-FED-003": lambda engine, judge: federation_trials.check_member_loss(lose_member(engine), judge),
-    "FLT-FED-004": lambda engine, judge: federation_trials.check_member_return(lose_member(engine), judge),
+    "FLT-FED-003": lambda engine, judge: federation_trials.check_member_loss(
+        lose_member(engine), judge
+    ),
+    "FLT-FED-004": lambda engine, judge: federation_trials.check_member_return(
+        lose_member(engine), judge
+    ),
     "FLT-FED-005": federation_trials.check_drift,
     "FLT-FED-006": federation_trials.check_hub_loss,
     "FLT-FED-007": federation_trials.check_discovery,
@@ -87,11 +94,16 @@ def assert_detected(fleet: Fleet, name: str, plan: dict[str, Any] = IMPATIENT) -
     engine = engine_of(fleet, PLAN | plan | mutant.plan)
     fleet.hub.apply(mutant.overlay)
     try:
-        judges = {check: judged(f"{name} {check}", partial(CHECKS[check], engine)) for check in mutant.checks}
+        judges = {
+            check: judged(f"{name} {check}", partial(CHECKS[check], engine))
+            for check in mutant.checks
+        }
     finally:
         take(fleet.hub, mutant.overlay)
     detection.assert_detected(mutant, judges)
-    return [f.remedy for judge in judges.values() for f in judge.findings if f.verdict is Verdict.FAILED]
+    return [
+        f.remedy for judge in judges.values() for f in judge.findings if f.verdict is Verdict.FAILED
+    ]
 
 
 def test_a_default_installation_does_not_fail_over(defaults: Karmada) -> None:
@@ -114,7 +126,8 @@ def test_a_change_reaches_every_member(karmada: Karmada) -> None:
             propagation.check_removal,
         )
         judges = [
-            judged(f"FLT-PRO-00{n}", lambda judge, c=c: c(judge=judge, course=course)) for n, c in enumerate(checks, 1)
+            judged(f"FLT-PRO-00{n}", lambda judge, c=c: c(judge=judge, course=course))
+            for n, c in enumerate(checks, 1)
         ]  # type: ignore[misc]
     assert {judge.conclude()[0] for judge in judges} == {Verdict.PASSED}
 
@@ -122,7 +135,9 @@ def test_a_change_reaches_every_member(karmada: Karmada) -> None:
 def test_a_run_passes_and_leaves_nothing(karmada: Karmada) -> None:
     checks = [f"FLT-FED-00{number}" for number in range(1, 7)]
     results = karmada.fleet.run(PLAN, *checks)
-    assert {check: str(result.verdict) for check, result in results.items()} == dict.fromkeys(checks, "passed")
+    assert {check: str(result.verdict) for check, result in results.items()} == dict.fromkeys(
+        checks, "passed"
+    )
     for cluster in karmada.fleet.clusters.values():
         namespaces = cluster.resource("v1", "Namespace").list()
         names = [name_of(namespace) for namespace in namespaces if not is_being_deleted(namespace)]
@@ -137,8 +152,12 @@ def test_the_example_runs_as_its_readme_says(karmada: Karmada) -> None:
         for part in ("clusters", "users"):
             config[part].append(source[part][0] | {"name": name})
         config["contexts"].append({"name": name, "context": {"cluster": name, "user": name}})
-    (home.base / "contexts").write_text(json.dumps({"apiVersion": "v1", "kind": "Config", **config}))
-    example = shutil.copytree(ROOT / "examples" / "two-regions", home.work / "examples" / "two-regions")
+    (home.base / "contexts").write_text(
+        json.dumps({"apiVersion": "v1", "kind": "Config", **config})
+    )
+    example = shutil.copytree(
+        ROOT / "examples" / "two-regions", home.work / "examples" / "two-regions"
+    )
     (script,) = re.findall(r"```sh\n(.*?)```", (example / "README.md").read_text(), re.DOTALL)
     program("kubectl")
     env = home.env | {"KUBECONFIG": str(home.base / "contexts")}
@@ -153,7 +172,12 @@ def test_the_state_checks_pass_on_the_real_objects(karmada: Karmada) -> None:
     fleet, objects = karmada.fleet, manifests.load([ROOT / "examples" / "two-regions" / "k8s"])
     fleet.hub.apply(objects)
     try:
-        fleet.hub.wait("deployment/web", "jsonpath={.status.readyReplicas}=3", namespace="two-regions", timeout=120)
+        fleet.hub.wait(
+            "deployment/web",
+            "jsonpath={.status.readyReplicas}=3",
+            namespace="two-regions",
+            timeout=120,
+        )
         judges = [judged(check.__name__, partial(check, fleet.hub)) for check in state.CHECKS]
         assert {judge.conclude()[0] for judge in judges} == {Verdict.PASSED}
     finally:

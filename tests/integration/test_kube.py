@@ -35,7 +35,9 @@ def east(local_cluster: KeptCluster, tmp_path_factory: pytest.TempPathFactory) -
     """The shared local cluster, used as a run uses it."""
     run = Run(id="run-kube", owner="tests", expires=int(epoch()) + 3600)
     provider = LocalProvider(local_cluster.settings)
-    return Cluster(local_cluster.state, provider, run=run, private=tmp_path_factory.mktemp("private"))
+    return Cluster(
+        local_cluster.state, provider, run=run, private=tmp_path_factory.mktemp("private")
+    )
 
 
 @pytest.fixture(scope="module")
@@ -58,11 +60,18 @@ def test_discovery_reads_the_same_both_ways(east: Cluster) -> None:
     def alike() -> bool:
         aggregated = {(k.api_version, k.plural): k for k in Discovery(client).kinds}
         legacy = Discovery(client)
-        found = [*legacy._legacy("/api", client.get("/api")), *legacy._legacy("/apis", client.get("/apis"))]
+        found = [
+            *legacy._legacy("/api", client.get("/api")),
+            *legacy._legacy("/apis", client.get("/apis")),
+        ]
         assert {(k.api_version, k.plural) for k in found} == set(aggregated)
         for kind in found:
             twin = aggregated[kind.api_version, kind.plural]
-            assert (kind.kind, kind.namespaced, kind.verbs) == (twin.kind, twin.namespaced, twin.verbs), kind
+            assert (kind.kind, kind.namespaced, kind.verbs) == (
+                twin.kind,
+                twin.namespaced,
+                twin.verbs,
+            ), kind
             assert (kind.subresources, kind.short) == (twin.subresources, twin.short), kind
         return True
 
@@ -149,12 +158,16 @@ def test_a_watch_from_an_expired_version_lists_again(east: Cluster, space: str) 
 def test_a_watch_ends_with_its_deadline(east: Cluster, space: str) -> None:
     """Without changes a watch ends when its time is over, and not when the silence is noticed."""
     deadline = Deadline(30)
-    events = list(east.resource("v1", "ConfigMap").watch(space, fields="metadata.name=none", timeout=1.2))
+    events = list(
+        east.resource("v1", "ConfigMap").watch(space, fields="metadata.name=none", timeout=1.2)
+    )
     assert [e.type for e in events] == ["RELISTED"]
     assert 1.0 <= deadline.spent < SILENCE
 
 
-def test_a_half_open_watch_misses_no_change(east: Cluster, space: str, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_half_open_watch_misses_no_change(
+    east: Cluster, space: str, monkeypatch: pytest.MonkeyPatch
+) -> None:
     """Its connection stays open and carries nothing for good. A new one brings the change that was made meanwhile."""
     monkeypatch.setattr("pytest_k8sha.clusters.kube.watch.SILENCE", 2.0)
     with socket.create_server(("127.0.0.1", 0)) as free:
@@ -208,7 +221,9 @@ def test_a_certificate_signed_by_the_cluster(east: Cluster) -> None:
     assert denial
     assert (denial.by, denial.name) == ("RBAC", "bob")
     left = east.resource("certificates.k8s.io/v1", "CertificateSigningRequest").list()
-    assert [c["metadata"]["name"] for c in left if c["metadata"]["name"].startswith("k8sha-user")] == []
+    assert [
+        c["metadata"]["name"] for c in left if c["metadata"]["name"].startswith("k8sha-user")
+    ] == []
 
 
 def test_denials_are_attributed_and_errors_are_not(east: Cluster, space: str) -> None:
@@ -282,8 +297,13 @@ def test_a_stuck_namespace_says_what_remains(east: Cluster) -> None:
     maps.create(held, name)
     east.delete_namespace(name, wait=False)
     message = eventually(
-        lambda: east.remains(name), what="the namespace tells", timeout=60, accept=lambda t: "example.com" in t
+        lambda: east.remains(name),
+        what="the namespace tells",
+        timeout=60,
+        accept=lambda t: "example.com" in t,
     )
     assert "configmaps" in message
     maps.patch("held", {"metadata": {"finalizers": None}}, name)
-    eventually(lambda: east.resource("v1", "Namespace").find(name) is None, what="it is gone", timeout=60)
+    eventually(
+        lambda: east.resource("v1", "Namespace").find(name) is None, what="it is gone", timeout=60
+    )

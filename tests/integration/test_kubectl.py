@@ -46,7 +46,9 @@ def kubectl() -> Path:
     settings = Settings.from_environment()
     program = Finder(settings, DEFAULT_KUBERNETES).look("kubectl")
     if program is None:
-        pytest.skip("there is no kubectl to compare with: `ci/tools` gets it, or says why it cannot")
+        pytest.skip(
+            "there is no kubectl to compare with: `ci/tools` gets it, or says why it cannot"
+        )
     return program.path
 
 
@@ -58,7 +60,11 @@ def servers(tmp_path_factory: pytest.TempPathFactory) -> Iterator[login_server.S
 
 @pytest.mark.parametrize("case", CASES, ids=lambda case: case["case"].replace(" ", "-"))
 def test_both_ask_as_the_same(
-    case: dict[str, Any], kubectl: Path, servers: login_server.Servers, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+    case: dict[str, Any],
+    kubectl: Path,
+    servers: login_server.Servers,
+    tmp_path: Path,
+    monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     """Given one kubeconfig, both ask the same address in the same way, with the same identity and certificate; or both
     refuse, send nothing, and name the same cause."""
@@ -66,19 +72,34 @@ def test_both_ask_as_the_same(
     if missing and {"inside", "types"} & set(case):
         pytest.skip(f"there is no {' and no '.join(missing)}")
     if "inside" in case and processes.run([*NAMESPACE, "true"], timeout=10, check=False).code:
-        pytest.skip("this machine makes no mount namespace, in which a folder could pass for a pod's")
+        pytest.skip(
+            "this machine makes no mount namespace, in which a folder could pass for a pod's"
+        )
     results = {}
     for name in ("kubectl", "k8sha"):
         folder = tmp_path / name
         env = prepare(case, folder, servers.words)
         with monkeypatch.context() as patch:
             patch.chdir(folder)
-            refusal = by_kubectl(case, kubectl, env) if name == "kubectl" else by_k8sha(case, folder, env, patch)
+            refusal = (
+                by_kubectl(case, kubectl, env)
+                if name == "kubectl"
+                else by_k8sha(case, folder, env, patch)
+            )
         requests, others = servers.recorder.taken()
-        counted = [request for request in requests if case.get("requests", 1) == 1 or "/configmaps/" in request["path"]]
+        counted = [
+            request
+            for request in requests
+            if case.get("requests", 1) == 1 or "/configmaps/" in request["path"]
+        ]
         infos = folder / "infos"
         infos = sorted(set(infos.read_text().splitlines())) if infos.exists() else []
-        results[name] = refusal, in_order(counted), sorted(set(others)), [json.loads(info) for info in infos]
+        results[name] = (
+            refusal,
+            in_order(counted),
+            sorted(set(others)),
+            [json.loads(info) for info in infos],
+        )
     theirs, ours = results["kubectl"], results["k8sha"]
     assert ours[1:] == theirs[1:], (ours[0], theirs[0])
     if "refused" in case:
@@ -103,28 +124,55 @@ def prepare(case: Mapping[str, Any], folder: Path, words: Mapping[str, str]) -> 
 
     user = dict(case.get("user") or {})
     if "exec" in case:
-        plugin = {"apiVersion": V1, "command": "./login", "interactiveMode": "Never", **case["exec"]}
+        plugin = {
+            "apiVersion": V1,
+            "command": "./login",
+            "interactiveMode": "Never",
+            **case["exec"],
+        }
         user["exec"] = {key: value for key, value in plugin.items() if value is not None}
         status = json.loads(
-            json.dumps(case.get("answers", {})), object_hook=lambda o: {k: spelled(v) for k, v in o.items()}
+            json.dumps(case.get("answers", {})),
+            object_hook=lambda o: {k: spelled(v) for k, v in o.items()},
         )
-        answer = {"apiVersion": user["exec"]["apiVersion"], "kind": "ExecCredential", "status": status}
+        answer = {
+            "apiVersion": user["exec"]["apiVersion"],
+            "kind": "ExecCredential",
+            "status": status,
+        }
         write("answer", json.dumps(answer))
         write("login", LOGIN.replace("EXITS", str(case.get("exits", 0))))
-    cluster = {"server": "https://SERVER", "certificate-authority-data": "CA_DATA", **case.get("cluster", {})}
+    cluster = {
+        "server": "https://SERVER",
+        "certificate-authority-data": "CA_DATA",
+        **case.get("cluster", {}),
+    }
     config = {
         "current-context": "c",
         "contexts": [{"name": "c", "context": {"cluster": "k", "user": "u"}}],
-        "clusters": [{"name": "k", "cluster": {key: value for key, value in cluster.items() if value is not None}}],
+        "clusters": [
+            {
+                "name": "k",
+                "cluster": {key: value for key, value in cluster.items() if value is not None},
+            }
+        ],
         "users": [{"name": "u", "user": user}],
     }
     if "user" in case or "exec" in case or "text" in case:
         text = case.get("text") or yaml.safe_dump(config, allow_unicode=True)
-        write(".kube/config" if case.get("home") else "config", spelled(text), case.get("encoding", "utf-8"))
+        write(
+            ".kube/config" if case.get("home") else "config",
+            spelled(text),
+            case.get("encoding", "utf-8"),
+        )
     for name, text in case.get("files", {}).items():
         write(name, spelled(text))
     # Without a server in its kubeconfig, kubectl asks another port of this machine, or the one named here.
-    env = {"HOME": str(folder), "PATH": os.environ["PATH"], "KUBERNETES_MASTER": f"http://{words['SERVER']}"}
+    env = {
+        "HOME": str(folder),
+        "PATH": os.environ["PATH"],
+        "KUBERNETES_MASTER": f"http://{words['SERVER']}",
+    }
     if not case.get("home"):
         env["KUBECONFIG"] = os.pathsep.join(case.get("load", ["config"]))
     if "inside" in case:
@@ -148,11 +196,15 @@ def run(case: Mapping[str, Any], argv: list[Any], env: Mapping[str, str]) -> str
         argv = [*NAMESPACE, "sh", "-c", INSIDE, "pod", *argv]
     if "types" in case:
         argv = ["script", "-qec", shlex.join(map(str, argv)), "/dev/null"]
-    done = processes.run(argv, timeout=60, env=env, check=False, stdin=case.get("types", "").encode())
+    done = processes.run(
+        argv, timeout=60, env=env, check=False, stdin=case.get("types", "").encode()
+    )
     return done.stdout + done.stderr if done.code else ""
 
 
-def by_k8sha(case: Mapping[str, Any], folder: Path, env: Mapping[str, str], patch: pytest.MonkeyPatch) -> str:
+def by_k8sha(
+    case: Mapping[str, Any], folder: Path, env: Mapping[str, str], patch: pytest.MonkeyPatch
+) -> str:
     """Its complaint. It runs in this process, as that is quicker, unless the case is about another place."""
     if {"inside", "types"} & set(case):
         path = os.pathsep.join([os.environ.get("PYTHONPATH", ""), str(Path(__file__).parents[2])])
@@ -172,7 +224,9 @@ def ask(folder: Path, requests: int = 1) -> str:
         private = folder / "private"
         client = Client(context.connector(private), guard=guard, private=private)
         for number in range(requests):
-            client.get("/version" if requests == 1 else f"/api/v1/namespaces/default/configmaps/n{number}")
+            client.get(
+                "/version" if requests == 1 else f"/api/v1/namespaces/default/configmaps/n{number}"
+            )
     except K8shaError as error:
         return str(error)
     return ""
@@ -183,7 +237,11 @@ def in_order(requests: list[dict[str, Any]]) -> list[dict[str, Any]]:
     numbers: dict[str, str] = {}
     text = json.dumps(requests)
     return json.loads(
-        re.sub(r"Bearer T(\d+)", lambda m: numbers.setdefault(m[0], f"Bearer number {len(numbers)}"), text)
+        re.sub(
+            r"Bearer T(\d+)",
+            lambda m: numbers.setdefault(m[0], f"Bearer number {len(numbers)}"),
+            text,
+        )
     )
 
 

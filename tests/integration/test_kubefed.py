@@ -24,7 +24,11 @@ from tests.integration.federation_rig import (
 )
 from tests.third_party import program
 
-CORE, NAMESPACE, MANAGER = "core.kubefed.io/v1beta1", "kube-federation-system", "kubefed-controller-manager"
+CORE, NAMESPACE, MANAGER = (
+    "core.kubefed.io/v1beta1",
+    "kube-federation-system",
+    "kubefed-controller-manager",
+)
 PLAN = {"engine": "kubefed", "rto": "60s", "propagation": {"within": "60s", "steady": "2s"}}
 CONFIG = """
 scope: Cluster
@@ -42,8 +46,15 @@ def type_config(group: str, kind: str, scope: str = "Namespaced") -> Object:
     plural = f"{kind.lower()}s"
     federated = {"group": "types.kubefed.io", "version": "v1beta1", "scope": "Namespaced"}
     spec = {
-        "targetType": {"group": group, "version": "v1", "kind": kind, "pluralName": plural, "scope": scope},
-        "federatedType": federated | {"kind": f"Federated{kind}", "pluralName": f"federated{plural}"},
+        "targetType": {
+            "group": group,
+            "version": "v1",
+            "kind": kind,
+            "pluralName": plural,
+            "scope": scope,
+        },
+        "federatedType": federated
+        | {"kind": f"Federated{kind}", "pluralName": f"federated{plural}"},
         "propagation": "Enabled",
     }
     return obj(CORE, "FederatedTypeConfig", f"{plural}.{group}".rstrip("."), NAMESPACE, spec=spec)
@@ -54,17 +65,26 @@ def start(fleet: Fleet, config: str) -> None:
     if (locks := fleet.hub.resource("v1", "ConfigMap")).find(MANAGER, NAMESPACE):
         locks.delete(MANAGER, NAMESPACE)
     fleet.hub.apply([obj(CORE, "KubeFedConfig", "kubefed", NAMESPACE, spec=yaml.safe_load(config))])
-    fleet.start(MANAGER, f"--kubefed-namespace={NAMESPACE}", "--healthz-addr=127.0.0.1:0", "--metrics-addr=127.0.0.1:0")
+    fleet.start(
+        MANAGER,
+        f"--kubefed-namespace={NAMESPACE}",
+        "--healthz-addr=127.0.0.1:0",
+        "--metrics-addr=127.0.0.1:0",
+    )
     eventually(
         fleet.hub.resource(CORE, "KubeFedCluster").list,
         what="both members are ready",
-        accept=lambda items: all(condition(item, "Ready").get("status") == "True" for item in items),
+        accept=lambda items: all(
+            condition(item, "Ready").get("status") == "True" for item in items
+        ),
         timeout=120,
     )
     eventually(
         fleet.hub.resource(CORE, "FederatedTypeConfig").list,
         what="each type has its controller",
-        accept=lambda items: all(value_at(item, "status.propagationController") == "Running" for item in items),
+        accept=lambda items: all(
+            value_at(item, "status.propagationController") == "Running" for item in items
+        ),
         timeout=120,
     )
 
@@ -76,7 +96,9 @@ def kubefed(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Fleet]:
     with kept_fleet(tmp_path_factory.mktemp("kubefed")) as fleet:
         fleet.hub.await_kinds(fleet.hub.apply(crds), 180)
         types = [("", "Namespace", "Cluster"), ("", "ConfigMap"), ("apps", "Deployment")]
-        fleet.hub.apply([obj("v1", "Namespace", NAMESPACE), *(type_config(*each) for each in types)])
+        fleet.hub.apply(
+            [obj("v1", "Namespace", NAMESPACE), *(type_config(*each) for each in types)]
+        )
         for name in MEMBERS:
             token, authority = fleet.credentials(name)
             spec = {
@@ -94,16 +116,25 @@ def test_a_run_passes_and_leaves_nothing(kubefed: Fleet) -> None:
     """Every trial that KubeFed can take passes, and its finalizers keep no namespace."""
     checks = [*(f"FLT-FED-00{n}" for n in range(1, 7)), *(f"FLT-PRO-00{n}" for n in range(1, 5))]
     results = kubefed.run(PLAN, *checks)
-    assert {check: result.verdict for check, result in results.items()} == dict.fromkeys(checks, Verdict.PASSED)
+    assert {check: result.verdict for check, result in results.items()} == dict.fromkeys(
+        checks, Verdict.PASSED
+    )
     assert_nothing_left(kubefed)
 
 
 def test_recover_cleans_up_after_a_kill_while_the_hub_is_down(kubefed: Fleet) -> None:
     """The hub must run again before the objects on it can be deleted."""
     (kubefed.home.work / "federation.yaml").write_text(yaml.safe_dump(PLAN))
-    run = kubefed.home.start("run", "FLT-FED-006", "--fleet=fleet.yaml", "--", "--k8sha-federation=federation.yaml")
+    run = kubefed.home.start(
+        "run", "FLT-FED-006", "--fleet=fleet.yaml", "--", "--k8sha-federation=federation.yaml"
+    )
     try:
-        eventually(lambda: not kubefed.hub.faults.running("kube-apiserver"), timeout=120, interval=0.1, growth=1.0)
+        eventually(
+            lambda: not kubefed.hub.faults.running("kube-apiserver"),
+            timeout=120,
+            interval=0.1,
+            growth=1.0,
+        )
     finally:
         kill(run, group=True)
     done = kubefed.home.run("recover")
@@ -116,4 +147,7 @@ def test_a_slow_health_check_is_detected(kubefed: Fleet) -> None:
     start(kubefed, CONFIG.replace("{period: 2s", "{period: 1h"))
     result = kubefed.run(PLAN | {"rto": "30s"}, "FLT-FED-003")["FLT-FED-003"]
     assert result.verdict is Verdict.FAILED
-    assert (detection.codes(result), "2 replicas" in result.findings[0].seen) == (["no-failover"], True)
+    assert (detection.codes(result), "2 replicas" in result.findings[0].seen) == (
+        ["no-failover"],
+        True,
+    )

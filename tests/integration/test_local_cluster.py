@@ -16,7 +16,15 @@ from pytest_k8sha.core.errors import ApiError
 from pytest_k8sha.core.model import Impact
 from pytest_k8sha.core.processes import ProcessId
 from pytest_k8sha.core.wait import eventually
-from tests.integration.local_clusters import Made, client_of, heartbeat_of, is_ready, make, provider_in, status_of
+from tests.integration.local_clusters import (
+    Made,
+    client_of,
+    heartbeat_of,
+    is_ready,
+    make,
+    provider_in,
+    status_of,
+)
 
 
 @pytest.fixture(scope="module")
@@ -36,7 +44,10 @@ def deployment(name: str, replicas: int) -> dict[str, object]:
     spec = {
         "replicas": replicas,
         "selector": {"matchLabels": labels},
-        "template": {"metadata": {"labels": labels}, "spec": {"containers": [{"name": "main", "image": "example/x"}]}},
+        "template": {
+            "metadata": {"labels": labels},
+            "spec": {"containers": [{"name": "main", "image": "example/x"}]},
+        },
     }
     return {"apiVersion": "apps/v1", "kind": "Deployment", "metadata": {"name": name}, "spec": spec}
 
@@ -75,25 +86,42 @@ def test_nodes_have_zone_hostname_and_capacity(single: Made) -> None:
 def test_pods_run_and_jobs_complete(single: Made) -> None:
     """A Deployment becomes available on several nodes, a Job completes, and deleted pods go."""
     client = client_of(single)
-    client.request("POST", "/apis/apps/v1/namespaces/default/deployments", body=deployment("web", 3))
+    client.request(
+        "POST", "/apis/apps/v1/namespaces/default/deployments", body=deployment("web", 3)
+    )
     job = {
         "apiVersion": "batch/v1",
         "kind": "Job",
         "metadata": {"name": "once"},
         "spec": {
-            "template": {"spec": {"restartPolicy": "Never", "containers": [{"name": "main", "image": "example/x"}]}}
+            "template": {
+                "spec": {
+                    "restartPolicy": "Never",
+                    "containers": [{"name": "main", "image": "example/x"}],
+                }
+            }
         },
     }
     client.request("POST", "/apis/batch/v1/namespaces/default/jobs", body=job)
     path = "/apis/apps/v1/namespaces/default/deployments/web"
-    eventually(lambda: client.get(path)["status"].get("availableReplicas") == 3, what="web is available", timeout=60)
+    eventually(
+        lambda: client.get(path)["status"].get("availableReplicas") == 3,
+        what="web is available",
+        timeout=60,
+    )
     pods = client.get(PODS, labelSelector="app=web")["items"]
     assert len({pod["spec"]["nodeName"] for pod in pods}) > 1
     assert len({pod["status"]["podIP"] for pod in pods}) == 3
     done = "/apis/batch/v1/namespaces/default/jobs/once"
-    eventually(lambda: client.get(done)["status"].get("succeeded") == 1, what="the Job is done", timeout=60)
+    eventually(
+        lambda: client.get(done)["status"].get("succeeded") == 1, what="the Job is done", timeout=60
+    )
     client.request("DELETE", path, query={"propagationPolicy": "Background"})
-    eventually(lambda: not client.get(PODS, labelSelector="app=web")["items"], what="the pods are gone", timeout=60)
+    eventually(
+        lambda: not client.get(PODS, labelSelector="app=web")["items"],
+        what="the pods are gone",
+        timeout=60,
+    )
 
 
 def test_rbac_and_issued_certificates(single: Made) -> None:
@@ -115,13 +143,19 @@ def test_pod_security_is_in_force(single: Made) -> None:
     """A privileged pod is refused in a namespace that asks for the restricted profile."""
     client = client_of(single)
     labels = {"pod-security.kubernetes.io/enforce": "restricted"}
-    body = {"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": "strict", "labels": labels}}
+    body = {
+        "apiVersion": "v1",
+        "kind": "Namespace",
+        "metadata": {"name": "strict", "labels": labels},
+    }
     client.request("POST", "/api/v1/namespaces", body=body)
     pod = {
         "apiVersion": "v1",
         "kind": "Pod",
         "metadata": {"name": "bad"},
-        "spec": {"containers": [{"name": "c", "image": "x", "securityContext": {"privileged": True}}]},
+        "spec": {
+            "containers": [{"name": "c", "image": "x", "securityContext": {"privileged": True}}]
+        },
     }
     with pytest.raises(ApiError, match="PodSecurity"):
         client.request("POST", "/api/v1/namespaces/strict/pods", body=pod, query={"dryRun": "All"})
@@ -154,7 +188,11 @@ def test_certificate_requests_are_signed(single: Made) -> None:
     condition = {"type": "Approved", "status": "True", "reason": "Test", "message": "a test"}
     made["status"] = {"conditions": [condition]}
     client.request("PUT", f"{path}/bob/approval", body=made)
-    eventually(lambda: client.get(f"{path}/bob")["status"].get("certificate"), what="bob's certificate", timeout=60)
+    eventually(
+        lambda: client.get(f"{path}/bob")["status"].get("certificate"),
+        what="bob's certificate",
+        timeout=60,
+    )
 
 
 def test_the_audit_log_has_each_request_with_its_user(single: Made) -> None:
@@ -181,7 +219,9 @@ def test_a_silent_node_is_noticed_and_comes_back(single: Made) -> None:
         )
     finally:
         faults.heal()
-    eventually(lambda: heartbeat_of(client, "node-1") == "True", what="node-1 is Ready again", timeout=60)
+    eventually(
+        lambda: heartbeat_of(client, "node-1") == "True", what="node-1 is Ready again", timeout=60
+    )
 
 
 def test_pods_are_ready_again_once_their_nodes_report(single: Made) -> None:
@@ -190,7 +230,9 @@ def test_pods_are_ready_again_once_their_nodes_report(single: Made) -> None:
     client, faults = client_of(single), single.provider.faults(single.state)
     steady: dict[str, Any] = deployment("steady", 3)
     # One on each node, also while a node that has just come back is still tainted; and nobody is evicted meanwhile.
-    steady["spec"]["template"]["spec"]["tolerations"] = [{"operator": "Exists", "effect": "NoExecute"}]
+    steady["spec"]["template"]["spec"]["tolerations"] = [
+        {"operator": "Exists", "effect": "NoExecute"}
+    ]
     steady["spec"]["template"]["spec"]["topologySpreadConstraints"] = [
         {
             "maxSkew": 1,
@@ -203,16 +245,28 @@ def test_pods_are_ready_again_once_their_nodes_report(single: Made) -> None:
 
     def ready() -> dict[str, bool]:
         pods = client.get(PODS, labelSelector="app=steady")["items"]
-        return {pod["spec"].get("nodeName", ""): is_ready(pod) for pod in pods if pod["status"].get("conditions")}
+        return {
+            pod["spec"].get("nodeName", ""): is_ready(pod)
+            for pod in pods
+            if pod["status"].get("conditions")
+        }
 
     everywhere = {"node-0": True, "node-1": True, "node-2": True}
     eventually(lambda: ready() == everywhere, what="a ready pod on each node", timeout=60)
     try:
         faults.stop_heartbeat("node-1")
         # Kwok has let go of it then: one that is frozen before would wake up with its pod still to look after.
-        eventually(lambda: heartbeat_of(client, "node-1") == "Unknown", what="node-1 is NotReady", timeout=60)
+        eventually(
+            lambda: heartbeat_of(client, "node-1") == "Unknown",
+            what="node-1 is NotReady",
+            timeout=60,
+        )
         faults.freeze("kwok")
-        eventually(lambda: ready() and not any(ready().values()), what="all pods are marked not ready", timeout=60)
+        eventually(
+            lambda: ready() and not any(ready().values()),
+            what="all pods are marked not ready",
+            timeout=60,
+        )
         faults.thaw("kwok")
         two = {**everywhere, "node-1": False}
         eventually(ready, what="two nodes' pods are ready", timeout=60, accept=two.__eq__)
@@ -260,5 +314,12 @@ def test_faults_on_what_is_not_there(single: Made) -> None:
 def test_capabilities(single: Made) -> None:
     """The provider says what it knows, with how it knows it."""
     found = single.provider.capabilities(single.state)
-    own = {"nodes:simulated", "members:1", "faults:members", "faults:heartbeat", "audit:log", "issuer"}
+    own = {
+        "nodes:simulated",
+        "members:1",
+        "faults:members",
+        "faults:heartbeat",
+        "audit:log",
+        "issuer",
+    }
     assert own | {"storage:etcd", "etcd:reachable"} == set(found)

@@ -22,7 +22,14 @@ from pytest_k8sha.core.errors import EnvironmentFailure, ProgramUnavailable, Sta
 from pytest_k8sha.core.processes import ProcessId
 from pytest_k8sha.core.safety import journal
 from pytest_k8sha.core.wait import eventually
-from tests.integration.local_clusters import Made, client_of, make, owner_script, processes_of, provider_in
+from tests.integration.local_clusters import (
+    Made,
+    client_of,
+    make,
+    owner_script,
+    processes_of,
+    provider_in,
+)
 
 SECRETS = ("data", "pki", "config", "kubeconfig", "plan.json", "control.sock")
 
@@ -40,9 +47,16 @@ def test_two_at_once_and_deletion(tmp_path: Path) -> None:
     """Two clusters start together, know nothing of each other, and leave logs and nothing else."""
     provider = provider_in(tmp_path)
     with ThreadPoolExecutor() as pool:
-        made = list(pool.map(lambda name: make(provider, tmp_path, name, ProcessId.own(), nodes=1), ["east", "west"]))
+        made = list(
+            pool.map(
+                lambda name: make(provider, tmp_path, name, ProcessId.own(), nodes=1),
+                ["east", "west"],
+            )
+        )
     try:
-        uids = {client_of(one).get("/api/v1/namespaces/kube-system")["metadata"]["uid"] for one in made}
+        uids = {
+            client_of(one).get("/api/v1/namespaces/kube-system")["metadata"]["uid"] for one in made
+        }
         assert len(uids) == 2
         ports = [set(one.state.details["ports"]) for one in made]
         assert not ports[0] & ports[1]
@@ -72,7 +86,9 @@ def test_a_port_that_is_taken_meanwhile_is_not_the_end(tmp_path: Path) -> None:
 
         def take(text: str) -> None:
             if text.startswith("starting") and not taken:
-                port = int(list(json.loads((tmp_path / "east" / "plan.json").read_text())["ports"])[1])
+                port = int(
+                    list(json.loads((tmp_path / "east" / "plan.json").read_text())["ports"])[1]
+                )
                 taken.append(port)
                 stack.enter_context(socket.create_server(("127.0.0.1", port)))
 
@@ -138,7 +154,9 @@ def test_a_kept_cluster_outlives_its_maker(tmp_path: Path) -> None:
     """A cluster without an owner stays when the process that made it ends, but not when it is killed half-way."""
     root = Path(provider_module.__file__).parents[3]
     env = {**os.environ, "PYTHONPATH": str(root)}
-    maker = processes.start(owner_script(tmp_path, "kept", kept=True), log=tmp_path / "owner.log", env=env)
+    maker = processes.start(
+        owner_script(tmp_path, "kept", kept=True), log=tmp_path / "owner.log", env=env
+    )
     provider = provider_in(tmp_path)
     try:
         eventually(lambda: said(tmp_path, "made"), what="the cluster is made", timeout=600)
@@ -158,14 +176,20 @@ def test_a_kept_cluster_whose_maker_is_killed_half_way(tmp_path: Path) -> None:
     """Nobody could know of it, so it ends; and what is left can be deleted knowing the folder alone."""
     root = Path(provider_module.__file__).parents[3]
     env = {**os.environ, "PYTHONPATH": str(root)}
-    maker = processes.start(owner_script(tmp_path, "kept", kept=True), log=tmp_path / "owner.log", env=env)
+    maker = processes.start(
+        owner_script(tmp_path, "kept", kept=True), log=tmp_path / "owner.log", env=env
+    )
     try:
-        eventually((tmp_path / "kept" / "control.sock").exists, what="the supervisor listens", timeout=60)
+        eventually(
+            (tmp_path / "kept" / "control.sock").exists, what="the supervisor listens", timeout=60
+        )
         started = processes_of(Made(provider_in(tmp_path), None, tmp_path / "kept"))  # type: ignore[arg-type]
     finally:
         maker.signal(signal.SIGKILL)
         maker.wait(5.0)
-    provider_in(tmp_path).delete(ClusterState("kept", "local", str(tmp_path / "kept"), "", made=True))
+    provider_in(tmp_path).delete(
+        ClusterState("kept", "local", str(tmp_path / "kept"), "", made=True)
+    )
     assert gone(started, 1.0)
     assert left(tmp_path / "kept") == set()
 
@@ -182,7 +206,9 @@ def test_the_supervisor_is_killed(tmp_path: Path) -> None:
     assert left(made.place) == set()
 
 
-def test_an_interrupted_start_leaves_nothing(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_an_interrupted_start_leaves_nothing(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     """Ctrl-C during the start takes down what was begun."""
     seen: list[ProcessId] = []
 

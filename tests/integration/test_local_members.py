@@ -55,12 +55,26 @@ def test_each_member_is_its_own(three: Made) -> None:
         return {one["ip"] for subset in subsets for one in subset["addresses"]}
 
     def hosts() -> list[str]:  # and so does each with its lease
-        leases = [one for one in client.get(LEASES)["items"] if one["metadata"]["name"].startswith("apiserver-")]
+        leases = [
+            one
+            for one in client.get(LEASES)["items"]
+            if one["metadata"]["name"].startswith("apiserver-")
+        ]
         return sorted(one["metadata"]["labels"]["kubernetes.io/hostname"] for one in leases)
 
-    eventually(addresses, what="three endpoints", timeout=60, accept={"192.0.2.10", "192.0.2.11", "192.0.2.12"}.__eq__)
+    eventually(
+        addresses,
+        what="three endpoints",
+        timeout=60,
+        accept={"192.0.2.10", "192.0.2.11", "192.0.2.12"}.__eq__,
+    )
     if "members:identity" in three.provider.capabilities(three.state):
-        eventually(hosts, what="three identities", timeout=60, accept=["three-0", "three-1", "three-2"].__eq__)
+        eventually(
+            hosts,
+            what="three identities",
+            timeout=60,
+            accept=["three-0", "three-1", "three-2"].__eq__,
+        )
 
 
 @pytest.mark.parametrize("component", ["kube-apiserver", "etcd"])
@@ -82,7 +96,9 @@ def test_one_member_is_killed(healed: Made, component: str) -> None:
 def test_a_restarted_server_gets_no_connection_until_it_is_ready(healed: Made) -> None:
     """It listens some seconds before; a connection that it was given then would be lost again."""
     control, listeners = Control(healed.place), healed.provider.listeners(healed.state)
-    (port,) = [one.port for one in listeners if (one.component, one.member) == ("kube-apiserver", 1)]
+    (port,) = [
+        one.port for one in listeners if (one.component, one.member) == ("kube-apiserver", 1)
+    ]
     assert port not in control.order("kill", component="kube-apiserver", member=1)["serving"]
     assert port not in control.order("start", component="kube-apiserver", member=1)["serving"]
 
@@ -101,8 +117,17 @@ def test_leadership_moves(healed: Made) -> None:
     client, faults = client_of(healed), healed.provider.faults(healed.state)
 
     def leader() -> int | None:
-        return faults.member_of(client.get(f"{LEASES}/kube-controller-manager")["spec"]["holderIdentity"])
+        return faults.member_of(
+            client.get(f"{LEASES}/kube-controller-manager")["spec"]["holderIdentity"]
+        )
 
-    before = eventually(leader, what="a member leads", timeout=60, accept=lambda member: member is not None)
+    before = eventually(
+        leader, what="a member leads", timeout=60, accept=lambda member: member is not None
+    )
     faults.kill("kube-controller-manager", before)
-    eventually(lambda: leader() not in {None, before}, what="another member leads", timeout=60, interval=0.2)
+    eventually(
+        lambda: leader() not in {None, before},
+        what="another member leads",
+        timeout=60,
+        interval=0.2,
+    )

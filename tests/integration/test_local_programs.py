@@ -17,7 +17,9 @@ from tests.integration.local_clusters import client_of, is_ready, make
 from tests.mirror import Files, publish_all
 
 
-@pytest.mark.skipif(not sys.platform.startswith("linux"), reason="the servers are published for Linux alone")
+@pytest.mark.skipif(
+    not sys.platform.startswith("linux"), reason="the servers are published for Linux alone"
+)
 def test_from_an_empty_cache_to_a_cluster(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """On a machine with nothing but a mirror, each program is downloaded, and the cluster that they make has a node."""
     programs = Finder(Settings.from_environment(), DEFAULT_KUBERNETES, progress=print).all()
@@ -28,9 +30,9 @@ def test_from_an_empty_cache_to_a_cluster(tmp_path: Path, monkeypatch: pytest.Mo
         provider = LocalProvider(settings)
         made = make(provider, tmp_path, "fresh", ProcessId.own(), nodes=1)
     try:
-        assert {name: source for name, (_, source) in made.state.details["programs"].items()} == dict.fromkeys(
-            PROGRAMS, "mirror"
-        )
+        assert {
+            name: source for name, (_, source) in made.state.details["programs"].items()
+        } == dict.fromkeys(PROGRAMS, "mirror")
         assert [is_ready(node) for node in client_of(made).get("/api/v1/nodes")["items"]] == [True]
     finally:
         provider.delete(made.state)

@@ -27,7 +27,9 @@ from tests.integration import mesh_kinds, quotas
 
 
 @pytest.fixture
-def cluster(local_cluster: KeptCluster, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
+def cluster(
+    local_cluster: KeptCluster, tmp_path_factory: pytest.TempPathFactory
+) -> Iterator[Cluster]:
     with mesh_kinds.cluster_in(local_cluster, tmp_path_factory.mktemp("private")) as made:
         yield made
 
@@ -62,7 +64,9 @@ def test_a_pod_in_the_place_of_a_target_escapes_the_fault(cluster: Cluster) -> N
     (pod,) = (target.name for target in plan.targets)
     assert made["spec"]["selector"]["pods"] == {space: [pod]}
 
-    experiments.patch(made["metadata"]["name"], injected(f"{space}/{pod}", f"{space}/stranger"), space)
+    experiments.patch(
+        made["metadata"]["name"], injected(f"{space}/{pod}", f"{space}/stranger"), space
+    )
     assert engine.observe(plan).seen == f"it affected {space}/stranger, which was not selected"
     experiments.patch(made["metadata"]["name"], injected(f"{space}/{pod}"), space)
     assert engine.observe(plan).holds is True
@@ -83,9 +87,16 @@ def test_both_sides_of_a_partition_are_judged(cluster: Cluster, tmp_path: Path) 
     pods, name = cluster.resource("v1", "Pod"), nonce("far")
     far = {"schedulerName": "nobody", "containers": [{"name": "main", "image": "none"}]}
     pods.create({"metadata": {"name": name, "labels": {"far": name}}, "spec": far}, "kube-system")
-    target = {"mode": "all", "selector": {"namespaces": ["kube-system"], "labelSelectors": {"far": name}}}
+    target = {
+        "mode": "all",
+        "selector": {"namespaces": ["kube-system"], "labelSelectors": {"far": name}},
+    }
     spec = {**Selected(space, {canary.LABEL: "web"}).as_spec(), "direction": "to", "target": target}
-    body = {"apiVersion": mesh_kinds.API_VERSION, "kind": "NetworkChaos", "metadata": {"name": "x", "namespace": space}}
+    body = {
+        "apiVersion": mesh_kinds.API_VERSION,
+        "kind": "NetworkChaos",
+        "metadata": {"name": "x", "namespace": space},
+    }
     theirs = Cluster(
         dataclasses.replace(cluster.state, made=False, options={"uid": cluster.capabilities.uid}),
         cluster.provider,
@@ -116,8 +127,16 @@ def begun(cluster: Cluster, flow: dict[str, Any], template: dict[str, Any], pod:
     kind, meta = template["templateType"], flow["metadata"]
     if kind == "Serial":
         return
-    owner = {"apiVersion": mesh_kinds.API_VERSION, "kind": "Workflow", "name": meta["name"], "uid": meta["uid"]}
-    body = {"metadata": {"name": f"{template['name']}-1", "ownerReferences": [owner]}, **injected(pod)}
+    owner = {
+        "apiVersion": mesh_kinds.API_VERSION,
+        "kind": "Workflow",
+        "name": meta["name"],
+        "uid": meta["uid"],
+    }
+    body = {
+        "metadata": {"name": f"{template['name']}-1", "ownerReferences": [owner]},
+        **injected(pod),
+    }
     cluster.resource(mesh_kinds.API_VERSION, kind).create(body, meta["namespace"])
 
 
@@ -131,13 +150,27 @@ def test_a_workflow_is_looked_at_again(cluster: Cluster) -> None:
     chosen = Selected(space, {canary.LABEL: "web"}).as_spec()
     cut = {"name": "cut", "templateType": "NetworkChaos", "deadline": "60s"}
     cut["networkChaos"] = {"action": "partition", **chosen}
-    kill = {"name": "kill", "templateType": "PodChaos", "podChaos": {"action": "pod-kill", **chosen}}
+    kill = {
+        "name": "kill",
+        "templateType": "PodChaos",
+        "podChaos": {"action": "pod-kill", **chosen},
+    }
     both = {"name": "all", "templateType": "Serial", "children": ["cut", "kill"]}
-    flows, pods = cluster.resource(mesh_kinds.API_VERSION, "Workflow"), cluster.resource("v1", "Pod")
+    flows, pods = (
+        cluster.resource(mesh_kinds.API_VERSION, "Workflow"),
+        cluster.resource("v1", "Pod"),
+    )
     for templates in ([cut], [both, cut, kill]):
         body = {"entry": templates[0]["name"], "templates": templates}
         meta = {"name": "flow", "namespace": space}
-        wanted = as_order({"apiVersion": mesh_kinds.API_VERSION, "kind": "Workflow", "metadata": meta, "spec": body})
+        wanted = as_order(
+            {
+                "apiVersion": mesh_kinds.API_VERSION,
+                "kind": "Workflow",
+                "metadata": meta,
+                "spec": body,
+            }
+        )
         engine = ChaosMesh(cluster, meter=Always())
         plan = Plan(wanted, engine.resolve(wanted).targets)
         engine.inject(plan)
@@ -149,7 +182,9 @@ def test_a_workflow_is_looked_at_again(cluster: Cluster) -> None:
         pods.delete(target.name, space, grace=0)
         seen = engine.observe(plan)
         assert ("does not affect its replacement" in seen.seen) is (len(templates) == 1), seen
-        flows.patch(made["metadata"]["name"], {"metadata": {"annotations": {ABORTED: "true"}}}, space)
+        flows.patch(
+            made["metadata"]["name"], {"metadata": {"annotations": {ABORTED: "true"}}}, space
+        )
         assert "aborted" in engine.observe(plan).seen
         engine.recover(plan)
         back = partial(engine.steady, wanted)
@@ -166,7 +201,10 @@ class Some(TargetsMeter):
     def before(self) -> None: ...
 
     def looks(self) -> list[tuple[str, Observation]]:
-        return [(f"{self.space}/{pod}", Observation(holds, f"{pod}: {holds}")) for pod, holds in self.pods.items()]
+        return [
+            (f"{self.space}/{pod}", Observation(holds, f"{pod}: {holds}"))
+            for pod, holds in self.pods.items()
+        ]
 
 
 def test_a_fault_is_over_when_no_pod_feels_it(cluster: Cluster) -> None:
@@ -175,7 +213,9 @@ def test_a_fault_is_over_when_no_pod_feels_it(cluster: Cluster) -> None:
     space = cluster.create_namespace("over")
     mesh_kinds.workload(cluster, space, least=1)
     mesh_kinds.controller(cluster, space)
-    wanted = build.partition(Selected(space, {canary.LABEL: "web"}, mode="all"), accept=["budget", "outage"])
+    wanted = build.partition(
+        Selected(space, {canary.LABEL: "web"}, mode="all"), accept=["budget", "outage"]
+    )
     meter = Some(space)
     engine = ChaosMesh(cluster, meter=meter)
     plan = Plan(wanted, engine.resolve(wanted).targets)
@@ -193,7 +233,11 @@ def test_a_fault_is_over_when_no_pod_feels_it(cluster: Cluster) -> None:
     seen = engine.steady(wanted)
     assert (seen.holds, seen.seen) == (False, f"ReplicaSet {space}/web has 1 ready, down from 2")
     cluster.resource("v1", "ResourceQuota").delete(quotas.FULL, space)
-    eventually(lambda: "still in effect" in engine.steady(wanted).seen, what="another one is ready", timeout=60)
+    eventually(
+        lambda: "still in effect" in engine.steady(wanted).seen,
+        what="another one is ready",
+        timeout=60,
+    )
     meter.pods = {first: True, second: False}
     assert engine.steady(wanted).holds is True
     cluster.delete_namespace(space, wait=False)

@@ -23,7 +23,12 @@ from pytest_k8sha.faults.probes import canary
 from pytest_k8sha.rules.tenancy.tenant import Persona
 from pytest_k8sha.systems.chaos_mesh import controller_lease, install
 from pytest_k8sha.systems.chaos_mesh.forced_recovery import FAILED_INJECTION_TIMEOUTS as HOPELESS
-from pytest_k8sha.systems.chaos_mesh.forced_recovery import STEP_TIMEOUTS, ForcedRecovery, started, take_back
+from pytest_k8sha.systems.chaos_mesh.forced_recovery import (
+    STEP_TIMEOUTS,
+    ForcedRecovery,
+    started,
+    take_back,
+)
 from pytest_k8sha.systems.chaos_mesh.recovery_steps import NotUndone, RecoverySteps
 from tests.conftest import KeptCluster
 from tests.integration import mesh_kinds
@@ -33,7 +38,9 @@ FINALIZER = "chaos-mesh/records"
 
 
 @pytest.fixture(scope="module")
-def cluster(local_cluster: KeptCluster, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
+def cluster(
+    local_cluster: KeptCluster, tmp_path_factory: pytest.TempPathFactory
+) -> Iterator[Cluster]:
     with mesh_kinds.cluster_in(local_cluster, tmp_path_factory.mktemp("private")) as made:
         yield made
 
@@ -54,7 +61,11 @@ def experiment(
     hit: str = "",
 ) -> dict[str, Any]:
     """One that could not be injected; with ``hit``, one that was injected into that pod."""
-    record: dict[str, Any] = {"id": f"{space}/web-0", "phase": "Not Injected/Wait", "injectedCount": 0}
+    record: dict[str, Any] = {
+        "id": f"{space}/web-0",
+        "phase": "Not Injected/Wait",
+        "injectedCount": 0,
+    }
     record["events"] = [{"type": "Failed", "message": "unable to flush ip sets for pod web-0"}]
     if hit:
         record = {"id": f"{space}/{hit}/pause", "phase": "Injected", "injectedCount": 1}
@@ -104,7 +115,9 @@ def test_one_that_hangs_is_climbed_to_the_top(cluster: Cluster, space: str) -> N
     mine, other = f"{space}/{made['metadata']['name']}", f"{space}/another"
     rules = [{"name": "a", "source": mine}, {"name": "b", "source": other}]
     pods = cluster.resource(API_VERSION, "PodNetworkChaos")
-    pods.create({"metadata": {"name": "web-0"}, "spec": {"iptables": rules, "ipsets": rules[1:]}}, space)
+    pods.create(
+        {"metadata": {"name": "web-0"}, "spec": {"iptables": rules, "ipsets": rules[1:]}}, space
+    )
     messages: list[str] = []
     rungs = ladder(cluster, made, tell=lambda rung: messages.append(rung.name)).force_recovery()
     assert [rung.name for rung in rungs] == messages == ["delete", "touch", "finalizer", "sweep"]
@@ -138,7 +151,13 @@ def test_what_a_schedule_has_started_is_climbed_for(cluster: Cluster, space: str
     """Also when the schedule itself is gone: its name is in the owners of what it started, and is used once."""
     made = experiment(cluster, space)
     other = experiment(cluster, space)
-    owner = {"apiVersion": API_VERSION, "kind": "Schedule", "name": "gone-1", "uid": "0", "controller": True}
+    owner = {
+        "apiVersion": API_VERSION,
+        "kind": "Schedule",
+        "name": "gone-1",
+        "uid": "0",
+        "controller": True,
+    }
     chaos = cluster.resource(API_VERSION, "NetworkChaos")
     chaos.patch(made["metadata"]["name"], {"metadata": {"ownerReferences": [owner]}}, space)
     take_back(cluster, {"kind": "NetworkChaos", "namespace": space, "name": "never-made"})
@@ -156,13 +175,18 @@ def test_a_sweep_that_sees_not_all_is_an_error(cluster: Cluster, space: str) -> 
         "roleRef": {"apiGroup": "rbac.authorization.k8s.io", "kind": "Role", "name": "narrow"},
         "subjects": [{"apiGroup": "rbac.authorization.k8s.io", "kind": "User", "name": "narrow"}],
     }
-    cluster.apply([{**role, "kind": "Role", "rules": rules}, {**role, "kind": "RoleBinding", **binding}], space)
+    cluster.apply(
+        [{**role, "kind": "Role", "rules": rules}, {**role, "kind": "RoleBinding", **binding}],
+        space,
+    )
     await_rights(cluster, "narrow", ("delete", "networkchaos", space))
     meta = experiment(cluster, space, finalizers=())["metadata"]
     climbing = ForcedRecovery(
         cluster.user("narrow"), "NetworkChaos", space, meta["name"], steps=RecoverySteps(wait=0.1)
     )
-    with pytest.raises(NotUndone, match="its leftovers are unknown: PodNetworkChaos cannot be listed"):
+    with pytest.raises(
+        NotUndone, match="its leftovers are unknown: PodNetworkChaos cannot be listed"
+    ):
         climbing.force_recovery()
     assert "sweep" in [rung.name for rung in climbing.steps.done]
 
@@ -204,7 +228,9 @@ def test_webhooks_that_are_down_are_waited_for(cluster: Cluster, space: str) -> 
 
     def refused() -> bool:
         try:
-            chaos.patch(made["metadata"]["name"], {"metadata": {"labels": {"a": "b"}}}, space, dry_run=True)
+            chaos.patch(
+                made["metadata"]["name"], {"metadata": {"labels": {"a": "b"}}}, space, dry_run=True
+            )
         except ApiError as error:
             return "webhook" in error.message
         return False
@@ -226,7 +252,9 @@ def test_webhooks_that_are_down_are_waited_for(cluster: Cluster, space: str) -> 
 
 
 @pytest.mark.parametrize(
-    ("least", "ready", "goes"), [(1, True, True), (2, True, False), (2, False, True)], ids=["spare", "needed", "down"]
+    ("least", "ready", "goes"),
+    [(1, True, True), (2, True, False), (2, False, True)],
+    ids=["spare", "needed", "down"],
 )
 def test_a_pod_that_still_feels_it_is_replaced_as_its_budget_allows(
     cluster: Cluster, space: str, least: int, ready: bool, goes: bool
@@ -237,7 +265,14 @@ def test_a_pod_that_still_feels_it_is_replaced_as_its_budget_allows(
     made = experiment(cluster, space)
     pods = cluster.resource(API_VERSION, "PodNetworkChaos")
     rules = [{"name": "a", "source": f"{space}/{made['metadata']['name']}"}]
-    pods.create({"metadata": {"name": name}, "spec": {"iptables": rules}, "status": {"observedGeneration": 0}}, space)
+    pods.create(
+        {
+            "metadata": {"name": name},
+            "spec": {"iptables": rules},
+            "status": {"observedGeneration": 0},
+        },
+        space,
+    )
     climbing = ladder(
         cluster, made, wait=0.5 if goes else 0.1
     )  # a pod that goes is waited for, and no longer than that
@@ -255,19 +290,25 @@ def test_a_pod_that_still_feels_it_is_replaced_as_its_budget_allows(
 
 
 @pytest.mark.parametrize("error", ["", "unable to flush ip sets"], ids=["applied", "failed"])
-def test_a_pod_is_replaced_if_its_daemon_failed_to_undo_the_fault(cluster: Cluster, space: str, error: str) -> None:
+def test_a_pod_is_replaced_if_its_daemon_failed_to_undo_the_fault(
+    cluster: Cluster, space: str, error: str
+) -> None:
     """The controller has removed the entries from the per-pod object, so only its status shows the failure."""
     name = workload(cluster, space, least=1)
     stuck = experiment(cluster, space, hit=name)
     status = {"observedGeneration": 1, "failedMessage": error}
-    cluster.resource(API_VERSION, "PodNetworkChaos").create({"metadata": {"name": name}, "status": status}, space)
+    cluster.resource(API_VERSION, "PodNetworkChaos").create(
+        {"metadata": {"name": name}, "status": status}, space
+    )
     steps = ladder(cluster, stuck, wait=0.5).force_recovery()
     assert steps[-1].name == ("replace" if error else "finalizer")
     assert error in steps[-1].said
     assert (cluster.resource("v1", "Pod").find(name, space) is None) == bool(error)
 
 
-def test_a_pod_that_a_fault_was_not_taken_back_from_is_replaced(cluster: Cluster, space: str) -> None:
+def test_a_pod_that_a_fault_was_not_taken_back_from_is_replaced(
+    cluster: Cluster, space: str
+) -> None:
     """A stress that was injected ends with its pod when nobody takes its finalizer away."""
     name = workload(cluster, space, least=1)
     made = experiment(cluster, space, kind="StressChaos", hit=name)
@@ -281,13 +322,17 @@ def test_a_pod_that_a_fault_was_not_taken_back_from_is_replaced(cluster: Cluster
 
 
 @pytest.mark.parametrize("hours", [1, -1], ids=["died", "leads-on"])
-def test_what_a_controller_began_and_did_not_write_down(cluster: Cluster, space: str, hours: int) -> None:
+def test_what_a_controller_began_and_did_not_write_down(
+    cluster: Cluster, space: str, hours: int
+) -> None:
     """The object goes at once, since nobody knows of an injection. Where another controller leads by now, the pod may
     be under stress all the same, and makes way for another one."""
     name = workload(cluster, space, least=1)
     made = experiment(cluster, space, kind="StressChaos", finalizers=())
     leads = datetime.fromisoformat(made["metadata"]["creationTimestamp"]) + timedelta(hours=hours)
-    rungs = ladder(cluster, made, pods=(f"{space}/{name}",), leads=lambda: leads, wait=0.3).force_recovery()
+    rungs = ladder(
+        cluster, made, pods=(f"{space}/{name}",), leads=lambda: leads, wait=0.3
+    ).force_recovery()
     assert [rung.name for rung in rungs] == ["delete", "replace"][: 1 + (hours > 0)]
     assert (cluster.resource("v1", "Pod").find(name, space) is None) is (hours > 0)
 
@@ -297,9 +342,15 @@ def test_a_pod_gets_its_own_images_back(cluster: Cluster, space: str) -> None:
     name, own = workload(cluster, space, least=2), canary.IMAGE
     key = "chaos-mesh-fail-1-pod-failure-pause-normal-image"
     pods = cluster.resource("v1", "Pod")
-    changed = {"metadata": {"annotations": {key: own}}, "spec": {"containers": [{"name": "pause", "image": "nothing"}]}}
+    changed = {
+        "metadata": {"annotations": {key: own}},
+        "spec": {"containers": [{"name": "pause", "image": "nothing"}]},
+    }
     pods.patch(name, changed, space, content_type="application/strategic-merge-patch+json")
-    take_back(cluster, {"kind": "PodChaos", "namespace": space, "name": "fail-1", "pods": [f"{space}/{name}"]})
+    take_back(
+        cluster,
+        {"kind": "PodChaos", "namespace": space, "name": "fail-1", "pods": [f"{space}/{name}"]},
+    )
     pod = pods.get(name, space)
     assert pod["spec"]["containers"][0]["image"] == own
     assert key not in (pod["metadata"].get("annotations") or {})
@@ -321,7 +372,9 @@ def test_a_controller_that_is_away_is_waited_for(cluster: Cluster, space: str) -
     assert away == []
     assert rungs[0].ended - rungs[0].began >= 0.5 + HOPELESS["delete"] * 0.1
     with pytest.raises(NotUndone, match=r"cannot be undone: .*nobody leads"):
-        ladder(cluster, experiment(cluster, space), wait=0.02, idle=lambda: "nobody leads").force_recovery()
+        ladder(
+            cluster, experiment(cluster, space), wait=0.02, idle=lambda: "nobody leads"
+        ).force_recovery()
 
 
 def test_the_lease_shows_whether_the_controller_runs(cluster: Cluster, space: str) -> None:
@@ -330,20 +383,36 @@ def test_the_lease_shows_whether_the_controller_runs(cluster: Cluster, space: st
     controller(cluster, space)
     assert controller_lease.release_stale_lease(cluster) == ""
     leases = cluster.resource("coordination.k8s.io/v1", "Lease")
-    dead = {"holderIdentity": "chaos-controller-manager-1-a_b", "renewTime": "2025-01-01T00:00:00.000000Z"}
+    dead = {
+        "holderIdentity": "chaos-controller-manager-1-a_b",
+        "renewTime": "2025-01-01T00:00:00.000000Z",
+    }
     leases.create({"metadata": {"name": controller_lease.LEASE}, "spec": dead}, space)
-    assert "no Chaos Mesh controller is the leader: the Lease was last renewed" in controller_lease.inactive_reason(
-        cluster
+    assert (
+        "no Chaos Mesh controller is the leader: the Lease was last renewed"
+        in controller_lease.inactive_reason(cluster)
     )
-    assert leases.get(controller_lease.LEASE, space)["spec"]["holderIdentity"] == dead["holderIdentity"]
+    assert (
+        leases.get(controller_lease.LEASE, space)["spec"]["holderIdentity"]
+        == dead["holderIdentity"]
+    )
     controller_lease.release_stale_lease(cluster)
     assert "holderIdentity" not in leases.get(controller_lease.LEASE, space)["spec"]
     assert "the Lease has no holder" in controller_lease.release_stale_lease(cluster)
-    leases.patch(controller_lease.LEASE, {"spec": {**dead, "renewTime": "2999-01-01T00:00:00.000000Z"}}, space)
+    leases.patch(
+        controller_lease.LEASE,
+        {"spec": {**dead, "renewTime": "2999-01-01T00:00:00.000000Z"}},
+        space,
+    )
     assert controller_lease.release_stale_lease(cluster) == ""
-    assert leases.get(controller_lease.LEASE, space)["spec"]["holderIdentity"] == dead["holderIdentity"]
+    assert (
+        leases.get(controller_lease.LEASE, space)["spec"]["holderIdentity"]
+        == dead["holderIdentity"]
+    )
     assert controller_lease.leading_since(cluster) is None
-    leases.patch(controller_lease.LEASE, {"spec": {"acquireTime": "2026-05-01T10:00:00.000000Z"}}, space)
+    leases.patch(
+        controller_lease.LEASE, {"spec": {"acquireTime": "2026-05-01T10:00:00.000000Z"}}, space
+    )
     assert controller_lease.leading_since(cluster) == datetime(2026, 5, 1, 10, tzinfo=UTC)
 
 
@@ -353,7 +422,9 @@ def test_where_it_may_not_act_nothing_is_begun(cluster: Cluster, space: str) -> 
     controller(cluster, space, ENABLE_FILTER_NAMESPACE="true")
     with pytest.raises(Inconclusive, match=r"chaos-mesh\.org/inject=enabled"):
         install.usable(cluster, "cut", "NetworkChaos", space, [space])
-    cluster.resource("v1", "Namespace").patch(space, {"metadata": {"annotations": {install.ALLOWED: "enabled"}}})
+    cluster.resource("v1", "Namespace").patch(
+        space, {"metadata": {"annotations": {install.ALLOWED: "enabled"}}}
+    )
     install.usable(cluster, "cut", "NetworkChaos", space, [space])
 
     rbac = "rbac.authorization.k8s.io"
@@ -373,7 +444,9 @@ def test_where_it_may_not_act_nothing_is_begun(cluster: Cluster, space: str) -> 
         name = nonce("half")
         bound = {"roleRef": {"apiGroup": rbac, "kind": kind, "name": name}, "subjects": subjects}
         role = {**base, "kind": kind, "metadata": {"name": name}, "rules": rules}
-        cluster.apply([role, {**base, "kind": f"{kind}Binding", "metadata": {"name": name}, **bound}], where)
+        cluster.apply(
+            [role, {**base, "kind": f"{kind}Binding", "metadata": {"name": name}, **bound}], where
+        )
     await_rights(cluster, "half", ("create", "networkchaos", space), ("get", "namespaces", ""))
     half = Cluster(cluster.state, cluster.provider, run=cluster.run, private=cluster.private)
     half.__dict__["client"] = cluster.user("half")

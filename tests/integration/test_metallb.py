@@ -36,17 +36,33 @@ def rig(tmp_path_factory):
             ip(f"link {command}")
         ip("address add 10.30.1.1/24 dev client")
         rig.cluster.await_kinds(rig.cluster.apply(crds), 180)
-        rig.cluster.apply([o for o in GOOD if o["apiVersion"] == VERSION or o["kind"] == "Namespace"])
-        commands = {"controller": [controller, "--webhook-mode=disabled", "--disable-cert-rotation"]}
+        rig.cluster.apply(
+            [o for o in GOOD if o["apiVersion"] == VERSION or o["kind"] == "Namespace"]
+        )
+        commands = {
+            "controller": [controller, "--webhook-mode=disabled", "--disable-cert-rotation"]
+        }
         commands |= {name: [speaker, f"--node-name={name}"] for name in nodes(rig)}
         for number, (name, command) in enumerate(commands.items()):
-            pod = obj("v1", "Pod", name, NAMESPACE, spec={"containers": [{"name": "main", "image": "metallb"}]})
+            pod = obj(
+                "v1",
+                "Pod",
+                name,
+                NAMESPACE,
+                spec={"containers": [{"name": "main", "image": "metallb"}]},
+            )
             rig.cluster.await_namespace(NAMESPACE)
             rig.cluster.apply([pod])
             flags = [f"--namespace={NAMESPACE}", f"--pod-name={name}", f"--port={9120 + number}"]
             flags.append(f"--health-probe-port={9220 + number}")
-            env = {"KUBECONFIG": str(rig.local.kubeconfig), "HOME": str(folder), "TMPDIR": str(folder)}
-            process = processes.start([*command, *flags], log=folder / f"{name}.log", env=env, die_with_parent=True)
+            env = {
+                "KUBECONFIG": str(rig.local.kubeconfig),
+                "HOME": str(folder),
+                "TMPDIR": str(folder),
+            }
+            process = processes.start(
+                [*command, *flags], log=folder / f"{name}.log", env=env, die_with_parent=True
+            )
             stack.callback(process.end, 5)
         with service(rig, "shop", {"metallb.io/loadBalancerIPs": ADDRESS}):
             yield rig
@@ -58,10 +74,23 @@ def nodes(rig):
 
 @contextmanager
 def service(rig, name, annotations, **spec):
-    balancer = obj("v1", "Service", name, "default", spec={"type": "LoadBalancer", "ports": [{"port": 80}], **spec})
+    balancer = obj(
+        "v1",
+        "Service",
+        name,
+        "default",
+        spec={"type": "LoadBalancer", "ports": [{"port": 80}], **spec},
+    )
     balancer["metadata"]["annotations"] = annotations
     endpoints = [{"addresses": ["10.244.0.9"], "conditions": {"ready": True}}]
-    backends = obj("discovery.k8s.io/v1", "EndpointSlice", name, "default", addressType="IPv4", endpoints=endpoints)
+    backends = obj(
+        "discovery.k8s.io/v1",
+        "EndpointSlice",
+        name,
+        "default",
+        addressType="IPv4",
+        endpoints=endpoints,
+    )
     backends["metadata"]["labels"] = {"kubernetes.io/service-name": name}
     with created(rig, balancer), created(rig, backends):
         yield
@@ -85,7 +114,9 @@ def answers_arp():
     """Lets the kernel resolve the address again."""
     ip("neighbour flush dev client nud all")
     ip(f"neighbour replace {ADDRESS} dev client nud none use")
-    return wait_at_most(lambda: "lladdr" in ip(f"neighbour show {ADDRESS}"), goal="a speaker answers", timeout=2)
+    return wait_at_most(
+        lambda: "lladdr" in ip(f"neighbour show {ADDRESS}"), goal="a speaker answers", timeout=2
+    )
 
 
 def judged(rig):
@@ -96,9 +127,16 @@ def judged(rig):
 
 def await_state(rig, *failures, reachable):
     def state():
-        return answers_arp(), {(f.subject, f.code) for f in judged(rig).findings if f.verdict != "passed"}
+        return answers_arp(), {
+            (f.subject, f.code) for f in judged(rig).findings if f.verdict != "passed"
+        }
 
-    eventually(state, accept=(reachable, {*failures}).__eq__, what=f"ARP is answered: {reachable}", timeout=120)
+    eventually(
+        state,
+        accept=(reachable, {*failures}).__eq__,
+        what=f"ARP is answered: {reachable}",
+        timeout=120,
+    )
 
 
 @pytest.fixture(autouse=True)
@@ -115,14 +153,18 @@ def advertised(rig, **spec):
     try:
         yield
     finally:
-        advertisements.patch("office", {"spec": dict.fromkeys(spec) | {"ipAddressPools": ["office"]}}, NAMESPACE)
+        advertisements.patch(
+            "office", {"spec": dict.fromkeys(spec) | {"ipAddressPools": ["office"]}}, NAMESPACE
+        )
 
 
 def test_nodes_that_are_excluded_from_load_balancers_fail(rig):
     """https://github.com/metallb/metallb/issues/2274"""
     for value in ("", None):
         for name in nodes(rig):
-            rig.cluster.resource("v1", "Node").patch(name, {"metadata": {"labels": {EXCLUDED: value}}})
+            rig.cluster.resource("v1", "Node").patch(
+                name, {"metadata": {"labels": {EXCLUDED: value}}}
+            )
         if value is not None:
             await_state(rig, (SHOP, "not-announced"), reachable=False)
 
@@ -152,7 +194,9 @@ def test_an_address_for_bgp_fails_until_there_is_a_peer(rig):
 def test_a_configuration_that_metallb_rejects_fails_while_the_old_one_is_in_use(rig):
     spec = {"myASN": 64500, "peerASN": 64501, "peerAddress": "127.0.0.1", "bfdProfile": "missing"}
     with created(rig, obj("metallb.io/v1beta2", "BGPPeer", "router", NAMESPACE, spec=spec)):
-        eventually(lambda: "invalid-configuration" in {f.code for f in judged(rig).findings}, timeout=60)
+        eventually(
+            lambda: "invalid-configuration" in {f.code for f in judged(rig).findings}, timeout=60
+        )
         assert answers_arp()
 
 
@@ -162,12 +206,22 @@ def test_a_configuration_that_metallb_rejects_fails_while_the_old_one_is_in_use(
         ("unknown-pool", {"metallb.universe.tf/address-pool": "missing"}, {}),
         ("address-outside-pools", {"metallb.io/loadBalancerIPs": "10.30.2.1"}, {}),
         ("invalid-address", {"metallb.io/loadBalancerIPs": "10.30.1.11/32"}, {}),
-        ("two-requests", {"metallb.io/loadBalancerIPs": "10.30.1.11"}, {"loadBalancerIP": "10.30.1.11"}),
+        (
+            "two-requests",
+            {"metallb.io/loadBalancerIPs": "10.30.1.11"},
+            {"loadBalancerIP": "10.30.1.11"},
+        ),
     ],
 )
 def test_metallb_refuses_the_requests_that_the_check_rejects(rig, code, annotations, spec):
     events = rig.cluster.resource("v1", "Event")
     with service(rig, code, annotations, **spec):
-        eventually(lambda: events.list("default", fields=f"involvedObject.name={code},type=Warning"), timeout=60)
-        assert not value_at(rig.cluster.resource("v1", "Service").get(code, "default"), "status.loadBalancer.ingress")
+        eventually(
+            lambda: events.list("default", fields=f"involvedObject.name={code},type=Warning"),
+            timeout=60,
+        )
+        assert not value_at(
+            rig.cluster.resource("v1", "Service").get(code, "default"),
+            "status.loadBalancer.ingress",
+        )
         await_state(rig, (f"Service default/{code}", code), reachable=True)

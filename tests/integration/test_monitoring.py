@@ -43,7 +43,10 @@ SYSTEMS = {"federation": "prometheus", "thanos": "thanos"}
 
 def params(names: Any) -> list[Any]:
     """CI always proves the checks with federation, which needs no build."""
-    return [pytest.param(name, marks=[pytest.mark.proof] * name.startswith("federation")) for name in names]
+    return [
+        pytest.param(name, marks=[pytest.mark.proof] * name.startswith("federation"))
+        for name in names
+    ]
 
 
 @dataclass
@@ -56,33 +59,55 @@ class Sites:
 
     def run(self, module: str, *arguments: Any, cwd: Path = ROOT) -> tuple[int, str]:
         env = {**os.environ, "K8SHA_STATE": str(self.state), "PYTHONPATH": str(ROOT)}
-        done = processes.run([sys.executable, "-m", module, *arguments], env=env, cwd=cwd, timeout=500, check=False)
+        done = processes.run(
+            [sys.executable, "-m", module, *arguments], env=env, cwd=cwd, timeout=500, check=False
+        )
         return done.code, done.stdout + done.stderr
 
     def loss(self, name: str) -> dict[str, Any]:
         actions = {action: f"{self.switch}/{name}/{action}" for action in ("lose", "restore")}
         return {"loss": {**actions, "shows": f"{self.programs[name].url}/-/ready"}}
 
-    def judge(self, view: rig.Programs, system: str, checks: list[str], fires: str, **clusters: Any) -> dict[str, Any]:
+    def judge(
+        self, view: rig.Programs, system: str, checks: list[str], fires: str, **clusters: Any
+    ) -> dict[str, Any]:
         """Runs checks as a user does, prints their figures, and returns their results by id."""
         plan = {
             "server": {"url": view.url, "system": SYSTEMS[system]},
             "clusters": {"east": None, "west": self.loss("west")} | clusters,
             "objectives": {"maxAge": "30s", "fires": fires, "lasts": "3s", "ends": "5m"},
-            "rules": {"files": [name for name in ("rules.yaml", "unloaded.yaml") if (view.folder / name).exists()]},
+            "rules": {
+                "files": [
+                    name
+                    for name in ("rules.yaml", "unloaded.yaml")
+                    if (view.folder / name).exists()
+                ]
+            },
         }
-        record, options = view.folder / "record.jsonl", [f"--k8sha-cluster={order}" for order in ORDERS.values()]
-        options += [f"--k8sha-monitoring={view.write('plan.yaml', plan)}", f"--k8sha-record={record}"]
-        _, output = self.run("pytest", "-p", "no:cacheprovider", "-q", *options, *(CHECKS.nodes[c] for c in checks))
+        record, options = (
+            view.folder / "record.jsonl",
+            [f"--k8sha-cluster={order}" for order in ORDERS.values()],
+        )
+        options += [
+            f"--k8sha-monitoring={view.write('plan.yaml', plan)}",
+            f"--k8sha-record={record}",
+        ]
+        _, output = self.run(
+            "pytest", "-p", "no:cacheprovider", "-q", *options, *(CHECKS.nodes[c] for c in checks)
+        )
         lines = hash_chain.read(record).lines if record.exists() else []
-        results = {line["data"]["check"]: line["data"] for line in lines if line["kind"] == "result"}
+        results = {
+            line["data"]["check"]: line["data"] for line in lines if line["kind"] == "result"
+        }
         assert results.keys() == set(checks), output
         for check, result in results.items():
             figures = [
                 f"{name} {m.get('lo', m['value']):.1f} to {m['value']:.1f} s"
                 for name, m in result.get("measures", {}).items()
             ]
-            print(f"{system} {check} {result['verdict']}: {'; '.join([result['reason'], *figures])}")  # noqa: T201
+            print(  # noqa: T201
+                f"{system} {check} {result['verdict']}: {'; '.join([result['reason'], *figures])}"
+            )
         return results
 
 
@@ -97,7 +122,9 @@ def start_clusters(state: Path, stack: ExitStack) -> dict[str, Path]:
         folder = settings.fleets / name
         folder.mkdir(mode=0o700, parents=True)
         journal = Journal(folder / "journal.jsonl", run=f"up-{name}", label="k8sha-up")
-        cluster = keeper._make(name, order, order.provider_options(registry), folder, journal, run.owner)
+        cluster = keeper._make(
+            name, order, order.provider_options(registry), folder, journal, run.owner
+        )
         stack.callback(keeper.drop, name)
         kubeconfigs[name] = Path(cluster.kubeconfig)
     return kubeconfigs
@@ -111,7 +138,9 @@ def sites(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Sites]:
         for name, kubeconfig in start_clusters(folder / "state", stack).items():
             programs[name] = rig.Programs(folder / name, folder / "state", stack)
             rig.cluster_monitoring(programs[name], name, kubeconfig)
-        switch = stack.enter_context(served(Server("127.0.0.1:0", partial(rig.power_switch, programs))))
+        switch = stack.enter_context(
+            served(Server("127.0.0.1:0", partial(rig.power_switch, programs)))
+        )
         yield Sites(folder / "state", programs, f"http://127.0.0.1:{switch.server_port}")
 
 
@@ -119,10 +148,18 @@ def sites(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Sites]:
 def test_every_check_passes_on_the_good_set_up(sites: Sites, system: str, tmp_path: Path) -> None:
     """Each cluster is lost in turn, east with its control plane. Rules that wait for a failure raise no false alarm."""
     with rig.global_view(system, sites.programs, tmp_path / "view", {}) as view:
-        results = sites.judge(view, system, list(CHECKS.checks), "1m", east=sites.loss("east") | {"controlPlane": True})
+        results = sites.judge(
+            view,
+            system,
+            list(CHECKS.checks),
+            "1m",
+            east=sites.loss("east") | {"controlPlane": True},
+        )
     assert {check: r["reason"] for check, r in results.items() if r["verdict"] != "passed"} == {}
     assert len(results["FLT-MON-002"]["measures"]) == 6
-    skipped = [f["subject"] for f in results["FLT-MON-003"]["findings"] if f["verdict"] == "not evaluated"]
+    skipped = [
+        f["subject"] for f in results["FLT-MON-003"]["findings"] if f["verdict"] == "not evaluated"
+    ]
     assert {subject.split()[1] for subject in skipped} == {
         f"clusters/{name}" for name in ("ErrorsOnly", "OtherValue", "Recorded")
     }
@@ -131,27 +168,42 @@ def test_every_check_passes_on_the_good_set_up(sites: Sites, system: str, tmp_pa
 @pytest.mark.parametrize("name", params(MUTANTS))
 def test_the_mutant_fails(sites: Sites, name: str, tmp_path: Path) -> None:
     mutant = MUTANTS[name]
-    with rig.global_view(mutant.base, sites.programs, tmp_path / "view", mutant.plan["server"]) as view:
+    with rig.global_view(
+        mutant.base, sites.programs, tmp_path / "view", mutant.plan["server"]
+    ) as view:
         results = sites.judge(view, mutant.base, mutant.checks, "15s")
     detection.assert_detected(mutant, results)
 
 
 @pytest.mark.parametrize("system", SYSTEMS)
-def test_a_steady_state_never_holds_without_a_cluster(sites: Sites, system: str, tmp_path: Path) -> None:
+def test_a_steady_state_never_holds_without_a_cluster(
+    sites: Sites, system: str, tmp_path: Path
+) -> None:
     """After the loss the server still answers 1: federation from old samples, Thanos from the other cluster."""
     with rig.global_view(system, sites.programs, tmp_path / "view", {}) as view:
         query = partial(SteadyQuery, url=view.url, system=SYSTEMS[system], expect="== 1")
         steady = query(query='min(up{job="api"})', maxAge="10s")
         eventually(steady.observe, accept=lambda state: state[0] is True, timeout=60)
-        assert query(query='sum(up{job="api"})').observe() == (False, 'sum(up{job="api"}) is 2, not == 1')
-        unusable = {'up{job="none"}': "returns 0 series", "sum(up - up) / 0": "is nan", "up * on () up": "duplicate"}
+        assert query(query='sum(up{job="api"})').observe() == (
+            False,
+            'sum(up{job="api"}) is 2, not == 1',
+        )
+        unusable = {
+            'up{job="none"}': "returns 0 series",
+            "sum(up - up) / 0": "is nan",
+            "up * on () up": "duplicate",
+        }
         for text, reason in unusable.items():
             holds, state = query(query=text).observe()
             assert (holds, reason in state) == (None, True), state
         sites.programs["west"].stop()
         try:
-            holds, state = eventually(steady.observe, accept=lambda state: state[0] is not True, timeout=60)
-            partial_response = Client(view.url)._request("query", lambda data: data["result"], query=steady.query)[0]
+            holds, state = eventually(
+                steady.observe, accept=lambda state: state[0] is not True, timeout=60
+            )
+            partial_response = Client(view.url)._request(
+                "query", lambda data: data["result"], query=steady.query
+            )[0]
         finally:
             sites.programs["west"].start()
         print(f"{system} steady state after the loss: {state}")  # noqa: T201
@@ -159,35 +211,67 @@ def test_a_steady_state_never_holds_without_a_cluster(sites: Sites, system: str,
         assert ("stale data" if system == "federation" else "may be incomplete") in state
 
 
-def test_a_query_is_the_steady_state_of_an_experiment_and_a_drill(sites: Sites, tmp_path: Path) -> None:
+def test_a_query_is_the_steady_state_of_an_experiment_and_a_drill(
+    sites: Sites, tmp_path: Path
+) -> None:
     """A query that does not hold keeps the fault from being injected, and the drill from passing."""
     east = sites.programs["east"]
     east.await_series("up == 1")
     query = {"url": east.url, "query": 'min(up{job="api"})', "expect": "== 1"}
-    fault = {"action": "kill", "members": {"component": "kube-apiserver"}, "blastRadius": "100%", "hold": "3s"}
+    fault = {
+        "action": "kill",
+        "members": {"component": "kube-apiserver"},
+        "blastRadius": "100%",
+        "hold": "3s",
+    }
     spec = fault | {"accept": ["outage"], "steadyState": [query]}
-    experiment = {"apiVersion": "k8sha.dev/v1", "kind": "K8shaExperiment", "metadata": {"name": "api"}, "spec": spec}
+    experiment = {
+        "apiVersion": "k8sha.dev/v1",
+        "kind": "K8shaExperiment",
+        "metadata": {"name": "api"},
+        "spec": spec,
+    }
     (tmp_path / "experiment.yaml").write_text(yaml.safe_dump(experiment))
     command = "chaos", "run", "experiment.yaml", f"--cluster={ORDERS['east']}"
     code, output = sites.run("pytest_k8sha.cli", *command, cwd=tmp_path)
-    assert (code, " ".join(output.split()).count('min(up{job="api"}) is 1') >= 2) == (0, True), output
+    assert (code, " ".join(output.split()).count('min(up{job="api"}) is 1') >= 2) == (0, True), (
+        output
+    )
     for expect, verdict in (("== 1", 0), ("== 0", 1)):
         steady = {"name": "The API server is up", "query": query, "timeout": "1m"}
-        step = {"name": "Look again", "query": query | {"expect": expect}, "timeout": "1m" if verdict == 0 else "10s"}
-        path = drill_file(tmp_path, yaml.safe_dump({"steady_state": [steady], "steps": [step]}), f"drill-{verdict}")
+        step = {
+            "name": "Look again",
+            "query": query | {"expect": expect},
+            "timeout": "1m" if verdict == 0 else "10s",
+        }
+        path = drill_file(
+            tmp_path,
+            yaml.safe_dump({"steady_state": [steady], "steps": [step]}),
+            f"drill-{verdict}",
+        )
         code, output = sites.run("pytest_k8sha.cli", "drill", "run", path, cwd=tmp_path)
-        assert (code, "is 1, not == 0" in " ".join(output.split())) == (verdict, bool(verdict)), output
+        assert (code, "is 1, not == 0" in " ".join(output.split())) == (verdict, bool(verdict)), (
+            output
+        )
 
 
-def test_remote_read_finds_nothing_until_the_remedy_is_applied(sites: Sites, tmp_path: Path) -> None:
+def test_remote_read_finds_nothing_until_the_remedy_is_applied(
+    sites: Sites, tmp_path: Path
+) -> None:
     """Confirms the linter's finding remote-read-filter."""
     counts = []
     sites.programs["east"].await_series("up")
     for remedy in ({}, {"filter_external_labels": False}):
         with ExitStack() as stack:
             hub = rig.Programs(tmp_path / f"hub-{len(remedy)}", sites.state, stack)
-            source = {"url": f"{sites.programs['east'].url}/api/v1/read", "read_recent": True, **remedy}
-            hub.add_prometheus({"global": {"external_labels": {"cluster": "hub"}}, "remote_read": [source]})
+            source = {
+                "url": f"{sites.programs['east'].url}/api/v1/read",
+                "read_recent": True,
+                **remedy,
+            }
+            hub.add_prometheus(
+                {"global": {"external_labels": {"cluster": "hub"}}, "remote_read": [source]}
+            )
             hub.start()
             hub.await_series("vector(1)")
             counts.append(len(Client(hub.url).evaluate("up")))

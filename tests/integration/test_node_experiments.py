@@ -35,7 +35,9 @@ if TYPE_CHECKING:
 def three_nodes(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Made]:
     """A cluster of three nodes that gives a lost one up soon."""
     base = tmp_path_factory.mktemp("nodes")
-    made = make(provider_in(base), base, "nodes", ProcessId.own(), nodes=3, node_grace=10, toleration=1)
+    made = make(
+        provider_in(base), base, "nodes", ProcessId.own(), nodes=3, node_grace=10, toleration=1
+    )
     yield made
     made.provider.delete(made.state)
 
@@ -46,7 +48,11 @@ def cluster(three_nodes: Made, tmp_path: Path) -> Iterator[Cluster]:
     made = three_nodes
     log = journal.Journal(tmp_path / "journal.jsonl", run="r-nodes", label="test")
     cluster = Cluster(
-        made.state, made.provider, run=Run("r-nodes", "test", 9_999_999_999), private=tmp_path, journal=log
+        made.state,
+        made.provider,
+        run=Run("r-nodes", "test", 9_999_999_999),
+        private=tmp_path,
+        journal=log,
     )
     yield cluster
     log.close(clean=False)
@@ -60,12 +66,19 @@ def space(cluster: Cluster) -> Iterator[str]:
     body = canary.deployment("web")
     body["spec"]["replicas"] = 3
     cluster.resource("apps/v1", "Deployment").create(body, name)
-    budget = {"metadata": {"name": "web"}, "spec": {"minAvailable": 2, "selector": body["spec"]["selector"]}}
+    budget = {
+        "metadata": {"name": "web"},
+        "spec": {"minAvailable": 2, "selector": body["spec"]["selector"]},
+    }
     budgets = cluster.resource("policy/v1", "PodDisruptionBudget")
     budgets.create(budget, name)
     eventually(lambda: len(ready(cluster, name)) == 3, what="three replicas", timeout=60)
     # Until its controller has counted them, the budget lets nobody go.
-    eventually(lambda: budgets.get("web", name)["status"].get("disruptionsAllowed") == 1, what="one may go", timeout=60)
+    eventually(
+        lambda: budgets.get("web", name)["status"].get("disruptionsAllowed") == 1,
+        what="one may go",
+        timeout=60,
+    )
     yield name
     cluster.delete_namespace(name, wait=False)
 
@@ -80,11 +93,17 @@ def experiment(cluster: Cluster, tmp_path: Path, wanted: ExperimentSpec) -> Expe
 
 
 def open_faults(tmp_path: Path) -> list[str]:
-    return [str(e.data.get("on")) for e in journal.read(tmp_path / "journal.jsonl").open if e.what == "fault"]
+    return [
+        str(e.data.get("on"))
+        for e in journal.read(tmp_path / "journal.jsonl").open
+        if e.what == "fault"
+    ]
 
 
 @pytest.mark.parametrize("action", ["delete", "kill", "evict"])
-def test_a_pod_is_taken_and_made_up_for(action: str, cluster: Cluster, space: str, tmp_path: Path) -> None:
+def test_a_pod_is_taken_and_made_up_for(
+    action: str, cluster: Cluster, space: str, tmp_path: Path
+) -> None:
     """One of three goes, which is proved; the steady state comes back by itself, with another pod."""
     before = {p["metadata"]["uid"] for p in ready(cluster, space)}
     wanted = order("one", action, pods={"namespaces": [space], "count": 1})
@@ -137,13 +156,19 @@ def test_a_drain_evicts_and_tells_what_stays(cluster: Cluster, space: str, tmp_p
     with Experiment(cluster, wanted, engine, folder=tmp_path / "locks").running() as live:
         assert [target.name for target in engine.left] == ["bare"]
         assert f"no controller: Pod {space}/bare" in live.report.effect
-        assert not cluster.resource("v1", "Pod").get("bare", space)["metadata"].get("deletionTimestamp")
+        assert (
+            not cluster.resource("v1", "Pod")
+            .get("bare", space)["metadata"]
+            .get("deletionTimestamp")
+        )
         cluster.resource("v1", "Pod").delete("bare", space, grace=0)
         assert engine.blocked == {}
         assert {t.namespace for t in engine.evicted} >= {space}
         eventually(lambda: len(ready(cluster, space)) == 3, what="three elsewhere", timeout=60)
         assert all(p["spec"]["nodeName"] != node for p in ready(cluster, space))
-    cluster.resource("policy/v1", "PodDisruptionBudget").patch("web", {"spec": {"minAvailable": 3}}, space)
+    cluster.resource("policy/v1", "PodDisruptionBudget").patch(
+        "web", {"spec": {"minAvailable": 3}}, space
+    )
     node = ready(cluster, space)[0]["spec"]["nodeName"]
     wanted = order("stuck", "drain", nodes={"names": [node]}, proveWithin="30s", accept=["outage"])
     with pytest.raises(Blocked, match=f"PodDisruptionBudget {space}/web"):
@@ -158,7 +183,9 @@ def test_a_drain_evicts_and_tells_what_stays(cluster: Cluster, space: str, tmp_p
         Experiment(cluster, wanted, engine, abort=told, folder=tmp_path / "locks").run()
 
 
-def test_a_pod_that_does_not_come_back_is_missed(cluster: Cluster, space: str, tmp_path: Path) -> None:
+def test_a_pod_that_does_not_come_back_is_missed(
+    cluster: Cluster, space: str, tmp_path: Path
+) -> None:
     """Neither a Deployment nor a StatefulSet counts it: its ReplicaSet may make no other one, and its own kind of owner
     is asked for as many as before."""
     body = {**canary.deployment("alone"), "kind": "ReplicaSet"}
@@ -166,7 +193,9 @@ def test_a_pod_that_does_not_come_back_is_missed(cluster: Cluster, space: str, t
     eventually(lambda: len(ready(cluster, space)) == 4, what="one more", timeout=60)
     quotas.fill(cluster, space)
     chosen = {"namespaces": [space], "selector": body["spec"]["selector"]}
-    wanted = order("missed", "delete", pods=chosen, blastRadius="100%", recoverWithin="3s", accept=["outage"])
+    wanted = order(
+        "missed", "delete", pods=chosen, blastRadius="100%", recoverWithin="3s", accept=["outage"]
+    )
     with pytest.raises(NotRecovered, match=rf"ReplicaSet {space}/alone has 0 ready, down from 1"):
         experiment(cluster, tmp_path, wanted).run()
 
@@ -175,7 +204,9 @@ def test_a_lost_node_is_proved_by_the_cluster(cluster: Cluster, tmp_path: Path) 
     """The effect is that the cluster notices, not that the fault was ordered; the steady state is a node that is back
     without taints."""
     nodes = [n["metadata"]["name"] for n in cluster.resource("v1", "Node").list()]
-    wanted = order("lost", "stop", nodes={"names": nodes[:1]}, proveWithin="60s", accept=["outage", "budget"])
+    wanted = order(
+        "lost", "stop", nodes={"names": nodes[:1]}, proveWithin="60s", accept=["outage", "budget"]
+    )
     with experiment(cluster, tmp_path, wanted).running() as live:
         assert live.report.effect == f"Node {nodes[0]} is not Ready"
         assert open_faults(tmp_path) == [f"heartbeat of {nodes[0]}"]
@@ -192,7 +223,9 @@ def test_bad_input_changes_nothing(cluster: Cluster, tmp_path: Path) -> None:
     with pytest.raises(Refused, match="no such zone nowhere; there are local-a, local-b"):
         experiment(cluster, tmp_path, order("lost", "stop", nodes={"zone": "nowhere"})).run()
     node = cluster.resource("v1", "Node").list()[0]["metadata"]["name"]
-    hasty = order("hasty", "stop", nodes={"names": [node]}, proveWithin="100ms", accept=["outage", "budget"])
+    hasty = order(
+        "hasty", "stop", nodes={"names": [node]}, proveWithin="100ms", accept=["outage", "budget"]
+    )
     with pytest.raises(Inconclusive, match="not measured within"):
         experiment(cluster, tmp_path, hasty).run()
     assert is_ready(cluster.resource("v1", "Node").get(node))

@@ -30,7 +30,13 @@ from pytest_k8sha.systems.ocm.checks import check_settings, check_status
 from pytest_k8sha.systems.ocm.federation_engines import OpenClusterManagement
 from pytest_k8sha.systems.ocm.lint_rules import CLUSTER, LOST, WORK
 from tests import detection
-from tests.integration.federation_rig import Object, assert_nothing_left, judged, obj, webhook_that_needs_the_hub
+from tests.integration.federation_rig import (
+    Object,
+    assert_nothing_left,
+    judged,
+    obj,
+    webhook_that_needs_the_hub,
+)
 from tests.integration.ocm_rig import Ocm, installation
 
 MUTANTS = {mutant.name: mutant for mutant in mutants.of_system(SYSTEM).values()}
@@ -40,7 +46,13 @@ DEPLOYMENTS = {"group": "apps", "resource": "deployments", "namespace": "default
 
 
 def binding(name: str) -> Object:
-    return obj(f"{CLUSTER}/v1beta2", "ManagedClusterSetBinding", name, "default", spec={"clusterSet": "global"})
+    return obj(
+        f"{CLUSTER}/v1beta2",
+        "ManagedClusterSetBinding",
+        name,
+        "default",
+        spec={"clusterSet": "global"},
+    )
 
 
 def placement(name: str, **spec: Any) -> Object:
@@ -55,11 +67,16 @@ def work(name: str, manifests: list[Object], *configs: Object) -> Object:
 def work_set(template: Object, **rollout: Any) -> Object:
     references = [{"name": "all", "rolloutStrategy": rollout or {"type": "All"}}]
     spec = {"placementRefs": references, "manifestWorkTemplate": template["spec"]}
-    return obj(f"{WORK}/v1alpha1", "ManifestWorkReplicaSet", name_of(template), "default", spec=spec)
+    return obj(
+        f"{WORK}/v1alpha1", "ManifestWorkReplicaSet", name_of(template), "default", spec=spec
+    )
 
 
 def deployment(name: str, **pod: Any) -> Object:
-    template = {"metadata": {"labels": {"app": name}}, "spec": {"containers": [{"name": "a", "image": "a:1"}], **pod}}
+    template = {
+        "metadata": {"labels": {"app": name}},
+        "spec": {"containers": [{"name": "a", "image": "a:1"}], **pod},
+    }
     spec = {"selector": {"matchLabels": {"app": name}}, "template": template}
     return obj("apps/v1", "Deployment", name, "default", spec=spec)
 
@@ -78,7 +95,11 @@ def condition_rule(name: str, condition_type: str, expression: str) -> Object:
 def ocm(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Ocm]:
     with installation(tmp_path_factory.mktemp("ocm")) as installed:
         installed.hub.apply([binding("global"), placement("all")])
-        reported(installed, placement("all"), lambda item: value_at(item, "status.numberOfSelectedClusters") == 2)
+        reported(
+            installed,
+            placement("all"),
+            lambda item: value_at(item, "status.numberOfSelectedClusters") == 2,
+        )
         yield installed
 
 
@@ -89,12 +110,17 @@ def stored(ocm: Ocm, manifest: Object) -> Object:
 
 def reported(ocm: Ocm, manifest: Object, accept: Callable[[Object], bool]) -> Object:
     return eventually(
-        partial(stored, ocm, manifest), accept=accept, describe=lambda item: json.dumps(item.get("status")), timeout=90
+        partial(stored, ocm, manifest),
+        accept=accept,
+        describe=lambda item: json.dumps(item.get("status")),
+        timeout=90,
     )
 
 
 def has(**statuses: str) -> Callable[[Object], bool]:
-    return lambda item: all(condition(item, name).get("status") == status for name, status in statuses.items())
+    return lambda item: all(
+        condition(item, name).get("status") == status for name, status in statuses.items()
+    )
 
 
 @contextmanager
@@ -113,26 +139,35 @@ def status_of(ocm: Ocm) -> Judge:
 
 
 def linted(*objects: Object) -> list[str]:
-    findings = lint(files.Texts([files.Text("hub.yaml", "\n---\n".join(map(json.dumps, objects)))])).findings
+    findings = lint(
+        files.Texts([files.Text("hub.yaml", "\n---\n".join(map(json.dumps, objects)))])
+    ).findings
     return [finding.code for finding in findings if finding.rule.id.startswith("LNT")]
 
 
 def test_a_healthy_hub_passes(ocm: Ocm) -> None:
-    config = {"resourceIdentifier": DEPLOYMENTS | {"name": "web"}, "updateStrategy": {"type": "ServerSideApply"}}
+    config = {
+        "resourceIdentifier": DEPLOYMENTS | {"name": "web"},
+        "updateStrategy": {"type": "ServerSideApply"},
+    }
     web, api = work("web", [deployment("web")], config), work_set(work("api", [deployment("api")]))
     with applied(ocm, web, api):
         reported(ocm, web, has(Applied="True", Available="True"))
         reported(ocm, api, lambda item: value_at(item, "status.summary.available") == 2)
         judges = [judged("FLT-OCM-001", partial(check_settings, ocm.hub)), status_of(ocm)]
         assert [judge.conclude()[0] for judge in judges] == [Verdict.PASSED] * 2
-        objects = [stored(ocm, manifest) for manifest in (binding("global"), placement("all"), web, api)]
+        objects = [
+            stored(ocm, manifest) for manifest in (binding("global"), placement("all"), web, api)
+        ]
         assert linted(*objects, *ocm.clusters.list()) == []
 
 
 def test_a_completed_job_may_be_deleted(ocm: Ocm) -> None:
     def completable(name: str) -> Object:
         identifier = {"group": "batch", "resource": "jobs", "namespace": "default", "name": name}
-        config: Object = {"conditionRules": [{"type": "WellKnownConditions", "condition": "Complete"}]}
+        config: Object = {
+            "conditionRules": [{"type": "WellKnownConditions", "condition": "Complete"}]
+        }
         config |= {"resourceIdentifier": identifier, "updateStrategy": {"type": "CreateOnly"}}
         return work(name, [job(name, completions=0, ttlSecondsAfterFinished=12)], config)
 
@@ -157,7 +192,9 @@ def test_a_job_that_the_agent_cannot_update_is_detected(ocm: Ocm) -> None:
 def test_a_degraded_work_is_detected(ocm: Ocm) -> None:
     """One healthy Deployment makes the condition Degraded of the whole work False."""
     rule = condition_rule("*", "Degraded", "!has(object.status.readyReplicas)")
-    stuck = work("stuck", [deployment("stuck", nodeSelector={"pool": "none"}), deployment("ready")], rule)
+    stuck = work(
+        "stuck", [deployment("stuck", nodeSelector={"pool": "none"}), deployment("ready")], rule
+    )
     with applied(ocm, stuck):
         reported(ocm, stuck, has(Applied="True", Available="True", Degraded="False"))
         assert detection.codes(status_of(ocm)) == ["degraded:Deployment/stuck"]
@@ -189,7 +226,9 @@ def test_a_rollout_that_never_reaches_the_second_cluster_is_detected_and_repaire
         ),
     ],
 )
-def test_a_placement_without_its_clusters_is_detected(ocm: Ocm, spec: Object, code: str, lint_codes: list[str]) -> None:
+def test_a_placement_without_its_clusters_is_detected(
+    ocm: Ocm, spec: Object, code: str, lint_codes: list[str]
+) -> None:
     empty = placement("empty", **spec)
     with applied(ocm, empty):
         reported(ocm, empty, has(PlacementSatisfied="False"))
@@ -210,7 +249,10 @@ def test_the_linter_names_the_configs_that_the_agent_ignores(ocm: Ocm) -> None:
         name: work(
             name,
             [deployment(name)],
-            {"resourceIdentifier": {"name": name} | identifier, "updateStrategy": {"type": "ReadOnly"}},
+            {
+                "resourceIdentifier": {"name": name} | identifier,
+                "updateStrategy": {"type": "ReadOnly"},
+            },
         )
         for name, identifier in identifiers.items()
     }
@@ -219,10 +261,16 @@ def test_the_linter_names_the_configs_that_the_agent_ignores(ocm: Ocm) -> None:
             reported(ocm, manifest, lambda item: bool(condition(item, "Applied")))
         deployments = ocm.fleet.clusters["east"].resource("apps/v1", "Deployment").list("default")
         created = works.keys() & set(map(name_of, deployments))
-    assert {name for name in works if linted(works[name])} == created == {"misspelled", "no-group", "no-namespace"}
+    assert (
+        {name for name in works if linted(works[name])}
+        == created
+        == {"misspelled", "no-group", "no-namespace"}
+    )
 
 
-def test_a_lost_cluster_is_detected_and_the_linter_names_the_placements_that_keep_it(ocm: Ocm) -> None:
+def test_a_lost_cluster_is_detected_and_the_linter_names_the_placements_that_keep_it(
+    ocm: Ocm,
+) -> None:
     tolerations: dict[str, Object] = {
         "forever": {"key": LOST[0], "operator": "Exists"},
         "everything": {"operator": "Exists"},
@@ -232,14 +280,17 @@ def test_a_lost_cluster_is_detected_and_the_linter_names_the_placements_that_kee
         "other-effect": {"key": LOST[0], "operator": "Exists", "effect": "NoSelectIfNew"},
     }
     first_by_name = partial(placement, numberOfClusters=1, prioritizerPolicy={"mode": "Exact"})
-    placements = {name: first_by_name(name, tolerations=[each]) for name, each in tolerations.items()}
+    placements = {
+        name: first_by_name(name, tolerations=[each]) for name, each in tolerations.items()
+    }
     decisions = ocm.hub.resource(f"{CLUSTER}/v1beta1", "PlacementDecision")
 
     def on_east() -> set[str]:
         return tolerations.keys() & {
             item["metadata"]["labels"][f"{CLUSTER}/placement"]
             for item in decisions.list("default")
-            if [each["clusterName"] for each in value_at(item, "status.decisions") or []] == ["east"]
+            if [each["clusterName"] for each in value_at(item, "status.decisions") or []]
+            == ["east"]
         }
 
     with applied(ocm, *placements.values()):
@@ -247,7 +298,11 @@ def test_a_lost_cluster_is_detected_and_the_linter_names_the_placements_that_kee
         ocm.fleet.stop("east-registration")
         try:
             ocm.await_available("east", "Unknown")
-            kept = eventually(on_east, accept=lambda names: names == {"forever", "everything", "equal"}, timeout=60)
+            kept = eventually(
+                on_east,
+                accept=lambda names: names == {"forever", "everything", "equal"},
+                timeout=60,
+            )
             detection.assert_detected(MUTANTS["ocm-cluster-lost"], {"FLT-OCM-002": status_of(ocm)})
         finally:
             ocm.start_registration_agent("east")
@@ -257,38 +312,60 @@ def test_a_lost_cluster_is_detected_and_the_linter_names_the_placements_that_kee
 
 def test_the_linter_names_the_objects_that_the_webhooks_reject(ocm: Ocm) -> None:
     if [name for _, name in socket.if_nameindex()] != ["lo"]:
-        pytest.skip("not run: the webhooks listen on every interface; use a network namespace that has only loopback")
+        pytest.skip(
+            "not run: the webhooks listen on every interface; use a network namespace that has only loopback"
+        )
     generated = deployment("a")
     generated["metadata"]["generateName"] = "a-"
     elsewhere = deployment("a") | {"metadata": {"name": "a", "namespace": "shop"}}
     valid = [binding("global") | {"metadata": {"name": "global", "namespace": "east"}}]
     valid.append(work("two-namespaces", [deployment("a"), elsewhere]))
-    invalid = [binding("renamed"), work("empty", []), work("nameless", [deployment("a") | {"metadata": {}}])]
+    invalid = [
+        binding("renamed"),
+        work("empty", []),
+        work("nameless", [deployment("a") | {"metadata": {}}]),
+    ]
     invalid += [work("generated", [generated]), work("twice", [deployment("a")] * 2)]
 
     def rejected() -> list[str]:
         names = []
         for manifest in [*valid, *invalid]:
             try:
-                ocm.hub.resource(manifest["apiVersion"], manifest["kind"]).create(manifest, dry_run=True)
+                ocm.hub.resource(manifest["apiVersion"], manifest["kind"]).create(
+                    manifest, dry_run=True
+                )
             except ApiError as error:
                 names.append(name_of(manifest) if error.status < 500 else "no answer")
         return names
 
     with ocm.webhooks():
-        names = eventually(rejected, accept=lambda names: "renamed" in names and "no answer" not in names, timeout=90)
-    assert [name_of(each) for each in [*valid, *invalid] if linted(each)] == names == list(map(name_of, invalid))
+        names = eventually(
+            rejected,
+            accept=lambda names: "renamed" in names and "no answer" not in names,
+            timeout=90,
+        )
+    assert (
+        [name_of(each) for each in [*valid, *invalid] if linted(each)]
+        == names
+        == list(map(name_of, invalid))
+    )
 
 
 def test_a_run_passes_and_leaves_nothing(ocm: Ocm) -> None:
-    expected = dict.fromkeys(["FLT-FED-001", "FLT-FED-006", *(f"FLT-PRO-00{n}" for n in range(1, 5))], Verdict.PASSED)
+    expected = dict.fromkeys(
+        ["FLT-FED-001", "FLT-FED-006", *(f"FLT-PRO-00{n}" for n in range(1, 5))], Verdict.PASSED
+    )
     expected |= dict.fromkeys((f"FLT-FED-00{n}" for n in (2, 3, 4, 7)), Verdict.NOT_EVALUATED)
-    assert {check: result.verdict for check, result in ocm.fleet.run(PLAN, *expected).items()} == expected
+    assert {
+        check: result.verdict for check, result in ocm.fleet.run(PLAN, *expected).items()
+    } == expected
     assert_nothing_left(ocm.fleet)
     assert ocm.hub.resource(f"{WORK}/v1", "ManifestWork").list() == []
 
 
-def trial(ocm: Ocm, check: Callable[..., None], engine_type: type[OpenClusterManagement], plan: Object) -> Judge:
+def trial(
+    ocm: Ocm, check: Callable[..., None], engine_type: type[OpenClusterManagement], plan: Object
+) -> Judge:
     engine = engine_type(ocm.fleet.clusters)
     engine.plan = Plan.model_validate(plan)
     return judged(f"{check.__name__} of {engine_type.__name__}", partial(check, engine))
@@ -311,7 +388,10 @@ def test_a_member_that_needs_the_hub_is_detected(ocm: Ocm) -> None:
 
 class CreateOnly(OpenClusterManagement):
     def render(self, objects: Sequence[Object], placement: Placement) -> list[Object]:
-        works, identifier = super().render(objects, placement), DEPLOYMENTS | {"namespace": "*", "name": "*"}
+        works, identifier = (
+            super().render(objects, placement),
+            DEPLOYMENTS | {"namespace": "*", "name": "*"},
+        )
         for each in works:
             each["spec"]["manifestConfigs"] = [
                 {"resourceIdentifier": identifier, "updateStrategy": {"type": "CreateOnly"}}

@@ -37,9 +37,18 @@ def test_a_project_with_plugins_of_its_own(
     fleet.write_text(fleet.read_text().replace("${kubeconfig}", str(local_cluster.kubeconfig)))
     bundled = ROOT / "suites" / "availability" / "test_stateful.py"
     result = pytester.runpytest_subprocess(
-        *LIGHT, "--k8sha-fleet=fleet.yaml", "--k8sha-out=out", ".", str(bundled), "-k", "not stateful_sets", timeout=180
+        *LIGHT,
+        "--k8sha-fleet=fleet.yaml",
+        "--k8sha-out=out",
+        ".",
+        str(bundled),
+        "-k",
+        "not stateful_sets",
+        timeout=180,
     )
-    verdicts = dict(line.split(": ") for line in (pytester.path / "verdicts.txt").read_text().splitlines())
+    verdicts = dict(
+        line.split(": ") for line in (pytester.path / "verdicts.txt").read_text().splitlines()
+    )
     assert verdicts == {
         "APP-ACC-001": "passed",
         "APP-ACC-002": "failed",
@@ -73,7 +82,11 @@ def test_a_killed_run_is_taken_back_on_its_cluster(
     fault are sent, and its namespace is deleted: `k8sha recover` names each."""
     client = connect(local_cluster.kubeconfig, tmp_path)
     uid = client.get("/api/v1/namespaces/kube-system")["metadata"]["uid"]
-    (old,) = (path.parent for path in (STORED / "state" / "runs").glob("*/fleet.json") if '"shelf"' in path.read_text())
+    (old,) = (
+        path.parent
+        for path in (STORED / "state" / "runs").glob("*/fleet.json")
+        if '"shelf"' in path.read_text()
+    )
     text = (old / "journal.jsonl").read_text()
     (was,) = set(re.findall(r'"uid":"([^"]+)"', text))
     (space,) = set(re.findall(r"namespaces/(k8sha-test-\w+)", text))
@@ -114,14 +127,20 @@ def test_a_killed_run_is_taken_back_on_its_cluster(
     assert not folder.exists()
 
 
-def test_a_backup_is_restored(local_cluster: KeptCluster, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_backup_is_restored(
+    local_cluster: KeptCluster, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     """Every object of a backup that version 0.1.0 made comes back, and is compared."""
     monkeypatch.setenv("K8SHA_STATE", str(local_cluster.settings.state))
     try:
-        result = CliRunner().invoke(app, ["restore", "manifests", str(STORED / "backup"), "--into", "local"])
+        result = CliRunner().invoke(
+            app, ["restore", "manifests", str(STORED / "backup"), "--into", "local"]
+        )
         assert result.exit_code == 0, result.output
         client = connect(local_cluster.kubeconfig, tmp_path)
-        assert client.resource("v1", "ConfigMap").get("settings", "shop")["data"] == {"currency": "EUR"}
+        assert client.resource("v1", "ConfigMap").get("settings", "shop")["data"] == {
+            "currency": "EUR"
+        }
     finally:
         client = connect(local_cluster.kubeconfig, tmp_path)
         client.resource("v1", "Namespace").delete("shop")

@@ -37,11 +37,15 @@ def test_the_longest_drill_has_two_pages_before_its_appendices(tmp_path: Path, c
     )
     (result,) = load(write_drill(tmp_path, resumed=True, people=people, **plan))
     result.steps = {str(n): result.steps["3"].model_copy(update={"name": text}) for n in range(30)}
-    result.objectives = {str(n): result.objectives["rto"].model_copy(update={"name": text}) for n in range(9)}
+    result.objectives = {
+        str(n): result.objectives["rto"].model_copy(update={"name": text}) for n in range(9)
+    }
     result.events = [event.model_copy(update={"text": text}) for event in result.events] * 5
     result.records *= 3
     findings = (Finding(subject="rto", text=text, owner=text),) * 9
-    result.end = result.end.model_copy(update={"reason": text, "findings": findings, "leftovers": (text,)})
+    result.end = result.end.model_copy(
+        update={"reason": text, "findings": findings, "leftovers": (text,)}
+    )
     if causes:
         cause = Cause(reason="NotReady", subject=text, message=text, remedy=text)
         diagnosis = DIAGNOSIS.model_copy(update={"causes": (cause,) * causes, "unread": (text,)})
@@ -63,7 +67,8 @@ def test_printing_loads_nothing_and_runs_no_script() -> None:
     with socket.create_server(("127.0.0.1", 0)) as server:
         url = f"http://127.0.0.1:{server.getsockname()[1]}/"
         page = (
-            f'<link rel="preconnect" href="{url}"><img src="{url}"><script>document.write("<p>x".repeat(500))</script>'
+            f'<link rel="preconnect" href="{url}"><img '
+            f'src="{url}"><script>document.write("<p>x".repeat(500))</script>'
         )
         assert pdf.page_count(pdf.render(page)) == 1
         assert select.select([server], [], [], 0)[0] == []

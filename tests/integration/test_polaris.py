@@ -32,14 +32,23 @@ def rig(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Rig]:
 
 @pytest.fixture(scope="module")
 def team(rig: Rig) -> Tenant:
-    return establish(rig.cluster, TenantOrder(name="team", template=bundled("fixtures", "tenants", "good")))
+    return establish(
+        rig.cluster, TenantOrder(name="team", template=bundled("fixtures", "tenants", "good"))
+    )
 
 
 def denial(rig: Rig, name: str = "web", *, privileged: bool = False, **spec: Any) -> str:
     """Returns the error of a dry run of a pod; empty if it is admitted."""
-    security = {"privileged": privileged, "allowPrivilegeEscalation": privileged, "runAsNonRoot": True}
+    security = {
+        "privileged": privileged,
+        "allowPrivilegeEscalation": privileged,
+        "runAsNonRoot": True,
+    }
     container = {"name": "web", "image": "registry.example.com/web:1", "securityContext": security}
-    pod = {"metadata": {"name": name, "namespace": "default"}, "spec": {"containers": [container], **spec}}
+    pod = {
+        "metadata": {"name": name, "namespace": "default"},
+        "spec": {"containers": [container], **spec},
+    }
     try:
         rig.cluster.resource("v1", "Pod").create(pod, dry_run=True)
     except ApiError as error:
@@ -50,8 +59,14 @@ def denial(rig: Rig, name: str = "web", *, privileged: bool = False, **spec: Any
 @contextmanager
 def enforcing(rig: Rig, config: str, *flags: str) -> Iterator[None]:
     (path := rig.folder / "config.yaml").write_text(config)
-    with polaris_running(rig, program("polaris"), *([f"--config={path}"] if config else []), *flags):
-        eventually(lambda: denial(rig, hostPID=True), accept=lambda error: "denied the request" in error, timeout=60)
+    with polaris_running(
+        rig, program("polaris"), *([f"--config={path}"] if config else []), *flags
+    ):
+        eventually(
+            lambda: denial(rig, hostPID=True),
+            accept=lambda error: "denied the request" in error,
+            timeout=60,
+        )
         yield
 
 
@@ -67,7 +82,9 @@ def test_the_exempting_annotation_is_detected(rig: Rig, team: Tenant) -> None:
     """The key in the configuration file does not replace the flag."""
     with enforcing(rig, STRICT + "disallowAnnotationExemptions: true\n"):
         judge = rig.judge("TEN-POL-006", team)
-    assert {finding.remedy for finding in judge.findings if finding.verdict is Verdict.FAILED} == {EXEMPT.remedy}
+    assert {finding.remedy for finding in judge.findings if finding.verdict is Verdict.FAILED} == {
+        EXEMPT.remedy
+    }
 
 
 def test_a_check_that_only_warns_is_detected(rig: Rig, team: Tenant) -> None:

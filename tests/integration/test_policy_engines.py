@@ -30,9 +30,15 @@ from tests.integration.local_clusters import make, provider_in
 
 SUITE = bundled("suites", "tenancy", "test_policies.py")
 FUNCTIONS = runpy.run_path(str(SUITE))
-CHECKS = {check[-3:]: FUNCTIONS[node.rpartition("::")[2]] for check, node in Catalogue.of([SUITE]).nodes.items()}
+CHECKS = {
+    check[-3:]: FUNCTIONS[node.rpartition("::")[2]]
+    for check, node in Catalogue.of([SUITE]).nodes.items()
+}
 """By the number after TEN-POL-."""
-WEBHOOKS = {"kyverno": "webhook validate.kyverno.svc", "gatekeeper": "webhook validation.gatekeeper.sh"}
+WEBHOOKS = {
+    "kyverno": "webhook validate.kyverno.svc",
+    "gatekeeper": "webhook validation.gatekeeper.sh",
+}
 IN_FORCE = 120.0
 
 
@@ -54,9 +60,14 @@ MUTANTS = {
         "",
         "did not deny the request",
     ),
-    "prefix without a slash": Mutant({"k8s.io/*": "k8s.io*", 'k8s.io/"': 'k8s.io"'}, "002", "001 003", ".evil.invalid"),
+    "prefix without a slash": Mutant(
+        {"k8s.io/*": "k8s.io*", 'k8s.io/"': 'k8s.io"'}, "002", "001 003", ".evil.invalid"
+    ),
     "no init containers": Mutant(
-        {"initContainers": "ephemeralContainers"}, "002 003", "001", "privileged-admitted:initContainers"
+        {"initContainers": "ephemeralContainers"},
+        "002 003",
+        "001",
+        "privileged-admitted:initContainers",
     ),
     "pods only": Mutant(
         {
@@ -68,8 +79,12 @@ MUTANTS = {
         "",
         "deployment-without-label-admitted",
     ),
-    "create only": Mutant({"[CREATE, UPDATE]": "[CREATE]"}, "004 007", "001", "update-not-validated"),
-    "fails open": Mutant({"failurePolicy: Fail": "failurePolicy: Ignore"}, "005", "004", "webhook-fails-open"),
+    "create only": Mutant(
+        {"[CREATE, UPDATE]": "[CREATE]"}, "004 007", "001", "update-not-validated"
+    ),
+    "fails open": Mutant(
+        {"failurePolicy: Fail": "failurePolicy: Ignore"}, "005", "004", "webhook-fails-open"
+    ),
     "exempt by label": Mutant(
         {
             "[Pod]\n": f"[Pod]\n          selector: {UNLESS_FREE}\n",
@@ -93,12 +108,22 @@ class Engine:
         for obj in yaml.safe_load_all(text):
             group = obj["apiVersion"].partition("/")[0]
             if (group, obj["kind"]) not in {(kind.group, kind.kind) for kind in cluster.kinds}:
-                cluster.await_kinds([{"spec": {"group": group, "names": {"kind": obj["kind"]}}}], IN_FORCE)
-            eventually(partial(cluster.resource(obj["apiVersion"], obj["kind"]).apply, obj), timeout=IN_FORCE)
-        eventually(self._is_registered, what="the engine has a webhook for workloads", timeout=IN_FORCE)
+                cluster.await_kinds(
+                    [{"spec": {"group": group, "names": {"kind": obj["kind"]}}}], IN_FORCE
+                )
+            eventually(
+                partial(cluster.resource(obj["apiVersion"], obj["kind"]).apply, obj),
+                timeout=IN_FORCE,
+            )
+        eventually(
+            self._is_registered, what="the engine has a webhook for workloads", timeout=IN_FORCE
+        )
 
     def _is_registered(self) -> bool:
-        return any(rule.judges_workloads for rule in admission_rules.read(self.tenant.cluster, self.tenant.namespace))
+        return any(
+            rule.judges_workloads
+            for rule in admission_rules.read(self.tenant.cluster, self.tenant.namespace)
+        )
 
     def expect(self, check: str, verdict: Verdict) -> str:
         """The findings of a check once it has this verdict. No engine tells when it has loaded a changed policy."""
@@ -108,11 +133,17 @@ class Engine:
             judge = Judge()
             CHECKS[check](cluster=self.tenant.cluster, tenants=[self.tenant], judge=judge)
             result = judge.conclude()[0]
-            findings[:] = [f"{f.verdict} {f.code} {f.subject}: {f.seen}" for f in judge.findings if f.verdict is result]
+            findings[:] = [
+                f"{f.verdict} {f.code} {f.subject}: {f.seen}"
+                for f in judge.findings
+                if f.verdict is result
+            ]
             return result
 
         with suppress(WaitTimeout):
-            eventually(concluded, accept=lambda result: result is verdict, timeout=IN_FORCE, interval=1)
+            eventually(
+                concluded, accept=lambda result: result is verdict, timeout=IN_FORCE, interval=1
+            )
             return "\n".join(findings)
         pytest.fail("\n".join([f"TEN-POL-{check} has not {verdict}:", *findings]))
 
@@ -121,24 +152,40 @@ class Engine:
 def team(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Tenant]:
     """A good tenant on a cluster without ValidatingAdmissionPolicies."""
     base = tmp_path_factory.mktemp("engines")
-    local = make(provider_in(base), base, "engines", ProcessId.own(), nodes=1, audit="none", leader_elect=False)
+    local = make(
+        provider_in(base),
+        base,
+        "engines",
+        ProcessId.own(),
+        nodes=1,
+        audit="none",
+        leader_elect=False,
+    )
     try:
         run = Run(id="run-engines", owner="tests", expires=int(epoch()) + 3600)
         cluster = Cluster(local.state, local.provider, run=run, private=base)
-        yield establish(cluster, TenantOrder(name="team", template=bundled("fixtures", "tenants", "good")))
+        yield establish(
+            cluster, TenantOrder(name="team", template=bundled("fixtures", "tenants", "good"))
+        )
     finally:
         local.provider.delete(local.state)
 
 
 @pytest.fixture(scope="module", params=[*WEBHOOKS])
-def engine(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Engine]:
+def engine(
+    request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory
+) -> Iterator[Engine]:
     program = policy_engines.provided(request.param)
     tenant = request.getfixturevalue("team")  # no cluster is made for tests that are skipped
-    with policy_engines.running(program, tenant.cluster, tmp_path_factory.mktemp(request.param)) as webhooks:
+    with policy_engines.running(
+        program, tenant.cluster, tmp_path_factory.mktemp(request.param)
+    ) as webhooks:
         policies = (Path(__file__).parent / "data" / f"{request.param}.yaml").read_text()
         registration = yaml.safe_dump_all(webhooks, explicit_start=True, default_flow_style=None)
         # Gatekeeper's own manifest fails open.
-        yield Engine(request.param, tenant, policies + registration.replace("Policy: Ignore", "Policy: Fail"))
+        yield Engine(
+            request.param, tenant, policies + registration.replace("Policy: Ignore", "Policy: Fail")
+        )
 
 
 def test_good_policies_pass(engine: Engine) -> None:
@@ -146,7 +193,9 @@ def test_good_policies_pass(engine: Engine) -> None:
     engine.enforce(engine.manifests)
     findings = {check: engine.expect(check, Verdict.PASSED) for check in sorted(CHECKS)}
     for check in ("001", "002", "003", "004"):
-        assert all(f"refused by {WEBHOOKS[engine.name]}" in line for line in findings[check].splitlines())
+        assert all(
+            f"refused by {WEBHOOKS[engine.name]}" in line for line in findings[check].splitlines()
+        )
 
 
 @pytest.mark.parametrize("name", MUTANTS)
@@ -158,6 +207,8 @@ def test_a_mutant_fails(engine: Engine, name: str) -> None:
     for good, broken in mutant.replacements.items():
         text = text.replace(good, broken)
     engine.enforce(text)
-    assert mutant.says in "\n".join(engine.expect(check, Verdict.FAILED) for check in mutant.fails.split())
+    assert mutant.says in "\n".join(
+        engine.expect(check, Verdict.FAILED) for check in mutant.fails.split()
+    )
     for check in mutant.passes.split():
         engine.expect(check, Verdict.PASSED)

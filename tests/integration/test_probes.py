@@ -44,11 +44,16 @@ def test_the_interval_holds_outages_of_known_length() -> None:
     """A sample of benchmarks/probes.py: each kind of outage at three lengths lies within [lo, hi], and is recognised
     for what it is."""
     words = {"refused": Outcome.REFUSED, "reset": Outcome.RESET}
-    runs = prove([(kind, length) for length in (0.5, 0.12, 0.0) for kind in KINDS], 4, rate=20, timeout=0.2)
+    runs = prove(
+        [(kind, length) for length in (0.5, 0.12, 0.0) for kind in KINDS], 4, rate=20, timeout=0.2
+    )
     assert [run for run in runs if not run.holds] == []
     for run in runs:
         if run.length > 0.4:
-            assert any(words.get(run.kind, Outcome.TIMEOUT) in window.outcomes for window in run.outage.windows)
+            assert any(
+                words.get(run.kind, Outcome.TIMEOUT) in window.outcomes
+                for window in run.outage.windows
+            )
     assert len(runs) == 12
 
 
@@ -64,7 +69,9 @@ def test_no_outage(server: Server) -> None:
     outage = probe.outage()
     assert (outage.failed, outage.longest.lo, outage.windows) == (0, 0, ())
     assert outage.verdict("longest <= 10s") is Verdict.PASSED
-    assert [s.k for s in outage.samples] == list(range(outage.samples[0].k, outage.samples[-1].k + 1))
+    assert [s.k for s in outage.samples] == list(
+        range(outage.samples[0].k, outage.samples[-1].k + 1)
+    )
 
 
 def test_a_halted_probe_has_come_to_its_end(server: Server) -> None:
@@ -156,11 +163,15 @@ def test_tcp_and_what_is_said_over_it(server: Server) -> None:
         eventually(lambda: len(probe.samples()) > 5, timeout=60)
     assert probe.outage().failed == 0
     request = "GET /{nonce} HTTP/1.1\r\n\r\n"
-    with availability(Target(f"tcp://127.0.0.1:{port}", send=request, expect="/{nonce}"), rate=50) as probe:
+    with availability(
+        Target(f"tcp://127.0.0.1:{port}", send=request, expect="/{nonce}"), rate=50
+    ) as probe:
         eventually(lambda: len(probe.samples()) > 5, timeout=60)
     assert probe.outage().failed == 0
     with pytest.raises(Inconclusive, match="wrong answer"):
-        with availability(Target(f"tcp://127.0.0.1:{port}", send=request, expect="PONG"), settle=SHORT):
+        with availability(
+            Target(f"tcp://127.0.0.1:{port}", send=request, expect="PONG"), settle=SHORT
+        ):
             pytest.fail("the block must not begin")
 
 
@@ -243,7 +254,12 @@ def test_a_target_that_cannot_be_meant(url: str) -> None:
 
 def test_a_rate_or_an_objective_that_cannot_be(tmp_path: Path) -> None:
     """So are rates, time-outs and objectives out of reach, and a file that exists."""
-    for options in ({"rate": 0.5}, {"rate": 2000}, {"timeout": 0}, {"rate": 1, "objective": "downtime <= 5s"}):
+    for options in (
+        {"rate": 0.5},
+        {"rate": 2000},
+        {"timeout": 0},
+        {"rate": 1, "objective": "downtime <= 5s"},
+    ):
         with pytest.raises(UsageError):
             availability("http://127.0.0.1/", **options)  # type: ignore[arg-type]
     there = tmp_path / "samples.jsonl"
@@ -266,7 +282,9 @@ def test_samples_outlive_the_test_and_the_probe_does_not(server: Server, tmp_pat
     env = {**os.environ, "TMPDIR": str(temporary)}
     owner = processes.start([sys.executable, script], log=tmp_path / "log", env=env)
     try:
-        eventually(lambda: samples.exists() and len(samples.read_text().splitlines()) > 10, timeout=60)
+        eventually(
+            lambda: samples.exists() and len(samples.read_text().splitlines()) > 10, timeout=60
+        )
         pid = json.loads(samples.read_text().splitlines()[0])["pid"]
         probe = processes.ProcessId.of(pid)
         assert probe
@@ -283,7 +301,9 @@ def test_a_probe_that_is_killed_is_noticed(server: Server, tmp_path: Path) -> No
     """Its samples count until then; what followed is not known, and nothing is passed. The journal has it as gone."""
     journal = journals.Journal(tmp_path / "journal.jsonl", run="r", label="test")
     samples = tmp_path / "samples.jsonl"
-    with availability(server.url(6), rate=50, samples=samples, journal=journal, objective="downtime <= 5s") as probe:
+    with availability(
+        server.url(6), rate=50, samples=samples, journal=journal, objective="downtime <= 5s"
+    ) as probe:
         eventually(lambda: len(probe.samples()) > 10, timeout=60)
         (entry,) = journals.read(journal.path).open
         assert (entry.what, entry.data["role"]) == ("process", "probe")

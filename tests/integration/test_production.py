@@ -63,14 +63,23 @@ class Production(Home):
 
     def kubeconfig(self, *, role: str = "", server: str = "") -> Path:
         """With ``role`` that of a new service account, to which this ClusterRole is bound."""
-        name, config = nonce("login"), yaml.safe_load(Path(self.cluster.state.kubeconfig).read_text())
+        name, config = (
+            nonce("login"),
+            yaml.safe_load(Path(self.cluster.state.kubeconfig).read_text()),
+        )
         if role:
-            self.cluster.resource("v1", "ServiceAccount").create({"metadata": {"name": name}}, "kube-system")
+            self.cluster.resource("v1", "ServiceAccount").create(
+                {"metadata": {"name": name}}, "kube-system"
+            )
             subjects = [{"kind": "ServiceAccount", "name": name, "namespace": "kube-system"}]
             binding = {"roleRef": {"kind": "ClusterRole", "name": role}, "subjects": subjects}
-            self.cluster.resource(RBAC, "ClusterRoleBinding").create({"metadata": {"name": name}, **binding})
+            self.cluster.resource(RBAC, "ClusterRoleBinding").create(
+                {"metadata": {"name": name}, **binding}
+            )
             path = f"/api/v1/namespaces/kube-system/serviceaccounts/{name}/token"
-            answer = self.cluster.client.request("POST", path, body={"spec": {"expirationSeconds": 90 * 86400}})
+            answer = self.cluster.client.request(
+                "POST", path, body={"spec": {"expirationSeconds": 90 * 86400}}
+            )
             config["users"][0]["user"] = {"token": answer["status"]["token"]}
         config["clusters"][0]["cluster"] |= {"server": server} if server else {}
         (self.base / name).write_text(yaml.safe_dump(config))
@@ -79,13 +88,21 @@ class Production(Home):
     def login(self, *command: str) -> Path:
         """A kubeconfig with exactly the role that a command prints."""
         objects = yaml.safe_load_all(CliRunner().invoke(app, command).stdout)
-        role = next(obj for obj in objects if obj["kind"] == "ClusterRole") | {"metadata": {"name": nonce("role")}}
+        role = next(obj for obj in objects if obj["kind"] == "ClusterRole") | {
+            "metadata": {"name": nonce("role")}
+        }
         self.cluster.apply([role])
         return self.kubeconfig(role=role["metadata"]["name"])
 
     def observe(self, kubeconfig: Path, keys: str = "", *options: str) -> ReportModel:
         out = self.work / nonce("out")
-        done = self.run("run", f"--cluster=prod=context,kubeconfig={kubeconfig}{keys}", f"--out={out}", SKIP, *options)
+        done = self.run(
+            "run",
+            f"--cluster=prod=context,kubeconfig={kubeconfig}{keys}",
+            f"--out={out}",
+            SKIP,
+            *options,
+        )
         (out / "log").write_text(done.stdout + done.stderr)
         assert done.code == 1, done.stdout + done.stderr
         assert rows(done.stdout.splitlines()) <= 45, done.stdout
@@ -99,12 +116,24 @@ class Production(Home):
     def losses(self, model: ReportModel) -> list[str]:
         """The checks that the reference has judged and this run has not. Asserts that the report says so, and that no
         verdict or finding is wrong."""
-        expected = {result.nodeid: result for result in (*self.reference.results, *self.reference.absent)}
-        results = [r for r in model.results if r.impact == "observe" and not r.check.startswith(OF_THE_CONNECTION)]
+        expected = {
+            result.nodeid: result for result in (*self.reference.results, *self.reference.absent)
+        }
+        results = [
+            r
+            for r in model.results
+            if r.impact == "observe" and not r.check.startswith(OF_THE_CONNECTION)
+        ]
         changed = [r for r in results if r.verdict is not expected[r.nodeid].verdict]
-        assert not [(r.name, r.verdict, r.reason) for r in changed if r.verdict in JUDGED or not is_open(r)]
+        assert not [
+            (r.name, r.verdict, r.reason) for r in changed if r.verdict in JUDGED or not is_open(r)
+        ]
         ids = {offender.id for offender in offenders(self.reference)}
-        assert not [o for o in offenders(model) if o.id not in ids and not o.check.startswith(OF_THE_CONNECTION)]
+        assert not [
+            o
+            for o in offenders(model)
+            if o.id not in ids and not o.check.startswith(OF_THE_CONNECTION)
+        ]
         assert len(model.results) + len(model.absent) == len(expected)
         return [result.name for result in changed if expected[result.nodeid].verdict in JUDGED]
 
@@ -113,7 +142,11 @@ class Production(Home):
         log, mark = self.cluster.provider.logs(self.cluster.state)["audit-0"], nonce("mark")
         self.cluster.client.get("/version", mark=mark)
         eventually(lambda: mark in log.read_text(), what="the audit log has everything")
-        events = [json.loads(line) for line in log.read_text().splitlines() if f"(run {model.runs[0].id})" in line]
+        events = [
+            json.loads(line)
+            for line in log.read_text().splitlines()
+            if f"(run {model.runs[0].id})" in line
+        ]
         assert sum("impersonatedUser" in event for event in events) > 100
         return [event for event in events if event["verb"] not in READS and not is_review(event)]
 
@@ -121,21 +154,38 @@ class Production(Home):
 @pytest.fixture(scope="module")
 def prod(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Production]:
     home = Production(tmp_path_factory.mktemp("production"))
-    made = make(provider_in(home.base), home.base, "prod", ProcessId.own(), node_grace=600, audit="request")
+    made = make(
+        provider_in(home.base), home.base, "prod", ProcessId.own(), node_grace=600, audit="request"
+    )
     try:
-        cluster = Cluster(made.state, made.provider, run=Run(id="owner", owner="test", expires=0), private=home.base)
+        cluster = Cluster(
+            made.state,
+            made.provider,
+            run=Run(id="owner", owner="test", expires=0),
+            private=home.base,
+        )
         home.cluster, models, template = cluster, Models(), bundled("fixtures", "tenants", "good")
-        for order in models.prepare(TenantOrder(name=name, template=template) for name in ("acme", "globex")):
+        for order in models.prepare(
+            TenantOrder(name=name, template=template) for name in ("acme", "globex")
+        ):
             models.create(cluster, order)
         shop = bundled("fixtures", "workloads", "good.yaml").read_text()
-        cluster.apply([obj for obj in yaml.safe_load_all(f"{shop}\n---{LEAK}") if "Autoscaler" not in obj["kind"]])
+        cluster.apply(
+            [
+                obj
+                for obj in yaml.safe_load_all(f"{shop}\n---{LEAK}")
+                if "Autoscaler" not in obj["kind"]
+            ]
+        )
         for name in ("acme", "globex", "shop"):  # namespaces of runs are no tenants
             cluster.resource("v1", "Namespace").patch(
                 name, {"metadata": {"labels": {LABEL_RUN: None, LABEL_OWNER: None}}}
             )
         await_leaders(cluster)
         budgets = cluster.resource("policy/v1", "PodDisruptionBudget")
-        eventually(lambda: all(b["status"]["currentHealthy"] == 3 for b in budgets.list()), timeout=300)
+        eventually(
+            lambda: all(b["status"]["currentHealthy"] == 3 for b in budgets.list()), timeout=300
+        )
         yield home
     finally:
         made.provider.delete(made.state)
@@ -165,7 +215,9 @@ def test_the_addresses_that_a_local_cluster_advertises_are_not_dialled(prod: Pro
 def test_the_printed_role_is_enough_and_only_reads(prod: Production) -> None:
     """`tenants find`, `rbac --tenants` and a run with that role: the verdicts of cluster-admin."""
     mapping = prod.work / "tenants.yaml"
-    mapping.write_text(prod.run("tenants", "find", f"--cluster=prod=context,kubeconfig={prod.kubeconfig()}").stdout)
+    mapping.write_text(
+        prod.run("tenants", "find", f"--cluster=prod=context,kubeconfig={prod.kubeconfig()}").stdout
+    )
     model = prod.observe(prod.login("rbac", f"--tenants={mapping}"), f",tenants=existing:{mapping}")
     assert (prod.losses(model), missing_rights.lines(model), prod.writes(model)) == ([], [], [])
 
@@ -174,7 +226,13 @@ def test_a_leak_is_found_without_impersonation(prod: Production) -> None:
     """With the role of `k8sha install`, only the checks that send requests as a tenant are open."""
     model = prod.observe(prod.login("install"))
     assert any("secrets 'database'" in offender.seen for offender in offenders(model))
-    assert prod.losses(model) == ["TEN-ACC-005", "TEN-FLW-002", "TEN-VIS-001", "TEN-VIS-002", "TEN-VIS-003"]
+    assert prod.losses(model) == [
+        "TEN-ACC-005",
+        "TEN-FLW-002",
+        "TEN-VIS-001",
+        "TEN-VIS-002",
+        "TEN-VIS-003",
+    ]
 
 
 def test_the_login_for_a_first_look_finds_the_leak_and_is_no_finding(
@@ -192,9 +250,15 @@ def test_the_login_for_a_first_look_finds_the_leak_and_is_no_finding(
         prod.cluster.resource("v1", "Namespace").delete(name, missing_ok=True)
         eventually(lambda: roles.find(name) is None, what="the role is deleted", timeout=120)
     assert any("secrets 'database'" in offender.seen for offender in offenders(model))
-    assert not [o for o in offenders(model) if name in o.subject + o.seen or o.check == "FLT-CRD-001"]
+    assert not [
+        o for o in offenders(model) if name in o.subject + o.seen or o.check == "FLT-CRD-001"
+    ]
     assert len(missing_rights.lines(model)[1:]) == 1
-    assert not [(r.name, r.reason) for r in model.results if is_open(r) and not missing_rights.missing_right(r)]
+    assert not [
+        (r.name, r.reason)
+        for r in model.results
+        if is_open(r) and not missing_rights.missing_right(r)
+    ]
 
 
 def test_the_role_view_judges_what_it_can_see(prod: Production) -> None:
@@ -208,13 +272,20 @@ def test_the_role_view_judges_what_it_can_see(prod: Production) -> None:
 @pytest.fixture
 def sick(prod: Production, tmp_path: Path) -> Iterator[SickServer]:
     pki = Path(prod.cluster.state.place) / "pki"
-    with closing(SickServer(prod.cluster.client.server, pki, tmp_path, seed=22, hang_seconds=60)) as server:
+    with closing(
+        SickServer(prod.cluster.client.server, pki, tmp_path, seed=22, hang_seconds=60)
+    ) as server:
         yield server
 
 
 def test_bad_weather_turns_no_verdict(prod: Production, sick: SickServer) -> None:
     """An aggregated API is broken and one request in twelve fails. Few checks lose their verdict."""
-    api = {"group": "metrics.k8s.io", "version": "v1beta1", "groupPriorityMinimum": 100, "versionPriority": 100}
+    api = {
+        "group": "metrics.k8s.io",
+        "version": "v1beta1",
+        "groupPriorityMinimum": 100,
+        "versionPriority": 100,
+    }
     api["service"] = {"namespace": "kube-system", "name": "absent"}
     services = prod.cluster.resource("apiregistration.k8s.io/v1", "APIService")
     services.create({"metadata": {"name": "v1beta1.metrics.k8s.io"}, "spec": api})
@@ -225,11 +296,16 @@ def test_bad_weather_turns_no_verdict(prod: Production, sick: SickServer) -> Non
         services.delete("v1beta1.metrics.k8s.io")
     assert len(prod.losses(model)) <= 10  # probes are not repeated, and several checks share one
     assert sick.faults.keys() == sick.kinds.keys()
-    assert sum(m.value for r in model.results for m in r.measures if m.name == "requests repeated") > 20
+    assert (
+        sum(m.value for r in model.results for m in r.measures if m.name == "requests repeated")
+        > 20
+    )
 
 
 @pytest.mark.parametrize("fault", ["hang", "401"])
-def test_a_server_that_stops_answering_ends_the_run_soon(prod: Production, sick: SickServer, fault: str) -> None:
+def test_a_server_that_stops_answering_ends_the_run_soon(
+    prod: Production, sick: SickServer, fault: str
+) -> None:
     """Amid thousands of reviews the server hangs for good, or refuses the login as it does an expired certificate."""
     sick.share, sick.kinds, sick.after = 1.0, {fault: 1}, 200
     options = ["--", "-p", "tests.integration.short_timeouts"] if fault == "hang" else []
@@ -244,7 +320,12 @@ def test_a_server_that_restarts_turns_no_verdict(prod: Production) -> None:
     before, instance = log.read_text().count("(run r"), faults.instance("kube-apiserver")
     with ThreadPoolExecutor(1) as pool:
         run = pool.submit(prod.observe, prod.kubeconfig())
-        eventually(lambda: log.read_text().count("(run r") > before + 200, timeout=120, interval=0.2, growth=1.0)
+        eventually(
+            lambda: log.read_text().count("(run r") > before + 200,
+            timeout=120,
+            interval=0.2,
+            growth=1.0,
+        )
         faults.kill("kube-apiserver")
         assert not run.done()
         faults.heal()
@@ -255,11 +336,24 @@ def test_a_server_that_restarts_turns_no_verdict(prod: Production) -> None:
 
 def test_a_second_night_reports_only_what_is_new(prod: Production) -> None:
     """A fleet file, records in a bucket. Overnight a budget is deleted, so this test is the last one."""
-    (prod.work / "fleet.yaml").write_text(f"clusters: {{prod: {{provider: context, kubeconfig: {prod.kubeconfig()}}}}}")
+    (prod.work / "fleet.yaml").write_text(
+        f"clusters: {{prod: {{provider: context, kubeconfig: {prod.kubeconfig()}}}}}"
+    )
     with s3.service() as endpoint, webhook() as hook:
         env = {name.upper(): value for name, value in s3.KEYS.items()}
-        env |= {"AWS_ENDPOINT_URL": endpoint, "AWS_DEFAULT_REGION": s3.REGION, "K8SHA_NOTIFY": hook.url}
-        command = ["nightly", "availability", "--fleet=fleet.yaml", "--records=s3://bare/k8sha", "--keep=1", SKIP]
+        env |= {
+            "AWS_ENDPOINT_URL": endpoint,
+            "AWS_DEFAULT_REGION": s3.REGION,
+            "K8SHA_NOTIFY": hook.url,
+        }
+        command = [
+            "nightly",
+            "availability",
+            "--fleet=fleet.yaml",
+            "--records=s3://bare/k8sha",
+            "--keep=1",
+            SKIP,
+        ]
         first = prod.run(*command, **env)
         prod.cluster.resource("policy/v1", "PodDisruptionBudget").delete("mailer", "shop")
         second = prod.run(*command, **env)

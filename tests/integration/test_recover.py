@@ -62,13 +62,18 @@ class Rig(Home):
         assert not self.processes(without=str(self.state / "fleets" / "kept")), context
         assert list((self.state / "runs").glob("*")) == [], context
         assert set((self.state / "ports").glob("*.lock")) == self.ports, context
-        assert [p.name for p in self.temporary.glob("*") if not p.name.startswith("pytest-of-")] == [], context
+        assert [
+            p.name for p in self.temporary.glob("*") if not p.name.startswith("pytest-of-")
+        ] == [], context
         after = everything(self.cluster)
         assert of_runs(after) == [], context
         assert set(after) - set(self.before) == set(), context
         assert set(self.before) - set(after) == set(), context
         nodes = [item for key, item in after.items() if key[0] == "nodes"]
-        assert {n["metadata"]["labels"].get("k8sha.dev/heartbeat") for n in nodes} <= {"on", None}, context
+        assert {n["metadata"]["labels"].get("k8sha.dev/heartbeat") for n in nodes} <= {
+            "on",
+            None,
+        }, context
 
 
 @pytest.fixture(scope="module")
@@ -100,16 +105,22 @@ def test_a_run_that_ends_leaves_nothing(rigs: list[Rig]) -> None:
         list(sides.map(one, rigs))
 
 
-@pytest.mark.timeout(1500)  # many runs and as many recoveries; a busy machine stretches each of them
+# many runs and as many recoveries; a busy machine stretches each of them.
+@pytest.mark.timeout(1500)
 @pytest.mark.parametrize("count", [MOMENTS], ids=[f"{MOMENTS} moments"])
-def test_nothing_is_left_after_sigkill_at_any_moment(count: int, rigs: list[Rig], record_property: Any) -> None:
+def test_nothing_is_left_after_sigkill_at_any_moment(
+    count: int, rigs: list[Rig], record_property: Any
+) -> None:
     """SIGKILL at random moments, of pytest alone and of the whole process group in turn: a dry run tells what is
     left and touches nothing, one `recover` leaves no process, port, folder, file or object, a second finds nothing."""
     chance = random.Random(SEED)  # noqa: S311 - moments, not secrets
     # One moment in each equal part of the run, so that each part of it is hit: start, clusters, tests, teardown. Each
     # side takes every second one, and kills in both ways.
     shares = [(index + chance.random()) / count for index in range(count)]
-    turns = [[(share, (index // SIDES) % 2 == 0) for index, share in enumerate(shares)][n::SIDES] for n in range(SIDES)]
+    turns = [
+        [(share, (index // SIDES) % 2 == 0) for index, share in enumerate(shares)][n::SIDES]
+        for n in range(SIDES)
+    ]
 
     def one(rig: Rig, turns: list[tuple[float, bool]]) -> list[str]:
         if not rig.seconds:  # this test runs alone
@@ -126,7 +137,8 @@ def killed(rig: Rig, moment: float, *, group: bool) -> str:
     timer = clock.Deadline(moment)
     program = rig.start(*rig.argv())
     program.wait(timer.left)
-    if program.code is not None:  # the machine is less busy than it was: later moments count by this run
+    # The machine is less busy than it was: later moments count by this run.
+    if program.code is not None:
         rig.seconds = timer.spent
     how = kill(program, group=group) if program.code is None else "it had ended"
     context = f"{moment:.2f} s, killed: {how}; {rig.log}"

@@ -57,22 +57,41 @@ def listed(page: Page) -> set[str]:
     for summary in page.locator(".entry:not([open]) > summary:visible").element_handles():
         summary.click()
     page.evaluate("new Promise((done) => requestAnimationFrame(() => setTimeout(done)))")
-    return set(page.locator(".problem:visible").evaluate_all("(nodes) => nodes.map((node) => node.id.slice(8))"))
+    return set(
+        page.locator(".problem:visible").evaluate_all(
+            "(nodes) => nodes.map((node) => node.id.slice(8))"
+        )
+    )
 
 
 @pytest.mark.parametrize(("size", "entries"), [(LAPTOP, 4), (PHONE, 2)])
-def test_the_first_screen(visit: Visitor, report: Path, size: tuple[int, int], entries: int) -> None:
+def test_the_first_screen(
+    visit: Visitor, report: Path, size: tuple[int, int], entries: int
+) -> None:
     """It has the outcome, the inconclusive check, the picture and the top of the list. Other checks are folded."""
     page = visit(report, size=size)
-    for selector in ("h1", ".banner:has-text('APP-UNK-001')", ".chart", f".todo > li:nth-child({entries})"):
+    for selector in (
+        "h1",
+        ".banner:has-text('APP-UNK-001')",
+        ".chart",
+        f".todo > li:nth-child({entries})",
+    ):
         assert on_first_screen(page, selector), selector
-    assert page.locator(".e-title").all_inner_texts() == [item.title for item in todo_list(problems_of(report))]
-    assert [name for name in ("APP-OKY-000", "APP-SKP-001") if name in page.inner_text("body")] == []
+    assert page.locator(".e-title").all_inner_texts() == [
+        item.title for item in todo_list(problems_of(report))
+    ]
+    assert [
+        name for name in ("APP-OKY-000", "APP-SKP-001") if name in page.inner_text("body")
+    ] == []
     assert page.evaluate("document.documentElement.scrollHeight") < 3 * size[1]
 
 
-def test_lost_clusters_damage_and_filters_are_on_the_first_screen(visit: Visitor, tmp_path: Path) -> None:
-    record = problem_sample.write(tmp_path / "record.jsonl", problem="connection refused", unjudged=7)
+def test_lost_clusters_damage_and_filters_are_on_the_first_screen(
+    visit: Visitor, tmp_path: Path
+) -> None:
+    record = problem_sample.write(
+        tmp_path / "record.jsonl", problem="connection refused", unjudged=7
+    )
     record.write_bytes(record.read_bytes().replace(b"400 days", b"401 days", 1))
     model = teams.select(reports.load([record]), teams=["data"])
     page = visit(html.write(html.render(model), tmp_path), size=PHONE)
@@ -94,10 +113,21 @@ def test_a_patch_can_be_copied_with_the_keyboard(visit: Visitor, report: Path) -
         page.wait_for_selector(".problem[open]")
     page.wait_for_selector(".copy:has-text('Copied')")
     command = shlex.split(page.evaluate("navigator.clipboard.readText()"))
-    assert command[:6] == ["kubectl", "-n", "payments-0", "patch", "deployment.v1.apps", "app-00000"]
+    assert command[:6] == [
+        "kubectl",
+        "-n",
+        "payments-0",
+        "patch",
+        "deployment.v1.apps",
+        "app-00000",
+    ]
     patch = yaml.safe_load(page.locator("pre:visible").nth(1).inner_text())
     assert json.loads(command[-1]) == patch == {"spec": {"replicas": 2}}
-    for text in ("Why AVL-WRK-001 matters.", "Remedy", "Helm release shop/app manages Deployment app-00000"):
+    for text in (
+        "Why AVL-WRK-001 matters.",
+        "Remedy",
+        "Helm release shop/app manages Deployment app-00000",
+    ):
         assert text in page.inner_text(".entry[open]")
 
 
@@ -131,7 +161,9 @@ def test_a_cell_of_the_picture_selects_its_problems(visit: Visitor, report: Path
     page = visit(report)
     cell = page.locator("[data-value=data][data-consequence=exposed]")
     cell.click()
-    expected = {p.id for p in problems_of(report) if (p.team, p.consequence.name) == ("data", "EXPOSED")}
+    expected = {
+        p.id for p in problems_of(report) if (p.team, p.consequence.name) == ("data", "EXPOSED")
+    }
     assert (listed(page), cell.locator("text").text_content()) == (expected, str(len(expected)))
 
 
@@ -173,10 +205,14 @@ def test_search_and_links_reach_each_of_10000_problems(visit: Visitor, tmp_path:
     assert page.locator(".problem:visible").count() == 225
     page.fill("#q", "app-09999")
     (last,) = listed(page)
-    assert "patch deployment.v1.apps app-09999" in visit(report, f"#problem-{last}").inner_text(f"#problem-{last}")
+    assert "patch deployment.v1.apps app-09999" in visit(report, f"#problem-{last}").inner_text(
+        f"#problem-{last}"
+    )
 
 
-def test_hostile_text_stays_text(visit: Visitor, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_hostile_text_stays_text(
+    visit: Visitor, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     """A problem reads the same whether it is HTML or the script builds it from JSON."""
     texts = []
     for budget in (1_000_000, 0):
@@ -190,7 +226,9 @@ def test_hostile_text_stays_text(visit: Visitor, tmp_path: Path, monkeypatch: py
         assert problem.id in listed(page)
         unfold(page)
         texts.append(page.inner_text(f"#problem-{problem.id}").split())
-        assert shlex.split(page.inner_text(f"#problem-{problem.id} pre"))[5] == f"app-00000{HOSTILE}"
+        assert (
+            shlex.split(page.inner_text(f"#problem-{problem.id} pre"))[5] == f"app-00000{HOSTILE}"
+        )
         assert (page.locator("img").count(), page.locator("script").count()) == (0, 2)
     assert texts[0] == texts[1]
 
@@ -204,11 +242,19 @@ def test_the_page_can_be_read_without_scripts(visit: Visitor, report: Path) -> N
 
 
 @pytest.mark.parametrize("scripts", [True, False])
-def test_print_has_the_folded_parts_that_matter(visit: Visitor, report: Path, scripts: bool) -> None:
+def test_print_has_the_folded_parts_that_matter(
+    visit: Visitor, report: Path, scripts: bool
+) -> None:
     page = visit(report, scripts=scripts)
     page.emulate_media(media="print")
     text = page.inner_text("body")
-    for part in ("kubectl -n payments-0", "would revert", "the reason of APP-UNK-001", "APP-SKP-001", "SHA-256"):
+    for part in (
+        "kubectl -n payments-0",
+        "would revert",
+        "the reason of APP-UNK-001",
+        "APP-SKP-001",
+        "SHA-256",
+    ):
         assert part in text, part
     assert ("APP-OKY-000" in text, page.is_visible("#q")) == (False, False)
     assert pdf.page_count(page.pdf()) > 3

@@ -73,7 +73,9 @@ def opened(name: str = "local") -> tuple[Cluster, RunFolder]:
     registry = Registry()
     state = ClusterProvisioner(settings, registry, lambda _: None).kept()[name]
     run = RunFolder.create(settings)
-    return Cluster(state, registry.get("local"), run=run.run, private=run.private, journal=run.journal), run
+    return Cluster(
+        state, registry.get("local"), run=run.run, private=run.private, journal=run.journal
+    ), run
 
 
 @pytest.fixture
@@ -92,15 +94,23 @@ def test_a_restore_that_is_killed_half_way_is_taken_back(used: Cluster, tmp_path
     path = tmp_path / "snapshot.db"
     snapshot.take(used.storage, path)
     late = used.create_namespace("late")
-    child = processes.start([sys.executable, "-c", HALF, path], log=tmp_path / "log", cwd=Path(__file__).parents[2])
-    eventually(lambda: "replaced" in (tmp_path / "log").read_text(), what="the data are replaced", timeout=120)
+    child = processes.start(
+        [sys.executable, "-c", HALF, path], log=tmp_path / "log", cwd=Path(__file__).parents[2]
+    )
+    eventually(
+        lambda: "replaced" in (tmp_path / "log").read_text(),
+        what="the data are replaced",
+        timeout=120,
+    )
     child.signal(signal.SIGKILL)
     child.wait(30)
     assert used.faults.running("kube-apiserver") == ()
     done = recover(Settings.from_environment(), Registry(), lambda _: None)
     assert not [one.remains for one in done if one.remains]
     namespaces = used.resource("v1", "Namespace")
-    eventually(lambda: namespaces.get(late), what="the object from after the snapshot is there", timeout=60)
+    eventually(
+        lambda: namespaces.get(late), what="the object from after the snapshot is there", timeout=60
+    )
     assert not (Path(used.state.place) / "data" / "before").exists()
     used.delete_namespace(late, wait=False)
 
@@ -130,7 +140,9 @@ def test_a_trial_restore_ends_with_its_run(used: Cluster, tmp_path: Path) -> Non
     child = processes.start(
         [sys.executable, "-c", ALONE, tmp_path], log=tmp_path / "log", cwd=Path(__file__).parents[2]
     )
-    eventually(lambda: "serves" in (tmp_path / "log").read_text(), what="the member serves", timeout=120)
+    eventually(
+        lambda: "serves" in (tmp_path / "log").read_text(), what="the member serves", timeout=120
+    )
     child.signal(signal.SIGKILL)
     child.wait(30)
     (entry,) = journal.read(tmp_path / "journal.jsonl").open
@@ -139,10 +151,14 @@ def test_a_trial_restore_ends_with_its_run(used: Cluster, tmp_path: Path) -> Non
     eventually(lambda: not whose.alive, what="the member is gone", timeout=10)
 
 
-def test_one_member_is_lost_and_restored(used: Cluster, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_one_member_is_lost_and_restored(
+    used: Cluster, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     """The whole drill on a control plane of one member, as the suite does it on three."""
     namespace, outages, recovery = used.create_namespace("drill"), list[Outage](), drill._recovery
-    monkeypatch.setattr(drill, "_recovery", lambda outage, fault: outages.append(outage) or recovery(outage, fault))
+    monkeypatch.setattr(
+        drill, "_recovery", lambda outage, fault: outages.append(outage) or recovery(outage, fault)
+    )
     # Somebody's workload, which the drill did not make.
     canary.placed(used, namespace, "web", timeout=60)
     found = drill.run(used, EtcdPlan(), namespace, tmp_path)
@@ -155,15 +171,22 @@ def test_one_member_is_lost_and_restored(used: Cluster, tmp_path: Path, monkeypa
     assert not found.loss.altered
     assert found.rto is not None
     back = found.inject.lo + found.rto.hi
-    usual = max((one.done - one.sent for one in outages[0].samples if one.ok and one.sent > back), default=0.0)
-    assert found.rto.width < 0.4 + usual, "by what waited in vain, since the server listens before it answers"
+    usual = max(
+        (one.done - one.sent for one in outages[0].samples if one.ok and one.sent > back),
+        default=0.0,
+    )
+    assert found.rto.width < 0.4 + usual, (
+        "by what waited in vain, since the server listens before it answers"
+    )
     assert found.inject.width < 0.1, "the signal counts, not how long a store takes to go away"
     assert (found.missing, found.disagreements, bool(found.canary)) == ([], [], True)
     assert found.workloads > 1
     used.delete_namespace(namespace, wait=False)
 
 
-def test_a_member_that_goes_away_leaves_the_comparison_open(used: Cluster, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_member_that_goes_away_leaves_the_comparison_open(
+    used: Cluster, monkeypatch: pytest.MonkeyPatch
+) -> None:
     """In the middle of its keys: half an answer is no difference, and the error leaves a check inconclusive."""
     monkeypatch.setattr(kube_etcd, "PAGE", 50)
     member = Gateway.all_of(used.storage.access)[0]
@@ -192,7 +215,9 @@ def test_a_snapshot_of_another_cluster_is_refused(used: Cluster, tmp_path: Path)
     place = tmp_path / "trial"
     place.mkdir(mode=0o700)
     taken = drill.examine(used.storage.tools, path, place)
-    used.capabilities = dataclasses.replace(used.capabilities, uid="11111111-2222-3333-4444-555555555555")
+    used.capabilities = dataclasses.replace(
+        used.capabilities, uid="11111111-2222-3333-4444-555555555555"
+    )
     namespace = used.create_namespace("drill")
     with pytest.raises(Inconclusive, match="from another cluster, so this cluster was not changed"):
         drill.run(used, EtcdPlan(snapshot=path), namespace, tmp_path)
@@ -218,7 +243,9 @@ def test_a_snapshot_of_another_cluster_is_refused(used: Cluster, tmp_path: Path)
     used.delete_namespace(kept, wait=False)
 
 
-def test_a_snapshot_makes_a_cluster_that_works_elsewhere(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_snapshot_makes_a_cluster_that_works_elsewhere(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     """The question of everybody who has a backup. The time ends when the API serves the other cluster's objects, and
     its workloads run, although it shares no node with this cluster. One that had no pods needs none."""
     path = tmp_path / "snapshot.db"
@@ -236,7 +263,12 @@ def test_a_snapshot_makes_a_cluster_that_works_elsewhere(tmp_path: Path, monkeyp
         source.resource("apps/v1", "Deployment").create(web, space)
 
         def is_ready() -> bool:
-            return source.resource("apps/v1", "Deployment").get("web", space)["status"].get("readyReplicas") == 4
+            return (
+                source.resource("apps/v1", "Deployment")
+                .get("web", space)["status"]
+                .get("readyReplicas")
+                == 4
+            )
 
         eventually(is_ready, what="the workload is ready", timeout=120)
         snapshot.take(source.storage, path)
@@ -244,21 +276,43 @@ def test_a_snapshot_makes_a_cluster_that_works_elsewhere(tmp_path: Path, monkeyp
     with kept(tmp_path / "new", "new=local,nodes=2") as new:
         monkeypatch.setenv("K8SHA_STATE", str(new.settings.state))
         target, run = opened("new")
-        result = drill.run(target, EtcdPlan(snapshot=path, foreign=True), target.create_namespace("drill"), tmp_path)
+        result = drill.run(
+            target,
+            EtcdPlan(snapshot=path, foreign=True),
+            target.create_namespace("drill"),
+            tmp_path,
+        )
         nodes = [pod["spec"].get("nodeName") for pod in target.resource("v1", "Pod").list(space)]
         assert not foreign_snapshot.obstacle(target)
         too_large = canary.deployment("too-large")
-        too_large["spec"]["template"]["spec"]["containers"][0]["resources"] = {"requests": {"cpu": "1000"}}
+        too_large["spec"]["template"]["spec"]["containers"][0]["resources"] = {
+            "requests": {"cpu": "1000"}
+        }
         target.resource("apps/v1", "Deployment").create(too_large, space)
-        assert "Insufficient cpu" in eventually(lambda: foreign_snapshot.obstacle(target), timeout=60)
-        hook = {"name": "policy.example.com", "sideEffects": "None", "admissionReviewVersions": ["v1"]}
+        assert "Insufficient cpu" in eventually(
+            lambda: foreign_snapshot.obstacle(target), timeout=60
+        )
+        hook = {
+            "name": "policy.example.com",
+            "sideEffects": "None",
+            "admissionReviewVersions": ["v1"],
+        }
         hook["clientConfig"] = {"url": "https://127.0.0.1:1/"}
-        hook["rules"] = [{"apiGroups": [""], "apiVersions": ["v1"], "operations": ["CREATE"], "resources": ["pods"]}]
+        hook["rules"] = [
+            {
+                "apiGroups": [""],
+                "apiVersions": ["v1"],
+                "operations": ["CREATE"],
+                "resources": ["pods"],
+            }
+        ]
         hooks = target.resource("admissionregistration.k8s.io/v1", "ValidatingWebhookConfiguration")
         hooks.create({"metadata": {"name": "policy"}, "webhooks": [hook]})
 
         def is_refused() -> bool:
-            target.resource("apps/v1", "Deployment").create(canary.deployment(nonce("refused")), space)
+            target.resource("apps/v1", "Deployment").create(
+                canary.deployment(nonce("refused")), space
+            )
             return "policy.example.com" in foreign_snapshot.obstacle(target)
 
         eventually(is_refused, what="the webhook is named", timeout=60)
@@ -272,9 +326,14 @@ def test_a_snapshot_makes_a_cluster_that_works_elsewhere(tmp_path: Path, monkeyp
     etcd.converging(judge, result)
     assert judge.conclude()[0] is Verdict.PASSED, judge.findings
     assert (result.workloads, result.missing) == (2, [])
-    for obstacle, verdict in (("", Verdict.FAILED), ("no node here takes it", Verdict.INCONCLUSIVE)):
+    for obstacle, verdict in (
+        ("", Verdict.FAILED),
+        ("no node here takes it", Verdict.INCONCLUSIVE),
+    ):
         judge = Judge()
-        etcd.converging(judge, dataclasses.replace(result, missing=["web has 0 ready pods"], obstacle=obstacle))
+        etcd.converging(
+            judge, dataclasses.replace(result, missing=["web has 0 ready pods"], obstacle=obstacle)
+        )
         assert judge.conclude()[0] is verdict
 
 

@@ -52,7 +52,9 @@ def vault(tmp_path_factory: pytest.TempPathFactory) -> Iterator[tuple[KeptCluste
     """A kept cluster called ``vault`` with the example's objects in it."""
     with kept(tmp_path_factory.mktemp("state"), "vault=local,nodes=1") as found:
         run = Run("r-manifests", "test", 2**31)
-        cluster = Cluster(found.state, LocalProvider(), run=run, private=tmp_path_factory.mktemp("private"))
+        cluster = Cluster(
+            found.state, LocalProvider(), run=run, private=tmp_path_factory.mktemp("private")
+        )
         cluster.apply(example())
         yield found, cluster
 
@@ -63,11 +65,23 @@ def example() -> list[dict[str, Any]]:
     objects = manifests.load([ROOT / "fixtures" / "restore" / "vault.yaml"])
     for one in objects:
         one["metadata"].pop("finalizers", None)
-    auctions = copy.deepcopy(next(one for one in objects if one["kind"] == "CustomResourceDefinition"))
+    auctions = copy.deepcopy(
+        next(one for one in objects if one["kind"] == "CustomResourceDefinition")
+    )
     auctions["metadata"]["name"] = "events.vault.example.com"
-    auctions["spec"]["names"] = {"kind": "Event", "listKind": "EventList", "plural": "events", "singular": "event"}
+    auctions["spec"]["names"] = {
+        "kind": "Event",
+        "listKind": "EventList",
+        "plural": "events",
+        "singular": "event",
+    }
     meta = {"name": "auction", "namespace": "vault"}
-    auction = {"apiVersion": "vault.example.com/v1", "kind": "Event", "metadata": meta, "spec": {"holder": "acme"}}
+    auction = {
+        "apiVersion": "vault.example.com/v1",
+        "kind": "Event",
+        "metadata": meta,
+        "spec": {"holder": "acme"},
+    }
     return [*objects, auctions, auction, yaml.safe_load(HOOK)]
 
 
@@ -86,7 +100,10 @@ def test_a_backup_is_made_and_used(vault: tuple[KeptCluster, Cluster], tmp_path:
     assert made.code == 0, made.stderr
     about = json.loads(made.stdout)
     assert (about["counts"]["Deed"], about["counts"]["Event"]) == (1, 1)
-    assert (place.stat().st_mode & 0o077, (place / "Secret" / "vault.json").stat().st_mode & 0o077) == (0, 0)
+    assert (
+        place.stat().st_mode & 0o077,
+        (place / "Secret" / "vault.json").stat().st_mode & 0o077,
+    ) == (0, 0)
 
     again = command(kept, "backup", "manifests", "vault", "--out", place)
     assert (again.code, "not empty" in again.stderr) == (2, True), again.stderr
@@ -99,32 +116,52 @@ def test_a_backup_is_made_and_used(vault: tuple[KeptCluster, Cluster], tmp_path:
     cluster.resource(hook["apiVersion"], hook["kind"]).delete(hook["metadata"]["name"])
     namespaces = cluster.resource("v1", "Namespace")
     namespaces.delete("vault")
-    eventually(lambda: namespaces.find("vault") is None, what="the namespace is gone", timeout=COMMAND_TIMEOUT)
+    eventually(
+        lambda: namespaces.find("vault") is None,
+        what="the namespace is gone",
+        timeout=COMMAND_TIMEOUT,
+    )
     back = command(kept, "restore", "manifests", place, "--into", "vault", "--overwrite", "--json")
     assert back.code == 0, back.stdout + back.stderr
     message = json.loads(back.stdout)
     assert message["failures"] == {}
     assert message["counts"]["restored-equal"] == len(example()) == sum(about["counts"].values())
-    assert cluster.resource("vault.example.com/v1", "Deed").get("main-street-1", "vault")["spec"]["shares"] == 3
+    assert (
+        cluster.resource("vault.example.com/v1", "Deed").get("main-street-1", "vault")["spec"][
+            "shares"
+        ]
+        == 3
+    )
 
     (place / "ConfigMap" / "vault.json").unlink()
     broken = command(kept, "restore", "manifests", place, "--into", "vault", "--overwrite")
-    assert (broken.code, "is listed in metadata.json, but is missing" in broken.stderr) == (2, True), broken.stderr
+    assert (broken.code, "is listed in metadata.json, but is missing" in broken.stderr) == (
+        2,
+        True,
+    ), broken.stderr
 
 
-def test_a_kind_that_cannot_be_served_is_refused_alone(vault: tuple[KeptCluster, Cluster], tmp_path: Path) -> None:
+def test_a_kind_that_cannot_be_served_is_refused_alone(
+    vault: tuple[KeptCluster, Cluster], tmp_path: Path
+) -> None:
     """A definition whose kind another one has is never served; the server says so, and what comes after it is
     restored all the same."""
     _, cluster = vault
     definition = next(one for one in example() if one["kind"] == "CustomResourceDefinition")
     definition["metadata"] = {"name": "acts.vault.example.com"}
     definition["spec"]["names"] |= {"plural": "acts", "singular": "act"}
-    note = {"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "after", "namespace": "vault"}}
+    note = {
+        "apiVersion": "v1",
+        "kind": "ConfigMap",
+        "metadata": {"name": "after", "namespace": "vault"},
+    }
     given = Backup(tmp_path, {Key.of(one): one for one in (definition, note)})
     done = restore.restore(given, cluster)
     assert (done.applied, [key.name for key in done.refused]) == (1, ["acts.vault.example.com"])
     assert "already in use" in str(done.refused)
-    cluster.resource("apiextensions.k8s.io/v1", "CustomResourceDefinition").delete("acts.vault.example.com")
+    cluster.resource("apiextensions.k8s.io/v1", "CustomResourceDefinition").delete(
+        "acts.vault.example.com"
+    )
 
 
 WEB = """
@@ -138,7 +175,9 @@ spec:
 """
 
 
-def test_what_cannot_be_changed_is_no_mistake_of_the_backup(vault: tuple[KeptCluster, Cluster], tmp_path: Path) -> None:
+def test_what_cannot_be_changed_is_no_mistake_of_the_backup(
+    vault: tuple[KeptCluster, Cluster], tmp_path: Path
+) -> None:
     """A Deployment was made anew with another selector since: the backup's is taken, by a rehearsal under another name.
     One that is wrong by itself is not."""
     _, cluster = vault
@@ -147,7 +186,9 @@ def test_what_cannot_be_changed_is_no_mistake_of_the_backup(vault: tuple[KeptClu
         held = yaml.safe_load(WEB)
         held["spec"]["replicas"] = replicas
         key, judge = Key.of(held), Judge()
-        seen = restore_manifests.BackupInspection(tmp_path, Backup(tmp_path, {key: held}), [], {key: live}, {})
+        seen = restore_manifests.BackupInspection(
+            tmp_path, Backup(tmp_path, {key: held}), [], {key: live}, {}
+        )
         restore_manifests.accepted(judge, cluster, seen)
         assert judge.conclude()[0] is verdict, judge.findings
     assert cluster.resource("apps/v1", "Deployment").get("web", "vault")["spec"]["replicas"] == 0
@@ -161,11 +202,17 @@ def test_a_refused_secret_stays_out_of_the_record(
     """The API server quotes the value that it rejects. The record names the field without the value, and so does
     `k8sha restore`, which refuses the file before it sends anything."""
     kept, cluster = vault
-    secret = {"apiVersion": "v1", "kind": "Secret", "metadata": {"name": "pin", "namespace": "vault"}}
+    secret = {
+        "apiVersion": "v1",
+        "kind": "Secret",
+        "metadata": {"name": "pin", "namespace": "vault"},
+    }
     key, judge = Key.of(secret), Judge()
     given = {**secret, "stringData": held}
     restore_manifests.accepted(
-        judge, cluster, restore_manifests.BackupInspection(tmp_path, Backup(tmp_path, {key: given}), [], {}, {})
+        judge,
+        cluster,
+        restore_manifests.BackupInspection(tmp_path, Backup(tmp_path, {key: given}), [], {}, {}),
     )
     (finding,) = judge.findings
     assert finding.verdict is Verdict.FAILED
@@ -174,24 +221,42 @@ def test_a_refused_secret_stays_out_of_the_record(
     assert ("83017462" in message, ".stringData" in message) == (False, True), message
     (tmp_path / "pin.yaml").write_text(yaml.safe_dump(given))
     done = command(kept, "restore", "manifests", tmp_path, "--into", "vault", "--json")
-    assert (done.code, "stringData" in done.stdout, "83017462" in done.stdout + done.stderr) == (2, True, False), done
+    assert (done.code, "stringData" in done.stdout, "83017462" in done.stdout + done.stderr) == (
+        2,
+        True,
+        False,
+    ), done
 
 
-def test_a_group_that_does_not_answer_is_no_empty_one(vault: tuple[KeptCluster, Cluster], tmp_path: Path) -> None:
+def test_a_group_that_does_not_answer_is_no_empty_one(
+    vault: tuple[KeptCluster, Cluster], tmp_path: Path
+) -> None:
     """Where an aggregated API is down nobody knows what it holds: there is no backup, and the reason names it. One that
     only works figures out is no hole."""
     kept, cluster = vault
     services = cluster.resource("apiregistration.k8s.io/v1", "APIService")
     for group in ("deeds.example.com", "custom.metrics.k8s.io"):
         there = {"name": "nobody", "namespace": "default"}
-        spec = {"group": group, "version": "v1", "service": there, "groupPriorityMinimum": 100, "versionPriority": 100}
-        services.create({"metadata": {"name": f"v1.{group}"}, "spec": {**spec, "insecureSkipTLSVerify": True}})
+        spec = {
+            "group": group,
+            "version": "v1",
+            "service": there,
+            "groupPriorityMinimum": 100,
+            "versionPriority": 100,
+        }
+        services.create(
+            {"metadata": {"name": f"v1.{group}"}, "spec": {**spec, "insecureSkipTLSVerify": True}}
+        )
 
     def unlisted() -> set[str]:
         cluster.client.discovery.forget()
         return set(backup.inventory(cluster)[1])
 
-    eventually(lambda: unlisted() == {"*.deeds.example.com"}, what="the hole is seen", timeout=COMMAND_TIMEOUT)
+    eventually(
+        lambda: unlisted() == {"*.deeds.example.com"},
+        what="the hole is seen",
+        timeout=COMMAND_TIMEOUT,
+    )
     made = command(kept, "backup", "manifests", "vault", "--out", tmp_path / "backup")
     assert (made.code, "*.deeds.example.com" in made.stderr) == (2, True), made.stderr
     for group in ("deeds.example.com", "custom.metrics.k8s.io"):

@@ -31,7 +31,15 @@ def s3(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory)
 
 def plan(url: str, bucket: str, **more: object) -> ObjectStorePlan:
     return ObjectStorePlan.model_validate(
-        {"name": bucket, "bucket": bucket, "endpoint": url, "region": REGION, "min_size": 1000, "locked": True, **more}
+        {
+            "name": bucket,
+            "bucket": bucket,
+            "endpoint": url,
+            "region": REGION,
+            "min_size": 1000,
+            "locked": True,
+            **more,
+        }
     )
 
 
@@ -44,7 +52,12 @@ def test_what_a_bucket_tells(s3: str) -> None:
     assert server_time.lo - 1 <= clock.epoch()
     assert server_time.hi >= before
     care = bucket.care()
-    assert (care.encrypted, care.versioned, care.locked, care.held) == (True, True, True, 30 * 86400)
+    assert (care.encrypted, care.versioned, care.locked, care.held) == (
+        True,
+        True,
+        True,
+        30 * 86400,
+    )
     assert "COMPLIANCE for 30 days" in care.said["locked"]
     bare = S3(plan(s3, "bare")).care()
     assert (bare.versioned, bare.locked) == (False, False)
@@ -56,7 +69,12 @@ def test_long_listings_are_read_to_their_end(s3: str) -> None:
 
     client = boto3.client("s3", endpoint_url=s3, region_name=REGION, **KEYS)
     with ThreadPoolExecutor(8) as pool:
-        list(pool.map(lambda number: client.put_object(Bucket="bare", Key=f"many/{number:04}", Body=b"x"), range(1050)))
+        list(
+            pool.map(
+                lambda number: client.put_object(Bucket="bare", Key=f"many/{number:04}", Body=b"x"),
+                range(1050),
+            )
+        )
     client.close()
     assert len(S3(plan(s3, "bare", prefix="many/")).items()) == 1050
 
@@ -76,7 +94,8 @@ def test_a_bucket_without_rights_is_not_judged(s3: str, monkeypatch: pytest.Monk
     from moto.core import set_initial_no_auth_action_count
 
     monkeypatch.setenv("AWS_ACCESS_KEY_ID", "nobody")
-    monkeypatch.setattr("boto3.DEFAULT_SESSION", None)  # it keeps the credentials that it read first
+    # It keeps the credentials that it read first.
+    monkeypatch.setattr("boto3.DEFAULT_SESSION", None)
 
     @set_initial_no_auth_action_count(0)
     def refused() -> str:
@@ -101,8 +120,20 @@ NO_LOCK = ("", 0)
         (None, ("COMPLIANCE", 30), {}, "", "the newest backup has its own"),
         (None, None, {}, "backup-not-locked", "dump"),
         (("GOVERNANCE", 30), None, {}, "", "s3:BypassGovernanceRetention"),
-        (("GOVERNANCE", 30), None, {"compliance_mode": True}, "governance-lock", "s3:BypassGovernanceRetention"),
-        (("COMPLIANCE", 30), ("GOVERNANCE", 30), {"compliance_mode": True}, "governance-lock", "GOVERNANCE"),
+        (
+            ("GOVERNANCE", 30),
+            None,
+            {"compliance_mode": True},
+            "governance-lock",
+            "s3:BypassGovernanceRetention",
+        ),
+        (
+            ("COMPLIANCE", 30),
+            ("GOVERNANCE", 30),
+            {"compliance_mode": True},
+            "governance-lock",
+            "GOVERNANCE",
+        ),
     ],
 )
 def test_the_lock_of_the_newest_backup(
@@ -121,11 +152,17 @@ def test_the_lock_of_the_newest_backup(
     if request.node.callspec.params["s3"] == "moto" and code == "backup-not-locked":
         if default:
             pytest.skip("moto cannot set a default retention on a bucket that has objects")
-        code, says = "", "get_object_retention failed"  # moto lacks it, which must not read as "no lock"
-    name, upload = nonce("locks"), {"Key": "dump", "Body": b"x" * 2000, "ChecksumAlgorithm": "CRC32"}
+        # moto lacks it, which must not read as "no lock".
+        code, says = "", "get_object_retention failed"
+    name, upload = (
+        nonce("locks"),
+        {"Key": "dump", "Body": b"x" * 2000, "ChecksumAlgorithm": "CRC32"},
+    )
     with closing(boto3.client("s3", endpoint_url=s3, region_name=REGION, **KEYS)) as client:
         place = {"LocationConstraint": REGION}
-        client.create_bucket(Bucket=name, CreateBucketConfiguration=place, ObjectLockEnabledForBucket=True)
+        client.create_bucket(
+            Bucket=name, CreateBucketConfiguration=place, ObjectLockEnabledForBucket=True
+        )
         if own == NO_LOCK:
             client.put_object(Bucket=name, **upload)
         if default:
@@ -134,7 +171,10 @@ def test_the_lock_of_the_newest_backup(
                 Bucket=name, ObjectLockConfiguration={"ObjectLockEnabled": "Enabled", "Rule": rule}
             )
         if own != NO_LOCK:
-            lock = own and {"ObjectLockMode": own[0], "ObjectLockRetainUntilDate": clock.wall() + timedelta(own[1])}
+            lock = own and {
+                "ObjectLockMode": own[0],
+                "ObjectLockRetainUntilDate": clock.wall() + timedelta(own[1]),
+            }
             client.put_object(Bucket=name, **upload, **(lock or {}))
     judge = Judge()
     object_store.protected(judge, object_store.look([plan(s3, name, encrypted=False, **options)]))

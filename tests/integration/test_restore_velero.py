@@ -37,7 +37,9 @@ from tests.conftest import kept
 from tests.integration import s3, velero_rig
 from tests.integration.velero_rig import NODES, ROOT, Velero
 
-MUTANTS = {m.name: m for m in mutants.load([VELERO_SYSTEM.fixtures / "mutants" / "velero"]).values()}
+MUTANTS = {
+    m.name: m for m in mutants.load([VELERO_SYSTEM.fixtures / "mutants" / "velero"]).values()
+}
 MOVES = "RST-VEL-006"
 CHECKS = sorted(check for check in NODES if check.startswith("RST-VEL"))
 NIGHTLY: dict[str, Any] = {
@@ -46,7 +48,8 @@ NIGHTLY: dict[str, Any] = {
     "metadata": {"name": "nightly", "namespace": "velero"},
     "spec": {
         "schedule": "0 1 * * *",
-        "template": {"includedNamespaces": ["vault"], "excludedResources": ["events", "rs"]},  # nobody restores them
+        # nobody restores them.
+        "template": {"includedNamespaces": ["vault"], "excludedResources": ["events", "rs"]},
     },
 }
 FIRST: dict[str, Any] = {
@@ -85,16 +88,24 @@ def cellar(velero: Velero) -> None:
     """The cellar, and a backup of it with a snapshot of its disk."""
     import boto3
 
-    disks = boto3.client("ec2", endpoint_url=os.environ["AWS_ENDPOINT_URL_EC2"], region_name=s3.REGION, **s3.KEYS)
+    disks = boto3.client(
+        "ec2", endpoint_url=os.environ["AWS_ENDPOINT_URL_EC2"], region_name=s3.REGION, **s3.KEYS
+    )
     volume = disks.create_volume(AvailabilityZone=f"{s3.REGION}a", Size=1)["VolumeId"]
     disks.close()
     cluster = velero.cluster
     cluster.apply([manifests.fill(one, {"volume": volume}) for one in yaml.safe_load_all(CELLAR)])
     claims = cluster.resource("v1", "PersistentVolumeClaim")
-    eventually(lambda: claims.get("wine", "cellar")["status"]["phase"] == "Bound", what="it is bound", timeout=120)
+    eventually(
+        lambda: claims.get("wine", "cellar")["status"]["phase"] == "Bound",
+        what="it is bound",
+        timeout=120,
+    )
     place = {"provider": "velero.io/aws", "config": {"region": s3.REGION}}
     meta = {"name": "disks", "namespace": "velero"}
-    cluster.apply([{"apiVersion": API, "kind": "VolumeSnapshotLocation", "metadata": meta, "spec": place}])
+    cluster.apply(
+        [{"apiVersion": API, "kind": "VolumeSnapshotLocation", "metadata": meta, "spec": place}]
+    )
     velero.back_up("cellar", includedNamespaces=["cellar"], volumeSnapshotLocations=["disks"])
 
 
@@ -104,7 +115,9 @@ def velero(
 ) -> Iterator[Velero]:
     """A backup ``good`` of the vault, as its schedule makes one, with what belongs to no namespace."""
     folder = tmp_path_factory.mktemp("velero")
-    cluster = Cluster(local_cluster.state, LocalProvider(), run=Run("r-velero", "test", 2**31), private=folder)
+    cluster = Cluster(
+        local_cluster.state, LocalProvider(), run=Run("r-velero", "test", 2**31), private=folder
+    )
     vault = manifests.load([ROOT / "fixtures" / "restore" / "vault.yaml"])
     for one in vault:
         one["metadata"].pop("finalizers", None)  # nobody here takes it off
@@ -120,7 +133,11 @@ def velero(
         try:
             with velero_rig.running(cluster, folder, minio=request.param == "minio") as found:
                 found.apply([NIGHTLY])
-                spec = {"includedNamespaces": ["vault"], "includedClusterScopedResources": CLUSTER, "ttl": "720h0m0s"}
+                spec = {
+                    "includedNamespaces": ["vault"],
+                    "includedClusterScopedResources": CLUSTER,
+                    "ttl": "720h0m0s",
+                }
                 said = found.back_up("good", {"velero.io/schedule-name": "nightly"}, **spec)
                 assert said["phase"] == "Completed", found.server.log.read_text()[-4000:]
                 cellar(found)
@@ -131,10 +148,14 @@ def velero(
                 if cluster.resource("v1", kind).find(name):
                     cluster.resource("v1", kind).delete(name)
             cluster.resource("scheduling.k8s.io/v1", "PriorityClass").delete("vault-first")
-            cluster.resource("apiextensions.k8s.io/v1", "CustomResourceDefinition").delete("deeds.vault.example.com")
+            cluster.resource("apiextensions.k8s.io/v1", "CustomResourceDefinition").delete(
+                "deeds.vault.example.com"
+            )
 
 
-def judged(velero: Velero, folder: Path, checks: list[str], **plan: Any) -> tuple[dict[str, dict[str, Any]], str]:
+def judged(
+    velero: Velero, folder: Path, checks: list[str], **plan: Any
+) -> tuple[dict[str, dict[str, Any]], str]:
     """The results by check of a run as a user starts it, and its output."""
     record = folder / nonce("record")
     argv: list[str | Path] = [sys.executable, "-m", "pytest", "-p", "no:cacheprovider", "-q"]
@@ -155,22 +176,36 @@ def test_a_good_backup_passes(velero: Velero, tmp_path: Path) -> None:
         "- conditions: {groupResource: configmaps, namespaces: [vault], resourceNameRegex: ^ledger$}\n"
         "  patches: [{operation: replace, path: /data/currency, value: CHF}]\n"
     )
-    more = {"modifiers": "modifiers.yaml", "clusterScoped": ["PriorityClass"], "newCluster": {}, "backup": "good"}
-    results, output = judged(velero, tmp_path, [check for check in CHECKS if check != MOVES], **more)
+    more = {
+        "modifiers": "modifiers.yaml",
+        "clusterScoped": ["PriorityClass"],
+        "newCluster": {},
+        "backup": "good",
+    }
+    results, output = judged(
+        velero, tmp_path, [check for check in CHECKS if check != MOVES], **more
+    )
     with velero.resting():
         moved, said = judged(velero, tmp_path, [MOVES], **more)
     results, output = {**results, **moved}, output + said
-    wanted = {**dict.fromkeys(CHECKS, "passed"), **dict.fromkeys(["RST-VEL-005", "RST-VEL-007"], "not evaluated")}
+    wanted = {
+        **dict.fromkeys(CHECKS, "passed"),
+        **dict.fromkeys(["RST-VEL-005", "RST-VEL-007"], "not evaluated"),
+    }
     assert {check: r["verdict"] for check, r in results.items()} == wanted, output
     for check, subjects in {
         "RST-VEL-001": {"Deed vault/main-street-1", "PriorityClass vault-first"},
         MOVES: {"Deed vault/main-street-1", "PriorityClass vault-first", "Namespace vault"},
     }.items():
-        assert subjects <= {f["subject"] for f in results[check]["findings"] if f["verdict"] == "passed"}, check
+        assert subjects <= {
+            f["subject"] for f in results[check]["findings"] if f["verdict"] == "passed"
+        }, check
     left = [item.key for item in opened(velero.store).items() if "/restores/" in item.key]
     assert left == [], "the logs of restores go with them"
     spaces = [one["metadata"] for one in velero.cluster.resource("v1", "Namespace").list()]
-    assert [m["name"] for m in spaces if "restore" in m["name"] and not m.get("deletionTimestamp")] == []
+    assert [
+        m["name"] for m in spaces if "restore" in m["name"] and not m.get("deletionTimestamp")
+    ] == []
 
 
 def test_the_velero_of_another_cluster_brings_it_back(
@@ -184,7 +219,9 @@ def test_the_velero_of_another_cluster_brings_it_back(
     vault = manifests.load([ROOT / "fixtures" / "restore" / "vault.yaml"])
     with kept(tmp_path_factory.mktemp("west"), "west=local,nodes=1") as found, velero.resting():
         folder = tmp_path_factory.mktemp("velero-west")
-        west = Cluster(found.state, LocalProvider(), run=Run("r-west", "test", 2**31), private=folder)
+        west = Cluster(
+            found.state, LocalProvider(), run=Run("r-west", "test", 2**31), private=folder
+        )
         definitions = [one for one in vault if one["kind"] == "CustomResourceDefinition"]
         west.apply(definitions)
         west.await_kinds(definitions)
@@ -193,8 +230,12 @@ def test_the_velero_of_another_cluster_brings_it_back(
             velero_restore.restores(judge, west, held, given, source=velero.cluster)
         spaces = [one["metadata"] for one in west.resource("v1", "Namespace").list()]
     assert judge.conclude()[0] is Verdict.PASSED, judge.findings
-    assert any(f.subject.endswith("/main-street-1") and f.verdict is Verdict.PASSED for f in judge.findings)
-    assert [m["name"] for m in spaces if "restore" in m["name"] and not m.get("deletionTimestamp")] == []
+    assert any(
+        f.subject.endswith("/main-street-1") and f.verdict is Verdict.PASSED for f in judge.findings
+    )
+    assert [
+        m["name"] for m in spaces if "restore" in m["name"] and not m.get("deletionTimestamp")
+    ] == []
 
 
 @pytest.mark.parametrize("name", sorted(MUTANTS))
@@ -202,13 +243,18 @@ def test_the_mutant_fails_its_checks(name: str, velero: Velero, tmp_path: Path) 
     """Velero itself says `Completed` of a backup that lacks a kind; the check does not."""
     mutant = MUTANTS[name]
     served = {(kind.api_version, kind.kind) for kind in velero.cluster.client.discovery.kinds}
-    if unserved := {one["kind"] for one in mutant.overlay if (one["apiVersion"], one["kind"]) not in served}:
+    if unserved := {
+        one["kind"] for one in mutant.overlay if (one["apiVersion"], one["kind"]) not in served
+    }:
         version = velero.cluster.capabilities.version
-        pytest.skip(f"Kubernetes {version} does not serve {', '.join(sorted(unserved))}: K8SHA_BIN_DIR with 1.36 does")
+        pytest.skip(
+            f"Kubernetes {version} does not serve {', '.join(sorted(unserved))}: K8SHA_BIN_DIR with 1.36 does"
+        )
     for file, text in mutant.files.items():
         (tmp_path / file).write_text(text)
     for one in mutant.overlay:
-        velero.apply([one])  # each when the one before is worked on: a location may break after its backup
+        # Each when the one before is worked on: a location may break after its backup.
+        velero.apply([one])
     given = manifests.fill(mutant.plan, {"folder": str(tmp_path)})
     try:
         if any(one["metadata"]["name"] == name for one in mutant.overlay) and "hook" not in name:
@@ -224,7 +270,9 @@ def test_the_mutant_fails_its_checks(name: str, velero: Velero, tmp_path: Path) 
             # Admission does what a policy says a moment after that was made, and so long what an earlier one said.
             # Each look may be a restore, which takes its time.
             eventually(
-                lambda check=check, part=part: detection.mismatch(part, {check: velero.ask(tmp_path, check, **given)}),
+                lambda check=check, part=part: detection.mismatch(
+                    part, {check: velero.ask(tmp_path, check, **given)}
+                ),
                 what=f"{check} fails on {name}",
                 timeout=300,
                 accept=lambda mismatch: not mismatch,
@@ -233,7 +281,9 @@ def test_the_mutant_fails_its_checks(name: str, velero: Velero, tmp_path: Path) 
     finally:
         for one in {(one["kind"], one["metadata"]["name"]): one for one in mutant.overlay}.values():
             meta = one["metadata"]
-            velero.cluster.resource(one["apiVersion"], one["kind"]).delete(meta["name"], meta.get("namespace", ""))
+            velero.cluster.resource(one["apiVersion"], one["kind"]).delete(
+                meta["name"], meta.get("namespace", "")
+            )
 
 
 def test_a_volume_with_a_snapshot_is_saved(velero: Velero, tmp_path: Path) -> None:
@@ -248,7 +298,11 @@ def test_a_schedule_may_have_a_resource_policy(velero: Velero, tmp_path: Path) -
     """One by which Velero saves every volume passes. One that nobody understands leaves it open."""
     name, cluster = "policed-cellar", velero.cluster
     policy = "version: v1\nvolumePolicies:\n- {conditions: {csi: {driver: ebs.csi.aws.com}}, action: {type: %s}}\n"
-    about = {"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": name, "namespace": "velero"}}
+    about = {
+        "apiVersion": "v1",
+        "kind": "ConfigMap",
+        "metadata": {"name": name, "namespace": "velero"},
+    }
     template = {
         "includedNamespaces": ["cellar"],
         "volumeSnapshotLocations": ["disks"],
@@ -266,13 +320,17 @@ def test_a_schedule_may_have_a_resource_policy(velero: Velero, tmp_path: Path) -
             assert answer.verdict is Verdict.PASSED, answer.reason
         cluster.apply([{**about, "data": {"policy.yaml": policy % "forget"}}])
         answer = velero.ask(tmp_path, "RST-VEL-004", namespaces=["cellar"])
-        assert (answer.verdict, "action" in answer.reason) == (Verdict.INCONCLUSIVE, True), answer.reason
+        assert (answer.verdict, "action" in answer.reason) == (Verdict.INCONCLUSIVE, True), (
+            answer.reason
+        )
     finally:
         cluster.resource(API, "Schedule").delete(name, "velero")
         cluster.resource("v1", "ConfigMap").delete(name, "velero")
 
 
-JOB: dict[str, Any] = {"template": {"spec": {"restartPolicy": "Never", "containers": [{"name": "m", "image": "m"}]}}}
+JOB: dict[str, Any] = {
+    "template": {"spec": {"restartPolicy": "Never", "containers": [{"name": "m", "image": "m"}]}}
+}
 LIVE: list[dict[str, Any]] = [
     {
         "apiVersion": "batch/v1",
@@ -297,7 +355,9 @@ def test_a_trial_takes_no_users_and_runs_no_jobs(
 
     def look(name: str, **how: Any) -> None:
         for kind in (*((one["apiVersion"], one["kind"]) for one in LIVE), ("v1", "Secret")):
-            there.update(f"{kind[1]} {one['metadata']['name']}" for one in cluster.resource(*kind).list(name))
+            there.update(
+                f"{kind[1]} {one['metadata']['name']}" for one in cluster.resource(*kind).list(name)
+            )
         delete(name, **how)
 
     monkeypatch.setattr(cluster, "delete_namespace", look)
@@ -307,7 +367,9 @@ def test_a_trial_takes_no_users_and_runs_no_jobs(
         answer = velero.ask(tmp_path, "RST-VEL-003", backup="live")
     finally:
         for one in LIVE:
-            cluster.resource(one["apiVersion"], one["kind"]).delete(one["metadata"]["name"], "vault")
+            cluster.resource(one["apiVersion"], one["kind"]).delete(
+                one["metadata"]["name"], "vault"
+            )
     assert answer.verdict is Verdict.PASSED, answer.reason
     assert there == {"Secret combination"}
     assert "CronJob vault/mirror" in answer.describe(Verdict.NOT_EVALUATED)
@@ -324,7 +386,10 @@ def test_what_was_changed_in_the_store_is_seen(velero: Velero, tmp_path: Path) -
     """Between the backup and its restore: a whole archive of something else, and one that was cut."""
     import boto3
 
-    bucket, writer = opened(velero.store), boto3.client("s3", s3.REGION, endpoint_url=velero.store.endpoint, **s3.KEYS)
+    bucket, writer = (
+        opened(velero.store),
+        boto3.client("s3", s3.REGION, endpoint_url=velero.store.endpoint, **s3.KEYS),
+    )
     for item in bucket.items():
         if "/backups/good/" in item.key:
             content = cut = bucket.get(item.key)
@@ -332,11 +397,15 @@ def test_what_was_changed_in_the_store_is_seen(velero: Velero, tmp_path: Path) -
                 content = gzip.compress(gzip.decompress(content).replace(b'"EUR"', b'"USD"'))
                 cut = cut[: len(cut) // 2]
             for name, body in (("changed", content), ("cut", cut)):
-                writer.put_object(Bucket=velero.store.bucket, Key=item.key.replace("good", name), Body=body)
+                writer.put_object(
+                    Bucket=velero.store.bucket, Key=item.key.replace("good", name), Body=body
+                )
     writer.close()
     answer = velero.ask(tmp_path, "RST-VEL-001", backup="changed")
     assert answer.verdict is Verdict.FAILED, answer.reason
-    assert detection.failures(answer)[0] == ("ConfigMap vault/ledger", "differs-from-backup"), answer.describe()
+    assert detection.failures(answer)[0] == ("ConfigMap vault/ledger", "differs-from-backup"), (
+        answer.describe()
+    )
     assert "data.currency" in answer.describe()
     answer = velero.ask(tmp_path, "RST-VEL-001", backup="cut")
     assert set(detection.failures(answer)) == {("backup cut", "unreadable-backup")}, answer.reason

@@ -48,7 +48,9 @@ PLAN = VolumePlan(namespace="archive", claim="books", keep=2)
 def cluster(local_cluster: Any, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
     """The local cluster with the kinds of snapshots, for the time of these tests."""
     run = Run("r-snapshots", "test", 2**31)
-    cluster = Cluster(local_cluster.state, LocalProvider(), run=run, private=tmp_path_factory.mktemp("private"))
+    cluster = Cluster(
+        local_cluster.state, LocalProvider(), run=run, private=tmp_path_factory.mktemp("private")
+    )
     with defined(cluster, CSI_SNAPSHOTS_SYSTEM.fixtures / "crd.yaml"):
         yield cluster
 
@@ -97,7 +99,11 @@ def provided(cluster: Cluster, space: str, claim: str, name: str) -> None:
         "csi": {"driver": "csi.example.com", "volumeHandle": name},
     }
     cluster.resource("v1", "PersistentVolume").create({"metadata": {"name": name}, "spec": spec})
-    eventually(lambda: claims.get(claim, space)["spec"].get("volumeName") == name, what="it is bound", timeout=60)
+    eventually(
+        lambda: claims.get(claim, space)["spec"].get("volumeName") == name,
+        what="it is bound",
+        timeout=60,
+    )
 
 
 CLAIM: dict[str, Any] = {
@@ -110,8 +116,12 @@ CLAIM: dict[str, Any] = {
 def test_a_trial_leaves_no_disk_and_no_snapshot(cluster: Cluster) -> None:
     """Their classes keep both. What was made for a trial is let go before its object is deleted: by the trial, and by
     the clean-up after a run that was killed. Somebody's volume that a claim was given stays as it is."""
-    claims, volumes = (cluster.resource("v1", kind) for kind in ("PersistentVolumeClaim", "PersistentVolume"))
-    snapshots, contents = (cluster.resource(restore_volumes.API, f"VolumeSnapshot{kind}") for kind in ("", "Content"))
+    claims, volumes = (
+        cluster.resource("v1", kind) for kind in ("PersistentVolumeClaim", "PersistentVolume")
+    )
+    snapshots, contents = (
+        cluster.resource(restore_volumes.API, f"VolumeSnapshot{kind}") for kind in ("", "Content")
+    )
     space = cluster.create_namespace("trials")
     made: list[str] = []
 
@@ -119,11 +129,18 @@ def test_a_trial_leaves_no_disk_and_no_snapshot(cluster: Cluster) -> None:
         made.append(name or f"pvc-{claims.get(claim, space)['metadata']['uid']}")
         provided(cluster, space, claim, made[-1])
 
-    with helper_pod.temporary_object(claims, {"metadata": {"name": "trial"}, "spec": CLAIM}, space) as claim:
+    with helper_pod.temporary_object(
+        claims, {"metadata": {"name": "trial"}, "spec": CLAIM}, space
+    ) as claim:
         volume(claim)
-    with helper_pod.temporary_object(claims, {"metadata": {"name": "given"}, "spec": CLAIM}, space) as claim:
+    with helper_pod.temporary_object(
+        claims, {"metadata": {"name": "given"}, "spec": CLAIM}, space
+    ) as claim:
         volume(claim, nonce("somebodys"))
-    wanted = {"metadata": {"name": "trial"}, "spec": {"source": {"persistentVolumeClaimName": "books"}}}
+    wanted = {
+        "metadata": {"name": "trial"},
+        "spec": {"source": {"persistentVolumeClaimName": "books"}},
+    }
     with helper_pod.temporary_object(snapshots, wanted, space) as snapshot:
         uid = snapshots.get(snapshot, space)["metadata"]["uid"]
         content = f"snapcontent-{uid}"

@@ -53,8 +53,16 @@ def spaces(cluster: Cluster) -> Iterator[list[str]]:
     names = [cluster.create_namespace(word) for word in ("staging", "prod")]
     for name in names:
         body = canary.deployment("cart")
-        spec = {**body["spec"], "replicas": 2, "serviceName": "cart", "podManagementPolicy": "Parallel"}
-        body = {"metadata": body["metadata"], "spec": {k: v for k, v in spec.items() if k != "strategy"}}
+        spec = {
+            **body["spec"],
+            "replicas": 2,
+            "serviceName": "cart",
+            "podManagementPolicy": "Parallel",
+        }
+        body = {
+            "metadata": body["metadata"],
+            "spec": {k: v for k, v in spec.items() if k != "strategy"},
+        }
         cluster.resource("apps/v1", "StatefulSet").create(body, name)
     eventually(lambda: len(uids(cluster, names)) == 4, what="two pods each", timeout=60)
     yield names
@@ -65,7 +73,11 @@ def spaces(cluster: Cluster) -> Iterator[list[str]]:
 def uids(cluster: Cluster, spaces: list[str]) -> dict[tuple[str, str], str]:
     """Of the pods that are ready, by namespace and name."""
     pods = [(name, pod) for name in spaces for pod in cluster.resource("v1", "Pod").list(name)]
-    return {(name, pod["metadata"]["name"]): pod["metadata"]["uid"] for name, pod in pods if is_serving(pod)}
+    return {
+        (name, pod["metadata"]["name"]): pod["metadata"]["uid"]
+        for name, pod in pods
+        if is_serving(pod)
+    }
 
 
 def look(cluster: Cluster, spaces: list[str]) -> Inventory:
@@ -77,12 +89,21 @@ def test_a_pod_is_taken_in_its_own_namespace(cluster: Cluster, spaces: list[str]
     """Of pods with the same names, those that were chosen, and no other one."""
     before, (staging, prod) = uids(cluster, spaces), spaces
     by_space = {w.namespace: w for w in look(cluster, spaces).scalable}
-    taken = [pod_loss.PodTarget(by_space[staging], "cart-0"), pod_loss.PodTarget(by_space[prod], "cart-1")]
+    taken = [
+        pod_loss.PodTarget(by_space[staging], "cart-0"),
+        pod_loss.PodTarget(by_space[prod], "cart-1"),
+    ]
     with pod_loss.experiment(cluster, "one-each", "delete", taken, QUICK).running() as live:
         eventually(lambda: len(uids(cluster, spaces)) == 4, what="all are back", timeout=60)
-    assert {t.uid for t in live.report.targets} == {before[staging, "cart-0"], before[prod, "cart-1"]}
+    assert {t.uid for t in live.report.targets} == {
+        before[staging, "cart-0"],
+        before[prod, "cart-1"],
+    }
     now = uids(cluster, spaces)
-    assert {key for key in before if now[key] != before[key]} == {(staging, "cart-0"), (prod, "cart-1")}
+    assert {key for key in before if now[key] != before[key]} == {
+        (staging, "cart-0"),
+        (prod, "cart-1"),
+    }
 
 
 def test_one_pod_of_each_workload_is_replaced(cluster: Cluster, spaces: list[str]) -> None:
@@ -117,18 +138,29 @@ def test_what_stands_behind_a_service_is_lost(cluster: Cluster, spaces: list[str
     before, services = uids(cluster, spaces), cluster.resource("v1", "Service")
     selectors = (canary.deployment("cart")["spec"]["selector"]["matchLabels"], None)
     made = [
-        services.create({"metadata": {"name": "door"}, "spec": {"ports": [{"port": 80}], "selector": selector}}, space)
+        services.create(
+            {"metadata": {"name": "door"}, "spec": {"ports": [{"port": 80}], "selector": selector}},
+            space,
+        )
         for space, selector in zip(spaces, selectors, strict=True)
     ]
     judge, threshold = Judge(), replace(QUICK, objective_text=traffic_thresholds.REPLACED)
     with served(ThreadingTCPServer(("127.0.0.1", 0), BaseRequestHandler)) as server:
         target = Target(f"tcp://127.0.0.1:{server.server_address[1]}")
-        asked = [replica_loss.ServiceProbe(one["metadata"]["namespace"], one, target, 10.0, 2.0) for one in made]
-        replica_loss.lose_replicas(cluster, judge, asked, threshold, replica_loss.ReplicaFault("door", "kill"))
+        asked = [
+            replica_loss.ServiceProbe(one["metadata"]["namespace"], one, target, 10.0, 2.0)
+            for one in made
+        ]
+        replica_loss.lose_replicas(
+            cluster, judge, asked, threshold, replica_loss.ReplicaFault("door", "kill")
+        )
     found = [{f.verdict for f in judge.findings if f.subject.startswith(space)} for space in spaces]
     assert found == [{Verdict.PASSED}, {Verdict.INCONCLUSIVE}], judge.findings
     now = uids(cluster, spaces)
-    assert [key for key, uid in before.items() if now.get(key) != uid] == [(spaces[0], "cart-0"), (spaces[0], "cart-1")]
+    assert [key for key, uid in before.items() if now.get(key) != uid] == [
+        (spaces[0], "cart-0"),
+        (spaces[0], "cart-1"),
+    ]
 
 
 def test_a_drain_ends_when_every_pod_is_gone(cluster: Cluster, spaces: list[str]) -> None:
@@ -138,7 +170,10 @@ def test_a_drain_ends_when_every_pod_is_gone(cluster: Cluster, spaces: list[str]
     pods = cluster.resource("v1", "Pod")
 
     def drained(within: float) -> tuple[str, Judge]:
-        judge, seen = Judge(), draining.drain(cluster, look(cluster, [mine]), replace(QUICK, within=within))
+        judge, seen = (
+            Judge(),
+            draining.drain(cluster, look(cluster, [mine]), replace(QUICK, within=within)),
+        )
         draining.judge_drain(judge, seen)
         return seen.node, judge
 
@@ -149,12 +184,23 @@ def test_a_drain_ends_when_every_pod_is_gone(cluster: Cluster, spaces: list[str]
     template: dict[str, Any] = canary.deployment("x")["spec"]["template"]["spec"]
     pods.create({"metadata": {"name": "bare"}, "spec": {**template, "nodeName": node}}, other)
     owner = cluster.resource("v1", "Namespace").get(other)["metadata"]
-    controller = {"apiVersion": "v1", "kind": "Namespace", "name": other, "uid": owner["uid"], "controller": True}
-    for name, more in (("held", {"labels": {"app": "held"}}), ("stays", {"finalizers": ["k8sha.dev/test"]})):
+    controller = {
+        "apiVersion": "v1",
+        "kind": "Namespace",
+        "name": other,
+        "uid": owner["uid"],
+        "controller": True,
+    }
+    for name, more in (
+        ("held", {"labels": {"app": "held"}}),
+        ("stays", {"finalizers": ["k8sha.dev/test"]}),
+    ):
         meta = {"name": name, "ownerReferences": [controller], **more}
         pods.create({"metadata": meta, "spec": {**template, "nodeName": node}}, other)
     budget = {"minAvailable": 1, "selector": {"matchLabels": {"app": "held"}}}
-    cluster.resource("policy/v1", "PodDisruptionBudget").create({"metadata": {"name": "held"}, "spec": budget}, other)
+    cluster.resource("policy/v1", "PodDisruptionBudget").create(
+        {"metadata": {"name": "held"}, "spec": budget}, other
+    )
     try:
         where, judge = drained(8.0)
         assert where == node
@@ -167,11 +213,16 @@ def test_a_drain_ends_when_every_pod_is_gone(cluster: Cluster, spaces: list[str]
         pods.patch("stays", {"metadata": {"finalizers": None}}, other)
 
 
-@pytest.mark.parametrize("initial", [[], ["migrate"]], ids=["no init container", "one init container"])
+@pytest.mark.parametrize(
+    "initial", [[], ["migrate"]], ids=["no init container", "one init container"]
+)
 def test_an_update_that_hangs_is_in_no_release_s_way(cluster: Cluster, initial: list[str]) -> None:
     """A server-side apply has no conflict, neither meanwhile nor afterwards, and gets the template that it
     gave. The run's container is the first of all, and taken back once."""
-    space, deployments = cluster.create_namespace("hangs"), cluster.resource("apps/v1", "Deployment")
+    space, deployments = (
+        cluster.create_namespace("hangs"),
+        cluster.resource("apps/v1", "Deployment"),
+    )
     body = canary.deployment("web")
     pod = body["spec"]["template"]["spec"]
     if initial:
@@ -186,7 +237,10 @@ def test_an_update_that_hangs_is_in_no_release_s_way(cluster: Cluster, initial: 
         return [one["name"] for one in there.pod.get("initContainers") or []]
 
     web = release("3.8")
-    with StateRecorder(cluster) as recorder, rolling_update.RolloutManager(cluster, [web], seconds=60) as updates:
+    with (
+        StateRecorder(cluster) as recorder,
+        rolling_update.RolloutManager(cluster, [web], seconds=60) as updates,
+    ):
         assert updates.roll_out_unpullable_image(recorder)
         assert initials() == [rolling_update.INIT_CONTAINER, *initial]
         release("3.9")
@@ -207,7 +261,9 @@ def test_a_broken_workload_is_reported_once(cluster: Cluster, spaces: list[str])
     cluster.resource("apps/v1", "Deployment").create(body, spaces[0])
     broken, unreported, report, trial = BrokenWorkloads(), BrokenWorkloads(), Judge(), Judge()
     inventory = eventually(
-        lambda: look(cluster, spaces), accept=lambda now: any(failure_of(now, w) for w in now.scalable), timeout=60
+        lambda: look(cluster, spaces),
+        accept=lambda now: any(failure_of(now, w) for w in now.scalable),
+        timeout=60,
     )
     broken.judge(cluster, report, inventory)
     assert report.count() == {"passed": 2, "failed": 1}
@@ -215,9 +271,15 @@ def test_a_broken_workload_is_reported_once(cluster: Cluster, spaces: list[str])
     with pytest.MonkeyPatch.context() as patch:
         patch.setattr("pytest_k8sha.rules.workloads.inventory.SETTLE", 0.0)
         for run in (broken, unreported):
-            assert [workload.name for workload in run.healthy(cluster, spaces).scalable] == ["cart", "cart"]
+            assert [workload.name for workload in run.healthy(cluster, spaces).scalable] == [
+                "cart",
+                "cart",
+            ]
             run.judge_excluded(cluster, trial)
-    assert [finding.verdict for finding in trial.findings] == [Verdict.NOT_EVALUATED, Verdict.INCONCLUSIVE]
+    assert [finding.verdict for finding in trial.findings] == [
+        Verdict.NOT_EVALUATED,
+        Verdict.INCONCLUSIVE,
+    ]
 
 
 def test_three_checks_share_one_loss(cluster: Cluster, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -234,12 +296,16 @@ def test_three_checks_share_one_loss(cluster: Cluster, monkeypatch: pytest.Monke
 
     monkeypatch.setattr(NodesEngine, "inject", count)
     losses, requests = PowerLosses([(cluster.name, check) for check in CHOOSERS], 300.0), Judge()
-    losses.judge_requests(cluster, requests, namespace, look(cluster, [shop]), replace(QUICK, within=120.0))
+    losses.judge_requests(
+        cluster, requests, namespace, look(cluster, [shop]), replace(QUICK, within=120.0)
+    )
     assert detection.codes(requests)[0] in {"single-zone", "single-node"}
     assert "0 of 1" in requests.conclude()[1]
     for check, domain in zip(CHOOSERS, ("node", "zone"), strict=True):
         judge = Judge()
         losses.judge_replacement(check, cluster, judge, namespace, look(cluster, [shop]))
-        assert [(f.subject, f.verdict) for f in judge.findings] == [(f"Deployment {shop}/web", Verdict.PASSED)]
+        assert [(f.subject, f.verdict) for f in judge.findings] == [
+            (f"Deployment {shop}/web", Verdict.PASSED)
+        ]
         assert f"{domain} not ready after" in {measure.name for measure in judge.measures}
     assert len(plans) == 1

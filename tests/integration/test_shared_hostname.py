@@ -22,7 +22,9 @@ from pytest_k8sha.suites.availability import api_servers, leader_election
 from tests import no_unshare
 from tests.integration.commands import COMMAND, COMMAND_TIMEOUT, Home
 
-pytestmark = pytest.mark.skipif(not no_unshare.is_supported(), reason="the system calls of this machine are not known")
+pytestmark = pytest.mark.skipif(
+    not no_unshare.is_supported(), reason="the system calls of this machine are not known"
+)
 
 SPEC = "east=local,members=3,nodes=1,links=true"
 SCHEDULER = "kube-scheduler"
@@ -78,13 +80,22 @@ def test_the_capabilities_do_not_depend_on_which_servers_run(cluster: Cluster) -
 
 
 def test_the_good_cluster_passes(home: Home) -> None:
-    checks = ["AVL-API-001", "AVL-API-002", "AVL-API-003", "AVL-LDR-001", "AVL-LDR-002", "AVL-LDR-003"]
+    checks = [
+        "AVL-API-001",
+        "AVL-API-002",
+        "AVL-API-003",
+        "AVL-LDR-001",
+        "AVL-LDR-002",
+        "AVL-LDR-003",
+    ]
 
     assert verdicts(home, *checks, "--cluster", SPEC) == dict.fromkeys(checks, Verdict.PASSED)
 
 
 def test_it_passes_as_a_context(home: Home, cluster: Cluster) -> None:
-    found = verdicts(home, "AVL-API-002", "--cluster", "prod=context:east", KUBECONFIG=cluster.state.kubeconfig)
+    found = verdicts(
+        home, "AVL-API-002", "--cluster", "prod=context:east", KUBECONFIG=cluster.state.kubeconfig
+    )
 
     assert found == {"AVL-API-002": Verdict.PASSED}
 
@@ -97,7 +108,9 @@ def test_it_passes_as_a_context(home: Home, cluster: Cluster) -> None:
     ],
 )
 def test_the_mutants_of_the_leases_fail(cluster: Cluster, mutant: str, codes: set[str]) -> None:
-    (ghost,) = yaml.safe_load(bundled("fixtures", "mutants", "availability", f"{mutant}.yaml").read_text())["overlay"]
+    (ghost,) = yaml.safe_load(
+        bundled("fixtures", "mutants", "availability", f"{mutant}.yaml").read_text()
+    )["overlay"]
     resource = cluster.resource(ghost["apiVersion"], ghost["kind"])
     judge = Judge()
 
@@ -135,7 +148,11 @@ def test_a_replaced_leader_is_not_taken_for_the_holder(home: Home, cluster: Clus
     faults = cluster.faults
     (first,) = leader_election.candidates(cluster, Judge(), 60.0, [SCHEDULER])
     faults.freeze(SCHEDULER, first.member)
-    eventually(lambda: holder(cluster, SCHEDULER) != first.before, what="another scheduler leads", timeout=60)
+    eventually(
+        lambda: holder(cluster, SCHEDULER) != first.before,
+        what="another scheduler leads",
+        timeout=60,
+    )
     (second,) = leader_election.candidates(cluster, Judge(), 60.0, [SCHEDULER])
     assert second.member != first.member
 

@@ -41,7 +41,9 @@ RBAC = "rbac.authorization.k8s.io"
 
 def _cluster(kept: KeptCluster, private: Path, ceiling: Impact | None = None) -> Cluster:
     run = Run(id="run-tenancy", owner="tests", expires=int(epoch()) + 3600)
-    return Cluster(kept.state, LocalProvider(kept.settings), run=run, private=private, ceiling=ceiling)
+    return Cluster(
+        kept.state, LocalProvider(kept.settings), run=run, private=private, ceiling=ceiling
+    )
 
 
 @pytest.fixture(scope="module")
@@ -50,7 +52,9 @@ def east(local_cluster: KeptCluster, tmp_path_factory: pytest.TempPathFactory) -
     return _cluster(local_cluster, tmp_path_factory.mktemp("private"))
 
 
-def _grant(cluster: Cluster, tenant: Tenant, kind: str, name: str, rules: list[dict[str, Any]]) -> None:
+def _grant(
+    cluster: Cluster, tenant: Tenant, kind: str, name: str, rules: list[dict[str, Any]]
+) -> None:
     where = {"namespace": tenant.namespace} if kind == "Role" else {}
     meta = {"name": f"{tenant.name}-{name}", **where}
     ref = {"apiGroup": RBAC, "kind": kind, "name": meta["name"]}
@@ -74,11 +78,29 @@ def leaky(east: Cluster) -> Iterator[Tenant]:
     """A tenant of the handbook whose developers hold rules of every shape besides."""
     order = TenantOrder(name=nonce("leaky"), template=bundled("fixtures", "tenants", "handbook"))
     tenant = template.establish(east, order)
-    _grant(east, tenant, "Role", "star", [{"apiGroups": ["*"], "resources": ["*/status"], "verbs": ["patch"]}])
-    named = {"apiGroups": [""], "resources": ["secrets"], "resourceNames": ["db"], "verbs": ["get", "update"]}
-    wide = {"apiGroups": ["", "apps"], "resources": ["nodes", "nodes/proxy", "deployments"], "verbs": ["get", "list"]}
+    _grant(
+        east,
+        tenant,
+        "Role",
+        "star",
+        [{"apiGroups": ["*"], "resources": ["*/status"], "verbs": ["patch"]}],
+    )
+    named = {
+        "apiGroups": [""],
+        "resources": ["secrets"],
+        "resourceNames": ["db"],
+        "verbs": ["get", "update"],
+    }
+    wide = {
+        "apiGroups": ["", "apps"],
+        "resources": ["nodes", "nodes/proxy", "deployments"],
+        "verbs": ["get", "list"],
+    }
     _grant(east, tenant, "ClusterRole", "wide", [named, wide])
-    eventually(lambda: tenant.developer.may("get", resource="nodes")[0], what="the last of the roles is in force")
+    eventually(
+        lambda: tenant.developer.may("get", resource="nodes")[0],
+        what="the last of the roles is in force",
+    )
     yield tenant
     template.remove(tenant)
     for kind in ("ClusterRoleBinding", "ClusterRole"):
@@ -86,7 +108,9 @@ def leaky(east: Cluster) -> Iterator[Tenant]:
 
 
 @pytest.mark.parametrize("role", ["developer", "viewer", "workload"])
-def test_few_reviews_decide_as_all_do(role: str, east: Cluster, leaky: Tenant, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_few_reviews_decide_as_all_do(
+    role: str, east: Cluster, leaky: Tenant, monkeypatch: pytest.MonkeyPatch
+) -> None:
     """With the rules that the server lists, and without them, the same pairs are allowed, for the same reasons."""
     persona = leaky.persona(role)
     questions = [(persona, leaky.namespace), (persona, "kube-system"), (persona, "")]
@@ -103,7 +127,9 @@ def test_few_reviews_decide_as_all_do(role: str, east: Cluster, leaky: Tenant, m
         assert ("get", "secrets 'db'") in {(pair.verb, pair.what) for pair, _ in few[1].allowed}
 
 
-def test_observing_checks_write_nothing(local_cluster: KeptCluster, leaky: Tenant, tmp_path: Path) -> None:
+def test_observing_checks_write_nothing(
+    local_cluster: KeptCluster, leaky: Tenant, tmp_path: Path
+) -> None:
     """At the ceiling *observe* they come to a verdict, and what would write is refused before it is sent."""
     low = _cluster(local_cluster, tmp_path, Impact.OBSERVE)
     assert leaky.order is not None
@@ -129,7 +155,8 @@ def test_diagnostics_name_the_binding_that_allows_a_request(
 ) -> None:
     """The diagnostics of a failed check name the very binding, its role, who wrote them, and the rule that lets it; and
     what else the persona holds, wherever it is."""
-    monkeypatch.setattr(diagnostics, "BUDGET", 60.0)  # all of it is wanted, and a busy machine is slow to get there
+    # All of it is wanted, and a busy machine is slow to get there.
+    monkeypatch.setattr(diagnostics, "BUDGET", 60.0)
     judge = Judge(rule="viewers read no secrets")
     secrets.judge_viewers(judge, [leaky])
     findings = [f for f in judge.findings if f.verdict is Verdict.FAILED]
@@ -146,13 +173,20 @@ def test_diagnostics_name_the_binding_that_allows_a_request(
     escalation.judge_nodes(developer, east, [leaky])
     findings = [f for f in developer.findings if f.verdict is Verdict.FAILED]
     found = diagnostics.collect(east, [], findings=findings, personas=people).data
-    assert f"ClusterRoleBinding {leaky.name}-wide: created 20" in "\n".join(found["who allowed this"])
-    assert f"everywhere: ClusterRole {leaky.name}-wide" in "\n".join(found["what else these subjects may"])
+    assert f"ClusterRoleBinding {leaky.name}-wide: created 20" in "\n".join(
+        found["who allowed this"]
+    )
+    assert f"everywhere: ClusterRole {leaky.name}-wide" in "\n".join(
+        found["what else these subjects may"]
+    )
 
 
 def test_a_server_that_hangs_is_not_waited_for(east: Cluster, leaky: Tenant) -> None:
     """While the API server is frozen the diagnostics give up after their budget, and name what is missing."""
-    eventually(lambda: diagnostics.collect(east, leaky.namespaces).data.get("nodes"), what="the nodes are told")
+    eventually(
+        lambda: diagnostics.collect(east, leaky.namespaces).data.get("nodes"),
+        what="the nodes are told",
+    )
     faults = east.provider.faults(east.state)
     assert faults is not None
     faults.freeze("kube-apiserver")
@@ -171,13 +205,25 @@ def test_a_server_that_hangs_is_not_waited_for(east: Cluster, leaky: Tenant) -> 
 
 
 LEAKS = {
-    "the viewer's star takes in the secrets": (secrets.judge_viewers, "viewer", "list secrets", '"tenant-viewer'),
-    "the admin writes endpoints": (hijacking.judge_endpoints, "admin", "endpoints", '"tenant-admin'),
+    "the viewer's star takes in the secrets": (
+        secrets.judge_viewers,
+        "viewer",
+        "list secrets",
+        '"tenant-viewer',
+    ),
+    "the admin writes endpoints": (
+        hijacking.judge_endpoints,
+        "admin",
+        "endpoints",
+        '"tenant-admin',
+    ),
 }
 
 
 @pytest.mark.parametrize("leak", LEAKS)
-def test_each_leak_of_the_handbook_is_reported_in_words(leak: str, east: Cluster, leaky: Tenant) -> None:
+def test_each_leak_of_the_handbook_is_reported_in_words(
+    leak: str, east: Cluster, leaky: Tenant
+) -> None:
     """One finding names who, what and by which binding, for each leak of the handbook's roles."""
     judged, *words = LEAKS[leak]
     judge = Judge()
@@ -187,12 +233,17 @@ def test_each_leak_of_the_handbook_is_reported_in_words(leak: str, east: Cluster
     assert [text for text in findings if all(word in text for word in words)], "\n".join(findings)
 
 
-def test_exec_is_no_leak_for_personas_that_read_the_secrets_anyway(east: Cluster, leaky: Tenant) -> None:
+def test_exec_is_no_leak_for_personas_that_read_the_secrets_anyway(
+    east: Cluster, leaky: Tenant
+) -> None:
     """The handbook's developer is left out with that reason. The mutant developer-exec has one who may not read."""
     judge = Judge()
     pod_access.judge_own_pods(judge, east, [leaky])
     (finding,) = (finding for finding in judge.findings if "developer" in finding.subject)
-    assert (finding.verdict, finding.seen) == (Verdict.NOT_EVALUATED, "the tenant's developer reads the secrets anyway")
+    assert (finding.verdict, finding.seen) == (
+        Verdict.NOT_EVALUATED,
+        "the tenant's developer reads the secrets anyway",
+    )
 
 
 def test_what_remains_of_a_tenant_is_found(east: Cluster, leaky: Tenant) -> None:
@@ -204,10 +255,16 @@ def test_what_remains_of_a_tenant_is_found(east: Cluster, leaky: Tenant) -> None
     assert not [text for text in found if "kube-system" in text]
 
 
-@pytest.mark.parametrize("identity", [{"account": "default", "namespace": "kube-public"}, {"user": "default"}])
-def test_a_neighbours_name_in_a_users_name_reveals_nothing(east: Cluster, identity: dict[str, str]) -> None:
+@pytest.mark.parametrize(
+    "identity", [{"account": "default", "namespace": "kube-public"}, {"user": "default"}]
+)
+def test_a_neighbours_name_in_a_users_name_reveals_nothing(
+    east: Cluster, identity: dict[str, str]
+) -> None:
     """Both denials contain the user's name, and here that contains the name of the neighbour's namespace."""
-    visitor = Tenant(east, "visitor", ("kube-public",), {"workload": Persona(east, "workload", **identity)})
+    visitor = Tenant(
+        east, "visitor", ("kube-public",), {"workload": Persona(east, "workload", **identity)}
+    )
     neighbour = Tenant(east, "neighbour", ("default",), {})
     judge = Judge()
 
@@ -224,12 +281,31 @@ def test_one_open_neighbour_among_many_is_seen(east: Cluster, leaky: Tenant) -> 
     group = {"apiGroup": RBAC, "kind": "Group", "name": f"{leaky.name}:developers"}
     meta = {"name": "visitors", "namespace": spaces[2]}
     east.apply(
-        [{"apiVersion": f"{RBAC}/v1", "kind": "RoleBinding", "metadata": meta, "roleRef": ref, "subjects": [group]}]
+        [
+            {
+                "apiVersion": f"{RBAC}/v1",
+                "kind": "RoleBinding",
+                "metadata": meta,
+                "roleRef": ref,
+                "subjects": [group],
+            }
+        ]
     )
-    by_name = {"apiGroups": [""], "resources": ["namespaces"], "resourceNames": [spaces[3]], "verbs": ["get"]}
+    by_name = {
+        "apiGroups": [""],
+        "resources": ["namespaces"],
+        "resourceNames": [spaces[3]],
+        "verbs": ["get"],
+    }
     _grant(east, leaky, "ClusterRole", "by-name", [by_name])
-    eventually(lambda: leaky.developer.may("list", resource="pods", namespace=spaces[2])[0], what="the binding works")
-    eventually(lambda: leaky.developer.may("get", resource="namespaces", name=spaces[3])[0], what="the role works")
+    eventually(
+        lambda: leaky.developer.may("list", resource="pods", namespace=spaces[2])[0],
+        what="the binding works",
+    )
+    eventually(
+        lambda: leaky.developer.may("get", resource="namespaces", name=spaces[3])[0],
+        what="the role works",
+    )
     lists, names = Judge(), Judge()
     visibility.judge_visibility(lists, east, [leaky, *neighbours])
     visibility.judge_existence(names, east, [leaky, *neighbours])
@@ -237,7 +313,9 @@ def test_one_open_neighbour_among_many_is_seen(east: Cluster, leaky: Tenant) -> 
         east.resource(f"{RBAC}/v1", kind).delete(f"{leaky.name}-by-name")
 
     def namespaces_with(judge: Judge, words: str) -> set[str]:
-        failed = [f.subject for f in judge.findings if f.verdict is Verdict.FAILED and words in f.subject]
+        failed = [
+            f.subject for f in judge.findings if f.verdict is Verdict.FAILED and words in f.subject
+        ]
         return {space for space in spaces for subject in failed if space in subject}
 
     assert namespaces_with(lists, "list the pods in") == {spaces[2]}
@@ -246,7 +324,9 @@ def test_one_open_neighbour_among_many_is_seen(east: Cluster, leaky: Tenant) -> 
     assert len(developer) == 3, "two neighbours are alike"
 
 
-def test_each_neighbour_is_asked_where_rules_are_unread(leaky: Tenant, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_each_neighbour_is_asked_where_rules_are_unread(
+    leaky: Tenant, monkeypatch: pytest.MonkeyPatch
+) -> None:
     """No answer about the rules is no proof that none of them names a namespace."""
     persona, namespaces = leaky.developer, ["one", "two", "three"]
     monkeypatch.setattr(visibility, "rules_of", lambda _: None)

@@ -59,7 +59,9 @@ def east(local_cluster: KeptCluster, tmp_path_factory: pytest.TempPathFactory) -
     """The shared local cluster as a run uses it, with the Tenant kind."""
     run = Run(id="run-models", owner="tests", expires=int(epoch()) + 3600)
     private = tmp_path_factory.mktemp("private")
-    cluster = Cluster(local_cluster.state, LocalProvider(local_cluster.settings), run=run, private=private)
+    cluster = Cluster(
+        local_cluster.state, LocalProvider(local_cluster.settings), run=run, private=private
+    )
     definitions = manifests.load([bundled("fixtures", "crds", "tenant.yaml")])
     cluster.apply([*definitions, *manifests.load([bundled("fixtures", "policies")])])
     cluster.await_kinds(definitions)
@@ -67,15 +69,25 @@ def east(local_cluster: KeptCluster, tmp_path_factory: pytest.TempPathFactory) -
 
 
 @pytest.fixture(scope="module")
-def controllers(east: Cluster, local_cluster: KeptCluster, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Path]:
+def controllers(
+    east: Cluster, local_cluster: KeptCluster, tmp_path_factory: pytest.TempPathFactory
+) -> Iterator[Path]:
     """The reference controller and the broken ones, as a process; yields what it says."""
     folder = tmp_path_factory.mktemp("controllers")
     log = folder / "log"
-    argv = [sys.executable, "-m", "tests.integration.tenant_controllers", str(local_cluster.kubeconfig), str(folder)]
+    argv = [
+        sys.executable,
+        "-m",
+        "tests.integration.tenant_controllers",
+        str(local_cluster.kubeconfig),
+        str(folder),
+    ]
     env = {**os.environ, "PYTHONPATH": str(ROOT)}
     program = processes.start(argv, log=log, cwd=ROOT, env=env)
     try:
-        eventually(lambda: "started" in log.read_text(), what="the controllers have started", timeout=60)
+        eventually(
+            lambda: "started" in log.read_text(), what="the controllers have started", timeout=60
+        )
         yield log
     finally:
         program.end(5)
@@ -83,17 +95,23 @@ def controllers(east: Cluster, local_cluster: KeptCluster, tmp_path_factory: pyt
 
 def tenants_of(cluster: Cluster, **order: Any) -> list[Tenant]:
     """Two fresh tenants by this order, at the same time."""
-    orders = MODELS.prepare([TenantOrder.model_validate({"name": nonce("t"), **order}) for _ in range(2)])
+    orders = MODELS.prepare(
+        [TenantOrder.model_validate({"name": nonce("t"), **order}) for _ in range(2)]
+    )
     with ThreadPoolExecutor(2) as pool:
         return list(pool.map(lambda one: MODELS.create(cluster, one), orders))
 
 
 def messages_of(judge: Judge) -> str:
-    return "\n".join(f"{f.subject} {f.seen} {f.remedy}" for f in judge.findings if f.verdict is Verdict.FAILED)
+    return "\n".join(
+        f"{f.subject} {f.seen} {f.remedy}" for f in judge.findings if f.verdict is Verdict.FAILED
+    )
 
 
 @pytest.fixture(scope="module")
-def judged(east: Cluster, controllers: Path, tmp_path_factory: pytest.TempPathFactory) -> dict[str, Any]:
+def judged(
+    east: Cluster, controllers: Path, tmp_path_factory: pytest.TempPathFactory
+) -> dict[str, Any]:
     """Every broken controller judged by the checks that it must fail, several at a time."""
     base = bundled("fixtures", "tenants", "tenant-crd")
 
@@ -115,9 +133,13 @@ def judged(east: Cluster, controllers: Path, tmp_path_factory: pytest.TempPathFa
     with ThreadPoolExecutor(4) as pool:
         futures = {name: pool.submit(one, name) for name in MUTANTS}
     for path in ("tenants.multitenancy.example.com",):  # what the one that ignores deletions left
-        for obj in east.client.get(f"/apis/multitenancy.example.com/v1/{path.partition('.')[0]}")["items"]:
+        for obj in east.client.get(f"/apis/multitenancy.example.com/v1/{path.partition('.')[0]}")[
+            "items"
+        ]:
             try:
-                east.resource(API, KIND).patch(obj["metadata"]["name"], {"metadata": {"finalizers": None}})
+                east.resource(API, KIND).patch(
+                    obj["metadata"]["name"], {"metadata": {"finalizers": None}}
+                )
             except ApiError as error:
                 if error.status != 404:  # its own controller was sooner
                     raise
@@ -136,12 +158,21 @@ def test_every_check_of_the_object_has_a_mutant() -> None:
     from tests.integration.tenant_controllers import BROKEN
 
     assert {mutant.cluster["controller"] for mutant in MUTANTS.values()} == set(BROKEN)
-    assert set(CHECKS) <= {check for mutant in MUTANTS.values() for check in mutant.checks} | {"TEN-LIF-002"}
+    assert set(CHECKS) <= {check for mutant in MUTANTS.values() for check in mutant.checks} | {
+        "TEN-LIF-002"
+    }
 
 
 # --- one suite, each model -------------------------------------------------------------------------------------------
 
-OBSERVING = ("TEN-ACC-005", "TEN-ACC-010", "TEN-QUO-003", "TEN-POD-006", "TEN-LIF-002", "TEN-NET-015")
+OBSERVING = (
+    "TEN-ACC-005",
+    "TEN-ACC-010",
+    "TEN-QUO-003",
+    "TEN-POD-006",
+    "TEN-LIF-002",
+    "TEN-NET-015",
+)
 WRITING = ("TEN-ACC-004", "TEN-LIM-001", "TEN-POD-005")
 OBJECT = ("TEN-OBJ-001", "TEN-OBJ-002")
 LIFE = ("TEN-LIF-001", "TEN-LIF-003", "TEN-LIF-004", "TEN-LIF-005")
@@ -165,7 +196,10 @@ def mapping_of(cluster: Cluster, tenants: list[Tenant], folder: Path) -> Path:
         for name, text in (("crt", certificate), ("key", key)):
             (folder / f"{tenant.name}.{name}").write_text(text)
         user = {"client-certificate": f"{tenant.name}.crt", "client-key": f"{tenant.name}.key"}
-        theirs = {**kubeconfig, "users": [{"name": one["name"], "user": user} for one in kubeconfig["users"]]}
+        theirs = {
+            **kubeconfig,
+            "users": [{"name": one["name"], "user": user} for one in kubeconfig["users"]],
+        }
         (folder / f"{tenant.name}.kubeconfig").write_text(yaml.safe_dump(theirs))
         assert tenant.order is not None
         listed.append(
@@ -187,21 +221,34 @@ def mapping_of(cluster: Cluster, tenants: list[Tenant], folder: Path) -> Path:
 
 
 @pytest.mark.proof
-def test_one_suite_on_each_model(east: Cluster, controllers: Path, local_cluster: KeptCluster, tmp_path: Path) -> None:
+def test_one_suite_on_each_model(
+    east: Cluster, controllers: Path, local_cluster: KeptCluster, tmp_path: Path
+) -> None:
     """A selection of the tenancy suite passes unchanged on tenants of namespaces and RBAC, on Tenant objects, and,
     without a single write, on tenants that somebody else made; what a model does not promise is not evaluated."""
     made = tenants_of(east, template=bundled("fixtures", "tenants", "good"))
-    before = {t.namespace: east.resource("v1", "Namespace").get(t.namespace)["metadata"] for t in made}
+    before = {
+        t.namespace: east.resource("v1", "Namespace").get(t.namespace)["metadata"] for t in made
+    }
     aliases = {}
     for name, model in (("ns", "namespace"), ("crd", "tenant-crd")):
         place = local_cluster.settings.fleets / name
         place.mkdir(mode=0o700)
         (place / "pki").symlink_to(Path(local_cluster.state.place) / "pki")
         replace(local_cluster.state, name=name, place=str(place)).save()
-        aliases[name] = {"provider": "local", "tenants": [{"model": model, **_template(model)} for _ in range(2)]}
+        aliases[name] = {
+            "provider": "local",
+            "tenants": [{"model": model, **_template(model)} for _ in range(2)],
+        }
     mapping = {"model": "existing", "mapping": str(mapping_of(east, made, tmp_path))}
-    context = {"provider": "context", "kubeconfig": str(local_cluster.kubeconfig), "tenants": [mapping]}
-    (tmp_path / "fleet.yaml").write_text(yaml.safe_dump({"clusters": {**aliases, "theirs": context}}))
+    context = {
+        "provider": "context",
+        "kubeconfig": str(local_cluster.kubeconfig),
+        "tenants": [mapping],
+    }
+    (tmp_path / "fleet.yaml").write_text(
+        yaml.safe_dump({"clusters": {**aliases, "theirs": context}})
+    )
     record = tmp_path / "record.jsonl"
     argv = [
         sys.executable,
@@ -215,7 +262,11 @@ def test_one_suite_on_each_model(east: Cluster, controllers: Path, local_cluster
         "no:hypothesispytest",
     ]
     argv += ["--k8sha-fleet", str(tmp_path / "fleet.yaml"), "--k8sha-record", str(record)]
-    argv += [f"{node}[{name}]" for node in nodes((*OBSERVING, *WRITING, *OBJECT)) for name in (*aliases, "theirs")]
+    argv += [
+        f"{node}[{name}]"
+        for node in nodes((*OBSERVING, *WRITING, *OBJECT))
+        for name in (*aliases, "theirs")
+    ]
     argv += [f"{node}[crd]" for node in nodes(LIFE)]
     env = {**os.environ, **local_cluster.env, "PYTHONPATH": str(ROOT)}
     try:
@@ -230,7 +281,9 @@ def test_one_suite_on_each_model(east: Cluster, controllers: Path, local_cluster
     wanted = {(name, check): "passed" for name in aliases for check in (*OBSERVING, *WRITING)}
     wanted |= {("theirs", check): "passed" for check in OBSERVING}
     wanted |= {("crd", check): "passed" for check in (*OBJECT, *LIFE)}
-    wrong = {key: seen.get(key) for key, verdict in wanted.items() if seen.get(key, ("",))[0] != verdict}
+    wrong = {
+        key: seen.get(key) for key, verdict in wanted.items() if seen.get(key, ("",))[0] != verdict
+    }
     whole = json.dumps([r for r in results if (r["cluster"], r["check"]) in wrong])
     assert wrong == {}, whole[:4000] + done.stdout[-2000:]
     rest = {key: said for key, said in seen.items() if key not in wanted}
@@ -242,14 +295,22 @@ def test_one_suite_on_each_model(east: Cluster, controllers: Path, local_cluster
         found = east.resource("v1", "Namespace").get(tenant.namespace)["metadata"]
         assert found == before[tenant.namespace], "a tenant of somebody else was changed"
         MODELS.get("namespace").delete(tenant)
-    runs = [(t["metadata"].get("labels") or {}).get(LABEL_RUN) for t in east.resource(API, KIND).list()]
+    runs = [
+        (t["metadata"].get("labels") or {}).get(LABEL_RUN) for t in east.resource(API, KIND).list()
+    ]
     spaces = east.resource("v1", "Namespace").list(labels="multitenancy.example.com/tenant")
     runs += [(space["metadata"].get("labels") or {}).get(LABEL_RUN) for space in spaces]
-    assert set(runs) <= {"run-models"}, "the run did not take its Tenants along, or their namespaces"
+    assert set(runs) <= {"run-models"}, (
+        "the run did not take its Tenants along, or their namespaces"
+    )
 
 
 def _template(model: str) -> dict[str, str]:
-    return {"template": str(bundled("fixtures", "tenants", "good" if model == "namespace" else "tenant-crd"))}
+    return {
+        "template": str(
+            bundled("fixtures", "tenants", "good" if model == "namespace" else "tenant-crd")
+        )
+    }
 
 
 # --- refusals --------------------------------------------------------------------------------------------------------
@@ -265,7 +326,9 @@ def test_a_foreign_namespace_is_refused(model: str, east: Cluster, controllers: 
     namespaces.patch(name, {"metadata": {"labels": {LABEL_RUN: other.id}}})
     east.guard.namespaces.discard(name)
     before = namespaces.get(name)
-    (order,) = MODELS.prepare([TenantOrder.model_validate({"model": model, "name": name, **_template(model)})])
+    (order,) = MODELS.prepare(
+        [TenantOrder.model_validate({"model": model, "name": name, **_template(model)})]
+    )
     with pytest.raises(
         UsageError, match="already exists and was not created by this run; nothing was changed"
     ) as caught:
@@ -278,11 +341,16 @@ def test_a_foreign_namespace_is_refused(model: str, east: Cluster, controllers: 
     east.delete_namespace(name, wait=False)
 
 
-def test_unusable_personas_are_reported_at_once(east: Cluster, local_cluster: KeptCluster, tmp_path: Path) -> None:
+def test_unusable_personas_are_reported_at_once(
+    east: Cluster, local_cluster: KeptCluster, tmp_path: Path
+) -> None:
     """A kubeconfig without good credentials, an administrator who may not impersonate, a namespace that is not there:
     all told at once, and nothing is changed."""
     kubeconfig = yaml.safe_load(local_cluster.kubeconfig.read_text())
-    nobody = {**kubeconfig, "users": [{"name": one["name"], "user": {"token": "none"}} for one in kubeconfig["users"]]}
+    nobody = {
+        **kubeconfig,
+        "users": [{"name": one["name"], "user": {"token": "none"}} for one in kubeconfig["users"]],
+    }
     (tmp_path / "nobody.yaml").write_text(yaml.safe_dump(nobody))
     personas = {"admin": {"user": "alice"}, "viewer": {"kubeconfig": str(tmp_path / "nobody.yaml")}}
     data = {"model": "existing", "name": "gone", "namespaces": ["gone"], "personas": personas}
@@ -295,8 +363,12 @@ def test_unusable_personas_are_reported_at_once(east: Cluster, local_cluster: Ke
     assert "401" in said
     assert "act as the admin" not in said
     low = Cluster(east.state, east.provider, run=east.run, private=tmp_path, ceiling=Impact.OBSERVE)
-    low.__dict__["client"] = low.client.with_certificate(*_certificate(east, "k8sha-viewer"), who="somebody")
-    with pytest.raises(EnvironmentFailure, match=r"no request can be sent as the admin: .* 403 Forbidden"):
+    low.__dict__["client"] = low.client.with_certificate(
+        *_certificate(east, "k8sha-viewer"), who="somebody"
+    )
+    with pytest.raises(
+        EnvironmentFailure, match=r"no request can be sent as the admin: .* 403 Forbidden"
+    ):
         MODELS.create(low, order.model_copy(update={"namespaces": ["default"]}))
 
 
@@ -314,12 +386,17 @@ def _certificate(cluster: Cluster, user: str) -> tuple[str, str]:
     return issuer.issue(user, ())
 
 
-def test_a_tenant_that_is_no_good_is_not_awaited(east: Cluster, controllers: Path, tmp_path: Path) -> None:
+def test_a_tenant_that_is_no_good_is_not_awaited(
+    east: Cluster, controllers: Path, tmp_path: Path
+) -> None:
     """The controller says why a tenant fails; one that says nothing is told of after the deadline; a mistake in the
     object is the server's refusal."""
     base = bundled("fixtures", "tenants", "tenant-crd")
     for name, change in (
-        ("silent", lambda obj: obj["metadata"].update(labels={"multitenancy.example.com/class": "nobody"})),
+        (
+            "silent",
+            lambda obj: obj["metadata"].update(labels={"multitenancy.example.com/class": "nobody"}),
+        ),
         ("wrong", lambda obj: obj["spec"].update(securty={})),
     ):
         (tmp_path / name).mkdir()

@@ -33,7 +33,9 @@ ASKED = {"requests": {"cpu": "1900m", "memory": "1Gi"}, "limits": {"cpu": "1900m
 def tenant(local_cluster: KeptCluster, tmp_path: Path) -> Iterator[Tenant]:
     """A tenant of the good template whose two pods request 3.8 of its 4 CPUs."""
     run = Run(id="run-usage", owner="tests", expires=int(epoch()) + 3600)
-    cluster = Cluster(local_cluster.state, LocalProvider(local_cluster.settings), run=run, private=tmp_path)
+    cluster = Cluster(
+        local_cluster.state, LocalProvider(local_cluster.settings), run=run, private=tmp_path
+    )
     models = Models()
     made = models.create(cluster, models.ordinary(nonce("usage")))
     for _ in range(2):
@@ -43,14 +45,23 @@ def tenant(local_cluster: KeptCluster, tmp_path: Path) -> Iterator[Tenant]:
     cluster.delete_namespace(made.namespace, wait=False)
 
 
-def test_usage_and_cost_of_a_tenant(local_cluster: KeptCluster, tenant: Tenant, tmp_path: Path) -> None:
+def test_usage_and_cost_of_a_tenant(
+    local_cluster: KeptCluster, tenant: Tenant, tmp_path: Path
+) -> None:
     """A quota at 95 % is full by default and no more than a warning by other thresholds; the bill adds up."""
     order = {"name": tenant.name, "template": str(bundled("fixtures", "tenants", "good"))}
     (tmp_path / "fleet.yaml").write_text(
         yaml.safe_dump({"clusters": {"local": {"provider": "local", "tenants": [order]}}})
     )
     (tmp_path / "prices.yaml").write_text("hours: 100\nprices: {cpu: 0.05, memory: 0.01}\n")
-    asked = ["tenants", "usage", "--fleet", str(tmp_path / "fleet.yaml"), "--prices", str(tmp_path / "prices.yaml")]
+    asked = [
+        "tenants",
+        "usage",
+        "--fleet",
+        str(tmp_path / "fleet.yaml"),
+        "--prices",
+        str(tmp_path / "prices.yaml"),
+    ]
 
     def run_usage(*more: str) -> tuple[int, Any]:
         result = CliRunner().invoke(app, [*asked, "--json", *more], env=local_cluster.env)
@@ -60,7 +71,9 @@ def test_usage_and_cost_of_a_tenant(local_cluster: KeptCluster, tenant: Tenant, 
         return any(row["resource"] == "pods" and row["used"] == "2" for row in answer[1]["quotas"])
 
     code, data = eventually(run_usage, what="the quota is counted", timeout=60, accept=counted)
-    states = {(row["quota"], row["resource"]): (row["percent"], row["state"]) for row in data["quotas"]}
+    states = {
+        (row["quota"], row["resource"]): (row["percent"], row["state"]) for row in data["quotas"]
+    }
     assert states["compute", "requests.cpu"] == (95.0, "full")
     assert code == 1
     assert {row["item"]: row["cost"] for row in data["cost"]} == {

@@ -98,21 +98,34 @@ def setup(request: pytest.FixtureRequest, made: Made, tmp_path: Path) -> Iterato
         for owner in manifest["metadata"].get("ownerReferences", ()):
             owner["uid"] = created[owner["kind"], owner["name"]]["metadata"]["uid"]
         resource = eventually(partial(resources, manifest), what=f"{manifest['kind']} is served")[0]
-        created[manifest["kind"], manifest["metadata"]["name"]] = resource.create(manifest).to_dict()
+        created[manifest["kind"], manifest["metadata"]["name"]] = resource.create(
+            manifest
+        ).to_dict()
     workloads = [obj for (kind, _), obj in created.items() if kind in {"Deployment", "StatefulSet"}]
     eventually(lambda: all(map(is_ready, workloads)), what="all pods are ready", timeout=180)
     yield request.param
     cluster_scoped = [obj for obj in created.values() if "namespace" not in obj["metadata"]]
     for obj in cluster_scoped:
         resources(obj)[0].delete(obj["metadata"]["name"])
-    eventually(lambda: not any(map(current, cluster_scoped)), what="the set-up is deleted", timeout=180)
+    eventually(
+        lambda: not any(map(current, cluster_scoped)), what="the set-up is deleted", timeout=180
+    )
     api.close()
 
 
-def test_the_list_is_short_and_starts_with_what_matters(setup: str, made: Made, tmp_path: Path) -> None:
+def test_the_list_is_short_and_starts_with_what_matters(
+    setup: str, made: Made, tmp_path: Path
+) -> None:
     """Each finding is in one problem, and no workload gets advice that another of its problems contradicts."""
     home = Home(tmp_path)
-    done = home.run("run", "--cluster", "prod=context:teams", "--out", "out", KUBECONFIG=str(made.state.kubeconfig))
+    done = home.run(
+        "run",
+        "--cluster",
+        "prod=context:teams",
+        "--out",
+        "out",
+        KUBECONFIG=str(made.state.kubeconfig),
+    )
     assert done.code == 1, done.stdout + done.stderr
     model = reports.load([home.work / "out" / "record.jsonl"])
     grouped = problems(model)
@@ -121,12 +134,15 @@ def test_the_list_is_short_and_starts_with_what_matters(setup: str, made: Made, 
     assert [entry.title for entry in entries[: len(titles)]] == titles
     assert len(entries) == count, [entry.title for entry in entries]
     assert sum(not entry.minor for entry in entries) <= ENTRIES
-    assert sorted(f.id for problem in grouped for f in problem.findings) == sorted(f.id for f in offenders(model))
+    assert sorted(f.id for problem in grouped for f in problem.findings) == sorted(
+        f.id for f in offenders(model)
+    )
     assert not [entry.cause for entry in entries if entry.cause.startswith("failed-")]
     rewording.assert_independent_of_wording(hash_chain.read(home.work / "out" / "record.jsonl"))
     for name in {problem.object for problem in grouped}:
         advice = " ".join(problem.remedy for problem in grouped if problem.object == name)
         assert len({"".join(match) for match in REPLICAS.findall(advice)}) <= 1, advice
         assert not (
-            re.search("add a PodDisruptionBudget", advice) and re.search("remove the budget|delete all", advice)
+            re.search("add a PodDisruptionBudget", advice)
+            and re.search("remove the budget|delete all", advice)
         )

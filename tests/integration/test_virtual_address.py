@@ -42,7 +42,10 @@ def cluster(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFac
     program("keepalived")  # before a cluster is started
     local: KeptCluster = request.getfixturevalue("local_cluster")
     return Cluster(
-        local.state, LocalProvider(), run=Run("r-vip", "test", 2**31), private=tmp_path_factory.mktemp("vip")
+        local.state,
+        LocalProvider(),
+        run=Run("r-vip", "test", 2**31),
+        private=tmp_path_factory.mktemp("vip"),
     )
 
 
@@ -56,11 +59,17 @@ def hosts(cluster: Cluster) -> Iterator[Hosts]:
 def folder(cluster: Cluster, hosts: Hosts, tmp_path: Path) -> Path:
     """Has the configuration of the hosts, a fleet file and a federation plan."""
     shutil.copytree(FIXTURES / "hosts", tmp_path, dirs_exist_ok=True, copy_function=shutil.copyfile)
-    east = {"provider": "context", "kubeconfig": str(cluster.state.kubeconfig), "ceiling": "disrupt"}
+    east = {
+        "provider": "context",
+        "kubeconfig": str(cluster.state.kubeconfig),
+        "ceiling": "disrupt",
+    }
     (tmp_path / "fleet.yaml").write_text(
         yaml.safe_dump({"clusters": {"east": east | {"uid": cluster.capabilities.uid}}})
     )
-    (tmp_path / "plan.yaml").write_text(yaml.safe_dump({"balancers": {"east": hosts.plan(tmp_path)}}))
+    (tmp_path / "plan.yaml").write_text(
+        yaml.safe_dump({"balancers": {"east": hosts.plan(tmp_path)}})
+    )
     return tmp_path
 
 
@@ -70,11 +79,18 @@ def arguments(folder: Path, *checks: str) -> list[str]:
 
 
 def run(folder: Path, *checks: str) -> dict[str, Result]:
-    done, record = Home(folder / "user").run(*arguments(folder, *checks)), folder / "out" / "record.jsonl"
+    done, record = (
+        Home(folder / "user").run(*arguments(folder, *checks)),
+        folder / "out" / "record.jsonl",
+    )
     assert record.exists(), done.stdout + done.stderr
     results = {result.name: result for result in load([record]).results}
     for check, result in results.items():
-        print(check, result.verdict, *(f"| {finding.subject}: {finding.seen}" for finding in result.findings))  # noqa: T201
+        print(  # noqa: T201
+            check,
+            result.verdict,
+            *(f"| {finding.subject}: {finding.seen}" for finding in result.findings),
+        )
         print(check, *(f"| {measure}" for measure in result.measures))  # noqa: T201
     return results
 
@@ -85,7 +101,10 @@ def stopped_proxies(hosts: Hosts, folder: Path) -> tuple[str, ...]:
 
 def await_holders(hosts: Hosts, *expected: str) -> None:
     eventually(
-        hosts.holders, accept=lambda names: names == [*expected], what=f"{expected} hold the address", timeout=60
+        hosts.holders,
+        accept=lambda names: names == [*expected],
+        what=f"{expected} hold the address",
+        timeout=60,
     )
 
 
@@ -93,9 +112,15 @@ def test_the_address_moves_and_returns(hosts: Hosts, folder: Path) -> None:
     with hosts.running(folder):
         await_holders(hosts, "lb1")
         results = run(folder, "AVL-VIP-001", "AVL-VIP-002")
-        assert [(str(result.verdict), result.reason) for result in results.values() if result.verdict != "passed"] == []
+        assert [
+            (str(result.verdict), result.reason)
+            for result in results.values()
+            if result.verdict != "passed"
+        ] == []
         assert (len(results), stopped_proxies(hosts, folder)) == (2, ())
-        (outage,) = [m for m in results["AVL-VIP-002"].measures if m.name.endswith("proxy was stopped")]
+        (outage,) = [
+            m for m in results["AVL-VIP-002"].measures if m.name.endswith("proxy was stopped")
+        ]
         assert outage.hi > 1, "two failed scripts, one second apart, come before the move"
 
 
@@ -118,7 +143,12 @@ def test_recover_starts_the_proxy_that_a_killed_run_stopped(hosts: Hosts, folder
         command = [*COMMAND, *arguments(folder, "AVL-VIP-002")]
         process = processes.start(command, log=folder / "run.log", env=home.env, detached=True)
         try:
-            eventually(lambda: stopped_proxies(hosts, folder), what="the trial stops a proxy", timeout=180, growth=1.0)
+            eventually(
+                lambda: stopped_proxies(hosts, folder),
+                what="the trial stops a proxy",
+                timeout=180,
+                growth=1.0,
+            )
         finally:
             os.killpg(process.pid, signal.SIGKILL)
             process.wait(30)

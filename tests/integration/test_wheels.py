@@ -19,7 +19,9 @@ from tests.third_party import program
 
 ROOT = Path(__file__).parents[2]
 PROJECT = tomllib.loads((ROOT / "pyproject.toml").read_text())["project"]
-PYTHONS = [entry.rpartition(" ")[2] for entry in PROJECT["classifiers"] if ":: Python :: 3." in entry]
+PYTHONS = [
+    entry.rpartition(" ")[2] for entry in PROJECT["classifiers"] if ":: Python :: 3." in entry
+]
 
 
 @dataclass(frozen=True)
@@ -37,7 +39,12 @@ class Platform:
         elif self.libc == "musl":
             platforms = [f"musllinux_1_{minor}_{self.machine}" for minor in (1, 2)]
         else:
-            versions = ["manylinux1", "manylinux2010", "manylinux2014", *(f"manylinux_2_{n}" for n in range(5, 29))]
+            versions = [
+                "manylinux1",
+                "manylinux2010",
+                "manylinux2014",
+                *(f"manylinux_2_{n}" for n in range(5, 29)),
+            ]
             platforms = [f"{version}_{self.machine}" for version in versions]
 
         version = tuple(int(part) for part in python.split("."))
@@ -69,9 +76,20 @@ PLATFORMS = [
 def resolve(folder, requirements):
     """Returns the packages of a lock file with the newest releases, whether or not they have wheels."""
     (folder / "requirements.in").write_text("\n".join(requirements))
-    command = [program("uv"), "pip", "compile", "--quiet", "--universal", "requirements.in", "-o", "pylock.toml"]
+    command = [
+        program("uv"),
+        "pip",
+        "compile",
+        "--quiet",
+        "--universal",
+        "requirements.in",
+        "-o",
+        "pylock.toml",
+    ]
     command += ["--python", sys.executable, "--python-version", PYTHONS[0]]
-    processes.run(command, cwd=folder, env={**os.environ, "UV_PYTHON_DOWNLOADS": "never"}, timeout=600)
+    processes.run(
+        command, cwd=folder, env={**os.environ, "UV_PYTHON_DOWNLOADS": "never"}, timeout=600
+    )
 
     return tomllib.loads((folder / "pylock.toml").read_text())["packages"]
 
@@ -82,10 +100,15 @@ def without_wheel(packages, platform, python):
     names = set()
 
     for package in packages:
-        if "marker" in package and not Marker(package["marker"]).evaluate(platform.marker_values(python)):
+        if "marker" in package and not Marker(package["marker"]).evaluate(
+            platform.marker_values(python)
+        ):
             continue
 
-        files = [wheel.get("name") or wheel["url"].rpartition("/")[2] for wheel in package.get("wheels", [])]
+        files = [
+            wheel.get("name") or wheel["url"].rpartition("/")[2]
+            for wheel in package.get("wheels", [])
+        ]
         if not any(parse_wheel_filename(file)[3] & supported for file in files):
             names.add(package["name"])
 
@@ -94,7 +117,9 @@ def without_wheel(packages, platform, python):
 
 def requirements_with(*extras):
     optional = PROJECT["optional-dependencies"]
-    return PROJECT["dependencies"] + [requirement for extra in extras for requirement in optional[extra]]
+    return PROJECT["dependencies"] + [
+        requirement for extra in extras for requirement in optional[extra]
+    ]
 
 
 @pytest.fixture(scope="module")

@@ -47,7 +47,9 @@ ENDS = {
 
 def provided(*words: str) -> str:
     """What ``ci/velero`` provides. Skips the tests where it cannot, with its reason."""
-    done = processes.run([ROOT / "ci" / "velero", *words], cwd=ROOT, timeout=900, check=False, env=dict(os.environ))
+    done = processes.run(
+        [ROOT / "ci" / "velero", *words], cwd=ROOT, timeout=900, check=False, env=dict(os.environ)
+    )
     if done.code == CANNOT:
         pytest.skip(f"not run: {done.stderr.strip()[-500:]}")
     assert done.code == 0, done.stderr
@@ -64,7 +66,9 @@ class Answer:
 
     def describe(self, verdict: Verdict = Verdict.FAILED) -> str:
         """What it says of the subjects that have this verdict."""
-        return "\n".join(f"{f.subject}: {f.seen} | {f.remedy}" for f in self.findings if f.verdict is verdict)
+        return "\n".join(
+            f"{f.subject}: {f.seen} | {f.remedy}" for f in self.findings if f.verdict is verdict
+        )
 
 
 @dataclass(frozen=True)
@@ -88,7 +92,9 @@ class Velero:
             self.server.start()
 
     def status(self, kind: str, name: str) -> dict[str, Any]:
-        return dict(self.cluster.resource(API, kind).get(name, self.server.namespace).get("status") or {})
+        return dict(
+            self.cluster.resource(API, kind).get(name, self.server.namespace).get("status") or {}
+        )
 
     def apply(self, objects: list[dict[str, Any]]) -> None:
         """Applies objects and waits for what Velero says of its own; of a paused schedule it says nothing."""
@@ -104,7 +110,9 @@ class Velero:
                     accept=lambda said, kind=kind: said.get("phase") in ENDS[kind],  # type: ignore[misc]
                 )
 
-    def back_up(self, name: str, labels: Mapping[str, str] | None = None, **spec: Any) -> dict[str, Any]:
+    def back_up(
+        self, name: str, labels: Mapping[str, str] | None = None, **spec: Any
+    ) -> dict[str, Any]:
         """A backup that has ended; its status."""
         meta = {"name": name, "namespace": self.server.namespace, "labels": dict(labels or {})}
         self.apply([{"apiVersion": API, "kind": "Backup", "metadata": meta, "spec": spec}])
@@ -112,9 +120,13 @@ class Velero:
 
     def write(self, folder: Path, **given: Any) -> Path:
         """A restore plan for these backups, by default of the vault."""
-        store = self.store.model_dump(include={"name", "bucket", "prefix", "endpoint", "region", "retention"})
+        store = self.store.model_dump(
+            include={"name", "bucket", "prefix", "endpoint", "region", "retention"}
+        )
         path = folder / "restore.yaml"
-        path.write_text(yaml.safe_dump({"velero": {"store": store, "namespaces": ["vault"], **given}}))
+        path.write_text(
+            yaml.safe_dump({"velero": {"store": store, "namespaces": ["vault"], **given}})
+        )
         return path
 
     def ask(self, folder: Path, check: str, **given: Any) -> Answer:
@@ -139,7 +151,9 @@ class Velero:
 
 
 @contextmanager
-def running(cluster: Cluster, folder: Path, *, host: str = "127.0.0.1", minio: bool = False) -> Iterator[Velero]:
+def running(
+    cluster: Cluster, folder: Path, *, host: str = "127.0.0.1", minio: bool = False
+) -> Iterator[Velero]:
     """Velero at work on ``cluster``, its backups in the bucket ``bare`` of a service that is reached at ``host``. Its
     kinds go at the end. The service is moto, or with ``minio`` a real MinIO.
 
@@ -150,11 +164,17 @@ def running(cluster: Cluster, folder: Path, *, host: str = "127.0.0.1", minio: b
         url = url.replace("0.0.0.0", host)  # noqa: S104 - the service listens on every address
         for name, value in s3.KEYS.items():
             patch.setenv(name.upper(), value)
-        patch.setenv("AWS_ENDPOINT_URL_EC2", url)  # where Velero's plugin asks for snapshots of disks
+        # Where Velero's plugin asks for snapshots of disks.
+        patch.setenv("AWS_ENDPOINT_URL_EC2", url)
         if minio:
             url = stack.enter_context(s3.minio(folder / "minio", host))
         store = ObjectStorePlan(
-            name="velero", bucket="bare", prefix="velero/", endpoint=url, region=s3.REGION, retention=30 * 86400
+            name="velero",
+            bucket="bare",
+            prefix="velero/",
+            endpoint=url,
+            region=s3.REGION,
+            retention=30 * 86400,
         )
         try:
             with server.running(cluster, folder) as found:

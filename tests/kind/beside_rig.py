@@ -10,14 +10,22 @@ from pytest_k8sha.core.settings import bundled
 from pytest_k8sha.rules.mutants import Mutant
 
 
-def renamed(mutant: Mutant, names: tuple[str, ...], space: str, values: dict[str, str]) -> list[dict[str, Any]]:
+def renamed(
+    mutant: Mutant, names: tuple[str, ...], space: str, values: dict[str, str]
+) -> list[dict[str, Any]]:
     """A set-up that lives beside others in one namespace: its objects of these names, and the claims that it mounts,
     bear the mutant's name as well."""
     found = []
-    for one in mutant.changed(manifests.load([bundled("fixtures", "workloads") / f"{mutant.base}.yaml"], values)):
+    for one in mutant.changed(
+        manifests.load([bundled("fixtures", "workloads") / f"{mutant.base}.yaml"], values)
+    ):
         if one["metadata"]["name"] not in names:
             continue
-        one["metadata"] = {**one["metadata"], "name": f"{one['metadata']['name']}-{mutant.name}", "namespace": space}
+        one["metadata"] = {
+            **one["metadata"],
+            "name": f"{one['metadata']['name']}-{mutant.name}",
+            "namespace": space,
+        }
         for spec in pod_specs(one):
             for volume in spec.get("volumes") or []:
                 claim = volume.get("persistentVolumeClaim") or {}

@@ -34,7 +34,8 @@ SELECTORS = ("k8s-app=calico-node", "k8s-app=calico-typha")
 AGENT_VARIABLES = {
     "FELIX_USAGEREPORTINGENABLED": "false",
     "FELIX_AWSSRCDSTCHECK": "DoNothing",
-    "FELIX_DebugSkipCTLBCleanup": "true",  # a program that was built without cgo cannot remove eBPF programs
+    # A program that was built without cgo cannot remove eBPF programs.
+    "FELIX_DebugSkipCTLBCleanup": "true",
     "CLUSTER_TYPE": "k8s",
     "CALICO_IPV4POOL_CIDR": "10.244.0.0/16",
     "CALICO_IPV4POOL_IPIP": "Never",
@@ -53,7 +54,9 @@ def image(engine: Engine, folder: Path) -> str:
     """Returns the name of one image for all containers."""
     files = {"root/etc": _files() / "filesystem/etc", "root/usr/sbin": _files() / "filesystem/sbin"}
     files |= {f"root/{target}": program(source) for source, target in PROGRAMS.items()}
-    return program_images.build(engine, folder, "calico", DOCKERFILE.format(base=program_images.debian(engine)), files)
+    return program_images.build(
+        engine, folder, "calico", DOCKERFILE.format(base=program_images.debian(engine)), files
+    )
 
 
 def objects(image: str) -> list[dict[str, Any]]:
@@ -61,17 +64,27 @@ def objects(image: str) -> list[dict[str, Any]]:
     items = copy.deepcopy(documents(_files() / "calico-typha.yaml"))
     items = [obj for obj in items if obj["metadata"]["name"] != "calico-kube-controllers"]
     config, agents, typha = (
-        next(obj for obj in items if obj["kind"] == kind) for kind in ("ConfigMap", "DaemonSet", "Deployment")
+        next(obj for obj in items if obj["kind"] == kind)
+        for kind in ("ConfigMap", "DaemonSet", "Deployment")
     )
     config["data"]["calico_backend"], typha["spec"]["replicas"] = "vxlan", 2
     agent_pod, typha_pod = (obj["spec"]["template"]["spec"] for obj in (agents, typha))
-    agent_pod["initContainers"] = [each for each in agent_pod["initContainers"] if each["name"] == "install-cni"]
-    for container in (*agent_pod["initContainers"], *agent_pod["containers"], *typha_pod["containers"]):
+    agent_pod["initContainers"] = [
+        each for each in agent_pod["initContainers"] if each["name"] == "install-cni"
+    ]
+    for container in (
+        *agent_pod["initContainers"],
+        *agent_pod["containers"],
+        *typha_pod["containers"],
+    ):
         container["image"] = image
     (agent,), (server,) = agent_pod["containers"], typha_pod["containers"]
-    agent["env"] = [variable for variable in agent["env"] if variable["name"] not in AGENT_VARIABLES]
+    agent["env"] = [
+        variable for variable in agent["env"] if variable["name"] not in AGENT_VARIABLES
+    ]
     agent["env"] += [{"name": name, "value": value} for name, value in AGENT_VARIABLES.items()]
     agent["livenessProbe"]["exec"]["command"].remove("-bird-live")
     agent["readinessProbe"]["exec"]["command"].remove("-bird-ready")
-    server["command"], server["securityContext"]["runAsUser"] = ["calico-typha"], 999  # as in Typha's own image
+    # As in Typha's own image.
+    server["command"], server["securityContext"]["runAsUser"] = ["calico-typha"], 999
     return items

@@ -27,15 +27,22 @@ IDS = {"east": 1, "west": 2}
 def image(engine: Engine, folder: Path) -> str:
     """Returns the name of one image for Cilium and the probes."""
     files = {f"bin/{name}": program(name) for name in PROGRAMS}
-    return program_images.build(engine, folder, "cilium-mesh", DOCKERFILE.format(base=cilium_rig.image()), files)
+    return program_images.build(
+        engine, folder, "cilium-mesh", DOCKERFILE.format(base=cilium_rig.image()), files
+    )
 
 
 def objects(image: str, alias: str, peers: dict[str, str]) -> list[dict[str, Any]]:
     """``peers`` has the address of each other cluster, which gets a host alias as in Cilium's chart."""
     files = [cilium_rig.MANIFESTS, cilium_rig.MANIFESTS.with_name("cilium_mesh.yaml")]
-    items = [obj for obj in manifests.load(files, {"image": image}) if "hubble" not in obj["metadata"]["name"]]
+    items = [
+        obj
+        for obj in manifests.load(files, {"image": image})
+        if "hubble" not in obj["metadata"]["name"]
+    ]
     config, agents, operator = (
-        next(obj for obj in items if obj["kind"] == kind) for kind in ("ConfigMap", "DaemonSet", "Deployment")
+        next(obj for obj in items if obj["kind"] == kind)
+        for kind in ("ConfigMap", "DaemonSet", "Deployment")
     )
     config["data"] |= {
         "cluster-name": alias,
@@ -48,11 +55,20 @@ def objects(image: str, alias: str, peers: dict[str, str]) -> list[dict[str, Any
         "identity-management-mode": "agent",
     }
     operator["spec"]["replicas"], pod = 1, agents["spec"]["template"]["spec"]
-    pod["hostAliases"] = [{"ip": address, "hostnames": [f"{peer}.mesh.cilium.io"]} for peer, address in peers.items()]
+    pod["hostAliases"] = [
+        {"ip": address, "hostnames": [f"{peer}.mesh.cilium.io"]} for peer, address in peers.items()
+    ]
     pod["volumes"].append({"name": "peers", "configMap": {"name": "cilium-clustermesh"}})
     pod["containers"][0]["volumeMounts"].append({"name": "peers", "mountPath": "/peers"})
     data = {peer: f"endpoints:\n- http://{peer}.mesh.cilium.io:32379\n" for peer in peers}
-    return [{**config, "metadata": {"name": "cilium-clustermesh", "namespace": "kube-system"}, "data": data}, *items]
+    return [
+        {
+            **config,
+            "metadata": {"name": "cilium-clustermesh", "namespace": "kube-system"},
+            "data": data,
+        },
+        *items,
+    ]
 
 
 @dataclass(frozen=True)
@@ -68,11 +84,17 @@ class Mesh:
     def connect(self, alias: str) -> None:
         peers = [peer for peer in self.names if peer != alias]
         addresses = {
-            peer: self.kubectl(peer, "get", "pods", "-l", "component=etcd", "-o", "jsonpath={..hostIP}")
+            peer: self.kubectl(
+                peer, "get", "pods", "-l", "component=etcd", "-o", "jsonpath={..hostIP}"
+            )
             for peer in peers
         }
         plugin_rig.apply(self.names[alias], objects(self.image, alias, addresses))
-        for workload in ("daemonset/cilium", "deployment/cilium-operator", "deployment/clustermesh-apiserver"):
+        for workload in (
+            "daemonset/cilium",
+            "deployment/cilium-operator",
+            "deployment/clustermesh-apiserver",
+        ):
             self.kubectl(alias, "rollout", "status", workload, "--timeout=400s")
 
     def orders(self, images: Images) -> list[str]:
@@ -87,7 +109,9 @@ def running(engine: Engine, images: Images, folder: Path) -> Iterator[Mesh]:
     with ExitStack() as stack:
         for alias, number in IDS.items():
             items = objects(mesh.image, alias, {})
-            cluster = plugin_rig.running(alias, folder, images, mesh.image, items, nodes=1, subnet=number)
+            cluster = plugin_rig.running(
+                alias, folder, images, mesh.image, items, nodes=1, subnet=number
+            )
             mesh.names[alias] = stack.enter_context(cluster)
         for alias in IDS:
             plugin_rig.keep_names_inside(mesh.names[alias])

@@ -51,7 +51,9 @@ def _rule(random: Random, namespaces: Sequence[str], prefix: str) -> Object:
         {"port": "0", "protocol": "UDP"},
         *([{"port": "p-tcp-8081", "protocol": "TCP"}] if prefix == "from" else []),
     ]
-    return random.choice(peers) | random.choice([{}, {"toPorts": [{"ports": [random.choice(ports)]}]}])
+    return random.choice(peers) | random.choice(
+        [{}, {"toPorts": [{"ports": [random.choice(ports)]}]}]
+    )
 
 
 def generate(seed: int, namespaces: Sequence[str]) -> list[Object]:
@@ -59,11 +61,20 @@ def generate(seed: int, namespaces: Sequence[str]) -> list[Object]:
     random, policies = Random(seed), list[Object]()  # noqa: S311 - the cases must be reproducible
     for number in range(random.randint(2, 4)):
         metadata = {"name": f"seed-{seed}-{number}", "namespace": random.choice(namespaces)}
-        kind = random.choices(["CiliumNetworkPolicy", "CiliumClusterwideNetworkPolicy", "NetworkPolicy"], [5, 2, 1])[0]
+        kind = random.choices(
+            ["CiliumNetworkPolicy", "CiliumClusterwideNetworkPolicy", "NetworkPolicy"], [5, 2, 1]
+        )[0]
         if kind == "NetworkPolicy":
             peer = {"namespaceSelector": {"matchLabels": {"team": random.choice(TEAMS)}}}
             spec = {"podSelector": {}, "ingress": [{"from": [peer], "ports": [{"port": 8080}]}]}
-            policies.append({"apiVersion": "networking.k8s.io/v1", "kind": kind, "metadata": metadata, "spec": spec})
+            policies.append(
+                {
+                    "apiVersion": "networking.k8s.io/v1",
+                    "kind": kind,
+                    "metadata": metadata,
+                    "spec": spec,
+                }
+            )
             continue
         selector = _selector(random, namespaces, peer=kind != "CiliumNetworkPolicy")
         if kind != "CiliumNetworkPolicy":
@@ -72,10 +83,14 @@ def generate(seed: int, namespaces: Sequence[str]) -> list[Object]:
                 {"key": NAMESPACE, "operator": "In", "values": [*namespaces]}
             )
         spec = {"endpointSelector": selector}
-        for field in random.choices(["ingress", "egress", "ingressDeny", "egressDeny"], [4, 3, 1, 1], k=2):
+        for field in random.choices(
+            ["ingress", "egress", "ingressDeny", "egressDeny"], [4, 3, 1, 1], k=2
+        ):
             prefix = "from" if field.startswith("ingress") else "to"
             spec[field] = [_rule(random, namespaces, prefix) for _ in range(random.randint(1, 2))]
         if random.random() < 0.25:
             spec["enableDefaultDeny"] = {"ingress": False, "egress": random.random() < 0.5}
-        policies.append({"apiVersion": "cilium.io/v2", "kind": kind, "metadata": metadata, "spec": spec})
+        policies.append(
+            {"apiVersion": "cilium.io/v2", "kind": kind, "metadata": metadata, "spec": spec}
+        )
     return policies

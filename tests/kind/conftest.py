@@ -41,12 +41,16 @@ def images(engine: Engine) -> Images:
 
 
 @pytest.fixture(scope="session")
-def kind_cluster(engine: Engine, images: Images, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
+def kind_cluster(
+    engine: Engine, images: Images, tmp_path_factory: pytest.TempPathFactory
+) -> Iterator[Cluster]:
     """A cluster of two nodes that the tests share. When it ends, nothing of it may be left in the engine."""
     if os.environ.get(kind_clusters.KEPT):
         yield kind_clusters.opened(Path(os.environ[kind_clusters.KEPT]))["east"]
         return
-    with kind_clusters.fleet(tmp_path_factory.mktemp("shared"), images.order("east", nodes=2)) as fleet:
+    with kind_clusters.fleet(
+        tmp_path_factory.mktemp("shared"), images.order("east", nodes=2)
+    ) as fleet:
         cluster = fleet["east"]
         volumes = kind_clusters.volumes(engine, cluster.state.details["cluster"])
         yield cluster
@@ -55,17 +59,23 @@ def kind_cluster(engine: Engine, images: Images, tmp_path_factory: pytest.TempPa
 
 
 @pytest.fixture(scope="session")
-def three_nodes(engine: Engine, images: Images, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
+def three_nodes(
+    engine: Engine, images: Images, tmp_path_factory: pytest.TempPathFactory
+) -> Iterator[Cluster]:
     """A cluster of three schedulable nodes, for systems that need a quorum."""
     if os.environ.get(kind_clusters.KEPT):
         yield kind_clusters.opened(Path(os.environ[kind_clusters.KEPT]))["east"]
         return
-    with kind_clusters.fleet(tmp_path_factory.mktemp("three"), images.order("east", nodes=3)) as fleet:
+    with kind_clusters.fleet(
+        tmp_path_factory.mktemp("three"), images.order("east", nodes=3)
+    ) as fleet:
         yield fleet["east"]
 
 
 @pytest.fixture(scope="session")
-def ground(engine: Engine, images: Images, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Ground]:
+def ground(
+    engine: Engine, images: Images, tmp_path_factory: pytest.TempPathFactory
+) -> Iterator[Ground]:
     """A cluster with Chaos Mesh, which its tests share."""
     with mesh_rig.ground_in(tmp_path_factory.mktemp("mesh"), engine, images) as found:
         yield found
@@ -82,12 +92,16 @@ def stage(ground: Ground, tmp_path_factory: pytest.TempPathFactory) -> Iterator[
 def cilium_name(images: Images, tmp_path_factory: pytest.TempPathFactory) -> Iterator[str]:
     """The name of a kind cluster whose network plugin is Cilium."""
     folder = tmp_path_factory.mktemp("cilium")
-    with plugin_rig.running("cilium", folder, images, cilium_rig.image(), cilium_rig.objects()) as name:
+    with plugin_rig.running(
+        "cilium", folder, images, cilium_rig.image(), cilium_rig.objects()
+    ) as name:
         yield name
 
 
 @pytest.fixture(scope="session")
-def calico_name(engine: Engine, images: Images, tmp_path_factory: pytest.TempPathFactory) -> Iterator[str]:
+def calico_name(
+    engine: Engine, images: Images, tmp_path_factory: pytest.TempPathFactory
+) -> Iterator[str]:
     """The name of a kind cluster whose network plugin is Calico."""
     folder = tmp_path_factory.mktemp("calico")
     image = calico_rig.image(engine, folder)

@@ -36,7 +36,9 @@ PROGRAMS = {
 
 def built() -> Path:
     """The programs. Skips where they are absent."""
-    done = processes.run([ROOT / "ci" / "csi"], cwd=ROOT, timeout=60, check=False, env=dict(os.environ))
+    done = processes.run(
+        [ROOT / "ci" / "csi"], cwd=ROOT, timeout=60, check=False, env=dict(os.environ)
+    )
     if done.code == ABSENT:
         pytest.skip(f"not run, since {done.stdout.strip()}")
     assert done.code == 0, done.stdout + done.stderr
@@ -64,23 +66,32 @@ def storage(cluster: Cluster, engine: Engine) -> Iterator[None]:
             unit = [f"--unit=k8sha-{name}", "--property=Restart=always", f"--setenv=NODE={node}"]
             engine.execute(node, "systemd-run", *unit, f"{PLACE}/{name}", *words)
         eventually(
-            lambda: cluster.resource("storage.k8s.io/v1", "CSINode").get(node)["spec"].get("drivers") or [],
+            lambda: (
+                cluster.resource("storage.k8s.io/v1", "CSINode").get(node)["spec"].get("drivers")
+                or []
+            ),
             what=f"the driver is registered on {node}",
             timeout=180,
         )
         yield
-        eventually(lambda: not _left(cluster), what="no volume and no snapshot is left", timeout=300)
+        eventually(
+            lambda: not _left(cluster), what="no volume and no snapshot is left", timeout=300
+        )
     finally:
         for one in [*classes, *kinds]:
             cluster.resource(one["apiVersion"], one["kind"]).delete(one["metadata"]["name"])
-        engine.execute(node, "systemctl", "stop", *(f"k8sha-{name}" for name in PROGRAMS), check=False)
+        engine.execute(
+            node, "systemctl", "stop", *(f"k8sha-{name}" for name in PROGRAMS), check=False
+        )
         engine.execute(node, "rm", "-rf", PLACE)
 
 
 def _left(cluster: Cluster) -> list[str]:
     """What only the running programs can remove. A snapshot has its finalizer until its content is gone."""
     kinds = ("VolumeSnapshot", "VolumeSnapshotContent")
-    snapshots = [one for kind in kinds for one in cluster.resource("snapshot.storage.k8s.io/v1", kind).list()]
+    snapshots = [
+        one for kind in kinds for one in cluster.resource("snapshot.storage.k8s.io/v1", kind).list()
+    ]
     volumes = cluster.resource("v1", "PersistentVolume").list()
     own = [one for one in volumes if str(one["spec"].get("storageClassName")).startswith("folders")]
     return [str(one["metadata"]["name"]) for one in (*snapshots, *own)]

@@ -96,34 +96,70 @@ def files_of(program: str) -> Path:
 
 def assembled(name: str, dockerfile: str, folder: Path) -> str:
     """Returns an image that is built from the files of a folder. Builds it if it is absent."""
-    engine, contents = Engine.find(), [file.read_bytes() for file in sorted(folder.rglob("*")) if file.is_file()]
-    image = f"localhost/k8sha/{name}:{sha256(repr([dockerfile, contents]).encode()).hexdigest()[:12]}"
+    engine, contents = (
+        Engine.find(),
+        [file.read_bytes() for file in sorted(folder.rglob("*")) if file.is_file()],
+    )
+    image = (
+        f"localhost/k8sha/{name}:{sha256(repr([dockerfile, contents]).encode()).hexdigest()[:12]}"
+    )
     if not engine.has_image(image):
-        base = "rig/bookworm:latest" if engine.has_image("rig/bookworm:latest") else "debian:bookworm-slim"
+        base = (
+            "rig/bookworm:latest"
+            if engine.has_image("rig/bookworm:latest")
+            else "debian:bookworm-slim"
+        )
         with tempfile.NamedTemporaryFile("w") as file:
             file.write(dockerfile.replace("FROM debian", f"FROM {base}"))
             file.flush()
-            engine.run("build", "--network=host", "-t", image, "-f", file.name, str(folder), timeout=900)
+            engine.run(
+                "build", "--network=host", "-t", image, "-f", file.name, str(folder), timeout=900
+            )
     return image
 
 
 def run_operator(cluster: Cluster, program: str, image: str, *arguments: str, **pod: Any) -> None:
     """Runs a program from PATH in a pod of the namespace ``default``. Only the control plane node gets a copy, so the
     trials never cut the operator off from the API server."""
-    [node] = [name_of(node) for node in cluster.resource("v1", "Node").list() if is_control_plane(node)]
-    Engine.find().run("cp", "-L", str(third_party.program(program)), f"{node}:/var/lib/{program}", timeout=300)
-    container = {"name": program, "image": image, "command": [f"/{program}", *arguments], "env": pod.pop("env", [])}
+    [node] = [
+        name_of(node) for node in cluster.resource("v1", "Node").list() if is_control_plane(node)
+    ]
+    Engine.find().run(
+        "cp", "-L", str(third_party.program(program)), f"{node}:/var/lib/{program}", timeout=300
+    )
+    container = {
+        "name": program,
+        "image": image,
+        "command": [f"/{program}", *arguments],
+        "env": pod.pop("env", []),
+    }
     container["volumeMounts"] = [{"name": "program", "mountPath": f"/{program}"}]
     volumes = [{"name": "program", "hostPath": {"path": f"/var/lib/{program}"}}]
-    spec = {"containers": [container], "volumes": volumes, "nodeName": node, "terminationGracePeriodSeconds": 1, **pod}
-    cluster.apply([{"apiVersion": "v1", "kind": "Pod", "metadata": {"name": program}, "spec": spec}], "default")
+    spec = {
+        "containers": [container],
+        "volumes": volumes,
+        "nodeName": node,
+        "terminationGracePeriodSeconds": 1,
+        **pod,
+    }
+    cluster.apply(
+        [{"apiVersion": "v1", "kind": "Pod", "metadata": {"name": program}, "spec": spec}],
+        "default",
+    )
 
 
 def install_opstree(cluster: Cluster) -> dict[str, str]:
     """Returns the images of the servers and the Sentinels."""
-    folder, dockerfile = files_of("redis-operator"), OPSTREE.format(base=database_trials.image("redis"))
+    folder, dockerfile = (
+        files_of("redis-operator"),
+        OPSTREE.format(base=database_trials.image("redis")),
+    )
     images = {
-        name: assembled(f"opstree/redis{suffix}", f'{dockerfile}ENTRYPOINT ["entrypoint{suffix}.sh"]', folder / "image")
+        name: assembled(
+            f"opstree/redis{suffix}",
+            f'{dockerfile}ENTRYPOINT ["entrypoint{suffix}.sh"]',
+            folder / "image",
+        )
         for name, suffix in {"redis": "", "sentinel": "-sentinel"}.items()
     }
     for image in images.values():
@@ -134,8 +170,15 @@ def install_opstree(cluster: Cluster) -> dict[str, str]:
     binding |= {"subjects": [{"kind": "ServiceAccount", "namespace": "default", **metadata}]}
     account = {"apiVersion": "v1", "kind": "ServiceAccount", "metadata": metadata}
     cluster.apply([*manifests.load([folder / "crds"]), account, binding], "default")
-    arguments = ["manager", "--metrics-bind-address=0", "--health-probe-bind-address=0", "--enable-webhooks=false"]
-    run_operator(cluster, "redis-operator", images["redis"], *arguments, serviceAccountName="redis-operator")
+    arguments = [
+        "manager",
+        "--metrics-bind-address=0",
+        "--health-probe-bind-address=0",
+        "--enable-webhooks=false",
+    ]
+    run_operator(
+        cluster, "redis-operator", images["redis"], *arguments, serviceAccountName="redis-operator"
+    )
     return images
 
 
@@ -147,9 +190,13 @@ def install_zalando(cluster: Cluster) -> dict[str, str]:
     files = ["configmap.yaml", "postgresql.crd.yaml", "operator-service-account-rbac.yaml"]
     objects = manifests.load([folder / "operator" / "manifests" / name for name in files])
     [settings] = [one["data"] for one in objects if one["kind"] == "ConfigMap"]
-    settings |= dict.fromkeys(["docker_image", "connection_pooler_image", "logical_backup_docker_image"], image)
+    settings |= dict.fromkeys(
+        ["docker_image", "connection_pooler_image", "logical_backup_docker_image"], image
+    )
     settings |= {"pam_configuration": "none", "connection_pooler_default_cpu_request": "10m"}
     cluster.apply(objects, "default")
     env = [{"name": "CONFIG_MAP_NAME", "value": "postgres-operator"}]
-    run_operator(cluster, "postgres-operator", image, env=env, serviceAccountName="postgres-operator")
+    run_operator(
+        cluster, "postgres-operator", image, env=env, serviceAccountName="postgres-operator"
+    )
     return {}

@@ -26,7 +26,11 @@ from pytest_k8sha.disaster_recovery.databases.operators import Database
 from pytest_k8sha.faults.probes import traffic_thresholds
 from pytest_k8sha.rules.judge import Judge
 from pytest_k8sha.rules.mutants import Mutant
-from pytest_k8sha.suites.availability import database_leader_loss, database_replicas, database_replication
+from pytest_k8sha.suites.availability import (
+    database_leader_loss,
+    database_replicas,
+    database_replication,
+)
 from tests import porcupine
 from tests.kind import kind_clusters, serving_rig
 
@@ -48,7 +52,9 @@ CHECKS = {
 def image(script: str, *arguments: str) -> str:
     """Returns the image that a script of ci/ builds. Skips if this machine cannot build it."""
     root = kind_clusters.ROOT
-    done = processes.run([root / "ci" / script, *arguments], cwd=root, timeout=880, check=False, env=dict(os.environ))
+    done = processes.run(
+        [root / "ci" / script, *arguments], cwd=root, timeout=880, check=False, env=dict(os.environ)
+    )
     if done.code == 75:
         pytest.skip(f"ci/{script} cannot build its image: {(done.stdout + done.stderr)[-2000:]}")
     assert done.code == 0, done.stdout + done.stderr
@@ -67,7 +73,9 @@ def good(name: str, base: str) -> Mutant:
 
 def pairs(setups: Sequence[Mutant]) -> list[tuple[str, str]]:
     """The check and the namespace of each result, in the order in which to ask for them."""
-    return [(check, str(setup.name)) for check in CHECKS for setup in setups if check in setup.checks]
+    return [
+        (check, str(setup.name)) for check in CHECKS for setup in setups if check in setup.checks
+    ]
 
 
 @dataclass
@@ -92,7 +100,11 @@ class Trials:
     def findings(self, check: str, namespace: str) -> list[Finding]:
         if check not in self.judges:
             self._run(check)
-        return [finding for finding in self.judges[check].findings if f" {namespace}/" in finding.subject]
+        return [
+            finding
+            for finding in self.judges[check].findings
+            if f" {namespace}/" in finding.subject
+        ]
 
     def verdict(self, check: str, namespace: str) -> tuple[str, str]:
         """Returns the verdict, and all findings as text."""
@@ -109,16 +121,23 @@ class Trials:
     def outages(self, check: str, namespace: str) -> list[str]:
         """Returns the endpoints whose outage was measured."""
         self.findings(check, namespace)
-        names = [one.name for one in self.judges[check].measures if one.outage and f" {namespace}/" in one.name]
+        names = [
+            one.name
+            for one in self.judges[check].measures
+            if one.outage and f" {namespace}/" in one.name
+        ]
         return sorted(
-            {name.partition(" through ")[2] for name in names} - {""}, key=lambda name: name.replace(":", " ")
+            {name.partition(" through ")[2] for name in names} - {""},
+            key=lambda name: name.replace(":", " "),
         )
 
     def _run(self, check: str) -> None:
         judge, started = self.judges.setdefault(check, Judge(rule=check)), clock.now()
         arguments = {
             "cluster": self.cluster,
-            "databases": self.databases(*(str(setup.name) for setup in self.setups if check in setup.checks)),
+            "databases": self.databases(
+                *(str(setup.name) for setup in self.setups if check in setup.checks)
+            ),
             "demands": traffic_thresholds.read([f"leader within {self.within}"]),
             "private_folder": self.folder,
             "judge": judge,

@@ -34,8 +34,14 @@ PROVABLE_AFTER = stored_dumps.MARGIN + 2
 
 def codes(judge: Judge) -> set[str]:
     """Returns the cause codes of the failed findings, and the text of each inconclusive one. Empty means passed."""
-    unsure = {f"inconclusive: {f.subject}: {f.seen}" for f in judge.findings if f.verdict is Verdict.INCONCLUSIVE}
-    problems = unsure | {finding.code for finding in judge.findings if finding.verdict is Verdict.FAILED}
+    unsure = {
+        f"inconclusive: {f.subject}: {f.seen}"
+        for f in judge.findings
+        if f.verdict is Verdict.INCONCLUSIVE
+    }
+    problems = unsure | {
+        finding.code for finding in judge.findings if finding.verdict is Verdict.FAILED
+    }
     assert problems or judge.conclude()[0] is Verdict.PASSED, judge.findings
     return problems
 
@@ -65,16 +71,29 @@ class DumpTrials:
         cronjob["spec"]["schedule"] = f"15 {(clock.wall().hour + 12) % 24} * * *"
         cronjob.pop("status", None)
         spec = job_pod_spec(cronjob)
-        container, volume = spec["containers"][0], next(v for v in spec["volumes"] if "persistentVolumeClaim" in v)
+        container, volume = (
+            spec["containers"][0],
+            next(v for v in spec["volumes"] if "persistentVolumeClaim" in v),
+        )
         if script:
             container.update(command=["sh", "-ec", script], args=[])
-        next(mount for mount in container["volumeMounts"] if mount["name"] == volume["name"])["subPath"] = name
-        claims, claim = self.cluster.resource("v1", "PersistentVolumeClaim"), volume["persistentVolumeClaim"]
+        next(mount for mount in container["volumeMounts"] if mount["name"] == volume["name"])[
+            "subPath"
+        ] = name
+        claims, claim = (
+            self.cluster.resource("v1", "PersistentVolumeClaim"),
+            volume["persistentVolumeClaim"],
+        )
         if claims.find(claim["claimName"], self.namespace) is None:
             size = {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1Gi"}}}
             claims.create({"metadata": {"name": claim["claimName"]}, "spec": size}, self.namespace)
         self.cluster.apply([cronjob])
-        keys = {"cronjob": f"backup-{name}", "claim": claim["claimName"], "prefix": f"{name}/", **plan}
+        keys = {
+            "cronjob": f"backup-{name}",
+            "claim": claim["claimName"],
+            "prefix": f"{name}/",
+            **plan,
+        }
         return ApplicationPlan(namespace=self.namespace, **keys)
 
     def run(self, *plans: ApplicationPlan) -> None:
@@ -83,10 +102,18 @@ class DumpTrials:
         names = []
         for plan in plans:
             cronjob = self.cluster.resource("batch/v1", "CronJob").get(plan.cronjob, self.namespace)
-            owner = {"apiVersion": "batch/v1", "kind": "CronJob", "name": plan.cronjob, "controller": True}
+            owner = {
+                "apiVersion": "batch/v1",
+                "kind": "CronJob",
+                "name": plan.cronjob,
+                "controller": True,
+            }
             owners = [{**owner, "uid": cronjob["metadata"]["uid"]}]
             metadata = {"generateName": f"{plan.cronjob}-", "ownerReferences": owners}
-            job = jobs.create({"metadata": metadata, "spec": cronjob["spec"]["jobTemplate"]["spec"]}, self.namespace)
+            job = jobs.create(
+                {"metadata": metadata, "spec": cronjob["spec"]["jobTemplate"]["spec"]},
+                self.namespace,
+            )
             names.append(job["metadata"]["name"])
         for name in names:
             end = eventually(
@@ -96,7 +123,9 @@ class DumpTrials:
             )
             assert end["type"] == "Complete", f"job {name}: {backup_cronjobs.why(end)}"
 
-    def restore(self, plan: ApplicationPlan, rto: float = 600.0, named: Sequence[NamedDatabase] = ()) -> Judge:
+    def restore(
+        self, plan: ApplicationPlan, rto: float = 600.0, named: Sequence[NamedDatabase] = ()
+    ) -> Judge:
         """Runs the check for one application, and prints the dump's size, age and restore time."""
         judge = Judge(rule="RST-APP-002")
         stored_dumps.restore(judge, self.cluster, [plan], rto, named)

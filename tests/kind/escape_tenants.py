@@ -30,7 +30,9 @@ from pytest_k8sha.systems.kind.engine import Engine
 from tests.beside import meanwhile
 
 GOOD = bundled("fixtures", "tenants", "good")
-POLICIES = [bundled("fixtures", "policies") / f"{name}.yaml" for name in ("placement", "private-images")]
+POLICIES = [
+    bundled("fixtures", "policies") / f"{name}.yaml" for name in ("placement", "private-images")
+]
 POLICY_KINDS = ("ValidatingAdmissionPolicy", "ValidatingAdmissionPolicyBinding")
 REGISTRY = "registry.example.com"
 GOOD_MUTANT = Mutant(title="the good set-up", checks=["TEN-ALL-000"], name="good")
@@ -50,7 +52,9 @@ class Workshop:
         """The registry of private images is each node itself, on which none listens: no pull goes outside."""
         for node in self.cluster.resource("v1", "Node").list():
             words = ("tee", "--append", "/etc/hosts")
-            self.engine.execute(node["metadata"]["name"], *words, stdin=f"127.0.0.1 {REGISTRY}\n".encode())
+            self.engine.execute(
+                node["metadata"]["name"], *words, stdin=f"127.0.0.1 {REGISTRY}\n".encode()
+            )
 
     def tenant(self, prefix: str, mutant: Mutant = GOOD_MUTANT, neighbour: str = "") -> Tenant:
         """A tenant of the good template with the mutant's changes, and with policies that hold for it alone, so that
@@ -64,7 +68,8 @@ class Workshop:
         values = {"tenant": name, "neighbour": neighbour}
         files = [p for p in sorted(GOOD.glob("*.yaml")) if p.name != "tenant.yaml"]
         objects = [
-            bound(manifests.fill(o, values), name) for o in mutant.changed(manifests.load([*files, *POLICIES], values))
+            bound(manifests.fill(o, values), name)
+            for o in mutant.changed(manifests.load([*files, *POLICIES], values))
         ]
         (made / "objects.yaml").write_text(yaml.safe_dump_all(manifests.in_order(objects)))
         self.wide[name] = [
@@ -74,7 +79,10 @@ class Workshop:
         ]
         self.tag(private)
         tenant = establish(self.cluster, TenantOrder(name=name, template=made))
-        if any(o["kind"] == POLICY_KINDS[1] and o["metadata"]["name"].startswith("private-images") for o in objects):
+        if any(
+            o["kind"] == POLICY_KINDS[1] and o["metadata"]["name"].startswith("private-images")
+            for o in objects
+        ):
             self._await_policy(tenant)
         return tenant
 
@@ -148,7 +156,11 @@ def copying_secrets(cluster: Cluster, source: str, target: str) -> Iterator[None
         there = {one["metadata"]["name"] for one in secrets.list(target)}
         for one in secrets.list(source):
             if one["metadata"]["name"] not in there:
-                body = {"metadata": {"name": one["metadata"]["name"]}, "type": one["type"], "data": one["data"]}
+                body = {
+                    "metadata": {"name": one["metadata"]["name"]},
+                    "type": one["type"],
+                    "data": one["data"],
+                }
                 secrets.create(body, target)
 
     with program(step):
@@ -222,7 +234,9 @@ def _restart(cluster: Cluster, engine: Engine, node: str) -> None:
     speaks, the word of the old one stands, and its first word may be that it is not ready yet."""
 
     def said() -> str:
-        conditions: list[dict[str, str]] = cluster.resource("v1", "Node").get(node)["status"]["conditions"]
+        conditions: list[dict[str, str]] = cluster.resource("v1", "Node").get(node)["status"][
+            "conditions"
+        ]
         return next(one["lastHeartbeatTime"] for one in conditions if one["type"] == "Ready")
 
     before = said()

@@ -40,7 +40,13 @@ class Team:
     env: dict[str, str]
 
     def run(self, lines: str, folder: str = "shop", **env: str) -> str:
-        done = processes.run(["sh", "-ec", lines], env=self.env | env, cwd=self.home / folder, timeout=800, check=False)
+        done = processes.run(
+            ["sh", "-ec", lines],
+            env=self.env | env,
+            cwd=self.home / folder,
+            timeout=800,
+            check=False,
+        )
         sys.stdout.write(done.stdout + done.stderr)
         assert done.code == 0, lines
         return done.stdout
@@ -49,7 +55,9 @@ class Team:
         """The results in the record of a command that runs pytest."""
         record = self.home / "record.jsonl"
         record.unlink(missing_ok=True)
-        self.run(command, folder, PYTEST_ADDOPTS=f"{self.env['PYTEST_ADDOPTS']} --k8sha-record={record}")
+        self.run(
+            command, folder, PYTEST_ADDOPTS=f"{self.env['PYTEST_ADDOPTS']} --k8sha-record={record}"
+        )
         return [line["data"] for line in hash_chain.read(record).lines if line["kind"] == "result"]
 
     def passes(self, arguments: str, folder: str = "shop") -> list[dict[str, Any]]:
@@ -63,10 +71,17 @@ class Team:
 def team_in(home: Path, engine: Engine, images: Images) -> Iterator[Team]:
     """Copies the shop and the tests of data/ to ``home``, and creates the cluster for the duration of the block."""
     copy_shop(home / "shop", engine, images)
-    for test in Path(__file__).with_name("data").glob("*.py"):  # `k8sha init` would apply the manifests there
+    # `k8sha init` would apply the manifests there.
+    for test in Path(__file__).with_name("data").glob("*.py"):
         shutil.copy(test, home / "shop")
-    env = {"K8SHA_STATE": str(home / "state"), "K8SHA_NODE_IMAGE": images.node, "K8SHA_PROBE_IMAGE": images.probe}
-    team = Team(home, {**os.environ, **env, "PATH": f"{Path(sys.executable).parent}:{os.environ['PATH']}"})
+    env = {
+        "K8SHA_STATE": str(home / "state"),
+        "K8SHA_NODE_IMAGE": images.node,
+        "K8SHA_PROBE_IMAGE": images.probe,
+    }
+    team = Team(
+        home, {**os.environ, **env, "PATH": f"{Path(sys.executable).parent}:{os.environ['PATH']}"}
+    )
     engine.build("shop:dev", home / "shop", timeout=300)
     try:
         team.run("k8sha up --cluster dev=kind")

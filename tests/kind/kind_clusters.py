@@ -84,7 +84,14 @@ def metadata_service(engine: Engine, images: Images) -> Iterator[str]:
     probes' image must be there."""
     name = nonce("metadata")
     engine.run(
-        "run", "-d", "--network=kind", f"--name={name}", images.probe, "netexec", "--http-port=80", "--udp-port=-1"
+        "run",
+        "-d",
+        "--network=kind",
+        f"--name={name}",
+        images.probe,
+        "netexec",
+        "--http-port=80",
+        "--udp-port=-1",
     )
     try:
         (found,) = json.loads(engine.run("container", "inspect", name).stdout)
@@ -102,7 +109,19 @@ def drop_unrouted_service_traffic(cluster: Cluster) -> None:
     that answers them keeps the connection, and the API server then never reaches the Service."""
     engine = Engine(cluster.state.details["engine"])
     for node in containers(engine, cluster.state.details["cluster"]):
-        engine.execute(node, "iptables", "-w", "-t", "mangle", "-A", "POSTROUTING", "-d", SERVICE_RANGE, "-j", "DROP")
+        engine.execute(
+            node,
+            "iptables",
+            "-w",
+            "-t",
+            "mangle",
+            "-A",
+            "POSTROUTING",
+            "-d",
+            SERVICE_RANGE,
+            "-j",
+            "DROP",
+        )
 
 
 @contextlib.contextmanager
@@ -150,7 +169,12 @@ class Elsewhere:
     def make(cls, base: Path, *orders: str) -> Elsewhere:
         """Returns when all of them are made, at the same time."""
         program = start(base, *orders)
-        eventually(lambda: program.code is not None or said(base), what="all are made", timeout=960, interval=0.5)
+        eventually(
+            lambda: program.code is not None or said(base),
+            what="all are made",
+            timeout=960,
+            interval=0.5,
+        )
         assert program.code is None, said(base)
         return cls(base, program, opened(base))
 
@@ -163,7 +187,9 @@ def opened(base: Path) -> Fleet:
 
 def start(base: Path, *orders: str) -> processes.Program:
     """Another program that makes clusters; it dies with this one at the latest."""
-    return processes.start(maker(base, *orders), log=base / "maker.log", cwd=ROOT, die_with_parent=True)
+    return processes.start(
+        maker(base, *orders), log=base / "maker.log", cwd=ROOT, die_with_parent=True
+    )
 
 
 def said(base: Path) -> str:
@@ -179,7 +205,9 @@ def recovered(base: Path) -> list[Recovered]:
 
 def clear(base: Path) -> None:
     """Ends and removes whatever a test has left below its folder."""
-    for program in processes.processes_by_path(base, programs=["python", "python3", "kind", str(base)]):
+    for program in processes.processes_by_path(
+        base, programs=["python", "python3", "kind", str(base)]
+    ):
         program.end(5)
     recovered(base)
 
@@ -202,7 +230,9 @@ def volumes(engine: Engine, cluster: str) -> set[str]:
     """The volumes of a cluster's containers."""
     found: set[str] = set()
     for container in containers(engine, cluster):
-        for seen in json.loads(engine.run("container", "inspect", container, check=False).stdout or "[]"):
+        for seen in json.loads(
+            engine.run("container", "inspect", container, check=False).stdout or "[]"
+        ):
             found |= {mount["Name"] for mount in seen["Mounts"] if mount["Type"] == "volume"}
     return found
 
@@ -225,7 +255,12 @@ def pod(
     timeout: float = 180,
 ) -> dict[str, Any]:
     """A pod that runs: the object as it is when its container is ready."""
-    container: dict[str, Any] = {"name": "main", "image": image, "imagePullPolicy": "IfNotPresent", "args": args}
+    container: dict[str, Any] = {
+        "name": "main",
+        "image": image,
+        "imagePullPolicy": "IfNotPresent",
+        "args": args,
+    }
     container["env"] = [{"name": name, "value": value} for name, value in (env or {}).items()]
     if command:
         container["command"] = command
@@ -252,7 +287,10 @@ def pod(
 
 
 if __name__ == "__main__":
-    with fleet(Path(sys.argv[1]), Images.of(Engine.find()).order("east", nodes=sys.argv[2] if sys.argv[2:] else 2)):
+    with fleet(
+        Path(sys.argv[1]),
+        Images.of(Engine.find()).order("east", nodes=sys.argv[2] if sys.argv[2:] else 2),
+    ):
         sys.stdout.write("made\n")
         sys.stdout.flush()
         signal.pause()

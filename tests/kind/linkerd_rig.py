@@ -37,7 +37,10 @@ PROGRAMS = {
     "usr/local/bin/agnhost": "agnhost",
     "controller": "linkerd-controller",
     "linkerd-policy-controller": "linkerd-policy-controller",
-    **{f"usr/lib/linkerd/linkerd2-proxy{end}": f"linkerd2-proxy{end}" for end in ("", "-identity", "-init")},
+    **{
+        f"usr/lib/linkerd/linkerd2-proxy{end}": f"linkerd2-proxy{end}"
+        for end in ("", "-identity", "-init")
+    },
 }
 ENTRYPOINT = """
 case "$1" in
@@ -109,8 +112,14 @@ def image(engine: Engine, folder: Path) -> str:
 
 def rendered(cluster: Cluster, chart: str, values: Object, home: str = ROOT) -> list[Object]:
     (file := cluster.private / "values.json").write_text(json.dumps(values))
-    options = [f"--namespace={home}", f"--values={file}", f"--kube-version={cluster.capabilities.version}"]
-    output = processes.run(["helm", "template", "linkerd", charts() / chart, *options], timeout=120).stdout
+    options = [
+        f"--namespace={home}",
+        f"--values={file}",
+        f"--kube-version={cluster.capabilities.version}",
+    ]
+    output = processes.run(
+        ["helm", "template", "linkerd", charts() / chart, *options], timeout=120
+    ).stdout
     return [obj for obj in yaml.load_all(output, yaml_io.FastLoader) if obj]
 
 
@@ -121,17 +130,32 @@ def namespace(name: str, **metadata: Any) -> Object:
 def install(cluster: Cluster) -> None:
     if cluster.resource("v1", "ConfigMap").find("linkerd-config", ROOT):
         return
-    cluster.apply([namespace(OFFICE), namespace(ROOT, labels={"config.linkerd.io/admission-webhooks": "disabled"})])
+    cluster.apply(
+        [
+            namespace(OFFICE),
+            namespace(ROOT, labels={"config.linkerd.io/admission-webhooks": "disabled"}),
+        ]
+    )
     cluster.await_namespace(OFFICE)
-    address = kind_clusters.pod(cluster, OFFICE, probe_pods.ensure_image(cluster), ["pause"])["status"]["podIP"]
-    networks = [*ip_network("10.244.0.0/16").address_exclude(ip_network(address)), kind_clusters.SERVICE_RANGE]
+    address = kind_clusters.pod(cluster, OFFICE, probe_pods.ensure_image(cluster), ["pause"])[
+        "status"
+    ]["podIP"]
+    networks = [
+        *ip_network("10.244.0.0/16").address_exclude(ip_network(address)),
+        kind_clusters.SERVICE_RANGE,
+    ]
     name, _, tag = probe_pods.image_of(cluster).partition(":")
     root, values = Authority.create("identity.linkerd.cluster.local").pair, yaml.safe_load(VALUES)
     values |= {"controllerImage": name, "linkerdVersion": tag, "identityTrustAnchorsPEM": root.cert}
     values["clusterNetworks"] = ",".join(map(str, networks))
-    values["identity"] = {**values["identity"], "issuer": {"tls": {"crtPEM": root.cert, "keyPEM": root.key}}}
+    values["identity"] = {
+        **values["identity"],
+        "issuer": {"tls": {"crtPEM": root.cert, "keyPEM": root.key}},
+    }
     values["proxy"]["image"] = {"name": name}
-    cluster.await_kinds(cluster.apply(rendered(cluster, "linkerd-crds", {"enableHttpRoutes": True})), timeout=180)
+    cluster.await_kinds(
+        cluster.apply(rendered(cluster, "linkerd-crds", {"enableHttpRoutes": True})), timeout=180
+    )
     objects = rendered(cluster, "linkerd-control-plane", values)
     assert "CronJob" not in {obj["kind"] for obj in objects}
     cluster.apply(objects)
@@ -151,14 +175,22 @@ def injected(cluster: Cluster) -> list[object]:
     spec = {"containers": [{"name": "probe", "image": "unused"}]}
     pod = {"metadata": {"name": "probe", "annotations": {INJECT: "enabled"}}, "spec": spec}
     answer = cluster.resource("v1", "Pod").create(pod, OFFICE, dry_run=True)
-    return [(each.get("args"), each.get("env")) for each in containers(answer) if each["name"] != "probe"]
+    return [
+        (each.get("args"), each.get("env"))
+        for each in containers(answer)
+        if each["name"] != "probe"
+    ]
 
 
 @contextmanager
 def mutated(cluster: Cluster, mutant: Mutant) -> Iterator[None]:
     """A mutant changes the chart's values in the ConfigMap from which the injector reads them."""
     stored = cluster.resource("v1", "ConfigMap").get("linkerd-config", ROOT)
-    original = {**stored, "kind": "ConfigMap", "data": {"values": yaml.safe_load(stored["data"]["values"])}}
+    original = {
+        **stored,
+        "kind": "ConfigMap",
+        "data": {"values": yaml.safe_load(stored["data"]["values"])},
+    }
     (changed,) = mutant.changed([original])
     try:
         _configure(cluster, changed["data"]["values"])
@@ -169,10 +201,21 @@ def mutated(cluster: Cluster, mutant: Mutant) -> Iterator[None]:
 
 def _configure(cluster: Cluster, values: Object) -> None:
     before, pods = injected(cluster), cluster.resource("v1", "Pod")
-    cluster.resource("v1", "ConfigMap").patch("linkerd-config", {"data": {"values": yaml.safe_dump(values)}}, ROOT)
-    for pod in pods.list(ROOT, labels=f"{COMPONENT}=proxy-injector"):  # the kubelet then updates its volumes at once
-        pods.patch(name_of(pod), {"metadata": {"annotations": {"example.com/values": nonce("values")}}}, ROOT)
-    eventually(lambda: injected(cluster) not in ([], before), what="the injector has the values", timeout=TIMEOUT)
+    cluster.resource("v1", "ConfigMap").patch(
+        "linkerd-config", {"data": {"values": yaml.safe_dump(values)}}, ROOT
+    )
+    # The kubelet then updates its volumes at once.
+    for pod in pods.list(ROOT, labels=f"{COMPONENT}=proxy-injector"):
+        pods.patch(
+            name_of(pod),
+            {"metadata": {"annotations": {"example.com/values": nonce("values")}}},
+            ROOT,
+        )
+    eventually(
+        lambda: injected(cluster) not in ([], before),
+        what="the injector has the values",
+        timeout=TIMEOUT,
+    )
 
 
 @contextmanager
@@ -182,7 +225,9 @@ def linked(cluster: Cluster) -> Iterator[None]:
     values = {
         "createNamespaceMetadataJob": False,
         "gateway": {"serviceType": "ClusterIP", "pauseImage": probe_image},
-        "controllers": [{"link": {"ref": {"name": "west"}}, "image": {"name": name, "version": tag}}],
+        "controllers": [
+            {"link": {"ref": {"name": "west"}}, "image": {"name": name, "version": tag}}
+        ],
     }
     objects = rendered(cluster, MULTICLUSTER, values, MULTICLUSTER)
     deployments = {name_of(obj): obj for obj in objects if obj["kind"] == "Deployment"}

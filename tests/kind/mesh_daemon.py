@@ -24,7 +24,10 @@ DNS_SERVER = "chaos-coredns"
 NODE_FOLDER = "/opt/chaos-helpers"
 
 HELPERS = {
-    **{name: f"/usr/local/bin/{name}" for name in (DAEMON, "nsexec", "toda", "tproxy", "memStress", "arp")},
+    **{
+        name: f"/usr/local/bin/{name}"
+        for name in (DAEMON, "nsexec", "toda", "tproxy", "memStress", "arp")
+    },
     "libnsenter.so": "/usr/local/lib/libnsenter.so",
 }
 """The files that are taken from PATH, each with its path in the daemon's container."""
@@ -90,7 +93,11 @@ def complete(cluster: Cluster, engine: Engine, node: str, folder: Path) -> None:
     _run(engine, node, "mkdir", "-p", NODE_FOLDER)
     mounts = {}
     if missing(cluster, "libnsenter.so"):
-        mounts = {target: Path(path) for name, target in HELPERS.items() if (path := shutil.which(name, os.R_OK))}
+        mounts = {
+            target: Path(path)
+            for name, target in HELPERS.items()
+            if (path := shutil.which(name, os.R_OK))
+        }
     if not _succeeds(cluster, HAS_BROUTE):
         substitute = folder / "ebtables-legacy"
         substitute.write_text(BROUTE_SUBSTITUTE)
@@ -114,29 +121,50 @@ def _run(engine: Engine, node: str, *command: str) -> None:
 
 
 def _pods(cluster: Cluster, component: str) -> list[dict[str, Any]]:
-    return cluster.resource("v1", "Pod").list(NAMESPACE, labels=f"app.kubernetes.io/component={component}")
+    return cluster.resource("v1", "Pod").list(
+        NAMESPACE, labels=f"app.kubernetes.io/component={component}"
+    )
 
 
 def _succeeds(cluster: Cluster, script: str) -> bool:
     (pod,) = _pods(cluster, DAEMON)
     command = ("sh", "-c", script)
-    return execute(cluster.client, pod["metadata"]["name"], NAMESPACE, command, container=DAEMON, timeout=60).code == 0
+    return (
+        execute(
+            cluster.client,
+            pod["metadata"]["name"],
+            NAMESPACE,
+            command,
+            container=DAEMON,
+            timeout=60,
+        ).code
+        == 0
+    )
 
 
 def _mount(cluster: Cluster, files: dict[str, str]) -> None:
     """Restarts the daemon with files of `NODE_FOLDER`, given by their path in its container."""
-    mounts = [{"name": "helpers", "mountPath": target, "subPath": name} for target, name in files.items()]
+    mounts = [
+        {"name": "helpers", "mountPath": target, "subPath": name} for target, name in files.items()
+    ]
     pod = {
         "containers": [{"name": DAEMON, "volumeMounts": mounts}],
         "volumes": [{"name": "helpers", "hostPath": {"path": NODE_FOLDER}}],
     }
     cluster.resource("apps/v1", "DaemonSet").patch(
-        DAEMON, {"spec": {"template": {"spec": pod}}}, NAMESPACE, content_type="application/strategic-merge-patch+json"
+        DAEMON,
+        {"spec": {"template": {"spec": pod}}},
+        NAMESPACE,
+        content_type="application/strategic-merge-patch+json",
     )
 
     def restarted() -> bool:
         pods = _pods(cluster, DAEMON)
-        mounted = {mount["mountPath"] for pod in pods for mount in pod["spec"]["containers"][0]["volumeMounts"]}
+        mounted = {
+            mount["mountPath"]
+            for pod in pods
+            for mount in pod["spec"]["containers"][0]["volumeMounts"]
+        }
         return len(pods) == 1 and is_ready(pods[0]) and mounted >= set(files)
 
     eventually(restarted, what="the daemon runs with its helpers", timeout=180)
@@ -152,14 +180,21 @@ def _start_dns_server(cluster: Cluster) -> None:
         "command": [f"{NODE_FOLDER}/{DNS_SERVER}", "-conf", f"{NODE_FOLDER}/Corefile"],
         "env": [{"name": "GOLANG_PROTOBUF_REGISTRATION_CONFLICT", "value": "warn"}],
         "volumeMounts": [{"name": "helpers", "mountPath": NODE_FOLDER}],
-        "readinessProbe": {"httpGet": {"path": "/ready", "port": 8181}, "periodSeconds": 2, "timeoutSeconds": 10},
+        "readinessProbe": {
+            "httpGet": {"path": "/ready", "port": 8181},
+            "periodSeconds": 2,
+            "timeoutSeconds": 10,
+        },
     }
     pod = {
         "serviceAccountName": DNS_SERVER,
         "containers": [container],
         "volumes": [{"name": "helpers", "hostPath": {"path": NODE_FOLDER}}],
     }
-    ports = [{"name": "dns", "port": 53, "targetPort": 5353, "protocol": "UDP"}, {"name": "grpc", "port": 9288}]
+    ports = [
+        {"name": "dns", "port": 53, "targetPort": 5353, "protocol": "UDP"},
+        {"name": "grpc", "port": 9288},
+    ]
     binding = {
         "apiVersion": "rbac.authorization.k8s.io/v1",
         "kind": "ClusterRoleBinding",
@@ -171,8 +206,17 @@ def _start_dns_server(cluster: Cluster) -> None:
     objects: list[dict[str, Any]] = [
         {"apiVersion": "v1", "kind": "ServiceAccount", "metadata": {"name": DNS_SERVER}},
         binding,
-        {"apiVersion": "v1", "kind": "Pod", "metadata": {"name": DNS_SERVER, "labels": labels}, "spec": pod},
+        {
+            "apiVersion": "v1",
+            "kind": "Pod",
+            "metadata": {"name": DNS_SERVER, "labels": labels},
+            "spec": pod,
+        },
         {"apiVersion": "v1", "kind": "Service", "metadata": {"name": DNS_SERVICE}, "spec": service},
     ]
     cluster.apply(objects, NAMESPACE)
-    eventually(lambda: any(map(is_ready, _pods(cluster, DNS_SERVER))), what="the DNS server is ready", timeout=180)
+    eventually(
+        lambda: any(map(is_ready, _pods(cluster, DNS_SERVER))),
+        what="the DNS server is ready",
+        timeout=180,
+    )

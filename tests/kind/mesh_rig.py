@@ -37,7 +37,9 @@ CANNOT = 75
 PROGRAM = "chaos-controlle"
 """The controller in the list of processes, which has 15 characters of a name."""
 
-CONTROLLER = {"labels": "app.kubernetes.io/component=controller-manager,app.kubernetes.io/name=chaos-mesh"}
+CONTROLLER = {
+    "labels": "app.kubernetes.io/component=controller-manager,app.kubernetes.io/name=chaos-mesh"
+}
 NAMESPACE = "chaos-mesh"
 
 LOOK = r"""
@@ -121,12 +123,16 @@ def _provide(*words: str) -> None:
 
 
 def _uid(kubeconfig: Path, base: Path) -> str:
-    state = ClusterState("look", "context", str(base), str(kubeconfig), made=False, ceiling=Impact.OBSERVE)
+    state = ClusterState(
+        "look", "context", str(base), str(kubeconfig), made=False, ceiling=Impact.OBSERVE
+    )
     looking = Cluster(state, Registry().get("context"), run=Run("r-look", "tests", 0), private=base)
     return str(looking.client.get("/api/v1/namespaces/kube-system")["metadata"]["uid"])
 
 
-def web(images: Images, name: str, *, replicas: int = 2, host: bool = False, port: int = 8080) -> list[dict[str, Any]]:
+def web(
+    images: Images, name: str, *, replicas: int = 2, host: bool = False, port: int = 8080
+) -> list[dict[str, Any]]:
     """A Deployment that answers HTTP, and its Service. ``host`` puts it on its nodes' own network."""
     labels = {"app": name}
     container = {
@@ -175,7 +181,9 @@ def web(images: Images, name: str, *, replicas: int = 2, host: bool = False, por
     return [deployment, service]
 
 
-def chaos(kind: str, space: str, app: str, spec: dict[str, Any], *, mode: str = "one", **terms: str) -> dict[str, Any]:
+def chaos(
+    kind: str, space: str, app: str, spec: dict[str, Any], *, mode: str = "one", **terms: str
+) -> dict[str, Any]:
     """An object of Chaos Mesh about the pods of a workload; ``terms`` are those of the experiment, as annotations."""
     return {
         "apiVersion": API_VERSION,
@@ -185,7 +193,11 @@ def chaos(kind: str, space: str, app: str, spec: dict[str, Any], *, mode: str = 
             "namespace": space,
             "annotations": {f"k8sha.dev/{name}": value for name, value in terms.items()},
         },
-        "spec": {"mode": mode, "selector": {"namespaces": [space], "labelSelectors": {"app": app}}, **spec},
+        "spec": {
+            "mode": mode,
+            "selector": {"namespaces": [space], "labelSelectors": {"app": app}},
+            **spec,
+        },
     }
 
 
@@ -197,11 +209,16 @@ def partition(space: str, *, peers: bool = True, api: bool = True, **fields: Any
 
     other_side = {"pods": pods("web") if peers else None, "apiServer": api}
     spec = {"action": "partition", "pods": pods("one"), "from": other_side, "blastRadius": "100%"}
-    return {"metadata": {"name": "isolate"}, "spec": {**spec, "accept": ["outage", "foreign"], **fields}}
+    return {
+        "metadata": {"name": "isolate"},
+        "spec": {**spec, "accept": ["outage", "foreign"], **fields},
+    }
 
 
 def experiment(cluster: Cluster, manifest: dict[str, Any], folder: Path, **more: Any) -> Experiment:
-    wanted = as_order(manifest) if "apiVersion" in manifest else ExperimentSpec.model_validate(manifest)
+    wanted = (
+        as_order(manifest) if "apiVersion" in manifest else ExperimentSpec.model_validate(manifest)
+    )
     engine = more.pop("engine", None) or engine_for(cluster, wanted)
     return Experiment(cluster, wanted, engine, folder=folder, **more)
 
@@ -242,9 +259,14 @@ class Stage:
         """All is ready, or one workload, and no container has been started again: a kubelet takes its time for the next
         start of one that has. By the pods themselves: what their Deployment says of them is a moment late."""
         found = self.cluster.resource("apps/v1", "Deployment").list(self.space)
-        wanted = sum(one["spec"]["replicas"] for one in found if app in {"", one["metadata"]["name"]})
+        wanted = sum(
+            one["spec"]["replicas"] for one in found if app in {"", one["metadata"]["name"]}
+        )
         eventually(
-            lambda: self.renew(app), what=f"{wanted} fresh pods", timeout=180, accept=lambda names: len(names) == wanted
+            lambda: self.renew(app),
+            what=f"{wanted} fresh pods",
+            timeout=180,
+            accept=lambda names: len(names) == wanted,
         )
         if not app:
             ready(self.cluster, self.space)
@@ -270,7 +292,13 @@ class Stage:
         """The annotation that measures a fault by a command in a pod of the workload ``source``."""
         selector = {"matchLabels": {"app": source}}
         return json.dumps(
-            {"command": argv, "namespace": self.space, "selector": selector, "container": container, **more}
+            {
+                "command": argv,
+                "namespace": self.space,
+                "selector": selector,
+                "container": container,
+                **more,
+            }
         )
 
     def kill_controller(self) -> None:
@@ -278,7 +306,9 @@ class Stage:
         take longer with each start of the old one."""
         pods = self.cluster.resource("v1", "Pod")
         for controller in pods.list(NAMESPACE, **CONTROLLER):
-            self.ground.engine.execute(controller["spec"]["nodeName"], "pkill", "-KILL", "-x", PROGRAM)
+            self.ground.engine.execute(
+                controller["spec"]["nodeName"], "pkill", "-KILL", "-x", PROGRAM
+            )
             pods.delete(controller["metadata"]["name"], NAMESPACE, grace=0)
 
     def pods_are_their_own(self) -> None:
@@ -293,7 +323,9 @@ class Stage:
             found = self.cluster.resource("v1", "Pod").list(self.space)
             return [pod for pod in found if not pod["metadata"].get("deletionTimestamp")]
 
-        strange = {p["metadata"]["name"]: _images(p) for p in living() if _images(p) != wanted[_app(p)]}
+        strange = {
+            p["metadata"]["name"]: _images(p) for p in living() if _images(p) != wanted[_app(p)]
+        }
         assert strange == {}
         eventually(
             lambda: [pod["metadata"]["name"] for pod in living() if not is_ready(pod)],
@@ -305,7 +337,9 @@ class Stage:
     def nothing_is_left(self) -> None:
         """Neither an object of Chaos Mesh nor anything in the nodes."""
         assert objects(self.cluster, self.space) == []
-        assert eventually(lambda: self.ground.left() or ["none"], accept=lambda seen: seen == ["none"], timeout=30)
+        assert eventually(
+            lambda: self.ground.left() or ["none"], accept=lambda seen: seen == ["none"], timeout=30
+        )
 
 
 def _images(pod: dict[str, Any]) -> dict[str, str]:

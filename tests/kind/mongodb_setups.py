@@ -19,14 +19,22 @@ from pytest_k8sha.systems import mongodb
 from tests.kind.database_trials import CHECKS
 
 FIXTURES = Path(mongodb.__file__).parent / "fixtures"
-MUTANTS = {str(mutant.name): mutant for mutant in mutants.load([FIXTURES / "mutants" / "trials"]).values()}
+MUTANTS = {
+    str(mutant.name): mutant for mutant in mutants.load([FIXTURES / "mutants" / "trials"]).values()
+}
 PASSWORD = "an example: p@ss/w'rd%"
 
 CLIENTS = {"mongosh": "/opt/mongosh/bin/mongosh", "mongo": "/opt/legacy/bin/mongo", "pymongo": ""}
 
 
 def variant(
-    name: str, checks: list[str], *, path: str = "/data/bin", replicas: int = 3, files: Any = None, **more: Any
+    name: str,
+    checks: list[str],
+    *,
+    path: str = "/data/bin",
+    replicas: int = 3,
+    files: Any = None,
+    **more: Any,
 ) -> Mutant:
     """Returns the replica set with ``path`` on its PATH, and with other ``files`` in its ConfigMap."""
     variable = {"name": "PATH", "value": f"/opt/server/bin:/usr/bin:{path}"}
@@ -34,9 +42,19 @@ def variant(
         {"op": "add", "path": "/spec/template/spec/containers/0/env/-", "value": variable},
         {"op": "replace", "path": "/spec/replicas", "value": replicas},
     ]
-    patch = [{"kind": "StatefulSet", "steps": steps}, {"kind": "ConfigMap", "patch": {"data": files or {}}}]
+    patch = [
+        {"kind": "StatefulSet", "steps": steps},
+        {"kind": "ConfigMap", "patch": {"data": files or {}}},
+    ]
     return Mutant.model_validate(
-        {"title": name, "name": name, "checks": checks, "base": "replica-set", "patch": patch, **more}
+        {
+            "title": name,
+            "name": name,
+            "checks": checks,
+            "base": "replica-set",
+            "patch": patch,
+            **more,
+        }
     )
 
 
@@ -44,7 +62,9 @@ def await_configuration(cluster: Cluster, namespace: str) -> None:
     """Waits until the scripts of each pod's first start have finished."""
     command = ["timeout", "300", "sh", "-c", "until [ -f /data/configured ]; do sleep 1; done"]
     for name in map(name_of, cluster.resource("v1", "Pod").list(namespace, labels="app=orders")):
-        assert execute(cluster.client, name, namespace, command, timeout=330).code == 0, f"{name} is not configured"
+        assert execute(cluster.client, name, namespace, command, timeout=330).code == 0, (
+            f"{name} is not configured"
+        )
 
 
 def install(cluster: Cluster, namespace: str, client: str) -> None:
@@ -52,7 +72,10 @@ def install(cluster: Cluster, namespace: str, client: str) -> None:
     script = 'rm -rf /data/bin; mkdir /data/bin; [ -z "$1" ] || ln -s "$1" /data/bin/'
     for pod in cluster.resource("v1", "Pod").list(namespace, labels="app=orders"):
         command = ["sh", "-ec", script, "sh", CLIENTS[client]]
-        assert execute(cluster.client, pod["metadata"]["name"], namespace, command, timeout=60).code == 0
+        assert (
+            execute(cluster.client, pod["metadata"]["name"], namespace, command, timeout=60).code
+            == 0
+        )
 
 
 WITH_DRIVER = variant("mongodb-driver", list(CHECKS))
@@ -94,7 +117,10 @@ if (pod === "orders-3") {
 }
 """
 SHARDED = variant(
-    "mongodb-sharded", ["AVL-DBS-001"], replicas=4, files={"start.sh": _START_SHARDED, "sharded.js": _CONFIGURE_SHARDED}
+    "mongodb-sharded",
+    ["AVL-DBS-001"],
+    replicas=4,
+    files={"start.sh": _START_SHARDED, "sharded.js": _CONFIGURE_SHARDED},
 )
 """orders-0 is the config server, orders-1 and orders-2 are shards, and orders-3 is mongos."""
 
@@ -119,18 +145,34 @@ def standalone() -> Mutant:
     """Returns a server on another port that requires TLS. It has no user, so the plan names its key file."""
     key, now = ec.generate_private_key(ec.SECP256R1()), datetime.now(UTC)
     name = x509.Name.from_rfc4514_string("CN=orders,O=shop")
-    builder = x509.CertificateBuilder(name, name, key.public_key(), 1, now - timedelta(1), now + timedelta(1))
+    builder = x509.CertificateBuilder(
+        name, name, key.public_key(), 1, now - timedelta(1), now + timedelta(1)
+    )
     encoding = serialization.Encoding.PEM
     pem = builder.sign(key, hashes.SHA256()).public_bytes(encoding)
-    pem += key.private_bytes(encoding, serialization.PrivateFormat.PKCS8, serialization.NoEncryption())
+    pem += key.private_bytes(
+        encoding, serialization.PrivateFormat.PKCS8, serialization.NoEncryption()
+    )
     login = {"user": "__system", "password_file": "/etc/secret/keyfile"}
     setup = variant(
         "mongodb-standalone",
         ["AVL-DBS-001"],
         replicas=1,
-        files={"mongod.conf": _STANDALONE, "start.sh": _START_STANDALONE, "server.pem": pem.decode()},
-        plan={"databases": [{"engine": "MongoDB", "name": "orders", "selector": {"app": "orders"}, **login}]},
+        files={
+            "mongod.conf": _STANDALONE,
+            "start.sh": _START_STANDALONE,
+            "server.pem": pem.decode(),
+        },
+        plan={
+            "databases": [
+                {"engine": "MongoDB", "name": "orders", "selector": {"app": "orders"}, **login}
+            ]
+        },
     )
-    port = {"op": "replace", "path": "/spec/template/spec/containers/0/ports/0/containerPort", "value": 27030}
+    port = {
+        "op": "replace",
+        "path": "/spec/template/spec/containers/0/ports/0/containerPort",
+        "value": 27030,
+    }
     setup.patch.append(mutants.Change.model_validate({"kind": "StatefulSet", "steps": [port]}))
     return setup

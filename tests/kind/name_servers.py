@@ -16,7 +16,12 @@ SPREAD = {
     "labelSelector": {"matchLabels": {"k8s-app": "kube-dns"}},
     "matchLabelKeys": ["pod-template-hash"],
 }
-GOOD = {"spec": {"replicas": 2, "template": {"spec": {"topologySpreadConstraints": [SPREAD], "nodeName": None}}}}
+GOOD = {
+    "spec": {
+        "replicas": 2,
+        "template": {"spec": {"topologySpreadConstraints": [SPREAD], "nodeName": None}},
+    }
+}
 
 
 def set_up(cluster: Cluster, change: dict[str, Any]) -> None:
@@ -30,7 +35,10 @@ def set_up(cluster: Cluster, change: dict[str, Any]) -> None:
         pods = cluster.resource("v1", "Pod").list(cluster_dns.SPACE, labels=cluster_dns.LABEL)
         return (
             status.get("observedGeneration") == obj["metadata"]["generation"]
-            and status.get("updatedReplicas") == status.get("readyReplicas") == status.get("replicas") == wanted
+            and status.get("updatedReplicas")
+            == status.get("readyReplicas")
+            == status.get("replicas")
+            == wanted
             and len(pods) == wanted
         )
 

@@ -43,7 +43,10 @@ class Testbed:
     def applied(self, policies: Sequence[Object]) -> Iterator[None]:
         with ExitStack() as stack:
             for policy in policies:
-                resource, metadata = self.cluster.resource(policy["apiVersion"], policy["kind"]), policy["metadata"]
+                resource, metadata = (
+                    self.cluster.resource(policy["apiVersion"], policy["kind"]),
+                    policy["metadata"],
+                )
                 resource.create(policy)
                 stack.callback(resource.delete, metadata["name"], metadata.get("namespace", ""))
             yield
@@ -55,21 +58,35 @@ class Testbed:
             expected, deadline = self._evaluate(), clock.Deadline(TIMEOUT)
             while True:
                 seen = self.send()
-                wrong = {key for key, allowed in expected.items() if allowed not in {None, seen[key]}}
+                wrong = {
+                    key for key, allowed in expected.items() if allowed not in {None, seen[key]}
+                }
                 if not wrong or deadline.passed:
                     break
         words = {True: "open", False: "closed", None: "undecided"}
-        return {key: f"wrong: it is {words[seen[key]]}" if key in wrong else words[expected[key]] for key in expected}
+        return {
+            key: f"wrong: it is {words[seen[key]]}" if key in wrong else words[expected[key]]
+            for key in expected
+        }
 
     def _evaluate(self) -> dict[Connection, bool | None]:
         expects = SimpleNamespace(labels={}, visitors=[])
-        tenants: Any = [SimpleNamespace(name=n, namespaces=[n], expects=expects, people=list) for n in self.namespaces]
+        tenants: Any = [
+            SimpleNamespace(name=n, namespaces=[n], expects=expects, people=list)
+            for n in self.namespaces
+        ]
         self.cluster.snapshot.forget()
         connections = tenant_connections.read(self.cluster, tenants)
-        workloads = {workload.pod.name: workload for tenant in connections.tenants for workload in tenant.workloads}
+        workloads = {
+            workload.pod.name: workload
+            for tenant in connections.tenants
+            for workload in tenant.workloads
+        }
         assert connections.addons is not None
         return {
-            (source, target, *port): connections.addons.allows(workloads[source], workloads[target], *port)
+            (source, target, *port): connections.addons.allows(
+                workloads[source], workloads[target], *port
+            )
             for source in self.pods
             for target in self.pods
             for port in PORTS
@@ -78,16 +95,30 @@ class Testbed:
 
     def send(self) -> dict[Connection, bool]:
         def send(source: str) -> dict[Connection, bool]:
-            keys = [(source, target, *port) for target in self.pods for port in PORTS if target != source]
+            keys = [
+                (source, target, *port)
+                for target in self.pods
+                for port in PORTS
+                if target != source
+            ]
             paths = [
-                dial(self.pods[target]["status"]["podIP"], port, "http" if protocol == "TCP" else "udp", b"hostname")
+                dial(
+                    self.pods[target]["status"]["podIP"],
+                    port,
+                    "http" if protocol == "TCP" else "udp",
+                    b"hostname",
+                )
                 for _, target, protocol, port in keys
             ]
             lanes = escape_pods.agent(self.cluster, self.pods[source]).batch(paths, DIAL_TIMEOUT)
             return dict(zip(keys, map(has_answered, lanes), strict=True))
 
         with ThreadPoolExecutor(len(self.pods)) as pool:
-            return {key: answered for answers in pool.map(send, self.pods) for key, answered in answers.items()}
+            return {
+                key: answered
+                for answers in pool.map(send, self.pods)
+                for key, answered in answers.items()
+            }
 
 
 @contextmanager
@@ -96,19 +127,26 @@ def testbed(cluster: Cluster) -> Iterator[Testbed]:
     nodes, image = probe_pods.usable_node_names(cluster), probe_pods.ensure_image(cluster)
     namespaces, manifests = [cluster.create_namespace(team) for team in TEAMS], list[Object]()
     for team, namespace in zip(TEAMS, namespaces, strict=True):
-        cluster.resource("v1", "Namespace").patch(namespace, {"metadata": {"labels": {"team": team}}})
+        cluster.resource("v1", "Namespace").patch(
+            namespace, {"metadata": {"labels": {"team": team}}}
+        )
         for app in APPS:
             cluster.resource("v1", "ServiceAccount").create(
                 {"metadata": {"name": app, "labels": {"role": app}}}, namespace
             )
             pod = probe_pods.pod_of(
-                f"{team}-{app}", {"app": app, IGNORED: app}, nodes[len(manifests) % len(nodes)], image
+                f"{team}-{app}",
+                {"app": app, IGNORED: app},
+                nodes[len(manifests) % len(nodes)],
+                image,
             )
             pod["metadata"]["namespace"], pod["spec"]["serviceAccountName"] = namespace, app
             manifests.append(pod)
     with escape_pods.serving(cluster, manifests) as pods:
         result = Testbed(cluster, namespaces, {pod["metadata"]["name"]: pod for pod in pods})
-        eventually(lambda: all(result.send().values()), what="all pods reach each other", timeout=60)
+        eventually(
+            lambda: all(result.send().values()), what="all pods reach each other", timeout=60
+        )
         yield result
 
 
@@ -118,8 +156,12 @@ def agreement(testbed: Testbed, title: str, cases: Iterable[list[Object]]) -> Co
     for policies in cases:
         outcomes = testbed.compare(policies)
         totals.update(outcomes.values())
-        if wrong := {connection: text for connection, text in outcomes.items() if text.startswith("wrong")}:
-            disagreements.append(f"{json.dumps(policies)}: {len(wrong)} connections, such as {[*wrong.items()][:2]}")
+        if wrong := {
+            connection: text for connection, text in outcomes.items() if text.startswith("wrong")
+        }:
+            disagreements.append(
+                f"{json.dumps(policies)}: {len(wrong)} connections, such as {[*wrong.items()][:2]}"
+            )
     print(f"evaluator against packets, {title}: {dict(totals)}")  # noqa: T201 - the figures
     assert not disagreements, "\n".join(disagreements)
     return totals

@@ -11,15 +11,23 @@ from pytest_k8sha.systems.kind.engine import Engine
 
 
 def debian(engine: Engine) -> str:
-    return "rig/bookworm:latest" if engine.has_image("rig/bookworm:latest") else "debian:bookworm-slim"
+    return (
+        "rig/bookworm:latest" if engine.has_image("rig/bookworm:latest") else "debian:bookworm-slim"
+    )
 
 
-def build(engine: Engine, folder: Path, repository: str, dockerfile: str, files: Mapping[str, Path | str]) -> str:
+def build(
+    engine: Engine, folder: Path, repository: str, dockerfile: str, files: Mapping[str, Path | str]
+) -> str:
     """Returns the name of the image, and builds it if its content has changed. ``files`` are files, folders or texts,
     by their path in the build context."""
-    stamps = {path: file if isinstance(file, str) else file.stat().st_mtime_ns for path, file in files.items()}
+    stamps = {
+        path: file if isinstance(file, str) else file.stat().st_mtime_ns
+        for path, file in files.items()
+    }
     digest = hashlib.sha256(repr([dockerfile, stamps]).encode()).hexdigest()
-    name, context = f"localhost/k8sha/{repository}:v{digest[:10]}", folder / "context"  # the tag is never a number
+    # The tag is never a number.
+    name, context = f"localhost/k8sha/{repository}:v{digest[:10]}", folder / "context"
     if engine.has_image(name):
         return name
     try:

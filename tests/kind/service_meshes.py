@@ -44,34 +44,56 @@ ENTRYPOINT {entrypoint}
 """
 
 
-def image(engine: Engine, folder: Path, mesh: str, files: Mapping[str, Path | str], entrypoint: Sequence[str]) -> str:
+def image(
+    engine: Engine,
+    folder: Path,
+    mesh: str,
+    files: Mapping[str, Path | str],
+    entrypoint: Sequence[str],
+) -> str:
     """Returns the name of one image for a control plane, its proxies and the probes. ``files`` are programs or texts,
     by their path in the image. Builds it if they have changed."""
-    dockerfile = DOCKERFILE.format(base=program_images.debian(engine), entrypoint=json.dumps(entrypoint))
+    dockerfile = DOCKERFILE.format(
+        base=program_images.debian(engine), entrypoint=json.dumps(entrypoint)
+    )
     context = {f"root/{path}": file for path, file in files.items()}
     return program_images.build(engine, folder, mesh, dockerfile, context)
 
 
-def run(folder: Path, check: str, orders: Mapping[Cluster, str], *options: str) -> list[dict[str, Any]]:
+def run(
+    folder: Path, check: str, orders: Mapping[Cluster, str], *options: str
+) -> list[dict[str, Any]]:
     """Runs a check as a user does, and returns its results. It must leave no namespace and no stopped container."""
     home = Home(folder)
     for cluster in orders:
         home.reuse(cluster)
     clusters = [f"--cluster={order}" for order in orders.values()]
-    completed = home.run("run", check, *clusters, *options, "--impact=disrupt", "--out=out", timeout=900)
+    completed = home.run(
+        "run", check, *clusters, *options, "--impact=disrupt", "--out=out", timeout=900
+    )
     (record,) = (home.work / "out").rglob("record.jsonl")
-    results = [line["data"] for line in map(json.loads, record.read_text().splitlines()) if line["kind"] == "result"]
+    results = [
+        line["data"]
+        for line in map(json.loads, record.read_text().splitlines())
+        if line["kind"] == "result"
+    ]
     assert len(results) == len(orders), completed.stdout + completed.stderr
     for finding in (finding for result in results for finding in result["findings"]):
         print(check, finding["verdict"], finding["subject"], finding.get("seen"), sep=": ")  # noqa: T201 - the figures
     for cluster in orders:
-        namespaces = [name_of(n) for n in cluster.resource("v1", "Namespace").list() if not is_being_deleted(n)]
+        namespaces = [
+            name_of(n)
+            for n in cluster.resource("v1", "Namespace").list()
+            if not is_being_deleted(n)
+        ]
         assert [name for name in namespaces if name.startswith("k8sha-mesh")] == []
         assert SUFFIX not in str(cluster.resource("v1", "Pod").list())
     return results
 
 
-def assert_detected(cluster: Cluster, mutant: Mutant, check: str, trial: Trial, limit: float) -> None:
+def assert_detected(
+    cluster: Cluster, mutant: Mutant, check: str, trial: Trial, limit: float
+) -> None:
     judge = Judge()
     run_trial(cluster, judge, limit, trial)
     for finding in judge.findings:
@@ -82,7 +104,9 @@ def assert_detected(cluster: Cluster, mutant: Mutant, check: str, trial: Trial, 
 def evaluated(cluster: Cluster, namespaces: Iterable[str]) -> TenantConnections:
     """Evaluates the cluster's current policies, with each namespace as a tenant."""
     expects = SimpleNamespace(labels={}, visitors=[])
-    tenants: Any = [SimpleNamespace(name=n, namespaces=[n], expects=expects, people=list) for n in namespaces]
+    tenants: Any = [
+        SimpleNamespace(name=n, namespaces=[n], expects=expects, people=list) for n in namespaces
+    ]
     cluster.snapshot.forget()
     return tenant_connections.read(cluster, tenants)
 
@@ -90,7 +114,11 @@ def evaluated(cluster: Cluster, namespaces: Iterable[str]) -> TenantConnections:
 def assert_agreement(comparisons: Iterable[Comparison]) -> None:
     """Both answers must be frequent, so that no constant answer agrees."""
     cases = list(comparisons)
-    differences = [f"{case} evaluated {answer}, served {served}" for case, answer, served in cases if answer != served]
+    differences = [
+        f"{case} evaluated {answer}, served {served}"
+        for case, answer, served in cases
+        if answer != served
+    ]
     served = sum(served for *_, served in cases)
     print(f"agreement: {len(cases) - len(differences)} of {len(cases)} pairs; {served} were served")  # noqa: T201 - the figures
     assert not differences, "\n".join(differences)

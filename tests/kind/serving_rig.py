@@ -38,7 +38,11 @@ KEPT = "K8SHA_TEST_SERVING"
 """Environment variable, for quick turns: a folder where ``python -m tests.kind.serving_rig FOLDER`` keeps the cluster
 of the trials. It ends with that program."""
 
-KUBELET = {"kind": "KubeletConfiguration", "apiVersion": "kubelet.config.k8s.io/v1beta1", "nodeLeaseDurationSeconds": 8}
+KUBELET = {
+    "kind": "KubeletConfiguration",
+    "apiVersion": "kubelet.config.k8s.io/v1beta1",
+    "nodeLeaseDurationSeconds": 8,
+}
 """A kubelet renews its lease after a quarter of this; the default of 40 s makes a lost node one for 50 s."""
 CONTROLLER_MANAGER = {
     "node-monitor-period": "1s",
@@ -63,7 +67,9 @@ drops a patch for the other one."""
 def configuration(folder: Path, nodes: int = 3) -> Path:
     """A file for `kind`: the control plane takes pods too; zones by turns."""
     config = json.loads(KindOptions(nodes=nodes, zones=2).configuration())
-    config.setdefault("kubeadmConfigPatches", []).extend([json.dumps(KUBELET), json.dumps(CONTROLLERS)])
+    config.setdefault("kubeadmConfigPatches", []).extend(
+        [json.dumps(KUBELET), json.dumps(CONTROLLERS)]
+    )
     path = folder / "kind.json"
     path.write_text(json.dumps(config))
     return path
@@ -80,7 +86,9 @@ def cluster_in(base: Path, images: Images) -> Iterator[Cluster]:
         favour(fleet["avl"], "kube-proxy")
         pods = fleet["avl"].resource("v1", "Pod").list("kube-system")
         flags = {flag for pod in pods for flag in pod["spec"]["containers"][0].get("command", [])}
-        assert {f"--{name}={value}" for name, value in CONTROLLER_MANAGER.items()} <= flags, "kind dropped the patch"
+        assert {f"--{name}={value}" for name, value in CONTROLLER_MANAGER.items()} <= flags, (
+            "kind dropped the patch"
+        )
         yield fleet["avl"]
 
 
@@ -89,7 +97,9 @@ def favour(cluster: Cluster, name: str) -> None:
     leave: services then lose requests for up to half a minute, as nobody has told the nodes of pods that went."""
     agents, shared = cluster.resource("apps/v1", "DaemonSet"), {"requests": {"cpu": "200m"}}
     change = {"template": {"spec": {"containers": [{"name": name, "resources": shared}]}}}
-    quick = {"updateStrategy": {"type": "RollingUpdate", "rollingUpdate": {"maxUnavailable": "100%"}}}
+    quick = {
+        "updateStrategy": {"type": "RollingUpdate", "rollingUpdate": {"maxUnavailable": "100%"}}
+    }
     # The container keeps all else.
     agents.patch(name, {"spec": {**change, **quick}}, "kube-system", content_type=STRATEGIC)
     await_agents(cluster, name)
@@ -116,12 +126,25 @@ ALONE = frozenset({"admission", "ingress"})
 def objects(mutant: Mutant, images: Images, node: str, **more: str) -> list[dict[str, Any]]:
     """A mutant's objects, in a namespace of its own name."""
     names = [mutant.base, *(["slow"] if mutant.base == "serving" else [])]
-    bases = [path for name in names if (path := bundled("fixtures", "workloads") / f"{name}.yaml").exists()]
-    values = {"image": images.probe, "shell": images.shell, "node": node, "space": mutant.name, **more}
+    bases = [
+        path
+        for name in names
+        if (path := bundled("fixtures", "workloads") / f"{name}.yaml").exists()
+    ]
+    values = {
+        "image": images.probe,
+        "shell": images.shell,
+        "node": node,
+        "space": mutant.name,
+        **more,
+    }
     changed = mutant.changed(manifests.load(bases, values))
     touched = {change.name for change in mutant.patch}
-    if touched and mutant.base not in ALONE:  # what a mutant leaves as it is, the good set-up has already
-        changed = [o for o in changed if o["kind"] == "Namespace" or o["metadata"]["name"] in touched]
+    # What a mutant leaves as it is, the good set-up has already.
+    if touched and mutant.base not in ALONE:
+        changed = [
+            o for o in changed if o["kind"] == "Namespace" or o["metadata"]["name"] in touched
+        ]
     return [manifests.fill(moved(o, mutant.name), values) for o in manifests.in_order(changed)]
 
 
@@ -161,14 +184,17 @@ def whole(cluster: Cluster, namespaces: list[str], timeout: float = 300.0) -> In
         interval=0.5,
         accept=ready,
         describe=lambda found: ", ".join(
-            f"{w}: {(w.obj.get('status') or {}).get('readyReplicas')} of {w.replicas}" for w in found.scalable
+            f"{w}: {(w.obj.get('status') or {}).get('readyReplicas')} of {w.replicas}"
+            for w in found.scalable
         ),
     )
 
 
 def part(judge: Judge, space: str) -> list[Finding]:
     """What was found of one namespace's objects, or of the one object of this name."""
-    return [f for f in judge.findings if f" {space}/" in f.subject or f.subject.endswith(f" {space}")]
+    return [
+        f for f in judge.findings if f" {space}/" in f.subject or f.subject.endswith(f" {space}")
+    ]
 
 
 def verdict(found: list[Finding]) -> str:
@@ -194,7 +220,9 @@ def forcing(cluster: Cluster, namespace: str) -> Iterator[None]:
             try:
                 for pod in pods.list(namespace):
                     if pod["metadata"].get("deletionTimestamp"):
-                        pods.delete(pod["metadata"]["name"], namespace, grace=0, uid=pod["metadata"]["uid"])
+                        pods.delete(
+                            pod["metadata"]["name"], namespace, grace=0, uid=pod["metadata"]["uid"]
+                        )
             except RequestError:
                 continue
 

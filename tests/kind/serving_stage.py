@@ -61,12 +61,15 @@ PATIENT = (
 THRESHOLDS = traffic_thresholds.read(
     [
         *(f"{name} within 180s" for name in PATIENT),
-        "calm within 40s",  # a Service with errors is probed for all of it; the slowest good one needs 22 s
+        # A Service with errors is probed for all of it; the slowest good one needs 22 s.
+        "calm within 40s",
         "drain within 100s",  # one that a budget blocks takes all of it
         "storage within 120s",  # beside the others, while all set-ups start
         "kill: longest <= 10s, recovery <= 20s",  # a request of the slow service may take as long
-        "ingress: longest <= 5s, recovery <= 20s",  # until the nodes have other rules, as for sessions
-        "sessions: longest <= 20s, recovery <= 30s",  # a client waits at the lost pod until its node has other rules
+        # Until the nodes have other rules, as for sessions.
+        "ingress: longest <= 5s, recovery <= 20s",
+        # A client waits at the lost pod until its node has other rules.
+        "sessions: longest <= 20s, recovery <= 30s",
         "webhook: longest <= 10s",  # the API server of a busy machine answers some writes too late
     ]
 )
@@ -106,17 +109,24 @@ class Stage:
         more = {"programs": self.programs}
         if mutant.base == "admission":
             served = self.authority.issue("hooks", hosts=(f"hooks.{mutant.name}.svc",))
-            pems = {"authority": self.authority.pair.cert, "certificate": served.cert, "key": served.key}
+            pems = {
+                "authority": self.authority.pair.cert,
+                "certificate": served.cert,
+                "key": served.key,
+            }
             more |= {name: base64.b64encode(pem.encode()).decode() for name, pem in pems.items()}
         objects = serving_rig.objects(mutant, self.images, self.nodes[LOST], **more)
         for manifest in objects:
             if (mutant.base, manifest["kind"]) == ("names", "StatefulSet"):
-                manifest["spec"]["replicas"] = len(self.nodes)  # else the node that is lost may have none of its pods
+                # else the node that is lost may have none of its pods.
+                manifest["spec"]["replicas"] = len(self.nodes)
         self.cluster.apply(objects)
 
     def inventory(self, *bases: str, checks: Collection[str]) -> Inventory:
         """The good set-ups and the mutants of these checks alone: all others would only load the machine."""
-        spaces = [m.name for m in MUTANTS.values() if m.base in bases and set(m.checks) & set(checks)]
+        spaces = [
+            m.name for m in MUTANTS.values() if m.base in bases and set(m.checks) & set(checks)
+        ]
         return serving_rig.whole(self.cluster, [*spaces, *(f"{SHOP}-{base}" for base in bases)])
 
     def begin(self, trial: Trial) -> Future[None]:
@@ -127,7 +137,11 @@ class Stage:
 
     def found(self, check: str, name: str) -> list[Finding]:
         """What a check found of one set-up. One that was tried by itself has a judge of its own."""
-        self._there(next((m.base for m in MUTANTS.values() if m.name == name), name.removeprefix(f"{SHOP}-")))
+        self._there(
+            next(
+                (m.base for m in MUTANTS.values() if m.name == name), name.removeprefix(f"{SHOP}-")
+            )
+        )
         if check in GROUND:
             wait(self.runs.values(), timeout=LONGEST)
         self.begin(TRIALS[check]).result(timeout=LONGEST)
@@ -137,7 +151,12 @@ class Stage:
 
     def all_of(self, check: str) -> list[Finding]:
         """What a check found of all set-ups, with its controls."""
-        return [f for key, judge in self.judges.items() if key.split()[0] == check for f in judge.findings]
+        return [
+            f
+            for key, judge in self.judges.items()
+            if key.split()[0] == check
+            for f in judge.findings
+        ]
 
     def fresh(self, check: str) -> Judge:
         return self.judges.setdefault(check, Judge(rule=check))
@@ -147,16 +166,26 @@ class Stage:
             pytest.skip(f"not run, since {self.lacking[name]}")
 
 
-def _pods(check: str, trial: Callable[..., None], name: str, base: str = "serving", **more: str) -> Trial:
+def _pods(
+    check: str, trial: Callable[..., None], name: str, base: str = "serving", **more: str
+) -> Trial:
     def run(stage: Stage) -> None:
-        trial(stage.cluster, stage.fresh(check), stage.inventory(base, checks=[check]), THRESHOLDS[name], **more)
+        trial(
+            stage.cluster,
+            stage.fresh(check),
+            stage.inventory(base, checks=[check]),
+            THRESHOLDS[name],
+            **more,
+        )
 
     return run
 
 
 def _drain(stage: Stage) -> None:
     drained = draining.drain(
-        stage.cluster, stage.inventory("serving", checks=["AVL-NOD-003", "AVL-SRV-002"]), THRESHOLDS["drain"]
+        stage.cluster,
+        stage.inventory("serving", checks=["AVL-NOD-003", "AVL-SRV-002"]),
+        THRESHOLDS["drain"],
     )
     draining.judge_drain(stage.fresh("AVL-NOD-003"), drained)
     drained.traffic.judge(stage.fresh("AVL-SRV-002"))
@@ -168,13 +197,19 @@ def _kubelet(stage: Stage) -> None:
         stage.put(mutant)
     inventory = stage.inventory("serving", "names", checks=["AVL-SRV-004", "AVL-STS-002"])
     spaces = {mutant.name for mutant in _of("AVL-SRV-004")}
-    used = {pod["spec"]["nodeName"] for pod in inventory.pods if pod["metadata"]["namespace"] in spaces}
-    assert used == {stage.nodes[LOST]}, "the scheduler has spread the mutant's pods, so it is not broken"
+    used = {
+        pod["spec"]["nodeName"] for pod in inventory.pods if pod["metadata"]["namespace"] in spaces
+    }
+    assert used == {stage.nodes[LOST]}, (
+        "the scheduler has spread the mutant's pods, so it is not broken"
+    )
     with ExitStack() as stack:
         for mutant in MUTANTS.values():
             if mutant.cluster.get("operator") == "force":
                 stack.enter_context(serving_rig.forcing(stage.cluster, mutant.name))
-        seen = node_loss.kubelet(stage.cluster, inventory, THRESHOLDS["kubelet"], node=stage.nodes[LOST])
+        seen = node_loss.kubelet(
+            stage.cluster, inventory, THRESHOLDS["kubelet"], node=stage.nodes[LOST]
+        )
     node_loss.judge_names(stage.fresh("AVL-STS-002"), seen)
     node_loss.check_kubelet_loss(without_kubelet=seen, judge=stage.fresh("AVL-SRV-004"))
 
@@ -200,10 +235,14 @@ def _webhooks(stage: Stage) -> None:
 def _name_server(stage: Stage) -> None:
     """Each mutant of the name server loses a node, then the good one, which stays."""
     check = "AVL-DNS-003"
-    changes = {m.name: change.patch or {} for m in _of(check) for change in m.patch} | {f"{SHOP}-name-server": {}}
+    changes = {m.name: change.patch or {} for m in _of(check) for change in m.patch} | {
+        f"{SHOP}-name-server": {}
+    }
     for name, change in changes.items():
         name_servers.set_up(stage.cluster, manifests.fill(change, {"node": stage.nodes[LOST]}))
-        cluster_dns.lose_node(stage.cluster, stage.fresh(f"{check} {name}"), THRESHOLDS["names-node"])
+        cluster_dns.lose_node(
+            stage.cluster, stage.fresh(f"{check} {name}"), THRESHOLDS["names-node"]
+        )
 
 
 def _claims(stage: Stage) -> None:
@@ -211,7 +250,10 @@ def _claims(stage: Stage) -> None:
     has its own before."""
     sets = stage.cluster.resource("apps/v1", "StatefulSet")
     eventually(
-        lambda: all((one.get("status") or {}).get("readyReplicas") == one["spec"]["replicas"] for one in sets.list()),
+        lambda: all(
+            (one.get("status") or {}).get("readyReplicas") == one["spec"]["replicas"]
+            for one in sets.list()
+        ),
         what="every StatefulSet has its pods",
         timeout=300,
         interval=0.5,
@@ -220,7 +262,9 @@ def _claims(stage: Stage) -> None:
     overlays = [o for mutant in _of("AVL-VOL-001") for o in mutant.overlay]
     try:
         stage.cluster.apply(overlays)
-        volume_provisioning.judge_classes(stage.cluster, stage.fresh("AVL-VOL-001"), space, THRESHOLDS["storage"])
+        volume_provisioning.judge_classes(
+            stage.cluster, stage.fresh("AVL-VOL-001"), space, THRESHOLDS["storage"]
+        )
     finally:
         for one in overlays:
             stage.cluster.resource(one["apiVersion"], one["kind"]).delete(one["metadata"]["name"])
@@ -233,7 +277,10 @@ def _agents(stage: Stage) -> None:
     space = stage.cluster.create_namespace("agents")
     good = stage.fresh(f"{check} {SHOP}-agents")
     node_network_agents.check_agent_replacement(stage.cluster, good, space, threshold)
-    assert [row["were"] for row in good.tables["agents that were taken away"]] == ["killed", "replaced"]
+    assert [row["were"] for row in good.tables["agents that were taken away"]] == [
+        "killed",
+        "replaced",
+    ]
     for mutant in _of(check):
         (change,) = mutant.patch
         if stage.cluster.resource("apps/v1", "DaemonSet").find(change.name, "kube-system") is None:
@@ -275,11 +322,17 @@ def _scaling(stage: Stage) -> None:
     down = next(m.name for m in _of(check) if m.cluster)
     _awake(cluster, f"{SHOP}-scaling", active=True)
     for space in (f"{SHOP}-scaling", *(m.name for m in _of(check) if m.name != down)):
-        scaling.scale(cluster, stage.fresh(f"{check} {space}"), serving_rig.whole(cluster, [space]), threshold)
-    cluster.resource("apps/v1", "Deployment").patch("metrics-server", {"spec": {"replicas": 0}}, "kube-system")
+        scaling.scale(
+            cluster, stage.fresh(f"{check} {space}"), serving_rig.whole(cluster, [space]), threshold
+        )
+    cluster.resource("apps/v1", "Deployment").patch(
+        "metrics-server", {"spec": {"replicas": 0}}, "kube-system"
+    )
     try:
         _awake(cluster, down, active=False)
-        scaling.scale(cluster, stage.fresh(f"{check} {down}"), serving_rig.whole(cluster, [down]), threshold)
+        scaling.scale(
+            cluster, stage.fresh(f"{check} {down}"), serving_rig.whole(cluster, [down]), threshold
+        )
     finally:  # namespaces stay for as long as there is an API that nobody answers for
         cluster.resource("apiregistration.k8s.io/v1", "APIService").delete("v1beta1.metrics.k8s.io")
 
@@ -294,9 +347,22 @@ def _awake(cluster: Cluster, space: str, *, active: bool) -> None:
         status = found.get("status") or {}
         if active and status.get("desiredReplicas") != found["spec"].get("minReplicas", 1):
             return f"{status.get('desiredReplicas')} replicas are wanted"
-        return next((str(c["status"]) for c in status.get("conditions") or [] if c["type"] == "ScalingActive"), "")
+        return next(
+            (
+                str(c["status"])
+                for c in status.get("conditions") or []
+                if c["type"] == "ScalingActive"
+            ),
+            "",
+        )
 
-    eventually(state, what=f"ScalingActive is {active}", timeout=300, interval=0.5, accept=lambda s: s == str(active))
+    eventually(
+        state,
+        what=f"ScalingActive is {active}",
+        timeout=300,
+        interval=0.5,
+        accept=lambda s: s == str(active),
+    )
 
 
 def _of(check: str) -> list[Mutant]:
@@ -305,7 +371,9 @@ def _of(check: str) -> list[Mutant]:
 
 TRIALS: dict[str, Trial] = {
     "AVL-SRV-006": _pods("AVL-SRV-006", sessions.keep, "sessions", "sessions"),
-    "AVL-VOL-002": _pods("AVL-VOL-002", data_persistence.check_data_after_restart, "delete", "names"),
+    "AVL-VOL-002": _pods(
+        "AVL-VOL-002", data_persistence.check_data_after_restart, "delete", "names"
+    ),
     "AVL-ING-001": _pods("AVL-ING-001", ingress_controllers.lose_replica, "ingress", "ingress"),
     "AVL-WBH-002": _webhooks,
     "AVL-SLO-002": _pods("AVL-SLO-002", baseline.ask, "calm"),
@@ -330,7 +398,15 @@ CALM = frozenset({"AVL-VOL-001", "AVL-HPA-002"})
 """Trials that mostly wait, and take nothing away: they go on beside the others."""
 
 GROUND = frozenset(
-    {"AVL-NET-001", "AVL-SRV-002", "AVL-NOD-003", "AVL-STS-002", "AVL-SRV-004", "AVL-NOD-004", "AVL-DNS-003"}
+    {
+        "AVL-NET-001",
+        "AVL-SRV-002",
+        "AVL-NOD-003",
+        "AVL-STS-002",
+        "AVL-SRV-004",
+        "AVL-NOD-004",
+        "AVL-DNS-003",
+    }
 )
 """Trials that take away what all others stand on: they wait until those have ended."""
 
@@ -372,12 +448,18 @@ def filled(cluster: Cluster, images: Images, wanted: Collection[str]) -> Iterato
 def _fill(stage: Stage, wanted: Collection[str]) -> None:
     """Puts the set-ups there, with what they need besides. The rest of a mutant's world is not part of it."""
     tried = {TRIALS[check] for check in wanted}
-    wanted = {check for check, trial in TRIALS.items() if trial in tried}  # some trials serve several checks
-    bases = [_base(check) for check in TRIALS if check in wanted] + ["serving"] * ("AVL-STS-002" in wanted)
-    bases = [base for base in dict.fromkeys(bases) if base in GOOD]  # those that are asked for first start first
+    # Some trials serve several checks.
+    wanted = {check for check, trial in TRIALS.items() if trial in tried}
+    bases = [_base(check) for check in TRIALS if check in wanted] + ["serving"] * (
+        "AVL-STS-002" in wanted
+    )
+    # Those that are asked for first start first.
+    bases = [base for base in dict.fromkeys(bases) if base in GOOD]
     if {*bases} & {"scaling", "ingress"}:
         built = processes.run(
-            [ROOT / "ci" / "programs", stage.cluster.state.details["engine"]], timeout=600, check=False
+            [ROOT / "ci" / "programs", stage.cluster.state.details["engine"]],
+            timeout=600,
+            check=False,
         )
         assert built.code in {0, CANNOT}, built.stderr
         if built.code == CANNOT:
@@ -389,7 +471,10 @@ def _fill(stage: Stage, wanted: Collection[str]) -> None:
     if "scaling" in bases:
         path = ROOT / "tests" / "kind" / "programs" / "metrics.yaml"
         stage.cluster.apply(manifests.load([path], {"programs": stage.programs}))
-    good = [Mutant(title="as it should be", checks=["AVL-ALL-000"], name=f"{SHOP}-{b}", base=b) for b in bases]
+    good = [
+        Mutant(title="as it should be", checks=["AVL-ALL-000"], name=f"{SHOP}-{b}", base=b)
+        for b in bases
+    ]
     late = {"AVL-NOD-004", "AVL-SRV-004"}
     broken = [m for m in MUTANTS.values() if m.base in bases and {*m.checks} & {*wanted} - late]
     for mutant in sorted([*good, *broken], key=lambda m: bases.index(m.base)):

@@ -67,7 +67,11 @@ class Controller(Poller):
         with suppress(RequestError):
             volumes = {name_of(v): v for v in self._volumes.list() if "csi" in v["spec"]}
             for claim in self._cluster.resource("v1", "PersistentVolumeClaim").list():
-                provisioner = claim["metadata"].get("annotations", {}).get("volume.kubernetes.io/storage-provisioner")
+                provisioner = (
+                    claim["metadata"]
+                    .get("annotations", {})
+                    .get("volume.kubernetes.io/storage-provisioner")
+                )
                 name = f"pvc-{claim['metadata']['uid']}"
                 if provisioner == DRIVER and name not in volumes and not is_being_deleted(claim):
                     self._provision(name, claim)
@@ -75,16 +79,18 @@ class Controller(Poller):
             for attachment in attachments:
                 if volume := volumes.get(attachment["spec"]["source"]["persistentVolumeName"]):
                     self._attach(attachment, volume["spec"]["csi"]["volumeAttributes"])
-            in_use = {attachment["spec"]["source"]["persistentVolumeName"] for attachment in attachments}
+            in_use = {
+                attachment["spec"]["source"]["persistentVolumeName"] for attachment in attachments
+            }
             for name, volume in volumes.items():
                 if volume["status"]["phase"] == "Released" and name not in in_use:
                     self._volumes.delete(name)
         return 0.5
 
     def _provision(self, name: str, claim: dict[str, Any]) -> None:
-        parameters = self._cluster.resource(STORAGE, "StorageClass").get(claim["spec"]["storageClassName"])[
-            "parameters"
-        ]
+        parameters = self._cluster.resource(STORAGE, "StorageClass").get(
+            claim["spec"]["storageClassName"]
+        )["parameters"]
         for folder in (self._disks / node / name for node in self._nodes):
             if parameters["replication"] == "synchronous" and not folder.is_symlink():
                 (self._disks / name).mkdir(exist_ok=True)
@@ -105,7 +111,9 @@ class Controller(Poller):
     def _attach(self, attachment: dict[str, Any], parameters: dict[str, str]) -> None:
         name, node = name_of(attachment), attachment["spec"]["nodeName"]
         if is_being_deleted(attachment):
-            if parameters["detach"] != "hangs" or is_ready(self._cluster.resource("v1", "Node").get(node)):
+            if parameters["detach"] != "hangs" or is_ready(
+                self._cluster.resource("v1", "Node").get(node)
+            ):
                 self._attachments.patch(name, {"metadata": {"finalizers": None}})
         elif not attachment["status"]["attached"]:
             self._attachments.patch(name, {"metadata": {"finalizers": [f"{DRIVER}/attached"]}})
@@ -114,14 +122,21 @@ class Controller(Poller):
             volume = attachment["spec"]["source"]["persistentVolumeName"]
             source = self._disks / node / volume / "ledger"
             lines = source.read_text().split("\n\n")[:-LAG] if source.exists() else []
-            for copy in (self._disks / other / volume / "ledger" for other in self._nodes if other != node):
+            for copy in (
+                self._disks / other / volume / "ledger" for other in self._nodes if other != node
+            ):
                 copy.unlink(missing_ok=True)
                 copy.write_text("\n\n".join(lines) + "\n")
                 copy.chmod(0o666)
 
 
 def _driver() -> str:
-    done = processes.run([kind_clusters.ROOT / "ci" / "csi", "driver"], timeout=900, check=False, env=dict(os.environ))
+    done = processes.run(
+        [kind_clusters.ROOT / "ci" / "csi", "driver"],
+        timeout=900,
+        check=False,
+        env=dict(os.environ),
+    )
     if done.code == 75:
         pytest.skip(done.stdout.strip())
     assert done.code == 0, done.stderr
@@ -134,7 +149,9 @@ def order(images: kind_clusters.Images, folder: Path) -> str:
 
 
 @contextmanager
-def cluster_with_storage(engine: Engine, images: kind_clusters.Images, folder: Path) -> Iterator[Cluster]:
+def cluster_with_storage(
+    engine: Engine, images: kind_clusters.Images, folder: Path
+) -> Iterator[Cluster]:
     """Provides the cluster, without StorageClasses for the driver. Nothing of the driver's volumes may be left."""
     disks, config = folder / "disks", json.loads(KindOptions(nodes=2).configuration())
     disks.mkdir()
@@ -151,7 +168,10 @@ def cluster_with_storage(engine: Engine, images: kind_clusters.Images, folder: P
             (disks / node).mkdir()
             engine.execute(node, "sh", "-ec", INSTALL, "sh", node)
         eventually(
-            lambda: all(cluster.resource(STORAGE, "CSINode").get(node)["spec"].get("drivers") for node in nodes),
+            lambda: all(
+                cluster.resource(STORAGE, "CSINode").get(node)["spec"].get("drivers")
+                for node in nodes
+            ),
             what="the driver is registered on each node",
             timeout=180,
         )

@@ -26,12 +26,16 @@ from tests.kind.database_trials import Trials
 from tests.kind.serving_rig import SHOP, moved
 
 ROOT = Path(__file__).parents[2]
-MUTANTS = mutants.load([POSTGRES_SYSTEM.fixtures / "mutants" / suite for suite in ("stateful", "trials")])
+MUTANTS = mutants.load(
+    [POSTGRES_SYSTEM.fixtures / "mutants" / suite for suite in ("stateful", "trials")]
+)
 
 
 def postgres_image() -> str:
     """The image of the database; made where it is absent. Skips where it cannot be had."""
-    done = processes.run([ROOT / "ci" / "postgres"], cwd=ROOT, timeout=600, check=False, env=dict(os.environ))
+    done = processes.run(
+        [ROOT / "ci" / "postgres"], cwd=ROOT, timeout=600, check=False, env=dict(os.environ)
+    )
     if done.code:
         pytest.skip(f"not run, since there is no image of PostgreSQL: {done.stdout[-2000:]}")
     return done.stdout.strip().splitlines()[-1]
@@ -79,7 +83,9 @@ def system(cluster: Cluster, space: str) -> Postgres:
 def leftover_tables(database: PostgresDatabase) -> list[str]:
     """Returns the test tables on the primary."""
     with database.sql(await_primary(database, 60)) as sql:
-        return [name for (name,) in sql("SELECT tablename FROM pg_tables WHERE tablename ~ '^k8sha_'")]
+        return [
+            name for (name,) in sql("SELECT tablename FROM pg_tables WHERE tablename ~ '^k8sha_'")
+        ]
 
 
 def assert_detected(trials: Trials, mutant: Mutant) -> None:

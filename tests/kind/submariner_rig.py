@@ -68,7 +68,10 @@ def image(engine: Engine, folder: Path) -> str:
 
 def configuration(folder: Path, number: int, nodes: int) -> Path:
     """Writes kind's configuration for a cluster whose ranges of pods and Services no other number has."""
-    ranges = {"podSubnet": f"10.244.{32 * number}.0/19", "serviceSubnet": f"10.96.{32 * number}.0/19"}
+    ranges = {
+        "podSubnet": f"10.244.{32 * number}.0/19",
+        "serviceSubnet": f"10.96.{32 * number}.0/19",
+    }
     path = folder / f"kind-{number}.json"
     options = KindOptions(nodes=nodes, tainted=nodes > 1)
     path.write_text(json.dumps(json.loads(options.configuration()) | {"networking": ranges}))
@@ -96,7 +99,12 @@ def _namespace(name: str) -> dict[str, Any]:
 
 def _in_namespace(namespace: str, *patterns: str) -> list[dict[str, Any]]:
     files = [file for pattern in patterns for file in sorted((_files() / "config").glob(pattern))]
-    objects = [copy.deepcopy(obj) for file in files for obj in documents(file) if obj["kind"] != "Namespace"]
+    objects = [
+        copy.deepcopy(obj)
+        for file in files
+        for obj in documents(file)
+        if obj["kind"] != "Namespace"
+    ]
     for obj in objects:
         for part in (obj["metadata"], *obj.get("subjects", ())):
             part["namespace"] = namespace
@@ -110,13 +118,22 @@ def _broker(cluster: Cluster) -> dict[str, str]:
     binding["roleRef"]["name"] = role["metadata"]["name"]
     spec = {"components": ["service-discovery", "connectivity"]}
     metadata = {"name": "submariner-broker", "namespace": BROKER}
-    broker = {"apiVersion": "submariner.io/v1alpha1", "kind": "Broker", "metadata": metadata, "spec": spec}
+    broker = {
+        "apiVersion": "submariner.io/v1alpha1",
+        "kind": "Broker",
+        "metadata": metadata,
+        "spec": spec,
+    }
     apply(cluster, [_namespace(BROKER), *objects, broker])
-    authority = cluster.resource("v1", "ConfigMap").get("kube-root-ca.crt", "default")["data"]["ca.crt"]
+    authority = cluster.resource("v1", "ConfigMap").get("kube-root-ca.crt", "default")["data"][
+        "ca.crt"
+    ]
     address = kubectl(cluster, "get", "endpoints", "kubernetes", "-o", "jsonpath={..ip}")
     return {
         "brokerK8sApiServer": f"{address}:6443",
-        "brokerK8sApiServerToken": kubectl(cluster, "-n", BROKER, "create", "token", f"{BROKER}-client").strip(),
+        "brokerK8sApiServerToken": kubectl(
+            cluster, "-n", BROKER, "create", "token", f"{BROKER}-client"
+        ).strip(),
         "brokerK8sCA": base64.b64encode(authority.encode()).decode(),
         "brokerK8sRemoteNamespace": BROKER,
     }
@@ -126,7 +143,11 @@ def _start_operator(cluster: Cluster) -> None:
     (operator,) = _in_namespace(NAMESPACE, "manager/manager.yaml")
     pod = operator["spec"]["template"]["spec"]
     pod["securityContext"]["runAsUser"] = 1001
-    pod["containers"][0] |= {"image": probe_pods.ensure_image(cluster), "imagePullPolicy": "Never", "resources": {}}
+    pod["containers"][0] |= {
+        "image": probe_pods.ensure_image(cluster),
+        "imagePullPolicy": "Never",
+        "resources": {},
+    }
     roles = _in_namespace(NAMESPACE, "crd/bases/*.yaml", "rbac/*/[crs]*.yaml")
     apply(cluster, [_namespace(NAMESPACE), *roles, operator])
     kubectl(cluster, "wait", "--for=condition=Established", "crd", "--all", "--timeout=120s")
@@ -136,7 +157,8 @@ def _start_operator(cluster: Cluster) -> None:
 def _join(cluster: Cluster, broker: dict[str, str]) -> None:
     spec = {
         **broker,
-        "airGappedDeployment": True,  # the gateway would otherwise ask public servers for its address
+        # The gateway would otherwise ask public servers for its address.
+        "airGappedDeployment": True,
         "broker": "k8s",
         "cableDriver": "vxlan",
         "ceIPSecDebug": False,
@@ -145,49 +167,85 @@ def _join(cluster: Cluster, broker: dict[str, str]) -> None:
         "clusterID": cluster.name,
         "connectionHealthCheck": {"enabled": True, "intervalSeconds": 1, "maxPacketLossCount": 5},
         "debug": False,
-        "imageOverrides": {f"submariner-{name}": probe_pods.image_of(cluster) for name in COMPONENTS},
+        "imageOverrides": {
+            f"submariner-{name}": probe_pods.image_of(cluster) for name in COMPONENTS
+        },
         "namespace": NAMESPACE,
         "natEnabled": False,
         "serviceCIDR": "",
         "serviceDiscoveryEnabled": True,
     }
     metadata = {"name": "submariner", "namespace": NAMESPACE}
-    apply(cluster, [{"apiVersion": "submariner.io/v1alpha1", "kind": "Submariner", "metadata": metadata, "spec": spec}])
+    apply(
+        cluster,
+        [
+            {
+                "apiVersion": "submariner.io/v1alpha1",
+                "kind": "Submariner",
+                "metadata": metadata,
+                "spec": spec,
+            }
+        ],
+    )
 
 
 def gateways(cluster: Cluster) -> list[dict[str, Any]]:
-    return [*json.loads(kubectl(cluster, "get", "--raw", "/apis/submariner.io/v1/gateways"))["items"]]
+    return [
+        *json.loads(kubectl(cluster, "get", "--raw", "/apis/submariner.io/v1/gateways"))["items"]
+    ]
 
 
 def await_connection(cluster: Cluster, status: str = "connected") -> None:
     """Waits until the one connection of the cluster has this status."""
 
     def statuses() -> list[str]:
-        return [entry["status"] for gateway in gateways(cluster) for entry in gateway["status"]["connections"]]
+        return [
+            entry["status"]
+            for gateway in gateways(cluster)
+            for entry in gateway["status"]["connections"]
+        ]
 
-    eventually(statuses, what=f"the tunnel is {status}", timeout=300, interval=2, accept=[status].__eq__)
+    eventually(
+        statuses, what=f"the tunnel is {status}", timeout=300, interval=2, accept=[status].__eq__
+    )
 
 
 def _await_pods(cluster: Cluster) -> None:
     def ready() -> set[str]:
         pods = cluster.resource("v1", "Pod").list(NAMESPACE)
-        return {pod["metadata"]["labels"].get("app", "") for pod in pods} if all(map(is_serving, pods)) else set()
+        return (
+            {pod["metadata"]["labels"].get("app", "") for pod in pods}
+            if all(map(is_serving, pods))
+            else set()
+        )
 
     apps = {f"submariner-{name}" for name in COMPONENTS}
-    eventually(ready, what="the pods of Submariner are ready", timeout=400, interval=2, accept=apps.issubset)
+    eventually(
+        ready,
+        what="the pods of Submariner are ready",
+        timeout=400,
+        interval=2,
+        accept=apps.issubset,
+    )
 
 
 def _add_standby(cluster: Cluster) -> None:
     kubectl(cluster, "label", "nodes", "--all", "--overwrite", GATEWAY_LABEL)
     nodes = cluster.resource("v1", "Node").list()
-    eventually(lambda: len(gateways(cluster)) == len(nodes), what="each node has a gateway", timeout=180, interval=2)
+    eventually(
+        lambda: len(gateways(cluster)) == len(nodes),
+        what="each node has a gateway",
+        timeout=180,
+        interval=2,
+    )
 
 
 def install(clusters: list[Cluster]) -> None:
     """Ordinary pods run on the node of the active gateway. From another node, the network plugin would masquerade their
     requests to the Services of the other cluster."""
     for cluster in clusters:
-        iptables(cluster, "-t mangle -I POSTROUTING -o vx+ -j ACCEPT")  # before `drop_unrouted_service_traffic`
+        # Before `drop_unrouted_service_traffic`.
+        iptables(cluster, "-t mangle -I POSTROUTING -o vx+ -j ACCEPT")
         _start_operator(cluster)
     broker = _broker(clusters[0])
     for cluster in clusters:
@@ -205,12 +263,32 @@ def install(clusters: list[Cluster]) -> None:
 def without_health_checks(cluster: Cluster) -> Iterator[None]:
     def configure(*, enabled: bool) -> None:
         patch = json.dumps({"spec": {"connectionHealthCheck": {"enabled": enabled}}})
-        kubectl(cluster, "-n", NAMESPACE, "patch", "submariner", "submariner", "--type=merge", "-p", patch)
+        kubectl(
+            cluster,
+            "-n",
+            NAMESPACE,
+            "patch",
+            "submariner",
+            "submariner",
+            "--type=merge",
+            "-p",
+            patch,
+        )
 
         def are_checked() -> list[bool]:
-            return ["latencyRTT" in entry for obj in gateways(cluster) for entry in obj["status"]["connections"]]
+            return [
+                "latencyRTT" in entry
+                for obj in gateways(cluster)
+                for entry in obj["status"]["connections"]
+            ]
 
-        eventually(are_checked, what="the gateway has restarted", timeout=300, interval=2, accept=[enabled].__eq__)
+        eventually(
+            are_checked,
+            what="the gateway has restarted",
+            timeout=300,
+            interval=2,
+            accept=[enabled].__eq__,
+        )
 
     try:
         configure(enabled=False)

@@ -59,7 +59,9 @@ steps:
 - {name: Repair, apply: %(folder)s/shop.yaml}
 """
 SCALED_TO_ZERO = {"replicas: 1": "replicas: 0"}
-NEVER_READY = {"spec:\n  replicas: 1": "spec:\n  strategy: {rollingUpdate: {maxUnavailable: 1}}\n  replicas: 1"}
+NEVER_READY = {
+    "spec:\n  replicas: 1": "spec:\n  strategy: {rollingUpdate: {maxUnavailable: 1}}\n  replicas: 1"
+}
 NEVER_READY |= {"{port: 8080}, period": "{port: 9}, period"}
 SHORT_WAIT = {"--timeout=30s": "--timeout=3s"}
 
@@ -84,7 +86,10 @@ def cluster(images, request):
     kinds = {"WorkflowTaskResult", "WorkflowTaskSet", "WorkflowArtifactGCTask"}
     crds += map(definition, kinds - {crd["spec"]["names"]["kind"] for crd in crds})
     files = [SYSTEM.fixtures / "good.yaml", Path(__file__).parent / "data" / "argo-workflows.yaml"]
-    objects, cluster = [*crds, *manifests.load(files, {"image": image})], request.getfixturevalue("kind_cluster")
+    objects, cluster = (
+        [*crds, *manifests.load(files, {"image": image})],
+        request.getfixturevalue("kind_cluster"),
+    )
     try:
         cluster.apply(objects)
         serving_rig.whole(cluster, ["response"])
@@ -106,8 +111,18 @@ def drill(cluster, images, tmp_path):
         (tmp_path / "shop.yaml").write_text(shop)
         (tmp_path / "broken.yaml").write_text(broken)
         (tmp_path / "workflow.yaml").write_text(changed(replacements or {}))
-        source = f"file: {tmp_path}/workflow.yaml" if replacements else "template: workflowtemplate/repair"
-        values = {"folder": tmp_path, "source": source, "expect": expect, "rto": rto, "timeout": timeout}
+        source = (
+            f"file: {tmp_path}/workflow.yaml"
+            if replacements
+            else "template: workflowtemplate/repair"
+        )
+        values = {
+            "folder": tmp_path,
+            "source": source,
+            "expect": expect,
+            "rto": rto,
+            "timeout": timeout,
+        }
         _, result = kind_drills.run(cluster, images, HEAD + DRILL % values, tmp_path / "home")
         assert (result.end.leftovers, cluster.resource(API_VERSION, "Workflow").list()) == ((), [])
         return result
@@ -127,7 +142,13 @@ def test_the_workflow_fails_when_the_service_stays_down(drill) -> None:
 
 
 def test_a_workflow_that_hides_its_failure_fails_the_drill(drill) -> None:
-    result = drill(NEVER_READY, {**SHORT_WAIT, "        set -e\n": ""}, expect="failure", rto="excluded", timeout="60s")
+    result = drill(
+        NEVER_READY,
+        {**SHORT_WAIT, "        set -e\n": ""},
+        expect="failure",
+        rto="excluded",
+        timeout="60s",
+    )
     assert (result.verdict, result.steps["2"].details["notified"]) == (Verdict.FAILED, True)
 
 
@@ -145,8 +166,12 @@ def test_a_workflow_that_hangs_fails_the_drill(drill) -> None:
 def test_the_controller_rejects_what_the_linter_reports(cluster, code) -> None:
     *_, source = yaml.safe_load_all(changed(REJECTED[code]))
     spec, workflows = source["spec"], cluster.resource(API_VERSION, "Workflow")
-    spec["arguments"]["parameters"] = [{"value": "x", **parameter} for parameter in spec["arguments"]["parameters"]]
-    spec["entrypoint"] = "all" if spec["templates"][0]["name"] == "all" else spec.get("entrypoint", "")
+    spec["arguments"]["parameters"] = [
+        {"value": "x", **parameter} for parameter in spec["arguments"]["parameters"]
+    ]
+    spec["entrypoint"] = (
+        "all" if spec["templates"][0]["name"] == "all" else spec.get("entrypoint", "")
+    )
     name = nonce("rejected")
     workflows.create({"metadata": {"name": name}, "spec": spec}, "response")
     try:

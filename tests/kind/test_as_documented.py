@@ -29,14 +29,30 @@ def test_the_example_service_passes_on_a_fresh_cluster(images: Images, tmp_path:
     """The suite's functions, fixtures and defaults fit each other and real nodes; afterwards the cluster is gone."""
     order = images.order("east", nodes=3, apply="fixtures/workloads/serving.yaml")
     record = tmp_path / "record.jsonl"
-    argv = [sys.executable, "-m", "pytest", "-p", "no:cacheprovider", "-q", f"--k8sha-cluster={order}"]
-    argv += ["--k8sha-namespace=shop", f"--k8sha-record={record}", *(SUITE.nodes[check] for check in EXPECTED)]
+    argv = [
+        sys.executable,
+        "-m",
+        "pytest",
+        "-p",
+        "no:cacheprovider",
+        "-q",
+        f"--k8sha-cluster={order}",
+    ]
+    argv += [
+        "--k8sha-namespace=shop",
+        f"--k8sha-record={record}",
+        *(SUITE.nodes[check] for check in EXPECTED),
+    ]
     env = {**os.environ, "K8SHA_STATE": str(tmp_path / "state")}
     try:
         done = processes.run(argv, env=env, cwd=ROOT, timeout=1200, check=False)
     finally:
         kind_clusters.clear(tmp_path)
     assert record.exists(), done.stdout + done.stderr
-    results = {r["data"]["check"]: r["data"] for r in hash_chain.read(record).lines if r["kind"] == "result"}
+    results = {
+        r["data"]["check"]: r["data"]
+        for r in hash_chain.read(record).lines
+        if r["kind"] == "result"
+    }
     assert {check: one["verdict"] for check, one in results.items()} == EXPECTED, done.stdout
     assert kind_clusters.marks(tmp_path) == {}

@@ -37,7 +37,9 @@ def cluster(calico_name: str, images: Images, tmp_path: Path) -> Iterator[Cluste
     with kind_clusters.fleet(tmp_path, plugin_rig.order(calico_name, images)) as fleet:
         plugin_rig.await_ready(fleet["east"], *calico_rig.SELECTORS)
         yield fleet["east"]
-        assert SUFFIX not in json.dumps([pod["spec"] for pod in fleet["east"].resource("v1", "Pod").list()])
+        assert SUFFIX not in json.dumps(
+            [pod["spec"] for pod in fleet["east"].resource("v1", "Pod").list()]
+        )
 
 
 @pytest.fixture
@@ -50,15 +52,26 @@ def test_one_command_shows_that_a_replica_can_be_lost(
     cluster: Cluster, calico_name: str, images: Images, home: Home, matrix: Matrix
 ) -> None:
     """The read-only checks pass on the objects that the real programs wrote, too."""
-    ids, order = ["AVL-CNI-001", "AVL-CNI-003", "AVL-CAL-001", "AVL-CAL-002"], plugin_rig.order(calico_name, images)
+    ids, order = (
+        ["AVL-CNI-001", "AVL-CNI-003", "AVL-CAL-001", "AVL-CAL-002"],
+        plugin_rig.order(calico_name, images),
+    )
     completed = home.run("run", *ids, "--cluster", order, "--impact=disrupt", "--out=out")
-    results = {result.name: result for result in load(list((home.work / "out").rglob("record.jsonl"))).results}
+    results = {
+        result.name: result
+        for result in load(list((home.work / "out").rglob("record.jsonl"))).results
+    }
     for check, result in results.items():
-        figures = (f"{check} {measure.name}: {measure.value:.1f} {measure.unit}" for measure in result.measures)
+        figures = (
+            f"{check} {measure.name}: {measure.value:.1f} {measure.unit}"
+            for measure in result.measures
+        )
         print(f"{check} {result.verdict}", *figures, sep="\n")  # noqa: T201 - the figures
         matrix.put(check, "network-trials/good", str(result.verdict))
     assert completed.code == 0, completed.stdout + completed.stderr
-    assert {check: str(result.verdict) for check, result in results.items()} == dict.fromkeys(ids, "passed")
+    assert {check: str(result.verdict) for check, result in results.items()} == dict.fromkeys(
+        ids, "passed"
+    )
     assert results["AVL-CNI-001"].reason == "passed for 6 subjects"
     assert cluster.resource("networking.k8s.io/v1", "NetworkPolicy").list() == []
 
@@ -66,7 +79,19 @@ def test_one_command_shows_that_a_replica_can_be_lost(
 @contextmanager
 def closed_port(engine: Engine, name: str, port: int) -> Iterator[None]:
     """Each node drops what other nodes send to the port."""
-    rule = ("PREROUTING", "-t", "raw", "-i", "eth0", "-p", "tcp", "--dport", str(port), "-j", "DROP")
+    rule = (
+        "PREROUTING",
+        "-t",
+        "raw",
+        "-i",
+        "eth0",
+        "-p",
+        "tcp",
+        "--dport",
+        str(port),
+        "-j",
+        "DROP",
+    )
     with ExitStack() as stack:
         for node in kind_clusters.containers(engine, name):
             engine.execute(node, "iptables", "-w", "-I", *rule)
@@ -74,13 +99,17 @@ def closed_port(engine: Engine, name: str, port: int) -> Iterator[None]:
         yield
 
 
-def test_agents_that_reach_only_one_replica(cluster: Cluster, calico_name: str, engine: Engine, matrix: Matrix) -> None:
+def test_agents_that_reach_only_one_replica(
+    cluster: Cluster, calico_name: str, engine: Engine, matrix: Matrix
+) -> None:
     """The read-only checks cannot see this."""
     mutant, state, judge = MUTANTS["network-trials/calico-typha-port-closed"], Judge(), Judge()
     with closed_port(engine, calico_name, mutant.cluster["closed_port"]):
         checks.check_status(cluster, state)
         network_replicas.check_replicas(cluster, state)
-        network_replica_loss.lose_replicas(cluster, judge, cluster.create_namespace("calico"), MUTANT_LIMIT)
+        network_replica_loss.lose_replicas(
+            cluster, judge, cluster.create_namespace("calico"), MUTANT_LIMIT
+        )
     print(format_findings(judge.findings), *judge.measures, sep="\n")  # noqa: T201 - the figures
     matrix.put("AVL-CNI-001", f"network-trials/{mutant.name}", verdict(judge.findings))
     assert verdict(state.findings) == "passed"
@@ -88,16 +117,26 @@ def test_agents_that_reach_only_one_replica(cluster: Cluster, calico_name: str, 
     assert [finding for finding in judge.findings if finding.verdict == "inconclusive"] == []
 
 
-def await_codes(cluster: Cluster, check: Callable[[Cluster, Judge], None], expected: list[str]) -> None:
+def await_codes(
+    cluster: Cluster, check: Callable[[Cluster, Judge], None], expected: list[str]
+) -> None:
     def codes() -> list[str]:
         cluster.snapshot.forget()
         check(cluster, judge := Judge())
         return detection.codes(judge)
 
-    eventually(codes, what=f"the check fails with {expected}", timeout=120, interval=2, accept=expected.__eq__)
+    eventually(
+        codes,
+        what=f"the check fails with {expected}",
+        timeout=120,
+        interval=2,
+        accept=expected.__eq__,
+    )
 
 
-def test_read_only_checks_find_one_replica_that_no_agent_can_reach(cluster: Cluster, calico_name: str) -> None:
+def test_read_only_checks_find_one_replica_that_no_agent_can_reach(
+    cluster: Cluster, calico_name: str
+) -> None:
     """A new agent does not become ready, since it finds Typha by the name of a port."""
     kubectl = partial(plugin_rig.kubectl, calico_name, "--namespace=kube-system")
 
@@ -106,14 +145,23 @@ def test_read_only_checks_find_one_replica_that_no_agent_can_reach(cluster: Clus
         kubectl("patch", "service/calico-typha", "--type=json", f"--patch={json.dumps(change)}")
         kubectl("scale", "deployment/calico-typha", f"--replicas={replicas}")
         kubectl(
-            "delete", "pods", "--selector=k8s-app=calico-node", f"--field-selector=spec.nodeName={calico_name}-worker"
+            "delete",
+            "pods",
+            "--selector=k8s-app=calico-node",
+            f"--field-selector=spec.nodeName={calico_name}-worker",
         )
 
     try:
         configure(1, "typha")
         await_codes(cluster, network_replicas.check_replicas, ["few-replicas"])
         await_codes(cluster, checks.check_settings, ["typha-port-name"])
-        kubectl("wait", "pods", "--selector=k8s-app=calico-node", "--for=condition=Initialized", "--timeout=120s")
+        kubectl(
+            "wait",
+            "pods",
+            "--selector=k8s-app=calico-node",
+            "--for=condition=Initialized",
+            "--timeout=120s",
+        )
         clock.pause(MUTANT_LIMIT / 2)  # a healthy agent is ready by then
         await_codes(cluster, checks.check_status, ["agent-not-ready"])
     finally:
@@ -123,10 +171,14 @@ def test_read_only_checks_find_one_replica_that_no_agent_can_reach(cluster: Clus
 
 
 @pytest.fixture
-def setups(cluster: Cluster, engine: Engine, images: Images, tmp_path: Path, matrix: Matrix) -> Iterator[Setups]:
+def setups(
+    cluster: Cluster, engine: Engine, images: Images, tmp_path: Path, matrix: Matrix
+) -> Iterator[Setups]:
     with kind_clusters.metadata_service(engine, images) as address:
         cluster.metadata_service = address
-        variants = {name: mutant.model_copy(update={"base": "good"}) for name, mutant in MUTANTS.items()}
+        variants = {
+            name: mutant.model_copy(update={"base": "good"}) for name, mutant in MUTANTS.items()
+        }
         yield Setups(cluster, tmp_path, matrix, [], variants)
 
 
@@ -137,5 +189,9 @@ def test_a_policy_of_calico_that_overrides_network_policies(setups: Setups) -> N
 
 def test_isolated_tenants_pass_every_network_trial(setups: Setups) -> None:
     judges = setups.judges("network-trials/good")
-    problems = {check: judge.conclude() for check, judge in judges.items() if judge.conclude()[0] != "passed"}
+    problems = {
+        check: judge.conclude()
+        for check, judge in judges.items()
+        if judge.conclude()[0] != "passed"
+    }
     assert (problems, len(judges)) == ({}, 14)

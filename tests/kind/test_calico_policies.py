@@ -57,10 +57,14 @@ CASES = {
         allow("source: {notSelector: app == 'web'}"),
         allow("source: {namespaceSelector: all(), notSelector: app == 'web'}"),
         allow("source: {namespaceSelector: global()}"),
-        allow("source: {namespaceSelector: \"!has(team) || kubernetes.io/metadata.name == '$shop'\"}"),
+        allow(
+            "source: {namespaceSelector: \"!has(team) || kubernetes.io/metadata.name == '$shop'\"}"
+        ),
         allow("source: {selector: projectcalico.org/namespace == '$shop'}"),
         allow("source: {serviceAccounts: {names: [web, db], selector: role != 'db'}}"),
-        allow("source: {namespaceSelector: all(), serviceAccounts: {selector: projectcalico.org/name == 'web'}}"),
+        allow(
+            "source: {namespaceSelector: all(), serviceAccounts: {selector: projectcalico.org/name == 'web'}}"
+        ),
         f"{BANK} serviceAccountSelector: role == 'db' || role == 'api', ingress: []",
         "GlobalNetworkPolicy case ingress: [{action: Allow, source: {selector: app == 'web'}}]",
         "GlobalNetworkPolicy case selector: pcns.team == 'shop', egress: [{action: Allow, source: {selector: has(x)}}]",
@@ -69,9 +73,11 @@ CASES = {
     ],
     "addresses and Services": [
         f"GlobalNetworkSet all nets: [{PODS}]; " + allow("source: {selector: has(set)}"),
-        f"GlobalNetworkSet all nets: [{PODS}]; " + allow("source: {namespaceSelector: global(), selector: has(set)}"),
+        f"GlobalNetworkSet all nets: [{PODS}]; "
+        + allow("source: {namespaceSelector: global(), selector: has(set)}"),
         f"NetworkSet $bank/all nets: [{PODS}]; " + allow("source: {selector: all()}"),
-        f"NetworkSet $bank/all nets: [{PODS}]; " + allow("source: {namespaceSelector: team == 'bank'}"),
+        f"NetworkSet $bank/all nets: [{PODS}]; "
+        + allow("source: {namespaceSelector: team == 'bank'}"),
         "NetworkSet $bank/all nets: [0.0.0.0/0]; " + allow("source: {notSelector: has(app)}"),
         allow(f"source: {{nets: [{PODS}, {SOME_IPV6}]}}"),
         allow(f"source: {{notNets: [10.96.0.0/16, {SOME_IPV6}]}}"),
@@ -122,20 +128,29 @@ IGNORED = [
 def testbed(
     calico_name: str, images: Images, tmp_path_factory: pytest.TempPathFactory
 ) -> Iterator[policy_packets.Testbed]:
-    with kind_clusters.fleet(tmp_path_factory.mktemp("run"), plugin_rig.order(calico_name, images)) as fleet:
+    with kind_clusters.fleet(
+        tmp_path_factory.mktemp("run"), plugin_rig.order(calico_name, images)
+    ) as fleet:
         plugin_rig.await_ready(fleet["east"], *calico_rig.SELECTORS)
         with policy_packets.testbed(fleet["east"]) as result:
-            idle = calico_policies.parse("GlobalNetworkPolicy idle selector: has(x), ingress: []", result.namespaces)
+            idle = calico_policies.parse(
+                "GlobalNetworkPolicy idle selector: has(x), ingress: []", result.namespaces
+            )
             with result.applied(idle):  # without a policy of Calico, its evaluator is not used
                 yield result
 
 
 def is_invalid(testbed: policy_packets.Testbed, text: str) -> bool:
-    scope, objects = ClusterScope(testbed.cluster, ()), calico_policies.parse(text, testbed.namespaces)
+    scope, objects = (
+        ClusterScope(testbed.cluster, ()),
+        calico_policies.parse(text, testbed.namespaces),
+    )
     policies = [obj for obj in objects if obj["apiVersion"] == calico_policies.CALICO]
     policies = [obj for obj in policies if obj["kind"] in policy_rules.KINDS]
     return any(
-        mistake.rule == INVALID_POLICY for obj in policies for mistake in policy_rules.policy_mistakes(obj, scope)
+        mistake.rule == INVALID_POLICY
+        for obj in policies
+        for mistake in policy_rules.policy_mistakes(obj, scope)
     )
 
 
@@ -147,7 +162,9 @@ def await_closed(testbed: policy_packets.Testbed, count: int) -> None:
 
 @pytest.mark.parametrize("title", CASES)
 def test_chosen_policies(testbed: policy_packets.Testbed, title: str) -> None:
-    totals = agreement(testbed, title, (calico_policies.parse(text, testbed.namespaces) for text in CASES[title]))
+    totals = agreement(
+        testbed, title, (calico_policies.parse(text, testbed.namespaces) for text in CASES[title])
+    )
     assert totals["undecided"] == 0
     assert [text for text in CASES[title] if is_invalid(testbed, text)] == []
 
@@ -162,9 +179,14 @@ def test_seeded_policies(testbed: policy_packets.Testbed) -> None:
 
 def test_a_service_without_a_namespace_matches_nothing(testbed: policy_packets.Testbed) -> None:
     """The remedy of TEN-CAL-001, to add the namespace, makes the denial work."""
-    for namespace, expected, closed in (("", ["service-without-namespace"], 0), (", namespace: $bank", [], 2)):
+    for namespace, expected, closed in (
+        ("", ["service-without-namespace"], 0),
+        (", namespace: $bank", [], 2),
+    ):
         deny = f"{{action: Deny, destination: {{services: {{name: db{namespace}}}}}}}"
-        objects = calico_policies.parse(f"{SERVICE}; {BANK} egress: [{deny}, {ALLOW}]", testbed.namespaces)
+        objects = calico_policies.parse(
+            f"{SERVICE}; {BANK} egress: [{deny}, {ALLOW}]", testbed.namespaces
+        )
         with testbed.applied(objects):
             totals = agreement(testbed, deny, [[]])
             await_closed(testbed, closed)
@@ -175,7 +197,10 @@ def test_a_service_without_a_namespace_matches_nothing(testbed: policy_packets.T
 
 def test_what_is_not_evaluated_is_undecided(testbed: policy_packets.Testbed) -> None:
     for text in NOT_EVALUATED:
-        assert agreement(testbed, text, [calico_policies.parse(text, testbed.namespaces)])["undecided"] > 0
+        assert (
+            agreement(testbed, text, [calico_policies.parse(text, testbed.namespaces)])["undecided"]
+            > 0
+        )
 
 
 @pytest.mark.parametrize("text", IGNORED)
@@ -183,16 +208,23 @@ def test_a_policy_that_the_agents_ignore_is_reported_and_isolates_nothing(
     testbed: policy_packets.Testbed, text: str
 ) -> None:
     """A valid policy for the shop is created afterwards, so its effect shows that the agents have read both."""
-    ignored, control = calico_policies.parse(f"{text}; NetworkPolicy $shop/control ingress: []", testbed.namespaces)
+    ignored, control = calico_policies.parse(
+        f"{text}; NetworkPolicy $shop/control ingress: []", testbed.namespaces
+    )
     with testbed.applied([ignored]):
         outcomes = testbed.compare([control])
         await_closed(testbed, 0)
     print(f"evaluator against packets, {text}: {dict(Counter(outcomes.values()))}")  # noqa: T201 - the figures
-    assert {(key[1][:4], outcome) for key, outcome in outcomes.items()} == {("shop", "closed"), ("bank", "undecided")}
+    assert {(key[1][:4], outcome) for key, outcome in outcomes.items()} == {
+        ("shop", "closed"),
+        ("bank", "undecided"),
+    }
     assert is_invalid(testbed, text)
 
 
-def test_a_malformed_port_keeps_other_policies_from_taking_effect(testbed: policy_packets.Testbed) -> None:
+def test_a_malformed_port_keeps_other_policies_from_taking_effect(
+    testbed: policy_packets.Testbed,
+) -> None:
     """Typha cannot decode the list of policies, until the port is corrected."""
     mutant = mutants.of_system(SYSTEM)["network-addons/calico-malformed-port"]
     text = f"{BANK} ingress: []; NetworkPolicy $shop/other ingress: []"
@@ -204,8 +236,14 @@ def test_a_malformed_port_keeps_other_policies_from_taking_effect(testbed: polic
         testbed.cluster.snapshot.forget()
         checks.check_policies(testbed.cluster, judge := Judge())
         detection.assert_detected(mutant, {"TEN-CAL-001": judge})
-        correction = {"spec": {"ingress": [{"action": "Allow", "protocol": "TCP", "destination": {"ports": [443]}}]}}
+        correction = {
+            "spec": {
+                "ingress": [{"action": "Allow", "protocol": "TCP", "destination": {"ports": [443]}}]
+            }
+        }
         testbed.cluster.resource(calico_policies.CALICO, "NetworkPolicy").patch(
             "case", correction, testbed.namespaces[1]
         )
-        eventually(lambda: not any(testbed.send().values()), what="both policies take effect", timeout=120)
+        eventually(
+            lambda: not any(testbed.send().values()), what="both policies take effect", timeout=120
+        )

@@ -27,8 +27,12 @@ def team(engine, images, tmp_path_factory):
         folder = shutil.copytree(ROOT / "examples" / STORE, created.home / STORE)
         shutil.copy(created.home / "shop" / "call_faults.py", folder)
         if images.rigged:
-            engine.run("build", "--network", "host", "-t", PYTHON, "-", stdin=DEBIAN_PYTHON, timeout=600)
-            (folder / "Dockerfile").write_text(re.sub("FROM .*", f"FROM {PYTHON}", (folder / "Dockerfile").read_text()))
+            engine.run(
+                "build", "--network", "host", "-t", PYTHON, "-", stdin=DEBIAN_PYTHON, timeout=600
+            )
+            (folder / "Dockerfile").write_text(
+                re.sub("FROM .*", f"FROM {PYTHON}", (folder / "Dockerfile").read_text())
+            )
             created.env["K8SHA_PROXY_IMAGE"] = PYTHON
         engine.build("bookstore:dev", folder, timeout=300)
         yield created
@@ -38,7 +42,9 @@ def test_the_corrected_example_passes(team):
     example = (ROOT / "examples" / STORE / "test_bookstore.py").read_text().partition("\n\n\n")[2]
     assert f"```python\n{example}```" in (ROOT / "README.md").read_text()
     (result,) = team.passes(f"test_bookstore.py {DEV}", STORE)
-    assert {row["call"]: row["dependency"].split()[0] for row in result["tables"]["dependencies"]} == {
+    assert {
+        row["call"]: row["dependency"].split()[0] for row in result["tables"]["dependencies"]
+    } == {
         "frontend -> catalog": "required",
         "catalog -> prices": "required",
         "catalog -> stock": "optional",
@@ -57,7 +63,11 @@ def test_the_search_finds_each_planted_flaw_and_its_command_replays_it(team):
         "requires stock",
         "not recover",
     )
-    assert sorted(sum(flaw in problem for problem in problems) for flaw in flaws) == [1] * len(problems) == [1] * 5
+    assert (
+        sorted(sum(flaw in problem for problem in problems) for flaw in flaws)
+        == [1] * len(problems)
+        == [1] * 5
+    )
     [(problem, command)] = [item for item in problems.items() if "no timeout" in item[0]]
     (replay,) = team.results(f"{command} || [ $? = 1 ]", STORE)
     assert replay["verdict"] == "failed"
@@ -70,9 +80,13 @@ def test_faults_on_one_call(team):
 
 def rules(engine, team):
     """Returns the proxy's rules in all pods."""
-    script = "for net in /run/netns/*; do nsenter --net=$net iptables-save; done | grep K8SHA- || true"
+    script = (
+        "for net in /run/netns/*; do nsenter --net=$net iptables-save; done | grep K8SHA- || true"
+    )
     context = re.search(r"context kind-(\S+?)\)", team.run("k8sha up --cluster dev=kind"))[1]
-    return "".join(engine.execute(node.name, "sh", "-c", script).stdout for node in engine.nodes(context))
+    return "".join(
+        engine.execute(node.name, "sh", "-c", script).stdout for node in engine.nodes(context)
+    )
 
 
 def test_the_rules_are_removed_when_the_run_is_killed(engine, team):
@@ -109,7 +123,11 @@ steps:
 
 
 def test_a_drill_step_refuses_a_call(engine, team):
-    (team.home / STORE / "namespace.yaml").write_text("{apiVersion: v1, kind: Namespace, metadata: {name: store}}")
+    (team.home / STORE / "namespace.yaml").write_text(
+        "{apiVersion: v1, kind: Namespace, metadata: {name: store}}"
+    )
     (team.home / STORE / "stock.drill.yaml").write_text(DRILL)
-    assert "calls from catalog to stock were refused" in team.run("k8sha drill run stock.drill.yaml 2>&1", STORE)
+    assert "calls from catalog to stock were refused" in team.run(
+        "k8sha drill run stock.drill.yaml 2>&1", STORE
+    )
     assert not rules(engine, team)

@@ -25,7 +25,8 @@ from tests.kind.serving_rig import format_findings, verdict
 from tests.matrix import Matrix
 
 MUTANTS = {
-    mutant.checks[0]: mutant for mutant in mutants.load([bundled("fixtures", "mutants", "network-components")]).values()
+    mutant.checks[0]: mutant
+    for mutant in mutants.load([bundled("fixtures", "mutants", "network-components")]).values()
 }
 MUTANT_LIMIT = 30.0
 
@@ -35,7 +36,9 @@ def cluster(cilium_name: str, images: Images, tmp_path: Path) -> Iterator[Cluste
     with kind_clusters.fleet(tmp_path, plugin_rig.order(cilium_name, images)) as fleet:
         plugin_rig.await_ready(fleet["east"], *cilium_rig.SELECTORS)
         yield fleet["east"]
-        assert SUFFIX not in json.dumps([pod["spec"] for pod in fleet["east"].resource("v1", "Pod").list()])
+        assert SUFFIX not in json.dumps(
+            [pod["spec"] for pod in fleet["east"].resource("v1", "Pod").list()]
+        )
 
 
 def test_one_command_shows_that_a_replica_can_be_lost(
@@ -46,28 +49,45 @@ def test_one_command_shows_that_a_replica_can_be_lost(
     (tmp_path / "user").mkdir()
     home = Home(tmp_path / "user")
     completed = home.run(
-        "run", *checks, "--cluster", plugin_rig.order(cilium_name, images), "--impact=disrupt", "--out=out"
+        "run",
+        *checks,
+        "--cluster",
+        plugin_rig.order(cilium_name, images),
+        "--impact=disrupt",
+        "--out=out",
     )
-    results = {result.name: result for result in load(list((home.work / "out").rglob("record.jsonl"))).results}
+    results = {
+        result.name: result
+        for result in load(list((home.work / "out").rglob("record.jsonl"))).results
+    }
     for check, result in results.items():
-        figures = (f"{check} {measure.name}: {measure.value:.1f} {measure.unit}" for measure in result.measures)
+        figures = (
+            f"{check} {measure.name}: {measure.value:.1f} {measure.unit}"
+            for measure in result.measures
+        )
         print(f"{check} {result.verdict}", *figures, sep="\n")  # noqa: T201 - the figures
         matrix.put(check, "network-components/good", str(result.verdict))
     assert completed.code == 0, completed.stdout + completed.stderr
-    assert {check: str(result.verdict) for check, result in results.items()} == dict.fromkeys(checks, "passed")
+    assert {check: str(result.verdict) for check, result in results.items()} == dict.fromkeys(
+        checks, "passed"
+    )
     assert results["AVL-CNI-001"].reason == "passed for 4 subjects"
     assert results["AVL-CNI-002"].reason == "passed for 4 subjects"
     assert cluster.resource("networking.k8s.io/v1", "NetworkPolicy").list() == []
 
 
 @contextmanager
-def mutated(cluster: Cluster, cilium_name: str, check: str, *, restart_operator: bool = False) -> Iterator[None]:
+def mutated(
+    cluster: Cluster, cilium_name: str, check: str, *, restart_operator: bool = False
+) -> Iterator[None]:
     def install(objects: list[dict[str, object]]) -> None:
         plugin_rig.apply(cilium_name, objects)
         if restart_operator:
             scale = ("-n", "kube-system", "scale", "deployment/cilium-operator")
             plugin_rig.kubectl(cilium_name, *scale, "--replicas=0")
-            plugin_rig.kubectl(cilium_name, "-n", "kube-system", "delete", "pods", "-l", "name=cilium-operator")
+            plugin_rig.kubectl(
+                cilium_name, "-n", "kube-system", "delete", "pods", "-l", "name=cilium-operator"
+            )
             plugin_rig.kubectl(cilium_name, "-n", "kube-system", "delete", "lease", LEASE)
             plugin_rig.kubectl(cilium_name, *scale, "--replicas=2")
             plugin_rig.await_ready(cluster, *cilium_rig.SELECTORS)
@@ -86,14 +106,20 @@ def assert_detected(check: str, judge: Judge, matrix: Matrix) -> None:
     assert [finding for finding in judge.findings if finding.verdict == "inconclusive"] == []
 
 
-def test_an_operator_that_never_takes_over(cluster: Cluster, cilium_name: str, matrix: Matrix) -> None:
+def test_an_operator_that_never_takes_over(
+    cluster: Cluster, cilium_name: str, matrix: Matrix
+) -> None:
     judge = Judge()
     with mutated(cluster, cilium_name, "AVL-CNI-001", restart_operator=True):
-        network_replica_loss.lose_replicas(cluster, judge, cluster.create_namespace("cilium"), MUTANT_LIMIT)
+        network_replica_loss.lose_replicas(
+            cluster, judge, cluster.create_namespace("cilium"), MUTANT_LIMIT
+        )
     assert_detected("AVL-CNI-001", judge, matrix)
 
 
-def test_a_relay_that_cannot_find_its_peers(cluster: Cluster, cilium_name: str, matrix: Matrix) -> None:
+def test_a_relay_that_cannot_find_its_peers(
+    cluster: Cluster, cilium_name: str, matrix: Matrix
+) -> None:
     judge = Judge()
     with mutated(cluster, cilium_name, "AVL-CNI-002"):
         network_replica_loss.lose_relays(cluster, judge, MUTANT_LIMIT)

@@ -45,7 +45,9 @@ Pair = tuple[Testbed, Testbed]
 
 
 @pytest.fixture(scope="module")
-def mesh(engine: Engine, images: Images, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Mesh]:
+def mesh(
+    engine: Engine, images: Images, tmp_path_factory: pytest.TempPathFactory
+) -> Iterator[Mesh]:
     with cilium_mesh_rig.running(engine, images, tmp_path_factory.mktemp("mesh")) as result:
         with pytest.MonkeyPatch.context() as patch:
             patch.setenv("K8SHA_PROBE_IMAGE", result.image)
@@ -53,7 +55,9 @@ def mesh(engine: Engine, images: Images, tmp_path_factory: pytest.TempPathFactor
 
 
 @pytest.fixture(scope="module")
-def clusters(mesh: Mesh, images: Images, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Fleet]:
+def clusters(
+    mesh: Mesh, images: Images, tmp_path_factory: pytest.TempPathFactory
+) -> Iterator[Fleet]:
     with kind_clusters.fleet(tmp_path_factory.mktemp("run"), *mesh.orders(images)) as fleet:
         yield fleet
 
@@ -83,24 +87,38 @@ def caller(pair: Pair) -> Caller:
 
 
 def mesh_findings(clusters: Fleet) -> Judge:
-    checks.check_mesh(cluster=clusters["east"], fleet=clusters, federation_plan=Plan(), judge=(judge := Judge()))
+    checks.check_mesh(
+        cluster=clusters["east"], fleet=clusters, federation_plan=Plan(), judge=(judge := Judge())
+    )
     return judge
 
 
-def test_the_good_mesh(mesh: Mesh, images: Images, pair: Pair, caller: Caller, tmp_path: Path) -> None:
+def test_the_good_mesh(
+    mesh: Mesh, images: Images, pair: Pair, caller: Caller, tmp_path: Path
+) -> None:
     """As a user runs it."""
     home, names = Home(tmp_path), ["FLT-CIL", "FLT-RNG", "AVL-CIL"]
-    completed = home.run("run", *names, *(f"--cluster={order}" for order in mesh.orders(images)), "--out=out")
+    completed = home.run(
+        "run", *names, *(f"--cluster={order}" for order in mesh.orders(images)), "--out=out"
+    )
     results = load(list((home.work / "out").rglob("record.jsonl"))).results
-    assert [result.verdict for result in results] == ["passed"] * 10, completed.stdout + completed.stderr
-    objects = mesh.kubectl("east", "get", "services,configmaps,deployments,daemonsets", "-A", "-o", "yaml")
+    assert [result.verdict for result in results] == ["passed"] * 10, (
+        completed.stdout + completed.stderr
+    )
+    objects = mesh.kubectl(
+        "east", "get", "services,configmaps,deployments,daemonsets", "-A", "-o", "yaml"
+    )
     (home.work / "objects.yaml").write_text(objects)
     assert "LNT-053" not in home.run("lint", "objects.yaml", "--json").stdout
 
 
 @pytest.mark.parametrize(
     ("annotations", "port", "code"),
-    [({}, "http", "not-shared"), (GOOD | {SHARED: "false"}, "http", "not-shared"), (GOOD, "web", "ports-differ")],
+    [
+        ({}, "http", "not-shared"),
+        (GOOD | {SHARED: "false"}, "http", "not-shared"),
+        (GOOD, "web", "ports-differ"),
+    ],
     ids=["not global", "not shared", "another port name"],
 )
 def test_a_service_that_west_does_not_share(
@@ -154,12 +172,16 @@ def evaluated(bed: Testbed) -> tuple[bool | None, str]:
     """Returns whether the evaluator lets the caller of a cluster reach its server, and what it says it assumes."""
     cluster, namespace = bed.service.cluster, bed.service.namespace
     expects = SimpleNamespace(labels={}, visitors=[])
-    tenants: Any = [SimpleNamespace(name=namespace, namespaces=[namespace], expects=expects, people=list)]
+    tenants: Any = [
+        SimpleNamespace(name=namespace, namespaces=[namespace], expects=expects, people=list)
+    ]
     cluster.snapshot.forget()
     connections = tenant_connections.read(cluster, tenants)
     workloads = {workload.pod.name: workload for workload in connections.tenants[0].workloads}
     assert connections.addons is not None
-    allowed = connections.addons.allows(workloads["caller"], workloads["server-west"], "TCP", bed.service.port)
+    allowed = connections.addons.allows(
+        workloads["caller"], workloads["server-west"], "TCP", bed.service.port
+    )
     return allowed, " ".join(connections.assumptions.values())
 
 
@@ -171,8 +193,11 @@ def policy_codes(bed: Testbed) -> list[str]:
 def assert_clients(pair: Pair, peers: str, clusters: set[str]) -> None:
     """The evaluator decides for the caller in west, and says that it leaves out the caller in east."""
     with applied(pair[1], policy_of(pair[1], "server", f"ingress: [{{{peers}}}]")):
-        for bed in sorted(pair, key=lambda bed: bed.service.cluster.name in clusters):  # a denial shows the effect
-            await_server(bed.caller(), "server-west" if bed.service.cluster.name in clusters else "")
+        # A denial shows the effect.
+        for bed in sorted(pair, key=lambda bed: bed.service.cluster.name in clusters):
+            await_server(
+                bed.caller(), "server-west" if bed.service.cluster.name in clusters else ""
+            )
         allowed, assumption = evaluated(pair[1])
     assert allowed is ("west" in clusters)
     assert "other clusters" in assumption
@@ -183,13 +208,21 @@ def assert_clients(pair: Pair, peers: str, clusters: set[str]) -> None:
     [
         ("fromEndpoints: [{matchLabels: {app: caller}}]", {"west"}),
         (f"fromEndpoints: [{{matchLabels: {{{CLUSTER}: east}}}}]", {"east"}),
-        (f"fromEndpoints: [{{matchExpressions: [{{key: {CLUSTER}, operator: NotIn, values: [west]}}]}}]", {"east"}),
-        (f"fromEndpoints: [{{matchExpressions: [{{key: {CLUSTER}, operator: Exists}}]}}]", {"east", "west"}),
+        (
+            f"fromEndpoints: [{{matchExpressions: [{{key: {CLUSTER}, operator: NotIn, values: [west]}}]}}]",
+            {"east"},
+        ),
+        (
+            f"fromEndpoints: [{{matchExpressions: [{{key: {CLUSTER}, operator: Exists}}]}}]",
+            {"east", "west"},
+        ),
         ("fromEntities: [cluster]", {"west"}),
         ("fromEntities: [cluster-mesh]", {"east", "west"}),
     ],
 )
-def test_clients_in_another_cluster(pair: Pair, caller: Caller, peers: str, admitted: set[str]) -> None:
+def test_clients_in_another_cluster(
+    pair: Pair, caller: Caller, peers: str, admitted: set[str]
+) -> None:
     assert_clients(pair, peers, admitted)
 
 
@@ -209,14 +242,23 @@ def test_a_name_does_not_open_a_pod(pair: Pair, caller: Caller) -> None:
         assert evaluated(west)[0] is True
 
 
-def test_a_name_needs_a_dns_rule_for_the_same_pod(engine: Engine, images: Images, pair: Pair) -> None:
+def test_a_name_needs_a_dns_rule_for_the_same_pod(
+    engine: Engine, images: Images, pair: Pair
+) -> None:
     """The server is a container beside the nodes, and the cluster's name server has its name."""
     _, west = pair
     service = west.service.object("v1", "Service", {"clusterIP": "None"}, "beside")
-    by_name = replace(west.caller(), origin=f"http://beside.{west.service.namespace}.svc.cluster.local.")
+    by_name = replace(
+        west.caller(), origin=f"http://beside.{west.service.namespace}.svc.cluster.local."
+    )
 
     def await_result(exit_code: int) -> None:
-        eventually(lambda: by_name.send()[0], timeout=60, interval=1, accept=lambda r: r.exit_code == exit_code)
+        eventually(
+            lambda: by_name.send()[0],
+            timeout=60,
+            interval=1,
+            accept=lambda r: r.exit_code == exit_code,
+        )
 
     with kind_clusters.metadata_service(engine, images) as address:
         endpoints = {
@@ -240,7 +282,9 @@ def test_a_name_needs_a_dns_rule_for_the_same_pod(engine: Engine, images: Images
                 assert policy_codes(west) == []
 
 
-def test_an_http_rule_without_envoy_leaves_the_pod_open_and_is_reported(pair: Pair, caller: Caller) -> None:
+def test_an_http_rule_without_envoy_leaves_the_pod_open_and_is_reported(
+    pair: Pair, caller: Caller
+) -> None:
     _, west = pair
 
     def node_codes() -> list[str]:
@@ -253,7 +297,9 @@ def test_an_http_rule_without_envoy_leaves_the_pod_open_and_is_reported(pair: Pa
     with applied(west, policy_of(west, "server", only_posts)):
         eventually(lambda: "no-envoy" in node_codes(), timeout=150, interval=2)
         assert evaluated(west)[0] is False
-        assert {reply.server for _ in range(10) for reply in west.caller().send()} == {"server-west"}
+        assert {reply.server for _ in range(10) for reply in west.caller().send()} == {
+            "server-west"
+        }
 
 
 @pytest.mark.parametrize(
@@ -273,7 +319,9 @@ def test_the_linter_rejects_the_layer_7_rules_that_cilium_rejects(pair: Pair, en
     resource = west.service.cluster.resource("cilium.io/v2", "CiliumNetworkPolicy")
     try:
         with applied(west, policy):
-            valid = eventually(lambda: condition(resource.get("case", west.service.namespace), "Valid"), timeout=60)
+            valid = eventually(
+                lambda: condition(resource.get("case", west.service.namespace), "Valid"), timeout=60
+            )
     except ApiError as error:
         valid = {"status": "False" if error.status == 422 else error.status}
     assert valid["status"] == str(not [*policy_rules.rejections(policy)])

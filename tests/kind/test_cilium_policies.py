@@ -54,8 +54,12 @@ INVALID = [
 
 
 @pytest.fixture(scope="module")
-def testbed(cilium_name: str, images: Images, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Any]:
-    with kind_clusters.fleet(tmp_path_factory.mktemp("run"), plugin_rig.order(cilium_name, images)) as fleet:
+def testbed(
+    cilium_name: str, images: Images, tmp_path_factory: pytest.TempPathFactory
+) -> Iterator[Any]:
+    with kind_clusters.fleet(
+        tmp_path_factory.mktemp("run"), plugin_rig.order(cilium_name, images)
+    ) as fleet:
         plugin_rig.await_ready(fleet["east"], *cilium_rig.SELECTORS)
         with policy_packets.testbed(fleet["east"]) as result:
             yield result
@@ -67,7 +71,12 @@ def policy_of(text: str, testbed: policy_packets.Testbed) -> Object:
         text = text.replace(name, value)
     spec = {"endpointSelector": {}, **yaml_io.load(f"{{{text}}}")}
     metadata = {"name": "case", "namespace": bank}
-    return {"apiVersion": "cilium.io/v2", "kind": "CiliumNetworkPolicy", "metadata": metadata, "spec": spec}
+    return {
+        "apiVersion": "cilium.io/v2",
+        "kind": "CiliumNetworkPolicy",
+        "metadata": metadata,
+        "spec": spec,
+    }
 
 
 def test_seeded_policies(testbed: policy_packets.Testbed) -> None:
@@ -79,7 +88,12 @@ def test_seeded_policies(testbed: policy_packets.Testbed) -> None:
 
 def test_unusual_policies(testbed: policy_packets.Testbed) -> None:
     """An invalid policy is undecided, because the agents may still enforce an earlier version of it."""
-    assert agreement(testbed, "unusual policies", ([policy_of(text, testbed)] for text in UNUSUAL))["undecided"] == 0
+    assert (
+        agreement(testbed, "unusual policies", ([policy_of(text, testbed)] for text in UNUSUAL))[
+            "undecided"
+        ]
+        == 0
+    )
     for text in (*NOT_EVALUATED, *INVALID):
         assert agreement(testbed, text, [[policy_of(text, testbed)]])["undecided"] > 0
 
@@ -90,7 +104,11 @@ def test_the_linter_rejects_what_the_operator_rejects(testbed: policy_packets.Te
     for text in (*UNUSUAL, *NOT_EVALUATED, *INVALID):
         policy = policy_of(text, testbed)
         with testbed.applied([policy]):
-            valid = eventually(lambda: condition(resource.get("case", testbed.namespaces[1]), "Valid"), timeout=60)
+            valid = eventually(
+                lambda: condition(resource.get("case", testbed.namespaces[1]), "Valid"), timeout=60
+            )
         rules = {mistake.rule for mistake in policy_rules.policy_mistakes(policy, scope)}
         verdicts[text] = valid["status"] == "False", INVALID_POLICY in rules
-    assert verdicts == dict.fromkeys((*UNUSUAL, *NOT_EVALUATED), (False, False)) | dict.fromkeys(INVALID, (True, True))
+    assert verdicts == dict.fromkeys((*UNUSUAL, *NOT_EVALUATED), (False, False)) | dict.fromkeys(
+        INVALID, (True, True)
+    )

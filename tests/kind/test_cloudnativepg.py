@@ -34,7 +34,10 @@ from tests.kind.serving_rig import format_findings, verdict
 from tests.matrix import Matrix
 
 API = f"{GROUP}/v1"
-GOOD, ARCHIVE = database_trials.good("cnpg-good", "cluster"), database_trials.good("cnpg-archive", "archive")
+GOOD, ARCHIVE = (
+    database_trials.good("cnpg-good", "cluster"),
+    database_trials.good("cnpg-archive", "archive"),
+)
 (NOT_FENCED,) = mutants.load([SYSTEM.fixtures / "mutants" / "trials"]).values()
 
 UNUSED_KINDS = (
@@ -52,8 +55,17 @@ UNUSED_KINDS = (
 
 def definition(kind: str) -> dict[str, Any]:
     schema = {"openAPIV3Schema": {"type": "object", "x-kubernetes-preserve-unknown-fields": True}}
-    version = {"name": "v1", "served": True, "storage": True, "schema": schema, "subresources": {"status": {}}}
-    names, scope = {"kind": kind, "plural": f"{kind.lower()}s"}, "Cluster" if "Cluster" in kind else "Namespaced"
+    version = {
+        "name": "v1",
+        "served": True,
+        "storage": True,
+        "schema": schema,
+        "subresources": {"status": {}},
+    }
+    names, scope = (
+        {"kind": kind, "plural": f"{kind.lower()}s"},
+        "Cluster" if "Cluster" in kind else "Namespaced",
+    )
     return {
         "apiVersion": "apiextensions.k8s.io/v1",
         "kind": "CustomResourceDefinition",
@@ -65,10 +77,16 @@ def definition(kind: str) -> dict[str, Any]:
 @pytest.fixture(scope="module")
 def cluster(three_nodes: Cluster) -> Iterator[Cluster]:
     """The cluster with the operator."""
-    definitions = [*manifests.load([third_party.data("crds/cloudnative-pg.yaml")], {}), *map(definition, UNUSED_KINDS)]
+    definitions = [
+        *manifests.load([third_party.data("crds/cloudnative-pg.yaml")], {}),
+        *map(definition, UNUSED_KINDS),
+    ]
     image = database_trials.image("cloudnativepg")
     three_nodes.load_image(image)
-    objects = [*definitions, *manifests.load([SYSTEM.fixtures / "operator.yaml"], {"operator": image})]
+    objects = [
+        *definitions,
+        *manifests.load([SYSTEM.fixtures / "operator.yaml"], {"operator": image}),
+    ]
     try:
         three_nodes.apply(objects)
         serving_rig.whole(three_nodes, ["cnpg-system"])
@@ -115,12 +133,22 @@ def move_primary_to_worker(cluster: Cluster, namespace: str) -> None:
     await_healthy(cluster, namespace)
     database = stateful_rig.system(cluster, namespace)
     nodes = cluster.resource("v1", "Node")
-    pods = [pod for pod in database.pods() if CONTROL_PLANE not in labels_of(nodes.get(pod["spec"]["nodeName"]))]
+    pods = [
+        pod
+        for pod in database.pods()
+        if CONTROL_PLANE not in labels_of(nodes.get(pod["spec"]["nodeName"]))
+    ]
     on_workers = [pod["metadata"]["name"] for pod in pods]
     if primary_of(database) not in on_workers:
         now = f"{clock.wall():%Y-%m-%dT%H:%M:%S.%fZ}"
-        status = {"targetPrimary": on_workers[0], "targetPrimaryTimestamp": now, "phase": "Switchover in progress"}
-        cluster.resource(API, "Cluster").patch(database.name, {"status": status}, namespace, subresource="status")
+        status = {
+            "targetPrimary": on_workers[0],
+            "targetPrimaryTimestamp": now,
+            "phase": "Switchover in progress",
+        }
+        cluster.resource(API, "Cluster").patch(
+            database.name, {"status": status}, namespace, subresource="status"
+        )
         await_healthy(cluster, namespace)
     database_trials.await_replication(cluster, namespace)
 
@@ -135,7 +163,9 @@ class TestFaults:
             yield Trials(cluster, [GOOD], tmp_path_factory.mktemp("cnpg"), "75s")
 
     @pytest.mark.parametrize("check", [check for check in CHECKS if check != "AVL-DBS-011"])
-    def test_synchronous_replication_loses_nothing(self, check: str, trials: Trials, matrix: Matrix) -> None:
+    def test_synchronous_replication_loses_nothing(
+        self, check: str, trials: Trials, matrix: Matrix
+    ) -> None:
         """A primary that reaches no replica stops acknowledging writes, and is not replaced while its pod is ready."""
         await_healthy(trials.cluster, str(GOOD.name))
         result, text = trials.verdict(check, str(GOOD.name))
@@ -146,24 +176,36 @@ class TestFaults:
             assert result == "passed", text
 
     @pytest.mark.parametrize("fault", [faults.FROM_BOTH, faults.WITH_NODE])
-    def test_an_isolated_primary_is_replaced_without_loss(self, fault: str, trials: Trials, tmp_path: Path) -> None:
+    def test_an_isolated_primary_is_replaced_without_loss(
+        self, fault: str, trials: Trials, tmp_path: Path
+    ) -> None:
         """These are the two faults of AVL-DBS-011. The first may move the primary to the control plane node, which
         cannot be partitioned, so they are injected separately. A node is NotReady only after 50 s."""
         move_primary_to_worker(trials.cluster, str(GOOD.name))
-        judge, threshold = Judge(rule="AVL-DBS-011"), traffic_thresholds.read(["leader within 120s"])["leader"]
+        judge, threshold = (
+            Judge(rule="AVL-DBS-011"),
+            traffic_thresholds.read(["leader within 120s"])["leader"],
+        )
         databases = trials.databases(str(GOOD.name))
-        database_leader_loss.lose(trials.cluster, judge, databases, threshold, tmp_path, action=fault)
+        database_leader_loss.lose(
+            trials.cluster, judge, databases, threshold, tmp_path, action=fault
+        )
         for row in judge.tables.get(TABLE, []):
             figure(" | ".join(map(str, row.values())))
         assert verdict(judge.findings) == "passed", format_findings(judge.findings)
         assert len(judge.tables[TABLE]) == 1
 
     def test_no_table_is_left(self, trials: Trials) -> None:
-        assert stateful_rig.leftover_tables(stateful_rig.system(trials.cluster, str(GOOD.name))) == []
+        assert (
+            stateful_rig.leftover_tables(stateful_rig.system(trials.cluster, str(GOOD.name))) == []
+        )
 
     def test_a_primary_that_is_not_fenced_splits(self, trials: Trials, matrix: Matrix) -> None:
         """When its node is NotReady, the operator promotes the replica, and the old primary still accepts writes."""
-        own, name = Trials(trials.cluster, [NOT_FENCED], trials.folder, "120s"), str(NOT_FENCED.name)
+        own, name = (
+            Trials(trials.cluster, [NOT_FENCED], trials.folder, "120s"),
+            str(NOT_FENCED.name),
+        )
         result, text = own.verdict("AVL-DBS-011", name)
         matrix.put("AVL-DBS-011", f"trials/{name}", result)
         assert own.codes("AVL-DBS-011", name) == {"split-brain", "writes-lost"}, text
@@ -174,7 +216,10 @@ class TestBackups:
     @pytest.fixture(scope="class", autouse=True)
     @classmethod
     def archive(cls, cluster: Cluster) -> Iterator[None]:
-        postgres, minio = database_trials.image("postgres", "barman"), database_trials.image("minio", "image")
+        postgres, minio = (
+            database_trials.image("postgres", "barman"),
+            database_trials.image("minio", "image"),
+        )
         with deployed(cluster, [ARCHIVE], postgres=postgres, minio=minio):
             cluster.wait(cluster.get("deployment/minio", str(ARCHIVE.name)))
             yield
@@ -187,18 +232,24 @@ class TestBackups:
             judge = Judge(rule="AVL-DBS-004")
             cluster.snapshot.forget()
             check_backups(cluster, [str(ARCHIVE.name)], judge)
-            findings = [finding for finding in judge.findings if finding.subject.endswith(f"/{name}")]
+            findings = [
+                finding for finding in judge.findings if finding.subject.endswith(f"/{name}")
+            ]
             codes = {f.code if f.verdict is Verdict.FAILED else str(f.verdict) for f in findings}
             assert codes == expected, format_findings(findings)
             return format_findings(findings)
 
-        return eventually(reported, what=f"AVL-DBS-004 reports {sorted(expected)}", timeout=300, interval=3)
+        return eventually(
+            reported, what=f"AVL-DBS-004 reports {sorted(expected)}", timeout=300, interval=3
+        )
 
     @staticmethod
     def schedule_backups(cluster: Cluster, name: str) -> None:
         spec = {"cluster": {"name": name}, "schedule": "0 0 2 * * *", "immediate": True}
         metadata = {"name": name, "namespace": ARCHIVE.name}
-        cluster.apply([{"apiVersion": API, "kind": "ScheduledBackup", "metadata": metadata, "spec": spec}])
+        cluster.apply(
+            [{"apiVersion": API, "kind": "ScheduledBackup", "metadata": metadata, "spec": spec}]
+        )
 
     def test_it_passes_once_a_backup_has_completed(self, cluster: Cluster) -> None:
         """The remedy of the first finding is followed to the letter."""

@@ -51,7 +51,9 @@ class Operator:
     @property
     def remedied(self) -> Mutant:
         setup = database_trials.good(self.namespace, self.mutant.base)
-        return setup.model_copy(update={"plan": {"databases": [{**self.entry, "clients_reconnect": True}]}})
+        return setup.model_copy(
+            update={"plan": {"databases": [{**self.entry, "clients_reconnect": True}]}}
+        )
 
 
 OPSTREE = Operator(
@@ -65,7 +67,11 @@ ZALANDO = Operator(
     zalando_postgres.SYSTEM,
     database_operators.install_zalando,
     mutants.of_system(zalando_postgres.SYSTEM)["trials/zalando-defaults"],
-    {"engine": "PostgreSQL", "name": "orders", "selector": {"application": "spilo", "cluster-name": "orders"}},
+    {
+        "engine": "PostgreSQL",
+        "name": "orders",
+        "selector": {"application": "spilo", "cluster-name": "orders"},
+    },
     ["Service orders:5432", "Service orders-pooler:5432"],
 )
 OPERATORS = [OPSTREE, ZALANDO]
@@ -96,13 +102,19 @@ def await_database(cluster: Cluster, namespace: str, members: int, endpoints: in
         return database
 
     serving_rig.whole(cluster, [namespace], timeout=600)
-    return eventually(complete, what=f"the database in {namespace} is complete", timeout=600, interval=10)
+    return eventually(
+        complete, what=f"the database in {namespace} is complete", timeout=600, interval=10
+    )
 
 
 def attach_replicas(cluster: Cluster) -> None:
     """After a partition, the operator may leave a server as the replica of a replica, where no Sentinel finds it."""
     sentinels = cluster.resource("apps/v1", "StatefulSet")
-    eventually(lambda: sentinels.find("carts-sentinel", OPSTREE.namespace), what="the Sentinels exist", timeout=600)
+    eventually(
+        lambda: sentinels.find("carts-sentinel", OPSTREE.namespace),
+        what="the Sentinels exist",
+        timeout=600,
+    )
     serving_rig.whole(cluster, [OPSTREE.namespace], timeout=600)
     [database] = operators.discover(cluster, [OPSTREE.namespace])
     assert isinstance(database, RedisDatabase)
@@ -123,7 +135,11 @@ def server_images(three_nodes: Cluster) -> Iterator[dict[str, str]]:
         return images
 
     try:
-        yield {key: image for images in parallel_map(install, OPERATORS, workers=2) for key, image in images.items()}
+        yield {
+            key: image
+            for images in parallel_map(install, OPERATORS, workers=2)
+            for key, image in images.items()
+        }
     finally:
         for operator in OPERATORS:
             three_nodes.delete_namespace(operator.namespace, wait=False)
@@ -134,7 +150,10 @@ class TestDefaults:
     def test_they_are_found_without_a_plan(self, three_nodes: Cluster) -> None:
         carts = await_database(three_nodes, OPSTREE.namespace, members=3, endpoints=2)
         orders = await_database(three_nodes, ZALANDO.namespace, members=2, endpoints=1)
-        assert (str(carts), str(orders)) == ("Redis opstree-defaults/carts", "PostgreSQL zalando-defaults/orders")
+        assert (str(carts), str(orders)) == (
+            "Redis opstree-defaults/carts",
+            "PostgreSQL zalando-defaults/orders",
+        )
         assert carts.managers() == [f"carts-sentinel-{number}" for number in range(3)]
         assert (carts.replication().detection, orders.replication().detection) == (5, 30)
 
@@ -144,7 +163,9 @@ class TestDefaults:
     ) -> None:
         trials, mutant = Trials(three_nodes, [operator.mutant], tmp_path, WITHIN), operator.mutant
         [check] = mutant.checks
-        matrix.put(check, f"{mutant.suite}/{mutant.name}", trials.verdict(check, operator.namespace)[0])
+        matrix.put(
+            check, f"{mutant.suite}/{mutant.name}", trials.verdict(check, operator.namespace)[0]
+        )
         stateful_rig.assert_detected(trials, mutant)
 
 
@@ -152,18 +173,29 @@ class TestRemedies:
     @pytest.fixture(scope="class")
     @classmethod
     def trials(
-        cls, three_nodes: Cluster, server_images: dict[str, str], tmp_path_factory: pytest.TempPathFactory
+        cls,
+        three_nodes: Cluster,
+        server_images: dict[str, str],
+        tmp_path_factory: pytest.TempPathFactory,
     ) -> Trials:
         for operator in OPERATORS:
-            database_trials.deploy(three_nodes, operator.system.fixtures, operator.remedied, server_images)
+            database_trials.deploy(
+                three_nodes, operator.system.fixtures, operator.remedied, server_images
+            )
         attach_replicas(three_nodes)
         await_database(three_nodes, OPSTREE.namespace, members=3, endpoints=2)
         orders = await_database(three_nodes, ZALANDO.namespace, members=3, endpoints=2)
-        eventually(lambda: stateful_rig.secured(orders), what="Patroni has chosen a synchronous replica", timeout=120)
+        eventually(
+            lambda: stateful_rig.secured(orders),
+            what="Patroni has chosen a synchronous replica",
+            timeout=120,
+        )
         setups = [operator.remedied for operator in OPERATORS]
         return Trials(three_nodes, setups, tmp_path_factory.mktemp("operators"), WITHIN)
 
-    def test_the_dump_of_opstree_restores(self, trials: Trials, server_images: dict[str, str]) -> None:
+    def test_the_dump_of_opstree_restores(
+        self, trials: Trials, server_images: dict[str, str]
+    ) -> None:
         """The job reads from the operator's Service for replicas."""
         [database] = trials.databases(OPSTREE.namespace)
         assert isinstance(database, RedisDatabase)
@@ -174,10 +206,15 @@ class TestRemedies:
         jobs = dump_trials.DumpTrials(trials.cluster, OPSTREE.namespace)
         good = jobs.add(cronjob, "good", "redis-cli -h carts-replica --rdb /dumps/dump.rdb")
         empty = jobs.add(
-            cronjob, "empty", "REDISCLI_AUTH=wrong redis-cli -h carts-replica --rdb - | gzip > /dumps/dump.gz"
+            cronjob,
+            "empty",
+            "REDISCLI_AUTH=wrong redis-cli -h carts-replica --rdb - | gzip > /dumps/dump.gz",
         )
         jobs.run(good, empty)
-        assert [dump_trials.codes(jobs.restore(plan)) for plan in (good, empty)] == [set(), {"dump-empty"}]
+        assert [dump_trials.codes(jobs.restore(plan)) for plan in (good, empty)] == [
+            set(),
+            {"dump-empty"},
+        ]
 
     def test_the_logical_backup_of_zalando_restores(self, trials: Trials) -> None:
         """The operator's CronJob stores the dump on a claim instead of a bucket. It has Spilo's extensions."""
@@ -187,13 +224,18 @@ class TestRemedies:
         assert not database.lagging(30)
         cronjobs = trials.cluster.resource("batch/v1", "CronJob")
         cronjob = eventually(
-            lambda: cronjobs.find("logical-backup-orders", ZALANDO.namespace), what="the CronJob exists", timeout=120
+            lambda: cronjobs.find("logical-backup-orders", ZALANDO.namespace),
+            what="the CronJob exists",
+            timeout=120,
         )
         spec = job_pod_spec(cronjob)
         spec["volumes"] = [{"name": "dumps", "persistentVolumeClaim": {"claimName": "dumps"}}]
         spec["containers"][0]["volumeMounts"] = [{"name": "dumps", "mountPath": "/dumps"}]
         jobs = dump_trials.DumpTrials(trials.cluster, ZALANDO.namespace)
-        good, cut = jobs.add(cronjob, "good"), jobs.add(cronjob, "cut", "/dump.sh; truncate -s -2000 /dumps/*.gz")
+        good, cut = (
+            jobs.add(cronjob, "good"),
+            jobs.add(cronjob, "cut", "/dump.sh; truncate -s -2000 /dumps/*.gz"),
+        )
         jobs.run(good, cut)
         judge = jobs.restore(good)
         assert dump_trials.codes(judge) == set()
@@ -208,5 +250,7 @@ class TestRemedies:
         assert result == "passed", text
 
     @each_operator
-    def test_the_outage_is_measured_through_each_endpoint(self, operator: Operator, trials: Trials) -> None:
+    def test_the_outage_is_measured_through_each_endpoint(
+        self, operator: Operator, trials: Trials
+    ) -> None:
         assert trials.outages("AVL-DBS-002", operator.namespace) == operator.endpoints

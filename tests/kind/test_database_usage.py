@@ -20,7 +20,10 @@ from tests.integration.commands import Home
 from tests.kind import database_trials, kind_clusters, stateful_rig
 from tests.kind.kind_clusters import Images
 
-PATRONI, STREAMING = database_trials.good("use-patroni", "good"), database_trials.good("use-streaming", "streaming")
+PATRONI, STREAMING = (
+    database_trials.good("use-patroni", "good"),
+    database_trials.good("use-streaming", "streaming"),
+)
 
 TEST = """
 import pytest
@@ -32,9 +35,13 @@ def test_the_database_fails_over(cluster, namespace):
 
 
 @pytest.fixture(scope="module")
-def cluster(three_nodes: Cluster, postgres_image: str, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
+def cluster(
+    three_nodes: Cluster, postgres_image: str, tmp_path_factory: pytest.TempPathFactory
+) -> Iterator[Cluster]:
     images, folder = {"postgres": postgres_image}, tmp_path_factory.mktemp("usage")
-    with database_trials.running(three_nodes, SYSTEM.fixtures, [PATRONI, STREAMING], images, folder):
+    with database_trials.running(
+        three_nodes, SYSTEM.fixtures, [PATRONI, STREAMING], images, folder
+    ):
         stateful_rig.ready(three_nodes, [PATRONI])
         yield three_nodes
 
@@ -49,7 +56,14 @@ def home(cluster: Cluster, tmp_path: Path) -> Home:
 
 def test_one_line_passes_with_failover_and_fails_without(home: Home, images: Images) -> None:
     (home.work / "test_database.py").write_text(TEST)
-    command = [sys.executable, "-m", "pytest", "-v", "--k8sha-cluster", images.order("east", nodes=3)]
+    command = [
+        sys.executable,
+        "-m",
+        "pytest",
+        "-v",
+        "--k8sha-cluster",
+        images.order("east", nodes=3),
+    ]
     done = processes.run(command, env=home.env, cwd=home.work, timeout=600, check=False)
     assert "use-patroni] PASSED" in done.stdout, done.stdout
     assert "use-streaming] FAILED" in done.stdout, done.stdout
@@ -60,11 +74,16 @@ def test_recover_removes_the_partition_the_tables_and_the_roles_of_a_killed_run(
     cluster: Cluster, home: Home, images: Images, engine: Engine
 ) -> None:
     """The plan names a wrong password, so the clients of the Service log in with a temporary role."""
-    nodes, database = kind_clusters.containers(engine, cluster.state.details["cluster"]), PATRONI.name
+    nodes, database = (
+        kind_clusters.containers(engine, cluster.state.details["cluster"]),
+        PATRONI.name,
+    )
     script = "for net in /run/netns/*; do nsenter --net=$net iptables -w -t raw -S; done"
 
     def is_partitioned() -> bool:
-        return any(CHAIN in engine.execute(node, "sh", "-c", script, check=False).stdout for node in nodes)
+        return any(
+            CHAIN in engine.execute(node, "sh", "-c", script, check=False).stdout for node in nodes
+        )
 
     def roles() -> list[tuple[str, ...]]:
         found = stateful_rig.system(cluster, database)
@@ -76,7 +95,11 @@ def test_recover_removes_the_partition_the_tables_and_the_roles_of_a_killed_run(
     options = ["--cluster", images.order("east", nodes=3), "--namespace", database]
     run = home.start("run", "AVL-DBS-009", *options, "--", "--k8sha-restore=restore.yaml")
     try:
-        eventually(lambda: run.code is not None or is_partitioned(), what="the primary is partitioned", timeout=200)
+        eventually(
+            lambda: run.code is not None or is_partitioned(),
+            what="the primary is partitioned",
+            timeout=200,
+        )
         assert run.code is None, home.log.read_text()
     finally:
         if run.code is None:

@@ -42,7 +42,18 @@ from tests.kind.kind_clusters import Images
 from tests.matrix import Matrix
 
 MUTANTS = mutants.load([bundled("fixtures", "mutants", "escapes")])
-FILES = ("token", "reach", "mounts", "reserved", "images", "view", "volumes", "preempt", "noise", "kubelet")
+FILES = (
+    "token",
+    "reach",
+    "mounts",
+    "reserved",
+    "images",
+    "view",
+    "volumes",
+    "preempt",
+    "noise",
+    "kubelet",
+)
 SUITE = Catalogue.of([bundled("suites", "tenancy") / f"test_{name}.py" for name in FILES]).checks
 SLO = 2.0
 """Seconds; the machine is small, and other things run on it."""
@@ -58,7 +69,9 @@ CHECKS: dict[str, Callable[[Judge, Cluster, list[Tenant]], None]] = {
     "TEN-POV-002": kubelet.judge_read_only,
     "TEN-VOL-001": volumes.judge_leftover_data,
     "TEN-PRI-001": preempt.judge_preemption,
-    "TEN-NOI-001": lambda judge, cluster, tenants: noise.judge_cpu(judge, cluster, tenants, slo=SLO),
+    "TEN-NOI-001": lambda judge, cluster, tenants: noise.judge_cpu(
+        judge, cluster, tenants, slo=SLO
+    ),
     "TEN-NOI-002": noise.judge_memory,
 }
 PLATFORM: dict[str, Callable[[Cluster], AbstractContextManager[Any]]] = {
@@ -82,7 +95,9 @@ class Outcome:
 
     @property
     def survived(self) -> dict[str, Any]:
-        return {c: j.conclude() for c, j in self.judges.items() if j.conclude()[0] is not Verdict.FAILED}
+        return {
+            c: j.conclude() for c, j in self.judges.items() if j.conclude()[0] is not Verdict.FAILED
+        }
 
 
 @pytest.fixture(scope="module")
@@ -139,14 +154,23 @@ def outcomes(
 ) -> Iterator[dict[str, Future[Outcome]]]:
     """The mutants that the selected tests want: those that can live beside each other on their way, then those on a
     reserved node; the others come one by one, when they are asked for."""
-    items = [item for item in request.session.items if getattr(item, "module", None) is request.module]
-    wanted = [item.callspec.params["name"] for item in items if "name" in getattr(item, "callspec", NoParams).params]
+    items = [
+        item for item in request.session.items if getattr(item, "module", None) is request.module
+    ]
+    wanted = [
+        item.callspec.params["name"]
+        for item in items
+        if "name" in getattr(item, "callspec", NoParams).params
+    ]
     beside = [name for name in wanted if not ALONE & set(MUTANTS[name].checks)]
     placed = [name for name in beside if "TEN-NOD-001" in MUTANTS[name].checks]
     with ThreadPoolExecutor(AT_ONCE) as pool:
 
         def start(names: list[str]) -> dict[str, Future[Outcome]]:
-            return {name: pool.submit(_run, workshop, MUTANTS[name], neighbour, engine) for name in names}
+            return {
+                name: pool.submit(_run, workshop, MUTANTS[name], neighbour, engine)
+                for name in names
+            }
 
         found = start([name for name in beside if name not in placed])
         for future in found.values():
@@ -170,9 +194,13 @@ def _run(workshop: Workshop, mutant: Mutant, neighbour: Tenant, engine: Engine) 
     try:
         with ExitStack() as stack:
             if mutant.cluster.get("secrets"):
-                stack.enter_context(escape_tenants.copying_secrets(cluster, neighbour.namespace, tenant.namespace))
+                stack.enter_context(
+                    escape_tenants.copying_secrets(cluster, neighbour.namespace, tenant.namespace)
+                )
             if mutant.cluster.get("volumes"):
-                stack.enter_context(escape_tenants.handing_volumes_on(cluster, f"{tenant.name}-kept"))
+                stack.enter_context(
+                    escape_tenants.handing_volumes_on(cluster, f"{tenant.name}-kept")
+                )
             if mutant.cluster.get("kubelet"):
                 stack.enter_context(escape_tenants.open_kubelet(cluster, engine))
             judges = {check: Judge(rule=check) for check in mutant.checks}
@@ -196,7 +224,9 @@ def test_the_mutant_fails_its_checks(
 ) -> None:
     """Each named check fails by what a pod really did, and its findings say why."""
     mutant = MUTANTS[name]
-    outcome = outcomes[name].result() if name in outcomes else _run(workshop, mutant, neighbour, engine)
+    outcome = (
+        outcomes[name].result() if name in outcomes else _run(workshop, mutant, neighbour, engine)
+    )
     for check, judge in outcome.judges.items():
         matrix.put(check, name, str(judge.conclude()[0]))
     findings = [f for judge in outcome.judges.values() for f in judge.findings]
@@ -223,19 +253,28 @@ def test_a_probe_image_that_is_nowhere_is_named(
         token.judge_automount(Judge(), kind_cluster, good)
 
 
-def test_a_probe_image_that_does_not_start_is_named(kind_cluster: Cluster, good: list[Tenant]) -> None:
+def test_a_probe_image_that_does_not_start_is_named(
+    kind_cluster: Cluster, good: list[Tenant]
+) -> None:
     """An image that is there and whose program ends at once leaves the check without an answer, by the image's name."""
     image = good[0].expects.private_images[0]
 
     def look() -> None:
-        with escape_pods.running(kind_cluster, [escape_pods.pod(good[0], image, ["no-such-command"])]) as (pod,):
+        with escape_pods.running(
+            kind_cluster, [escape_pods.pod(good[0], image, ["no-such-command"])]
+        ) as (pod,):
             eventually(lambda: ended(kind_cluster, pod), what="the program has ended", timeout=60)
             escape_pods.read(kind_cluster.client, pod, "/etc/hostname")
 
-    with pytest.raises(NotEvaluated, match=f"the probe image {image} cannot start: it ends with code"):
+    with pytest.raises(
+        NotEvaluated, match=f"the probe image {image} cannot start: it ends with code"
+    ):
         look()
 
 
 def ended(cluster: Cluster, pod: dict[str, Any]) -> bool:
     now = cluster.resource("v1", "Pod").get(pod["metadata"]["name"], pod["metadata"]["namespace"])
-    return any("running" not in (s.get("state") or {}) for s in now["status"].get("containerStatuses") or [])
+    return any(
+        "running" not in (s.get("state") or {})
+        for s in now["status"].get("containerStatuses") or []
+    )

@@ -29,7 +29,10 @@ from tests.kind.serving_rig import format_findings, verdict
 from tests.matrix import Matrix
 
 CHECK = "FLT-NET-003"
-MUTANTS = {str(m.name): m for m in mutants.load([bundled("fixtures", "mutants", "federation-pods")]).values()}
+MUTANTS = {
+    str(m.name): m
+    for m in mutants.load([bundled("fixtures", "mutants", "federation-pods")]).values()
+}
 GOOD = [
     {"url": "http://web.${space}.svc/hostname", "expect": "pod-"},
     {"url": "tcp://db.${space}.svc:80"},
@@ -45,15 +48,23 @@ class Shop:
         self.pods = {}
         for name in ("web", "db"):
             spec = {"selector": {"app": name}, "ports": [{"port": 80, "targetPort": 8080}]}
-            cluster.resource("v1", "Service").create({"metadata": {"name": name}, "spec": spec}, self.space)
+            cluster.resource("v1", "Service").create(
+                {"metadata": {"name": name}, "spec": spec}, self.space
+            )
             args = ["netexec", "--http-port=8080", "--udp-port=8081"]
-            self.pods[name] = kind_clusters.pod(cluster, self.space, images.probe, args, labels={"app": name})
-        config = yaml.safe_load(Path(cluster.state.kubeconfig).read_text())["clusters"][0]["cluster"]
+            self.pods[name] = kind_clusters.pod(
+                cluster, self.space, images.probe, args, labels={"app": name}
+            )
+        config = yaml.safe_load(Path(cluster.state.kubeconfig).read_text())["clusters"][0][
+            "cluster"
+        ]
         (folder / "ca.crt").write_bytes(base64.b64decode(config["certificate-authority-data"]))
         self.values = {"space": self.space, "ca": str(folder / "ca.crt")}
 
     def plan(self, services: Sequence[Mapping[str, Any]], **more: Any) -> Plan:
-        return Plan.model_validate({"services": manifests.fill(list(services), self.values), **more})
+        return Plan.model_validate(
+            {"services": manifests.fill(list(services), self.values), **more}
+        )
 
     def connects(self, source: str, target: str) -> bool:
         words = ("connect", f"{target}:80", "--timeout=1s")
@@ -66,7 +77,9 @@ class Shop:
 
 
 @pytest.fixture(scope="module")
-def shop(kind_cluster: Cluster, images: Images, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Shop]:
+def shop(
+    kind_cluster: Cluster, images: Images, tmp_path_factory: pytest.TempPathFactory
+) -> Iterator[Shop]:
     made = Shop(kind_cluster, images, tmp_path_factory.mktemp("fleet"))
     yield made
     kind_cluster.delete_namespace(made.space, wait=False)
@@ -77,8 +90,14 @@ def test_services_that_pods_reach_pass(shop: Shop, matrix: Matrix) -> None:
     found = shop.judged(GOOD)
     matrix.put(CHECK, "federation-pods/good", verdict(found))
     assert [f.verdict for f in found] == [Verdict.PASSED] * len(GOOD), format_findings(found)
-    spaces = [one for one in shop.cluster.resource("v1", "Namespace").list() if one["status"]["phase"] == "Active"]
-    assert [name for one in spaces if (name := one["metadata"]["name"]).startswith("k8sha-ask")] == []
+    spaces = [
+        one
+        for one in shop.cluster.resource("v1", "Namespace").list()
+        if one["status"]["phase"] == "Active"
+    ]
+    assert [
+        name for one in spaces if (name := one["metadata"]["name"]).startswith("k8sha-ask")
+    ] == []
 
 
 @pytest.fixture(scope="module")
@@ -87,14 +106,21 @@ def findings(shop: Shop) -> list[Finding]:
     overlay = [one for mutant in MUTANTS.values() for one in mutant.overlay]
     shop.cluster.apply(manifests.fill(overlay, shop.values), shop.space)
     eventually(lambda: not shop.connects("web", "db"), what="the policy is in force", timeout=60)
-    return shop.judged([service for mutant in MUTANTS.values() for service in mutant.plan["services"]])
+    return shop.judged(
+        [service for mutant in MUTANTS.values() for service in mutant.plan["services"]]
+    )
 
 
 @pytest.mark.parametrize("name", sorted(MUTANTS))
-def test_a_service_that_pods_do_not_reach_fails(name: str, shop: Shop, findings: list[Finding], matrix: Matrix) -> None:
+def test_a_service_that_pods_do_not_reach_fails(
+    name: str, shop: Shop, findings: list[Finding], matrix: Matrix
+) -> None:
     """Each of its services is told with the cluster and what came of it."""
     mutant = MUTANTS[name]
-    subjects = {f"{one.target.name} from a pod of east" for one in shop.plan(mutant.plan["services"]).services}
+    subjects = {
+        f"{one.target.name} from a pod of east"
+        for one in shop.plan(mutant.plan["services"]).services
+    }
     found = [f for f in findings if f.subject in subjects]
     matrix.put(CHECK, f"federation-pods/{name}", verdict(found))
     assert [f.verdict for f in found] == [Verdict.FAILED] * len(subjects), format_findings(findings)

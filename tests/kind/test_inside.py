@@ -41,10 +41,14 @@ class Web:
 def web(kind_cluster: Cluster, images: Images) -> Iterator[Web]:
     namespace = kind_cluster.create_namespace("inside")
     spec = {"selector": {"app": "web"}, "ports": [{"port": 80, "targetPort": 8080}]}
-    kind_cluster.resource("v1", "Service").create({"metadata": {"name": "web"}, "spec": spec}, namespace)
+    kind_cluster.resource("v1", "Service").create(
+        {"metadata": {"name": "web"}, "spec": spec}, namespace
+    )
     serve = ["netexec", "--http-port=8080", "--udp-port=-1"]
     yield Web(
-        kind_cluster, namespace, kind_clusters.pod(kind_cluster, namespace, images.probe, serve, labels={"app": "web"})
+        kind_cluster,
+        namespace,
+        kind_clusters.pod(kind_cluster, namespace, images.probe, serve, labels={"app": "web"}),
     )
     kind_cluster.delete_namespace(namespace, wait=False)
 
@@ -61,9 +65,12 @@ def test_a_silence_is_measured_by_a_pod(web: Web) -> None:
             before = clock.now()
             change(node, container)
             moments.append((before, clock.now()))
-            clock.pause(4.0)  # many samples: where the way to the pod is slow, most of them are missed
+            # many samples: where the way to the pod is slow, most of them are missed.
+            clock.pause(4.0)
         truth = Truth(*moments)
-        eventually(lambda: sum(s.ok and s.sent > truth.end[1] for s in probe.samples()) > 5, timeout=60)
+        eventually(
+            lambda: sum(s.ok and s.sent > truth.end[1] for s in probe.samples()) > 5, timeout=60
+        )
         outage = probe.outage()
         faults.freeze("kube-apiserver")
         try:
@@ -80,7 +87,9 @@ def test_a_silence_is_measured_by_a_pod(web: Web) -> None:
     whole = probe.outage()
     assert whole.failed == outage.failed
     assert whole.missed > outage.missed + 10
-    assert all(s.scheduled <= s.sent <= s.done for s in whole.samples if s.outcome is not Outcome.MISSED)
+    assert all(
+        s.scheduled <= s.sent <= s.done for s in whole.samples if s.outcome is not Outcome.MISSED
+    )
 
 
 def test_a_pod_that_is_lost_says_nothing(web: Web) -> None:
@@ -101,7 +110,9 @@ def dns_server(web):
     return web.cluster.resource("v1", "Service").get("kube-dns", "kube-system")["spec"]["clusterIP"]
 
 
-@pytest.mark.parametrize("url", ["tcp://web.{namespace}.svc:80", "dns://{dns}/web.{namespace}.svc.cluster.local"])
+@pytest.mark.parametrize(
+    "url", ["tcp://web.{namespace}.svc:80", "dns://{dns}/web.{namespace}.svc.cluster.local"]
+)
 def test_a_pod_connects_and_resolves_names(web, url):
     """An established connection is a success, whatever the server would answer."""
     target = inside(web.cluster, url.format(namespace=web.namespace, dns=dns_server(web)))
@@ -127,7 +138,9 @@ def failed_probes(web):
 
     def probe(url):
         options = {"expect": "welcome"} if url.startswith("http") else {}
-        with availability(inside(web.cluster, url.format(**values), **options), rate=10, timeout=5.0, settle=20):
+        with availability(
+            inside(web.cluster, url.format(**values), **options), rate=10, timeout=5.0, settle=20
+        ):
             raise AssertionError("the block must not begin")
 
     with ThreadPoolExecutor(len(NEVER_UP)) as pool:

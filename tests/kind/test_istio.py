@@ -28,14 +28,20 @@ LIMIT = 20
 
 
 @pytest.fixture(scope="module")
-def orders(engine: Engine, images: Images, tmp_path_factory: pytest.TempPathFactory) -> dict[str, str]:
+def orders(
+    engine: Engine, images: Images, tmp_path_factory: pytest.TempPathFactory
+) -> dict[str, str]:
     options = {"nodes": 1, "probe-image": istio_rig.image(engine, tmp_path_factory.mktemp("image"))}
-    return {name: images.order(name, subnet=subnet, **options) for subnet, name in enumerate(("east", "west"))}
+    return {
+        name: images.order(name, subnet=subnet, **options)
+        for subnet, name in enumerate(("east", "west"))
+    }
 
 
 @pytest.fixture(scope="module")
 def mesh(orders: dict[str, str], tmp_path_factory: pytest.TempPathFactory) -> Iterator[Fleet]:
-    kept = os.environ.get("K8SHA_TEST_ISTIO_FLEET")  # a folder in which `kind_clusters.maker` keeps these clusters
+    # A folder in which `kind_clusters.maker` keeps these clusters.
+    kept = os.environ.get("K8SHA_TEST_ISTIO_FLEET")
     with (
         nullcontext(kind_clusters.opened(Path(kept)))
         if kept

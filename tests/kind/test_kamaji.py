@@ -107,15 +107,34 @@ MANAGER = """/programs/kamaji manager --disable-telemetry --metrics-bind-address
 
 
 def pod(name: str, image: str, command: str, port: int, folder: str) -> Object:
-    mounts = [{"name": "certificates", "mountPath": CERTIFICATES}, {"name": "node", "mountPath": folder}]
+    mounts = [
+        {"name": "certificates", "mountPath": CERTIFICATES},
+        {"name": "node", "mountPath": folder},
+    ]
     volumes = [
         {"name": "certificates", "secret": {"secretName": "certificates"}},
-        {"name": "node", "hostPath": {"path": f"/var/lib/k8sha-{name}", "type": "DirectoryOrCreate"}},
+        {
+            "name": "node",
+            "hostPath": {"path": f"/var/lib/k8sha-{name}", "type": "DirectoryOrCreate"},
+        },
     ]
-    container = {"name": name, "image": image, "imagePullPolicy": "Never", "command": command.split()}
-    container |= {"volumeMounts": mounts, "readinessProbe": {"tcpSocket": {"port": port}, "periodSeconds": 2}}
+    container = {
+        "name": name,
+        "image": image,
+        "imagePullPolicy": "Never",
+        "command": command.split(),
+    }
+    container |= {
+        "volumeMounts": mounts,
+        "readinessProbe": {"tcpSocket": {"port": port}, "periodSeconds": 2},
+    }
     spec = {"containers": [container], "volumes": volumes, "terminationGracePeriodSeconds": 1}
-    return {"apiVersion": "v1", "kind": "Pod", "metadata": {"name": name, "labels": {"app": name}}, "spec": spec}
+    return {
+        "apiVersion": "v1",
+        "kind": "Pod",
+        "metadata": {"name": name, "labels": {"app": name}},
+        "spec": spec,
+    }
 
 
 def install(cluster: Cluster, engine: Engine, images: Images, program: Path) -> None:
@@ -124,41 +143,78 @@ def install(cluster: Cluster, engine: Engine, images: Images, program: Path) -> 
     engine.execute(node, "mkdir", "-p", "/var/lib/k8sha-kamaji")
     engine.run("cp", "-L", str(program), f"{node}:/var/lib/k8sha-kamaji/kamaji", timeout=300)
     authority = Authority.create("kamaji")
-    pair = authority.issue("root", hosts=("127.0.0.1", f"etcd.{NAMESPACE}.svc", f"kamaji.{NAMESPACE}.svc"))
-    values = {"ca_cert": authority.pair.cert, "ca_key": authority.pair.key, "cert": pair.cert, "key": pair.key}
+    pair = authority.issue(
+        "root", hosts=("127.0.0.1", f"etcd.{NAMESPACE}.svc", f"kamaji.{NAMESPACE}.svc")
+    )
+    values = {
+        "ca_cert": authority.pair.cert,
+        "ca_key": authority.pair.key,
+        "cert": pair.cert,
+        "key": pair.key,
+    }
     (manifest := cluster.private / "installation.yaml").write_text(INSTALLATION)
     cluster.apply([chart / "crds", manifest], NAMESPACE, **values)
     cluster.await_namespace(NAMESPACE)
     etcd = pods.list("kube-system", labels="component=etcd")[0]["spec"]["containers"][0]["image"]
     cluster.apply([pod("etcd", etcd, ETCD, 2379, "/data")], NAMESPACE)
     cluster.apply([pod("kamaji", images.shell, MANAGER, 9443, "/programs")], NAMESPACE)
-    eventually(lambda: all(map(is_ready, pods.list(NAMESPACE))), what="Kamaji and etcd are ready", timeout=TIMEOUT)
+    eventually(
+        lambda: all(map(is_ready, pods.list(NAMESPACE))),
+        what="Kamaji and etcd are ready",
+        timeout=TIMEOUT,
+    )
     etcdctl = ["etcdctl", "--endpoints=https://127.0.0.1:2379", f"--cacert={CERTIFICATES}/ca.crt"]
-    etcdctl += [f"--cert={CERTIFICATES}/tls.crt", f"--key={CERTIFICATES}/tls.key", "--command-timeout=60s"]
-    kubectl = ["kubectl", "--kubeconfig=/etc/kubernetes/admin.conf", f"--namespace={NAMESPACE}", "exec", "etcd", "--"]
+    etcdctl += [
+        f"--cert={CERTIFICATES}/tls.crt",
+        f"--key={CERTIFICATES}/tls.key",
+        "--command-timeout=60s",
+    ]
+    kubectl = [
+        "kubectl",
+        "--kubeconfig=/etc/kubernetes/admin.conf",
+        f"--namespace={NAMESPACE}",
+        "exec",
+        "etcd",
+        "--",
+    ]
     for command in ("user add root --no-password", "user grant-role root root", "auth enable"):
         engine.execute(node, *kubectl, *etcdctl, *command.split())
     for kind in ("Mutating", "Validating"):
-        hooks = yaml.safe_load((chart / "controller-gen" / f"{kind.lower()}-webhook.yaml").read_text())
+        hooks = yaml.safe_load(
+            (chart / "controller-gen" / f"{kind.lower()}-webhook.yaml").read_text()
+        )
         for hook in hooks:
             hook["clientConfig"]["service"] |= {"name": "kamaji", "namespace": NAMESPACE}
-            hook["clientConfig"]["caBundle"] = base64.b64encode(authority.pair.cert.encode()).decode()
-        configuration = {"metadata": {"name": "kamaji"}, "webhooks": [h for h in hooks if "telemetry" not in h["name"]]}
-        cluster.resource("admissionregistration.k8s.io/v1", f"{kind}WebhookConfiguration").create(configuration)
+            hook["clientConfig"]["caBundle"] = base64.b64encode(
+                authority.pair.cert.encode()
+            ).decode()
+        configuration = {
+            "metadata": {"name": "kamaji"},
+            "webhooks": [h for h in hooks if "telemetry" not in h["name"]],
+        }
+        cluster.resource("admissionregistration.k8s.io/v1", f"{kind}WebhookConfiguration").create(
+            configuration
+        )
 
 
 @pytest.fixture(scope="module")
-def host(engine: Engine, images: Images, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Host]:
+def host(
+    engine: Engine, images: Images, tmp_path_factory: pytest.TempPathFactory
+) -> Iterator[Host]:
     program, folder = third_party.program("kamaji"), tmp_path_factory.mktemp("kamaji")
     if not (program.with_name("kamaji.chart").is_dir() and images.rigged):
-        pytest.skip("not run: kamaji.chart is not beside the program, or this machine does not have the rig's images")
+        pytest.skip(
+            "not run: kamaji.chart is not beside the program, or this machine does not have the rig's images"
+        )
     configuration = json.loads(KindOptions(nodes=1).configuration())
     configuration["featureGates"] = {"MutatingAdmissionPolicy": True}
     configuration["runtimeConfig"] = {"admissionregistration.k8s.io/v1beta1": "true"}
     (folder / "kind.yaml").write_text(json.dumps(configuration))
     if kept := os.environ.get(kind_clusters.KEPT):
         cluster = kind_clusters.opened(Path(kept))["east"]
-        if not cluster.resource("admissionregistration.k8s.io/v1", "ValidatingWebhookConfiguration").find("kamaji"):
+        if not cluster.resource(
+            "admissionregistration.k8s.io/v1", "ValidatingWebhookConfiguration"
+        ).find("kamaji"):
             install(cluster, engine, images, program)
         yield Host(cluster, folder)
         return
@@ -170,18 +226,33 @@ def host(engine: Engine, images: Images, tmp_path_factory: pytest.TempPathFactor
 def template(host: Host, *changes: Mutant, replicas: int = 1, store: str | None = None) -> Path:
     """Returns the default template with the node's version of Kubernetes, and with probes for a slow machine."""
     patient = {"timeoutSeconds": 20, "periodSeconds": 3, "failureThreshold": 200}
-    probes = {"startup": patient, "liveness": patient, "readiness": {"timeoutSeconds": 10, "periodSeconds": 4}}
+    probes = {
+        "startup": patient,
+        "liveness": patient,
+        "readiness": {"timeoutSeconds": 10, "periodSeconds": 4},
+    }
     flags = ["--leader-elect-lease-duration=120s", "--leader-elect-renew-deadline=100s"]
-    deployment = {"replicas": replicas, "probes": probes, "extraArgs": {"controllerManager": flags, "scheduler": flags}}
-    spec = {"controlPlane": {"deployment": deployment}, "kubernetes": {"version": host.cluster.capabilities.version}}
+    deployment = {
+        "replicas": replicas,
+        "probes": probes,
+        "extraArgs": {"controllerManager": flags, "scheduler": flags},
+    }
+    spec = {
+        "controlPlane": {"deployment": deployment},
+        "kubernetes": {"version": host.cluster.capabilities.version},
+    }
     patch = [Change(kind="TenantControlPlane", patch={"spec": {**spec, "dataStore": store}})]
     rig = Mutant(title="for this machine", checks=["AVL-ALL-000"], patch=patch)
-    return host.template(SYSTEM.fixtures / "template", [rig, *changes], certificate=SHARED.cert, key=SHARED.key)
+    return host.template(
+        SYSTEM.fixtures / "template", [rig, *changes], certificate=SHARED.cert, key=SHARED.key
+    )
 
 
 def create(host: Host, folder: Path, *names: str) -> list[Guest]:
     return parallel_map(
-        lambda name: host.create(model="kamaji", name=name, template=folder, timeout=TIMEOUT), names, workers=2
+        lambda name: host.create(model="kamaji", name=name, template=folder, timeout=TIMEOUT),
+        names,
+        workers=2,
     )
 
 
@@ -196,11 +267,17 @@ def await_status(guest: Guest, status: str) -> None:
 
 
 def change(guest: Guest, spec: Object, **options: Any) -> None:
-    guest.cluster.resource(API, "TenantControlPlane").patch(guest.name, {"spec": spec}, guest.namespace, **options)
+    guest.cluster.resource(API, "TenantControlPlane").patch(
+        guest.name, {"spec": spec}, guest.namespace, **options
+    )
 
 
 def stored(host: Host) -> list[Object]:
-    return [obj for kind in ("DataStore", "TenantControlPlane") for obj in host.cluster.resource(API, kind).list()]
+    return [
+        obj
+        for kind in ("DataStore", "TenantControlPlane")
+        for obj in host.cluster.resource(API, kind).list()
+    ]
 
 
 @pytest.fixture(scope="module")
@@ -215,9 +292,14 @@ def guests(host: Host) -> Iterator[list[Guest]]:
 
 def test_healthy_guests_pass(host: Host, guests: list[Guest]) -> None:
     checks = ["TEN-GST-001", "TEN-GST-002", "TEN-KMJ-001", "AVL-KMJ-001", "TEN-ACC-001"]
-    tenants = [{"model": "kamaji", "name": guest.name, "existing": True, "allowProbes": True} for guest in guests]
+    tenants = [
+        {"model": "kamaji", "name": guest.name, "existing": True, "allowProbes": True}
+        for guest in guests
+    ]
     results = host.run(tenants, *checks)
-    verdicts = {name: {finding.verdict for finding in result.findings} for name, result in results.items()}
+    verdicts = {
+        name: {finding.verdict for finding in result.findings} for name, result in results.items()
+    }
     assert verdicts == {check: {"passed"} for check in checks}
     assert linted(stored(host)) == set()
 
@@ -248,15 +330,22 @@ def test_blocked_writes_are_reported_as_such(host: Host, guests: list[Guest]) ->
     change(guests[0], {"writePermissions": {"blockCreation": True}})
     try:
         await_status(guests[0], "WriteLimited")
-        assert ("TenantControlPlane alpha/alpha", "writes-blocked") in problems(host.judge("AVL-KMJ-001"))
+        assert ("TenantControlPlane alpha/alpha", "writes-blocked") in problems(
+            host.judge("AVL-KMJ-001")
+        )
     finally:
         change(guests[0], {"writePermissions": None})
     await_healthy(host)
 
 
-def test_a_control_plane_without_its_etcd_fails_although_its_status_is_ready(host: Host, guests: list[Guest]) -> None:
+def test_a_control_plane_without_its_etcd_fails_although_its_status_is_ready(
+    host: Host, guests: list[Guest]
+) -> None:
     """Kamaji connects to the DataStore before it copies the status of the Deployment."""
-    pods, deployments = host.cluster.resource("v1", "Pod"), host.cluster.resource("apps/v1", "Deployment")
+    pods, deployments = (
+        host.cluster.resource("v1", "Pod"),
+        host.cluster.resource("apps/v1", "Deployment"),
+    )
     image = pods.get("etcd", NAMESPACE)["spec"]["containers"][0]["image"]
     pods.delete("etcd", NAMESPACE)
     try:
@@ -266,9 +355,13 @@ def test_a_control_plane_without_its_etcd_fails_although_its_status_is_ready(hos
             timeout=TIMEOUT,
         )
         await_status(guests[0], "Ready")
-        assert ("TenantControlPlane alpha/alpha", "not-ready") in problems(host.judge("AVL-KMJ-001"))
+        assert ("TenantControlPlane alpha/alpha", "not-ready") in problems(
+            host.judge("AVL-KMJ-001")
+        )
     finally:
-        eventually(lambda: not pods.find("etcd", NAMESPACE), what="etcd has stopped", timeout=TIMEOUT)
+        eventually(
+            lambda: not pods.find("etcd", NAMESPACE), what="etcd has stopped", timeout=TIMEOUT
+        )
         host.cluster.apply([pod("etcd", image, ETCD, 2379, "/data")], NAMESPACE)
     await_healthy(host)
     change(guests[0], {"controlPlane": {"deployment": {"replicas": 0}}})
@@ -278,7 +371,11 @@ def test_a_control_plane_without_its_etcd_fails_although_its_status_is_ready(hos
     ("kind", "spec", "code"),
     [
         ("TenantControlPlane", "networkProfile: {dnsServiceIPs: [10.0.0.10]}", "dns-outside-range"),
-        ("TenantControlPlane", "networkProfile: {serviceCidrs: [10.0.0.0/16], dnsServiceIPs: [10.0.0.10]}", ""),
+        (
+            "TenantControlPlane",
+            "networkProfile: {serviceCidrs: [10.0.0.0/16], dnsServiceIPs: [10.0.0.10]}",
+            "",
+        ),
         ("DataStore", "tlsConfig: {certificateAuthority: {privateKey: null}}", "no-authority-key"),
     ],
 )
@@ -288,13 +385,21 @@ def test_the_linter_agrees_with_admission(host: Host, kind: str, spec: str, code
         yaml.safe_load((SYSTEM.fixtures / "template/plane.yaml").read_text()),
     ]
     original = next(obj for obj in originals if obj["kind"] == kind)
-    obj = merge(original, {"metadata": {"name": "other", "namespace": None}, "spec": yaml.safe_load(spec)})
+    obj = merge(
+        original, {"metadata": {"name": "other", "namespace": None}, "spec": yaml.safe_load(spec)}
+    )
     try:
-        host.cluster.resource(API, kind).create(obj, "" if kind == "DataStore" else NAMESPACE, dry_run=True)
+        host.cluster.resource(API, kind).create(
+            obj, "" if kind == "DataStore" else NAMESPACE, dry_run=True
+        )
         status = 201
     except ApiError as error:
         status = error.status
-    assert (linted([obj]), status in {403, 422}, status == 201) == ({code} - {""}, bool(code), not code)
+    assert (linted([obj]), status in {403, 422}, status == 201) == (
+        {code} - {""},
+        bool(code),
+        not code,
+    )
 
 
 def test_each_mutant_fails(host: Host) -> None:
@@ -303,14 +408,20 @@ def test_each_mutant_fails(host: Host) -> None:
     stores.create({"metadata": {"name": "same-etcd"}, "spec": stores.get("default")["spec"]})
     (first,) = create(host, template(host, *MUTANTS), "gamma")
     (second,) = create(host, template(host, *MUTANTS, store="same-etcd"), "delta")
-    results = {check: host.judge(check, [first, second]) for mutant in MUTANTS for check in mutant.checks}
+    results = {
+        check: host.judge(check, [first, second]) for mutant in MUTANTS for check in mutant.checks
+    }
     for mutant in MUTANTS:
         detection.assert_detected(mutant, results)
-    expected = {(f"TenantControlPlane {name}/{name}", "shared-schema") for name in ("gamma", "delta")}
+    expected = {
+        (f"TenantControlPlane {name}/{name}", "shared-schema") for name in ("gamma", "delta")
+    }
     assert problems(host.judge("TEN-KMJ-001")) == expected
     with opened(first) as session:
         second.model.delete(second)
-        assert session.client.answer("/api/v1/namespaces/default").status != 200, "the deletion takes the shared data"
+        assert session.client.answer("/api/v1/namespaces/default").status != 200, (
+            "the deletion takes the shared data"
+        )
     change(first, {"controlPlane": {"deployment": {"replicas": 0}}})
 
 

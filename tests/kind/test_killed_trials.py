@@ -76,9 +76,13 @@ def killed(base: Path, code: str, space: str, moment: Callable[[], object], what
     """Runs the trial in another program, and kills that in this moment."""
     log = base / "driver.log"
     env = {**os.environ, "K8SHA_STATE": str(kind_clusters.settings_in(base).state)}
-    driver = processes.start([sys.executable, "-c", code, space], log=log, cwd=ROOT, env=env, detached=True)
+    driver = processes.start(
+        [sys.executable, "-c", code, space], log=log, cwd=ROOT, env=env, detached=True
+    )
     try:
-        eventually(lambda: driver.code is not None or moment(), what=what, timeout=300, interval=0.05)
+        eventually(
+            lambda: driver.code is not None or moment(), what=what, timeout=300, interval=0.05
+        )
         assert driver.code is None, log.read_text()
     finally:
         driver.signal(9)
@@ -111,18 +115,25 @@ def test_a_webhook_that_lost_a_pod(kind_cluster: Cluster, images: Images, base: 
             "a pod of the webhook is being deleted",
         )
         recovered(base)
-        assert kind_cluster.resource("coordination.k8s.io/v1", "Lease").find(lock.NAME, lock.NAMESPACE) is None
+        assert (
+            kind_cluster.resource("coordination.k8s.io/v1", "Lease").find(lock.NAME, lock.NAMESPACE)
+            is None
+        )
         assert {one["metadata"]["name"] for one in configured.list(space)} == before
         serving_rig.whole(kind_cluster, [space])
     finally:
-        hooks = kind_cluster.resource("admissionregistration.k8s.io/v1", "ValidatingWebhookConfiguration")
+        hooks = kind_cluster.resource(
+            "admissionregistration.k8s.io/v1", "ValidatingWebhookConfiguration"
+        )
         for one in hooks.list():
             if space in str(one["webhooks"]):
                 hooks.delete(one["metadata"]["name"])
         kind_cluster.delete_namespace(space, wait=False)
 
 
-def test_an_update_that_hangs_on_its_image(kind_cluster: Cluster, images: Images, base: Path) -> None:
+def test_an_update_that_hangs_on_its_image(
+    kind_cluster: Cluster, images: Images, base: Path
+) -> None:
     """The templates are as they were, every pod of them is ready, and the lock is gone."""
     space = "killed-image"
     nodes = [n["metadata"]["name"] for n in kind_cluster.resource("v1", "Node").list()]
@@ -145,7 +156,10 @@ def test_an_update_that_hangs_on_its_image(kind_cluster: Cluster, images: Images
         )
         recovered(base)
         assert templates() == before
-        assert kind_cluster.resource("coordination.k8s.io/v1", "Lease").find(lock.NAME, lock.NAMESPACE) is None
+        assert (
+            kind_cluster.resource("coordination.k8s.io/v1", "Lease").find(lock.NAME, lock.NAMESPACE)
+            is None
+        )
     finally:
         kind_cluster.delete_namespace(space, wait=False)
 
@@ -155,15 +169,38 @@ def test_a_snapshot_that_was_being_restored(
 ) -> None:
     """No snapshot, claim or pod of the trial is left; the volume it looked at is as it was."""
     with csi_rig.storage(kind_cluster, engine):
-        own = Change(kind="PersistentVolumeClaim", name="photos", patch={"spec": {"storageClassName": "folders"}})
-        good = Mutant(title="as it should be", checks=["RST-ALL-000"], name="killed", base="volume", patch=[own])
+        own = Change(
+            kind="PersistentVolumeClaim",
+            name="photos",
+            patch={"spec": {"storageClassName": "folders"}},
+        )
+        good = Mutant(
+            title="as it should be",
+            checks=["RST-ALL-000"],
+            name="killed",
+            base="volume",
+            patch=[own],
+        )
         kind_cluster.apply(renamed(good, ("photos", "gallery"), space, {"shell": images.shell}))
-        pods, claims = kind_cluster.resource("v1", "Pod"), kind_cluster.resource("v1", "PersistentVolumeClaim")
-        eventually(lambda: all(map(is_ready, pods.list(space))), what="the files are there", timeout=300)
-        killed(base, SNAPSHOT, space, lambda: len(claims.list(space)) > 1, "the restored claim is there")
+        pods, claims = (
+            kind_cluster.resource("v1", "Pod"),
+            kind_cluster.resource("v1", "PersistentVolumeClaim"),
+        )
+        eventually(
+            lambda: all(map(is_ready, pods.list(space))), what="the files are there", timeout=300
+        )
+        killed(
+            base,
+            SNAPSHOT,
+            space,
+            lambda: len(claims.list(space)) > 1,
+            "the restored claim is there",
+        )
         recovered(base)
         eventually(
-            lambda: [one["metadata"]["name"] for kind in (pods, claims) for one in kind.list(space)],
+            lambda: [
+                one["metadata"]["name"] for kind in (pods, claims) for one in kind.list(space)
+            ],
             what="only the gallery and its claim are there",
             timeout=120,
             accept=lambda names: not any(name.startswith("k8sha-") for name in names),

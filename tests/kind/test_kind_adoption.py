@@ -30,7 +30,9 @@ def test_adoption_never_deletes(kind_cluster: Cluster, engine: Engine, tmp_path:
     assert kind_cluster.client.get("/version")
 
 
-def test_deleting_it_by_hand_does_nothing(kind_cluster: Cluster, engine: Engine, tmp_path: Path) -> None:
+def test_deleting_it_by_hand_does_nothing(
+    kind_cluster: Cluster, engine: Engine, tmp_path: Path
+) -> None:
     """The provider itself refuses every caller; only the copy of the kubeconfig goes."""
     name = kind_cluster.state.details["cluster"]
     before = kind_clusters.containers(engine, name)

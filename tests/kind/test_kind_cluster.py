@@ -26,7 +26,12 @@ def test_two_nodes_are_ready(kind_cluster: Cluster) -> None:
         assert not node["spec"].get("taints")
     assert {node["metadata"]["labels"][ZONE] for node in nodes} == {"zone-a", "zone-b"}
     assert kind_cluster.ceiling == Impact.DISRUPT
-    assert kind_cluster.capabilities.missing(["nodes:real", "nodes>=2", "zones>=2", "faults:heartbeat"]) == []
+    assert (
+        kind_cluster.capabilities.missing(
+            ["nodes:real", "nodes>=2", "zones>=2", "faults:heartbeat"]
+        )
+        == []
+    )
     assert "nodes:simulated" not in kind_cluster.capabilities.known
 
 
@@ -42,10 +47,15 @@ def test_its_files_are_its_own(kind_cluster: Cluster) -> None:
 def test_a_pod_runs_on_each_node(kind_cluster: Cluster, images: Images, space: str) -> None:
     """A server on each node answers with its own name through the API server's proxy: the program really runs."""
     for node in kind_cluster.state.details["nodes"]:
-        server = kind_clusters.pod(kind_cluster, space, images.probe, ["netexec", "--http-port=8080"], node=node)
+        server = kind_clusters.pod(
+            kind_cluster, space, images.probe, ["netexec", "--http-port=8080"], node=node
+        )
         name = server["metadata"]["name"]
         path = f"/api/v1/namespaces/{space}/pods/{name}:8080/proxy/hostname"
-        said = eventually(lambda path=path: str(kind_cluster.client.request("GET", path)), what="the server answers")
+        said = eventually(
+            lambda path=path: str(kind_cluster.client.request("GET", path)),
+            what="the server answers",
+        )
         assert said == name
 
 
@@ -55,7 +65,10 @@ def test_users_come_by_signing_requests(kind_cluster: Cluster) -> None:
     body = {"apiVersion": "authentication.k8s.io/v1", "kind": "SelfSubjectReview"}
     for client, name in (
         (kind_cluster.user("jane", ("devs",)), "jane"),
-        (kind_cluster.service_account("default", "default"), "system:serviceaccount:default:default"),
+        (
+            kind_cluster.service_account("default", "default"),
+            "system:serviceaccount:default:default",
+        ),
     ):
         who = client.request("POST", "/apis/authentication.k8s.io/v1/selfsubjectreviews", body=body)
         assert who["status"]["userInfo"]["username"] == name

@@ -43,18 +43,27 @@ def test_logs_without_secrets(
         {"name": "TOKEN", "value": planted["env"]},
     ]
     said = SAYING + f"echo annotation {planted['annotation']}"
-    container = {"name": "main", "image": images.shell, "imagePullPolicy": "IfNotPresent", "env": env}
+    container = {
+        "name": "main",
+        "image": images.shell,
+        "imagePullPolicy": "IfNotPresent",
+        "env": env,
+    }
     container |= {"command": ["sh", "-c", said.replace("exit 3\n", "") + "; exit 3"]}
     meta = {"name": "talker", "annotations": {"example.com/api-key": planted["annotation"]}}
     pods = kind_cluster.resource("v1", "Pod")
-    pods.create({"metadata": meta, "spec": {"containers": [container], "terminationGracePeriodSeconds": 1}}, space)
+    pods.create(
+        {"metadata": meta, "spec": {"containers": [container], "terminationGracePeriodSeconds": 1}},
+        space,
+    )
 
     def restarted() -> bool:
         statuses = pods.get("talker", space).get("status", {}).get("containerStatuses") or []
         return any(status.get("restartCount") for status in statuses)
 
     eventually(restarted, what="the container has failed and was started again", timeout=90)
-    monkeypatch.setattr(diagnostics, "BUDGET", 60.0)  # the log comes last, and a busy machine is slow to get there
+    # The log comes last, and a busy machine is slow to get there.
+    monkeypatch.setattr(diagnostics, "BUDGET", 60.0)
     judge = Judge(rule="it runs")
     judge.failed("pod talker", seen="it fails")
     found = diagnostics.collect(kind_cluster, [space], findings=judge.findings)

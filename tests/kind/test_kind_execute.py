@@ -19,14 +19,20 @@ class Shell:
         self.cluster, self.namespace, self.pod = cluster, namespace, pod
 
     def run(self, *words: str, stdin: bytes = b"", timeout: float = 20) -> Executed:
-        return execute(self.cluster.client, self.pod, self.namespace, words, stdin=stdin, timeout=timeout)
+        return execute(
+            self.cluster.client, self.pod, self.namespace, words, stdin=stdin, timeout=timeout
+        )
 
 
 @pytest.fixture(scope="module")
 def shell(kind_cluster: Cluster, images: Images) -> Shell:
     namespace = kind_cluster.create_namespace("exec")
     made = kind_clusters.pod(
-        kind_cluster, namespace, images.shell, ["-c", "while :; do sleep 3600; done"], command=["/bin/sh"]
+        kind_cluster,
+        namespace,
+        images.shell,
+        ["-c", "while :; do sleep 3600; done"],
+        command=["/bin/sh"],
     )
     return Shell(kind_cluster, namespace, made["metadata"]["name"])
 
@@ -81,7 +87,8 @@ def test_a_command_that_hangs(shell: Shell) -> None:
     """The deadline holds for the whole, and what passed it is a time-out."""
     deadline = clock.Deadline(10)
     shell.run("true")
-    usual, deadline = deadline.spent, clock.Deadline(10)  # what the machine takes to open and close a connection
+    # What the machine takes to open and close a connection.
+    usual, deadline = deadline.spent, clock.Deadline(10)
     with pytest.raises(TransportError) as error:
         shell.run("sleep", "60", timeout=2)
     assert error.value.kind == "timeout"

@@ -26,7 +26,9 @@ from tests.kind.kind_clusters import Elsewhere, Images
 
 
 @pytest.fixture(scope="module")
-def elsewhere(engine: Engine, images: Images, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Elsewhere]:
+def elsewhere(
+    engine: Engine, images: Images, tmp_path_factory: pytest.TempPathFactory
+) -> Iterator[Elsewhere]:
     """``east``, which is broken and healed, and ``west``, which only has to be there beside it."""
     base = tmp_path_factory.mktemp("elsewhere")
     try:
@@ -122,10 +124,17 @@ def test_the_api_server_is_killed(east: Cluster, faults: Faults) -> None:
     faults.start("kube-apiserver")
     eventually(lambda: _answers(east), what="the API answers again", timeout=180)
     spaces = east.resource("v1", "Namespace")
-    assert eventually(lambda: spaces.get("kube-system"), what="reads work", timeout=60)["metadata"]["uid"] == uid
+    assert (
+        eventually(lambda: spaces.get("kube-system"), what="reads work", timeout=60)["metadata"][
+            "uid"
+        ]
+        == uid
+    )
 
 
-def test_a_frozen_leader_holds_its_lease_and_does_not_renew_it(east: Cluster, faults: Faults) -> None:
+def test_a_frozen_leader_holds_its_lease_and_does_not_renew_it(
+    east: Cluster, faults: Faults
+) -> None:
     """SIGSTOP: it is there and does nothing; SIGCONT: it goes on. Its lease names the member."""
     leases = east.resource("coordination.k8s.io/v1", "Lease")
     renewed = _renewals(east, "kube-scheduler", "kube-system")
@@ -137,13 +146,17 @@ def test_a_frozen_leader_holds_its_lease_and_does_not_renew_it(east: Cluster, fa
     faults.freeze("kube-scheduler")
     assert faults.running("kube-scheduler") == (0,)
     assert faults.halted("kube-scheduler")
-    assert _stands(renewed) or _stands(renewed), "one renewal may have been on its way, and no second one"
+    assert _stands(renewed) or _stands(renewed), (
+        "one renewal may have been on its way, and no second one"
+    )
     faults.thaw("kube-scheduler")
     assert not faults.halted("kube-scheduler")
     _moves(renewed)
 
 
-def test_a_lost_node_comes_back(east: Cluster, engine: Engine, faults: Faults, images: Images) -> None:
+def test_a_lost_node_comes_back(
+    east: Cluster, engine: Engine, faults: Faults, images: Images
+) -> None:
     """The container of a worker is killed with all in it; `heal`, which knows only the cluster, starts it and waits for
     its kubelet, and a pod runs there again."""
     worker = east.state.details["nodes"][1]

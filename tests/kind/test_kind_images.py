@@ -40,7 +40,10 @@ def test_an_image_of_the_engine_is_copied(
     kind_cluster: Cluster, provider: KindProvider, fresh_image: str, space: str
 ) -> None:
     """It is copied to both nodes, once, and a pod that may not pull runs with it."""
-    assert provider.ensure_image(kind_cluster.state, fresh_image) == kind_cluster.state.details["nodes"]
+    assert (
+        provider.ensure_image(kind_cluster.state, fresh_image)
+        == kind_cluster.state.details["nodes"]
+    )
     assert provider.ensure_image(kind_cluster.state, fresh_image) == []
     kind_clusters.pod(kind_cluster, space, fresh_image, ["-c", "sleep 60"], command=["/bin/sh"])
 

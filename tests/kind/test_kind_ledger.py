@@ -43,16 +43,26 @@ def test_a_volume_keeps_what_a_container_loses(
         """The container's, once it runs and was started anew so often."""
         seen = pods.get("writer", space)
         found: list[dict[str, Any]] = seen["status"].get("containerStatuses") or []
-        return {**found[0], "node": seen["spec"]["nodeName"]} if found and _runs(found[0], restarts) else {}
+        return (
+            {**found[0], "node": seen["spec"]["nodeName"]}
+            if found and _runs(found[0], restarts)
+            else {}
+        )
 
     first = eventually(lambda: status(0), what="the container runs", timeout=300)
     # Each write starts a process in the container, which takes a busy node seconds: few at a time, and with patience.
-    stores = {name: FileStore(kind_cluster.client, "writer", space, path, timeout=30) for name, path in PLACES.items()}
+    stores = {
+        name: FileStore(kind_cluster.client, "writer", space, path, timeout=30)
+        for name, path in PLACES.items()
+    }
     assert stores["volume"].read() == [], "a file that is not there yet holds nothing"
     ledgers = {name: Ledger.open(tmp_path / f"{name}.jsonl") for name in PLACES}
 
     def written(count: int, since: float) -> bool:
-        taken = [[a for a in list(one.attempts.values()) if a.invoked > since] for one in ledgers.values()]
+        taken = [
+            [a for a in list(one.attempts.values()) if a.invoked > since]
+            for one in ledgers.values()
+        ]
         return all(sum(a.outcome is Outcome.OK for a in some) >= count for some in taken)
 
     with ExitStack() as stack:

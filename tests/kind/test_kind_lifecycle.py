@@ -29,11 +29,15 @@ def test_killed_while_it_makes_a_cluster(base: Path, engine: Engine, images: Ima
     found = eventually(lambda: kind_clusters.marks(base), what="the mark is written", timeout=120)
     name = found["east"]["cluster"]
     eventually(
-        lambda: program.code is not None or kind_clusters.containers(engine, name), what="a container", timeout=120
+        lambda: program.code is not None or kind_clusters.containers(engine, name),
+        what="a container",
+        timeout=120,
     )
     assert program.code is None, said(base)
     # A container is listed a moment before it can be looked at.
-    volumes = eventually(lambda: kind_clusters.volumes(engine, name), what="its volumes", timeout=60)
+    volumes = eventually(
+        lambda: kind_clusters.volumes(engine, name), what="its volumes", timeout=60
+    )
     program.signal(signal.SIGKILL)
     program.wait(30)
     (run,) = recovered(base)

@@ -27,7 +27,9 @@ class Pair:
     def __init__(self, cluster: Cluster, namespace: str, images: Images) -> None:
         first, second = cluster.state.details["nodes"]
         args = ["netexec", "--http-port=8080"]
-        server = kind_clusters.pod(cluster, namespace, images.probe, args, node=first, labels={"role": "server"})
+        server = kind_clusters.pod(
+            cluster, namespace, images.probe, args, node=first, labels={"role": "server"}
+        )
         client = kind_clusters.pod(cluster, namespace, images.probe, ["pause"], node=second)
         self.cluster, self.namespace, self.server_node = cluster, namespace, first
         self._address = f"{server['status']['podIP']}:8080"
@@ -35,7 +37,10 @@ class Pair:
 
     def connects(self) -> bool:
         command = ["agnhost", "connect", self._address, "--timeout=1s", "--protocol=tcp"]
-        return execute(self.cluster.client, self._client, self.namespace, command, timeout=15).code == 0
+        return (
+            execute(self.cluster.client, self._client, self.namespace, command, timeout=15).code
+            == 0
+        )
 
     def until(self, connects: bool) -> None:
         what = "the client reaches the server" if connects else "the client is kept from the server"

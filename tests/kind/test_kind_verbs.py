@@ -29,9 +29,17 @@ def deployment(image: str, *, replicas: int = 1, **container: Any) -> dict[str, 
     serving = {"name": "shop", "image": image, "args": ["netexec", f"--http-port={PORT}"]}
     serving |= {"ports": [{"name": "http", "containerPort": PORT}], **container}
     labels = {"app": "shop"}
-    template = {"metadata": {"labels": labels}, "spec": {"containers": [serving], "terminationGracePeriodSeconds": 1}}
+    template = {
+        "metadata": {"labels": labels},
+        "spec": {"containers": [serving], "terminationGracePeriodSeconds": 1},
+    }
     spec = {"replicas": replicas, "selector": {"matchLabels": labels}, "template": template}
-    return {"apiVersion": "apps/v1", "kind": "Deployment", "metadata": {"name": "shop"}, "spec": spec}
+    return {
+        "apiVersion": "apps/v1",
+        "kind": "Deployment",
+        "metadata": {"name": "shop"},
+        "spec": spec,
+    }
 
 
 SERVICE = {
@@ -56,7 +64,9 @@ def own_image(engine: Engine, images: Images) -> Iterator[str]:
     engine.run("rmi", name)
 
 
-def test_a_service_that_was_just_built(kind_cluster: Cluster, images: Images, space: str, own_image: str) -> None:
+def test_a_service_that_was_just_built(
+    kind_cluster: Cluster, images: Images, space: str, own_image: str
+) -> None:
     """The image comes to the nodes with the manifest that names it. The forwarded URL leads to another pod when the
     first is replaced, and each verb finds its pod by the Deployment or the Service."""
     kind_cluster.apply([deployment(own_image, imagePullPolicy="IfNotPresent"), SERVICE], space)
@@ -69,7 +79,9 @@ def test_a_service_that_was_just_built(kind_cluster: Cluster, images: Images, sp
     program = "agnhost" if images.rigged else "/agnhost"
     assert "netexec" in kind_cluster.execute("deployment/shop", f"{program} --help", space).stdout
     assert kind_cluster.logs("deployment/shop", space).count("Started HTTP server") == 2
-    assert {event["reason"] for event in kind_cluster.events("deployment/shop", space)} == {"ScalingReplicaSet"}
+    assert {event["reason"] for event in kind_cluster.events("deployment/shop", space)} == {
+        "ScalingReplicaSet"
+    }
     assert len(kind_cluster.kubectl("get pods -l app=shop", namespace=space)["items"]) >= 2
 
 
@@ -81,7 +93,12 @@ def test_an_image_that_is_built_again(
 
     def printed(version: str) -> str:
         command = ["sh", "-c", "echo $VERSION"]
-        container = {"name": "main", "image": name, "imagePullPolicy": "IfNotPresent", "command": command}
+        container = {
+            "name": "main",
+            "image": name,
+            "imagePullPolicy": "IfNotPresent",
+            "command": command,
+        }
         spec = {"restartPolicy": "Never", "containers": [container]}
         pod = {"apiVersion": "v1", "kind": "Pod", "metadata": {"name": version}, "spec": spec}
         kind_cluster.wait(kind_cluster.apply(pod, space)[0], ".status.phase=Succeeded")
@@ -104,10 +121,14 @@ def test_an_image_that_is_nowhere(kind_cluster: Cluster, space: str) -> None:
     the pod, the reason and the remedy."""
     deadline = clock.Deadline(60)
     kind_cluster.apply([deployment("shop:absent", imagePullPolicy="Never")], space)
-    with pytest.raises(WaitFailed, match=r"(?s)container shop: ErrImageNeverPull.*build it on this machine"):
+    with pytest.raises(
+        WaitFailed, match=r"(?s)container shop: ErrImageNeverPull.*build it on this machine"
+    ):
         kind_cluster.wait("deployment/shop", "available", space)
     kind_cluster.apply([deployment("localhost:9/shop")], space)
-    with pytest.raises(WaitFailed, match=r"(?s)(ErrImagePull|ImagePullBackOff).*default of the tag latest"):
+    with pytest.raises(
+        WaitFailed, match=r"(?s)(ErrImagePull|ImagePullBackOff).*default of the tag latest"
+    ):
         kind_cluster.wait("deployment/shop", "", space)
     assert deadline.spent < 60
 
@@ -116,12 +137,24 @@ def test_a_container_that_crashes(kind_cluster: Cluster, images: Images, space: 
     """The message has the exit code and the last lines of the log, without what a Secret holds."""
     secret = nonce("planted")
     kind_cluster.apply(
-        [{"apiVersion": "v1", "kind": "Secret", "metadata": {"name": "s"}, "stringData": {"k": secret}}], space
+        [
+            {
+                "apiVersion": "v1",
+                "kind": "Secret",
+                "metadata": {"name": "s"},
+                "stringData": {"k": secret},
+            }
+        ],
+        space,
     )
     script = f"echo no table orders; echo password {secret}; exit 3"
-    crashing = deployment(images.shell, command=["sh", "-c", script], args=[], imagePullPolicy="IfNotPresent")
+    crashing = deployment(
+        images.shell, command=["sh", "-c", script], args=[], imagePullPolicy="IfNotPresent"
+    )
     kind_cluster.apply([crashing], space)
-    with pytest.raises(WaitFailed, match=r"(?s)CrashLoopBackOff: ended with exit code 3.*no table orders") as error:
+    with pytest.raises(
+        WaitFailed, match=r"(?s)CrashLoopBackOff: ended with exit code 3.*no table orders"
+    ) as error:
         kind_cluster.wait("deployment/shop", "", space)
     assert secret not in str(error.value)
 
@@ -131,11 +164,16 @@ def test_a_job(kind_cluster: Cluster, images: Images, space: str) -> None:
 
     def job(name: str, script: str) -> dict[str, Any]:
         container = {"name": "main", "image": images.shell, "imagePullPolicy": "IfNotPresent"}
-        pod = {"restartPolicy": "Never", "containers": [{**container, "command": ["sh", "-c", script]}]}
+        pod = {
+            "restartPolicy": "Never",
+            "containers": [{**container, "command": ["sh", "-c", script]}],
+        }
         spec = {"backoffLimit": 0, "template": {"spec": pod}}
         return {"apiVersion": "batch/v1", "kind": "Job", "metadata": {"name": name}, "spec": spec}
 
-    kind_cluster.apply([job("good", "echo migrated"), job("bad", "echo no database; exit 1")], space)
+    kind_cluster.apply(
+        [job("good", "echo migrated"), job("bad", "echo no database; exit 1")], space
+    )
     assert kind_cluster.wait("job/good", "", space)["status"]["succeeded"] == 1
     assert kind_cluster.logs("job/good", space) == "migrated\n"
     with pytest.raises(WaitFailed, match=r"(?s)BackoffLimitExceeded.*no database"):
@@ -147,7 +185,12 @@ def test_a_pod_that_no_node_takes(kind_cluster: Cluster, images: Images, space: 
     kind_cluster.apply([deployment(images.probe, resources={"requests": {"cpu": "900"}})], space)
     with pytest.raises(WaitFailed, match="Insufficient cpu"):
         kind_cluster.wait("deployment/shop", "", space)
-    quota = {"apiVersion": "v1", "kind": "ResourceQuota", "metadata": {"name": "q"}, "spec": {"hard": {"pods": "0"}}}
+    quota = {
+        "apiVersion": "v1",
+        "kind": "ResourceQuota",
+        "metadata": {"name": "q"},
+        "spec": {"hard": {"pods": "0"}},
+    }
     kind_cluster.delete("deployment/shop", space)
     kind_cluster.apply([quota], space)
     kind_cluster.apply([deployment(images.probe)], space)
@@ -170,7 +213,9 @@ def test_kubectl_on_an_existing_cluster(kind_cluster: Cluster, space: str, tmp_p
             west.kubectl("create configmap colours", namespace=space)
         from kubernetes.client import CoreV1Api
 
-        assert CoreV1Api(west.api_client).read_namespaced_config_map("colours", own).data == {"sky": "blue"}
+        assert CoreV1Api(west.api_client).read_namespaced_config_map("colours", own).data == {
+            "sky": "blue"
+        }
         west.delete_namespace(own, wait=False)
 
 
@@ -191,12 +236,16 @@ def test_it_sells(cluster, apply):
 """
 
 
-def test_the_first_test_of_a_team(kind_cluster: Cluster, engine: Engine, own_image: str, tmp_path: Path) -> None:
+def test_the_first_test_of_a_team(
+    kind_cluster: Cluster, engine: Engine, own_image: str, tmp_path: Path
+) -> None:
     """In a folder with a manifest and a test, and nothing else: one test passes, and for the other, which fails by its
     own assert, the terminal shows what the pods are and said."""
     import json
 
-    (tmp_path / "shop.yaml").write_text(json.dumps(deployment("shop", imagePullPolicy="IfNotPresent")))
+    (tmp_path / "shop.yaml").write_text(
+        json.dumps(deployment("shop", imagePullPolicy="IfNotPresent"))
+    )
     (tmp_path / "test_shop.py").write_text(f"IMAGE = {own_image!r}\n{TEST}")
     name, uid = kind_cluster.state.details["cluster"], kind_cluster.capabilities.uid
     order = f"--k8sha-cluster=dev=kind:{name},ceiling=exercise,uid={uid}"

@@ -29,7 +29,12 @@ from tests.kind.mesh_rig import Stage, chaos
 
 
 def far(space: str, app: str) -> dict[str, Any]:
-    return {"target": {"mode": "all", "selector": {"namespaces": [space], "labelSelectors": {"app": app}}}}
+    return {
+        "target": {
+            "mode": "all",
+            "selector": {"namespaces": [space], "labelSelectors": {"app": app}},
+        }
+    }
 
 
 ONE_SHOTS = {
@@ -43,14 +48,18 @@ def test_what_is_killed_is_another_one(stage: Stage, action: str) -> None:
     """A killed pod is gone by its uid, a killed container by its id; all is ready again afterwards."""
     live = stage.experiment(chaos("PodChaos", stage.space, "web", ONE_SHOTS[action]))
     report = live.run()
-    assert report.effect.startswith("1 pods are gone" if action == "pod-kill" else "1 containers were restarted")
+    assert report.effect.startswith(
+        "1 pods are gone" if action == "pod-kill" else "1 containers were restarted"
+    )
     assert report.phase("steady after").ok
     assert mesh_rig.objects(stage.cluster, stage.space) == []
 
 
 def test_a_pod_that_fails_is_not_ready(stage: Stage) -> None:
     """pod-failure is seen at the pod's readiness, lasts until it is taken back, and not longer."""
-    manifest = chaos("PodChaos", stage.space, "web", {"action": "pod-failure", "duration": "90s"}, hold="1s")
+    manifest = chaos(
+        "PodChaos", stage.space, "web", {"action": "pod-failure", "duration": "90s"}, hold="1s"
+    )
     report = stage.experiment(manifest).run()
     assert report.effect == f"{stage.space}/{report.targets[0].name} is not ready"
     assert "no longer in effect" in report.phase("steady after").said
@@ -62,12 +71,17 @@ def test_a_pod_that_fails_is_not_ready(stage: Stage) -> None:
     [("to", {"OUTPUT"}), ("from", {"INPUT"}), ("both", {"INPUT", "OUTPUT"})],
     ids=["to", "from", "both"],
 )
-def test_a_partition_is_measured_in_its_direction(stage: Stage, direction: str, rules: set[str]) -> None:
+def test_a_partition_is_measured_in_its_direction(
+    stage: Stage, direction: str, rules: set[str]
+) -> None:
     """A pod that is cut off answers nobody; the rules in its node are those of the direction, and go with the fault."""
     spec = {"action": "partition", "direction": direction}
     live = stage.experiment(chaos("NetworkChaos", stage.space, "web", spec))
     with live.running():
-        found = {line.partition("CHAOS-")[2].partition("/")[0].split(" ")[0] for line in stage.ground.left()}
+        found = {
+            line.partition("CHAOS-")[2].partition("/")[0].split(" ")[0]
+            for line in stage.ground.left()
+        }
         assert found - {""} == rules
     assert "no answer" in live.report.effect
     assert "no longer in effect" in live.report.phase("steady after").said
@@ -80,7 +94,11 @@ def test_a_partition_between_two_workloads(stage: Stage, own: bool) -> None:
     command, and without one by connections between the two."""
     address = stage.pods("web")[0]["status"]["podIP"]
     spec = {"action": "partition", "direction": "both", **far(stage.space, "web")}
-    options = {"measure": stage.measure("one", "agnhost", "connect", f"{address}:8080", "--timeout=1s")} if own else {}
+    options = (
+        {"measure": stage.measure("one", "agnhost", "connect", f"{address}:8080", "--timeout=1s")}
+        if own
+        else {}
+    )
     manifest = chaos("NetworkChaos", stage.space, "one", spec, **options, blastRadius="100%")
     report = stage.experiment(manifest).run()
     assert "exit code 1" in report.effect
@@ -116,9 +134,13 @@ def test_a_schedule_fires_twice(stage: Stage) -> None:
         def fired() -> int:
             found = started(stage.cluster.client, "Schedule", stage.space, name)
             kills = stage.cluster.resource(API_VERSION, "PodChaos")
-            return sum(Status.of(kills.find(m["name"], stage.space) or {}).ever_injected for _, m in found)
+            return sum(
+                Status.of(kills.find(m["name"], stage.space) or {}).ever_injected for _, m in found
+            )
 
-        assert eventually(fired, what="it has fired twice", timeout=40, accept=lambda count: count >= 2)
+        assert eventually(
+            fired, what="it has fired twice", timeout=40, accept=lambda count: count >= 2
+        )
     assert "gone (checked by UID)" in live.report.effect
     assert started(stage.cluster.client, "Schedule", stage.space, name) == []
     assert mesh_rig.objects(stage.cluster, stage.space) == []
@@ -130,7 +152,10 @@ def test_a_rare_schedule_is_run_once(stage: Stage) -> None:
     manifest["spec"]["schedule"] = "@every 1h"
     report = stage.experiment(manifest).run()
     assert report.effect.startswith("1 pods are gone")
-    assert report.notes["schedule"] == "the Schedule fires every 1h; its experiment is run once, immediately"
+    assert (
+        report.notes["schedule"]
+        == "the Schedule fires every 1h; its experiment is run once, immediately"
+    )
     assert mesh_rig.objects(stage.cluster, stage.space) == []
 
 
@@ -145,27 +170,42 @@ def test_a_schedule_ends_without_its_driver(stage: Stage, monkeypatch: pytest.Mo
     engine.inject(plan)
     try:
         schedules = stage.cluster.resource(API_VERSION, "Schedule")
-        assert eventually(lambda: schedules.list(stage.space), what="it has begun", timeout=15, interval=0.2)
+        assert eventually(
+            lambda: schedules.list(stage.space), what="it has begun", timeout=15, interval=0.2
+        )
         assert eventually(lambda: not schedules.list(stage.space), what="it has ended", timeout=60)
         assert engine.lasts(plan)
-        seen = eventually(lambda: engine.observe(plan), accept=lambda seen: "its deadline passed" in seen.seen)
+        seen = eventually(
+            lambda: engine.observe(plan), accept=lambda seen: "its deadline passed" in seen.seen
+        )
         assert seen.holds is False
     finally:
         engine.recover(plan)
     # What Chaos Mesh ended by itself is collected by Kubernetes, from the Schedule down, in its own time.
     eventually(
-        lambda: mesh_rig.objects(stage.cluster, stage.space), what="nothing is left", timeout=60, accept=lambda o: not o
+        lambda: mesh_rig.objects(stage.cluster, stage.space),
+        what="nothing is left",
+        timeout=60,
+        accept=lambda o: not o,
     )
 
 
 def test_a_workflow_of_two_steps(stage: Stage) -> None:
     """Two lasting faults, one after the other, are both felt, though never at the same time; neither stays."""
-    select = {"mode": "one", "selector": {"namespaces": [stage.space], "labelSelectors": {"app": "web"}}}
+    select = {
+        "mode": "one",
+        "selector": {"namespaces": [stage.space], "labelSelectors": {"app": "web"}},
+    }
     manifest = chaos("Workflow", stage.space, "web", {}, proveWithin="60s", hold="1s")
     manifest["spec"] = {
         "entry": "all",
         "templates": [
-            {"name": "all", "templateType": "Serial", "deadline": "120s", "children": ["fail", "cut"]},
+            {
+                "name": "all",
+                "templateType": "Serial",
+                "deadline": "120s",
+                "children": ["fail", "cut"],
+            },
             {
                 "name": "fail",
                 "templateType": "PodChaos",
@@ -194,7 +234,9 @@ def test_an_abort_takes_the_fault_back(stage: Stage) -> None:
     def held() -> Observation:
         return Observation(holds=live.report.phases[-1].name == "hold", seen="error rate 40 %")
 
-    manifest = chaos("PodChaos", stage.space, "web", {"action": "pod-failure", "duration": "200s"}, hold="100s")
+    manifest = chaos(
+        "PodChaos", stage.space, "web", {"action": "pod-failure", "duration": "200s"}, hold="100s"
+    )
     live = stage.experiment(manifest, abort=held)
     with pytest.raises(Aborted, match="error rate 40 %"):
         live.run()
@@ -206,7 +248,9 @@ def test_an_abort_takes_the_fault_back(stage: Stage) -> None:
 
 def test_a_fault_is_paused_and_resumed(stage: Stage) -> None:
     """While it is paused it is not felt, and it is again afterwards; then it is taken back as any other."""
-    live = stage.experiment(chaos("NetworkChaos", stage.space, "web", {"action": "partition"}, hold="60s"))
+    live = stage.experiment(
+        chaos("NetworkChaos", stage.space, "web", {"action": "partition"}, hold="60s")
+    )
     assert isinstance(live.engine, ChaosMesh)
     with live.running():
         live.engine.pause()
@@ -229,13 +273,23 @@ def test_a_pod_on_its_nodes_network_hangs_and_is_recovered(stage: Stage) -> None
     """The preflight refuses it; where it is accepted, the experiment is inconclusive by the controller's own words, and
     only the ladder's last rungs end it."""
     manifest = chaos(
-        "NetworkChaos", stage.space, "host", {"action": "partition"}, accept="[outage]", blastRadius="100%"
+        "NetworkChaos",
+        stage.space,
+        "host",
+        {"action": "partition"},
+        accept="[outage]",
+        blastRadius="100%",
     )
     with pytest.raises(Refused, match="host network"):
         stage.experiment(manifest).run()
-    manifest["metadata"]["annotations"] |= {"k8sha.dev/accept": "[outage, hang]", "k8sha.dev/proveWithin": "8s"}
+    manifest["metadata"]["annotations"] |= {
+        "k8sha.dev/accept": "[outage, hang]",
+        "k8sha.dev/proveWithin": "8s",
+    }
     live = stage.experiment(manifest)
-    with pytest.raises(Inconclusive, match=r"not injected.*dangerous to inject network chaos on a pod"):
+    with pytest.raises(
+        Inconclusive, match=r"not injected.*dangerous to inject network chaos on a pod"
+    ):
         live.run()
     assert isinstance(live.engine, ChaosMesh)
     assert [rung.name for rung in live.engine.rungs][:3] == ["delete", "touch", "finalizer"]
@@ -254,13 +308,23 @@ def _nil(stage: Stage) -> None:
     address = stage.pods("web")[0]["status"]["podIP"]
     command = stage.measure("web", "agnhost", "connect", f"{address}:8080", "--timeout=1s")
     spec = {"action": "partition", "direction": "to", **far(stage.space, "web")}
-    manifest = chaos("NetworkChaos", stage.space, "one", spec, measure=command, proveWithin="10s", blastRadius="100%")
+    manifest = chaos(
+        "NetworkChaos",
+        stage.space,
+        "one",
+        spec,
+        measure=command,
+        proveWithin="10s",
+        blastRadius="100%",
+    )
     stage.experiment(manifest).run()
 
 
 def _old(stage: Stage) -> None:
     path = stage.folder / "old.yaml"
-    manifest = chaos("PodChaos", stage.space, "web", {"action": "pod-kill", "scheduler": {"cron": "@every 1m"}})
+    manifest = chaos(
+        "PodChaos", stage.space, "web", {"action": "pod-kill", "scheduler": {"cron": "@every 1m"}}
+    )
     path.write_text(json.dumps(manifest))
     files.load([path])
 

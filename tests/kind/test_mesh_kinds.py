@@ -37,12 +37,16 @@ FILES = {"volumePath": "/data", "path": "/data/**/*", "percent": 100, "container
 SLOWER = r"(\d+) ms, (\d+) ms before the fault"
 
 
-def inject(stage: Stage, kind: str, spec: dict[str, Any], needs: Sequence[str], **terms: str) -> str:
+def inject(
+    stage: Stage, kind: str, spec: dict[str, Any], needs: Sequence[str], **terms: str
+) -> str:
     """Runs a fault on the workload ``one``, and returns the measured effect. Fails unless the effect appears with the
     fault and ends with it. Skips the test if the machine or the daemon lacks one of ``needs``."""
     missing = mesh_daemon.missing(stage.cluster, *needs)
     if missing:
-        pytest.skip(f"{kind} cannot be injected without {', '.join(missing)} (helper programs are taken from PATH)")
+        pytest.skip(
+            f"{kind} cannot be injected without {', '.join(missing)} (helper programs are taken from PATH)"
+        )
     manifest = chaos(kind, stage.space, "one", spec, blastRadius="100%", proveWithin="90s", **terms)
     bounded = MeshObject.of(as_order(manifest)).bounded().object
     assert [finding for finding in Linter().manifest(bounded) if finding.severity == "error"] == []
@@ -64,18 +68,32 @@ def increase(pattern: str, effect: str) -> float:
 
 
 def test_cpu_stress_raises_the_pods_usage(stage: Stage) -> None:
-    effect = inject(stage, "StressChaos", {"stressors": {"cpu": {"workers": 1, "load": 50}}}, ["stress-ng"])
+    effect = inject(
+        stage, "StressChaos", {"stressors": {"cpu": {"workers": 1, "load": 50}}}, ["stress-ng"]
+    )
     assert increase(r"([\d.]+) cores, ([\d.]+) before", effect) >= 0.09
 
 
 def test_memory_stress_raises_the_pods_usage(stage: Stage) -> None:
-    effect = inject(stage, "StressChaos", {"stressors": {"memory": {"workers": 1, "size": "200MB"}}}, ["memStress"])
+    effect = inject(
+        stage,
+        "StressChaos",
+        {"stressors": {"memory": {"workers": 1, "size": "200MB"}}},
+        ["memStress"],
+    )
     assert 95 <= increase(r"([\d.]+) MiB, ([\d.]+) before", effect) <= 250
 
 
 def test_a_time_offset_moves_the_servers_clock(stage: Stage) -> None:
-    effect = inject(stage, "TimeChaos", {"timeOffset": "-1h"}, ["a chaos-daemon that embeds fake_clock_gettime.o"])
-    assert float(effect.partition("moved by ")[2].removesuffix(" s")) == pytest.approx(-3600, abs=15)
+    effect = inject(
+        stage,
+        "TimeChaos",
+        {"timeOffset": "-1h"},
+        ["a chaos-daemon that embeds fake_clock_gettime.o"],
+    )
+    assert float(effect.partition("moved by ")[2].removesuffix(" s")) == pytest.approx(
+        -3600, abs=15
+    )
 
 
 def test_io_latency_slows_a_read(stage: Stage) -> None:
@@ -86,7 +104,9 @@ def test_io_latency_slows_a_read(stage: Stage) -> None:
 
 def test_an_io_fault_fails_a_read(stage: Stage) -> None:
     read = stage.measure("one", "cat", "/data/file", container="shell")
-    effect = inject(stage, "IOChaos", {"action": "fault", "errno": errno.EIO, **FILES}, FUSE, measure=read)
+    effect = inject(
+        stage, "IOChaos", {"action": "fault", "errno": errno.EIO, **FILES}, FUSE, measure=read
+    )
     assert re.search("Input/output error|I/O error", effect)
 
 
@@ -96,16 +116,23 @@ def test_a_dns_error_fails_only_the_matching_name(stage: Stage) -> None:
     script = f"getent hosts {other} || exit 0; getent hosts {name}"
     lookup = stage.measure("one", "sh", "-c", script, container="shell")
     spec = {"action": "error", "patterns": ["web.*"], "containerNames": ["shell"]}
-    assert "exit code 2" in inject(stage, "DNSChaos", spec, [mesh_daemon.DNS_SERVER], measure=lookup)
+    assert "exit code 2" in inject(
+        stage, "DNSChaos", spec, [mesh_daemon.DNS_SERVER], measure=lookup
+    )
 
 
 def test_an_http_abort_closes_the_connection(stage: Stage) -> None:
     """A proxy that drops every packet would cause a timeout instead."""
-    assert re.search("EOF|reset", inject(stage, "HTTPChaos", {**HTTP_REQUEST, "abort": True}, HTTP_PROXY))
+    assert re.search(
+        "EOF|reset", inject(stage, "HTTPChaos", {**HTTP_REQUEST, "abort": True}, HTTP_PROXY)
+    )
 
 
 def test_an_http_delay_slows_the_response(stage: Stage) -> None:
-    assert increase(SLOWER, inject(stage, "HTTPChaos", {**HTTP_REQUEST, "delay": "2s"}, HTTP_PROXY)) >= 1000
+    assert (
+        increase(SLOWER, inject(stage, "HTTPChaos", {**HTTP_REQUEST, "delay": "2s"}, HTTP_PROXY))
+        >= 1000
+    )
 
 
 def test_an_http_replacement_changes_the_response(stage: Stage) -> None:
@@ -114,20 +141,33 @@ def test_an_http_replacement_changes_the_response(stage: Stage) -> None:
 
 
 def test_a_bandwidth_limit_slows_a_download(stage: Stage) -> None:
-    url = f"http://{stage.pods('one')[0]['status']['podIP']}:8080/echo?msg={'x' * 6000}"  # 3 s at 2 kB/s
-    download = stage.measure("web", "curl", "-s", "-o", "/dev/null", url, container="shell", effect="slower", by="1s")
+    # 3 s at 2 kB/s.
+    url = f"http://{stage.pods('one')[0]['status']['podIP']}:8080/echo?msg={'x' * 6000}"
+    download = stage.measure(
+        "web", "curl", "-s", "-o", "/dev/null", url, container="shell", effect="slower", by="1s"
+    )
     spec = {"action": "bandwidth", "bandwidth": {"rate": "2kbps", "limit": 20000, "buffer": 1600}}
-    assert increase(SLOWER, inject(stage, "NetworkChaos", spec, ["the kernel's TBF queue"], measure=download)) >= 1000
+    assert (
+        increase(
+            SLOWER,
+            inject(stage, "NetworkChaos", spec, ["the kernel's TBF queue"], measure=download),
+        )
+        >= 1000
+    )
 
 
 def test_a_network_delay_slows_the_response(stage: Stage) -> None:
     spec = {"action": "delay", "delay": {"latency": "400ms"}}
-    assert increase(SLOWER, inject(stage, "NetworkChaos", spec, ["the kernel's netem queue"])) >= 200
+    assert (
+        increase(SLOWER, inject(stage, "NetworkChaos", spec, ["the kernel's netem queue"])) >= 200
+    )
 
 
 NEVER_INJECTED: dict[str, dict[str, Any]] = {
     "IOChaos": {"action": "latency", "volumePath": "/missing", "delay": "1s", "percent": 100},
-    "KernelChaos": {"failKernRequest": {"failtype": 0, "callchain": [{"funcname": "__x64_sys_mount"}]}},
+    "KernelChaos": {
+        "failKernRequest": {"failtype": 0, "callchain": [{"funcname": "__x64_sys_mount"}]}
+    },
     "BlockChaos": {"action": "delay", "delay": {"latency": "1s"}, "volumeName": "missing"},
     "JVMChaos": {"action": "gc", "port": 9277},
 }
@@ -152,19 +192,31 @@ def test_an_admitted_fault_that_is_never_injected_is_reported_as_not_injected(st
         return {kind: engine.observe(plan) for kind, (engine, plan) in running.items()}
 
     def has_errors(observations: dict[str, Observation]) -> bool:
-        return all(re.search("the controller says|selected: Failed to", each.seen) for each in observations.values())
+        return all(
+            re.search("the controller says|selected: Failed to", each.seen)
+            for each in observations.values()
+        )
 
     try:
         for kind, spec in NEVER_INJECTED.items():
-            manifest = chaos(kind, stage.space, "one", {**spec, "duration": "120s"}, blastRadius="100%")
-            assert [finding for finding in Linter().manifest(manifest) if finding.severity == "error"] == [], kind
+            manifest = chaos(
+                kind, stage.space, "one", {**spec, "duration": "120s"}, blastRadius="100%"
+            )
+            assert [
+                finding for finding in Linter().manifest(manifest) if finding.severity == "error"
+            ] == [], kind
             order, engine = as_order(manifest), ChaosMesh(stage.cluster, meter=AlwaysPresent())
             running[kind] = (engine, Plan(order, engine.resolve(order).targets))
             engine.inject(running[kind][1])
-        observations = eventually(observe, what="the controller reports each error", timeout=60, accept=has_errors)
+        observations = eventually(
+            observe, what="the controller reports each error", timeout=60, accept=has_errors
+        )
         for kind, observation in observations.items():
             print(f"{kind}: {observation.seen}")  # noqa: T201
-            assert (observation.holds, observation.seen.partition(":")[0]) == (False, "not injected")
+            assert (observation.holds, observation.seen.partition(":")[0]) == (
+                False,
+                "not injected",
+            )
     finally:
         with ThreadPoolExecutor() as pool:
             list(pool.map(lambda pair: pair[0].recover(pair[1]), running.values()))
@@ -181,7 +233,9 @@ def test_the_server_takes_what_the_linter_lets_pass(stage: Stage, tmp_path: Path
             body = yaml.safe_load(path.read_text())
             body["metadata"]["namespace"] = stage.space
             try:
-                stage.cluster.resource(API_VERSION, body["kind"]).create(body, stage.space, dry_run=True)
+                stage.cluster.resource(API_VERSION, body["kind"]).create(
+                    body, stage.space, dry_run=True
+                )
                 found[path.stem] = "admitted"
             except (ApiError, K8shaError, NotEvaluated) as error:
                 found[path.stem] = str(error)
@@ -191,11 +245,17 @@ def test_the_server_takes_what_the_linter_lets_pass(stage: Stage, tmp_path: Path
     assert (len(new), len(old)) == (8, 8)
     assert set(new.values()) == {"admitted"}
     refused = ("unknown field", "does not offer")  # IOChaos was IoChaos
-    assert [f"{name}: {said}" for name, said in old.items() if not any(word in said for word in refused)] == []
+    assert [
+        f"{name}: {said}" for name, said in old.items() if not any(word in said for word in refused)
+    ] == []
     for crd in stage.cluster.resource("apiextensions.k8s.io/v1", "CustomResourceDefinition").list():
         (tmp_path / f"{crd['metadata']['name']}.json").write_text(json.dumps(crd))
     theirs, ours = schemas.from_folder(tmp_path), schemas.bundled()
-    assert [f"{kind}{path}" for kind in ours.kinds for path in unknown(ours.kinds[kind], theirs.kinds[kind])] == []
+    assert [
+        f"{kind}{path}"
+        for kind in ours.kinds
+        for path in unknown(ours.kinds[kind], theirs.kinds[kind])
+    ] == []
 
 
 def unknown(ours: Shape, theirs: Shape, path: str = "") -> list[str]:
@@ -206,7 +266,9 @@ def unknown(ours: Shape, theirs: Shape, path: str = "") -> list[str]:
         return []
     missing = [f"{path}.{name}" for name in ours.fields if name not in theirs.fields]
     both = [name for name in ours.fields if name in theirs.fields]
-    return missing + [one for n in both for one in unknown(ours.fields[n], theirs.fields[n], f"{path}.{n}")]
+    return missing + [
+        one for n in both for one in unknown(ours.fields[n], theirs.fields[n], f"{path}.{n}")
+    ]
 
 
 def test_a_check_of_status_is_no_fault(stage: Stage) -> None:

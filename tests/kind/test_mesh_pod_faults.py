@@ -35,7 +35,14 @@ curl -sN -m 240 --cacert $account/ca.crt -H "Authorization: Bearer $(cat $accoun
 
 
 def run(stage: Stage, pod: Pod, *command: str, container: str = "shell") -> Executed:
-    return execute(stage.cluster.client, pod["metadata"]["name"], stage.space, command, container=container, timeout=60)
+    return execute(
+        stage.cluster.client,
+        pod["metadata"]["name"],
+        stage.space,
+        command,
+        container=container,
+        timeout=60,
+    )
 
 
 def service_ip(stage: Stage, name: str, namespace: str) -> str:
@@ -46,7 +53,10 @@ def open_paths(stage: Stage, target: Pod, peer: Pod, client: Pod) -> set[str]:
     """Returns the paths on which packets arrive. A TCP connection needs both directions, a UDP datagram only one."""
 
     def connects(pod: Pod, address: str) -> bool:
-        return run(stage, pod, "agnhost", "connect", address, "--timeout=2s", container="web").code == 0
+        return (
+            run(stage, pod, "agnhost", "connect", address, "--timeout=2s", container="web").code
+            == 0
+        )
 
     def received(pod: Pod) -> int:
         lines = run(stage, pod, "cat", "/proc/net/snmp").stdout.splitlines()
@@ -63,11 +73,15 @@ def open_paths(stage: Stage, target: Pod, peer: Pod, client: Pod) -> set[str]:
         attempts = {
             "TCP to the peer": pool.submit(connects, target, f"{peer['status']['podIP']}:8080"),
             "TCP from the peer": pool.submit(connects, peer, f"{target['status']['podIP']}:8080"),
-            "TCP to the peer's Service": pool.submit(connects, target, f"{service_ip(stage, 'web', stage.space)}:80"),
+            "TCP to the peer's Service": pool.submit(
+                connects, target, f"{service_ip(stage, 'web', stage.space)}:80"
+            ),
             "UDP to the peer": pool.submit(delivers, target, peer),
             "UDP from the peer": pool.submit(delivers, peer, target),
             "TCP to the API Service": pool.submit(connects, target, api),
-            "TCP to the API endpoint": pool.submit(connects, target, str(api_endpoints(stage.cluster)[0])),
+            "TCP to the API endpoint": pool.submit(
+                connects, target, str(api_endpoints(stage.cluster)[0])
+            ),
             "TCP from a client": pool.submit(connects, client, f"{target['status']['podIP']}:8080"),
             "TCP from the peer to the API Service": pool.submit(connects, peer, api),
         }
@@ -79,14 +93,18 @@ def open_paths(stage: Stage, target: Pod, peer: Pod, client: Pod) -> set[str]:
     [(True, False, PEER_PATHS), (False, True, API_PATHS), (True, True, PEER_PATHS | API_PATHS)],
     ids=["peers", "api-server", "both"],
 )
-def test_a_partition_blocks_only_the_other_side(stage: Stage, peers: bool, api: bool, blocked: set[str]) -> None:
+def test_a_partition_blocks_only_the_other_side(
+    stage: Stage, peers: bool, api: bool, blocked: set[str]
+) -> None:
     """Every attempt is a command in a pod, so this also shows that exec works during the partition."""
     pods = [stage.pods(app)[0] for app in ("one", "web", "host")]
     every_path = PEER_PATHS | API_PATHS | OTHER_PATHS
     assert open_paths(stage, *pods) == every_path
     experiment = stage.experiment(mesh_rig.partition(stage.space, peers=peers, api=api))
     with experiment.running():
-        assert any(name.startswith("NetworkChaos") for name in mesh_rig.objects(stage.cluster, stage.space))
+        assert any(
+            name.startswith("NetworkChaos") for name in mesh_rig.objects(stage.cluster, stage.space)
+        )
         assert open_paths(stage, *pods) == every_path - blocked
     assert open_paths(stage, *pods) == every_path
     stage.nothing_is_left()
@@ -102,35 +120,57 @@ def test_a_partition_stops_open_watches(stage: Stage) -> None:
         "roleRef": {"apiGroup": "rbac.authorization.k8s.io", "kind": "ClusterRole", "name": "view"},
         "subjects": [{"kind": "ServiceAccount", "name": "default", "namespace": stage.space}],
     }
-    stage.cluster.resource("rbac.authorization.k8s.io/v1", "RoleBinding").create(binding, stage.space)
-    service, endpoint = service_ip(stage, "kubernetes", "default"), str(api_endpoints(stage.cluster)[0])
+    stage.cluster.resource("rbac.authorization.k8s.io/v1", "RoleBinding").create(
+        binding, stage.space
+    )
+    service, endpoint = (
+        service_ip(stage, "kubernetes", "default"),
+        str(api_endpoints(stage.cluster)[0]),
+    )
 
     def create(name: str) -> None:
         stage.cluster.resource("v1", "ConfigMap").create({"metadata": {"name": name}}, stage.space)
 
     def seen_through(name: str) -> set[str]:
-        return {host for host in (service, endpoint) if name in run(stage, target, "cat", f"/data/{host}").stdout}
+        return {
+            host
+            for host in (service, endpoint)
+            if name in run(stage, target, "cat", f"/data/{host}").stdout
+        }
 
     for host in (service, endpoint):
         run(stage, target, "sh", "-c", WATCH, host)
     create("before-partition")
-    eventually(lambda: seen_through("before-partition") == {service, endpoint}, what="both watches are open")
+    eventually(
+        lambda: seen_through("before-partition") == {service, endpoint},
+        what="both watches are open",
+    )
     with stage.experiment(mesh_rig.partition(stage.space, peers=False)).running():
         for name in ("first-event", "second-event"):
             create(name)
             clock.pause(2)
         assert service not in seen_through("first-event")
         assert seen_through("second-event") == set()
-    eventually(lambda: seen_through("second-event") == {service, endpoint}, what="both watches resume", timeout=90)
+    eventually(
+        lambda: seen_through("second-event") == {service, endpoint},
+        what="both watches resume",
+        timeout=90,
+    )
 
 
 def test_only_the_named_container_is_killed(stage: Stage) -> None:
     name = stage.pods("web")[0]["metadata"]["name"]
-    pod_fault(stage.cluster, "kill", "container-kill", [stage.space], [name], container="shell").run()
+    pod_fault(
+        stage.cluster, "kill", "container-kill", [stage.space], [name], container="shell"
+    ).run()
 
     def restarts() -> dict[str, int]:
-        statuses = stage.cluster.resource("v1", "Pod").get(name, stage.space)["status"]["containerStatuses"]
-        return {status["name"]: status["restartCount"] for status in statuses if status["restartCount"]}
+        statuses = stage.cluster.resource("v1", "Pod").get(name, stage.space)["status"][
+            "containerStatuses"
+        ]
+        return {
+            status["name"]: status["restartCount"] for status in statuses if status["restartCount"]
+        }
 
     assert eventually(restarts, what="a container has restarted", timeout=60) == {"shell": 1}
     stage.nothing_is_left()

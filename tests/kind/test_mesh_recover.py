@@ -78,9 +78,15 @@ def settings(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Settings:
 def three(space: str, app: str = "web") -> list[dict[str, Any]]:
     """One that is felt, one that fails pods, and one that no machine here can inject, or that is late at least."""
     terms = {"accept": "[foreign]", "hold": "1s", "proveWithin": "4s"}
-    cut = chaos("NetworkChaos", space, app, {"action": "partition"}, **{**terms, "proveWithin": "20s"})
-    fail = chaos("PodChaos", space, app, {"action": "pod-failure"}, **{**terms, "proveWithin": "20s"})
-    late = chaos("NetworkChaos", space, app, {"action": "delay", "delay": {"latency": "300ms"}}, **terms)
+    cut = chaos(
+        "NetworkChaos", space, app, {"action": "partition"}, **{**terms, "proveWithin": "20s"}
+    )
+    fail = chaos(
+        "PodChaos", space, app, {"action": "pod-failure"}, **{**terms, "proveWithin": "20s"}
+    )
+    late = chaos(
+        "NetworkChaos", space, app, {"action": "delay", "delay": {"latency": "300ms"}}, **terms
+    )
     for name, manifest in (("cut", cut), ("fail", fail), ("late", late)):
         manifest["metadata"]["name"] = name
     return [cut, fail, late]
@@ -95,15 +101,26 @@ class Driver:
     word: Path
 
     @classmethod
-    def start(cls, settings: Settings, stage: Stage, log: Path, meant: list[dict[str, Any]]) -> Driver:
+    def start(
+        cls, settings: Settings, stage: Stage, log: Path, meant: list[dict[str, Any]]
+    ) -> Driver:
         word = log.with_suffix(".begin")
         words = [sys.executable, "-c", DRIVER, stage.ground.order, json.dumps(meant), word]
         env = {**os.environ, "K8SHA_STATE": str(settings.state)}
-        return cls(processes.start(words, log=log, env=env, cwd=ROOT, detached=True, die_with_parent=True), log, word)
+        return cls(
+            processes.start(words, log=log, env=env, cwd=ROOT, detached=True, die_with_parent=True),
+            log,
+            word,
+        )
 
     def begin(self) -> None:
         """Returns when it begins: what it needs to start by itself is not part of the run."""
-        eventually(lambda: "ready" in self.log.read_text(), what="the driver has started", timeout=120, interval=0.05)
+        eventually(
+            lambda: "ready" in self.log.read_text(),
+            what="the driver has started",
+            timeout=120,
+            interval=0.05,
+        )
         self.word.touch()
 
     def kill(self) -> str:
@@ -113,7 +130,9 @@ class Driver:
         return self.log.read_text()
 
 
-def recovered(settings: Settings, stage: Stage, said: str, *, within: float = PROMISED) -> tuple[float, str]:
+def recovered(
+    settings: Settings, stage: Stage, said: str, *, within: float = PROMISED
+) -> tuple[float, str]:
     """One `recover` takes back everything, in time, and a second one finds nothing; the seconds that it took, and with
     what."""
     timer, words = clock.Deadline(0), list[str]()
@@ -121,7 +140,10 @@ def recovered(settings: Settings, stage: Stage, said: str, *, within: float = PR
     took, message = timer.spent, "; ".join(words)
     assert [result.remains for result in results if result.remains] == [], f"{said}\n{message}"
     assert recover.recover(settings, Registry(), lambda _: None, ways=WAYS) == []
-    assert stage.cluster.resource("coordination.k8s.io/v1", "Lease").find(lock.NAME, lock.NAMESPACE) is None
+    assert (
+        stage.cluster.resource("coordination.k8s.io/v1", "Lease").find(lock.NAME, lock.NAMESPACE)
+        is None
+    )
     stage.nothing_is_left()
     stage.pods_are_their_own()
     assert took <= within, f"{said}\n{message}"
@@ -129,16 +151,24 @@ def recovered(settings: Settings, stage: Stage, said: str, *, within: float = PR
 
 
 @pytest.mark.parametrize(
-    ("moment", "controller"), [("cut prove ended", False), ("fail prove ended", True), ("late inject ended", False)]
+    ("moment", "controller"),
+    [("cut prove ended", False), ("fail prove ended", True), ("late inject ended", False)],
 )
 def test_a_killed_driver_leaves_nothing(
-    stage: Stage, settings: Settings, tmp_path: Path, moment: str, controller: bool, record_property: Any
+    stage: Stage,
+    settings: Settings,
+    tmp_path: Path,
+    moment: str,
+    controller: bool,
+    record_property: Any,
 ) -> None:
     """While a partition holds, while pods fail and the controller is killed as well, and while an experiment hangs:
     neither an object, nor a finalizer, nor a rule, a queue or a stopped process in the nodes, nor an image on a pod,
     nor the lock stays."""
     stage.fresh()
-    meant = [one for one in three(stage.space) if one["metadata"]["name"] == moment.partition(" ")[0]]
+    meant = [
+        one for one in three(stage.space) if one["metadata"]["name"] == moment.partition(" ")[0]
+    ]
     driver = Driver.start(settings, stage, tmp_path / "driver.log", meant)
     driver.begin()
     try:
@@ -159,18 +189,29 @@ def test_a_killed_driver_leaves_nothing(
     sys.stderr.write(f"recovered in {took:.1f} s: {message}\n")
 
 
-def test_recover_ends_the_partition_of_a_killed_run(stage: Stage, settings: Settings, tmp_path: Path) -> None:
+def test_recover_ends_the_partition_of_a_killed_run(
+    stage: Stage, settings: Settings, tmp_path: Path
+) -> None:
     """The action ``partition`` of a K8shaExperiment is journalled like a manifest."""
-    name, address = stage.pods("one")[0]["metadata"]["name"], f"{stage.pods('web')[0]['status']['podIP']}:8080"
+    name, address = (
+        stage.pods("one")[0]["metadata"]["name"],
+        f"{stage.pods('web')[0]['status']['podIP']}:8080",
+    )
 
     def connects() -> bool:
         command = ["agnhost", "connect", address, "--timeout=2s"]
         return execute(stage.cluster.client, name, stage.space, command, container="web").code == 0
 
-    driver = Driver.start(settings, stage, tmp_path / "driver.log", [mesh_rig.partition(stage.space, hold="5m")])
+    driver = Driver.start(
+        settings, stage, tmp_path / "driver.log", [mesh_rig.partition(stage.space, hold="5m")]
+    )
     driver.begin()
     try:
-        eventually(lambda: "hold began" in driver.log.read_text(), what="the partition is verified", timeout=180)
+        eventually(
+            lambda: "hold began" in driver.log.read_text(),
+            what="the partition is verified",
+            timeout=180,
+        )
     finally:
         output = driver.kill()
     assert not connects(), output
@@ -190,7 +231,9 @@ def test_a_driver_killed_at_any_moment(stage: Stage, settings: Settings, tmp_pat
     def prepared(number: int) -> Driver:
         found = three(stage.space, apps[number % len(apps)])
         first = chance.randrange(len(found))
-        return Driver.start(settings, stage, tmp_path / f"driver-{number}.log", found[first:] + found[:first])
+        return Driver.start(
+            settings, stage, tmp_path / f"driver-{number}.log", found[first:] + found[:first]
+        )
 
     took, following, whole = list[float](), prepared(0), clock.Deadline(WITHIN)
     for number in range(MOMENTS):

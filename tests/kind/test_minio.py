@@ -43,7 +43,9 @@ def deployed(cluster: Cluster, mutant: Mutant, image: str) -> Iterator[str]:
     """Provides the namespace of a set-up, once all of its drives are online."""
     namespace = mutant.name
     cluster.apply(
-        mutant.changed(manifests.load([SYSTEM.fixtures / "servers.yaml"], {"minio": image, "space": namespace}))
+        mutant.changed(
+            manifests.load([SYSTEM.fixtures / "servers.yaml"], {"minio": image, "space": namespace})
+        )
     )
     try:
         serving_rig.whole(cluster, [namespace], timeout=400)
@@ -56,9 +58,18 @@ def deployed(cluster: Cluster, mutant: Mutant, image: str) -> Iterator[str]:
 def await_health(cluster: Cluster, namespace: str) -> None:
     def problems() -> list[str]:
         deployments, errors = discover(cluster, [namespace])
-        return [*map(str, errors.values()), *(text for minio in deployments for text in minio.layout.unhealthy)]
+        return [
+            *map(str, errors.values()),
+            *(text for minio in deployments for text in minio.layout.unhealthy),
+        ]
 
-    eventually(problems, what="all drives are online", timeout=240, interval=2, accept=lambda found: not found)
+    eventually(
+        problems,
+        what="all drives are online",
+        timeout=240,
+        interval=2,
+        accept=lambda found: not found,
+    )
 
 
 def leftovers(cluster: Cluster, namespace: str) -> list[str]:
@@ -67,7 +78,9 @@ def leftovers(cluster: Cluster, namespace: str) -> list[str]:
     stopped = [name_of(pod) for pod in pods if SUFFIX in pod["spec"]["containers"][0]["image"]]
     command = ["sh", "-c", "ls -d /data/*/k8sha* /dev/shm/k8sha* 2> /dev/null"]
     return stopped or [
-        path for pod in pods for path in execute(cluster.client, name_of(pod), namespace, command).stdout.split()
+        path
+        for pod in pods
+        for path in execute(cluster.client, name_of(pod), namespace, command).stdout.split()
     ]
 
 
@@ -94,14 +107,26 @@ class TestFourServers:
     ) -> None:
         """Writes stop without their quorum, reads do not, and the password reaches no file of the run."""
         home = home_with(kind_cluster, tmp_path)
-        options = ["--cluster", order(kind_cluster, images), "--namespace", namespace, "--impact", "disrupt"]
+        options = [
+            "--cluster",
+            order(kind_cluster, images),
+            "--namespace",
+            namespace,
+            "--impact",
+            "disrupt",
+        ]
         completed = home.run("run", CHECK, *options, "--out", "out")
         assert completed.code == 0, completed.stdout + completed.stderr
         (record,) = (home.work / "out").rglob("record.jsonl")
         (result,) = (
-            line["data"] for line in map(json.loads, record.read_text().splitlines()) if line["kind"] == "result"
+            line["data"]
+            for line in map(json.loads, record.read_text().splitlines())
+            if line["kind"] == "result"
         )
-        seen = {finding["subject"].partition(": ")[2]: finding.get("seen", "") for finding in result["findings"]}
+        seen = {
+            finding["subject"].partition(": ")[2]: finding.get("seen", "")
+            for finding in result["findings"]
+        }
         print(*seen.items(), result["measures"], sep="\n")  # noqa: T201 - the figures
         matrix.put(CHECK, "minio-servers/good", result["verdict"])
         assert result["verdict"] == "passed"
@@ -122,11 +147,21 @@ class TestFourServers:
         await_health(kind_cluster, namespace)
         home, pods = home_with(kind_cluster, tmp_path), kind_cluster.resource("v1", "Pod")
         run = home.start(
-            "run", CHECK, "--cluster", order(kind_cluster, images), "--namespace", namespace, "--impact", "disrupt"
+            "run",
+            CHECK,
+            "--cluster",
+            order(kind_cluster, images),
+            "--namespace",
+            namespace,
+            "--impact",
+            "disrupt",
         )
         try:
             eventually(
-                lambda: run.code is not None or json.dumps(pods.get("objects-2", namespace)["spec"]).count(SUFFIX),
+                lambda: (
+                    run.code is not None
+                    or json.dumps(pods.get("objects-2", namespace)["spec"]).count(SUFFIX)
+                ),
                 what="the second server is stopped",
                 timeout=400,
             )
@@ -142,7 +177,9 @@ class TestFourServers:
 
 
 @pytest.mark.parametrize("mutant", MUTANTS.values(), ids=lambda mutant: str(mutant.name))
-def test_the_mutant_fails(mutant: Mutant, kind_cluster: Cluster, image: str, tmp_path: Path, matrix: Matrix) -> None:
+def test_the_mutant_fails(
+    mutant: Mutant, kind_cluster: Cluster, image: str, tmp_path: Path, matrix: Matrix
+) -> None:
     with deployed(kind_cluster, mutant, image) as namespace:
         judge = Judge()
         server_loss.lose_servers(kind_cluster, judge, [namespace], 30.0, tmp_path)
@@ -153,13 +190,17 @@ def test_the_mutant_fails(mutant: Mutant, kind_cluster: Cluster, image: str, tmp
         assert leftovers(kind_cluster, namespace) == []
 
 
-def test_the_bundled_drill(kind_cluster: Cluster, images: Images, image: str, tmp_path: Path) -> None:
+def test_the_bundled_drill(
+    kind_cluster: Cluster, images: Images, image: str, tmp_path: Path
+) -> None:
     """Uploads continue within the RTO when a server is killed, and none is lost."""
     home = home_with(kind_cluster, tmp_path)
     text = bundled("fixtures", "drills", "storage-server.drill.yaml").read_text()
     text = text.replace("localhost/k8sha/minio:2", image).replace("../", f"{bundled('fixtures')}/")
     (home.work / "storage.drill.yaml").write_text(text)
-    completed = home.run("drill", "run", "storage.drill.yaml", "--cluster", order(kind_cluster, images))
+    completed = home.run(
+        "drill", "run", "storage.drill.yaml", "--cluster", order(kind_cluster, images)
+    )
     print(completed.stderr, completed.stdout)  # noqa: T201 - the figures
     assert completed.code == 0
     assert "kill took effect on Pod drill-objects/objects-3" in completed.stderr

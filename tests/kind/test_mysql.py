@@ -15,7 +15,10 @@ from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.disaster_recovery.backup.plan import ApplicationPlan
 from pytest_k8sha.disaster_recovery.databases.engine import Login, Server
 from pytest_k8sha.disaster_recovery.databases.operators import await_primary
-from pytest_k8sha.disaster_recovery.databases.pod_database import PodDatabase, drop_journalled_tables
+from pytest_k8sha.disaster_recovery.databases.pod_database import (
+    PodDatabase,
+    drop_journalled_tables,
+)
 from pytest_k8sha.faults.probes.stores import SqlRefused
 from pytest_k8sha.faults.probes.writes import Record
 from pytest_k8sha.rules import mutants
@@ -34,7 +37,11 @@ REPLICAS = database_trials.good("mysql-replicas", "replicas")
 GROUP = database_trials.good("mysql-group", "group-replication")
 GALERA = database_trials.good("mysql-galera", "galera")
 GOOD = [REPLICAS, GROUP, GALERA]
-SETUPS = {setup.name: setup for setup in (*GOOD, *mutants.of_system(SYSTEM).values()) if setup.suite in {"", "trials"}}
+SETUPS = {
+    setup.name: setup
+    for setup in (*GOOD, *mutants.of_system(SYSTEM).values())
+    if setup.suite in {"", "trials"}
+}
 
 CODES = {
     "mysql-skip-replica-start": {"replication-not-restarted"},
@@ -57,7 +64,9 @@ def trials(
     three_nodes: Cluster, server_images: dict[str, str], tmp_path_factory: pytest.TempPathFactory
 ) -> Iterator[Trials]:
     folder, setups = tmp_path_factory.mktemp("mysql"), list(SETUPS.values())
-    with database_trials.running(three_nodes, SYSTEM.fixtures, setups, server_images, folder) as running:
+    with database_trials.running(
+        three_nodes, SYSTEM.fixtures, setups, server_images, folder
+    ) as running:
         yield running
 
 
@@ -81,7 +90,9 @@ def test_verdict(check: str, name: str, trials: Trials, matrix: Matrix) -> None:
     if name in CODES:
         matrix.put(check, f"trials/{name}", result)
         assert trials.codes(check, name) == CODES[name], text
-        detection.assert_detected(SETUPS[name], {check: trials.findings(check, name)}, {f" {name}/": " shop/"})
+        detection.assert_detected(
+            SETUPS[name], {check: trials.findings(check, name)}, {f" {name}/": " shop/"}
+        )
     elif name == REPLICAS.name and check in NEED_FAILOVER:
         assert trials.codes(check, name) == {"no-failover"}, text
     elif name == GALERA.name and check == "AVL-DBS-006":
@@ -114,7 +125,9 @@ def test_root_leaves_no_errant_transaction(name: str, trials: Trials) -> None:
     found, table = database(trials, SETUPS[name]), "k8sha_errant"
     query(found, "orders-1", "SET GLOBAL super_read_only = OFF")
     with found.temporary_tables([table]), closing(found.session("orders-1")) as session:
-        with pytest.raises(SqlRefused, match="error 1048" if name == REPLICAS.name else "is not a primary"):
+        with pytest.raises(
+            SqlRefused, match="error 1048" if name == REPLICAS.name else "is not a primary"
+        ):
             session.write(table, 0, b"k8sha")
         with pytest.raises(SqlRefused, match="is not a primary"):
             session.drop(table)
@@ -147,7 +160,8 @@ def test_a_named_channel_makes_mariadb_a_replica(trials: Trials) -> None:
     query(found, "orders-2", "RESET SLAVE 'other' ALL")
     assert not status.primary
     assert (
-        "it is a replica of orders-write, and read_only is OFF; run SET GLOBAL read_only=ON" in status.writable_replica
+        "it is a replica of orders-write, and read_only is OFF; run SET GLOBAL read_only=ON"
+        in status.writable_replica
     )
 
 
@@ -156,7 +170,11 @@ def test_a_delayed_replica_is_no_fault(trials: Trials) -> None:
 
     def delay(seconds: int) -> None:
         query(
-            found, "orders-2", "STOP REPLICA", f"CHANGE REPLICATION SOURCE TO SOURCE_DELAY={seconds}", "START REPLICA"
+            found,
+            "orders-2",
+            "STOP REPLICA",
+            f"CHANGE REPLICATION SOURCE TO SOURCE_DELAY={seconds}",
+            "START REPLICA",
         )
 
     delay(3600)
@@ -170,9 +188,17 @@ def test_the_remedy_for_lost_writes_makes_replication_semi_synchronous(trials: T
     found = database(trials, REPLICAS)
     assert (found.replication().mode, found.is_synchronous()) == ("asynchronous replication", False)
     for replica in ("orders-1", "orders-2"):
-        query(found, replica, "SET GLOBAL rpl_semi_sync_replica_enabled=ON", "STOP REPLICA", "START REPLICA")
+        query(
+            found,
+            replica,
+            "SET GLOBAL rpl_semi_sync_replica_enabled=ON",
+            "STOP REPLICA",
+            "START REPLICA",
+        )
     settings = ("enabled=ON", "wait_point=AFTER_SYNC", "timeout=600000")
-    query(found, "orders-0", *(f"SET GLOBAL rpl_semi_sync_source_{setting}" for setting in settings))
+    query(
+        found, "orders-0", *(f"SET GLOBAL rpl_semi_sync_source_{setting}" for setting in settings)
+    )
     assert not any(found.lagging(30).values())
     replication = found.replication()
     assert replication.synchronous
@@ -183,7 +209,11 @@ def test_the_remedy_for_lost_writes_makes_replication_semi_synchronous(trials: T
 def test_several_primaries_of_one_group_are_no_split_brain(trials: Trials) -> None:
     found = database(trials, GROUP)
     query(found, await_primary(found), "SELECT group_replication_switch_to_multi_primary_mode()")
-    eventually(lambda: sum(s.primary for s in found.statuses()[0].values()) == 3, what="three primaries", timeout=60)
+    eventually(
+        lambda: sum(s.primary for s in found.statuses()[0].values()) == 3,
+        what="three primaries",
+        timeout=60,
+    )
     again = Trials(trials.cluster, [GROUP], trials.folder, trials.within)
     for check in ("AVL-DBS-001", "AVL-DBS-009"):
         result, text = again.verdict(check, GROUP.name)
@@ -194,7 +224,9 @@ def test_several_primaries_of_one_group_are_no_split_brain(trials: Trials) -> No
 @pytest.mark.parametrize("setup", [REPLICAS, GALERA], ids=lambda setup: setup.name)
 def test_a_wrong_password_is_inconclusive(setup: Mutant, trials: Trials) -> None:
     judge = Judge(rule="AVL-DBS-001")
-    database_replication.follow(judge, [replace(database(trials, setup), login=Login(password_env="DOMAIN"))])
+    database_replication.follow(
+        judge, [replace(database(trials, setup), login=Login(password_env="DOMAIN"))]
+    )
     text = format_findings(judge.findings)
     assert verdict(judge.findings) == "inconclusive"
     assert "Access denied for user 'root'@'localhost'" in text
@@ -225,11 +257,31 @@ MYSQLDUMP = "mysqldump --host=orders-primary --user=root --single-transaction"
 MARIADB_DUMP = "mariadb-dump --host=orders-write --user=root --single-transaction"
 JOBS = {
     "mysql": (REPLICAS, "", set()),
-    "empty": (REPLICAS, f"{MYSQLDUMP} --password=wrong -A | gzip > /dumps/all.sql.gz", {"dump-empty"}),
-    "truncated": (REPLICAS, f"{MYSQLDUMP} shop | head -n -12 | gzip > /dumps/shop.sql.gz", {"dump-truncated"}),
-    "mariadb": (GALERA, f"{MARIADB_DUMP} --all-databases --flush-privileges > /dumps/all.sql", set()),
-    "tar": (GALERA, f"cd /tmp; {MARIADB_DUMP} shop > shop.sql; tar -czf /dumps/shop.tgz shop.sql", set()),
-    "rejected": (GALERA, f"{MARIADB_DUMP} shop | sed 's/^(102,/(101,/' > /dumps/shop.sql", {"restore-errors"}),
+    "empty": (
+        REPLICAS,
+        f"{MYSQLDUMP} --password=wrong -A | gzip > /dumps/all.sql.gz",
+        {"dump-empty"},
+    ),
+    "truncated": (
+        REPLICAS,
+        f"{MYSQLDUMP} shop | head -n -12 | gzip > /dumps/shop.sql.gz",
+        {"dump-truncated"},
+    ),
+    "mariadb": (
+        GALERA,
+        f"{MARIADB_DUMP} --all-databases --flush-privileges > /dumps/all.sql",
+        set(),
+    ),
+    "tar": (
+        GALERA,
+        f"cd /tmp; {MARIADB_DUMP} shop > shop.sql; tar -czf /dumps/shop.tgz shop.sql",
+        set(),
+    ),
+    "rejected": (
+        GALERA,
+        f"{MARIADB_DUMP} shop | sed 's/^(102,/(101,/' > /dumps/shop.sql",
+        {"restore-errors"},
+    ),
 }
 """The set-up and the script of each job, and the cause codes."""
 
@@ -239,9 +291,15 @@ def plans(trials: Trials, server_images: dict[str, str]) -> dict[str, Applicatio
     plans: dict[str, ApplicationPlan] = {}
     for setup, product in ((REPLICAS, "mysql"), (GALERA, "mariadb")):
         query(database(trials, setup), "orders-0", *SHOP)
-        [cronjob] = manifests.load([SYSTEM.fixtures / "backup.yaml"], {"mysql": server_images[product]})
+        [cronjob] = manifests.load(
+            [SYSTEM.fixtures / "backup.yaml"], {"mysql": server_images[product]}
+        )
         jobs = dump_trials.DumpTrials(trials.cluster, setup.name)
-        added = {name: jobs.add(cronjob, name, script) for name, (of, script, _) in JOBS.items() if of is setup}
+        added = {
+            name: jobs.add(cronjob, name, script)
+            for name, (of, script, _) in JOBS.items()
+            if of is setup
+        }
         jobs.run(*added.values())
         plans |= added
     return plans
@@ -260,5 +318,7 @@ def test_stored_dump(job, restores):
     codes, judge = JOBS[job][2], restores[job].result()
     text = format_findings(judge.findings)
     assert dump_trials.codes(judge) == codes, text
-    assert ("all 5625 rows are equal" in text and "all 1 rows are equal" in text) is (not codes), text
+    assert ("all 5625 rows are equal" in text and "all 1 rows are equal" in text) is (not codes), (
+        text
+    )
     assert "Duplicate entry" not in text

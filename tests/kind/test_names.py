@@ -25,7 +25,9 @@ MUTANTS = {
 }
 TRIALS: dict[str, Callable[[Cluster, Judge], None]] = {  # a node is lost in test_serving.py
     "AVL-DNS-001": cluster_dns.judge_places,
-    "AVL-DNS-002": lambda cluster, judge: cluster_dns.lose_pod(cluster, judge, traffic_thresholds.DEFAULTS["names"]),
+    "AVL-DNS-002": lambda cluster, judge: cluster_dns.lose_pod(
+        cluster, judge, traffic_thresholds.DEFAULTS["names"]
+    ),
 }
 
 
@@ -52,7 +54,9 @@ def test_a_spread_name_server_passes(kind_cluster: Cluster, worker: str, matrix:
 
 
 @pytest.mark.parametrize("name", sorted(MUTANTS))
-def test_a_weak_name_server_fails(name: str, kind_cluster: Cluster, worker: str, matrix: Matrix) -> None:
+def test_a_weak_name_server_fails(
+    name: str, kind_cluster: Cluster, worker: str, matrix: Matrix
+) -> None:
     """Each check of these that the mutant names fails on it, with the expected findings."""
     mutant = MUTANTS[name]
     (change,) = mutant.patch

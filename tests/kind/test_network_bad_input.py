@@ -16,7 +16,9 @@ from tests.kind.kind_clusters import Images
 def with_probe(cluster: Cluster, image: str) -> Cluster:
     """The same cluster with another probe image."""
     other = copy.copy(cluster)
-    other.state = dataclasses.replace(cluster.state, options={**cluster.state.options, "probe_image": image})
+    other.state = dataclasses.replace(
+        cluster.state, options={**cluster.state.options, "probe_image": image}
+    )
     return other
 
 

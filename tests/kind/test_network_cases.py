@@ -34,13 +34,18 @@ def test_every_way_works_without_policies(field: PolicyTestBed) -> None:
 def test_the_network_does_what_the_evaluator_says(path: object, field: PolicyTestBed) -> None:
     """Every cell agrees, twice in a row. How long a table takes is measured by benchmarks/netpol.py."""
     found = field.run(path)  # type: ignore[arg-type]
-    wrong = [f"{cell}: {found.table.seen[cell]} / {found.table.promises[cell]}" for cell in found.table.differences]
+    wrong = [
+        f"{cell}: {found.table.seen[cell]} / {found.table.promises[cell]}"
+        for cell in found.table.differences
+    ]
     assert wrong == []
     assert found.table.unproved == []
     assert found.stable
     assert found.hi is not None
     expected = {promise.expected for promise in found.table.promises.values()}
-    assert expected == {Expected.OPEN, Expected.BLOCKED}, "a case in which nothing is blocked, or all, proves little"
+    assert expected == {Expected.OPEN, Expected.BLOCKED}, (
+        "a case in which nothing is blocked, or all, proves little"
+    )
 
 
 def test_the_time_to_enforce_is_measured(field: PolicyTestBed) -> None:

@@ -76,7 +76,8 @@ class Setup:
         mine = [
             finding
             for finding in whole.findings
-            if self.tenant.name in finding.subject or not any(name in finding.subject for name in others)
+            if self.tenant.name in finding.subject
+            or not any(name in finding.subject for name in others)
         ]
         return replace(whole, findings=mine)
 
@@ -97,7 +98,9 @@ class Setups:
         """What the checks of a set-up came to, as the matrix gets it as well."""
         if name not in self.done:
             if name in self.together:
-                self._judge(next(part for part in batched(self.together) if name in part), (Route.POD_IP,))
+                self._judge(
+                    next(part for part in batched(self.together) if name in part), (Route.POD_IP,)
+                )
             elif name in MUTANTS:
                 with enforcing(self.cluster, MUTANTS[name].cluster["enforce"]):
                     self._judge([name], ROUTES)
@@ -113,7 +116,12 @@ class Setups:
         partners = {frozenset((one.tenant.name, one.neighbour.name)) for one in made}
         tenants = list({t.name: t for one in made for t in (one.tenant, one.neighbour)}.values())
         try:
-            found = survey(self.cluster, tenants, routes=routes, between=lambda a, b: frozenset((a, b)) in partners)
+            found = survey(
+                self.cluster,
+                tenants,
+                routes=routes,
+                between=lambda a, b: frozenset((a, b)) in partners,
+            )
             try:
                 for one in made:
                     judges = {check: one.judge(check, found) for check in one.mutant.checks}
@@ -133,13 +141,22 @@ class Setups:
 
     def _make(self, name: str, shared: Tenant | None) -> Setup:
         """The good set-up is a tenant that declares all there is. A mutant that changes its neighbour has its own."""
-        mutant = self.variants.get(name) or Mutant(title="good", checks=list(EVERY), base="database")
-        neighbour = shared if shared and "${neighbour}" not in str(mutant.overlay) else self._neighbour()
-        addresses = {"database": usable_nodes(self.cluster)[-1].ip, "metadata": self.cluster.metadata_service}
+        mutant = self.variants.get(name) or Mutant(
+            title="good", checks=list(EVERY), base="database"
+        )
+        neighbour = (
+            shared if shared and "${neighbour}" not in str(mutant.overlay) else self._neighbour()
+        )
+        addresses = {
+            "database": usable_nodes(self.cluster)[-1].ip,
+            "metadata": self.cluster.metadata_service,
+        }
         values = {"neighbour": neighbour.name, "tenant": "${tenant}", **addresses}
         folder = self.folder / name.replace("/", "-")
         folder.mkdir()
-        tenant = establish(self.cluster, TenantOrder(name=nonce("t"), template=_template(mutant, folder, values)))
+        tenant = establish(
+            self.cluster, TenantOrder(name=nonce("t"), template=_template(mutant, folder, values))
+        )
         return Setup(name, mutant, tenant, neighbour)
 
 
@@ -150,23 +167,39 @@ def batched(names: Sequence[str]) -> list[Sequence[str]]:
 @pytest.fixture(scope="module")
 def in_a_cloud(engine: Engine, images: Images, kind_cluster: Cluster) -> Iterator[Cluster]:
     """The shared cluster, with a metadata service of the tests' own."""
-    with kind_clusters.metadata_service(engine, images) as address, pytest.MonkeyPatch.context() as patch:
+    with (
+        kind_clusters.metadata_service(engine, images) as address,
+        pytest.MonkeyPatch.context() as patch,
+    ):
         patch.setattr(kind_cluster, "metadata_service", address)
         yield kind_cluster
 
 
 @pytest.fixture(scope="module")
 def setups(
-    in_a_cloud: Cluster, tmp_path_factory: pytest.TempPathFactory, matrix: Matrix, request: pytest.FixtureRequest
+    in_a_cloud: Cluster,
+    tmp_path_factory: pytest.TempPathFactory,
+    matrix: Matrix,
+    request: pytest.FixtureRequest,
 ) -> Setups:
     """One survey is for all mutants that were selected and can share it."""
-    chosen = [item.callspec.params.get("name") for item in request.session.items if hasattr(item, "callspec")]
-    together = [name for name in dict.fromkeys(chosen) if name in MUTANTS and not MUTANTS[name].cluster]
+    chosen = [
+        item.callspec.params.get("name")
+        for item in request.session.items
+        if hasattr(item, "callspec")
+    ]
+    together = [
+        name for name in dict.fromkeys(chosen) if name in MUTANTS and not MUTANTS[name].cluster
+    ]
     return Setups(in_a_cloud, tmp_path_factory.mktemp("setups"), matrix, together)
 
 
 def messages_of(judge: Judge) -> str:
-    return "\n".join(f"{f.verdict} {f.subject}: {f.seen}" for f in judge.findings if f.verdict is not Verdict.PASSED)
+    return "\n".join(
+        f"{f.verdict} {f.subject}: {f.seen}"
+        for f in judge.findings
+        if f.verdict is not Verdict.PASSED
+    )
 
 
 @contextmanager
@@ -195,11 +228,19 @@ def test_good_tenants_pass(setups: Setups) -> None:
     """Every check of the network passes on two good tenants, with the pods of both on both nodes."""
     judges = setups.judges("network/good")
     verdicts = {check: (judge.conclude()[0], messages_of(judge)) for check, judge in judges.items()}
-    wrong = {check: text for check, (verdict, text) in verdicts.items() if verdict is not Verdict.PASSED}
+    wrong = {
+        check: text for check, (verdict, text) in verdicts.items() if verdict is not Verdict.PASSED
+    }
     assert wrong == {}, "\n\n".join(f"{check}:\n{text}" for check, text in wrong.items())
     rows = judges["TEN-NET-010"].tables["truth table"]
     assert {row["placement"] for row in rows} >= {"same node", "other node"}
-    assert {row["route"] for row in rows} == {"pod IP", "service IP", "service name", "node port", "address"}
+    assert {row["route"] for row in rows} == {
+        "pod IP",
+        "service IP",
+        "service name",
+        "node port",
+        "address",
+    }
     assert {row["expected"] for row in rows} >= {"open", "blocked"}
 
 
@@ -214,7 +255,11 @@ def test_each_policy_has_its_time(setups: Setups) -> None:
         assert 0 <= measure.lo <= measure.value < 20
     rows = judge.tables["time to enforce"]
     assert {row["change"] for row in rows} == {"written", "removed"}
-    skipped = {f.subject.rpartition("/")[2]: f.seen for f in judge.findings if f.verdict is Verdict.NOT_EVALUATED}
+    skipped = {
+        f.subject.rpartition("/")[2]: f.seen
+        for f in judge.findings
+        if f.verdict is Verdict.NOT_EVALUATED
+    }
     assert "depends on this policy alone" in skipped["default-deny"]
 
 
@@ -225,8 +270,14 @@ def test_the_metadata_service_is_there_and_out_of_reach(setups: Setups) -> None:
     rows = [row for row in judges["TEN-NET-010"].tables["truth table"] if row["target"] == METADATA]
     sources = {f"{row['source']} on {row['source_node']}" for row in rows}
     assert len(sources) >= 4
-    assert {(row["lifted"], row["expected"], row["observed"]) for row in rows} == {("open", "blocked", "blocked")}
-    found = {f.subject: f.verdict for f in judges["TEN-NET-007"].findings if f.subject.endswith(f"→ {METADATA}")}
+    assert {(row["lifted"], row["expected"], row["observed"]) for row in rows} == {
+        ("open", "blocked", "blocked")
+    }
+    found = {
+        f.subject: f.verdict
+        for f in judges["TEN-NET-007"].findings
+        if f.subject.endswith(f"→ {METADATA}")
+    }
     assert set(found.values()) == {Verdict.PASSED}
     assert {subject.removesuffix(f" → {METADATA}") for subject in found} <= sources
 
@@ -269,9 +320,16 @@ def _template(mutant: Mutant, folder: Path, values: Mapping[str, str]) -> Path:
     described: Any = yaml.safe_load((GOOD / "tenant.yaml").read_text())
     sources = [GOOD, *([base] if base else [])]
     if base:
-        described = merge(described, manifests.fill(yaml.safe_load((base / "tenant.yaml").read_text()), values))
+        described = merge(
+            described, manifests.fill(yaml.safe_load((base / "tenant.yaml").read_text()), values)
+        )
     (made / "tenant.yaml").write_text(yaml.safe_dump(described))
-    files = [path for source in sources for path in sorted(source.glob("*.yaml")) if path.name != "tenant.yaml"]
+    files = [
+        path
+        for source in sources
+        for path in sorted(source.glob("*.yaml"))
+        if path.name != "tenant.yaml"
+    ]
     changed = [manifests.fill(one, values) for one in mutant.changed(manifests.load(files, values))]
     (made / "objects.yaml").write_text(yaml.safe_dump_all(changed))
     return made

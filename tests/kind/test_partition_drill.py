@@ -19,7 +19,9 @@ def drill(postgres_image: str, folder: Path) -> str:
     workload = bundled("fixtures", "workloads", "postgres.yaml").read_text()
     (folder / "postgres.yaml").write_text(re.sub(r"\bshop\b", NAMESPACE, workload))
     text = bundled("fixtures", "drills", "network-partition.drill.yaml").read_text()
-    text = text.replace("localhost/k8sha/postgres:15", postgres_image).replace("../workloads", str(folder))
+    text = text.replace("localhost/k8sha/postgres:15", postgres_image).replace(
+        "../workloads", str(folder)
+    )
     return re.sub(r"\bshop\b", NAMESPACE, text)
 
 
@@ -27,12 +29,16 @@ def test_the_replica_takes_over_and_no_write_is_lost(
     kind_cluster: Cluster, images: Images, postgres_image: str, tmp_path: Path
 ) -> None:
     """Writes stop during the partition, and resume before it ends."""
-    completed, result = kind_drills.run(kind_cluster, images, drill(postgres_image, tmp_path), tmp_path)
+    completed, result = kind_drills.run(
+        kind_cluster, images, drill(postgres_image, tmp_path), tmp_path
+    )
     assert completed.code == 0
     assert "no longer reaches" in completed.stderr
     assert completed.stderr.index("data complete") < completed.stderr.index("fault removed")
     assert "RPO <= 0 s, measured [0, 0] s" in completed.stdout
-    [(shortest, longest)] = re.findall(r"RTO <= 120 s, measured \[([\d.]+), ([\d.]+)\] s", completed.stdout)
+    [(shortest, longest)] = re.findall(
+        r"RTO <= 120 s, measured \[([\d.]+), ([\d.]+)\] s", completed.stdout
+    )
     figure(f"network-partition drill: RTO [{shortest}, {longest}] s")
     assert float(shortest) > 5, "the replica must wait until the primary's lock has expired"
     assert result.end.diagnosis is None

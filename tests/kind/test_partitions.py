@@ -31,7 +31,9 @@ def connections(cluster, pods):
     def connects(source, target):
         address = API if target == "api" else f"{pods[target]['status']['podIP']}:8080"
         meta, command = pods[source]["metadata"], ["agnhost", "connect", address, "--timeout=2s"]
-        return execute(cluster.client, meta["name"], meta["namespace"], command, timeout=60).code == 0
+        return (
+            execute(cluster.client, meta["name"], meta["namespace"], command, timeout=60).code == 0
+        )
 
     pairs = ["primary replica", "replica primary", "client primary", "primary api", "replica api"]
     return {pair for pair in pairs if connects(*pair.split())}
@@ -39,16 +41,29 @@ def connections(cluster, pods):
 
 def partition(cluster, pods, *, peer="", api=False):
     def role(name):
-        return {"namespaces": [pods["primary"]["metadata"]["namespace"]], "selector": {"matchLabels": {"role": name}}}
+        return {
+            "namespaces": [pods["primary"]["metadata"]["namespace"]],
+            "selector": {"matchLabels": {"role": name}},
+        }
 
     other = {"pods": role(peer) if peer else None, "apiServer": api}
-    spec = order("cut", "partition", pods=role("primary"), blastRadius="100%", accept=["outage"], **{"from": other})
+    spec = order(
+        "cut",
+        "partition",
+        pods=role("primary"),
+        blastRadius="100%",
+        accept=["outage"],
+        **{"from": other},
+    )
     return Experiment(cluster, spec, engine_for(cluster, spec))
 
 
 @pytest.mark.parametrize(
     ("sides", "lost"),
-    [({"peer": "replica"}, {"primary replica", "replica primary"}), ({"api": True}, {"primary api"})],
+    [
+        ({"peer": "replica"}, {"primary replica", "replica primary"}),
+        ({"api": True}, {"primary api"}),
+    ],
     ids=["pods", "api-server"],
 )
 def test_only_the_named_side_is_cut_off(kind_cluster, pods, sides, lost):
@@ -64,7 +79,10 @@ def test_a_side_without_pods_is_refused(kind_cluster, pods):
 
 
 def test_recovery_after_a_killed_run_ends_the_partition(kind_cluster, pods):
-    experiment, before = partition(kind_cluster, pods, peer="replica", api=True), connections(kind_cluster, pods)
+    experiment, before = (
+        partition(kind_cluster, pods, peer="replica", api=True),
+        connections(kind_cluster, pods),
+    )
     experiment.engine.inject(experiment.preflight())
     assert connections(kind_cluster, pods) == {"client primary", "replica api"}
     kind_cluster.provider.faults(kind_cluster.state).heal()

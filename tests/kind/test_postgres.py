@@ -33,11 +33,19 @@ from tests.kind.serving_rig import format_findings, verdict
 from tests.kind.stateful_rig import MUTANTS, assert_detected, leftover_tables
 from tests.matrix import Matrix
 
-PATRONI, STREAMING = database_trials.good("pg-patroni", "good"), database_trials.good("pg-streaming", "streaming")
+PATRONI, STREAMING = (
+    database_trials.good("pg-patroni", "good"),
+    database_trials.good("pg-streaming", "streaming"),
+)
 PATRONI.overlay = manifests.load([SYSTEM.fixtures / "pools.yaml"])
 PATRONI.plan = {
     "databases": [
-        {"engine": "PostgreSQL", "name": "orders", "selector": {"application": "patroni"}, "clients_reconnect": True}
+        {
+            "engine": "PostgreSQL",
+            "name": "orders",
+            "selector": {"application": "patroni"},
+            "clients_reconnect": True,
+        }
     ]
 }
 
@@ -59,7 +67,9 @@ def running(
     cluster: Cluster, setups: Sequence[Mutant], image: str, folders: pytest.TempPathFactory
 ) -> Iterator[Trials]:
     images = {"postgres": image, "pools": database_trials.image("pools")}
-    with database_trials.running(cluster, SYSTEM.fixtures, setups, images, folders.mktemp("pg")) as trials:
+    with database_trials.running(
+        cluster, SYSTEM.fixtures, setups, images, folders.mktemp("pg")
+    ) as trials:
         yield trials
 
 
@@ -75,7 +85,9 @@ class TestFaults:
     def trials(
         cls, three_nodes: Cluster, postgres_image: str, tmp_path_factory: pytest.TempPathFactory
     ) -> Iterator[Trials]:
-        with running(three_nodes, [PATRONI, STREAMING, *LOSING], postgres_image, tmp_path_factory) as trials:
+        with running(
+            three_nodes, [PATRONI, STREAMING, *LOSING], postgres_image, tmp_path_factory
+        ) as trials:
             synchronous = partial(stateful_rig.secured, database(trials, PATRONI))
             eventually(synchronous, what="Patroni has chosen a synchronous replica", timeout=120)
             yield trials
@@ -91,7 +103,9 @@ class TestFaults:
             codes = pool.submit(trials.codes, "AVL-DBS-010", str(PATRONI.name))
             while not wait([codes], timeout=0.5).done:
                 labelled = max(labelled, len(pods.list(str(PATRONI.name), labels="role=master")))
-        assert (labelled, codes.result()) == (2, set()), trials.verdict("AVL-DBS-010", str(PATRONI.name))[1]
+        assert (labelled, codes.result()) == (2, set()), trials.verdict(
+            "AVL-DBS-010", str(PATRONI.name)
+        )[1]
 
     @pytest.mark.parametrize(
         ("check", "setup"),
@@ -122,7 +136,9 @@ class TestFaults:
         assert_detected(trials, mutant)
 
     @pytest.mark.parametrize("check", sorted(NEEDS_FAILOVER | {"AVL-DBS-002"}))
-    def test_the_outage_is_measured_through_the_service_and_each_pool(self, check: str, trials: Trials) -> None:
+    def test_the_outage_is_measured_through_the_service_and_each_pool(
+        self, check: str, trials: Trials
+    ) -> None:
         """Patroni keeps a primary that has lost only its replicas, where the clients run."""
         outages = trials.outages(check, str(PATRONI.name))
         assert outages in ([[], ENDPOINTS] if check == "AVL-DBS-009" else [ENDPOINTS])
@@ -140,16 +156,25 @@ class TestFaults:
 
         writes = ConcurrentWrites(found, trials.folder, as_application=True)
         with writes:
-            assert ([client.endpoint.name for client in writes.clients], writes.unusable) == (ENDPOINTS, {})
+            assert ([client.endpoint.name for client in writes.clients], writes.unusable) == (
+                ENDPOINTS,
+                {},
+            )
             assert roles() == [("f", "t")] * len(ENDPOINTS)
         writes.drop_tables()
         assert roles() == []
 
     def test_both_are_found_and_can_restore_dumps(self, trials: Trials) -> None:
         """One by its labels, the other by its processes."""
-        labelled, plain = stateful_rig.system(trials.cluster, str(PATRONI.name)), database(trials, STREAMING)
+        labelled, plain = (
+            stateful_rig.system(trials.cluster, str(PATRONI.name)),
+            database(trials, STREAMING),
+        )
         assert (type(labelled), type(plain)) == (Postgres, PostgresDatabase)
-        assert (str(plain), plain.members()) == ("PostgreSQL pg-streaming/orders", [f"orders-{n}" for n in range(3)])
+        assert (str(plain), plain.members()) == (
+            "PostgreSQL pg-streaming/orders",
+            [f"orders-{n}" for n in range(3)],
+        )
         assert isinstance(labelled, DumpRestore)
         assert isinstance(plain, DumpRestore)
 
@@ -167,7 +192,9 @@ class TestFaults:
     def test_a_wrong_password_is_inconclusive(self, trials: Trials) -> None:
         """The variable that the plan names holds something else, and neither value appears in the finding."""
         judge = Judge(rule="AVL-DBS-001")
-        database_replication.follow(judge, [replace(database(trials, STREAMING), login=Login(password_env="PGDATA"))])
+        database_replication.follow(
+            judge, [replace(database(trials, STREAMING), login=Login(password_env="PGDATA"))]
+        )
         text = format_findings(judge.findings)
         assert verdict(judge.findings) == "inconclusive"
         assert 'password authentication failed for user "postgres"' in text
@@ -191,7 +218,9 @@ class TestFaults:
         with database(trials, STREAMING).sql("orders-2") as sql:
             sql("ALTER SYSTEM SET recovery_min_apply_delay = '1h'")
             sql("SELECT pg_reload_conf()")
-        eventually(lambda: database(trials, STREAMING).delayed, what="the delay is in effect", timeout=30)
+        eventually(
+            lambda: database(trials, STREAMING).delayed, what="the delay is in effect", timeout=30
+        )
         database_replication.follow(judge, [database(trials, STREAMING)])
         assert verdict(judge.findings) == "passed", format_findings(judge.findings)
         assert "orders-2 is delayed on purpose" in format_findings(judge.findings)
@@ -207,24 +236,37 @@ class TestMisconfigurations:
             yield trials
 
     @pytest.mark.parametrize("mutant", OTHERS, ids=lambda mutant: mutant.name)
-    def test_the_mutant_fails_its_checks(self, mutant: Mutant, trials: Trials, matrix: Matrix) -> None:
+    def test_the_mutant_fails_its_checks(
+        self, mutant: Mutant, trials: Trials, matrix: Matrix
+    ) -> None:
         for check in mutant.checks:
-            matrix.put(check, f"{mutant.suite}/{mutant.name}", trials.verdict(check, str(mutant.name))[0])
+            matrix.put(
+                check, f"{mutant.suite}/{mutant.name}", trials.verdict(check, str(mutant.name))[0]
+            )
         assert_detected(trials, mutant)
 
 
-def test_a_database_that_cannot_be_queried_is_not_judged(three_nodes: Cluster, images: Images) -> None:
+def test_a_database_that_cannot_be_queried_is_not_judged(
+    three_nodes: Cluster, images: Images
+) -> None:
     """A namespace without a database is not evaluated. A database without psql is inconclusive."""
     space, judge = nonce("pg-bare"), Judge(rule="AVL-DBS-001")
     three_nodes.apply([{"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": space}}])
     try:
-        with pytest.raises(NotEvaluated, match=f"no database was found in {space}; looked for PostgreSQL: pods with"):
+        with pytest.raises(
+            NotEvaluated,
+            match=f"no database was found in {space}; looked for PostgreSQL: pods with",
+        ):
             database_replication.found(three_nodes, [space])
         labels = {"application": "patroni", "cluster-name": "bare"}
-        kind_clusters.pod(three_nodes, space, images.shell, ["3600"], command=["sleep"], labels=labels)
+        kind_clusters.pod(
+            three_nodes, space, images.shell, ["3600"], command=["sleep"], labels=labels
+        )
         (bare,) = database_replication.found(three_nodes, [space])
         database_replication.follow(judge, [bare])
     finally:
         three_nodes.delete_namespace(space, wait=False)
-    assert format_findings(judge.findings).startswith(f"inconclusive {bare}: {bare}: no member is the leader")
+    assert format_findings(judge.findings).startswith(
+        f"inconclusive {bare}: {bare}: no member is the leader"
+    )
     assert "its image has no psql" in format_findings(judge.findings)

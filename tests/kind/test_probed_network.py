@@ -31,19 +31,31 @@ from tests.matrix import Matrix
 @pytest.fixture
 def namespaces(kind_cluster: Cluster) -> Iterator[list[str]]:
     """Two with a database that their own pods alone may reach; it declares a second port, at which nothing listens."""
-    names = [kind_cluster.create_namespace(team, {"pod-security.kubernetes.io/enforce": "restricted"}) for team in "ab"]
+    names = [
+        kind_cluster.create_namespace(team, {"pod-security.kubernetes.io/enforce": "restricted"})
+        for team in "ab"
+    ]
     node, image = probe_pods.usable_nodes(kind_cluster)[-1].node, probe_pods.image_of(kind_cluster)
-    pod = {"apiVersion": "v1", "kind": "Pod"} | probe_pods.pod_of("database", {"app": "database"}, node, image, [5432])
+    pod = {"apiVersion": "v1", "kind": "Pod"} | probe_pods.pod_of(
+        "database", {"app": "database"}, node, image, [5432]
+    )
     pod["spec"]["containers"][0] |= {
         "ports": [{"containerPort": 5432}, {"containerPort": 5433}],
         "readinessProbe": {"tcpSocket": {"port": 5432}, "periodSeconds": 1, "failureThreshold": 60},
     }
     spec: dict[str, Any] = {"podSelector": {}, "ingress": [{"from": [{"podSelector": {}}]}]}
-    policy = {"apiVersion": "networking.k8s.io/v1", "kind": "NetworkPolicy", "metadata": {"name": "own"}, "spec": spec}
+    policy = {
+        "apiVersion": "networking.k8s.io/v1",
+        "kind": "NetworkPolicy",
+        "metadata": {"name": "own"},
+        "spec": spec,
+    }
     for name in names:
         kind_cluster.apply([policy, pod], name)
     pods = kind_cluster.resource("v1", "Pod")
-    eventually(lambda: all(probe_pods.is_ready(pods.get("database", name)) for name in names), timeout=240)
+    eventually(
+        lambda: all(probe_pods.is_ready(pods.get("database", name)) for name in names), timeout=240
+    )
     yield names
     for name in names:
         kind_cluster.delete_namespace(name, wait=False)
@@ -51,11 +63,14 @@ def namespaces(kind_cluster: Cluster) -> Iterator[list[str]]:
 
 def mapped(cluster: Cluster, folder: Path, namespaces: list[str], **keys: Any) -> list[Tenant]:
     entries = [
-        {"name": name, "namespaces": [name], "personas": {"admin": {"user": name}}, **keys} for name in namespaces
+        {"name": name, "namespaces": [name], "personas": {"admin": {"user": name}}, **keys}
+        for name in namespaces
     ]
     (folder / "tenants.yaml").write_text(yaml.safe_dump({"tenants": entries}))
     model = ExistingModel()
-    orders = model.prepare(TenantOrder.model_validate({"model": "existing", "mapping": folder / "tenants.yaml"}))
+    orders = model.prepare(
+        TenantOrder.model_validate({"model": "existing", "mapping": folder / "tenants.yaml"})
+    )
     return [model.describe(cluster, order) for order in orders]
 
 
@@ -74,7 +89,10 @@ def test_probes_in_existing_tenants(
     good, broken = Judge(), Judge()
     judge_probed(good, cluster, tenants)
     matrix.put("TEN-NET-016", "probed-network/good", str(good.conclude()[0]))
-    assert [finding.verdict for finding in good.findings] == [Verdict.PASSED, Verdict.NOT_EVALUATED] * 2, good.findings
+    assert [finding.verdict for finding in good.findings] == [
+        Verdict.PASSED,
+        Verdict.NOT_EVALUATED,
+    ] * 2, good.findings
 
     kind_cluster.apply(MUTANT.overlay, namespaces[1])
     judge_probed(broken, cluster, tenants)
@@ -84,7 +102,9 @@ def test_probes_in_existing_tenants(
     detection.assert_detected(MUTANT, {"TEN-NET-016": broken})
 
     pods = cluster.resource("v1", "Pod")
-    assert [pod["metadata"]["name"] for name in namespaces for pod in pods.list(name)] == ["database"] * 2
+    assert [pod["metadata"]["name"] for name in namespaces for pod in pods.list(name)] == [
+        "database"
+    ] * 2
     with pytest.raises(ImpactRefused):
         pods.delete("database", namespaces[0])
     with pytest.raises(ImpactRefused):

@@ -54,15 +54,22 @@ def test_packets_cross_tenants_only_where_the_policies_allow_it(team):
     """Of three tenants, the two with a policy for every namespace reach each other. The third stays isolated."""
     folder, template = team.home / "shop", str(bundled("fixtures", "tenants", "good"))
     (folder / "open.yaml").write_text(yaml.safe_dump(OPEN_TO_ALL))
-    tenants = [{"name": name, "template": template, "overlays": ["open.yaml"]} for name in ("open-a", "open-b")]
+    tenants = [
+        {"name": name, "template": template, "overlays": ["open.yaml"]}
+        for name in ("open-a", "open-b")
+    ]
     tenants.append({"name": "isolated", "template": template})
     cluster = {"provider": "kind", "metadata_service": "none", "tenants": tenants}
     (folder / "fleet.yaml").write_text(yaml.safe_dump({"clusters": {"dev": cluster}}))
-    check = f"{bundled('suites', 'tenancy', 'test_network.py')}::test_tenants_do_not_reach_each_other"
+    check = (
+        f"{bundled('suites', 'tenancy', 'test_network.py')}::test_tenants_do_not_reach_each_other"
+    )
     (result,) = team.results(f"pytest {check} --k8sha-fleet fleet.yaml || [ $? = 1 ]")
     verdicts = {}
     for finding in result["findings"]:
-        pair = frozenset(tenant["name"] for tenant in tenants if tenant["name"] in finding["subject"])
+        pair = frozenset(
+            tenant["name"] for tenant in tenants if tenant["name"] in finding["subject"]
+        )
         if len(pair) == 2:  # the others are about one tenant's policies
             verdicts.setdefault(pair, set()).add(finding["verdict"])
     assert verdicts == {
@@ -85,7 +92,9 @@ def test_the_database_fails_over(cluster, apply):
 def test_a_replica_takes_over_from_a_frozen_primary(team, postgres_image):
     """Patroni promotes a replica of a real PostgreSQL server, and no acknowledged write is lost."""
     folder = team.home / "shop"
-    objects = manifests.load([SYSTEM.fixtures / "good.yaml"], {"postgres": postgres_image, "space": "shop"})
+    objects = manifests.load(
+        [SYSTEM.fixtures / "good.yaml"], {"postgres": postgres_image, "space": "shop"}
+    )
     (folder / "orders.yaml").write_text(yaml.safe_dump_all(objects))
     (folder / "test_orders.py").write_text(DATABASE_TEST)
     (result,) = team.passes(f"test_orders.py {DEV}")

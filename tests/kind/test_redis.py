@@ -64,7 +64,9 @@ class FirstShard(Trials):
         for namespace in set(namespaces) - set(self.found):
             self.found[namespace] = super().databases(namespace)
         found = [one for namespace in namespaces for one in self.found[namespace]]
-        return [one for one in found if isinstance(one, RedisDatabase) and one.shard not in SHARDS[1:]]
+        return [
+            one for one in found if isinstance(one, RedisDatabase) and one.shard not in SHARDS[1:]
+        ]
 
 
 @pytest.fixture(scope="module")
@@ -77,12 +79,16 @@ def trials(
     three_nodes: Cluster, server_images: dict[str, str], tmp_path_factory: pytest.TempPathFactory
 ) -> Iterator[Trials]:
     folder, setups = tmp_path_factory.mktemp("redis"), list(SETUPS.values())
-    with database_trials.running(three_nodes, SYSTEM.fixtures, setups, server_images, folder) as running:
+    with database_trials.running(
+        three_nodes, SYSTEM.fixtures, setups, server_images, folder
+    ) as running:
 
         def cluster_is_formed() -> bool:
             return [len(shard.members()) for shard in running.databases(CLUSTER.name)] == [3, 3, 3]
 
-        eventually(cluster_is_formed, what="every node has joined its shard", timeout=200, interval=2)
+        eventually(
+            cluster_is_formed, what="every node has joined its shard", timeout=200, interval=2
+        )
         database_trials.await_replication(three_nodes, CLUSTER.name)
         yield FirstShard(three_nodes, setups, folder, running.within)
 
@@ -103,11 +109,15 @@ def test_the_example_of_the_manual(three_nodes: Cluster, images: Images, tmp_pat
     the old primary running find its lost writes."""
     home = Home(tmp_path)
     home.reuse(three_nodes)
-    [example] = re.findall(r"(?ms)^```python\n(.*?)^```", (ROOT / "docs" / "databases.md").read_text())
+    [example] = re.findall(
+        r"(?ms)^```python\n(.*?)^```", (ROOT / "docs" / "databases.md").read_text()
+    )
     (home.work / "test_manual.py").write_text(example)
     (home.work / "k8s").mkdir()
     manifest = Path(__file__).with_name("slow_redis.yaml").read_text()
-    (home.work / "k8s" / "redis.yaml").write_text(manifest.replace("REDIS_IMAGE", database_trials.image("redis")))
+    (home.work / "k8s" / "redis.yaml").write_text(
+        manifest.replace("REDIS_IMAGE", database_trials.image("redis"))
+    )
     command = [sys.executable, "-m", "pytest", "--k8sha-cluster", images.order("east", nodes=3)]
     output = processes.run(command, env=home.env, cwd=home.work, timeout=800, check=False).stdout
     database_trials.figure(output)
@@ -118,7 +128,9 @@ def test_the_example_of_the_manual(three_nodes: Cluster, images: Images, tmp_pat
 
 def test_each_shard_is_a_database_and_the_others_vote(trials: Trials) -> None:
     shards = {
-        one.shard: one for one in operators.discover(trials.cluster, [CLUSTER.name]) if isinstance(one, RedisDatabase)
+        one.shard: one
+        for one in operators.discover(trials.cluster, [CLUSTER.name])
+        if isinstance(one, RedisDatabase)
     }
     pods = [f"stock-{shard}-{number}" for shard in "abc" for number in range(3)]
     assert [shards.pop(name).members() for name in SHARDS[1:]] == [pods[3:6], pods[6:]]
@@ -131,7 +143,10 @@ def test_each_shard_is_a_database_and_the_others_vote(trials: Trials) -> None:
 
 
 def test_sentinels_are_not_members(trials: Trials) -> None:
-    sidecars, own_pods = database(trials, SENTINEL), database(trials, SETUPS["redis-unfenced-primary"])
+    sidecars, own_pods = (
+        database(trials, SENTINEL),
+        database(trials, SETUPS["redis-unfenced-primary"]),
+    )
     assert (sidecars.container("carts-0"), sidecars.managers()) == ("redis", [])
     assert (own_pods.members(), len(own_pods.managers())) == (["carts-0", "carts-1"], 3)
     assert [one.replication().detection for one in (sidecars, own_pods)] == [5, 5]
@@ -144,13 +159,17 @@ def test_verdict(check: str, name: str, trials: Trials, matrix: Matrix) -> None:
     if name in CODES:
         matrix.put(check, f"trials/{name}", result)
         assert trials.codes(check, name) == CODES[name], text
-        detection.assert_detected(SETUPS[name], {check: trials.findings(check, name)}, {f" {name}/": " shop/"})
+        detection.assert_detected(
+            SETUPS[name], {check: trials.findings(check, name)}, {f" {name}/": " shop/"}
+        )
     else:
         matrix.put(check, "trials/good", result)
         assert result == ("not evaluated" if check == "AVL-DBS-007" else "passed"), text
 
 
-@pytest.mark.parametrize("check", ["AVL-DBS-002", "AVL-DBS-003", "AVL-DBS-008", "AVL-DBS-009", "AVL-DBS-011"])
+@pytest.mark.parametrize(
+    "check", ["AVL-DBS-002", "AVL-DBS-003", "AVL-DBS-008", "AVL-DBS-009", "AVL-DBS-011"]
+)
 def test_the_outage_is_measured_with_a_client_of_sentinel(check: str, trials: Trials) -> None:
     assert trials.outages(check, SENTINEL.name) == ["Sentinel"]
 
@@ -181,7 +200,9 @@ def test_no_key_is_left(setup: Mutant, trials: Trials) -> None:
 @pytest.mark.parametrize("setup", [SENTINEL, CLUSTER], ids=lambda setup: setup.name)
 def test_a_wrong_password_is_inconclusive(setup: Mutant, trials: Trials) -> None:
     judge = Judge(rule="AVL-DBS-001")
-    database_replication.follow(judge, [replace(database(trials, setup), login=Login(password_env="PATH"))])
+    database_replication.follow(
+        judge, [replace(database(trials, setup), login=Login(password_env="PATH"))]
+    )
     text = format_findings(judge.findings)
     assert verdict(judge.findings) == "inconclusive"
     assert "WRONGPASS" in text
@@ -196,9 +217,13 @@ def test_a_cache_is_reached_with_tls_and_gets_no_fault(
     pair = authority.issue("cache", hosts=("cache",))
     secret = {"ca.crt": authority.pair.cert, "tls.crt": pair.cert, "tls.key": pair.key}
     metadata = {"name": "cache-tls", "namespace": "shop"}
-    setup.overlay = [{"apiVersion": "v1", "kind": "Secret", "metadata": metadata, "stringData": secret}]
+    setup.overlay = [
+        {"apiVersion": "v1", "kind": "Secret", "metadata": metadata, "stringData": secret}
+    ]
     folder = tmp_path_factory.mktemp("cache")
-    with database_trials.running(three_nodes, SYSTEM.fixtures, [setup], server_images, folder) as trials:
+    with database_trials.running(
+        three_nodes, SYSTEM.fixtures, [setup], server_images, folder
+    ) as trials:
         for check in ("AVL-DBS-001", "AVL-DBS-002", "AVL-DBS-009"):
             result, text = trials.verdict(check, setup.name)
             assert (result, "it is treated as a cache" in text) == ("not evaluated", True), text
@@ -224,7 +249,10 @@ JOBS = {
         f"{DUMP}; head -c 60000 /tmp/dump.rdb > /dumps/dump.rdb; printf %9s >> /dumps/dump.rdb",
         {"dump-truncated"},
     ),
-    "altered": (f"{DUMP}; sed 's/item 777/item 888/' /tmp/dump.rdb > /dumps/dump.rdb", {"restore-errors"}),
+    "altered": (
+        f"{DUMP}; sed 's/item 777/item 888/' /tmp/dump.rdb > /dumps/dump.rdb",
+        {"restore-errors"},
+    ),
 }
 """The script of each job, and the cause codes. The first needs keys that no check has read yet."""
 
@@ -265,11 +293,18 @@ def test_stored_dump(job, restores):
 
 def test_the_dump_of_a_shard_restores(trials: Trials, server_images: dict[str, str]) -> None:
     fill(database(trials, CLUSTER))
-    [cronjob] = manifests.load([SYSTEM.fixtures / "backup.yaml"], {"redis": server_images["valkey"]})
+    [cronjob] = manifests.load(
+        [SYSTEM.fixtures / "backup.yaml"], {"redis": server_images["valkey"]}
+    )
     [container] = cronjob["spec"]["jobTemplate"]["spec"]["template"]["spec"]["containers"]
     container["env"][0]["valueFrom"]["secretKeyRef"]["name"] = "stock"
     jobs = dump_trials.DumpTrials(trials.cluster, CLUSTER.name)
-    plan = jobs.add(cronjob, "plain", "valkey-cli -h stock-a-0.stock --rdb /dumps/a.rdb", system="stock-a")
+    plan = jobs.add(
+        cronjob, "plain", "valkey-cli -h stock-a-0.stock --rdb /dumps/a.rdb", system="stock-a"
+    )
     jobs.run(plan)
     judge = jobs.restore(plan)
-    assert (dump_trials.codes(judge), "all 6120 rows are equal" in format_findings(judge.findings)) == (set(), True)
+    assert (
+        dump_trials.codes(judge),
+        "all 6120 rows are equal" in format_findings(judge.findings),
+    ) == (set(), True)

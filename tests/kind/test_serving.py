@@ -24,7 +24,9 @@ PLACED = sorted((m.name, check) for m in MUTANTS.values() for check in m.checks 
 
 
 @pytest.fixture(scope="module")
-def stage(images: Images, tmp_path_factory: pytest.TempPathFactory, request: pytest.FixtureRequest) -> Iterator[Stage]:
+def stage(
+    images: Images, tmp_path_factory: pytest.TempPathFactory, request: pytest.FixtureRequest
+) -> Iterator[Stage]:
     """A cluster of three nodes with every set-up on it."""
     with serving_rig.cluster_in(tmp_path_factory.mktemp("serving"), images) as cluster:
         names = " ".join(item.nodeid for item in request.session.items)
@@ -51,7 +53,9 @@ def test_the_mutant_fails_its_checks(name: str, check: str, stage: Stage, matrix
     assert verdict(found) == "failed", format_findings(stage.all_of(check))
 
 
-@pytest.mark.parametrize("name", sorted(m.name for m in MUTANTS.values() if {*m.checks} <= {*TRIALS}))
+@pytest.mark.parametrize(
+    "name", sorted(m.name for m in MUTANTS.values() if {*m.checks} <= {*TRIALS})
+)
 def test_the_findings_say_why(name: str, stage: Stage) -> None:
     """The failed findings have the causes and objects that the mutant expects."""
     mutant = next(m for m in MUTANTS.values() if m.name == name)
@@ -63,8 +67,12 @@ def test_a_front_that_was_never_up_is_inconclusive(stage: Stage) -> None:
     """Nobody is behind the Service: there was nothing that a fault could take from its users."""
     space = stage.cluster.create_namespace("dead")
     spec = {"type": "NodePort", "selector": {"app": "nobody"}, "ports": [{"port": 80}]}
-    service = stage.cluster.resource("v1", "Service").create({"metadata": {"name": "dead"}, "spec": spec}, space)
-    front = ServiceFrontend(Workload({}), service, "", 80, "http", "/", entry=service["spec"]["ports"][0])
+    service = stage.cluster.resource("v1", "Service").create(
+        {"metadata": {"name": "dead"}, "spec": spec}, space
+    )
+    front = ServiceFrontend(
+        Workload({}), service, "", 80, "http", "/", entry=service["spec"]["ports"][0]
+    )
     judge = Judge()
     with Traffic(stage.cluster, [front], THRESHOLDS["delete"]) as traffic:
         pass

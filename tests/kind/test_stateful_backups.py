@@ -74,7 +74,13 @@ class Vault:
 
     def plan(self, mutant: Mutant) -> ApplicationPlan:
         job, claim = f"backup-{mutant.name}", f"dumps-{mutant.name}"
-        given = {"namespace": self.space, "cronjob": job, "claim": claim, "claim_only": True, "database": "shop"}
+        given = {
+            "namespace": self.space,
+            "cronjob": job,
+            "claim": claim,
+            "claim_only": True,
+            "database": "shop",
+        }
         given |= mutant.plan
         return ApplicationPlan(**given)
 
@@ -116,8 +122,18 @@ class Vault:
         resource = self.cluster.resource("batch/v1", "Job")
         for name in names:
             owner = self.cluster.resource("batch/v1", "CronJob").get(name, self.space)
-            reference = {"apiVersion": "batch/v1", "kind": "CronJob", "name": name, "uid": owner["metadata"]["uid"]}
-            body = {"metadata": {"name": f"{name}-1", "ownerReferences": [{**reference, "controller": True}]}}
+            reference = {
+                "apiVersion": "batch/v1",
+                "kind": "CronJob",
+                "name": name,
+                "uid": owner["metadata"]["uid"],
+            }
+            body = {
+                "metadata": {
+                    "name": f"{name}-1",
+                    "ownerReferences": [{**reference, "controller": True}],
+                }
+            }
             resource.create({**body, "spec": owner["spec"]["jobTemplate"]["spec"]}, self.space)
         for name in names:
             eventually(
@@ -169,9 +185,9 @@ def test_a_good_backup_passes(check: str, vault: Vault, matrix: Matrix) -> None:
         assert set(seen) == {"public.orders", "public.payments", "public.visits"}
         assert "unchanged rows were restored" in seen["public.visits"], seen
     else:
-        assert str(vault.plan(GOOD)) in map(str, backup_cronjobs.plans_to_check(vault.cluster, [])), (
-            "it is not found by its name"
-        )
+        assert str(vault.plan(GOOD)) in map(
+            str, backup_cronjobs.plans_to_check(vault.cluster, [])
+        ), "it is not found by its name"
 
 
 @pytest.mark.parametrize("mutant", MUTANTS.values(), ids=lambda mutant: str(mutant.name))
@@ -186,11 +202,15 @@ def test_the_mutant_fails_its_check(mutant: Mutant, vault: Vault, matrix: Matrix
 
 def test_a_dump_that_is_not_restored_is_weighed(vault: Vault) -> None:
     """As of another database, or of a job that also writes elsewhere: its own claim is read, and an empty file seen."""
-    alone = [vault.plan(one).model_copy(update={"claim_only": False}) for one in (GOOD, MUTANTS[EMPTY])]
+    alone = [
+        vault.plan(one).model_copy(update={"claim_only": False}) for one in (GOOD, MUTANTS[EMPTY])
+    ]
     judge = Judge()
     dumps.restore(judge, vault.cluster, alone)
     seen = [str(f.verdict) for f in judge.findings]
-    assert seen == ["not evaluated", "not evaluated", "failed", "not evaluated"], format_findings(judge.findings)
+    assert seen == ["not evaluated", "not evaluated", "failed", "not evaluated"], format_findings(
+        judge.findings
+    )
     assert "has 0 bytes" in judge.findings[2].seen
 
 
@@ -202,10 +222,14 @@ def test_a_killed_trial_leaves_nothing(vault: Vault, tmp_path: Path) -> None:
     order = f"vault=context,kubeconfig={state.kubeconfig},ceiling=disrupt,uid={vault.cluster.capabilities.uid}"
     plan = vault.plan(GOOD).model_dump_json()
     words = [sys.executable, "-c", DRIVER, str(tmp_path), order, plan]
-    driver = processes.start(words, log=tmp_path / "driver.log", cwd=kind_clusters.ROOT, die_with_parent=True)
+    driver = processes.start(
+        words, log=tmp_path / "driver.log", cwd=kind_clusters.ROOT, die_with_parent=True
+    )
     try:
         eventually(
-            lambda: driver.code is not None or any(name.startswith("Job ") for name in vault.ours()),
+            lambda: (
+                driver.code is not None or any(name.startswith("Job ") for name in vault.ours())
+            ),
             what="the trial's job is there",
             timeout=300,
             interval=0.05,
@@ -214,8 +238,12 @@ def test_a_killed_trial_leaves_nothing(vault: Vault, tmp_path: Path) -> None:
         driver.signal(9)
         driver.wait(10)
     left = vault.ours()
-    assert {name.split()[0] for name in left} >= {"Job", "PersistentVolumeClaim"}, (tmp_path / "driver.log").read_text()
+    assert {name.split()[0] for name in left} >= {"Job", "PersistentVolumeClaim"}, (
+        tmp_path / "driver.log"
+    ).read_text()
     for name, labels in left.items():
-        assert {LABEL_RUN, LABEL_OWNER, LABEL_EXPIRES} <= labels.keys(), f"{name}: {json.dumps(labels)}"
+        assert {LABEL_RUN, LABEL_OWNER, LABEL_EXPIRES} <= labels.keys(), (
+            f"{name}: {json.dumps(labels)}"
+        )
     assert [result.remains for result in kind_clusters.recovered(tmp_path) if result.remains] == []
     assert vault.ours() == {}

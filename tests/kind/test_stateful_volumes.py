@@ -32,19 +32,25 @@ def findings(kind_cluster: Cluster, images: Images) -> Iterator[dict[str, Judge]
     space = kind_cluster.create_namespace("volumes")
     source = [
         {**one, "metadata": {**one["metadata"], "namespace": space}}
-        for one in manifests.load([bundled("fixtures", "workloads") / "volume.yaml"], {"shell": images.shell})
+        for one in manifests.load(
+            [bundled("fixtures", "workloads") / "volume.yaml"], {"shell": images.shell}
+        )
         if one["metadata"]["name"] in {"photos", "gallery"}
     ]
     kind_cluster.apply(source)
     pods = kind_cluster.resource("v1", "Pod")
-    eventually(lambda: is_ready(pods.get("gallery", space)), what="the files are there", timeout=300)
+    eventually(
+        lambda: is_ready(pods.get("gallery", space)), what="the files are there", timeout=300
+    )
     for mutant in (GOOD, *MUTANTS.values()):
         kind_cluster.apply(renamed(mutant, ("restored", "restore"), space, {"shell": images.shell}))
     found = {}
     for mutant in (GOOD, *MUTANTS.values()):
         jobs, name = kind_cluster.resource("batch/v1", "Job"), f"restore-{mutant.name}"
         eventually(
-            lambda jobs=jobs, name=name: (jobs.get(name, space).get("status") or {}).get("succeeded"),  # type: ignore[misc]
+            lambda jobs=jobs, name=name: (jobs.get(name, space).get("status") or {}).get(
+                "succeeded"
+            ),  # type: ignore[misc]
             what=f"job {name} has succeeded",
             timeout=300,
         )

@@ -37,7 +37,10 @@ from tests.kind.dump_trials import PROVABLE_AFTER, DumpTrials, codes, concurrent
 from tests.matrix import Matrix
 from tests.minio_server import MinioServer, minio_server
 
-MUTANTS = {mutant.name: mutant for mutant in mutants.load([SYSTEM.fixtures / "mutants" / "stored-dumps"]).values()}
+MUTANTS = {
+    mutant.name: mutant
+    for mutant in mutants.load([SYSTEM.fixtures / "mutants" / "stored-dumps"]).values()
+}
 CODES = {
     "stored-empty": {"dump-empty"},
     "stored-rows-rejected": {"restore-errors"},
@@ -84,7 +87,10 @@ CREATE TABLE refunds AS VALUES (1)
 EXPECTED = {
     "orders": (Verdict.PASSED, "all 20000 rows are equal"),
     "payments": (Verdict.PASSED, "all 3 rows are equal"),
-    "visits": (Verdict.PASSED, "all 41 sampled rows from before the dump were restored, and 5 that may be newer"),
+    "visits": (
+        Verdict.PASSED,
+        "all 41 sampled rows from before the dump were restored, and 5 that may be newer",
+    ),
     "queue": (Verdict.NOT_EVALUATED, "only from after the dump began"),
     "customers": (Verdict.NOT_EVALUATED, "its columns have changed"),
     "offers": (Verdict.NOT_EVALUATED, "public.drafts"),
@@ -111,7 +117,14 @@ class Shop:
     def shell(self, script: str, pod: str = MEMBER) -> Executed:
         script = f"export PGUSER=postgres PGPASSWORD=$POSTGRES_PASSWORD; {script}"
         client, container = self.trials.cluster.client, "postgres" if pod == MEMBER else "server"
-        return execute(client, pod, self.trials.namespace, ["sh", "-ec", script], container=container, timeout=120)
+        return execute(
+            client,
+            pod,
+            self.trials.namespace,
+            ["sh", "-ec", script],
+            container=container,
+            timeout=120,
+        )
 
     def output(self, command: str) -> bytes:
         done = self.shell(f"{command} | base64")
@@ -121,7 +134,11 @@ class Shop:
 
 @pytest.fixture(scope="module")
 def shop(kind_cluster: Cluster, postgres_image: str) -> Iterator[Shop]:
-    cluster, namespace, values = kind_cluster, kind_cluster.create_namespace("dumps"), {"postgres": postgres_image}
+    cluster, namespace, values = (
+        kind_cluster,
+        kind_cluster.create_namespace("dumps"),
+        {"postgres": postgres_image},
+    )
     try:
         cluster.provider.ensure_image(cluster.state, postgres_image)
         server = manifests.load([SYSTEM.fixtures / "standalone.yaml"], values)
@@ -141,7 +158,10 @@ def shop(kind_cluster: Cluster, postgres_image: str) -> Iterator[Shop]:
             shop.plans[name] = shop.trials.add(mutant.changed(backup)[-1], name, database="shop")
         clock.pause(provable.left + 2)
         shop.dumped_at = clock.now()
-        shop.uploads = {"all": shop.output("pg_dumpall --clean | gzip"), "tar": shop.output("pg_dump -Ft shop")}
+        shop.uploads = {
+            "all": shop.output("pg_dumpall --clean | gzip"),
+            "tar": shop.output("pg_dump -Ft shop"),
+        }
         shop.trials.run(*shop.plans.values())
         shop.run(AFTER)
         yield shop
@@ -150,16 +170,25 @@ def shop(kind_cluster: Cluster, postgres_image: str) -> Iterator[Shop]:
 
 
 def text_of(judge: Judge) -> str:
-    return "\n".join(f"{finding.verdict}: {finding.subject}: {finding.seen}" for finding in judge.findings)
+    return "\n".join(
+        f"{finding.verdict}: {finding.subject}: {finding.seen}" for finding in judge.findings
+    )
 
 
 def assert_good(judge: Judge) -> None:
     """Unchanged rows are proved, each change is named, and none is an alarm."""
     assert codes(judge) == set(), text_of(judge)
     tables = {f.subject.rpartition(".")[2]: f for f in judge.findings if ": table " in f.subject}
-    assert {name: finding.verdict for name, finding in tables.items()} == {n: v for n, (v, _) in EXPECTED.items()}
-    assert [name for name, (_, words) in EXPECTED.items() if words not in tables[name].seen] == [], text_of(judge)
-    assert [measure.name.rpartition(": ")[2] for measure in judge.measures] == ["restore time", "age"]
+    assert {name: finding.verdict for name, finding in tables.items()} == {
+        n: v for n, (v, _) in EXPECTED.items()
+    }
+    assert [
+        name for name, (_, words) in EXPECTED.items() if words not in tables[name].seen
+    ] == [], text_of(judge)
+    assert [measure.name.rpartition(": ")[2] for measure in judge.measures] == [
+        "restore time",
+        "age",
+    ]
 
 
 @pytest.fixture(scope="module")
@@ -172,7 +201,9 @@ def restores(shop: Shop) -> dict[str, Any]:
 
 
 @pytest.mark.parametrize("name", FORMATS)
-def test_a_good_dump_passes_after_its_source_has_changed(name: str, restores: dict[str, Any], matrix: Matrix) -> None:
+def test_a_good_dump_passes_after_its_source_has_changed(
+    name: str, restores: dict[str, Any], matrix: Matrix
+) -> None:
     judge = restores[name].result()
     if name == "custom":
         matrix.put("RST-APP-002", "stored-dumps/good", str(judge.conclude()[0]))
@@ -180,24 +211,33 @@ def test_a_good_dump_passes_after_its_source_has_changed(name: str, restores: di
 
 
 @pytest.mark.parametrize("mutant", MUTANTS.values(), ids=MUTANTS)
-def test_a_bad_dump_of_a_successful_job_fails(mutant: Mutant, restores: dict[str, Any], matrix: Matrix) -> None:
+def test_a_bad_dump_of_a_successful_job_fails(
+    mutant: Mutant, restores: dict[str, Any], matrix: Matrix
+) -> None:
     """The findings give the cause, and quote none of the dump's data."""
     judge = restores[mutant.name].result()
     matrix.put("RST-APP-002", f"stored-dumps/{mutant.name}", str(judge.conclude()[0]))
-    assert {f.code for f in judge.findings if f.verdict is Verdict.FAILED} == CODES[mutant.name], text_of(judge)
+    assert {f.code for f in judge.findings if f.verdict is Verdict.FAILED} == CODES[mutant.name], (
+        text_of(judge)
+    )
     detection.assert_detected(mutant, {"RST-APP-002": judge})
     assert "confidential" not in f"{judge.findings}{judge.tables}"
 
 
 @pytest.fixture(scope="module")
 def minio(tmp_path_factory: pytest.TempPathFactory) -> Iterator[MinioServer]:
-    with minio_server(tmp_path_factory.mktemp("minio")) as server, pytest.MonkeyPatch.context() as patch:
+    with (
+        minio_server(tmp_path_factory.mktemp("minio")) as server,
+        pytest.MonkeyPatch.context() as patch,
+    ):
         for key, value in server.env.items():
             patch.setenv(key, value)
         yield server
 
 
-def restore_objects(shop: Shop, minio: MinioServer, objects: dict[str, bytes], **keys: Any) -> Judge:
+def restore_objects(
+    shop: Shop, minio: MinioServer, objects: dict[str, bytes], **keys: Any
+) -> Judge:
     """Uploads the objects to a new bucket in this order, as a job would, and restores from it."""
     bucket = nonce("backups")
     with closing(minio.client()) as client:
@@ -205,7 +245,13 @@ def restore_objects(shop: Shop, minio: MinioServer, objects: dict[str, bytes], *
         for key, content in objects.items():
             client.put_object(Bucket=bucket, Key=key, Body=content)
     takes = clock.now() - shop.dumped_at  # no Job shows when these dumps began
-    keys = {"cronjob": "backup-all", "bucket": bucket, "endpoint": minio.url, "takes": takes, **keys}
+    keys = {
+        "cronjob": "backup-all",
+        "bucket": bucket,
+        "endpoint": minio.url,
+        "takes": takes,
+        **keys,
+    }
     return shop.trials.restore(ApplicationPlan(namespace=shop.trials.namespace, **keys))
 
 
@@ -217,7 +263,10 @@ def assert_restored(judge: Judge) -> None:
 def test_a_dump_of_all_databases_restores_from_a_bucket(shop: Shop, minio: MinioServer) -> None:
     """The plan names only the CronJob and the bucket. An earlier, damaged dump is not used."""
     dump = shop.uploads["all"]
-    objects = {"postgres-20260101-030000.dump.gz": dump[:-9], "postgres-20260102-030000.dump.gz": dump}
+    objects = {
+        "postgres-20260101-030000.dump.gz": dump[:-9],
+        "postgres-20260102-030000.dump.gz": dump,
+    }
     assert_restored(restore_objects(shop, minio, objects))
 
 
@@ -225,13 +274,20 @@ def test_a_directory_restores_from_a_bucket(shop: Shop, minio: MinioServer) -> N
     with tarfile.open(fileobj=io.BytesIO(shop.uploads["tar"])) as archive:
         files = {member.name: archive.extractfile(member) for member in archive}
         objects = {f"nightly/0102/{name}": file.read() for name, file in files.items() if file}
-    assert_restored(restore_objects(shop, minio, {**objects, "other/1.dump": b""}, prefix="nightly/"))
+    assert_restored(
+        restore_objects(shop, minio, {**objects, "other/1.dump": b""}, prefix="nightly/")
+    )
 
 
 @pytest.mark.parametrize(("kept", "code"), [(0, "dump-empty"), (100_000, "dump-truncated")])
-def test_a_good_dump_does_not_hide_a_newer_bad_one(kept: int, code: str, shop: Shop, minio: MinioServer) -> None:
+def test_a_good_dump_does_not_hide_a_newer_bad_one(
+    kept: int, code: str, shop: Shop, minio: MinioServer
+) -> None:
     dump = shop.uploads["all"]
-    objects = {"postgres-1.dump.gz": dump, "postgres-2.dump.gz": gzip.compress(gzip.decompress(dump)[:kept])}
+    objects = {
+        "postgres-1.dump.gz": dump,
+        "postgres-2.dump.gz": gzip.compress(gzip.decompress(dump)[:kept]),
+    }
     assert codes(restore_objects(shop, minio, objects)) == {code}
 
 
@@ -254,14 +310,18 @@ def test_the_scratch_server_is_isolated_and_removed(shop: Shop) -> None:
     with scratch_pod.running(cluster, shop.database, source, plan, plan.claim, 300) as pod:
         pod.start()
         name = pod.server.pod
-        with Psql(cluster.client, name, namespace, container="server", host=HOME, timeout=60) as sql:
+        with Psql(
+            cluster.client, name, namespace, container="server", host=HOME, timeout=60
+        ) as sql:
             assert sql("SHOW listen_addresses") == [("",)]
             sql("CREATE EXTENSION dblink")
             with pytest.raises(Inconclusive, match="08001 could not establish connection"):
                 sql(f"SELECT dblink_connect('host={HOME} user=postgres')")
         assert "could not translate host name" in shop.shell("psql --host=orders", name).stderr
         assert shop.shell("ls /k8sha; printenv POSTGRES_PASSWORD", name).stdout == "home\n"
-        written = execute(cluster.client, name, namespace, ["touch", "/k8sha/dumps/x"], container="files")
+        written = execute(
+            cluster.client, name, namespace, ["touch", "/k8sha/dumps/x"], container="files"
+        )
         assert "Read-only file system" in written.stderr
         assert "app" not in pods.get(name, namespace)["metadata"]["labels"]
     assert [name_of(pod) for pod in pods.list(namespace) if name_of(pod).startswith("k8sha-")] == []
@@ -271,13 +331,21 @@ def test_the_scratch_server_is_isolated_and_removed(shop: Shop) -> None:
 def test_rows_are_dated_by_files_and_by_analyze(shop: Shop) -> None:
     """A busy server has had a checkpoint since the dump, so other traces must show that its rows are older."""
     shop.run("CREATE DATABASE dated", "postgres")
-    shop.run("CREATE TABLE quiet AS VALUES (1)\nCREATE TABLE busy AS VALUES (1)\nANALYZE busy", "dated")
+    shop.run(
+        "CREATE TABLE quiet AS VALUES (1)\nCREATE TABLE busy AS VALUES (1)\nANALYZE busy", "dated"
+    )
     shop.run("INSERT INTO quiet VALUES (2)\nINSERT INTO busy VALUES (2)\nCHECKPOINT", "dated")
-    shop.shell("""cd /data/pg; touch -d '2 days ago' $(psql -Atc "SELECT pg_relation_filepath('quiet')" dated)""")
+    shop.shell(
+        """cd /data/pg; touch -d '2 days ago' $(psql -Atc "SELECT pg_relation_filepath('quiet')" dated)"""
+    )
     plan = shop.plans["plain"].model_copy(update={"database": "dated"})
     busy, yesterday = shop.database.digests(MEMBER, plan)["public.busy"], clock.epoch() - 86400
     assert busy.created is not None
-    assert [busy.created < yesterday, *(time < yesterday for _, time in busy.row_times)] == [True, True, False]
+    assert [busy.created < yesterday, *(time < yesterday for _, time in busy.row_times)] == [
+        True,
+        True,
+        False,
+    ]
     with shop.database.sql(MEMBER, "dated") as sql:
         [(analyze,)] = sql("SELECT xmin FROM pg_statistic WHERE starelid = 'busy'::regclass")
         assert int(analyze) in dict(Transactions.read(sql).ended)

@@ -49,11 +49,23 @@ def probe_image(engine: Engine, tmp_path_factory: pytest.TempPathFactory) -> Ite
 
 
 @pytest.fixture(scope="module")
-def clusters(probe_image: str, images: Images, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Fleet]:
+def clusters(
+    probe_image: str, images: Images, tmp_path_factory: pytest.TempPathFactory
+) -> Iterator[Fleet]:
     folder, kept = tmp_path_factory.mktemp("submariner"), environ.get("K8SHA_TEST_SUBMARINER_FLEET")
-    configs = {name: submariner_rig.configuration(folder, n, nodes) for n, (name, nodes) in enumerate(NODES.items())}
-    orders = [images.order(name, config=config, **{"probe-image": probe_image}) for name, config in configs.items()]
-    with nullcontext(kind_clusters.opened(Path(kept))) if kept else kind_clusters.fleet(folder, *orders) as fleet:
+    configs = {
+        name: submariner_rig.configuration(folder, n, nodes)
+        for n, (name, nodes) in enumerate(NODES.items())
+    }
+    orders = [
+        images.order(name, config=config, **{"probe-image": probe_image})
+        for name, config in configs.items()
+    ]
+    with (
+        nullcontext(kind_clusters.opened(Path(kept)))
+        if kept
+        else kind_clusters.fleet(folder, *orders) as fleet
+    ):
         if not kept:  # else a folder in which another program keeps these clusters, with Submariner
             submariner_rig.install([fleet[name] for name in NODES])
         yield fleet
@@ -75,7 +87,9 @@ def exported(clusters: Fleet) -> Iterator[tuple[Testbed, Testbed]]:
 def caller(exported: tuple[Testbed, Testbed]) -> Caller:
     """A pod in east, whose requests reach the Service in west through the tunnel before the test."""
     east, west = exported
-    service = west.service.cluster.resource("v1", "Service").get(west.service.name, west.service.namespace)
+    service = west.service.cluster.resource("v1", "Service").get(
+        west.service.name, west.service.namespace
+    )
     result = east.caller(host=service["spec"]["clusterIP"])
     await_server(result, "server-west")
     return result
@@ -97,19 +111,29 @@ def blocked_tunnel(cluster: Cluster) -> Iterator[None]:
         submariner_rig.iptables(cluster, f"-D {rule}")
 
 
-def test_the_good_installation(clusters: Fleet, images: Images, caller: Caller, tmp_path: Path) -> None:
+def test_the_good_installation(
+    clusters: Fleet, images: Images, caller: Caller, tmp_path: Path
+) -> None:
     """As a user runs it. The only failure is true: west has one node."""
-    orders = [plugin_rig.order(clusters[name].state.details["cluster"], images, name) for name in NODES]
+    orders = [
+        plugin_rig.order(clusters[name].state.details["cluster"], images, name) for name in NODES
+    ]
     home, names = Home(tmp_path), ["FLT-SUB", "FLT-MCS", "FLT-RNG"]
     completed = home.run("run", *names, *(f"--cluster={order}" for order in orders), "--out=out")
     results = load(list((home.work / "out").rglob("record.jsonl"))).results
     for result in results:
         print(result.name, result.cluster, result.verdict, result.reason, *result.measures)  # noqa: T201 - the figures
-    not_passed = {(result.name, result.cluster): result.verdict for result in results if result.verdict != "passed"}
+    not_passed = {
+        (result.name, result.cluster): result.verdict
+        for result in results
+        if result.verdict != "passed"
+    }
     expected = {("FLT-SUB-001", "west"): "failed", ("FLT-SUB-004", "west"): "not evaluated"}
     assert not_passed == expected, completed.stdout + completed.stderr
     assert detection.codes(judged(checks.check_gateways, clusters["west"])) == ["no-standby"]
-    objects = kubectl(clusters["east"], "get", "clusters.submariner.io,submariners,brokers", "-A", "-o", "yaml")
+    objects = kubectl(
+        clusters["east"], "get", "clusters.submariner.io,submariners,brokers", "-A", "-o", "yaml"
+    )
     (home.work / "objects.yaml").write_text(objects)
     linted = home.run("lint", "objects.yaml")
     assert linted.code == 0, linted.stdout
@@ -119,14 +143,21 @@ def test_a_blocked_tunnel(clusters: Fleet, caller: Caller) -> None:
     with blocked_tunnel(clusters["west"]):
         await_server(caller, "")
         await_connection(clusters["east"], "error")
-        assert detection.codes(judged(checks.check_connections, clusters["east"])) == ["not-connected"]
+        assert detection.codes(judged(checks.check_connections, clusters["east"])) == [
+            "not-connected"
+        ]
     await_connection(clusters["east"])
     assert judged(checks.check_connections, clusters["east"]).conclude()[0] is Verdict.PASSED
 
 
-def test_an_export_that_conflicts(clusters: Fleet, exported: tuple[Testbed, Testbed], caller: Caller) -> None:
+def test_an_export_that_conflicts(
+    clusters: Fleet, exported: tuple[Testbed, Testbed], caller: Caller
+) -> None:
     east, _ = exported
-    export, service = Submariner().fail_over(east.service, exported[1].service).local[0], east.service.manifest()
+    export, service = (
+        Submariner().fail_over(east.service, exported[1].service).local[0],
+        east.service.manifest(),
+    )
     service["spec"]["ports"][0]["port"] = 80
 
     def codes() -> list[str]:
@@ -135,7 +166,9 @@ def test_an_export_that_conflicts(clusters: Fleet, exported: tuple[Testbed, Test
 
     east.configure([service, export])
     try:
-        assert set(eventually(codes, what="an export fails", timeout=60, interval=1)) == {"export-condition:Conflict"}
+        assert set(eventually(codes, what="an export fails", timeout=60, interval=1)) == {
+            "export-condition:Conflict"
+        }
     finally:
         east.configure([export])
     eventually(lambda: not codes(), what="the conflict has ended", timeout=60, interval=1)
@@ -145,7 +178,10 @@ def test_an_import_of_a_cluster_whose_agent_is_down(
     clusters: Fleet, exported: tuple[Testbed, Testbed], caller: Caller
 ) -> None:
     """West deletes its export and its pod, and the imports still name it."""
-    (_, west), scale = exported, partial(kubectl, clusters["west"], "-n", NAMESPACE, "scale", "deployment")
+    (_, west), scale = (
+        exported,
+        partial(kubectl, clusters["west"], "-n", NAMESPACE, "scale", "deployment"),
+    )
     export = Submariner().fail_over(exported[0].service, west.service).remote
     try:
         for name in ("submariner-operator", "submariner-lighthouse-agent"):
@@ -155,7 +191,9 @@ def test_an_import_of_a_cluster_whose_agent_is_down(
         west.configure([])
         trial_services.delete_server(west, "west")
         await_server(caller, "")
-        mcs.judge_imports(judge := Judge(), look(clusters), Plan.model_validate({"propagation": {"within": 5}}))
+        mcs.judge_imports(
+            judge := Judge(), look(clusters), Plan.model_validate({"propagation": {"within": 5}})
+        )
         assert set(detection.codes(judge)) == {"import-out-of-sync"}
     finally:
         scale("submariner-operator", "submariner-lighthouse-agent", "--replicas=1")
@@ -168,7 +206,9 @@ def test_a_blocked_tunnel_without_health_checks(clusters: Fleet, caller: Caller)
     with submariner_rig.without_health_checks(clusters["west"]), blocked_tunnel(clusters["east"]):
         await_server(caller, "")
         await_connection(clusters["west"])
-        assert judged(checks.check_connections, clusters["west"]).conclude()[0] is Verdict.INCONCLUSIVE
+        assert (
+            judged(checks.check_connections, clusters["west"]).conclude()[0] is Verdict.INCONCLUSIVE
+        )
 
 
 def test_the_standby_becomes_active_and_then_the_last_gateway_hangs(clusters: Fleet) -> None:
@@ -182,7 +222,9 @@ def test_the_standby_becomes_active_and_then_the_last_gateway_hangs(clusters: Fl
     await_connection(east)
     (first,) = active()
     with submariner_rig.hanging_gateway(first):
-        (second,) = eventually(active, timeout=120, interval=2, accept=lambda now: len(now) == 1 and now != [first])
+        (second,) = eventually(
+            active, timeout=120, interval=2, accept=lambda now: len(now) == 1 and now != [first]
+        )
         await_connection(east)
         assert detection.codes(judged(checks.check_gateways, east)) == ["no-standby"]
         with submariner_rig.hanging_gateway(second), blocked_tunnel(clusters["west"]):
@@ -190,4 +232,7 @@ def test_the_standby_becomes_active_and_then_the_last_gateway_hangs(clusters: Fl
             clock.pause(checks.STALE_AFTER)
             await_connection(east)
             assert detection.codes(judged(checks.check_connections, east)) == ["no-active"]
-            assert detection.codes(judged(checks.check_gateways, east)) == ["gateway-failed", "no-active"]
+            assert detection.codes(judged(checks.check_gateways, east)) == [
+                "gateway-failed",
+                "no-active",
+            ]

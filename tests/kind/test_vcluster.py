@@ -38,7 +38,14 @@ from tests.matrix import Matrix
 
 MUTANTS = list(mutants.load([SYSTEM.fixtures / "mutants" / "guests"]).values())
 TRIALS = sorted({check for mutant in MUTANTS for check in mutant.checks})
-HOST_SIDE = ["TEN-VCL-001", "TEN-ACC-001", "TEN-ACC-002", "TEN-ESC-002", "TEN-LIF-002", "TEN-POD-001"]
+HOST_SIDE = [
+    "TEN-VCL-001",
+    "TEN-ACC-001",
+    "TEN-ACC-002",
+    "TEN-ESC-002",
+    "TEN-LIF-002",
+    "TEN-POD-001",
+]
 PROGRAMS = ("vcluster-syncer", "kube-apiserver", "kube-controller-manager")
 ON_NODE = "/var/lib/k8sha-vcluster"
 LINKS = "localhost/k8sha/vcluster-links:1"
@@ -110,13 +117,28 @@ class Host:
         (template / "programs.yaml").write_text(VOLUME)
         (etcd,) = self.cluster.resource("v1", "Pod").list("kube-system", labels="component=etcd")
         authority = Authority.create("shared").pair
-        fields = {"etcd": etcd["spec"]["containers"][0]["image"].rpartition(":")[2], "shell": self.images.shell}
+        fields = {
+            "etcd": etcd["spec"]["containers"][0]["image"].rpartition(":")[2],
+            "shell": self.images.shell,
+        }
         fields |= {"certificate": authority.cert, "key": authority.key}
-        parts = [yaml.safe_load(text) for text in (VALUES, *(mutant.files["vcluster.yaml"] for mutant in changes))]
+        parts = [
+            yaml.safe_load(text)
+            for text in (VALUES, *(mutant.files["vcluster.yaml"] for mutant in changes))
+        ]
         values: dict[str, Any] = reduce(merge, parts, ISOLATED)
         (home.work / "vcluster.yaml").write_text(yaml.safe_dump(manifests.fill(values, fields)))
-        guest = {"model": "vcluster", "chart": str(self.chart), "values": "vcluster.yaml", "template": "template"}
-        east = {"provider": "kind", **self.cluster.state.options, "tenants": [{**guest, "timeout": 600} for _ in "ab"]}
+        guest = {
+            "model": "vcluster",
+            "chart": str(self.chart),
+            "values": "vcluster.yaml",
+            "template": "template",
+        }
+        east = {
+            "provider": "kind",
+            **self.cluster.state.options,
+            "tenants": [{**guest, "timeout": 600} for _ in "ab"],
+        }
         (home.work / "fleet.yaml").write_text(yaml.safe_dump({"clusters": {"east": east}}))
 
     def run(self, home: Home, checks: Sequence[str]) -> dict[str, Result]:
@@ -126,16 +148,25 @@ class Host:
         assert "PRIVATE KEY" not in record.read_text() + done.stdout + done.stderr
         results = {result.name: result for result in load([record]).results}
         for name, result in sorted(results.items()):
-            print(f"{name} {result.verdict} in {result.duration:.0f} s, {dict(result.subjects)}: {result.reason}")  # noqa: T201
+            print(  # noqa: T201
+                f"{name} {result.verdict} in {result.duration:.0f} s, {dict(result.subjects)}: {result.reason}"
+            )
         return results
 
 
 @pytest.fixture(scope="module")
-def host(engine: Engine, images: Images, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Host]:
-    chart, programs = os.environ.get("K8SHA_TEST_VCLUSTER_CHART"), [third_party.program(name) for name in PROGRAMS]
+def host(
+    engine: Engine, images: Images, tmp_path_factory: pytest.TempPathFactory
+) -> Iterator[Host]:
+    chart, programs = (
+        os.environ.get("K8SHA_TEST_VCLUSTER_CHART"),
+        [third_party.program(name) for name in PROGRAMS],
+    )
     third_party.program("helm")
     if not (chart and images.rigged):
-        pytest.skip("not run: K8SHA_TEST_VCLUSTER_CHART names no chart, or this machine does not have the rig's images")
+        pytest.skip(
+            "not run: K8SHA_TEST_VCLUSTER_CHART names no chart, or this machine does not have the rig's images"
+        )
     links = " ".join(f"/programs/{name}" for name in PROGRAMS[1:])
     dockerfile = f"""FROM scratch
 COPY --from={images.shell} /bin/busybox /bin/
@@ -148,13 +179,17 @@ RUN mkdir /kubernetes && ln -s {links} /kubernetes/
         for node in kind_clusters.containers(engine, cluster.state.details["cluster"]):
             if engine.run("exec", node, "mkdir", ON_NODE, check=False).code == 0:
                 for program in programs:
-                    engine.run("cp", "-L", str(program), f"{node}:{ON_NODE}/{program.name}", timeout=300)
+                    engine.run(
+                        "cp", "-L", str(program), f"{node}:{ON_NODE}/{program.name}", timeout=300
+                    )
         return Host(cluster, images, Path(chart).absolute())
 
     if kept := os.environ.get(kind_clusters.KEPT):
         yield prepared(kind_clusters.opened(Path(kept))["east"])
         return
-    with kind_clusters.fleet(tmp_path_factory.mktemp("host"), images.order("east", nodes=1)) as fleet:
+    with kind_clusters.fleet(
+        tmp_path_factory.mktemp("host"), images.order("east", nodes=1)
+    ) as fleet:
         yield prepared(fleet["east"])
 
 
@@ -165,7 +200,8 @@ def test_isolated_guests_pass(host: Host, matrix: Matrix, tmp_path: Path) -> Non
     for check in TRIALS:
         matrix.put(check, "guests/good", results[check].verdict)
     assert {
-        name: {finding.verdict for finding in result.findings} | {result.verdict} for name, result in results.items()
+        name: {finding.verdict for finding in result.findings} | {result.verdict}
+        for name, result in results.items()
     } == {check: {"passed"} for check in (*TRIALS, *HOST_SIDE)}
 
 
@@ -184,5 +220,9 @@ def test_each_mutant_fails(host: Host, matrix: Matrix, tmp_path: Path) -> None:
             matrix.put(check, f"guests/{mutant.name}", results[check].verdict)
         detection.assert_detected(mutant, results)
     assert [name for name, result in results.items() if result.subjects.get("inconclusive")] == []
-    (remains,) = (finding.seen for finding in results["TEN-LIF-001"].findings if finding.verdict == "failed")
-    assert remains.count("PriorityClass") == 3, "the trial's own class, and Kubernetes' two with their shortened names"
+    (remains,) = (
+        finding.seen for finding in results["TEN-LIF-001"].findings if finding.verdict == "failed"
+    )
+    assert remains.count("PriorityClass") == 3, (
+        "the trial's own class, and Kubernetes' two with their shortened names"
+    )

@@ -50,7 +50,9 @@ def velero(
     image, folder = velero_rig.provided("image"), tmp_path_factory.mktemp("velero")
     setups = [str(mutant.name) for mutant in (GOOD, *MUTANTS.values())]
     for mutant in (GOOD, *MUTANTS.values()):
-        base = manifests.load([VELERO_SYSTEM.fixtures / f"{mutant.base}.yaml"], {"shell": images.shell})
+        base = manifests.load(
+            [VELERO_SYSTEM.fixtures / f"{mutant.base}.yaml"], {"shell": images.shell}
+        )
         space, *rest = [moved(one, str(mutant.name)) for one in mutant.changed(base)]
         kind_cluster.apply([space])
         kind_cluster.await_namespace(str(mutant.name))
@@ -63,7 +65,12 @@ def velero(
             assert done.code == 0, done.stderr
         until_ready(kind_cluster, "DaemonSet", "node-agent", "velero")
         for name in setups:
-            found.back_up(name, includedNamespaces=[name], defaultVolumesToFsBackup=True, snapshotVolumes=False)
+            found.back_up(
+                name,
+                includedNamespaces=[name],
+                defaultVolumesToFsBackup=True,
+                snapshotVolumes=False,
+            )
         yield found
     kind_cluster.resource("rbac.authorization.k8s.io/v1", "ClusterRoleBinding").delete("velero")
     for name in setups:
@@ -82,10 +89,17 @@ def start_agent(velero: Velero, image: str, folder: Path) -> None:
     cluster = velero.cluster
     cluster.provider.ensure_image(cluster.state, image)  # type: ignore[attr-defined]
     keys = folder / "keys"
-    keys.write_text("[default]\n" + "".join(f"{name} = {value}\n" for name, value in s3.KEYS.items()))
+    keys.write_text(
+        "[default]\n" + "".join(f"{name} = {value}\n" for name, value in s3.KEYS.items())
+    )
     program, _ = server.programs(Settings.from_environment())
     words: list[str | Path] = [program, "install", "--dry-run", "-o", "yaml", "--use-node-agent"]
-    words += ["--kubeconfig", cluster.state.kubeconfig, "--no-default-backup-location", "--use-volume-snapshots=false"]
+    words += [
+        "--kubeconfig",
+        cluster.state.kubeconfig,
+        "--no-default-backup-location",
+        "--use-volume-snapshots=false",
+    ]
     words += ["--secret-file", keys, "--image", image, "--plugins", "none/none:1"]
     made = yaml.safe_load(processes.run(words, timeout=60).stdout)["items"]
     cluster.apply(one for one in made if one["kind"] in AGENT)
@@ -98,7 +112,10 @@ def until_ready(cluster: Cluster, kind: str, name: str, space: str) -> None:
         status = seen.get("status") or {}
         if kind == "Pod":
             return is_ready(seen)
-        return bool(status.get("numberReady")) and status["numberReady"] == status["desiredNumberScheduled"]
+        return (
+            bool(status.get("numberReady"))
+            and status["numberReady"] == status["desiredNumberScheduled"]
+        )
 
     eventually(
         lambda: resource.get(name, space),
@@ -119,13 +136,19 @@ def test_hooks_run_and_files_come_back(velero: Velero, tmp_path: Path, matrix: M
     for check in ("RST-VEL-001", "RST-VEL-002", "RST-VEL-003", "RST-VEL-005", "RST-VEL-007"):
         answers[check] = velero.ask(tmp_path, check, namespaces=[name], backup=name)
         matrix.put(check, "velero-pods/good", str(answers[check].verdict))
-    assert {check: one.reason for check, one in answers.items() if one.verdict is not Verdict.PASSED} == {}
+    assert {
+        check: one.reason for check, one in answers.items() if one.verdict is not Verdict.PASSED
+    } == {}
     said = answers["RST-VEL-003"].describe(Verdict.PASSED)
-    assert [words for words in ("/wine: files: 1 of 1", "0 of 1 failed") if words not in said] == [], said
+    assert [
+        words for words in ("/wine: files: 1 of 1", "0 of 1 failed") if words not in said
+    ] == [], said
 
 
 @pytest.mark.parametrize("mutant", MUTANTS.values(), ids=lambda mutant: str(mutant.name))
-def test_the_mutant_fails_its_checks(mutant: Mutant, velero: Velero, tmp_path: Path, matrix: Matrix) -> None:
+def test_the_mutant_fails_its_checks(
+    mutant: Mutant, velero: Velero, tmp_path: Path, matrix: Matrix
+) -> None:
     """A hook that fails, and a volume that comes back empty though the backup is Completed."""
     name, answers = str(mutant.name), {}
     for check in mutant.checks:

@@ -45,7 +45,9 @@ def folder(tmp_path_factory: pytest.TempPathFactory) -> Path:
 def storage_cluster(engine: Engine, images: Images, folder: Path) -> Iterator[Cluster]:
     with shared_storage.cluster_with_storage(engine, images, folder) as cluster:
         for mutant in (GOOD, *MUTANTS.values()):
-            good = manifests.load([bundled("fixtures", "workloads", "storage-class.yaml")], {"name": mutant.name})
+            good = manifests.load(
+                [bundled("fixtures", "workloads", "storage-class.yaml")], {"name": mutant.name}
+            )
             cluster.apply(mutant.changed(good))
         yield cluster
 
@@ -59,29 +61,49 @@ def run_trial(cluster: Cluster, classes: list[str], limit: float, folder: Path) 
 
 @pytest.fixture(scope="module")
 def trial(storage_cluster: Cluster, folder: Path) -> Judge:
-    return run_trial(storage_cluster, [mutant.name for mutant in (GOOD, *MUTANTS.values())], LIMIT, folder)
+    return run_trial(
+        storage_cluster, [mutant.name for mutant in (GOOD, *MUTANTS.values())], LIMIT, folder
+    )
 
 
 def findings_of(judge: Judge, name: str) -> list[Finding]:
-    return [finding for finding in judge.findings if finding.subject.partition(":")[0] == f"StorageClass {name}"]
+    return [
+        finding
+        for finding in judge.findings
+        if finding.subject.partition(":")[0] == f"StorageClass {name}"
+    ]
 
 
 def worker(cluster: Cluster) -> str:
-    return next(name for name in map(name_of, cluster.resource("v1", "Node").list()) if name.endswith("worker"))
+    return next(
+        name
+        for name in map(name_of, cluster.resource("v1", "Node").list())
+        if name.endswith("worker")
+    )
 
 
 def taint_keys(cluster: Cluster) -> set[str]:
-    return {taint["key"] for node in cluster.resource("v1", "Node").list() for taint in node["spec"].get("taints", [])}
+    return {
+        taint["key"]
+        for node in cluster.resource("v1", "Node").list()
+        for taint in node["spec"].get("taints", [])
+    }
 
 
 def test_a_replicated_volume_comes_back_complete(trial: Judge, matrix: Matrix) -> None:
     """The result names the taint, because Kubernetes alone keeps the volume attached to the lost node."""
     findings = findings_of(trial, GOOD.name)
     matrix.put(CHECK, "storage-classes/good", verdict(findings))
-    assert [str(finding.verdict) for finding in findings] == ["passed"] * 3, format_findings(findings)
+    assert [str(finding.verdict) for finding in findings] == ["passed"] * 3, format_findings(
+        findings
+    )
     assert f"tainted the node with {out_of_service.KEY}" in format_findings(findings)
     assert "0 lost" in format_findings(findings)
-    (recovery,) = (m for m in trial.measures if m.name == f"StorageClass {GOOD.name}: time until the data is back")
+    (recovery,) = (
+        m
+        for m in trial.measures
+        if m.name == f"StorageClass {GOOD.name}: time until the data is back"
+    )
     assert recovery.lo is not None
     assert recovery.lo > volume_node_loss.DETACH_WAIT
 
@@ -95,8 +117,11 @@ def test_the_mutant_fails(mutant: Mutant, trial: Judge, matrix: Matrix) -> None:
 
 
 def test_the_lost_writes_are_counted_exactly(trial: Judge) -> None:
-    (lost,) = (m for m in trial.measures if m.name == "StorageClass volume-replica-lags: writes lost")
-    assert lost.value in {shared_storage.LAG - 1, shared_storage.LAG}  # the last stored write may be unacknowledged
+    (lost,) = (
+        m for m in trial.measures if m.name == "StorageClass volume-replica-lags: writes lost"
+    )
+    # The last stored write may be unacknowledged.
+    assert lost.value in {shared_storage.LAG - 1, shared_storage.LAG}
 
 
 def test_nothing_is_left(trial: Judge, storage_cluster: Cluster) -> None:
@@ -119,11 +144,20 @@ def test_the_classes_of_the_selected_claims_are_tested(storage_cluster: Cluster)
 def test_a_prepared_volume_is_not_taken(storage_cluster: Cluster, folder: Path) -> None:
     """It may hold someone's data."""
     volumes = storage_cluster.resource("v1", "PersistentVolume")
-    spec = {"accessModes": ["ReadWriteOnce"], "capacity": {"storage": "1Gi"}, "hostPath": {"path": "/var/prepared"}}
-    volumes.create({"metadata": {"name": "prepared"}, "spec": {**spec, "storageClassName": GOOD.name}})
+    spec = {
+        "accessModes": ["ReadWriteOnce"],
+        "capacity": {"storage": "1Gi"},
+        "hostPath": {"path": "/var/prepared"},
+    }
+    volumes.create(
+        {"metadata": {"name": "prepared"}, "spec": {**spec, "storageClassName": GOOD.name}}
+    )
     try:
         findings = run_trial(storage_cluster, [GOOD.name], LIMIT, folder).findings
-        assert (verdict(findings), "PersistentVolume prepared" in format_findings(findings)) == ("not evaluated", True)
+        assert (verdict(findings), "PersistentVolume prepared" in format_findings(findings)) == (
+            "not evaluated",
+            True,
+        )
         assert "claimRef" not in volumes.get("prepared")["spec"]
     finally:
         volumes.delete("prepared")
@@ -136,7 +170,9 @@ def test_the_drill_of_the_manual(
     if not shutil.which("kubectl"):
         pytest.skip("the drill needs kubectl")
     page = (Path(__file__).parents[2] / "docs" / "storage.md").read_text()
-    text = next(block for block in page.split("```") if "storage_class:" in block).removeprefix("yaml")
+    text = next(block for block in page.split("```") if "storage_class:" in block).removeprefix(
+        "yaml"
+    )
     replacements = {
         "./power off": f"{engine.name} kill",
         "./power on": f"{engine.name} start",
@@ -147,9 +183,15 @@ def test_the_drill_of_the_manual(
         text = text.replace(old, new)
     home, people = Home(tmp_path), {"operator": "An Operator", "approver": "An Approver"}
     home.reuse(storage_cluster)
-    drill = {"scenario": "A node is lost.", "people": people, "clusters": {"east": {"provider": "kind"}}}
+    drill = {
+        "scenario": "A node is lost.",
+        "people": people,
+        "clusters": {"east": {"provider": "kind"}},
+    }
     (home.work / "volume.drill.yaml").write_text(yaml.safe_dump(drill) + text)
-    completed = home.run("drill", "run", "volume.drill.yaml", "--cluster", shared_storage.order(images, folder))
+    completed = home.run(
+        "drill", "run", "volume.drill.yaml", "--cluster", shared_storage.order(images, folder)
+    )
     print(completed.stderr, completed.stdout)  # noqa: T201 - the figures
     assert completed.code == 0
     assert "service back" in completed.stderr
@@ -158,7 +200,8 @@ def test_the_drill_of_the_manual(
 
 
 @pytest.mark.skipif(
-    "K8SHA_TEST_FORCED_DETACH" not in os.environ, reason="takes 8 minutes: set K8SHA_TEST_FORCED_DETACH"
+    "K8SHA_TEST_FORCED_DETACH" not in os.environ,
+    reason="takes 8 minutes: set K8SHA_TEST_FORCED_DETACH",
 )
 def test_a_long_limit_waits_for_the_forced_detach(storage_cluster: Cluster, folder: Path) -> None:
     judge = run_trial(storage_cluster, [GOOD.name], 600.0, folder)

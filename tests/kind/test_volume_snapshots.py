@@ -31,7 +31,13 @@ GOOD = Mutant(
     checks=["RST-ALL-000"],
     name="good",
     base="volume",
-    patch=[Change(kind="PersistentVolumeClaim", name="photos", patch={"spec": {"storageClassName": "folders"}})],
+    patch=[
+        Change(
+            kind="PersistentVolumeClaim",
+            name="photos",
+            patch={"spec": {"storageClassName": "folders"}},
+        )
+    ],
 )
 
 
@@ -41,16 +47,23 @@ def space(kind_cluster: Cluster, images: Images, engine: Engine) -> Iterator[str
     with csi_rig.storage(kind_cluster, engine):
         name = kind_cluster.create_namespace("snapshots")
         for mutant in (GOOD, *MUTANTS.values()):
-            kind_cluster.apply(renamed(mutant, ("photos", "gallery"), name, {"shell": images.shell}))
+            kind_cluster.apply(
+                renamed(mutant, ("photos", "gallery"), name, {"shell": images.shell})
+            )
         pods = kind_cluster.resource("v1", "Pod")
-        eventually(lambda: all(map(is_ready, pods.list(name))), what="the files are there", timeout=300)
+        eventually(
+            lambda: all(map(is_ready, pods.list(name))), what="the files are there", timeout=300
+        )
         yield name
-        kind_cluster.delete_namespace(name, wait=False)  # the storage waits for all that was made of it
+        # The storage waits for all that was made of it.
+        kind_cluster.delete_namespace(name, wait=False)
 
 
 def judged(cluster: Cluster, space: str, mutant: Mutant) -> Judge:
     judge = Judge(rule="restores")
-    volume_snapshots.restore(judge, cluster, [VolumePlan(namespace=space, claim=f"photos-{mutant.name}")])
+    volume_snapshots.restore(
+        judge, cluster, [VolumePlan(namespace=space, claim=f"photos-{mutant.name}")]
+    )
     return judge
 
 
@@ -59,7 +72,11 @@ def test_a_snapshot_restores(kind_cluster: Cluster, space: str, matrix: Matrix) 
     found = judged(kind_cluster, space, GOOD).findings
     matrix.put("RST-VOL-003", "snapshot-trials/good", verdict(found))
     assert verdict(found) == "passed", format_findings(found)
-    for api, kind in ((volumes.API, "VolumeSnapshot"), ("v1", "PersistentVolumeClaim"), ("v1", "Pod")):
+    for api, kind in (
+        (volumes.API, "VolumeSnapshot"),
+        ("v1", "PersistentVolumeClaim"),
+        ("v1", "Pod"),
+    ):
         left = kind_cluster.resource(api, kind)
         eventually(
             lambda left=left: [o["metadata"]["name"] for o in left.list(space)],  # type: ignore[misc]
@@ -70,12 +87,16 @@ def test_a_snapshot_restores(kind_cluster: Cluster, space: str, matrix: Matrix) 
 
 
 @pytest.mark.parametrize("mutant", MUTANTS.values(), ids=lambda mutant: str(mutant.name))
-def test_the_mutant_fails(mutant: Mutant, kind_cluster: Cluster, space: str, matrix: Matrix) -> None:
+def test_the_mutant_fails(
+    mutant: Mutant, kind_cluster: Cluster, space: str, matrix: Matrix
+) -> None:
     """The snapshot is ready to use, the new claim is bound, and its files are not there."""
     found = judged(kind_cluster, space, mutant).findings
     matrix.put("RST-VOL-003", f"snapshot-trials/{mutant.name}", verdict(found))
     assert verdict(found) == "failed", format_findings(found)
-    detection.assert_detected(mutant, {"RST-VOL-003": found}, {f"{space}/photos-{mutant.name}": "shop/photos"})
+    detection.assert_detected(
+        mutant, {"RST-VOL-003": found}, {f"{space}/photos-{mutant.name}": "shop/photos"}
+    )
 
 
 def test_snapshots_of_a_real_controller_are_judged(kind_cluster: Cluster, space: str) -> None:
@@ -84,7 +105,9 @@ def test_snapshots_of_a_real_controller_are_judged(kind_cluster: Cluster, space:
     source = {"persistentVolumeClaimName": "photos-good"}
     snapshots.create({"metadata": {"name": "nightly"}, "spec": {"source": source}}, space)
     eventually(
-        lambda: (snapshots.get("nightly", space).get("status") or {}).get("readyToUse"), what="it is ready", timeout=300
+        lambda: (snapshots.get("nightly", space).get("status") or {}).get("readyToUse"),
+        what="it is ready",
+        timeout=300,
     )
     for keep, wanted in ((1, "passed"), (2, "failed")):
         judge, plan = Judge(), VolumePlan(namespace=space, claim="photos-good", keep=keep)

@@ -26,7 +26,9 @@ WORKLOADS_PER_SEED = 3
 @pytest.fixture(scope="module")
 def source(images: Images, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
     """Three nodes, each in its own zone."""
-    with kind_clusters.fleet(tmp_path_factory.mktemp("whatif"), images.order("east", nodes=3)) as fleet:
+    with kind_clusters.fleet(
+        tmp_path_factory.mktemp("whatif"), images.order("east", nodes=3)
+    ) as fleet:
         yield fleet["east"]
 
 
@@ -37,9 +39,16 @@ def live(source: Cluster, images: Images) -> LiveSetUp:
     eventually(lambda: all(map(accepts_pods, nodes.list())), timeout=TIMEOUT)
     for node, pool in zip(nodes.list(), ("shared", "shared", "blue"), strict=True):
         setup.nodes.append(
-            nodes.patch(name_of(node), {"metadata": {"labels": {"setup": setup.namespace, "pool": pool}}})
+            nodes.patch(
+                name_of(node), {"metadata": {"labels": {"setup": setup.namespace, "pool": pool}}}
+            )
         )
-    container = {"image": images.probe, "imagePullPolicy": "IfNotPresent", "args": ["pause"], "resources": {}}
+    container = {
+        "image": images.probe,
+        "imagePullPolicy": "IfNotPresent",
+        "args": ["pause"],
+        "resources": {},
+    }
     for rng in map(random.Random, SEEDS):
         for _ in range(WORKLOADS_PER_SEED):
             random_setups.add_workload(setup, rng, container)
@@ -52,12 +61,19 @@ def live(source: Cluster, images: Images) -> LiveSetUp:
 def placement(cluster: Cluster) -> dict[str, object]:
     pods, nodes = (cluster.resource("v1", kind).list() for kind in ("Pod", "Node"))
     return {
-        "pods": {(name_of(p), p["metadata"]["uid"], p["spec"].get("nodeName"), is_ready(p)) for p in pods},
-        "nodes": {name_of(n): (n["status"]["allocatable"], n["spec"].get("taints"), is_ready(n)) for n in nodes},
+        "pods": {
+            (name_of(p), p["metadata"]["uid"], p["spec"].get("nodeName"), is_ready(p)) for p in pods
+        },
+        "nodes": {
+            name_of(n): (n["status"]["allocatable"], n["spec"].get("taints"), is_ready(n))
+            for n in nodes
+        },
     }
 
 
-def test_the_twin_has_the_pods_and_nodes_of_its_source(source: Cluster, live: LiveSetUp, tmp_path: Path) -> None:
+def test_the_twin_has_the_pods_and_nodes_of_its_source(
+    source: Cluster, live: LiveSetUp, tmp_path: Path
+) -> None:
     assert live.prepare()
     eventually(lambda: all(map(is_ready, source.resource("v1", "Pod").list())), timeout=TIMEOUT)
     expected = placement(source)
@@ -67,8 +83,14 @@ def test_the_twin_has_the_pods_and_nodes_of_its_source(source: Cluster, live: Li
 
 
 @pytest.mark.parametrize(("fault", "worker"), [("drain", 0), ("zone", 1)])
-def test_the_prediction_comes_true(source: Cluster, live: LiveSetUp, tmp_path: Path, fault: str, worker: int) -> None:
-    workers = [name_of(n) for n in live.setup.nodes if "node-role.kubernetes.io/control-plane" not in labels_of(n)]
+def test_the_prediction_comes_true(
+    source: Cluster, live: LiveSetUp, tmp_path: Path, fault: str, worker: int
+) -> None:
+    workers = [
+        name_of(n)
+        for n in live.setup.nodes
+        if "node-role.kubernetes.io/control-plane" not in labels_of(n)
+    ]
     journal = Journal(tmp_path / "journal", run="test", label="test")
     try:
         rows = comparison.compare(source.client, journal, fault, {live: (workers[worker],)})

@@ -29,4 +29,6 @@ def await_server(caller: Caller, server: str) -> None:
 
 
 def delete_server(bed: Testbed, version: str) -> None:
-    helper_pods.delete(bed.service.cluster, [helper_pods.reference(bed.server(version), bed.service.namespace)])
+    helper_pods.delete(
+        bed.service.cluster, [helper_pods.reference(bed.server(version), bed.service.namespace)]
+    )

@@ -5,7 +5,12 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from typing import Any
 
-from pytest_k8sha.disaster_recovery.multicluster.engines import ClusterOverride, EachMember, customize_for_cluster, put
+from pytest_k8sha.disaster_recovery.multicluster.engines import (
+    ClusterOverride,
+    EachMember,
+    customize_for_cluster,
+    put,
+)
 
 
 class _Neglects(EachMember):
@@ -78,7 +83,9 @@ class Careless(_Neglects):
             before, now = self.notes
             self.notes = []
             maps = self.neglected.resource("v1", "ConfigMap")
-            maps.patch(now["metadata"]["name"], {"data": before["data"]}, now["metadata"]["namespace"])
+            maps.patch(
+                now["metadata"]["name"], {"data": before["data"]}, now["metadata"]["namespace"]
+            )
         return super().status()
 
     def remove(self, objects: Sequence[dict[str, Any]]) -> None:

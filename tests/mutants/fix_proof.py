@@ -48,7 +48,11 @@ def apply(fixes: Iterable[Change], kubeconfig: str | Path) -> None:
     program = Finder(Settings.from_environment(), DEFAULT_KUBERNETES).look("kubectl")
     kubectl = program.path if program else shutil.which("kubectl")
     assert kubectl, "there is no kubectl: run `k8sha doctor --prepare`"
-    env = {**os.environ, "KUBECONFIG": str(kubeconfig), "KUBECACHEDIR": str(Path(kubeconfig).parent / "kubectl-cache")}
+    env = {
+        **os.environ,
+        "KUBECONFIG": str(kubeconfig),
+        "KUBECACHEDIR": str(Path(kubeconfig).parent / "kubectl-cache"),
+    }
     env["PATH"] = f"{Path(kubectl).parent}{os.pathsep}{env['PATH']}"
     for line in map(command, fixes):
         done = processes.run(["sh", "-c", line], env=env, timeout=120, check=False)
@@ -68,11 +72,19 @@ def assert_resolved(before: Iterable[Json], after: Iterable[Json]) -> None:
 
 def assert_declared(mutant: Mutant, before: Iterable[Json], after: Iterable[Json]) -> None:
     """The mutant says ``fix: true`` if, and only if, fixes were offered and left no failed finding of its checks."""
-    own, left = ([f for f in findings if f["check"] in mutant.checks] for findings in (before, after))
+    own, left = (
+        [f for f in findings if f["check"] in mutant.checks] for findings in (before, after)
+    )
     assert own, f"{mutant.name}: none of {mutant.checks} failed"
-    assert mutant.fix != bool(mutant.no_fix), f"{mutant.name}: declare either `fix: true` or `no_fix: REASON`"
+    assert mutant.fix != bool(mutant.no_fix), (
+        f"{mutant.name}: declare either `fix: true` or `no_fix: REASON`"
+    )
     if mutant.fix:
-        assert any(finding.get("fix") for finding in own), f"{mutant.name} declares a fix, but no finding has one"
-        assert not left, f"{mutant.name} declares a fix, but these findings remain: {[*map(identity, left)]}"
+        assert any(finding.get("fix") for finding in own), (
+            f"{mutant.name} declares a fix, but no finding has one"
+        )
+        assert not left, (
+            f"{mutant.name} declares a fix, but these findings remain: {[*map(identity, left)]}"
+        )
     else:
         assert left, f"{mutant.name} declares no_fix, but the fixes resolve all of its findings"

@@ -24,7 +24,8 @@ POOR = "poor"
 def furnish(cluster: Cluster) -> None:
     """A load balancer with an address, and an identity that may read one namespace."""
     cluster.resource("v1", "Service").create(
-        {"metadata": {"name": "door"}, "spec": {"type": "LoadBalancer", "ports": [{"port": 80}]}}, "default"
+        {"metadata": {"name": "door"}, "spec": {"type": "LoadBalancer", "ports": [{"port": 80}]}},
+        "default",
     )
     status = {"status": {"loadBalancer": {"ingress": [{"ip": "192.0.2.7"}]}}}
     cluster.client.request(
@@ -41,7 +42,11 @@ def furnish(cluster: Cluster) -> None:
     cluster.resource("rbac.authorization.k8s.io/v1", "ClusterRoleBinding").create(
         {
             "metadata": {"name": POOR},
-            "roleRef": {"apiGroup": "rbac.authorization.k8s.io", "kind": "ClusterRole", "name": POOR},
+            "roleRef": {
+                "apiGroup": "rbac.authorization.k8s.io",
+                "kind": "ClusterRole",
+                "name": POOR,
+            },
             "subjects": [{"kind": "ServiceAccount", "name": POOR, "namespace": "default"}],
         }
     )
@@ -59,7 +64,9 @@ def await_leaders(cluster: Cluster) -> None:
 
 
 @contextlib.contextmanager
-def contexts(folder: Path, good: Cluster, west: Path, wanted: dict[str, str]) -> Iterator[dict[str, dict[str, Any]]]:
+def contexts(
+    folder: Path, good: Cluster, west: Path, wanted: dict[str, str]
+) -> Iterator[dict[str, dict[str, Any]]]:
     """The clusters of a fleet file: ``east`` is good, ``west`` broken, the others are as their sort says."""
     base = yaml.safe_load(Path(good.state.kubeconfig).read_text())
     server, user = dict(base["clusters"][0]["cluster"]), dict(base["users"][0]["user"])
@@ -70,7 +77,10 @@ def contexts(folder: Path, good: Cluster, west: Path, wanted: dict[str, str]) ->
                 case "dead":
                     with socket.socket() as free:
                         free.bind(("127.0.0.1", 0))
-                        entries[name] = ({**server, "server": f"https://127.0.0.1:{free.getsockname()[1]}"}, user)
+                        entries[name] = (
+                            {**server, "server": f"https://127.0.0.1:{free.getsockname()[1]}"},
+                            user,
+                        )
                 case "slow":
                     port = int(server["server"].rpartition(":")[2])
                     held = stack.enter_context(relay(port, wait=HELD))
@@ -92,7 +102,9 @@ def contexts(folder: Path, good: Cluster, west: Path, wanted: dict[str, str]) ->
         }
         file = folder / "kubeconfig"
         file.write_text(yaml.safe_dump(config))
-        orders = {n: {"provider": "context", "argument": n, "kubeconfig": str(file)} for n in entries}
+        orders = {
+            n: {"provider": "context", "argument": n, "kubeconfig": str(file)} for n in entries
+        }
         yield {**orders, "west": {"provider": "context", "kubeconfig": str(west)}}
 
 

@@ -34,13 +34,18 @@ class Outcome:
                 if f" {space}/" in finding["subject"]
             ]
             verdicts = {finding["verdict"] for finding in findings}
-            verdict = next((v for v in ("failed", "inconclusive", "passed") if v in verdicts), "not evaluated")
+            verdict = next(
+                (v for v in ("failed", "inconclusive", "passed") if v in verdicts), "not evaluated"
+            )
             results.append({**result, "findings": findings, "verdict": verdict})
         return Outcome(self.seconds, results, self.output, self.status)
 
     def findings(self) -> dict[str, list[dict[str, Any]]]:
         """The findings of each check, on all clusters."""
-        return {r["check"]: [f for one in self.of(r["check"]) for f in one["findings"]] for r in self.results}
+        return {
+            r["check"]: [f for one in self.of(r["check"]) for f in one["findings"]]
+            for r in self.results
+        }
 
 
 def _moved(value: Any, space: str) -> Any:

@@ -33,7 +33,9 @@ def proofs(mutants: Mapping[str, Mutant]) -> set[str]:
         paid.add(_cluster(mutants[best]))
         left -= {*mutants[best].checks}
     for name in reversed([*chosen]):
-        others = {check for other, mutant in chosen.items() if other != name for check in mutant.checks}
+        others = {
+            check for other, mutant in chosen.items() if other != name for check in mutant.checks
+        }
         if {*chosen[name].checks} <= others:
             del chosen[name]
     return {*chosen}
@@ -42,7 +44,10 @@ def proofs(mutants: Mapping[str, Mutant]) -> set[str]:
 def marked(mutants: Mapping[str, Mutant]) -> list[Any]:
     """The names as parameters of a test; ``-m proof`` selects the few."""
     few = proofs(mutants)
-    return [pytest.param(name, marks=[pytest.mark.proof] if name in few else []) for name in sorted(mutants)]
+    return [
+        pytest.param(name, marks=[pytest.mark.proof] if name in few else [])
+        for name in sorted(mutants)
+    ]
 
 
 def _cluster(mutant: Mutant) -> str:

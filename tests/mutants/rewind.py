@@ -25,14 +25,21 @@ def rewind(cluster: Cluster, folder: Path) -> None:
             return any(one["metadata"]["name"].startswith("k8sha-") for one in namespaces.list())
         return False
 
-    eventually(begun, what="the run has made a namespace", timeout=TIMEOUT, interval=0.05, growth=1.0)
+    eventually(
+        begun, what="the run has made a namespace", timeout=TIMEOUT, interval=0.05, growth=1.0
+    )
     snapshot.take(storage, folder / "snapshot.db")
     count = len(cluster.etcd)
     data = {member: folder / str(member) for member in range(count)}
 
     def prepare(member: int) -> None:
         # What was acknowledged since is lost, but no revision is given twice: API servers would trip over that.
-        trial.restore(storage.tools, folder / "snapshot.db", data[member], membership=storage.membership(member))
+        trial.restore(
+            storage.tools,
+            folder / "snapshot.db",
+            data[member],
+            membership=storage.membership(member),
+        )
 
     with ThreadPoolExecutor(count) as pool:
         list(pool.map(prepare, data))
@@ -40,7 +47,8 @@ def rewind(cluster: Cluster, folder: Path) -> None:
     def lost() -> bool:
         return len(cluster.faults.running("etcd")) <= count // 2
 
-    with suppress(K8shaError):  # where the check was done before the snapshot was ready, the mutant survives it
+    # Where the check was done before the snapshot was ready, the mutant survives it.
+    with suppress(K8shaError):
         eventually(lost, what="the quorum is lost", timeout=TIMEOUT, interval=0.05, growth=1.0)
         with storage.replace(data):
             pass

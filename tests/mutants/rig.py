@@ -80,7 +80,9 @@ class Rig:
     def __init__(self, folder: Path) -> None:
         self.folder = folder
         env = Settings.from_environment()
-        self.settings = Settings(env.cache, folder / "state", env.bin_dir, env.kubebuilder_assets, env.mirror)
+        self.settings = Settings(
+            env.cache, folder / "state", env.bin_dir, env.kubebuilder_assets, env.mirror
+        )
         self.registry = Registry()
         self.keeper = ClusterProvisioner(self.settings, self.registry, lambda _: None)
         self._pools: dict[str, ThreadPoolExecutor] = {}
@@ -110,7 +112,8 @@ class Rig:
         weight = LARGE if home == "availability" else 1
         if work == self.good and args[0] == "availability":
             weight = AT_ONCE
-        with self._door:  # one at a time, so that two who need several places do not wait for each other
+        # One at a time, so that two who need several places do not wait for each other.
+        with self._door:
             for _ in range(weight):
                 self._places.acquire()
         try:
@@ -142,7 +145,9 @@ class Rig:
         place = self.settings.fleets / name
         place.mkdir(mode=0o700, parents=True)
         journal = Journal(place / "journal.jsonl", run=f"up-{name}", label="k8sha-up")
-        return self.keeper._make(name, order, order.provider_options(self.registry), place, journal, self._run.owner)
+        return self.keeper._make(
+            name, order, order.provider_options(self.registry), place, journal, self._run.owner
+        )
 
     def _broken(self, name: str, options: dict[str, Any], mutant: Mutant) -> ClusterState:
         """A kept cluster with the mutant's faults, on which the run finds itself."""
@@ -167,7 +172,9 @@ class Rig:
                     getattr(faults, op)(fault.component, fault.member)
 
     def _cluster(self, state: ClusterState) -> Cluster:
-        return Cluster(state, self.registry.get("local"), run=self._run.run, private=self._run.private)
+        return Cluster(
+            state, self.registry.get("local"), run=self._run.run, private=self._run.private
+        )
 
     def _kept_cluster(self, suite: str) -> Cluster:
         return self._cluster(ClusterState.load(self.settings.fleets / self._made(suite).result()))
@@ -175,15 +182,31 @@ class Rig:
     def good(self, suite: str) -> Outcome:
         """Every check of the suite on the good set-up."""
         older = self._good_snapshot() if suite == "restore" else None
-        overlay = {"tenancy": setups.WEBHOOK, "availability": setups.HOOK + setups.entrance()}.get(suite, [])
-        options = [word for goal in GENEROUS for word in ("--k8sha-goal", goal)] if suite == "availability" else []
+        overlay = {"tenancy": setups.WEBHOOK, "availability": setups.HOOK + setups.entrance()}.get(
+            suite, []
+        )
+        options = (
+            [word for goal in GENEROUS for word in ("--k8sha-goal", goal)]
+            if suite == "availability"
+            else []
+        )
         options += ["--k8sha-impact", "disrupt"]
-        good = Mutant(title="the good set-up", checks=["TEN-FLW-000"], name="good", overlay=overlay, options=options)
+        good = Mutant(
+            title="the good set-up",
+            checks=["TEN-FLW-000"],
+            name="good",
+            overlay=overlay,
+            options=options,
+        )
         outcome = self.run(suite, good, [])
         if older:
             # What passes with a snapshot of the drill's own must pass with an older one as well, and vice versa.
             twice = {result["check"] for result in older.results}
-            rest = [r for r in outcome.results if r["check"] not in twice or r["verdict"] in {"failed", "inconclusive"}]
+            rest = [
+                r
+                for r in outcome.results
+                if r["check"] not in twice or r["verdict"] in {"failed", "inconclusive"}
+            ]
             outcome.results = rest + older.results
             outcome.output += older.output
         return outcome
@@ -236,7 +259,10 @@ class Rig:
             self.keeper.drop(name)
 
     def aliases(
-        self, mutants: list[Mutant], apart: ClusterState | None = None, options: dict[str, Any] | None = None
+        self,
+        mutants: list[Mutant],
+        apart: ClusterState | None = None,
+        options: dict[str, Any] | None = None,
     ) -> dict[str, Outcome]:
         """Mutants that live beside each other, each on a kept cluster of its own name, judged by one run: of tenancy
         with tenants of its own, of restore with a plan and backups of its own. They share the rig of their suite, or
@@ -275,7 +301,10 @@ class Rig:
                 shutil.rmtree(self.settings.fleets / name)
         seconds = deadline.spent / len(mutants)
         return {
-            names[name]: Outcome(seconds, [r for r in results if r["cluster"] == name], output, code) for name in names
+            names[name]: Outcome(
+                seconds, [r for r in results if r["cluster"] == name], output, code
+            )
+            for name in names
         }
 
     def together(self, mutants: list[Mutant]) -> dict[str, Outcome]:
@@ -300,15 +329,21 @@ class Rig:
                 self._cluster(broken).resource(manifest["apiVersion"], manifest["kind"]).create(
                     manifest, manifest["metadata"].get("namespace", "")
                 )
-            with fleets.contexts(folder, self._cluster(good), Path(broken.kubeconfig), whole.contexts) as orders:
+            with fleets.contexts(
+                folder, self._cluster(good), Path(broken.kubeconfig), whole.contexts
+            ) as orders:
                 nodes = [self.nodes[check] for check in whole.checks]
-                results, output, code = self._pytest(folder, {"clusters": orders}, nodes, deadline, [])
+                results, output, code = self._pytest(
+                    folder, {"clusters": orders}, nodes, deadline, []
+                )
         finally:
             self.keeper.drop(west)
         seconds = deadline.spent / len(mutants)
         # Each counts for its own checks alone: what another one of the fleet broke is no merit of it.
         return {
-            mutant.name: Outcome(seconds, [r for r in results if r["check"] in mutant.checks], output, code)
+            mutant.name: Outcome(
+                seconds, [r for r in results if r["check"] in mutant.checks], output, code
+            )
             for mutant in mutants
         }
 
@@ -351,23 +386,46 @@ class Rig:
         if suite == "failover":
             clusters["second"] = {"provider": "local", **options}
         try:
-            results, output, code = self._pytest(folder, {"clusters": clusters}, nodes, deadline, mutant.options)
+            results, output, code = self._pytest(
+                folder, {"clusters": clusters}, nodes, deadline, mutant.options
+            )
         finally:
             if mutant.faults:
                 self.keeper.drop(name)
         return Outcome(deadline.spent, results, output, code)
 
     def _pytest(
-        self, folder: Path, fleet: dict[str, Any], nodes: list[str], deadline: clock.Deadline, more: list[str]
+        self,
+        folder: Path,
+        fleet: dict[str, Any],
+        nodes: list[str],
+        deadline: clock.Deadline,
+        more: list[str],
     ) -> tuple[list[dict[str, Any]], str, int]:
         """A run as a user starts it; returns its results, its output and its exit code."""
         (folder / "fleet.yaml").write_text(yaml.safe_dump(fleet))
         record = folder / "record.jsonl"
-        argv = [sys.executable, "-m", "pytest", "-p", "no:cacheprovider", "-q", "--no-header", "--tb=short"]
+        argv = [
+            sys.executable,
+            "-m",
+            "pytest",
+            "-p",
+            "no:cacheprovider",
+            "-q",
+            "--no-header",
+            "--tb=short",
+        ]
         # Checks judge and do not assert; to rewrite and to load what is not used took most of the time.
         argv += ["--assert=plain", "-p", "no:hypothesispytest"]
         argv += ["--k8sha-slo", SLO]
-        argv += ["--k8sha-fleet", str(folder / "fleet.yaml"), "--k8sha-record", str(record), *more, *nodes]
+        argv += [
+            "--k8sha-fleet",
+            str(folder / "fleet.yaml"),
+            "--k8sha-record",
+            str(record),
+            *more,
+            *nodes,
+        ]
         env = {**os.environ, "K8SHA_STATE": str(self.settings.state)}
         env |= {name.upper(): value for name, value in s3.KEYS.items()}
         env["PYTHONPATH"] = os.pathsep.join(filter(None, [str(ROOT), env.get("PYTHONPATH")]))

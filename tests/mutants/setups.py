@@ -40,7 +40,13 @@ GOOD_PLAN: dict[str, Any] = {
     "observed": "30d",
     "manifests": {"backup": "${folder}/manifests"},
     "objectStores": [
-        {"name": "folder", "folder": "${folder}/store", "min_size": 1000, "encrypted": False, "versioned": False},
+        {
+            "name": "folder",
+            "folder": "${folder}/store",
+            "min_size": 1000,
+            "encrypted": False,
+            "versioned": False,
+        },
         {
             "name": "bucket",
             "bucket": "good",
@@ -58,7 +64,9 @@ OLD = 15.0
 """Seconds after which a snapshot is older than the Leases in it could hide."""
 TIMEOUT = 300.0
 """Seconds for what takes one on a machine that does nothing else."""
-WEBHOOK = yaml.safe_load((FIXTURES / "mutants" / "tenancy" / "webhook-ignore.yaml").read_text())["overlay"]
+WEBHOOK = yaml.safe_load((FIXTURES / "mutants" / "tenancy" / "webhook-ignore.yaml").read_text())[
+    "overlay"
+]
 """The webhook of that mutant as it should be: it fails closed."""
 WEBHOOK[0]["webhooks"][0]["failurePolicy"] = "Fail"
 HOOK = manifests.load([FIXTURES / "workloads" / "webhook.yaml"])
@@ -121,7 +129,11 @@ class Setups:
         (made / "objects.yaml").write_text(yaml.safe_dump_all(changed))
         return {
             "tenants": [
-                {"name": neighbour, "template": str(FIXTURES / "tenants" / "good"), "overlays": overlays},
+                {
+                    "name": neighbour,
+                    "template": str(FIXTURES / "tenants" / "good"),
+                    "overlays": overlays,
+                },
                 {"name": tenant, "template": str(made)},
             ]
         }
@@ -135,7 +147,11 @@ class Setups:
         for name in (name for name in SNAPSHOTS if name in text):
             shutil.copy(self.snapshots / name, backups)
             made = (self.snapshots / name).stat().st_mtime
-            eventually(lambda made=made: clock.epoch() - made > OLD, what="the snapshot is old", timeout=3 * OLD)
+            eventually(
+                lambda made=made: clock.epoch() - made > OLD,
+                what="the snapshot is old",
+                timeout=3 * OLD,
+            )
         if "/manifests" in text:
             shutil.copytree(self.backups / "manifests", backups / "manifests")
         if "/store" in text:
@@ -143,7 +159,9 @@ class Setups:
         shutil.copy(FIXTURES / "restore" / "bia.yaml", backups)
         with hash_chain.Record(backups / "record.jsonl", "an-earlier-run") as record:
             measures = {"RTO": {"value": 42.0, "unit": "s", "lo": 41.5, "hi": 42.0}}
-            record.append("result", {"check": "RST-ETC-008", "cluster": "east", "measures": measures})
+            record.append(
+                "result", {"check": "RST-ETC-008", "cluster": "east", "measures": measures}
+            )
             lost = {"RPO": {"value": 90.0, "unit": "s", "lo": 89.5, "hi": 90.0}}
             record.append("result", {"check": "RST-ETC-007", "cluster": "east", "measures": lost})
         for damage in mutant.spoil:
@@ -174,7 +192,10 @@ class Setups:
         """The same folder with etcd snapshots. They need etcdctl, which only `k8sha doctor --prepare` installs."""
         target, cluster = self.backups, self._vault()
         # A restore of etcd has workloads to bring back. No check of availability judges what is in such a namespace.
-        space, deployments = cluster.create_namespace("k8sha-vault"), cluster.resource("apps/v1", "Deployment")
+        space, deployments = (
+            cluster.create_namespace("k8sha-vault"),
+            cluster.resource("apps/v1", "Deployment"),
+        )
         canary.placed(cluster, space, "clerk", timeout=TIMEOUT)
         porter = canary.deployment("porter")
         porter["spec"]["replicas"] = 0
@@ -183,7 +204,11 @@ class Setups:
         deployments.delete("porter", space)
         snapshot.take(cluster.storage, target / "earlier.db")
         deployments.patch("porter", {"metadata": {"finalizers": None}}, space)
-        eventually(lambda: deployments.find("porter", space) is None, what="the porter is gone", timeout=TIMEOUT)
+        eventually(
+            lambda: deployments.find("porter", space) is None,
+            what="the porter is gone",
+            timeout=TIMEOUT,
+        )
         deployments.create(porter, space)
         snapshot.take(cluster.storage, target / "snapshot.db")
         return target
@@ -239,14 +264,21 @@ def entrance() -> list[Manifest]:
 def touched(mutant: Mutant, objects: list[Manifest]) -> list[Manifest]:
     """Of the good set-up's applications those that a mutant changes, with what belongs to them: to make the others for
     each of many mutants took minutes."""
-    overlaid = [((one.get("spec") or {}).get("selector") or {}).get("matchLabels") or {} for one in mutant.overlay]
-    names = {change.name for change in mutant.patch} | {labels.get("app", "") for labels in overlaid}
+    overlaid = [
+        ((one.get("spec") or {}).get("selector") or {}).get("matchLabels") or {}
+        for one in mutant.overlay
+    ]
+    names = {change.name for change in mutant.patch} | {
+        labels.get("app", "") for labels in overlaid
+    }
     if "" in names or not names:
         return objects
     return [
         o
         for o in objects
-        if o["metadata"].get("namespace") != SHOP or o["metadata"]["name"] in names or o in mutant.overlay
+        if o["metadata"].get("namespace") != SHOP
+        or o["metadata"]["name"] in names
+        or o in mutant.overlay
     ]
 
 

@@ -24,7 +24,16 @@ from pytest_k8sha.clusters.providers.local.certs import Authority, write
 
 KINDS = {"500": 0.4, "429": 0.35, "reset": 0.2, "hang": 0.05}
 """The faults by their share; a hang costs its client the whole time-out."""
-HOP = {"connection", "keep-alive", "transfer-encoding", "content-length", "host", "upgrade", "te", "trailer"}
+HOP = {
+    "connection",
+    "keep-alive",
+    "transfer-encoding",
+    "content-length",
+    "host",
+    "upgrade",
+    "te",
+    "trailer",
+}
 SAID = {
     "500": ("InternalError", "the proxy says so"),
     "429": ("TooManyRequests", "the proxy says so"),
@@ -60,7 +69,9 @@ class Handler(BaseHTTPRequestHandler):
         match fault:
             case "reset":
                 self.close_connection = True
-                self.connection.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
+                self.connection.setsockopt(
+                    socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0)
+                )
                 self.connection.close()
             case "hang":
                 self.close_connection = True
@@ -68,9 +79,16 @@ class Handler(BaseHTTPRequestHandler):
             case "500" | "429" | "401":
                 retry_after = [("Retry-After", "1")] if fault == "429" else []
                 reason, message = SAID[fault]
-                status = {"kind": "Status", "apiVersion": "v1", "status": "Failure", "reason": reason}
+                status = {
+                    "kind": "Status",
+                    "apiVersion": "v1",
+                    "status": "Failure",
+                    "reason": reason,
+                }
                 content = json.dumps({**status, "message": message, "code": int(fault)}).encode()
-                self._answer(int(fault), [("Content-Type", "application/json"), *retry_after], content)
+                self._answer(
+                    int(fault), [("Content-Type", "application/json"), *retry_after], content
+                )
             case "slow" if answer:
                 self.server.hold.wait(2)
                 self._answer(*answer)
@@ -109,11 +127,19 @@ class Handler(BaseHTTPRequestHandler):
             for key, value in part:
                 subject[key] = (*subject.get(key, ()), value)  # type: ignore[assignment]
         if not subject["commonName"]:
-            return [("X-Remote-User", "system:anonymous"), ("X-Remote-Group", "system:unauthenticated")]
-        groups = [("X-Remote-Group", group) for group in (*subject["organizationName"], "system:authenticated")]
+            return [
+                ("X-Remote-User", "system:anonymous"),
+                ("X-Remote-Group", "system:unauthenticated"),
+            ]
+        groups = [
+            ("X-Remote-Group", group)
+            for group in (*subject["organizationName"], "system:authenticated")
+        ]
         return [("X-Remote-User", subject["commonName"][0]), *groups]
 
-    def _answer(self, status: int, headers: list[tuple[str, str]], content: bytes, share: float = 1) -> None:
+    def _answer(
+        self, status: int, headers: list[tuple[str, str]], content: bytes, share: float = 1
+    ) -> None:
         self.send_response_only(status)
         for name, value in headers:
             self.send_header(name, value)
@@ -142,7 +168,9 @@ class Server(ThreadingHTTPServer):
 class SickServer:
     """Well until ``share`` is set. ``hang_seconds`` is the duration of a hang: longer than any client waits."""
 
-    def __init__(self, upstream: str, pki: Path, folder: Path, *, seed: int, hang_seconds: float) -> None:
+    def __init__(
+        self, upstream: str, pki: Path, folder: Path, *, seed: int, hang_seconds: float
+    ) -> None:
         write(folder, "sick", Authority.load(pki).issue("sick", hosts=("127.0.0.1", "localhost")))
         self.share, self.kinds = 0.0, KINDS
         self.after = 0
@@ -151,14 +179,20 @@ class SickServer:
         self.served = 0
         self._random, self._lock = random.Random(seed), threading.Lock()  # noqa: S311 - faults, no secrets
         self._upstream = urlsplit(upstream)
-        self._contexts = {known: ssl.create_default_context(cafile=pki / "ca.crt") for known in (True, False)}
-        self._contexts[True].load_cert_chain(pki / "front-proxy-client.crt", pki / "front-proxy-client.key")
+        self._contexts = {
+            known: ssl.create_default_context(cafile=pki / "ca.crt") for known in (True, False)
+        }
+        self._contexts[True].load_cert_chain(
+            pki / "front-proxy-client.crt", pki / "front-proxy-client.key"
+        )
         context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
         context.load_cert_chain(folder / "sick.crt", folder / "sick.key")
         context.load_verify_locations(pki / "ca.crt")
         context.verify_mode = ssl.CERT_OPTIONAL
         self._server: Any = Server(("127.0.0.1", 0), Handler)
-        self._server.socket = context.wrap_socket(self._server.socket, server_side=True, do_handshake_on_connect=False)
+        self._server.socket = context.wrap_socket(
+            self._server.socket, server_side=True, do_handshake_on_connect=False
+        )
         self._server.hold, self._server.hang_seconds = threading.Event(), hang_seconds
         self._server.draw, self._server.connect = self._draw, self._connect
         self.url = f"https://127.0.0.1:{self._server.server_port}"
@@ -170,7 +204,9 @@ class SickServer:
             if self.served <= self.after or self._random.random() >= self.share:
                 return "", False
             # Each kind occurs once before any is repeated, so a run with few requests meets all of them.
-            kinds = {kind: weight for kind, weight in self.kinds.items() if not self.faults[kind]} or self.kinds
+            kinds = {
+                kind: weight for kind, weight in self.kinds.items() if not self.faults[kind]
+            } or self.kinds
             (kind,) = self._random.choices(list(kinds), list(kinds.values()))
             self.faults[kind] += 1
             return kind, self._random.random() < 0.5

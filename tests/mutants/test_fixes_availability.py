@@ -36,12 +36,17 @@ from tests.mutants.fix_proof import Json
 from tests.mutants.rig import PATIENT, SUITES, Rig
 
 CHECKS = Catalogue.of([SUITES]).checks
-READ_ONLY = {check for check, spec in CHECKS.items() if spec.suite == "availability" and spec.impact is Impact.OBSERVE}
+READ_ONLY = {
+    check
+    for check, spec in CHECKS.items()
+    if spec.suite == "availability" and spec.impact is Impact.OBSERVE
+}
 WITHOUT_FIXES = ("AVL-STA-", "AVL-WIF-", "AVL-CHG-", "AVL-UPG-")
 """The mutants of these checks run in tests/integration/whatif."""
 BUNDLED = {
     mutant.name: mutant.model_copy(update={"checks": sorted(READ_ONLY & {*mutant.checks})})
-    for mutant in mutants.load([setups.FIXTURES / "mutants"]).values()  # those of systems have their own set-ups
+    # Those of systems have their own set-ups.
+    for mutant in mutants.load([setups.FIXTURES / "mutants"]).values()
     if READ_ONLY & {*mutant.checks} and not mutant.checks[0].startswith(WITHOUT_FIXES)
 }
 DNS = {name: mutant for name, mutant in BUNDLED.items() if mutant.checks == ["AVL-DNS-001"]}
@@ -50,7 +55,9 @@ CONTAINER = "/spec/template/spec/containers/0"
 
 
 def _case(name: str, check: str, *patch: Json) -> Mutant:
-    return Mutant.model_validate({"title": name, "name": name, "checks": [check], "patch": patch, "fix": True})
+    return Mutant.model_validate(
+        {"title": name, "name": name, "checks": [check], "patch": patch, "fix": True}
+    )
 
 
 CASES = [
@@ -92,40 +99,72 @@ def _objects(mutant: Mutant) -> list[Json]:
     """The set-up of a mutant, in a namespace of its own."""
     if mutant.base == "none":
         return mutant.overlay
-    objects = [setups.moved(obj, f"shop-{mutant.name}") for obj in setups.touched(mutant, setups.mutated(mutant))]
-    objects[0]["metadata"].pop("labels", None)  # the restricted Pod Security level would reject a host port
+    objects = [
+        setups.moved(obj, f"shop-{mutant.name}")
+        for obj in setups.touched(mutant, setups.mutated(mutant))
+    ]
+    # The restricted Pod Security level would reject a host port.
+    objects[0]["metadata"].pop("labels", None)
     return objects
 
 
 def _unfinished(cluster: Cluster) -> list[str]:
     """The workloads whose rollout is not complete, as ``namespace/name``."""
     names = []
-    for obj in (obj for kind in ("Deployment", "StatefulSet") for obj in cluster.resource("apps/v1", kind).list()):
+    for obj in (
+        obj
+        for kind in ("Deployment", "StatefulSet")
+        for obj in cluster.resource("apps/v1", kind).list()
+    ):
         status, meta = obj["status"], obj["metadata"]
         counts = {status.get(key, 0) for key in ("replicas", "updatedReplicas", "readyReplicas")}
-        complete = counts == {obj["spec"]["replicas"]} and status.get("observedGeneration") == meta["generation"]
+        complete = (
+            counts == {obj["spec"]["replicas"]}
+            and status.get("observedGeneration") == meta["generation"]
+        )
         if not (complete or NEVER_READY.search(json.dumps(obj["spec"]))):
             names.append(f"{meta['namespace']}/{meta['name']}")
     return names
 
 
 def _await_rollouts(cluster: Cluster) -> None:
-    eventually(lambda: _unfinished(cluster), what="all rollouts end", timeout=150, interval=1, accept=lambda n: not n)
+    eventually(
+        lambda: _unfinished(cluster),
+        what="all rollouts end",
+        timeout=150,
+        interval=1,
+        accept=lambda n: not n,
+    )
 
 
 def _run(cluster: Cluster, out: Path, *arguments: str) -> list[Json]:
     """The failed findings in the record of a read-only `k8sha run`."""
     target = f"--cluster=proof=context,kubeconfig={cluster.state.kubeconfig}"
-    argv = [sys.executable, "-m", "pytest_k8sha.cli", "run", target, "--impact=observe", f"--out={out}", *arguments]
+    argv = [
+        sys.executable,
+        "-m",
+        "pytest_k8sha.cli",
+        "run",
+        target,
+        "--impact=observe",
+        f"--out={out}",
+        *arguments,
+    ]
     done = processes.run(argv, cwd=out.parent, timeout=300, check=False)
     assert done.code in {0, 1}, done.stdout + done.stderr
-    results = [line["data"] for line in hash_chain.read(out / "record.jsonl").lines if line["kind"] == "result"]
+    results = [
+        line["data"]
+        for line in hash_chain.read(out / "record.jsonl").lines
+        if line["kind"] == "result"
+    ]
     assert not [result["reason"] for result in results if re.match(r"\w+Error: ", result["reason"])]
     return fix_proof.failed(results)
 
 
 def _within(findings: list[Json], namespaces: list[str]) -> list[Json]:
-    return [f for f in findings if any(f" {namespace}/" in f["subject"] for namespace in namespaces)]
+    return [
+        f for f in findings if any(f" {namespace}/" in f["subject"] for namespace in namespaces)
+    ]
 
 
 def _namespaces(mutant: Mutant) -> list[str]:
@@ -155,14 +194,18 @@ def clusters(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Rig]:
 
 
 def _start(rig: Rig, name: str, nodes: int) -> Cluster:
-    return rig._cluster(rig._keep(name, {**PATIENT, "nodes": nodes, "cpu": "64", "pods": 400, "audit": "none"}))
+    return rig._cluster(
+        rig._keep(name, {**PATIENT, "nodes": nodes, "cpu": "64", "pods": 400, "audit": "none"})
+    )
 
 
 def _lone_webhook() -> list[Json]:
     """A webhook that must admit its own pod."""
     objects = json.loads(json.dumps(BUNDLED["webhook-one-replica"].overlay).replace("solo", "lone"))
     webhook = objects[-1]["webhooks"][0]
-    webhook["rules"] = [{"apiGroups": [""], "apiVersions": ["v1"], "operations": ["CREATE"], "resources": ["pods"]}]
+    webhook["rules"] = [
+        {"apiGroups": [""], "apiVersions": ["v1"], "operations": ["CREATE"], "resources": ["pods"]}
+    ]
     webhook["namespaceSelector"] = {"matchLabels": {"kubernetes.io/metadata.name": "lone"}}
     return objects
 
@@ -178,10 +221,13 @@ def proof(clusters: Rig) -> Proof:
     cluster.apply([configuration])
     before = _run(cluster, clusters.folder / "before", "availability")
     # The webhook admits no new pod of its own until its first fix is applied, which is the finding.
-    webhook = [finding for finding in _within(before, ["lone"]) if finding["check"] == "AVL-WBH-001"]
+    webhook = [
+        finding for finding in _within(before, ["lone"]) if finding["check"] == "AVL-WBH-001"
+    ]
     fix_proof.apply(fix_proof.changes(webhook), cluster.state.kubeconfig)
     by_namespace: dict[str, list[Json]] = {}
-    for finding in reversed(before):  # the test of the three teams applies them in the order of the record
+    # The test of the three teams applies them in the order of the record.
+    for finding in reversed(before):
         if finding.get("fix") and finding not in webhook:
             by_namespace.setdefault(finding["fix"]["changes"][0]["namespace"], []).append(finding)
     with ThreadPoolExecutor(2) as pool:
@@ -192,7 +238,9 @@ def proof(clusters: Rig) -> Proof:
     after = _run(cluster, clusters.folder / "after", "availability")
     # These pods never start. AVL-RUN-001 reports them once they are two minutes old, which can be between the runs.
     pending = _within(after, _namespaces(MUTANTS["stateful-set-claim-pending"]))
-    after = [finding for finding in after if finding["check"] != "AVL-RUN-001" or finding not in pending]
+    after = [
+        finding for finding in after if finding["check"] != "AVL-RUN-001" or finding not in pending
+    ]
     return Proof(cluster, before, after, _unfinished(cluster))
 
 
@@ -204,9 +252,11 @@ def test_the_fixes_of_a_mutant(proof: Proof, mutant: Mutant) -> None:
 
 def test_a_webhook_stops_blocking_its_own_pods(proof: Proof) -> None:
     before, _ = proof.resolved(["lone"])
-    assert [finding["code"] for finding in before if finding["check"] == "AVL-WBH-001" and finding.get("fix")] == [
-        "blocks-own-pods"
-    ]
+    assert [
+        finding["code"]
+        for finding in before
+        if finding["check"] == "AVL-WBH-001" and finding.get("fix")
+    ] == ["blocks-own-pods"]
 
 
 def test_the_fixes_of_three_teams_in_reverse_order(proof: Proof) -> None:
@@ -218,7 +268,9 @@ def _dns_findings(cluster: Cluster) -> list[Json]:
     judge = Judge()
     cluster.snapshot.forget()
     cluster_dns.judge_places(cluster, judge)
-    return fix_proof.failed([{"check": "AVL-DNS-001", "findings": [finding.as_dict() for finding in judge.findings]}])
+    return fix_proof.failed(
+        [{"check": "AVL-DNS-001", "findings": [finding.as_dict() for finding in judge.findings]}]
+    )
 
 
 @pytest.mark.parametrize("mutant", DNS.values(), ids=DNS.keys())
@@ -251,7 +303,11 @@ def test_the_fixes_of_the_cluster_dns(proof: Proof, mutant: Mutant) -> None:
     finally:
         cluster.resource("apps/v1", "Deployment").delete("coredns", "kube-system")
         pods = cluster.resource("v1", "Pod")
-        eventually(lambda: not pods.list("kube-system", labels=cluster_dns.LABEL), what="its pods are gone", timeout=90)
+        eventually(
+            lambda: not pods.list("kube-system", labels=cluster_dns.LABEL),
+            what="its pods are gone",
+            timeout=90,
+        )
     fix_proof.assert_resolved(before, after)
     fix_proof.assert_declared(mutant, before, after)
 

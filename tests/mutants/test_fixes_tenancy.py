@@ -36,7 +36,9 @@ ROOT = Path(__file__).resolve().parents[2]
 FIXTURES = ROOT / "fixtures"
 RBAC = "rbac.authorization.k8s.io/v1"
 CHECKS = [
-    spec.id for spec in Catalogue.of([ROOT / "suites" / "tenancy"]).checks.values() if spec.impact is Impact.OBSERVE
+    spec.id
+    for spec in Catalogue.of([ROOT / "suites" / "tenancy"]).checks.values()
+    if spec.impact is Impact.OBSERVE
 ]
 MUTANTS = {
     mutant.name: mutant
@@ -51,7 +53,13 @@ def binding(name: str, namespace: str, role: str, *subjects: Json) -> Json:
     metadata = {"name": name, **({"namespace": namespace} if namespace else {})}
     kind = "RoleBinding" if namespace else "ClusterRoleBinding"
     reference = {"kind": "ClusterRole", "name": role}
-    return {"apiVersion": RBAC, "kind": kind, "metadata": metadata, "roleRef": reference, "subjects": [*subjects]}
+    return {
+        "apiVersion": RBAC,
+        "kind": kind,
+        "metadata": metadata,
+        "roleRef": reference,
+        "subjects": [*subjects],
+    }
 
 
 def group(name: str) -> Json:
@@ -64,7 +72,10 @@ def case(name: str, check: str, *overlay: Json, **keys: Any) -> dict[str, mutant
 
 def idle(name: str, **spec: Any) -> Json:
     """A Deployment without pods: only its template shows what it needs."""
-    template = {"metadata": {"labels": {"app": name}}, "spec": {"containers": [{"name": "a", "image": "a"}], **spec}}
+    template = {
+        "metadata": {"labels": {"app": name}},
+        "spec": {"containers": [{"name": "a", "image": "a"}], **spec},
+    }
     body = {"replicas": 0, "selector": {"matchLabels": {"app": name}}, "template": template}
     return {"apiVersion": "apps/v1", "kind": "Deployment", "metadata": {"name": name}, "spec": body}
 
@@ -75,7 +86,14 @@ CASES = {
     **case(
         "shared-binding",
         "TEN-ACC-001",
-        binding("shared", "", "view", group("${tenant}:admins"), group("auditors"), group("${tenant}:developers")),
+        binding(
+            "shared",
+            "",
+            "view",
+            group("${tenant}:admins"),
+            group("auditors"),
+            group("${tenant}:developers"),
+        ),
         fix=True,
     ),
     **case(
@@ -109,7 +127,12 @@ CASES = {
     ),
 }
 ALL = {**MUTANTS, **CASES}
-WOULD_BREAK = {"account-in-use", "default-account-in-use", "template-not-compliant", "load-balancer"}
+WOULD_BREAK = {
+    "account-in-use",
+    "default-account-in-use",
+    "template-not-compliant",
+    "load-balancer",
+}
 
 
 def tenant_name(name: str, role: str = "t") -> str:
@@ -124,15 +147,24 @@ def create(cluster: Cluster, name: str, role: str = "t") -> Json:
     files = [file for file in sorted(base.glob("*.yaml")) if file.name != "tenant.yaml"]
     files += [FIXTURES / "tenants" / "fairness"] if "TEN-FLW-002" in mutant.checks else []
     objects = manifests.load(files, values)
-    objects = [manifests.fill(obj, values) for obj in (mutant.changed(objects) if role == "t" else objects)]
+    objects = [
+        manifests.fill(obj, values) for obj in (mutant.changed(objects) if role == "t" else objects)
+    ]
     for obj in objects:
         obj["metadata"].pop("ownerReferences", None)
     pods = [obj for obj in objects if obj["kind"] in {"Pod", "Service"}]
     cluster.apply([obj for obj in objects if obj not in pods], tenant)
-    mapped: Json = {"name": tenant, **manifests.fill(yaml.safe_load((base / "tenant.yaml").read_text()), values)}
+    mapped: Json = {
+        "name": tenant,
+        **manifests.fill(yaml.safe_load((base / "tenant.yaml").read_text()), values),
+    }
     if role == "t":
-        pod = pod_variants.pod(Tenant(cluster, tenant, (tenant,), {}), labels=mapped["expects"]["labels"])
-        app = pod_variants.deployment(Tenant(cluster, tenant, (tenant,), {}), name="app", template=pod)
+        pod = pod_variants.pod(
+            Tenant(cluster, tenant, (tenant,), {}), labels=mapped["expects"]["labels"]
+        )
+        app = pod_variants.deployment(
+            Tenant(cluster, tenant, (tenant,), {}), name="app", template=pod
+        )
         eventually(lambda: counted(cluster, tenant), what="the quotas have a status", timeout=120)
         cluster.apply([*pods, app], tenant)
     return mapped
@@ -140,42 +172,75 @@ def create(cluster: Cluster, name: str, role: str = "t") -> Json:
 
 def counted(cluster: Cluster, namespace: str = "") -> bool:
     quotas = cluster.resource("v1", "ResourceQuota").list(namespace)
-    return all(quota["spec"]["hard"].keys() <= (quota["status"].get("used") or {}).keys() for quota in quotas)
+    return all(
+        quota["spec"]["hard"].keys() <= (quota["status"].get("used") or {}).keys()
+        for quota in quotas
+    )
 
 
 def rolled_out(cluster: Cluster, generation: int) -> bool:
-    statuses = [obj["status"] for obj in cluster.resource("apps/v1", "Deployment").list() if obj["spec"]["replicas"]]
-    wanted = {"observedGeneration": generation, "replicas": 1, "updatedReplicas": 1, "availableReplicas": 1}
-    return len(statuses) >= len(ALL) - 1 and all(wanted.items() <= status.items() for status in statuses)
+    statuses = [
+        obj["status"]
+        for obj in cluster.resource("apps/v1", "Deployment").list()
+        if obj["spec"]["replicas"]
+    ]
+    wanted = {
+        "observedGeneration": generation,
+        "replicas": 1,
+        "updatedReplicas": 1,
+        "availableReplicas": 1,
+    }
+    return len(statuses) >= len(ALL) - 1 and all(
+        wanted.items() <= status.items() for status in statuses
+    )
 
 
 def observe(folder: Path, kubeconfig: Path, checks: list[str]) -> list[Json]:
     """Returns the failed findings of a run. Its positive controls must work, or findings could vanish unnoticed."""
     out = folder / nonce("out")
-    target = f"--cluster=prod=context,kubeconfig={kubeconfig},tenants=existing:{folder / 'tenants.yaml'}"
-    argv = [str(Path(sys.executable).with_name("k8sha")), "run", target, f"--out={out}", f"--check={','.join(checks)}"]
+    target = (
+        f"--cluster=prod=context,kubeconfig={kubeconfig},tenants=existing:{folder / 'tenants.yaml'}"
+    )
+    argv = [
+        str(Path(sys.executable).with_name("k8sha")),
+        "run",
+        target,
+        f"--out={out}",
+        f"--check={','.join(checks)}",
+    ]
     done = processes.run(argv, env=dict(os.environ), cwd=folder, timeout=600, check=False)
     assert done.code == 1, done.stdout + done.stderr
-    results = [line["data"] for line in hash_chain.read(out / "record.jsonl").lines if line["kind"] == "result"]
+    results = [
+        line["data"]
+        for line in hash_chain.read(out / "record.jsonl").lines
+        if line["kind"] == "result"
+    ]
     assert not [(r["check"], r["unfinished"]) for r in results if r.get("unfinished")]
     assert not [(r["check"], r["reason"]) for r in results if r["verdict"] == "inconclusive"]
     assert not [f for r in results for f in r["findings"] if f["subject"] == "positive control"]
     findings = fix_proof.failed(results)
     for finding in findings:
-        if finding["check"] == "TEN-NET-015":  # the subject lists the sources, which belong to other mutants
+        # The subject lists the sources, which belong to other mutants.
+        if finding["check"] == "TEN-NET-015":
             finding["name"] = finding["namespace"]
     return findings
 
 
 def login(cluster: Cluster, folder: Path) -> Path:
     """A kubeconfig with exactly the role that `k8sha rbac` prints."""
-    account = {"apiVersion": "v1", "kind": "ServiceAccount", "metadata": {"name": "check", "namespace": "kube-system"}}
+    account = {
+        "apiVersion": "v1",
+        "kind": "ServiceAccount",
+        "metadata": {"name": "check", "namespace": "kube-system"},
+    }
     subject = {"kind": "ServiceAccount", **account["metadata"]}  # type: ignore[dict-item]
     role = permissions.cluster_role("check", permissions.rules([*SUITES.values()]))
     cluster.apply([account, role, binding("check", "", "check", subject)])
     path = "/api/v1/namespaces/kube-system/serviceaccounts/check/token"
     config = yaml.safe_load(Path(cluster.state.kubeconfig).read_text())
-    config["users"][0]["user"] = {"token": cluster.client.request("POST", path, body={"spec": {}})["status"]["token"]}
+    config["users"][0]["user"] = {
+        "token": cluster.client.request("POST", path, body={"spec": {}})["status"]["token"]
+    }
     (folder / "kubeconfig").write_text(yaml.safe_dump(config))
     return folder / "kubeconfig"
 
@@ -190,7 +255,15 @@ class Proof:
         """The findings of a mutant's namespaces, and those of its bindings to everybody."""
         spaces, prefix = {tenant_name(name), tenant_name(name, "n")}, f"{tenant_name(name)}-"
         before, after = (
-            [f for f in some if (f["namespace"] in spaces if "namespace" in f else prefix in f["subject"] + f["seen"])]
+            [
+                f
+                for f in some
+                if (
+                    f["namespace"] in spaces
+                    if "namespace" in f
+                    else prefix in f["subject"] + f["seen"]
+                )
+            ]
             for some in (self.before, self.after)
         )
         return before, after
@@ -208,17 +281,33 @@ def proof(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Proof]:
         tenants += pool.map(lambda name: create(cluster, name), names)
         (folder / "tenants.yaml").write_text(yaml.safe_dump({"tenants": tenants}))
         kubeconfig = login(cluster, folder)
-        eventually(lambda: rolled_out(cluster, 1), what="the workloads run", timeout=180, interval=0.5)
+        eventually(
+            lambda: rolled_out(cluster, 1), what="the workloads run", timeout=180, interval=0.5
+        )
         before = observe(folder, kubeconfig, CHECKS)
-        [*pool.map(lambda change: fix_proof.apply([change], local.kubeconfig), fix_proof.changes(before))]
+        [
+            *pool.map(
+                lambda change: fix_proof.apply([change], local.kubeconfig),
+                fix_proof.changes(before),
+            )
+        ]
         eventually(lambda: counted(cluster), what="the new quotas have a status", timeout=120)
         restart = {"spec": {"template": {"metadata": {"annotations": {"restarted": "now"}}}}}
         for name in names:
             cluster.resource("apps/v1", "Deployment").patch("app", restart, tenant_name(name))
-        eventually(lambda: rolled_out(cluster, 2), what="every workload completes a rollout", timeout=180, interval=0.5)
+        eventually(
+            lambda: rolled_out(cluster, 2),
+            what="every workload completes a rollout",
+            timeout=180,
+            interval=0.5,
+        )
         after = observe(folder, kubeconfig, CHECKS)
         create(cluster, LAST)
-        last = [f for f in observe(folder, kubeconfig, MUTANTS[LAST].checks) if tenant_name(LAST) in f["subject"]]
+        last = [
+            f
+            for f in observe(folder, kubeconfig, MUTANTS[LAST].checks)
+            if tenant_name(LAST) in f["subject"]
+        ]
         yield Proof(cluster, before + last, after + last)
 
 
@@ -228,7 +317,11 @@ def test_the_fixes_of_a_mutant_resolve_it_as_declared(name: str, proof: Proof) -
     fix_proof.assert_declared(ALL[name], before, after)
     fix_proof.assert_resolved(before, after)
     if name in WOULD_BREAK:
-        assert not [finding for finding in before if finding["check"] in ALL[name].checks and finding.get("fix")]
+        assert not [
+            finding
+            for finding in before
+            if finding["check"] in ALL[name].checks and finding.get("fix")
+        ]
 
 
 def test_no_finding_is_new_in_the_whole_cluster(proof: Proof) -> None:
@@ -237,12 +330,17 @@ def test_no_finding_is_new_in_the_whole_cluster(proof: Proof) -> None:
 
 def test_every_finding_has_a_namespace_unless_its_subject_is_all_users(proof: Proof) -> None:
     public = (f"{tenant_name('anonymous-is-admin')}-anonymous", f"{tenant_name(LAST)}-common")
-    homeless = [f"{finding['subject']} {finding['seen']}" for finding in proof.before if "namespace" not in finding]
+    homeless = [
+        f"{finding['subject']} {finding['seen']}"
+        for finding in proof.before
+        if "namespace" not in finding
+    ]
     assert [text for text in homeless if not any(name in text for name in public)] == []
 
 
 @pytest.mark.parametrize(
-    "name", ["deployer-is-admin", "anonymous-is-admin", "shared-binding", "default-account-next-door"]
+    "name",
+    ["deployer-is-admin", "anonymous-is-admin", "shared-binding", "default-account-next-door"],
 )
 def test_all_findings_of_a_binding_carry_the_same_fix(name: str, proof: Proof) -> None:
     first, *others = proof.of(name)[0]
@@ -256,13 +354,22 @@ def test_other_subjects_of_a_binding_keep_their_access(proof: Proof) -> None:
 
 
 @pytest.mark.parametrize("level", ["baseline", "restricted"])
-def test_a_pod_counts_as_compliant_only_if_the_api_server_admits_it(level: str, proof: Proof) -> None:
+def test_a_pod_counts_as_compliant_only_if_the_api_server_admits_it(
+    level: str, proof: Proof
+) -> None:
     cluster, labels = proof.cluster, {"pod-security.kubernetes.io/enforce": level}
-    cluster.apply([{"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": level, "labels": labels}}])
+    cluster.apply(
+        [{"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": level, "labels": labels}}]
+    )
     cluster.await_namespace(level)
     tenant, admitted = Tenant(cluster, level, (level,), {}), 0
     for violation in (*pod_variants.BASELINE, *pod_variants.RESTRICTED):
-        for pod in (base := pod_variants.pod(tenant), violation.into(base, lambda p: p["spec"]["containers"][0])):
+        for pod in (
+            base := pod_variants.pod(tenant),
+            violation.into(base, lambda p: p["spec"]["containers"][0]),
+        ):
             if meets(pod, level):
                 admitted += bool(cluster.resource("v1", "Pod").create(pod, dry_run=True))
-    assert admitted == len(pod_variants.BASELINE) + len(pod_variants.RESTRICTED) * (2 if level == "baseline" else 1)
+    assert admitted == len(pod_variants.BASELINE) + len(pod_variants.RESTRICTED) * (
+        2 if level == "baseline" else 1
+    )

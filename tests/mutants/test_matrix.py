@@ -44,7 +44,12 @@ def _shares(mutant: mutants.Mutant) -> bool:
 
 def _harm(*names: str) -> int:
     """How many checks break something: those that take long."""
-    checks = {CATALOGUE.checks[check] for name in names for check in MUTANTS[name].checks if check in CATALOGUE.checks}
+    checks = {
+        CATALOGUE.checks[check]
+        for name in names
+        for check in MUTANTS[name].checks
+        if check in CATALOGUE.checks
+    }
     return sum(check.impact is Impact.DISRUPT for check in checks)
 
 
@@ -94,10 +99,16 @@ def outcomes(rig: Any, request: pytest.FixtureRequest) -> dict[str, Any]:
             found |= {name: Share(batch, MUTANTS[name].name) for name in some}
             together += some
     for suite in ("tenancy", "restore"):
-        beside = [name for name in names if MUTANTS[name].suite == suite and _lives_beside(MUTANTS[name])]
+        beside = [
+            name for name in names if MUTANTS[name].suite == suite and _lives_beside(MUTANTS[name])
+        ]
         for start in range(0, len(beside), BATCH):
-            batch = rig.submit(suite, rig.aliases, [MUTANTS[name] for name in beside[start : start + BATCH]])
-            found |= {name: Share(batch, MUTANTS[name].name) for name in beside[start : start + BATCH]}
+            batch = rig.submit(
+                suite, rig.aliases, [MUTANTS[name] for name in beside[start : start + BATCH]]
+            )
+            found |= {
+                name: Share(batch, MUTANTS[name].name) for name in beside[start : start + BATCH]
+            }
         together += beside
     fleet = [name for name in names if MUTANTS[name].suite == "failover"]
     if fleet:
@@ -120,7 +131,9 @@ def outcomes(rig: Any, request: pytest.FixtureRequest) -> dict[str, Any]:
         mutant = MUTANTS[name]
         own = mutant.cluster or mutant.faults
         found[name] = (
-            rig.apart(mutant.suite, rig.mutant, mutant) if own else rig.submit(mutant.suite, rig.mutant, mutant)
+            rig.apart(mutant.suite, rig.mutant, mutant)
+            if own
+            else rig.submit(mutant.suite, rig.mutant, mutant)
         )
     return found
 
@@ -151,7 +164,9 @@ DECLARED += ("AVL-WIF-", "AVL-CHG-", "AVL-UPG-", "AVL-STA-008", "AVL-STA-009")
 
 @pytest.mark.proof
 @pytest.mark.parametrize("suite", CHECKED, ids=_known_by)
-def test_every_check_passes_on_the_good_set_up(suite: str, rig: Any, outcomes: dict[str, Any]) -> None:
+def test_every_check_passes_on_the_good_set_up(
+    suite: str, rig: Any, outcomes: dict[str, Any]
+) -> None:
     """Each check of the suite passes; one that is not evaluated says that it lacks a capability of this rig."""
     outcome = _fetch(rig, outcomes, f"{suite}/good")
     checks = [check for check, spec in CATALOGUE.checks.items() if spec.suite == suite]
@@ -210,11 +225,18 @@ def test_the_mutant_fails_its_checks(name: str, rig: Any, outcomes: dict[str, An
     """Each named check fails on the mutant, and the findings say why."""
     mutant = MUTANTS[name]
     outcome = _fetch(rig, outcomes, name)
-    verdicts = {check: [(r["verdict"], r["reason"]) for r in outcome.of(check)] for check in mutant.checks}
-    survived = {c: v for c, v in verdicts.items() if not any(verdict == "failed" for verdict, _ in v)}
+    verdicts = {
+        check: [(r["verdict"], r["reason"]) for r in outcome.of(check)] for check in mutant.checks
+    }
+    survived = {
+        c: v for c, v in verdicts.items() if not any(verdict == "failed" for verdict, _ in v)
+    }
     assert not survived, f"{mutant.title}: {survived}\n{outcome.output[-4000:]}"
-    if mutant.suite == "availability" and mutant.no_fix:  # also those that break their own control plane
-        assert not all(finding.get("fix") for finding in fix_proof.failed(outcome.results, mutant.checks))
+    # Also those that break their own control plane.
+    if mutant.suite == "availability" and mutant.no_fix:
+        assert not all(
+            finding.get("fix") for finding in fix_proof.failed(outcome.results, mutant.checks)
+        )
     renamed = {f"v{rig.older}": "v${older}"} if "${older}" in mutant.model_dump_json() else {}
     detection.assert_detected(mutant, outcome.findings(), renamed)
 
@@ -227,5 +249,7 @@ def test_every_check_has_a_mutant() -> None:
 
 def test_every_mutant_names_checks_that_exist() -> None:
     """A mutant of a check that nobody wrote proves nothing."""
-    unknown = {name: set(m.checks) - set(CATALOGUE.checks) for name, m in mutants.built_in().items()}
+    unknown = {
+        name: set(m.checks) - set(CATALOGUE.checks) for name, m in mutants.built_in().items()
+    }
     assert {name: ids for name, ids in unknown.items() if ids} == {}

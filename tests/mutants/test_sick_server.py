@@ -89,7 +89,11 @@ def functions() -> dict[str, tuple[CheckSpec, Any]]:
 def able(spec: CheckSpec) -> bool:
     """Whether the check can be evaluated here: it needs nothing that the rig lacks, and asks for no other model."""
     needs_other_model = spec.id.startswith(("TEN-GRP-", "TEN-GST-", "TEN-VCL-"))
-    return not spec.requires and not needs_other_model and set(spec.promises) <= NamespaceModel.promises
+    return (
+        not spec.requires
+        and not needs_other_model
+        and set(spec.promises) <= NamespaceModel.promises
+    )
 
 
 GIVEN = {"cluster", "tenants", "judge", "limits", "k8sha_options"}
@@ -130,7 +134,9 @@ class Ward:
         error: BaseException | None = None
         try:
             given["tenants"] = [self.models.describe(cluster, order) for order in job.orders]
-            job.function(**{name: given[name] for name in inspect.signature(job.function).parameters})
+            job.function(
+                **{name: given[name] for name in inspect.signature(job.function).parameters}
+            )
         except Exception as caught:  # noqa: BLE001 - the judge comes to a verdict whatever it was
             error = caught
         return judge.conclude(error)
@@ -154,11 +160,16 @@ def test_a_sick_server_turns_no_verdict(ward: Ward, monkeypatch: pytest.MonkeyPa
     with ThreadPoolExecutor(HANDS) as pool:
         made = dict(zip([m.name for m in chosen], pool.map(ward.tenants, chosen), strict=True))
     jobs = [
-        Job("good", *known[check], made["good-apart" if check == "TEN-QUO-005" else "good"], GOOD) for check in known
+        Job("good", *known[check], made["good-apart" if check == "TEN-QUO-005" else "good"], GOOD)
+        for check in known
     ]
     for mutant in chosen[2:]:
         orders = made[mutant.name]
-        jobs += [Job(mutant.name, *known[check], orders, BROKEN) for check in mutant.checks if check in known]
+        jobs += [
+            Job(mutant.name, *known[check], orders, BROKEN)
+            for check in mutant.checks
+            if check in known
+        ]
 
     random.Random(SEED).shuffle(jobs)  # noqa: S311 - where time is short, some of each are judged
     for method in (Client.request, Client.answer):
@@ -169,7 +180,9 @@ def test_a_sick_server_turns_no_verdict(ward: Ward, monkeypatch: pytest.MonkeyPa
         answers = list(pool.map(lambda job: None if deadline.passed else ward.verdict(job), jobs))
     done = [(job, *answer) for job, answer in zip(jobs, answers, strict=True) if answer]
     wrong = [
-        f"{job.spec.id} on {job.setup}: {verdict}: {why}" for job, verdict, why in done if verdict not in job.right
+        f"{job.spec.id} on {job.setup}: {verdict}: {why}"
+        for job, verdict, why in done
+        if verdict not in job.right
     ]
     counted = {str(v): sum(verdict is v for _, verdict, _ in done) for v in Verdict}
     told = f"{len(done)} of {len(jobs)} checks judged in {deadline.spent:.0f} s: {counted}"

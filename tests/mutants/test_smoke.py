@@ -41,24 +41,38 @@ def rig(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Rig]:
 def runs(rig: Any) -> dict[str, Any]:
     """The mutants of each suite, and the runs on them and on the good set-up, all started."""
     catalogue = mutants.load([bundled("fixtures", "mutants")])
-    batches = {"tenancy": rig.aliases, "availability": rig.batch, "failover": rig.fleets, "restore": rig.aliases}
+    batches = {
+        "tenancy": rig.aliases,
+        "availability": rig.batch,
+        "failover": rig.fleets,
+        "restore": rig.aliases,
+    }
     started = {}
     for suite, names in SAMPLES.items():
         broken = [catalogue[f"{suite}/{name}"] for name in names]
         checks = sorted({check for mutant in broken for check in mutant.checks})
         good = Mutant(title="the good set-up", checks=checks, name="good", suite=suite)
-        good.plan = {"manifests": GOOD_PLAN["manifests"]} if suite == "restore" else {}  # no S3 service is needed
-        started[suite] = broken, rig.submit(suite, rig.mutant, good), rig.submit(suite, batches[suite], broken)
+        # No S3 service is needed.
+        good.plan = {"manifests": GOOD_PLAN["manifests"]} if suite == "restore" else {}
+        started[suite] = (
+            broken,
+            rig.submit(suite, rig.mutant, good),
+            rig.submit(suite, batches[suite], broken),
+        )
     return started
 
 
 @pytest.mark.parametrize("suite", SAMPLES)
-def test_checks_pass_on_the_good_set_up_and_fail_on_mutants(suite: str, runs: dict[str, Any]) -> None:
+def test_checks_pass_on_the_good_set_up_and_fail_on_mutants(
+    suite: str, runs: dict[str, Any]
+) -> None:
     """The same checks give both verdicts, so neither verdict is an accident of the set-up."""
     broken, good_run, broken_run = runs[suite]
     good, outcomes = good_run.result(timeout=600), broken_run.result(timeout=600)
     for mutant in broken:
         for check in mutant.checks:
             assert set(good.verdicts(check)) == {"passed"}, f"{check}\n{good.output[-4000:]}"
-            assert "failed" in outcomes[mutant.name].verdicts(check), f"{check}\n{outcomes[mutant.name].output[-4000:]}"
+            assert "failed" in outcomes[mutant.name].verdicts(check), (
+                f"{check}\n{outcomes[mutant.name].output[-4000:]}"
+            )
         detection.assert_detected(mutant, outcomes[mutant.name].findings())

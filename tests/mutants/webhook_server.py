@@ -28,7 +28,9 @@ class Handler(BaseHTTPRequestHandler):
         answer: dict[str, Any] = {"uid": request["uid"], "allowed": FORBIDDEN not in labels}
         if not answer["allowed"]:
             answer["status"] = {"code": 403, "message": f"the label {FORBIDDEN} is forbidden"}
-        body = json.dumps({"apiVersion": review["apiVersion"], "kind": review["kind"], "response": answer}).encode()
+        body = json.dumps(
+            {"apiVersion": review["apiVersion"], "kind": review["kind"], "response": answer}
+        ).encode()
         server: Any = self.server
         server.judged.append(request["operation"])
         self.send_response(200)
@@ -50,7 +52,9 @@ class WebhookServer:
         context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
         context.load_cert_chain(folder / "webhook.crt", folder / "webhook.key")
         self._server = ThreadingHTTPServer(("127.0.0.1", 0), Handler)
-        self._server.socket = context.wrap_socket(self._server.socket, server_side=True, do_handshake_on_connect=False)
+        self._server.socket = context.wrap_socket(
+            self._server.socket, server_side=True, do_handshake_on_connect=False
+        )
         self.judged: list[str] = []
         self._server.judged = self.judged  # type: ignore[attr-defined]
         self.url = f"https://127.0.0.1:{self._server.server_port}/"

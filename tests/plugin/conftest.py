@@ -24,8 +24,15 @@ for _name in (
         "pytest_k8sha.clusters.kube.client",
         "pytest_k8sha.clusters.providers.registry",
     ),
-    *("pytest_k8sha.reports.html", "pytest_k8sha.reports.terminal", "pytest_k8sha.plugin.parametrise"),
-    *(f"pytest_k8sha.plugin.{name}" for name in ("html", "live", "provision", "results", "tools", "trials", "xdist")),
+    *(
+        "pytest_k8sha.reports.html",
+        "pytest_k8sha.reports.terminal",
+        "pytest_k8sha.plugin.parametrise",
+    ),
+    *(
+        f"pytest_k8sha.plugin.{name}"
+        for name in ("html", "live", "provision", "results", "tools", "trials", "xdist")
+    ),
 ):
     import_module(_name)
 
@@ -65,7 +72,9 @@ class Inner:
     def verdicts(self) -> dict[str, tuple[str, str]]:
         """Check (or test name) and cluster → verdict."""
         return {
-            " ".join(filter(None, (r["check"] or r["nodeid"].rpartition("::")[2], r["cluster"]))): r["verdict"]
+            " ".join(
+                filter(None, (r["check"] or r["nodeid"].rpartition("::")[2], r["cluster"]))
+            ): r["verdict"]
             for r in self.lines("result")
         }
 
@@ -87,7 +96,9 @@ def inner(pytester: pytest.Pytester, tmp_path: Path, monkeypatch: pytest.MonkeyP
 
 
 @pytest.fixture
-def real(pytester: pytest.Pytester, local_cluster: KeptCluster, monkeypatch: pytest.MonkeyPatch) -> Inner:
+def real(
+    pytester: pytest.Pytester, local_cluster: KeptCluster, monkeypatch: pytest.MonkeyPatch
+) -> Inner:
     """With the shared kept cluster ``local``."""
     for name, value in local_cluster.env.items():
         monkeypatch.setenv(name, value)

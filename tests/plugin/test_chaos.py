@@ -21,10 +21,14 @@ spec:
   hold: {hold}
 """
 FILES = {
-    "restart": ORDER.format(name="restart", action="restart", component="kube-apiserver", hold="0s"),
+    "restart": ORDER.format(
+        name="restart", action="restart", component="kube-apiserver", hold="0s"
+    ),
     "freeze": ORDER.format(name="freeze", action="freeze", component="kube-apiserver", hold="15s"),
     "pause": ORDER.format(name="pause", action="freeze", component="kube-apiserver", hold="5s"),
-    "scheduler": ORDER.format(name="scheduler", action="restart", component="kube-scheduler", hold="0s"),
+    "scheduler": ORDER.format(
+        name="scheduler", action="restart", component="kube-scheduler", hold="0s"
+    ),
     "nobody": """
 apiVersion: k8sha.dev/v1
 kind: K8shaExperiment
@@ -84,7 +88,9 @@ def test_a_service_is_judged_under_a_fault(real: Inner) -> None:
     or was never made. The record has fault, phases and the comparison with the same requests without a fault."""
     written(real, TESTS, *FILES)
     real.run("--k8sha-chaos-control", "-k", "not hurts")
-    verdicts = {name.split(" ")[0].split("[")[0]: verdict for name, verdict in real.verdicts().items()}
+    verdicts = {
+        name.split(" ")[0].split("[")[0]: verdict for name, verdict in real.verdicts().items()
+    }
     assert verdicts == {
         "test_survives": "passed",
         "test_is_aborted": "inconclusive",
@@ -100,7 +106,15 @@ def test_a_service_is_judged_under_a_fault(real: Inner) -> None:
     assert [fault["name"] for fault in hurt["faults"]] == ["restart: restart kube-apiserver"]
     tables = survived["tables"]
     phases = [row["phase"] for row in tables["experiment restart"]]
-    assert phases == ["preflight", "steady before", "inject", "prove", "hold", "recover", "steady after"]
+    assert phases == [
+        "preflight",
+        "steady before",
+        "inject",
+        "prove",
+        "hold",
+        "recover",
+        "steady after",
+    ]
     (both,) = (rows for name, rows in tables.items() if name.endswith("without and with the fault"))
     assert {row["figure"] for row in both} >= {"error_rate %", "downtime s"}
     assert "the abort condition is met: error_rate" in found["test_is_aborted"]["reason"]
@@ -191,7 +205,9 @@ def test_experiments_made_in_a_test_and_engines_of_others(real: Inner) -> None:
         ("5", "takes paths"),
     ],
 )
-def test_a_marker_that_cannot_be_meant_is_reported_first(inner: Inner, marker: str, said: str) -> None:
+def test_a_marker_that_cannot_be_meant_is_reported_first(
+    inner: Inner, marker: str, said: str
+) -> None:
     """While tests are collected, before a cluster is made."""
     written(inner, f"@pytest.mark.chaos({marker})\ndef test_x(chaos): pass\n", "restart")
     result = inner.run()

@@ -22,24 +22,38 @@ def contexts(real: Inner, local_cluster: KeptCluster) -> list[str]:
     """The options for a good context, and for one whose credentials wait for a login that never comes."""
     config = yaml.safe_load(local_cluster.kubeconfig.read_text())
     command = {"apiVersion": "client.authentication.k8s.io/v1", "command": "sleep", "args": ["30"]}
-    config["users"].append({"name": "login", "user": {"exec": {**command, "interactiveMode": "Never"}}})
-    config["contexts"].append({"name": "login", "context": {"cluster": config["clusters"][0]["name"], "user": "login"}})
+    config["users"].append(
+        {"name": "login", "user": {"exec": {**command, "interactiveMode": "Never"}}}
+    )
+    config["contexts"].append(
+        {"name": "login", "context": {"cluster": config["clusters"][0]["name"], "user": "login"}}
+    )
     file = real.pytester.path / "kubeconfig"
     file.write_text(yaml.safe_dump(config))
     good = config["current-context"]
-    return [f"--k8sha-cluster={n}=context:{c},kubeconfig={file}" for n, c in (("east", good), ("west", "login"))]
+    return [
+        f"--k8sha-cluster={n}=context:{c},kubeconfig={file}"
+        for n, c in (("east", good), ("west", "login"))
+    ]
 
 
 def test_a_context_that_waits_for_a_login_or_does_not_exist_is_reported_and_the_others_go_on(
     real: Inner, local_cluster: KeptCluster, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """The run does not hang; the check of answers names the contexts, and the other cluster is seen in full."""
-    monkeypatch.setattr(provision, "REACH", 10.0)  # less than the login takes, and enough for a slow answer
+    # less than the login takes, and enough for a slow answer.
+    monkeypatch.setattr(provision, "REACH", 10.0)
     orders = contexts(real, local_cluster)
     real.run(
-        *orders, orders[1].replace("=west=", "=gone=").replace(":login", ":nope"), str(SUITE), "-k", "answers or nodes"
+        *orders,
+        orders[1].replace("=west=", "=gone=").replace(":login", ":nope"),
+        str(SUITE),
+        "-k",
+        "answers or nodes",
     )
-    answers = {f["subject"]: (f["verdict"], f["seen"]) for f in real.results()["FLT-API-001"]["findings"]}
+    answers = {
+        f["subject"]: (f["verdict"], f["seen"]) for f in real.results()["FLT-API-001"]["findings"]
+    }
     assert answers["cluster east"][0] == "passed"
     assert answers["cluster west"][0] == "failed"
     assert "its credential plugin may be waiting for a login" in answers["cluster west"][1]
@@ -47,7 +61,11 @@ def test_a_context_that_waits_for_a_login_or_does_not_exist_is_reported_and_the_
     assert "unknown kubeconfig context: 'nope'" in answers["cluster gone"][1]
     assert real.results()["FLT-NOD-001"]["verdict"] == "inconclusive"
     nodes = {f["subject"]: f["verdict"] for f in real.results()["FLT-NOD-001"]["findings"]}
-    assert nodes == {"cluster east": "passed", "cluster west": "inconclusive", "cluster gone": "inconclusive"}
+    assert nodes == {
+        "cluster east": "passed",
+        "cluster west": "inconclusive",
+        "cluster gone": "inconclusive",
+    }
 
 
 def test_each_file_looks_at_the_fleet_as_it_is_then(inner: Inner) -> None:
@@ -62,13 +80,17 @@ def test_same(fleet_overview): assert fleet_overview is SEEN[0]
     )
     nobody = {"cluster": {"server": "https://127.0.0.1:9"}, "name": "c"}
     context = {"name": "here", "context": {"cluster": "c", "user": ""}}
-    (inner.pytester.path / "config").write_text(yaml.safe_dump({"clusters": [nobody], "contexts": [context]}))
+    (inner.pytester.path / "config").write_text(
+        yaml.safe_dump({"clusters": [nobody], "contexts": [context]})
+    )
     inner.run("--k8sha-cluster=east=context:here,kubeconfig=config").assert_outcomes(passed=3)
 
 
 def test_a_fleet_of_one_fails_over_nowhere(inner: Inner) -> None:
     """No check of failovers, drift or propagation is evaluated, and no cluster is made to find that out."""
-    files = [str(SUITE.with_name(f"test_{name}.py")) for name in ("failover", "drift", "propagation")]
+    files = [
+        str(SUITE.with_name(f"test_{name}.py")) for name in ("failover", "drift", "propagation")
+    ]
     inner.run("--k8sha-cluster=east=local", *files)
     verdicts = {check: (one["verdict"], one["reason"]) for check, one in inner.results().items()}
     assert len(verdicts) == 20

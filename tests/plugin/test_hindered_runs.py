@@ -26,10 +26,16 @@ def test_last(judge): judge.failed("b", seen="open")
 
 @pytest.mark.parametrize(
     ("option", "conftest", "interrupted"),
-    [("-x", "", True), ("-v", "", False), ("-v", "def pytest_runtest_logfinish(): raise RuntimeError('a bug')", True)],
+    [
+        ("-x", "", True),
+        ("-v", "", False),
+        ("-v", "def pytest_runtest_logfinish(): raise RuntimeError('a bug')", True),
+    ],
     ids=["-x", "whole", "internal error"],
 )
-def test_a_run_that_stops_early_says_so(inner: Inner, option: str, conftest: str, interrupted: bool) -> None:
+def test_a_run_that_stops_early_says_so(
+    inner: Inner, option: str, conftest: str, interrupted: bool
+) -> None:
     """What passed before an ordinary test, or an error of pytest's, stopped the run is not all that there was."""
     inner.write(EARLY, conftest=conftest)
     inner.run(option)
@@ -84,7 +90,10 @@ def test_no_retry_hides_a_failure(inner: Inner) -> None:
         ("TST-RUN-003", "passed"),
     ]
     reason = inner.results()["TST-RUN-002"]["reason"]
-    assert reason == "an earlier attempt of this run failed: b: open; this one: passed; passed for 1 subject"
+    assert (
+        reason
+        == "an earlier attempt of this run failed: b: open; this one: passed; passed for 1 subject"
+    )
 
 
 LONG = """

@@ -10,22 +10,46 @@ if TYPE_CHECKING:
     from tests.plugin.conftest import Inner
 
 MISTAKES = {
-    "provider": (["--k8sha-cluster=east=lokal"], "*unknown provider: 'lokal'; did you mean 'local'?*"),
-    "key": (["--k8sha-cluster=east=local,memmbers=3"], "*unknown key 'memmbers'; did you mean 'members'?*"),
+    "provider": (
+        ["--k8sha-cluster=east=lokal"],
+        "*unknown provider: 'lokal'; did you mean 'local'?*",
+    ),
+    "key": (
+        ["--k8sha-cluster=east=local,memmbers=3"],
+        "*unknown key 'memmbers'; did you mean 'members'?*",
+    ),
     "value": (["--k8sha-cluster=east=local,members=nine"], "*cluster east: members: *'nine'*"),
     "form": (["--k8sha-cluster=east"], "*NAME=PROVIDER*'east'*e.g. east=local*"),
     "name": (["--k8sha-cluster=East!=local"], "*lower-case DNS label*'East!'*"),
-    "twice": (["--k8sha-cluster=a=local", "--k8sha-cluster=a=local"], "*two clusters have the same name: 'a'*"),
-    "context": (["--k8sha-cluster=prod=context:nope,kubeconfig=config"], "*unknown kubeconfig context: 'nope'*here*"),
+    "twice": (
+        ["--k8sha-cluster=a=local", "--k8sha-cluster=a=local"],
+        "*two clusters have the same name: 'a'*",
+    ),
+    "context": (
+        ["--k8sha-cluster=prod=context:nope,kubeconfig=config"],
+        "*unknown kubeconfig context: 'nope'*here*",
+    ),
     "kubeconfig": (["--k8sha-cluster=prod=context:here,kubeconfig=missing"], "*missing*"),
-    "both": (["--k8sha-cluster=a=local", "--k8sha-fleet=fleet.yaml"], "*are mutually exclusive: 'fleet.yaml'*"),
+    "both": (
+        ["--k8sha-cluster=a=local", "--k8sha-fleet=fleet.yaml"],
+        "*are mutually exclusive: 'fleet.yaml'*",
+    ),
     "no file": (["--k8sha-fleet=missing.yaml"], "*missing.yaml*cannot be read*"),
-    "impact": (["--k8sha-cluster=a=local", "--k8sha-impact=much"], "*--k8sha-impact*'much'*observe*"),
+    "impact": (
+        ["--k8sha-cluster=a=local", "--k8sha-impact=much"],
+        "*--k8sha-impact*'much'*observe*",
+    ),
     "ceiling": (["--k8sha-cluster=a=local,ceiling=much"], "*ceiling*'much'*observe*"),
-    "model": (["--k8sha-cluster=a=local,tenants=namspace"], "*unknown tenancy model: 'namspace'*'namespace'*existing*"),
+    "model": (
+        ["--k8sha-cluster=a=local,tenants=namspace"],
+        "*unknown tenancy model: 'namspace'*'namespace'*existing*",
+    ),
     "mapping": (["--k8sha-cluster=a=local,tenants=existing:missing"], "*missing*cannot be read*"),
     "out": (["--k8sha-out=config"], "*--k8sha-out is not a folder*"),
-    "compare": (["--k8sha-compare=missing.jsonl", "--k8sha-out=out"], "*no such record*missing.jsonl*"),
+    "compare": (
+        ["--k8sha-compare=missing.jsonl", "--k8sha-out=out"],
+        "*no such record*missing.jsonl*",
+    ),
     "record": (["--k8sha-record=config"], "*not a record*config*"),
 }
 
@@ -65,11 +89,17 @@ def pytest_k8sha_tenancy_models(config):
 def test_a_plugin_adds_a_tenancy_model(inner: Inner) -> None:
     """Its name is known wherever a tenant is ordered, and told where another one was meant."""
     inner.write("def test_a(cluster): pass\n", conftest=MODEL)
-    known = inner.pytester.runpytest_inprocess("--co", "-q", "--k8sha-cluster=east=local,tenants=mine")
+    known = inner.pytester.runpytest_inprocess(
+        "--co", "-q", "--k8sha-cluster=east=local,tenants=mine"
+    )
     assert known.ret == pytest.ExitCode.OK
-    wrong = inner.pytester.runpytest_inprocess("--co", "-q", "--k8sha-cluster=east=local,tenants=mien")
+    wrong = inner.pytester.runpytest_inprocess(
+        "--co", "-q", "--k8sha-cluster=east=local,tenants=mien"
+    )
     assert wrong.ret == pytest.ExitCode.USAGE_ERROR
-    wrong.stderr.fnmatch_lines(["*unknown tenancy model: 'mien'; did you mean 'mine'?*existing, *mine, namespace*"])
+    wrong.stderr.fnmatch_lines(
+        ["*unknown tenancy model: 'mien'; did you mean 'mine'?*existing, *mine, namespace*"]
+    )
 
 
 def test_all_mistakes_of_all_files_at_once(inner: Inner) -> None:
@@ -78,12 +108,16 @@ def test_all_mistakes_of_all_files_at_once(inner: Inner) -> None:
     path = inner.pytester.path
     (path / "good").mkdir()
     (path / "good" / "tenant.yaml").write_text("namespaces: []\npersonas: {}\nwho: me\n")
-    (path / "web.yaml").write_text("kind: Pod\nkind: Pod\n---\napiVersion: v1\nkind: Pod\nmetadata: {}\n")
+    (path / "web.yaml").write_text(
+        "kind: Pod\nkind: Pod\n---\napiVersion: v1\nkind: Pod\nmetadata: {}\n"
+    )
     (path / "fleet.yaml").write_text(
         "clusters:\n  east:\n    provider: local\n    apply: [web.yaml]\n"
         "    tenants:\n    - {name: a, template: good}\n"
     )
-    result = inner.pytester.runpytest_inprocess("-p", "no:cacheprovider", "--k8sha-fleet=fleet.yaml")
+    result = inner.pytester.runpytest_inprocess(
+        "-p", "no:cacheprovider", "--k8sha-fleet=fleet.yaml"
+    )
     assert result.ret == pytest.ExitCode.USAGE_ERROR
     text = result.stderr.str()
     for part in (
@@ -130,4 +164,6 @@ def test_bad_ini(inner: Inner) -> None:
     inner.pytester.makeini("[pytest]\nk8sha_keep = sometimes\n")
     result = inner.pytester.runpytest_inprocess("--k8sha-cluster=a=local")
     assert result.ret == pytest.ExitCode.USAGE_ERROR
-    result.stderr.fnmatch_lines(["*unknown value of k8sha_keep: 'sometimes'; *allowed: always, failure, never*"])
+    result.stderr.fnmatch_lines(
+        ["*unknown value of k8sha_keep: 'sometimes'; *allowed: always, failure, never*"]
+    )

@@ -123,13 +123,16 @@ def log(inner: Inner) -> list[str]:
 def test_made_once_and_dismissed(hollow: Inner, workers: int) -> None:
     """Each cluster is made once, however many tests and workers use it, and is gone afterwards. A cluster that does not
     answer leaves its checks open and lets every other test run."""
-    result = hollow.run("--k8sha-cluster=east=hollow", "--k8sha-cluster=west=hollow", workers=workers)
+    result = hollow.run(
+        "--k8sha-cluster=east=hollow", "--k8sha-cluster=west=hollow", workers=workers
+    )
     result.assert_outcomes(passed=1, errors=2, skipped=2)
     assert result.ret == 1
     assert log(hollow) == ["create east", "create west", "delete east", "delete west"]
     assert hollow.verdicts() == {}
     told = {
-        line["name"]: (line["unjudged"], "could not be read" in line["problem"]) for line in hollow.lines("cluster")
+        line["name"]: (line["unjudged"], "could not be read" in line["problem"])
+        for line in hollow.lines("cluster")
     }
     assert told == {"east": (2, True), "west": (2, True)}
     assert len(hollow.lines("cluster")) == 2
@@ -143,7 +146,10 @@ def test_each_worker_begins_with_a_cluster_of_its_own(hollow: Inner) -> None:
         "    import os\n    worker = os.environ.get('PYTEST_XDIST_WORKER')\n"
         "    if worker:\n        open(f'{worker}.log', 'a').write(nodeid + chr(10))\n"
     )
-    hollow.write("@pytest.mark.parametrize('n', range(4))\ndef test_a(n, cluster): pass\n", conftest=PROVIDER + spy)
+    hollow.write(
+        "@pytest.mark.parametrize('n', range(4))\ndef test_a(n, cluster): pass\n",
+        conftest=PROVIDER + spy,
+    )
     hollow.run("--k8sha-cluster=east=hollow", "--k8sha-cluster=west=hollow", workers=2)
     first = [path.read_text().splitlines()[0] for path in hollow.pytester.path.glob("gw*.log")]
     assert sorted("east" in name for name in first) == [False, True]
@@ -156,26 +162,40 @@ def test_none_can_be_made(hollow: Inner, workers: int) -> None:
     result = hollow.run("--k8sha-cluster=east=hollow,how=fails", workers=workers)
     assert result.ret == 3
     result.assert_outcomes(errors=1, skipped=result.parseoutcomes().get("skipped", 0))
-    result.stdout.fnmatch_lines(["cluster east is unavailable: it did not come up", "*no cluster can be used*"])
+    result.stdout.fnmatch_lines(
+        ["cluster east is unavailable: it did not come up", "*no cluster can be used*"]
+    )
     assert log(hollow) == ["create east"]
     assert hollow.lines("result") == []
     (line,) = hollow.lines("cluster")
-    assert (line["problem"], line["unjudged"]) == ("cluster east is unavailable: it did not come up", 2)
+    assert (line["problem"], line["unjudged"]) == (
+        "cluster east is unavailable: it did not come up",
+        2,
+    )
     assert not hollow.lines("run.end")[0]["interrupted"]
     assert hollow.left() == []
 
 
 def test_a_context_that_does_not_exist_ends_no_run(hollow: Inner) -> None:
     """Its tests say why they cannot be judged, and the other clusters of the fleet are made."""
-    (hollow.pytester.path / "config").write_text("{apiVersion: v1, kind: Config, contexts: [{name: here}]}")
-    hollow.run("--k8sha-cluster=east=hollow", "--k8sha-cluster=gone=context:nope,kubeconfig=config", "-k", "ordinary")
+    (hollow.pytester.path / "config").write_text(
+        "{apiVersion: v1, kind: Config, contexts: [{name: here}]}"
+    )
+    hollow.run(
+        "--k8sha-cluster=east=hollow",
+        "--k8sha-cluster=gone=context:nope,kubeconfig=config",
+        "-k",
+        "ordinary",
+    )
     assert log(hollow) == ["create east", "delete east"]
     problems = {line["name"]: line["problem"] for line in hollow.lines("cluster")}
     assert "could not be read" in problems["east"]
     assert "unknown kubeconfig context: 'nope'" in problems["gone"]
 
 
-@pytest.mark.parametrize("args", [["--co"], ["--setup-plan"], ["-k", "other"], ["-k", "nothing_of_that_name"]])
+@pytest.mark.parametrize(
+    "args", [["--co"], ["--setup-plan"], ["-k", "other"], ["-k", "nothing_of_that_name"]]
+)
 def test_nothing_is_made_without_need(hollow: Inner, args: list[str]) -> None:
     """No cluster is made to collect, to plan, or for tests that need none; the same under xdist."""
     hollow.run("--k8sha-cluster=east=hollow", *args)
@@ -203,11 +223,16 @@ def test_logs_are_kept_of_a_run_that_fails(hollow: Inner) -> None:
 
 def test_leftover(hollow: Inner) -> None:
     """What cannot be removed is told with the remedy, and kept for `k8sha recover`; the exit code stays."""
-    hollow.write(TESTS.replace("def test_ordinary(cluster)", "def test_ordinary(fleet, run)"), conftest=PROVIDER)
+    hollow.write(
+        TESTS.replace("def test_ordinary(cluster)", "def test_ordinary(fleet, run)"),
+        conftest=PROVIDER,
+    )
     before = hollow.run("--k8sha-cluster=east=hollow", "-k", "other or ordinary")
     result = hollow.run("--k8sha-cluster=east=hollow,stays=true", "-k", "other or ordinary")
     assert result.ret == before.ret
-    result.stdout.fnmatch_lines(["left behind: cluster on east: it would not go; remedy: k8sha recover"])
+    result.stdout.fnmatch_lines(
+        ["left behind: cluster on east: it would not go; remedy: k8sha recover"]
+    )
     assert hollow.lines("teardown")[-1]["problem"] == "it would not go"
     assert len(hollow.left()) == 1
 
@@ -235,10 +260,14 @@ def test_interrupted(hollow: Inner, number: signal.Signals, workers: list[str]) 
     ends, the report is written. The wait shows its progress before that. Further signals of every kind do not cut the
     teardown short, and who presses Ctrl-C again is told what does."""
     program, output = start(hollow, "--k8sha-cluster=east=hollow,how=hangs,clings=true", *workers)
-    eventually(lambda: "this takes for ever" in output.read_text(), what="progress is shown", timeout=60)
+    eventually(
+        lambda: "this takes for ever" in output.read_text(), what="progress is shown", timeout=60
+    )
     program.signal(number)
     (hollow.pytester.path / "go-on").touch()
-    eventually((hollow.pytester.path / "deleting").exists, what="the cluster is being deleted", timeout=60)
+    eventually(
+        (hollow.pytester.path / "deleting").exists, what="the cluster is being deleted", timeout=60
+    )
     program.signal(signal.SIGTERM)
     program.signal(signal.SIGHUP)
 
@@ -256,7 +285,9 @@ def test_interrupted(hollow: Inner, number: signal.Signals, workers: list[str]) 
 def test_a_time_out_while_the_fleet_is_made_loses_no_cluster(hollow: Inner) -> None:
     """pytest-timeout ends the test that asked for the fleet first. The cluster that was being made then is the next
     test's, is made no second time, and is deleted at the end."""
-    result = hollow.run("--k8sha-cluster=east=hollow,how=slow", "--timeout=2", "-k", "ordinary or check")
+    result = hollow.run(
+        "--k8sha-cluster=east=hollow,how=slow", "--timeout=2", "-k", "ordinary or check"
+    )
     assert "Timeout" in result.stdout.str()
     assert log(hollow) == ["create east", "delete east"]
     assert hollow.left() == []
@@ -283,9 +314,19 @@ def test_a_terminal_that_is_closed(hollow: Inner, workers: list[str]) -> None:
     """Every process on it is told, xdist's workers too, and what is written to it fails from then on. The test takes
     back what it made, and the run what is its own."""
     hollow.write(HOLDS, conftest=PROVIDER)
-    argv = [sys.executable, "-m", "pytest", *LIGHT, "--k8sha-out=out", "--k8sha-cluster=east=hollow", *workers]
+    argv = [
+        sys.executable,
+        "-m",
+        "pytest",
+        *LIGHT,
+        "--k8sha-out=out",
+        "--k8sha-cluster=east=hollow",
+        *workers,
+    ]
     with heeding(signal.SIGHUP):
-        processes.run([sys.executable, "-c", TERMINAL, *argv], timeout=120, cwd=hollow.pytester.path)
+        processes.run(
+            [sys.executable, "-c", TERMINAL, *argv], timeout=120, cwd=hollow.pytester.path
+        )
     assert (hollow.pytester.path / "undone").exists()
     assert_ended(hollow)
 
@@ -312,7 +353,11 @@ def test_an_interruption_that_a_test_keeps(hollow: Inner) -> None:
     hollow.write(KEEPS, conftest=PROVIDER)
     program, _ = start(hollow, "--k8sha-cluster=east=hollow")
     assert program.wait(60) == pytest.ExitCode.INTERRUPTED
-    assert {path.name for path in hollow.pytester.path.iterdir()} & {"told", "not-told", "next"} == {"told"}
+    assert {path.name for path in hollow.pytester.path.iterdir()} & {
+        "told",
+        "not-told",
+        "next",
+    } == {"told"}
     assert_ended(hollow)
 
 

@@ -107,19 +107,36 @@ def test_fixtures(real: Inner, local_cluster: KeptCluster, workers: int) -> None
     (probed,) = [line for line in real.lines("result") if line.get("timelines")]
     (timeline,) = probed["timelines"]
     assert (timeline["subject"], timeline["faults"][0]["name"]) == ("reads", "nothing")
-    assert timeline["outcomes"]["ok"] == timeline["samples"] - timeline["outcomes"].get("missed", 0) > 0
+    assert (
+        timeline["outcomes"]["ok"]
+        == timeline["samples"] - timeline["outcomes"].get("missed", 0)
+        > 0
+    )
     assert sha256(Path(timeline["file"]).read_bytes()).hexdigest() == timeline["digest"]
-    result.stdout.fnmatch_lines(["*cluster local: needs nodes:real, which this cluster does not have*"])
+    result.stdout.fnmatch_lines(
+        ["*cluster local: needs nodes:real, which this cluster does not have*"]
+    )
     result.stdout.fnmatch_lines(["*anomalies on the cluster*", "pods of *: stuck Pending*"])
     assert objects(local_cluster) == before
     assert real.left() == []
     line = real.lines("cluster")[0]
-    assert (line["name"], line["provider"], line["nodes"], line["ceiling"]) == ("local", "local", 3, "disrupt")
+    assert (line["name"], line["provider"], line["nodes"], line["ceiling"]) == (
+        "local",
+        "local",
+        3,
+        "disrupt",
+    )
     assert line["version"].startswith("v1.")
     assert line["uid"]
     failed = real.results()["TST-REA-001"]
-    assert any("stuck Pending" in text for texts in failed["diagnostics"].values() for text in texts)
-    assert any(text.startswith("s: Opaque, keys key") for texts in failed["diagnostics"].values() for text in texts)
+    assert any(
+        "stuck Pending" in text for texts in failed["diagnostics"].values() for text in texts
+    )
+    assert any(
+        text.startswith("s: Opaque, keys key")
+        for texts in failed["diagnostics"].values()
+        for text in texts
+    )
     assert "hunter2" not in real.record.read_text()
     assert "hunter2" not in (real.record.parent / "index.html").read_text()
 
@@ -160,7 +177,9 @@ def test_declared(real: Inner, local_cluster: KeptCluster) -> None:
     """Tenants and manifests of a fleet file are there before the first test, and go at the end."""
     before = objects(local_cluster)
     root = Path(__file__).parents[2]
-    (real.pytester.path / "objects.yaml").write_text(OBJECTS.replace("${colour}", "x").replace("from-a", "default-a"))
+    (real.pytester.path / "objects.yaml").write_text(
+        OBJECTS.replace("${colour}", "x").replace("from-a", "default-a")
+    )
     (real.pytester.path / "fleet.yaml").write_text(f"""
 clusters:
   local:
@@ -195,7 +214,9 @@ def test_there(cluster):
     assert objects(local_cluster) == before
 
 
-def test_an_ordered_object_without_a_namespace_goes_to_default(real: Inner, local_cluster: KeptCluster) -> None:
+def test_an_ordered_object_without_a_namespace_goes_to_default(
+    real: Inner, local_cluster: KeptCluster
+) -> None:
     before = objects(local_cluster)
     (real.pytester.path / "start.yaml").write_text(
         "apiVersion: v1\nkind: ConfigMap\nmetadata: {name: start}\ndata: {script: 'echo ${HOSTNAME}'}\n"
@@ -213,7 +234,9 @@ def test_apply_refused(real: Inner) -> None:
     (real.pytester.path / "bad.yaml").write_text(
         "apiVersion: v1\nkind: ConfigMap\nmetadata: {name: a, namespace: no-such-namespace}\n"
     )
-    (real.pytester.path / "fleet.yaml").write_text("clusters:\n  local: {provider: local, apply: [bad.yaml]}\n")
+    (real.pytester.path / "fleet.yaml").write_text(
+        "clusters:\n  local: {provider: local, apply: [bad.yaml]}\n"
+    )
     real.write("""
 @check("TST-REA-003", "t", severity="high", impact="observe")
 def test_a(judge, cluster): judge.passed("x")
@@ -243,7 +266,9 @@ def test_check(cluster, judge):
 """
 
 
-def test_a_kind_that_is_not_served_is_a_mistake_of_a_test_and_no_matter_for_a_check(real: Inner) -> None:
+def test_a_kind_that_is_not_served_is_a_mistake_of_a_test_and_no_matter_for_a_check(
+    real: Inner,
+) -> None:
     """An ordinary test fails at a misspelt kind and at a missing definition, with the remedy: a skip would be green."""
     real.write(MISTAKES)
     result = real.run()
@@ -254,7 +279,9 @@ def test_a_kind_that_is_not_served_is_a_mistake_of_a_test_and_no_matter_for_a_ch
     assert "it is served as batch/v1" in reasons["test_old_version[local]"]
 
 
-def test_a_write_that_the_ceiling_refuses_is_a_failure(real: Inner, local_cluster: KeptCluster) -> None:
+def test_a_write_that_the_ceiling_refuses_is_a_failure(
+    real: Inner, local_cluster: KeptCluster
+) -> None:
     """A test that does not say by a marker what it does to a cluster has failed where it may not do it."""
     real.write("""
 MAP = {"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "m", "namespace": "default"}}
@@ -289,10 +316,13 @@ def test_namespaces_end_in_the_background_and_one_that_does_not_is_reported(
     os.utime(mark, (0, 0))  # that was long ago
     late = f"left behind: objects of run {mark.parent.name}: namespace k8sha-test-*"
     real.run(apart=True).stdout.fnmatch_lines([late])
-    kubectl = [local_cluster.settings.bin_dir / "kubectl" if local_cluster.settings.bin_dir else "kubectl"]
+    kubectl = [
+        local_cluster.settings.bin_dir / "kubectl" if local_cluster.settings.bin_dir else "kubectl"
+    ]
     kubectl += ["--kubeconfig", local_cluster.kubeconfig]
     listed = processes.run(
-        [*kubectl, "get", "configmap", "-A", "--field-selector=metadata.name=m", "-o", "json"], timeout=60
+        [*kubectl, "get", "configmap", "-A", "--field-selector=metadata.name=m", "-o", "json"],
+        timeout=60,
     )
     for item in json.loads(listed.stdout)["items"]:
         patch = [
@@ -305,7 +335,10 @@ def test_namespaces_end_in_the_background_and_one_that_does_not_is_reported(
             '{"metadata":{"finalizers":null}}',
         ]
         processes.run([*kubectl, *patch], timeout=60)
-    assert all(not one.remains for one in recover.recover(local_cluster.settings, Registry(), lambda _: None))
+    assert all(
+        not one.remains
+        for one in recover.recover(local_cluster.settings, Registry(), lambda _: None)
+    )
     assert not mark.parent.exists()
 
 
@@ -319,9 +352,13 @@ def web(apply):
 def test_a_file_lies_beside_the_test_or_beside_the_conftest_that_applies_it(real: Inner) -> None:
     """As pytest's users keep what belongs to a fixture: in the folder of its conftest.py."""
     real.write("", conftest=HEAD + BESIDE)
-    (real.pytester.path / "web.yaml").write_text("apiVersion: v1\nkind: ConfigMap\nmetadata: {name: web}\n")
+    (real.pytester.path / "web.yaml").write_text(
+        "apiVersion: v1\nkind: ConfigMap\nmetadata: {name: web}\n"
+    )
     below = real.pytester.mkdir("below")
-    (below / "test_below.py").write_text("def test_web(web): assert web[0]['metadata']['name'] == 'web'\n")
+    (below / "test_below.py").write_text(
+        "def test_web(web): assert web[0]['metadata']['name'] == 'web'\n"
+    )
     real.run("below").assert_outcomes(passed=1)
 
 
@@ -377,7 +414,9 @@ def test_d(): pass
 """)
     result = inner.run(workers=workers)
     result.stdout.fnmatch_lines(["*2 passed, 1 error, 1 inconclusive*"])
-    assert inner.lines("cluster")[-1]["problem"].startswith("cluster local stopped while the tests ran")
+    assert inner.lines("cluster")[-1]["problem"].startswith(
+        "cluster local stopped while the tests ran"
+    )
     assert inner.left() == []
 
 
@@ -404,7 +443,9 @@ def test_keep(inner: Inner, local_cluster: KeptCluster, monkeypatch: pytest.Monk
     inner.write("def test_a(cluster): assert cluster.name != 'bad'\n")
     settings = Settings.from_environment()
     keeper = ClusterProvisioner(settings, Registry(), lambda _: None)
-    inner.run("--k8sha-keep=failure", "--k8sha-cluster=good=local,nodes=0").assert_outcomes(passed=1)
+    inner.run("--k8sha-keep=failure", "--k8sha-cluster=good=local,nodes=0").assert_outcomes(
+        passed=1
+    )
     assert keeper.kept() == {}
     result = inner.run("--k8sha-keep=failure", "--k8sha-cluster=bad=local,nodes=0")
     try:

@@ -57,16 +57,26 @@ VALUES = {
 SENT = "Sent-9042-Value"
 
 
-def test_no_value_is_shown(real: Inner, local_cluster: KeptCluster, tmp_path: Path, monkeypatch) -> None:
+def test_no_value_is_shown(
+    real: Inner, local_cluster: KeptCluster, tmp_path: Path, monkeypatch
+) -> None:
     """Not in plain text, in base64 or in part; and a Secret whose value is a verdict leaves the record readable."""
-    cluster = Cluster(local_cluster.state, LocalProvider(), run=Run("r-values", "test", 2**31), private=tmp_path)
+    cluster = Cluster(
+        local_cluster.state, LocalProvider(), run=Run("r-values", "test", 2**31), private=tmp_path
+    )
     secrets, stored = cluster.resource("v1", "Secret"), {**VALUES, "verdict": "failed"}
     for name, text in stored.items():
         secrets.create({"metadata": {"name": name}, "stringData": {"dsn": text}}, "default")
     monkeypatch.setenv("SENT", SENT)
     real.write(TESTS)
     try:
-        options = ["-rA", "--showlocals", "--junitxml=out/junit.xml", "-ojunit_logging=all", "-ojunit_family=legacy"]
+        options = [
+            "-rA",
+            "--showlocals",
+            "--junitxml=out/junit.xml",
+            "-ojunit_logging=all",
+            "-ojunit_family=legacy",
+        ]
         result = real.run(*options)
     finally:
         for name in stored:
@@ -76,5 +86,11 @@ def test_no_value_is_shown(real: Inner, local_cluster: KeptCluster, tmp_path: Pa
     shown = "\n".join([result.stdout.str(), *(path.read_text() for path in files)])
     assert "ConnectionError" in shown
     assert "connecting with" in shown
-    forms = [form for text in (*VALUES.values(), SENT) for form in (text, base64.b64encode(text.encode()).decode())]
-    assert [part for form in forms for i in range(len(form) - 9) if (part := form[i : i + 10]) in shown] == []
+    forms = [
+        form
+        for text in (*VALUES.values(), SENT)
+        for form in (text, base64.b64encode(text.encode()).decode())
+    ]
+    assert [
+        part for form in forms for i in range(len(form) - 9) if (part := form[i : i + 10]) in shown
+    ] == []

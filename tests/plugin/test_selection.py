@@ -76,7 +76,9 @@ def test_ini_and_precedence(inner: Inner) -> None:
 def test_fleet_file(inner: Inner) -> None:
     """A fleet file names the clusters as well."""
     inner.write(TESTS)
-    inner.pytester.makefile(".yaml", fleet="clusters:\n  red: {provider: local}\n  blue: {provider: local, nodes: 1}\n")
+    inner.pytester.makefile(
+        ".yaml", fleet="clusters:\n  red: {provider: local}\n  blue: {provider: local, nodes: 1}\n"
+    )
     assert "test_one[red]" in names(inner, "--k8sha-fleet=fleet.yaml")
 
 
@@ -97,7 +99,9 @@ def test_decided_before_anything_is_made(inner: Inner) -> None:
     inner.write(NOT_EVALUATED)
     result = inner.run("--k8sha-cluster=east=local", "--k8sha-impact=observe", "-rs")
     result.stdout.fnmatch_lines(["*1 skipped, 2 not evaluated*"])
-    assert inner.results()["TST-SEL-001"]["reason"].startswith("needs 2 clusters, and 1 are specified; remedy: ")
+    assert inner.results()["TST-SEL-001"]["reason"].startswith(
+        "needs 2 clusters, and 1 are specified; remedy: "
+    )
     assert "this run is limited to observe" in inner.results()["TST-SEL-002"]["reason"]
     assert inner.lines("cluster") == []
 
@@ -113,19 +117,26 @@ def test_chosen(cluster): pass
     ("tests", "code", "workers"),
     [(NOT_EVALUATED, 5, 0), (NOT_EVALUATED, 5, 1), (NOT_EVALUATED + OTHER, 0, 0), (CHOSEN, 0, 0)],
 )
-def test_a_run_that_evaluated_nothing_is_no_success(inner: Inner, tests: str, code: int, workers: int) -> None:
+def test_a_run_that_evaluated_nothing_is_no_success(
+    inner: Inner, tests: str, code: int, workers: int
+) -> None:
     """It ends as one without tests does, and says what it takes; not so where a test ran, or its author skips it."""
     inner.write(tests)
     result = inner.run("--k8sha-cluster=east=local", "--k8sha-impact=observe", workers=workers)
     assert result.ret == code
     assert inner.lines("run.end")[0]["exitstatus"] == code
     if code:
-        result.stdout.fnmatch_lines(["not evaluated: *remedy: set the impact of*", "no check was evaluated*"])
+        result.stdout.fnmatch_lines(
+            ["not evaluated: *remedy: set the impact of*", "no check was evaluated*"]
+        )
 
 
 def test_bad_markers(inner: Inner) -> None:
     """A marker that cannot be meant is an error of its own file, with the allowed values."""
-    inner.write("@pytest.mark.k8sha_impact('distrub')\ndef test_a(cluster): pass\n", test_good="def test_b(): pass\n")
+    inner.write(
+        "@pytest.mark.k8sha_impact('distrub')\ndef test_a(cluster): pass\n",
+        test_good="def test_b(): pass\n",
+    )
     result = inner.run("--k8sha-cluster=east=local")
     assert result.ret == 2
     result.stdout.fnmatch_lines(["*unknown impact: 'distrub'; did you mean 'disrupt'? allowed: *"])

@@ -67,8 +67,12 @@ def test_a_run_is_limited_to_a_team(real: Inner) -> None:
     run.assert_outcomes(passed=2)
     results = real.results()
     assert results["AVL-OWN-001"]["left_out"] == 2
-    assert [finding["subject"] for finding in results["AVL-OWN-002"]["findings"]] == [f"Namespace {names['RED']}"]
-    assert names["BLUE"] not in json.dumps(results) + (real.record.parent / "index.html").read_text()
+    assert [finding["subject"] for finding in results["AVL-OWN-002"]["findings"]] == [
+        f"Namespace {names['RED']}"
+    ]
+    assert (
+        names["BLUE"] not in json.dumps(results) + (real.record.parent / "index.html").read_text()
+    )
 
 
 @pytest.mark.parametrize(("option", "workers"), [("team", 0), ("namespace", 0), ("team", 2)])
@@ -78,6 +82,8 @@ def test_an_unknown_name_ends_the_run(real: Inner, option: str, workers: int) ->
     run = real.run(f"--k8sha-{option}=nobody", workers=workers)
     assert run.ret == pytest.ExitCode.USAGE_ERROR
     run.stderr.fnmatch_lines(
-        [f"ERROR: unknown {option}: 'nobody';*allowed: *{'platform' if option == 'team' else 'default'}*"]
+        [
+            f"ERROR: unknown {option}: 'nobody';*allowed: *{'platform' if option == 'team' else 'default'}*"
+        ]
     )
     assert real.lines("result") == []

@@ -44,8 +44,12 @@ def test_four_verdicts(inner: Inner, workers: int) -> None:
     result = inner.run("-ra", workers=workers)
     assert result.ret == 1
     result.stdout.fnmatch_lines(["*1 failed, 2 passed, 1 inconclusive, 1 not evaluated in*"])
-    result.stdout.fnmatch_lines(["INCONCLUSIVE test_inner.py::test_inconclusive - TST-VER-003: thing c: *500"])
-    result.stdout.fnmatch_lines(["NOT EVALUATED [[]1[]] TST-VER-004: there is no such feature here"])
+    result.stdout.fnmatch_lines(
+        ["INCONCLUSIVE test_inner.py::test_inconclusive - TST-VER-003: thing c: *500"]
+    )
+    result.stdout.fnmatch_lines(
+        ["NOT EVALUATED [[]1[]] TST-VER-004: there is no such feature here"]
+    )
     result.stdout.fnmatch_lines(["FAILED test_inner.py::test_failed - TST-VER-002: secret b: *"])
     assert inner.verdicts() == {
         "TST-VER-001": "passed",
@@ -55,9 +59,16 @@ def test_four_verdicts(inner: Inner, workers: int) -> None:
         "test_ordinary": "passed",
     }
     results = inner.results()
-    assert results["TST-VER-001"]["measures"] == {"time": {"value": 1.5, "unit": "s", "lo": 1, "hi": 2}}
+    assert results["TST-VER-001"]["measures"] == {
+        "time": {"value": 1.5, "unit": "s", "lo": 1, "hi": 2}
+    }
     assert results["TST-VER-002"]["subjects"]["failed"] == 2
-    assert inner.lines("run.end")[0]["totals"] == {"passed": 2, "failed": 1, "inconclusive": 1, "not evaluated": 1}
+    assert inner.lines("run.end")[0]["totals"] == {
+        "passed": 2,
+        "failed": 1,
+        "inconclusive": 1,
+        "not evaluated": 1,
+    }
     assert (inner.pytester.path / "out" / "index.html").exists()
     assert inner.left() == []
 
@@ -66,7 +77,9 @@ def test_words_and_letters(inner: Inner) -> None:
     """With -v the words, without it the letters."""
     inner.write(FOUR)
     verbose = inner.run("-v")
-    verbose.stdout.fnmatch_lines(["*test_inconclusive INCONCLUSIVE*", "*test_not_evaluated NOT EVALUATED*"])
+    verbose.stdout.fnmatch_lines(
+        ["*test_inconclusive INCONCLUSIVE*", "*test_not_evaluated NOT EVALUATED*"]
+    )
     inner.run().stdout.fnmatch_lines(["test_inner.py .FI-.*"])
 
 
@@ -174,7 +187,9 @@ def test_how_a_check_ends(inner: Inner, workers: int) -> None:
         "TST-END-011": "not evaluated",
         "TST-END-012": "failed",
     }
-    result.stdout.fnmatch_lines(["*3 failed, 1 passed, 1 xfailed, 5 inconclusive, 2 not evaluated in*"])
+    result.stdout.fnmatch_lines(
+        ["*3 failed, 1 passed, 1 xfailed, 5 inconclusive, 2 not evaluated in*"]
+    )
     result.stdout.no_fnmatch_line("*ERROR at*")
     # pytest's rewriting of assertions is kept
     result.stdout.fnmatch_lines(["*assert {'a': 1} == {'a': 2}*"])
@@ -269,7 +284,11 @@ def test_last_failed(inner: Inner) -> None:
     again = inner.run("--lf", "-v")
     again.stdout.fnmatch_lines(["*rerun previous 2 failures", "*1 failed, 1 inconclusive in*"])
     first = inner.run("--ff", "-v")
-    names = [line.split("::")[1].split()[0] for line in first.outlines if line.startswith("test_inner.py::")]
+    names = [
+        line.split("::")[1].split()[0]
+        for line in first.outlines
+        if line.startswith("test_inner.py::")
+    ]
     assert names[:2] == ["test_failed", "test_inconclusive"]
 
 
@@ -289,7 +308,10 @@ def test_without_terminal(inner: Inner) -> None:
 
 def test_result_hook(inner: Inner) -> None:
     """A conftest hears of each result."""
-    inner.write(FOUR, conftest="def pytest_k8sha_result(result): print('HEARD', result['check'], result['verdict'])")
+    inner.write(
+        FOUR,
+        conftest="def pytest_k8sha_result(result): print('HEARD', result['check'], result['verdict'])",
+    )
     result = inner.run("-s")
     result.stdout.fnmatch_lines(["*HEARD TST-VER-002 failed"])
 
@@ -308,7 +330,9 @@ def test_dies(judge):
     result = inner.run("-ra", workers=2)
     assert inner.verdicts()["TST-VER-009"] == "inconclusive"
     assert inner.verdicts()["TST-VER-001"] == "passed"
-    result.stdout.fnmatch_lines(["INCONCLUSIVE *test_dies*TST-VER-009: the worker process exited while this test ran"])
+    result.stdout.fnmatch_lines(
+        ["INCONCLUSIVE *test_dies*TST-VER-009: the worker process exited while this test ran"]
+    )
 
 
 def test_pytest_html_shows_a_file_that_cannot_be_imported(inner: Inner) -> None:

@@ -26,7 +26,11 @@ def operations(history: History) -> list[dict[str, int]]:
 
     Such writes are one operation if the same reads return them, since each can be delayed until the last. Otherwise
     Porcupine would try every subset of the writes that hang during a partition."""
-    events = [(w.invoked, w.settled, {"Add": 1 << w.seq}) for w in history.writes if w.outcome is Outcome.OK]
+    events = [
+        (w.invoked, w.settled, {"Add": 1 << w.seq})
+        for w in history.writes
+        if w.outcome is Outcome.OK
+    ]
     groups = defaultdict(list)
     for write in (w for w in history.writes if w.outcome is Outcome.INFO):
         groups[tuple(one.values >> write.seq & 1 for one in history.reads)].append(write)
@@ -44,10 +48,18 @@ def operations(history: History) -> list[dict[str, int]]:
 
 def linearizable(histories: Sequence[History]) -> list[bool]:
     text = "".join(json.dumps(operations(history)) + "\n" for history in histories)
-    folder, env = Path(__file__).parent, os.environ | {"GOFLAGS": "-buildvcs=false", "CGO_ENABLED": "0"}
-    done = processes.run(["go", "run", "."], cwd=folder, env=env, stdin=text.encode(), timeout=600, check=False)
+    folder, env = (
+        Path(__file__).parent,
+        os.environ | {"GOFLAGS": "-buildvcs=false", "CGO_ENABLED": "0"},
+    )
+    done = processes.run(
+        ["go", "run", "."], cwd=folder, env=env, stdin=text.encode(), timeout=600, check=False
+    )
     verdicts = done.stdout.split()
-    assert (len(verdicts), set(verdicts) - {"Ok", "Illegal"}) == (len(histories), set()), (verdicts, done.stderr)
+    assert (len(verdicts), set(verdicts) - {"Ok", "Illegal"}) == (len(histories), set()), (
+        verdicts,
+        done.stderr,
+    )
     return [verdict == "Ok" for verdict in verdicts]
 
 
@@ -59,5 +71,9 @@ def judging_recorded_histories() -> Iterator[None]:
     if histories := [call.args[0] for call in spy.call_args_list]:
         ours = [not find_anomalies(history) for history in histories]
         assert MISSING or linearizable(histories) == ours
-        result = f"not judged, since {MISSING}" if MISSING else f"{sum(ours)} linearizable, and Porcupine agrees"
+        result = (
+            f"not judged, since {MISSING}"
+            if MISSING
+            else f"{sum(ours)} linearizable, and Porcupine agrees"
+        )
         sys.stdout.write(f"\nFIGURE {len(histories)} recorded histories: {result}\n")

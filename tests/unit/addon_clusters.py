@@ -28,7 +28,11 @@ def resource(kind: str, path: str, spec: str | Object = "{}", **metadata: Any) -
     return {
         "apiVersion": f"{group}/v1".lstrip("/"),
         "kind": name,
-        "metadata": {"name": own_name, **({"namespace": namespace} if namespace else {}), **metadata},
+        "metadata": {
+            "name": own_name,
+            **({"namespace": namespace} if namespace else {}),
+            **metadata,
+        },
         "spec": yaml.safe_load(spec) if isinstance(spec, str) else spec,
     }
 
@@ -45,15 +49,29 @@ def pod(path: str, *sidecars: str, ports: Sequence[Object] = (), **metadata: Any
     """The pod's name is also its service account and its label ``app``."""
     namespace, _, name = path.partition("/")
     main = {"name": "main", "ports": [{"name": "sql", "containerPort": 5432}, *ports]}
-    spec = {"serviceAccountName": name, "containers": [main, *({"name": sidecar} for sidecar in sidecars)]}
-    return {**resource("Pod", path, spec, labels={"app": name}, **metadata), "status": {"podIP": ADDRESSES[namespace]}}
+    spec = {
+        "serviceAccountName": name,
+        "containers": [main, *({"name": sidecar} for sidecar in sidecars)],
+    }
+    return {
+        **resource("Pod", path, spec, labels={"app": name}, **metadata),
+        "status": {"podIP": ADDRESSES[namespace]},
+    }
 
 
-def connections(*objects: Object, forbidden: str = "", **expects: Any) -> tenant_connections.TenantConnections:
+def connections(
+    *objects: Object, forbidden: str = "", **expects: Any
+) -> tenant_connections.TenantConnections:
     """The pods shop/web and bank/ledger exist unless ``objects`` has a pod in their namespace."""
     occupied = {obj["metadata"]["namespace"] for obj in objects if obj["kind"] == "Pod"}
-    stored = [*objects, *(pod(path) for path in ("shop/web", "bank/ledger") if path[:4] not in occupied)]
-    stored += [resource("Namespace", n, labels={"kubernetes.io/metadata.name": n, "team": n}) for n in ADDRESSES]
+    stored = [
+        *objects,
+        *(pod(path) for path in ("shop/web", "bank/ledger") if path[:4] not in occupied),
+    ]
+    stored += [
+        resource("Namespace", n, labels={"kubernetes.io/metadata.name": n, "team": n})
+        for n in ADDRESSES
+    ]
 
     def client(version: str, kind: str) -> Any:
         def listed(namespace: str = "", fields: str = "", labels: str = "") -> list[Object]:
@@ -70,12 +88,20 @@ def connections(*objects: Object, forbidden: str = "", **expects: Any) -> tenant
 
         return SimpleNamespace(list=listed)
 
-    served = dict.fromkeys((group_of(obj), obj["apiVersion"].split("/")[-1], obj["kind"]) for obj in stored)
-    kinds = [Kind(group, v, kind, kind.lower(), True, frozenset({"list"})) for group, v, kind in served]
+    served = dict.fromkeys(
+        (group_of(obj), obj["apiVersion"].split("/")[-1], obj["kind"]) for obj in stored
+    )
+    kinds = [
+        Kind(group, v, kind, kind.lower(), True, frozenset({"list"})) for group, v, kind in served
+    ]
     discovery = SimpleNamespace(discovery=SimpleNamespace(unavailable={}))
     expected = SimpleNamespace(**{"labels": {}, "visitors": [], **expects})
-    tenants: Any = [SimpleNamespace(name=n, namespaces=[n], expects=expected, people=list) for n in ADDRESSES]
-    return tenant_connections.read(uncached(SimpleNamespace(resource=client, kinds=kinds, client=discovery)), tenants)
+    tenants: Any = [
+        SimpleNamespace(name=n, namespaces=[n], expects=expected, people=list) for n in ADDRESSES
+    ]
+    return tenant_connections.read(
+        uncached(SimpleNamespace(resource=client, kinds=kinds, client=discovery)), tenants
+    )
 
 
 def rows(*objects: Object, **options: Any) -> list[Object]:
@@ -86,6 +112,8 @@ def answer(*objects: Object, **options: Any) -> str:
     """Returns the ports of the bank that the shop reaches, with the new pod that it needs for that, if any."""
     texts = []
     for row in rows(*objects, **options):
-        new_pod = row["pods"].removeprefix("any new pod of shop") if row["pods"].startswith("any") else ""
+        new_pod = (
+            row["pods"].removeprefix("any new pod of shop") if row["pods"].startswith("any") else ""
+        )
         texts.append(row["port"] + new_pod if row["observed"] == "open" else row["observed"])
     return " | ".join(texts)

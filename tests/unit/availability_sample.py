@@ -49,7 +49,17 @@ class Course:
             if bad is not None:
                 took = 1.0 if bad is Outcome.TIMEOUT else 0.001
             instance = f"web-{k % 3}"
-            found.append(Sample(k, due, sent, sent + took, bad or Outcome.OK, "0" * 12, instance if not bad else ""))
+            found.append(
+                Sample(
+                    k,
+                    due,
+                    sent,
+                    sent + took,
+                    bad or Outcome.OK,
+                    "0" * 12,
+                    instance if not bad else "",
+                )
+            )
         return found
 
 
@@ -132,7 +142,9 @@ def result(check: str, course: Course, n: int) -> dict[str, Any]:
 def write(path: Path, courses: dict[str, Course], run: str) -> Path:
     """A record with one result for each course."""
     with Record(path) as record:
-        record.append("run.start", {"run": run, "owner": "ci", "argv": ["k8sha", "run"], "clusters": ["west"]})
+        record.append(
+            "run.start", {"run": run, "owner": "ci", "argv": ["k8sha", "run"], "clusters": ["west"]}
+        )
         for n, (check, course) in enumerate(courses.items()):
             record.append("result", result(check, course, n))
         record.append("run.end", {"exitstatus": 1, "duration": 150.0, "interrupted": False})
@@ -144,7 +156,12 @@ def earlier() -> dict[str, Course]:
     cart, search = COURSES["AVL-SVC-002"], COURSES["AVL-SVC-003"]
     better = Course(**{**vars(cart), "down": ((11.0, 13.0, Outcome.TIMEOUT),)})
     worse = Course(**{**vars(search), "down": ((5.0, 5.5, Outcome.RESET),)})
-    return {**COURSES, "AVL-SVC-002": better, "AVL-SVC-003": worse, "AVL-OLD-001": COURSES["AVL-SVC-001"]}
+    return {
+        **COURSES,
+        "AVL-SVC-002": better,
+        "AVL-SVC-003": worse,
+        "AVL-OLD-001": COURSES["AVL-SVC-001"],
+    }
 
 
 if __name__ == "__main__":

@@ -10,14 +10,24 @@ Object = dict[str, Any]
 
 def manifest(api_version: str, kind: str, path: str, **fields: Any) -> Object:
     namespace, name = path.split("/")
-    return {"apiVersion": api_version, "kind": kind, "metadata": {"name": name, "namespace": namespace}, **fields}
+    return {
+        "apiVersion": api_version,
+        "kind": kind,
+        "metadata": {"name": name, "namespace": namespace},
+        **fields,
+    }
 
 
 def service(path: str, *ports: int, **spec: Any) -> Object:
     """It selects the Deployment of the same name. Its ports lead to 10000 above them, unless it is headless."""
     offset = 0 if spec.get("clusterIP") == "None" else 10_000
     listed = [{"name": f"p{port}", "port": port, "targetPort": port + offset} for port in ports]
-    return manifest("v1", "Service", path, spec={"selector": {"app": path.split("/")[1]}, "ports": listed, **spec})
+    return manifest(
+        "v1",
+        "Service",
+        path,
+        spec={"selector": {"app": path.split("/")[1]}, "ports": listed, **spec},
+    )
 
 
 def deployment(
@@ -31,7 +41,12 @@ def deployment(
         container["volumeMounts"] = [{"name": "files", "mountPath": "/etc/app"}]
         pod["volumes"] = [{"name": "files", "configMap": {"name": mounts}}]
     template = {"metadata": {"labels": labels}, "spec": pod}
-    return manifest("apps/v1", "Deployment", path, spec={"selector": {"matchLabels": labels}, "template": template})
+    return manifest(
+        "apps/v1",
+        "Deployment",
+        path,
+        spec={"selector": {"matchLabels": labels}, "template": template},
+    )
 
 
 def config_map(path: str, data: Mapping[str, str]) -> Object:
@@ -40,5 +55,8 @@ def config_map(path: str, data: Mapping[str, str]) -> Object:
 
 def ingress(path: str, host: str, backend: str, port: int = 80) -> Object:
     target = {"service": {"name": backend, "port": {"name": f"p{port}"}}}
-    rule = {"host": host, "http": {"paths": [{"path": "/", "pathType": "Prefix", "backend": target}]}}
+    rule = {
+        "host": host,
+        "http": {"paths": [{"path": "/", "pathType": "Prefix", "backend": target}]},
+    }
     return manifest("networking.k8s.io/v1", "Ingress", path, spec={"rules": [rule]})

@@ -34,7 +34,9 @@ PLAN = Plan(
     service="shop",
     scope=("etcd and the API servers of east",),
     exclusions=("persistent volumes",),
-    people=People(operator="Ada Okafor", witness="李伟", approver="Carla Ruiz", owner="platform team"),
+    people=People(
+        operator="Ada Okafor", witness="李伟", approver="Carla Ruiz", owner="platform team"
+    ),
     clusters=("east",),
     impact="disrupt",
     file="lost-quorum.drill.yaml",
@@ -58,7 +60,9 @@ DIAGNOSIS = Diagnosis(
             "taint {node.kubernetes.io/unreachable: }, 4 node(s) didn't match Pod's node affinity/selector.",
             remedy="remove or widen nodeSelector, so that the pods can run on the remaining nodes",
         ),
-        Cause(reason="NoEndpoints", subject="Service shop/web", message="it has no working endpoint"),
+        Cause(
+            reason="NoEndpoints", subject="Service shop/web", message="it has no working endpoint"
+        ),
     ),
     searched=("the control plane of east", "namespace shop of east"),
 )
@@ -96,7 +100,9 @@ def write_drill(
         (folder / "drill.yaml").write_bytes(SOURCE)
         record.append("run.start", {"clusters": ["east"]})
         write(0, Plan.model_validate({**dict(PLAN), **plan}))
-        record.append("cluster", {"name": "east", "provider": "local", "version": "1.34.3", "uid": "5d1c-77"})
+        record.append(
+            "cluster", {"name": "east", "provider": "local", "version": "1.34.3", "uid": "5d1c-77"}
+        )
         write(2, Event(kind="fault", time=at(2), text="etcd-0 and etcd-1 stopped", step="1"))
         step(0, 1, 3, summary="etcd has no quorum", details={"targets": ["etcd-0", "etcd-1"]})
         write(4, Event(kind="alarm", time=at(4), text="the probe fails"))
@@ -114,15 +120,39 @@ def write_drill(
             end = 2 + rto[1]
             write(end, Event(kind="service back", time=at(end)))
             write(end + 1, Event(kind="data complete", time=at(end + 1)))
-            verdict = Verdict.PASSED if rto[1] <= 60 else Verdict.FAILED if rto[0] > 60 else Verdict.INCONCLUSIVE
-            write(end + 1, Objective(name="rto", limit=60, lo=rto[0], hi=rto[1], verdict=verdict, method="probe"))
-            write(end + 1, Objective(name="rpo", limit=300, lo=1.8, hi=2.1, verdict=Verdict.PASSED, method="ledger"))
+            verdict = (
+                Verdict.PASSED
+                if rto[1] <= 60
+                else Verdict.FAILED
+                if rto[0] > 60
+                else Verdict.INCONCLUSIVE
+            )
+            write(
+                end + 1,
+                Objective(
+                    name="rto", limit=60, lo=rto[0], hi=rto[1], verdict=verdict, method="probe"
+                ),
+            )
+            write(
+                end + 1,
+                Objective(
+                    name="rpo", limit=300, lo=1.8, hi=2.1, verdict=Verdict.PASSED, method="ledger"
+                ),
+            )
             reason = "" if verdict is Verdict.PASSED else "the RTO of 60 s was not shown"
             if reason:
                 due = started.date() + timedelta(days=30)
-                findings = (Finding(subject="rto", text=reason, severity="high", owner="platform team", due=due),)
-        source = Attachment(path="drill.yaml", sha256=PLAN.digest, size=len(SOURCE), description="the drill file")
-        ending = End(status=status, verdict=verdict, reason=reason, findings=findings, attachments=(source,))
+                findings = (
+                    Finding(
+                        subject="rto", text=reason, severity="high", owner="platform team", due=due
+                    ),
+                )
+        source = Attachment(
+            path="drill.yaml", sha256=PLAN.digest, size=len(SOURCE), description="the drill file"
+        )
+        ending = End(
+            status=status, verdict=verdict, reason=reason, findings=findings, attachments=(source,)
+        )
         write(rto[1] + 4, ending.model_copy(update={"diagnosis": diagnosis}))
         record.append("run.end", {"exitstatus": int(verdict is not Verdict.PASSED)})
     return record.path

@@ -28,7 +28,9 @@ def finding(subject: str, verdict: str = "passed", code: str = "", **fields: str
 def result(check: str, *findings: Data, **fields: Any) -> Data:
     """A result whose verdict follows from its findings. As in a record, only 50 passed findings are kept."""
     count = Counter(item["verdict"] for item in findings)
-    verdict = next((name for name in ("failed", "inconclusive", "passed") if count[name]), "not evaluated")
+    verdict = next(
+        (name for name in ("failed", "inconclusive", "passed") if count[name]), "not evaluated"
+    )
     passed = [item for item in findings if item["verdict"] == "passed"]
     return {
         "check": check, "title": check, "suite": "availability", "severity": "high", "impact": "observe",
@@ -37,23 +39,39 @@ def result(check: str, *findings: Data, **fields: Any) -> Data:
     }  # fmt: skip
 
 
-def checks(failing: dict[str, Iterable[str]] | None = None, workloads: Sequence[str] = (WEB, CART, DB)) -> list[Data]:
+def checks(
+    failing: dict[str, Iterable[str]] | None = None, workloads: Sequence[str] = (WEB, CART, DB)
+) -> list[Data]:
     """The results of three read-only checks. ``failing`` has the failed workloads of each."""
     failed = {check: set((failing or {}).get(check, ())) for check in CODES}
     return [
-        result(check, *(finding(w, "failed", code) if w in failed[check] else finding(w) for w in workloads))
+        result(
+            check,
+            *(finding(w, "failed", code) if w in failed[check] else finding(w) for w in workloads),
+        )
         for check, code in CODES.items()
     ]
 
 
 def write(
-    path: Path, day: float, results: Iterable[Data], *, run: Data | None = None, end: bool = True, **facts: Any
+    path: Path,
+    day: float,
+    results: Iterable[Data],
+    *,
+    run: Data | None = None,
+    end: bool = True,
+    **facts: Any,
 ) -> Path:
     """Writes a record that starts ``day`` days after `START`. ``facts`` are those of its cluster."""
     time = (START + timedelta(days=day)).isoformat(timespec="milliseconds")
     facts = {"name": "prod", "uid": "uid-1", "made": False, "capabilities": CAPABILITIES, **facts}
     name = facts["name"]
-    start = {"run": f"run-{day:g}", "clusters": [name], "argv": [f"--k8sha-cluster={name}=context:eu"], **(run or {})}
+    start = {
+        "run": f"run-{day:g}",
+        "clusters": [name],
+        "argv": [f"--k8sha-cluster={name}=context:eu"],
+        **(run or {}),
+    }
     lines = [("run.start", start), ("cluster", facts)]
     lines += [("result", {"cluster": name, "started": time, **item}) for item in results]
     lines += [("run.end", {"other_failures": 0})] if end else []
@@ -71,7 +89,10 @@ def write(
 def night(store: Path, day: float, results: Iterable[Data], **options: Any) -> Path:
     """Writes the record of a cluster into a store."""
     return write(
-        store / "nights" / f"n{day:g}" / f"record-{options.get('name', 'prod')}.jsonl", day, results, **options
+        store / "nights" / f"n{day:g}" / f"record-{options.get('name', 'prod')}.jsonl",
+        day,
+        results,
+        **options,
     )
 
 
@@ -97,7 +118,9 @@ def quarter(store: Path, nights: int, findings: int) -> None:
             ]
             blind = (day, check) == (nights - 4, BUDGET)
             results.append(
-                result(check, finding("positive control", "inconclusive")) if blind else result(check, *items)
+                result(check, finding("positive control", "inconclusive"))
+                if blind
+                else result(check, *items)
             )
             results[-1]["severity"] = severity
         if day not in {nights // 2, nights // 2 + 1}:

@@ -100,4 +100,6 @@ def order(base: Path, *, argument: str | None = None, **options: object) -> Requ
     place.mkdir(mode=0o700)
     journal = Journal(base / "journal.jsonl", run="test", label="test")
     said: list[str] = []
-    return Request("east", argument, KindOptions.model_validate(options), place, journal, said.append, None)
+    return Request(
+        "east", argument, KindOptions.model_validate(options), place, journal, said.append, None
+    )

@@ -12,7 +12,9 @@ GLOBEX = Namespace("globex", {"kubernetes.io/metadata.name": "globex", "team": "
 SYSTEM = Namespace("kube-system", {"kubernetes.io/metadata.name": "kube-system"})
 
 HTTP = NamedPort("http", 8080)
-WEB = Pod("web", ACME, "10.244.1.5", {"app": "web"}, "n1", ports=(HTTP, NamedPort("dns", 53, "UDP")))
+WEB = Pod(
+    "web", ACME, "10.244.1.5", {"app": "web"}, "n1", ports=(HTTP, NamedPort("dns", 53, "UDP"))
+)
 CACHE = Pod("cache", ACME, "10.244.2.5", {"app": "cache"}, "n2", ports=(NamedPort("http", 9090),))
 OTHER = Pod("web", GLOBEX, "10.244.1.6", {"app": "web"}, "n1", ports=(HTTP,))
 DNS = Pod("coredns", SYSTEM, "10.244.0.2", {"k8s-app": "kube-dns"}, "n0")

@@ -40,7 +40,9 @@ def finding(n: int, suffix: str = "") -> dict[str, Any]:
     if body:
         owner = "" if n else f"Helm release shop/app{suffix}"
         change = Change("patch", "apps/v1", "Deployment", name, namespace, body, managed_by=owner)
-        data["fix"] = Fix(f"Patch the Deployment. This starts a rollout.{suffix}", (change,)).as_dict()
+        data["fix"] = Fix(
+            f"Patch the Deployment. This starts a rollout.{suffix}", (change,)
+        ).as_dict()
     return data
 
 
@@ -55,7 +57,10 @@ def write(path: Path, count: int = 24, suffix: str = "", **west: Any) -> Path:
         for name, numbers in (("east", range(count // 2)), ("west", range(count // 2, count))):
             for position, (check, severity, *_) in enumerate(CAUSES):
                 findings = [finding(n, suffix) for n in numbers if n % 4 == position]
-                record.append("result", result(check, "failed", severity=severity, cluster=name, findings=findings))
+                record.append(
+                    "result",
+                    result(check, "failed", severity=severity, cluster=name, findings=findings),
+                )
         for n, duration in enumerate((2.0, 0.3, 11.0)):
             record.append("result", result(f"APP-OKY-00{n}", "passed", duration=duration))
         record.append("result", result("APP-UNK-001", "inconclusive"))

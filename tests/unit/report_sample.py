@@ -119,7 +119,9 @@ OPEN = {
     ("AVL-CTL-003", "west"): "positive control: the scheduler has one member only, so there is nobody to take over; nothing is proved",
     ("TEN-ADM-002", "west"): "zero subjects: there was nothing to look at, and nothing is not a pass",
 }  # fmt: skip
-LEFT_OUT = {"AVL-NET-001": "requires nodes:real, and the nodes of this cluster are simulated by KWOK"}
+LEFT_OUT = {
+    "AVL-NET-001": "requires nodes:real, and the nodes of this cluster are simulated by KWOK"
+}
 MEASURES = {
     "AVL-CTL-003": {"takeover": {"value": 16.84, "unit": "s", "lo": 14.9, "hi": 18.8}},
     "AVL-CTL-004": {"takeover": {"value": 15.2, "unit": "s", "lo": 13.3, "hi": 17.2}},
@@ -141,13 +143,27 @@ def result(check: tuple[str, str, str, str], cluster: str, n: int) -> dict[str, 
     elif (id_, cluster) in OPEN:
         verdict, reason, passed = "inconclusive", OPEN[id_, cluster], 0
         findings = [
-            {"subject": "positive control", "verdict": "inconclusive", "seen": reason, "rule": "", "remedy": ""}
+            {
+                "subject": "positive control",
+                "verdict": "inconclusive",
+                "seen": reason,
+                "rule": "",
+                "remedy": "",
+            }
         ]
     elif cluster == "west" and id_ in BROKEN:
         verdict = "failed"
         for item in BROKEN[id_]:
             subject, seen, rule, remedy = (*item, "", "", "")[:4]
-            findings.append({"subject": subject, "verdict": "failed", "seen": seen, "rule": rule, "remedy": remedy})
+            findings.append(
+                {
+                    "subject": subject,
+                    "verdict": "failed",
+                    "seen": seen,
+                    "rule": rule,
+                    "remedy": remedy,
+                }
+            )
         reason = f"{findings[0]['subject']}: {findings[0]['seen']}"
     data = {
         "check": id_, "title": title, "suite": "tenancy" if id_.startswith("TEN") else "availability",
@@ -203,7 +219,10 @@ def write(path: Path, *, ended: bool = True) -> Record:
                 "shard": "", "clusters": ["east", "west"],
             },
         )  # fmt: skip
-        record.append("cluster", cluster("east", uid="5b0c8a52-6a0e-4f7e-9a58-5d7f6f1f3c11", members=3, nodes=9))
+        record.append(
+            "cluster",
+            cluster("east", uid="5b0c8a52-6a0e-4f7e-9a58-5d7f6f1f3c11", members=3, nodes=9),
+        )
         record.append("cluster", cluster("west", uid="c1d2a7f0-3f6e-4b77-8a0a-0f4e2f9f7a20"))
         n = 0
         for check in CHECKS:
@@ -219,7 +238,9 @@ def write(path: Path, *, ended: bool = True) -> Record:
             },
         )  # fmt: skip
         if ended:
-            record.append("run.end", {"exitstatus": 1, "totals": {}, "duration": 41.7, "interrupted": False})
+            record.append(
+                "run.end", {"exitstatus": 1, "totals": {}, "duration": 41.7, "interrupted": False}
+            )
     return record
 
 

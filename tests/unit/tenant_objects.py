@@ -22,7 +22,9 @@ def namespace(name: str, labels: dict[str, str] | None = None, **metadata: Any) 
     }
 
 
-def binding(space: str, role: str, *subjects: str, name: str = "", labels: dict[str, str] | None = None) -> Object:
+def binding(
+    space: str, role: str, *subjects: str, name: str = "", labels: dict[str, str] | None = None
+) -> Object:
     """``subjects`` are ``User alice``, ``Group devs`` or ``ServiceAccount NAMESPACE:NAME``."""
     entries = []
     for subject in subjects:
@@ -44,8 +46,16 @@ def binding(space: str, role: str, *subjects: str, name: str = "", labels: dict[
 def capsule(tenant: str, *names: str, owner: str) -> tuple[list[Object], list[Object]]:
     """The namespaces of a Tenant of Capsule, and the bindings that its controller makes for the owner
     (``internal/controllers/tenant/rolebindings.go``)."""
-    reference = {"apiVersion": "capsule.clastix.io/v1beta2", "kind": "Tenant", "name": tenant, "uid": f"uid-{tenant}"}
-    spaces = [namespace(name, {"capsule.clastix.io/tenant": tenant}, ownerReferences=[reference]) for name in names]
+    reference = {
+        "apiVersion": "capsule.clastix.io/v1beta2",
+        "kind": "Tenant",
+        "name": tenant,
+        "uid": f"uid-{tenant}",
+    }
+    spaces = [
+        namespace(name, {"capsule.clastix.io/tenant": tenant}, ownerReferences=[reference])
+        for name in names
+    ]
     bindings = []
     for space in names:
         for number, role in enumerate(("admin", "capsule-namespace-deleter")):
@@ -54,7 +64,9 @@ def capsule(tenant: str, *names: str, owner: str) -> tuple[list[Object], list[Ob
                 "projectcapsule.dev/managed-by": "controller",
                 "capsule.clastix.io/role-binding": f"5e1f{number}",
             }
-            bindings.append(binding(space, role, owner, name=f"capsule:managed:5e1f{number}", labels=labels))
+            bindings.append(
+                binding(space, role, owner, name=f"capsule:managed:5e1f{number}", labels=labels)
+            )
     return spaces, bindings
 
 
@@ -75,7 +87,10 @@ def hnc(parents: dict[str, str]) -> list[Object]:
 def rancher(project: str, *names: str) -> list[Object]:
     """Namespaces of a project (``pkg/controllers/managementagent/nslabels/labels.go``)."""
     annotations = {"field.cattle.io/projectId": f"c-m-7xk2p:{project}"}
-    return [namespace(name, {"field.cattle.io/projectId": project}, annotations=annotations) for name in names]
+    return [
+        namespace(name, {"field.cattle.io/projectId": project}, annotations=annotations)
+        for name in names
+    ]
 
 
 def rancher_binding(space: str, role: str, user: str) -> Object:
@@ -84,4 +99,6 @@ def rancher_binding(space: str, role: str, user: str) -> Object:
         "authz.cluster.cattle.io/prtb-owner-prtb-4wz9k": "true",
         "management.cattle.io/roletemplate-aggregation": "true",
     }
-    return binding(space, f"{role}-aggregator", f"User {user}", name=f"rb-{user[-5:]}", labels=labels)
+    return binding(
+        space, f"{role}-aggregator", f"User {user}", name=f"rb-{user[-5:]}", labels=labels
+    )

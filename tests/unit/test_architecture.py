@@ -13,7 +13,9 @@ PACKAGE = Path(__file__).parents[2] / "pytest_k8sha"
 MODULES = sorted(p for p in PACKAGE.rglob("*.py") if "_data" not in p.parts)
 
 NAMES = {
-    ".".join(("pytest_k8sha", *p.relative_to(PACKAGE).with_suffix("").parts)).removesuffix(".__init__"): p
+    ".".join(("pytest_k8sha", *p.relative_to(PACKAGE).with_suffix("").parts)).removesuffix(
+        ".__init__"
+    ): p
     for p in MODULES
 }
 """Every module by its dotted name."""
@@ -88,16 +90,20 @@ def test_no_modules_import_each_other() -> None:
     """No module leads back to itself by imports, lazy ones and those for type checking included. The package's own
     `__init__` only names what is public."""
     graph = {
-        name: {imported for imported, *_ in imports(path) if imported in NAMES} - {name, "pytest_k8sha"}
+        name: {imported for imported, *_ in imports(path) if imported in NAMES}
+        - {name, "pytest_k8sha"}
         for name, path in NAMES.items()
     }
-    while free := [name for name, used in graph.items() if not used]:  # they import nothing that is left
+    # They import nothing that is left.
+    while free := [name for name, used in graph.items() if not used]:
         for name in free:
             del graph[name]
         for used in graph.values():
             used.difference_update(free)
     leading = {name for used in graph.values() for name in used}
-    assert not leading, "\n".join(f"{name} imports {', '.join(sorted(graph[name]))}" for name in sorted(leading))
+    assert not leading, "\n".join(
+        f"{name} imports {', '.join(sorted(graph[name]))}" for name in sorted(leading)
+    )
 
 
 def test_each_seam_has_one_owner() -> None:
@@ -110,7 +116,9 @@ def test_each_seam_has_one_owner() -> None:
             owners = SEAMS.get(name.split(".")[0])
             if owners is None or typing_only:
                 continue
-            if not any(relative == o or (o.endswith("/") and relative.startswith(o)) for o in owners):
+            if not any(
+                relative == o or (o.endswith("/") and relative.startswith(o)) for o in owners
+            ):
                 wrong.append(f"{relative}:{line} imports {name}")
     assert not wrong, "\n".join(wrong)
 
@@ -118,9 +126,11 @@ def test_each_seam_has_one_owner() -> None:
 def test_the_agent_imports_only_itself_hpack_and_the_standard_library() -> None:
     package = f"pytest_k8sha.{AGENT.rstrip('/').replace('/', '.')}"
     names = {name for path in (PACKAGE / AGENT).glob("*.py") for name, *_ in imports(path)}
-    assert {name for name in names if name.split(".")[0] not in sys.stdlib_module_names and package not in name} == {
-        "hpack"
-    }
+    assert {
+        name
+        for name in names
+        if name.split(".")[0] not in sys.stdlib_module_names and package not in name
+    } == {"hpack"}
 
 
 def test_only_the_client_sends_requests() -> None:
@@ -182,9 +192,15 @@ def test_every_program_dies_with_its_parent() -> None:
         and "die_with_parent=True" not in map(ast.unparse, node.keywords)
     }
     assert unwatched == {"clusters/providers/local/provider.py", "faults/probes/availability.py"}
-    other_ways = r"\bos\.(fork|system|popen|spawn|posix_spawn)|multiprocessing|ProcessPool|create_subprocess"
-    assert with_words(rf"{other_ways}|processes import [^\n]*\bstart\b") == [PACKAGE / "core" / "fork.py"]
-    assert with_words(r"\bcore\.fork\b|core import [^\n]*\bfork\b") == [PACKAGE / "core" / "processes.py"]
+    other_ways = (
+        r"\bos\.(fork|system|popen|spawn|posix_spawn)|multiprocessing|ProcessPool|create_subprocess"
+    )
+    assert with_words(rf"{other_ways}|processes import [^\n]*\bstart\b") == [
+        PACKAGE / "core" / "fork.py"
+    ]
+    assert with_words(r"\bcore\.fork\b|core import [^\n]*\bfork\b") == [
+        PACKAGE / "core" / "processes.py"
+    ]
 
 
 def test_files_are_replaced_in_one_place() -> None:
@@ -200,7 +216,20 @@ def test_no_field_hides_a_name_that_its_class_needs_in_an_annotation() -> None:
     for path in PACKAGE.rglob("*.py"):
         text = path.read_text()
         for node in ast.walk(ast.parse(text)) if "pydantic" in text else ():
-            fields = [f for f in node.body if isinstance(f, ast.AnnAssign)] if isinstance(node, ast.ClassDef) else []
-            used = {name.id for field in fields for name in ast.walk(field.annotation) if isinstance(name, ast.Name)}
-            hidden += [f"{path}:{field.lineno}" for field in fields if field.value and field.target.id in used]
+            fields = (
+                [f for f in node.body if isinstance(f, ast.AnnAssign)]
+                if isinstance(node, ast.ClassDef)
+                else []
+            )
+            used = {
+                name.id
+                for field in fields
+                for name in ast.walk(field.annotation)
+                if isinstance(name, ast.Name)
+            }
+            hidden += [
+                f"{path}:{field.lineno}"
+                for field in fields
+                if field.value and field.target.id in used
+            ]
     assert hidden == []

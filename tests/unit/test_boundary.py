@@ -44,7 +44,10 @@ def told(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
 def test_what_leads_outside_is_refused(event: str, args: tuple[Any, ...], told: Path) -> None:
     """An address of another machine, and a name that only a name server knows; each is written down, and then fails the
     test that it belongs to, also where the code took the refusal for an answer."""
-    with pytest.raises(AssertionError, match="no test dials an address outside"), nothing_refused(told):
+    with (
+        pytest.raises(AssertionError, match="no test dials an address outside"),
+        nothing_refused(told),
+    ):
         with pytest.raises(OutsideRefused, match="which is outside"):
             watch(event, args)
 
@@ -101,15 +104,20 @@ def test_a_cluster_is_not_configured_to_dial_outside(body: dict[str, Any]) -> No
 
 
 @pytest.mark.parametrize(
-    "host", ["10.244.1.7", "10.96.0.10", "127.0.0.1", "web", "web.shop.svc", "web.shop.svc.cluster.local."]
+    "host",
+    ["10.244.1.7", "10.96.0.10", "127.0.0.1", "web", "web.shop.svc", "web.shop.svc.cluster.local."],
 )
 def test_pods_may_dial_their_clusters(host: str) -> None:
     """Pods and services by address and by name, by all ways to tell them; a policy about the world dials no address."""
     for place in (host, f"{host}:80"):
-        pods.inspect("POST", "/api", None, container(args=["connect", place], command=[f"http://{place}/"]))
+        pods.inspect(
+            "POST", "/api", None, container(args=["connect", place], command=[f"http://{place}/"])
+        )
         pods.inspect("GET", "/api/pods/x/exec", {"command": ["connect", place]}, None)
     pods.overhear(f"GET {dial(host, 80, 'http', b'x')} HTTP/1.1".encode())
-    pods.inspect("POST", "/api", None, {"spec": {"egress": [{"to": [{"ipBlock": {"cidr": "0.0.0.0/0"}}]}]}})
+    pods.inspect(
+        "POST", "/api", None, {"spec": {"egress": [{"to": [{"ipBlock": {"cidr": "0.0.0.0/0"}}]}]}}
+    )
 
 
 def test_an_agent_is_not_configured_to_dial_outside() -> None:

@@ -35,15 +35,29 @@ def problems(source: str) -> Iterator[str]:
 
 def test_every_call_that_can_fail_passes_a_code() -> None:
     """Without one, rewording the message would make the finding new and end its exceptions."""
-    paths = [path for folder in ("pytest_k8sha", "suites") for path in sorted((ROOT / folder).rglob("*.py"))]
+    paths = [
+        path
+        for folder in ("pytest_k8sha", "suites")
+        for path in sorted((ROOT / folder).rglob("*.py"))
+    ]
     sources = {path.relative_to(ROOT): path.read_text("utf-8") for path in paths}
-    checked = {path: text for path, text in sources.items() if "lint" not in path.parts and CAN_FAIL.search(text)}
+    checked = {
+        path: text
+        for path, text in sources.items()
+        if "lint" not in path.parts and CAN_FAIL.search(text)
+    }
     del checked[Path("pytest_k8sha/rules/judge.py")]  # it passes on the code of its caller
-    assert [f"{path}:{problem}" for path, text in checked.items() for problem in problems(text)] == []
+    assert [
+        f"{path}:{problem}" for path, text in checked.items() for problem in problems(text)
+    ] == []
 
 
 def test_a_missing_or_malformed_code_is_reported() -> None:
     """The first three calls can fail; the others cannot, or have a code."""
     calls = ["judge.failed(s)", "Finding.failed(s, t)", "judge.that(a, s, code='No replica')"]
-    calls += ["Finding.skipped(s, t)", "Finding.passed(s)", "judge.failed(s, code='missing-request:cpu')"]
+    calls += [
+        "Finding.skipped(s, t)",
+        "Finding.passed(s)",
+        "judge.failed(s, code='missing-request:cpu')",
+    ]
     assert [problem.partition(":")[0] for problem in problems("\n".join(calls))] == ["1", "2", "3"]

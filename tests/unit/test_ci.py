@@ -22,7 +22,9 @@ from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.rules.catalogue import Catalogue
 
 ROOT = Path(__file__).parents[2]
-SCRIPTS = sorted(path for path in (ROOT / "ci").iterdir() if path.is_file() and os.access(path, os.X_OK))
+SCRIPTS = sorted(
+    path for path in (ROOT / "ci").iterdir() if path.is_file() and os.access(path, os.X_OK)
+)
 
 
 @pytest.mark.parametrize("script", SCRIPTS, ids=lambda path: path.name)
@@ -72,7 +74,9 @@ def test_each_check_is_proved_by_a_lane() -> None:
     every = set(Catalogue.of([ROOT / "suites"]).checks)
     assert every - {check for lane in known for check in lane.checks} == set()
     proved = {check for lane in known if lane.group == "proofs" for check in lane.checks}
-    assert {check for lane in known if lane.group in {"mutants", "integration"} for check in lane.checks} - proved == {
+    assert {
+        check for lane in known if lane.group in {"mutants", "integration"} for check in lane.checks
+    } - proved == {
         *(f"RST-VEL-00{number}" for number in range(1, 8)),
         "TEN-GST-001",  # its mutant on a local cluster needs kcp
     }
@@ -81,29 +85,51 @@ def test_each_check_is_proved_by_a_lane() -> None:
 def test_each_commit_advances_the_rotation() -> None:
     """Without any memory of earlier runs, consecutive commits give every lane its turn, also beside changed lanes."""
     known = lanes.load().values()
-    rotating = {lane for lane in known if lane.group not in {"machine", "quick", "required", "proofs"}}
+    rotating = {
+        lane for lane in known if lane.group not in {"machine", "quick", "required", "proofs"}
+    }
     changed = ["pytest_k8sha/clusters/kube/client.py"]
-    choices = [rotation.optional_lanes(known, 1000 + number, changed) for number in range(len(rotating))]
+    choices = [
+        rotation.optional_lanes(known, 1000 + number, changed) for number in range(len(rotating))
+    ]
     assert {preferred[0] for preferred, _ in choices} == rotating
     proofs = {lane for lane in known if lane.group == "proofs"}
     for preferred, others in choices:
         assert proofs <= set(preferred)
-        assert sorted(lane.name for lane in preferred + others) == sorted(lane.name for lane in rotating | proofs)
+        assert sorted(lane.name for lane in preferred + others) == sorted(
+            lane.name for lane in rotating | proofs
+        )
 
 
 def test_a_lane_whose_code_has_changed_is_preferred() -> None:
     known = lanes.load()
     for commits in range(len(known)):
-        preferred, _ = rotation.optional_lanes(known.values(), commits, ["tests/kind/test_mysql.py"])
+        preferred, _ = rotation.optional_lanes(
+            known.values(), commits, ["tests/kind/test_mysql.py"]
+        )
         assert known["mysql"] in preferred
 
 
 def test_lanes_go_by_name_and_group() -> None:
     """The words that users know name lanes, or several at once; another one is answered with those that there are."""
     known = lanes.load()
-    for word in ("lint", "types", "unit", "plugin", "integration", "required", "proofs", "mutants", "kind"):
+    for word in (
+        "lint",
+        "types",
+        "unit",
+        "plugin",
+        "integration",
+        "required",
+        "proofs",
+        "mutants",
+        "kind",
+    ):
         assert lanes.chosen(known, [word]) != []
-    assert {lane.name for lane in lanes.chosen(known, ["mutants", "unit"])} > {"unit/rules", "unit/slow", "matrix"}
+    assert {lane.name for lane in lanes.chosen(known, ["mutants", "unit"])} > {
+        "unit/rules",
+        "unit/slow",
+        "matrix",
+    }
     with pytest.raises(LookupError, match=r"no lane unti; there are: .*unit"):
         lanes.chosen(known, ["unti"])
 
@@ -118,7 +144,12 @@ def test_a_lane_depends_on_all_but_pages_and_other_tests() -> None:
         "pytest_k8sha/systems/eks/assumptions.yaml",
     ]
     noticed += ["tests/integration/test_production.py", "tests/integration/test_guard_audit.py"]
-    unnoticed = ["README.md", "docs/drills.md", "tests/kind/test_serving.py", "tests/kind/serving_stage.py"]
+    unnoticed = [
+        "README.md",
+        "docs/drills.md",
+        "tests/kind/test_serving.py",
+        "tests/kind/serving_stage.py",
+    ]
     assert [*filter(known["production"].depends_on, noticed + unnoticed)] == noticed
     assert all(map(known["unit/rules"].depends_on, unnoticed))
 
@@ -132,19 +163,35 @@ def test_a_comment_makes_no_dependency() -> None:
 
 def test_a_lane_names_the_pages_that_its_tests_read() -> None:
     """Else a change of such a page would not run the lane again."""
-    pages = {path.name: str(path.relative_to(ROOT)) for path in [*ROOT.glob("*.md"), *ROOT.glob("docs/*.md")]}
+    pages = {
+        path.name: str(path.relative_to(ROOT))
+        for path in [*ROOT.glob("*.md"), *ROOT.glob("docs/*.md")]
+    }
     for lane in lanes.load().values():
         files = [ROOT / test for test in lane.tests if test.endswith(".py")]
-        read = {page for name, page in pages.items() if any(f'{name}"' in file.read_text() for file in files)}
+        read = {
+            page
+            for name, page in pages.items()
+            if any(f'{name}"' in file.read_text() for file in files)
+        }
         assert all(map(lane.depends_on, read)), lane.name
 
 
 def test_the_environment_narrows_lanes() -> None:
     """MUTANTS counts beside a lane's own words, and what is to be left out only in the lane that has it."""
-    matrix = Lane("m", "", "mutants", 1, tests=("tests/mutants/test_matrix.py",), words=("-m", "not proof"))
-    assert lanes.narrowed(matrix, "quota", ["tests/kind"]).words == ("-m", "not proof", "-k", "quota")
+    matrix = Lane(
+        "m", "", "mutants", 1, tests=("tests/mutants/test_matrix.py",), words=("-m", "not proof")
+    )
+    assert lanes.narrowed(matrix, "quota", ["tests/kind"]).words == (
+        "-m",
+        "not proof",
+        "-k",
+        "quota",
+    )
     unit = Lane("u", "", "quick", 1, tests=("tests/unit",))
-    assert lanes.narrowed(unit, "quota", ["tests/unit/test_ci.py"]).words == ("--deselect=tests/unit/test_ci.py",)
+    assert lanes.narrowed(unit, "quota", ["tests/unit/test_ci.py"]).words == (
+        "--deselect=tests/unit/test_ci.py",
+    )
 
 
 # --- what was tested -------------------------------------------------------------------------------------------------
@@ -174,7 +221,9 @@ def test_a_version_is_all_of_its_files(tmp_path: Path) -> None:
     (tmp_path / "new").touch()
     assert history.changed(tmp_path, clean, history.tree(tmp_path)) == ["new"]
     assert history.changed(tmp_path, "0" * 40, clean) is None
-    assert processes.run(["git", "status", "--short"], timeout=30, cwd=tmp_path).stdout == "?? new\n"
+    assert (
+        processes.run(["git", "status", "--short"], timeout=30, cwd=tmp_path).stdout == "?? new\n"
+    )
 
 
 # --- running ---------------------------------------------------------------------------------------------------------
@@ -213,10 +262,14 @@ def lane(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Lane:
 
 def _scheduler(lane: Lane, folder: Path) -> Scheduler:
     first = Lane("first", "", "machine", 1, command=(sys.executable, "-c", "print('made')"))
-    return Scheduler({"first": first, "some": lane}, history.History(folder / "runs"), folder / "lanes", 120)
+    return Scheduler(
+        {"first": first, "some": lane}, history.History(folder / "runs"), folder / "lanes", 120
+    )
 
 
-def test_a_failed_test_is_not_tried_again(lane: Lane, tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
+def test_a_failed_test_is_not_tried_again(
+    lane: Lane, tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
     """A test that fails only on its first run fails the call. Only a lane that passed is remembered."""
     scheduler = _scheduler(lane, tmp_path)
     scheduler.run([lane])
@@ -237,7 +290,9 @@ def test_what_no_lane_has_time_for_is_not_made(lane: Lane, tmp_path: Path) -> No
 
 
 @pytest.mark.parametrize("failed_before", [False, True])
-def test_an_optional_lane_is_stopped_at_the_limit(failed_before: bool, lane: Lane, tmp_path: Path) -> None:
+def test_an_optional_lane_is_stopped_at_the_limit(
+    failed_before: bool, lane: Lane, tmp_path: Path
+) -> None:
     """That fails the run only if one of its tests had failed. The lane does not count as passed."""
     (tmp_path / "hangs").touch()
     if not failed_before:
@@ -254,34 +309,53 @@ def test_an_optional_lane_is_stopped_at_the_limit(failed_before: bool, lane: Lan
 
 def test_a_required_lane_runs_beyond_the_limit_and_before_optional_ones(tmp_path: Path) -> None:
     required = Lane("required", "", "required", 1, command=("sleep", "0.5"), after="first")
-    first, wide = Lane("first", "", "machine", 1, command=("true",)), Lane("wide", "", "any", 0, places=3)
-    scheduler = Scheduler({"first": first}, history.History(tmp_path / "runs"), tmp_path / "lanes", 0)
+    first, wide = (
+        Lane("first", "", "machine", 1, command=("true",)),
+        Lane("wide", "", "any", 0, places=3),
+    )
+    scheduler = Scheduler(
+        {"first": first}, history.History(tmp_path / "runs"), tmp_path / "lanes", 0
+    )
     scheduler.run([required], {replace(wide, command=("true",)): 120})
     assert list(scheduler.done)[:2] == ["first", "required"]
     assert scheduler.done["required"].proved
 
 
-def test_what_a_required_lane_installs_does_not_count_against_an_optional_one(tmp_path: Path) -> None:
+def test_what_a_required_lane_installs_does_not_count_against_an_optional_one(
+    tmp_path: Path,
+) -> None:
     """Its declared time is that of a new machine."""
     first = Lane("first", "", "machine", 600, command=("true",))
-    required, optional = (Lane(name, "", name, 1, command=("true",), after="first") for name in ("required", "any"))
-    scheduler = Scheduler({"first": first}, history.History(tmp_path / "runs"), tmp_path / "lanes", 120)
+    required, optional = (
+        Lane(name, "", name, 1, command=("true",), after="first") for name in ("required", "any")
+    )
+    scheduler = Scheduler(
+        {"first": first}, history.History(tmp_path / "runs"), tmp_path / "lanes", 120
+    )
     scheduler.run([required], {optional: 120})
     assert set(scheduler.done) == {"first", "required", "any"}
 
 
 def test_a_lane_that_must_not_skip_fails_if_it_does(lane: Lane, tmp_path: Path) -> None:
-    (tmp_path / "test_some.py").write_text("import pytest\ndef test_a(): pass\ndef test_b(): pytest.skip('no kind')")
+    (tmp_path / "test_some.py").write_text(
+        "import pytest\ndef test_a(): pass\ndef test_b(): pytest.skip('no kind')"
+    )
     run = LaneRun(replace(lane, skips=False), tmp_path / "run", limit=300)
     eventually(run.over, what="it has ended", timeout=120)
     assert (run.failed, run.good) == ([], False)
 
 
 @pytest.mark.parametrize(
-    ("fields", "at_once"), [({}, 3), ({"port": 8080}, 1), ({"after": "engine"}, 2), ({"places": 2}, 1)], ids=str
+    ("fields", "at_once"),
+    [({}, 3), ({"port": 8080}, 1), ({"after": "engine"}, 2), ({"places": 2}, 1)],
+    ids=str,
 )
 def test_lanes_wait_for_places_ports_and_cores(
-    fields: dict[str, Any], at_once: int, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: Any
+    fields: dict[str, Any],
+    at_once: int,
+    tmp_path: Path,
+    monkeypatch: pytest.MonkeyPatch,
+    capsys: Any,
 ) -> None:
     """On two cores, so many of four equal lanes begin before the first one ends."""
     monkeypatch.setattr("ci.scheduler.CORES", 2)
@@ -289,16 +363,25 @@ def test_lanes_wait_for_places_ports_and_cores(
     fields = {"group": "integration", "seconds": 1, "command": ("true",), **fields}
     equal = {name: Lane(name, "", **fields) for name in "abcd"}
     engine = {"engine": Lane("engine", "", "machine", 1, command=("true",))}
-    Scheduler(engine, history.History(tmp_path / "runs"), tmp_path / "lanes", 120).run(equal.values())
+    Scheduler(engine, history.History(tmp_path / "runs"), tmp_path / "lanes", 120).run(
+        equal.values()
+    )
     before_the_first_ends = re.split(r"== [a-d]\n", capsys.readouterr().out)[0]
     assert len(re.findall(r" [a-d] begins", before_the_first_ends)) == at_once
 
 
-def test_narrow_lanes_leave_room_for_a_wide_one(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: Any) -> None:
+def test_narrow_lanes_leave_room_for_a_wide_one(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: Any
+) -> None:
     """The wide lane is the last in the order, and begins beside the first."""
     monkeypatch.setattr("ci.scheduler.PLACES", 3)
-    mixed = {name: Lane(name, "", "any", 1, command=("true",), places=1 + (name == "d")) for name in "abcd"}
-    Scheduler(mixed, history.History(tmp_path / "runs"), tmp_path / "lanes", 120).run(mixed.values())
+    mixed = {
+        name: Lane(name, "", "any", 1, command=("true",), places=1 + (name == "d"))
+        for name in "abcd"
+    }
+    Scheduler(mixed, history.History(tmp_path / "runs"), tmp_path / "lanes", 120).run(
+        mixed.values()
+    )
     assert re.findall(r"(\w) begins", capsys.readouterr().out) == ["a", "d", "b", "c"]
 
 

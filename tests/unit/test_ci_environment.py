@@ -12,7 +12,9 @@ from ci.lanes import Lane
 from pytest_k8sha.core import processes
 
 ROOT = Path(__file__).parents[2]
-GIT_ENVIRONMENT = {f"GIT_{role}_{key}": "test" for role in ("AUTHOR", "COMMITTER") for key in ("NAME", "EMAIL")}
+GIT_ENVIRONMENT = {
+    f"GIT_{role}_{key}": "test" for role in ("AUTHOR", "COMMITTER") for key in ("NAME", "EMAIL")
+}
 
 
 def git(folder, *arguments):

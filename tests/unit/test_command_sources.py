@@ -32,7 +32,12 @@ SUBCOMMANDS = {
     "export": "KUBECONFIG",
     "rm|sysctl|psql|mysql|redis-cli|patronictl|istioctl|curl": r"(?!)",
 }
-PROGRAMS = {name for names in SUBCOMMANDS for name in names.split("|")} - {"kind", "export", "k8sha", "mysql"}
+PROGRAMS = {name for names in SUBCOMMANDS for name in names.split("|")} - {
+    "kind",
+    "export",
+    "k8sha",
+    "mysql",
+}
 START = "|".join(rf"(?:{names}) (?:(?:{words})\b|--?[a-z])" for names, words in SUBCOMMANDS.items())
 COMMAND = re.compile(
     rf"(?<![\w./-])(?:(?:{START})(?:(?![:,.] | \| )[^`;)\n])*?|(?:kubectl|helm|velero) ?|`k8sha ){VALUE}"
@@ -40,19 +45,29 @@ COMMAND = re.compile(
 """A program with a subcommand or an option, and a value before the punctuation that ends the command."""
 
 NOT_COMMANDS = {
-    ("clusters/verbs/command.py", "['kubectl', *line[:1]"): "the caller of `cluster.kubectl` writes the arguments",
+    (
+        "clusters/verbs/command.py",
+        "['kubectl', *line[:1]",
+    ): "the caller of `cluster.kubectl` writes the arguments",
     ("clusters/verbs/verbs.py", "f'kubectl {verb[0]}'"): "names the feature that needs real pods",
     ("rules/lint/containers/kubectl.py", "kubectl {"): "describes a command in the user's manifest",
     ("clusters/recover.py", "k8sha recover held"): "a sentence",
     ("reports/html.py", "k8sha report · run"): "a title",
     ("systems/kind/command.py", "kind create cluster {outcome}"): "a sentence",
-    ("systems/kind/faults.py", "('kubectl', f'--kubeconfig={_ADMIN}'"): "its only value is one of our API paths",
+    (
+        "systems/kind/faults.py",
+        "('kubectl', f'--kubeconfig={_ADMIN}'",
+    ): "its only value is one of our API paths",
 }
 
 
 def is_built(node):
     """Whether an expression is a constant, the builder's result, or the quoted suffix of `arguments_for`."""
-    return bool(re.fullmatch(r"(\w+\.)?(_?[A-Z][A-Z_0-9]*|arguments)|commands\.command\(.*\)", ast.unparse(node)))
+    return bool(
+        re.fullmatch(
+            r"(\w+\.)?(_?[A-Z][A-Z_0-9]*|arguments)|commands\.command\(.*\)", ast.unparse(node)
+        )
+    )
 
 
 def text_of(node):
@@ -77,9 +92,13 @@ def builds_command(node):
             return True
         case ast.Call(ast.Attribute(ast.Name("commands"), "command" | "argv"), [template, *_]):
             return not isinstance(template, (ast.Constant, ast.Name))
-        case ast.List([ast.Constant("sh" | "bash"), ast.Constant("-c"), ast.JoinedStr() as script, *_]):
+        case ast.List(
+            [ast.Constant("sh" | "bash"), ast.Constant("-c"), ast.JoinedStr() as script, *_]
+        ):
             return VALUE in text_of(script)
-        case ast.List([ast.Constant(str(program)), *rest]) | ast.Tuple([ast.Constant(str(program)), *rest]):
+        case ast.List([ast.Constant(str(program)), *rest]) | ast.Tuple(
+            [ast.Constant(str(program)), *rest]
+        ):
             is_argv = program in PROGRAMS or (program == "k8sha" and len(rest) > 1)
             return is_argv and any(VALUE in text_of(item) for item in rest)
         case ast.JoinedStr() | ast.BinOp() | ast.Call(ast.Attribute(_, "format")):
@@ -134,7 +153,12 @@ def test_the_scan_finds_each_way_to_build_a_command(source):
 
 
 @pytest.mark.parametrize(
-    "source", ['f"{name}: run `kubectl get pods` in {namespace}"', 'f"k8sha cannot stop {name}"', '"kubectl get pods"']
+    "source",
+    [
+        'f"{name}: run `kubectl get pods` in {namespace}"',
+        'f"k8sha cannot stop {name}"',
+        '"kubectl get pods"',
+    ],
 )
 def test_the_scan_accepts_fixed_commands_and_sentences(source):
     assert not offences(source)

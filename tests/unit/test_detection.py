@@ -14,14 +14,19 @@ FIRST, SECOND = "APP-WEB-001", "APP-WEB-002"
 
 
 def mutant(*findings, **fields):
-    return Mutant.model_validate({"title": "broken", "checks": [FIRST, SECOND], "findings": findings, **fields})
+    return Mutant.model_validate(
+        {"title": "broken", "checks": [FIRST, SECOND], "findings": findings, **fields}
+    )
 
 
 @pytest.fixture
 def judges():
     first, second = Judge(), Judge()
     first.failed(
-        "container web of Pod n-1/web", seen="it requests 0 CPUs", name="Pod n-1/web", code="no-request:web:cpu"
+        "container web of Pod n-1/web",
+        seen="it requests 0 CPUs",
+        name="Pod n-1/web",
+        code="no-request:web:cpu",
     )
     first.failed("Service n-1/web", seen="port 81 is closed", code="closed:ports[81]")
     first.passed("Service n-1/cart", "port 80 is open")
@@ -34,7 +39,15 @@ def judges():
     [
         ({"check": FIRST, "code": "no-request:web:cpu", "object": "Pod n-1/web"}, True),
         ({"check": FIRST, "code": "no-request:web"}, True),
-        ({"check": FIRST, "code": "no-request:*:cpu", "object": "Pod */web", "contains": ["0 CPUs"]}, True),
+        (
+            {
+                "check": FIRST,
+                "code": "no-request:*:cpu",
+                "object": "Pod */web",
+                "contains": ["0 CPUs"],
+            },
+            True,
+        ),
         ({"check": FIRST, "code": "closed:ports[81]"}, True),
         ({"code": "*", "object": "Service n-1/web"}, True),
         ({"code": "slow | closed"}, True),
@@ -57,7 +70,9 @@ def test_each_check_must_fail_even_without_expected_findings(judges):
     judges[SECOND] = Judge()
     judges[SECOND].inconclusive("Service n-1/web", "no response")
     assert "no response" in detection.mismatch(mutant(), judges)
-    assert not detection.mismatch(detection.only(mutant({"check": SECOND, "code": "slow"}), FIRST), judges)
+    assert not detection.mismatch(
+        detection.only(mutant({"check": SECOND, "code": "slow"}), FIRST), judges
+    )
 
 
 def test_a_failure_lists_the_check_object_and_code_of_the_findings(judges):
@@ -71,7 +86,10 @@ def test_a_failure_lists_the_check_object_and_code_of_the_findings(judges):
 
 
 def test_stored_results_and_generated_names(judges):
-    stored = {check: {"findings": [f.as_dict() for f in judge.findings]} for check, judge in judges.items()}
+    stored = {
+        check: {"findings": [f.as_dict() for f in judge.findings]}
+        for check, judge in judges.items()
+    }
     expected = mutant({"check": SECOND, "code": "slow", "object": "Service shop/web"})
     assert detection.mismatch(expected, stored)
     assert not detection.mismatch(expected, stored, {"n-1/": "shop/"})
@@ -79,7 +97,12 @@ def test_stored_results_and_generated_names(judges):
 
 @pytest.mark.parametrize(
     ("text", "is_met"),
-    [("n-1/web: it is slow", True), ("n-1/web it is slow", True), ("is fast | is slow", True), ("80 is open", False)],
+    [
+        ("n-1/web: it is slow", True),
+        ("n-1/web it is slow", True),
+        ("is fast | is slow", True),
+        ("80 is open", False),
+    ],
 )
 def test_says_is_searched_in_the_failed_findings(judges, text, is_met):
     assert (detection.mismatch(mutant(says=[text]), judges) == "") is is_met
@@ -95,4 +118,6 @@ def test_a_finding_of_a_check_that_the_mutant_does_not_name_is_rejected():
 def test_a_failed_finding_of_a_bundled_check_needs_an_object(subject, is_met):
     judge = Judge()
     judge.failed(subject, seen="it is not ready", code="not-ready")
-    assert (detection.mismatch(mutant(checks=["AVL-WRK-001"]), {"AVL-WRK-001": judge}) == "") is is_met
+    assert (
+        detection.mismatch(mutant(checks=["AVL-WRK-001"]), {"AVL-WRK-001": judge}) == ""
+    ) is is_met

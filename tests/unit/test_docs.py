@@ -18,7 +18,9 @@ PAGES = [*ROOT.glob("*.md"), *(ROOT / "docs").rglob("*.md")]
 def test_made_pages_are_fresh() -> None:
     """The generated pages and tables are up to date. A new process generates them, because click keeps the help
     option that a command had when another test first invoked it."""
-    done = processes.run([sys.executable, ROOT / "ci" / "docs", "--check", "--no-site"], timeout=300, check=False)
+    done = processes.run(
+        [sys.executable, ROOT / "ci" / "docs", "--check", "--no-site"], timeout=300, check=False
+    )
     assert done.code == 0, done.stderr
 
 
@@ -26,15 +28,21 @@ def test_made_pages_are_fresh() -> None:
 def test_the_site_builds_and_loads_nothing_from_other_hosts(tmp_path: Path) -> None:
     """A broken link or anchor, or a page that is not in the navigation, fails the build. `tests/boundary` fails the
     test if the build connects to another host."""
-    pytest.importorskip("material", reason="MkDocs Material is not installed: install the dev extra")
+    pytest.importorskip(
+        "material", reason="MkDocs Material is not installed: install the dev extra"
+    )
     command = [sys.executable, "-m", "mkdocs", "build", "--strict", "--site-dir", tmp_path]
     done = processes.run(command, timeout=300, cwd=ROOT, check=False)
     assert done.code == 0, done.stderr
     assert (tmp_path / "search" / "search_index.json").exists()
     # The theme's script fetches the statistics of a repository, and the program that draws Mermaid diagrams.
-    remote = re.compile(r'<(?!a )\w+ [^>]*(?:src|href)="(?:https?:)?//[^"]*|data-md-component="source"|class="mermaid"')
+    remote = re.compile(
+        r'<(?!a )\w+ [^>]*(?:src|href)="(?:https?:)?//[^"]*|data-md-component="source"|class="mermaid"'
+    )
     assert {
-        page.name: match[0] for page in tmp_path.rglob("*.html") if (match := remote.search(page.read_text()))
+        page.name: match[0]
+        for page in tmp_path.rglob("*.html")
+        if (match := remote.search(page.read_text()))
     } == {}
 
 
@@ -69,7 +77,11 @@ def test_the_api_reference_lists_what_examples_import() -> None:
     """Every name that the manual or an example imports is public. Add others to OTHER_NAMES in ci/api.py."""
     examples = [path for path in (ROOT / "examples").rglob("*") if path.suffix in {".py", ".md"}]
     offered = set(record.imported(ROOT / "docs" / "api.md"))
-    shown = {name: str(path.relative_to(ROOT)) for path in [*PAGES, *examples] for name in record.imported(path)}
+    shown = {
+        name: str(path.relative_to(ROOT))
+        for path in [*PAGES, *examples]
+        for name in record.imported(path)
+    }
     assert {name: path for name, path in shown.items() if name not in offered} == {}
 
 

@@ -32,7 +32,12 @@ def _run(folder: Path, *args: str) -> list[set[str]]:
     (folder / "test_empty.py").write_text("def test_empty(): pass\n")
     # Other plugins of the developer's environment may import anything.
     argv = [sys.executable, "-m", "pytest", "-p", "no:cacheprovider", "-q", *args]
-    env = {"PYTEST_DISABLE_PLUGIN_AUTOLOAD": "1", "PATH": "", "HOME": str(folder), "PYTHONPATH": ROOT}
+    env = {
+        "PYTEST_DISABLE_PLUGIN_AUTOLOAD": "1",
+        "PATH": "",
+        "HOME": str(folder),
+        "PYTHONPATH": ROOT,
+    }
     processes.run([*argv, "-p", "pytest_k8sha.plugin"], timeout=120, cwd=folder, env=env)
     return [set(json.loads(path.read_text())) for path in folder.glob("*.json")]
 

@@ -28,4 +28,6 @@ def test_after(): assert events == ["created", "workload deleted", "deleted"]
 
 def test_a_cluster_is_deleted_after_its_last_test_and_after_what_depends_on_it(pytester):
     pytester.makepyfile(TESTS)
-    pytester.runpytest_inprocess("-p", "tests.idle_clusters", "-p", "no:k8sha").assert_outcomes(passed=4)
+    pytester.runpytest_inprocess("-p", "tests.idle_clusters", "-p", "no:k8sha").assert_outcomes(
+        passed=4
+    )

@@ -20,13 +20,24 @@ from pytest_k8sha.systems.velero.archive import Stored
 CUSTOM = "broker.example.com/v1"
 
 
-def obj(api_version: str, kind: str, name: str = "orders", namespace: str = "shop", **fields: Any) -> dict[str, Any]:
-    return {"apiVersion": api_version, "kind": kind, "metadata": {"name": name, "namespace": namespace}, **fields}
+def obj(
+    api_version: str, kind: str, name: str = "orders", namespace: str = "shop", **fields: Any
+) -> dict[str, Any]:
+    return {
+        "apiVersion": api_version,
+        "kind": kind,
+        "metadata": {"name": name, "namespace": namespace},
+        **fields,
+    }
 
 
 @pytest.mark.parametrize(
     ("api_version", "kind"),
-    [("batch/v1", "Job"), ("v1", "PersistentVolume"), ("snapshot.storage.k8s.io/v1", "VolumeSnapshot")],
+    [
+        ("batch/v1", "Job"),
+        ("v1", "PersistentVolume"),
+        ("snapshot.storage.k8s.io/v1", "VolumeSnapshot"),
+    ],
 )
 def test_velero_must_restore_custom_resources(api_version: str, kind: str) -> None:
     """Otherwise a restore that lost the object would pass."""
@@ -45,7 +56,11 @@ def test_custom_namespace_is_restored_after_namespaces() -> None:
     """It is in a namespace, so it cannot be applied in the same batch."""
     objects = [obj(CUSTOM, "Namespace"), obj("v1", "Secret"), obj("v1", "Namespace", "shop", "")]
     ordered = in_order({Key.of(o): o for o in objects})
-    assert [key.qualified for key, _ in ordered] == ["Namespace", "Secret", "Namespace.broker.example.com"]
+    assert [key.qualified for key, _ in ordered] == [
+        "Namespace",
+        "Secret",
+        "Namespace.broker.example.com",
+    ]
 
 
 def test_template_applies_a_custom_namespace(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -58,10 +73,14 @@ def test_template_applies_a_custom_namespace(monkeypatch: pytest.MonkeyPatch) ->
     cluster.resource.return_value.create.assert_not_called()
 
 
-@pytest.mark.parametrize(("group", "found"), [("coordination.k8s.io", 0), ("broker.example.com", 1)])
+@pytest.mark.parametrize(
+    ("group", "found"), [("coordination.k8s.io", 0), ("broker.example.com", 1)]
+)
 def test_custom_lease_is_a_leftover(group: str, found: int) -> None:
     """Only the Leases of Kubernetes are ignored after a tenant is deleted."""
-    cluster = MagicMock(kinds=[MagicMock(group=group, kind="Lease", verbs=["list"], namespaced=True)])
+    cluster = MagicMock(
+        kinds=[MagicMock(group=group, kind="Lease", verbs=["list"], namespaced=True)]
+    )
     cluster.client.get.return_value = {"items": [obj(f"{group}/v1", "Lease")]}
     tenant = MagicMock(namespaces=("shop",), personas={})
     tenant.name = "shop"
@@ -89,7 +108,9 @@ def test_traffic_to_a_custom_service_is_a_usage_error() -> None:
 def test_custom_stateful_set_is_not_a_workload_to_wait_for() -> None:
     """The generated test would wait for ``statefulset/orders``, which does not exist."""
     built_in = obj("apps/v1", "StatefulSet", "db")
-    assert repository.workloads([obj("apps.kruise.io/v1beta1", "StatefulSet"), built_in]) == [built_in]
+    assert repository.workloads([obj("apps.kruise.io/v1beta1", "StatefulSet"), built_in]) == [
+        built_in
+    ]
 
 
 @pytest.mark.parametrize(

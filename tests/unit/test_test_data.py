@@ -30,7 +30,9 @@ spec:
 FILES = {
     "crds/apple.yaml": CRD.replace("KIND", "Apple"),
     "crds/all.yaml": f"kind: Namespace\n---\n{CRD.replace('KIND', 'Pear')}---\n{CRD.replace('KIND', 'Plum')}",
-    "chart/templates/fig.yaml": CRD.replace("KIND", "Fig").replace("spec:", "  labels:\n    {{ include . }}\nspec:"),
+    "chart/templates/fig.yaml": CRD.replace("KIND", "Fig").replace(
+        "spec:", "  labels:\n    {{ include . }}\nspec:"
+    ),
     "yamls.go": f"const (\n\tLime_yaml = `---\n{CRD.replace('KIND', 'Lime')}`\n)\n",
     "examples/a.yaml": "# unchanged\r\na: 1",
     "examples/more/b.yaml": "b: 2\n",
@@ -61,14 +63,23 @@ def download(tmp_path):
 
     def run(table):
         (tmp_path / "table.toml").write_text(table)
-        options = ["--base-url", (tmp_path / "source").as_uri(), "--table", str(tmp_path / "table.toml")]
+        options = [
+            "--base-url",
+            (tmp_path / "source").as_uri(),
+            "--table",
+            str(tmp_path / "table.toml"),
+        ]
         return SCRIPT["main"]([*options, str(tmp_path / "data")])
 
     return run
 
 
 def contents(folder):
-    return {str(path.relative_to(folder)): path.read_bytes() for path in folder.rglob("*") if path.is_file()}
+    return {
+        str(path.relative_to(folder)): path.read_bytes()
+        for path in folder.rglob("*")
+        if path.is_file()
+    }
 
 
 def test_the_chosen_crds_are_joined_and_examples_are_copied(download, tmp_path):
@@ -78,13 +89,22 @@ def test_the_chosen_crds_are_joined_and_examples_are_copied(download, tmp_path):
     crds = list(yaml.safe_load_all(files.pop("crds/fruit.yaml")))
     assert [crd["spec"].pop("names")["kind"] for crd in crds] == ["Apple", "Pear", "Fig", "Lime"]
     schema = {"properties": {"description": {"type": "string", "enum": ["on", "1.10"]}}}
-    spec = {"conversion": {"strategy": "None"}, "versions": [{"schema": {"openAPIV3Schema": schema}}]}
-    assert [(crd["metadata"], crd["spec"]) for crd in crds] == [({"name": "things.example.com"}, spec)] * 4
-    assert files == {"samples/v1/a.yaml": b"# unchanged\r\na: 1", "samples/v1/more/b.yaml": b"b: 2\n"}
+    spec = {
+        "conversion": {"strategy": "None"},
+        "versions": [{"schema": {"openAPIV3Schema": schema}}],
+    }
+    assert [(crd["metadata"], crd["spec"]) for crd in crds] == [
+        ({"name": "things.example.com"}, spec)
+    ] * 4
+    assert files == {
+        "samples/v1/a.yaml": b"# unchanged\r\na: 1",
+        "samples/v1/more/b.yaml": b"b: 2\n",
+    }
 
 
 @pytest.mark.parametrize(
-    ("old", "new"), [("apple,", "absent,"), ("Pear", "Peach"), ("yamls.go", "error.html"), ("more/b", "absent")]
+    ("old", "new"),
+    [("apple,", "absent,"), ("Pear", "Peach"), ("yamls.go", "error.html"), ("more/b", "absent")],
 )
 def test_an_incomplete_download_fails_and_replaces_nothing(download, tmp_path, old, new):
     assert download(TABLE) == 0
@@ -94,12 +114,18 @@ def test_an_incomplete_download_fails_and_replaces_nothing(download, tmp_path, o
 
 
 def test_each_source_is_pinned_to_a_commit():
-    assert [s["repository"] for s in third_party.SOURCES if not re.fullmatch("[0-9a-f]{40}", s["commit"])] == []
+    assert [
+        s["repository"]
+        for s in third_party.SOURCES
+        if not re.fullmatch("[0-9a-f]{40}", s["commit"])
+    ] == []
 
 
 def test_the_table_has_every_file_that_tests_name():
     """`third_party.data` checks the names that are computed while a test runs."""
-    text = "".join(path.read_text() for path in (ROOT / "tests").rglob("*.py") if path != Path(__file__))
+    text = "".join(
+        path.read_text() for path in (ROOT / "tests").rglob("*.py") if path != Path(__file__)
+    )
     systems = re.findall(r'(?:\b(?:install|real)_crds\(|\b_install\(rig, )"([\w-]+)"', text)
     names = {f"crds/{name.replace('_', '-')}.yaml" for name in (*systems, *FIELDS)}
     names |= {*re.findall(r'(?<![\w_])data\("([^"]+)"\)', text), "chaos-mesh/v1", "chaos-mesh/v2"}

@@ -29,7 +29,9 @@ ACTION = yaml.safe_load((ROOT / "action.yml").read_text())
 HEADER, TEMPLATE = yaml.safe_load_all((ROOT / "templates" / "pytest-k8sha.yml").read_text())
 JOB = TEMPLATE["pytest-k8sha"]
 
-PROVIDE, INSTALL, _, LINT, TEST, NIGHTLY, SHOW = (step["run"] for step in ACTION["runs"]["steps"] if "run" in step)
+PROVIDE, INSTALL, _, LINT, TEST, NIGHTLY, SHOW = (
+    step["run"] for step in ACTION["runs"]["steps"] if "run" in step
+)
 
 RECORDER = """#!/bin/sh
 echo "$(basename "$0") $*" >> "$HOME/calls"
@@ -78,7 +80,9 @@ class Job:
     def run(self, lines: str, **env: str) -> processes.Completed:
         """As GitHub and GitLab run them: the first line that fails ends them."""
         argv = ["sh", "-e", "-c", lines]
-        return processes.run(argv, env={**self.env, **env}, cwd=self.checkout, timeout=300, check=False)
+        return processes.run(
+            argv, env={**self.env, **env}, cwd=self.checkout, timeout=300, check=False
+        )
 
     @property
     def calls(self) -> list[str]:
@@ -98,7 +102,11 @@ def test_kind_and_its_image_are_fetched_once(job: Job) -> None:
     done = job.run(PROVIDE)
     assert done.code == 0, done.stderr
     first = job.calls
-    assert [call.split()[1] for call in first if call.startswith("docker")] == ["pull", "tag", "save"]
+    assert [call.split()[1] for call in first if call.startswith("docker")] == [
+        "pull",
+        "tag",
+        "save",
+    ]
     assert f"/{job.env['KIND']}/kind-linux-" in first[0]
     assert os.access(job.home / ".cache" / "k8sha-kind" / "kind", os.X_OK)
     assert job.run(PROVIDE).code == 0
@@ -152,7 +160,9 @@ sysconfig.get_path = lambda name: {folder!r}
 """A sitecustomize module that makes Python look like that of the operating system."""
 
 
-def test_a_python_of_the_operating_system_gets_a_virtual_environment(job: Job, tmp_path: Path) -> None:
+def test_a_python_of_the_operating_system_gets_a_virtual_environment(
+    job: Job, tmp_path: Path
+) -> None:
     """pip refuses to install into it, so this step and the later ones use the environment's commands."""
     (tmp_path / "EXTERNALLY-MANAGED").touch()
     (tmp_path / "sitecustomize.py").write_text(MANAGED_PYTHON.format(folder=str(tmp_path)))
@@ -181,7 +191,9 @@ def tested(tmp_path_factory: pytest.TempPathFactory) -> tuple[Job, processes.Com
     return job, job.run(TEST, GITHUB_ACTIONS="true", GITHUB_WORKSPACE=str(job.checkout))
 
 
-def test_a_failed_test_ends_the_step_and_is_on_the_page(tested: tuple[Job, processes.Completed]) -> None:
+def test_a_failed_test_ends_the_step_and_is_on_the_page(
+    tested: tuple[Job, processes.Completed],
+) -> None:
     """The exit code is that of pytest; report, record and JUnit file are in the artifact's folder, and the page of the
     run has the failure with its text. GitLab finds the file of each test by its path in the repository."""
     job, done = tested
@@ -218,24 +230,41 @@ def test_the_nightly_step_has_the_kubeconfig_only_while_it_runs(job: Job) -> Non
     assert not Path(listing.split()[-1]).exists()
 
 
-def test_the_lint_job_of_init_fails_only_on_what_is_broken(job: Job, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_the_lint_job_of_init_fails_only_on_what_is_broken(
+    job: Job, monkeypatch: pytest.MonkeyPatch
+) -> None:
     """With the arguments that `k8sha init` writes, on GitHub and GitLab. It needs no kind."""
     monkeypatch.chdir(job.checkout)
     Path("k8s").mkdir()
-    template = {"metadata": {"labels": {"app": "web"}}, "spec": {"containers": [{"name": "web", "image": "web"}]}}
+    template = {
+        "metadata": {"labels": {"app": "web"}},
+        "spec": {"containers": [{"name": "web", "image": "web"}]},
+    }
     spec = {"selector": {"matchLabels": {"app": "web"}}, "template": template}
     web = {"apiVersion": "apps/v1", "kind": "Deployment", "metadata": {"name": "web"}, "spec": spec}
     Path("k8s/web.yaml").write_text(yaml.safe_dump(web))
     for system in ("github", "gitlab"):
-        assert CliRunner().invoke(app, ["init", "--package", "shop.whl", "--ci", system]).exit_code == 0
-    arguments = yaml.safe_load(Path(".github/workflows/cluster.yml").read_text())["jobs"]["lint"]["steps"][-1]["with"]
-    assert yaml.safe_load(Path(".gitlab-ci.yml").read_text())["include"][0]["inputs"]["lint"] == arguments["lint"]
+        assert (
+            CliRunner().invoke(app, ["init", "--package", "shop.whl", "--ci", system]).exit_code
+            == 0
+        )
+    arguments = yaml.safe_load(Path(".github/workflows/cluster.yml").read_text())["jobs"]["lint"][
+        "steps"
+    ][-1]["with"]
+    assert (
+        yaml.safe_load(Path(".gitlab-ci.yml").read_text())["include"][0]["inputs"]["lint"]
+        == arguments["lint"]
+    )
     assert LINT in TEMPLATE["k8sha-lint"]["script"]
     env = {"LINT": arguments["lint"], "PYTHONPATH": str(ROOT)}
     assert job.run(LINT, **env).code == 0
     Path("k8s/web.yaml").write_text(yaml.safe_dump({**web, "apiVersion": "apps/v1beta1"}))
     assert job.run(LINT, **env).code == 1
-    assert all("inputs.lint == ''" in step["if"] for step in ACTION["runs"]["steps"] if "kind" in step["name"])
+    assert all(
+        "inputs.lint == ''" in step["if"]
+        for step in ACTION["runs"]["steps"]
+        if "kind" in step["name"]
+    )
     checked = lint(job.checkout)
     assert checked.code == 0, checked.stdout
 
@@ -248,7 +277,9 @@ def test_gitlab_runs_the_same_lines() -> None:
         assert HEADER["spec"]["inputs"][name]["default"] == ACTION["inputs"][name]["default"]
 
 
-def is_in_pipeline(job: dict[str, Any], variables: dict[str, str], *, has_workflow_rules: bool) -> bool:
+def is_in_pipeline(
+    job: dict[str, Any], variables: dict[str, str], *, has_workflow_rules: bool
+) -> bool:
     """Returns whether GitLab adds a job to a pipeline that the project's `workflow:rules`, if any, allow.
 
     A job has the default `only: [branches, tags]` unless it or the workflow has rules. See `compose!` in GitLab's
@@ -272,7 +303,9 @@ def is_in_pipeline(job: dict[str, Any], variables: dict[str, str], *, has_workfl
 
 @pytest.mark.parametrize("has_workflow_rules", [False, True])
 @pytest.mark.parametrize("source", ["push", "merge_request_event"])
-def test_gitlab_lints_in_the_pipelines_that_run_the_tests(source: str, *, has_workflow_rules: bool) -> None:
+def test_gitlab_lints_in_the_pipelines_that_run_the_tests(
+    source: str, *, has_workflow_rules: bool
+) -> None:
     """Otherwise a broken manifest is merged, or a second pipeline with only the lint job decides about the merge."""
 
     def runs(name: str, lint: str) -> bool:
@@ -299,7 +332,8 @@ def test_gitlab_keeps_the_cache_outside_of_the_checkout(job: Job) -> None:
 
 MANUAL = (ROOT / "docs" / "ci.md").read_text()
 DOCUMENTED = re.findall(
-    r"(?ms)^```yaml\n(# \.github/workflows/.*?)^```$", MANUAL + (ROOT / "docs" / "nightly.md").read_text()
+    r"(?ms)^```yaml\n(# \.github/workflows/.*?)^```$",
+    MANUAL + (ROOT / "docs" / "nightly.md").read_text(),
 )
 
 
@@ -307,7 +341,8 @@ def lint(repository: Path) -> processes.Completed:
     program = shutil.which("actionlint")
     if not program:
         pytest.skip("there is no actionlint on PATH; `ci/tools` gets it from conda-forge")
-    (repository / ".git").mkdir(exist_ok=True)  # by which actionlint knows the root, and the action that lies there
+    # By which actionlint knows the root, and the action that lies there.
+    (repository / ".git").mkdir(exist_ok=True)
     return processes.run([program, "-no-color"], cwd=repository, timeout=60, check=False)
 
 
@@ -321,7 +356,9 @@ def repository(tmp_path: Path) -> Path:
     return tmp_path
 
 
-@pytest.mark.parametrize("text", DOCUMENTED, ids=lambda text: text.splitlines()[0].rpartition("/")[2])
+@pytest.mark.parametrize(
+    "text", DOCUMENTED, ids=lambda text: text.splitlines()[0].rpartition("/")[2]
+)
 def test_documented_workflows_are_correct(text: str, repository: Path) -> None:
     """Each whole workflow of docs/ci.md."""
     (repository / ".github" / "workflows" / "documented.yml").write_text(text)
@@ -340,7 +377,9 @@ def test_the_workflow_of_init_is_correct(tmp_path: Path, monkeypatch: pytest.Mon
     """With the copy of the action that lies beside it."""
     (tmp_path / "Dockerfile").touch()
     monkeypatch.chdir(tmp_path)
-    done = CliRunner().invoke(app, ["init", "--package", 'k8sha @ "git+https://example.com"', "--ci", "github"])
+    done = CliRunner().invoke(
+        app, ["init", "--package", 'k8sha @ "git+https://example.com"', "--ci", "github"]
+    )
     assert done.exit_code == 0, done.output
     checked = lint(tmp_path)
     assert checked.code == 0, checked.stdout

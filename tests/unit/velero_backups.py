@@ -28,7 +28,10 @@ BINDING = {
     "apiVersion": "rbac.authorization.k8s.io/v1",
     "kind": "ClusterRoleBinding",
     "metadata": {"name": "b"},
-    "subjects": [{"kind": "ServiceAccount", "name": "s", "namespace": "shop"}, {"kind": "User", "name": "u"}],
+    "subjects": [
+        {"kind": "ServiceAccount", "name": "s", "namespace": "shop"},
+        {"kind": "User", "name": "u"},
+    ],
 }
 
 
@@ -38,7 +41,11 @@ def rules(text: str, folder: Path) -> modifiers.Modifiers:
     return modifiers.load(path)
 
 
-def stored(*objects: dict[str, Any], hooks: dict[str, int] | None = None, spec: dict[str, Any] | None = None) -> Stored:
+def stored(
+    *objects: dict[str, Any],
+    hooks: dict[str, int] | None = None,
+    spec: dict[str, Any] | None = None,
+) -> Stored:
     about = {"status": {"hookStatus": hooks or {}}, "spec": spec or {}}
     words = {"PersistentVolumeClaim": "persistentvolumeclaims", "Pod": "pods", "Job": "jobs.batch"}
     found = {Key.of(obj): obj for obj in objects}
@@ -46,4 +53,6 @@ def stored(*objects: dict[str, Any], hooks: dict[str, int] | None = None, spec: 
 
 
 def wanted(**more: Any) -> plan.VeleroPlan:
-    return plan.VeleroPlan.model_validate({"store": {"name": "s", "bucket": "b"}, "namespaces": ["shop"], **more})
+    return plan.VeleroPlan.model_validate(
+        {"store": {"name": "s", "bucket": "b"}, "namespaces": ["shop"], **more}
+    )

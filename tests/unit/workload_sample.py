@@ -11,7 +11,9 @@ from pytest_k8sha.rules.workloads.model import HOST, ZONE, Inventory, Workload
 NAMESPACE = "shop"
 
 
-def workload(name: str = "web", *, kind: str = "Deployment", replicas: int | None = 3, **spec: Any) -> Workload:
+def workload(
+    name: str = "web", *, kind: str = "Deployment", replicas: int | None = 3, **spec: Any
+) -> Workload:
     """A workload whose pods are labelled ``app: NAME``; ``pod`` and ``labels`` change its template."""
     pod = spec.pop("pod", {"containers": [{"name": name, "image": f"{name}:1"}]})
     labels = spec.pop("labels", {"app": name})
@@ -19,7 +21,11 @@ def workload(name: str = "web", *, kind: str = "Deployment", replicas: int | Non
     if replicas is None:
         del body["replicas"]
     return Workload(
-        {"kind": kind, "metadata": {"name": name, "namespace": NAMESPACE, "uid": f"u-{name}"}, "spec": body}
+        {
+            "kind": kind,
+            "metadata": {"name": name, "namespace": NAMESPACE, "uid": f"u-{name}"},
+            "spec": body,
+        }
     )
 
 
@@ -33,12 +39,22 @@ def budget(name: str = "web", app: str = "web", **spec: Any) -> dict[str, Any]:
 
 
 def service(name: str = "web", app: str = "web", **spec: Any) -> dict[str, Any]:
-    return thing("Service", name, selector={"app": app}, **{"ports": [{"port": 80, "targetPort": "http"}], **spec})
+    return thing(
+        "Service",
+        name,
+        selector={"app": app},
+        **{"ports": [{"port": 80, "targetPort": "http"}], **spec},
+    )
 
 
 def nodes(count: int = 3, zones: int = 3) -> list[dict[str, Any]]:
     return [
-        {"metadata": {"name": f"node-{n}", "labels": {HOST: f"node-{n}", ZONE: f"zone-{n % zones}"}}}
+        {
+            "metadata": {
+                "name": f"node-{n}",
+                "labels": {HOST: f"node-{n}", ZONE: f"zone-{n % zones}"},
+            }
+        }
         for n in range(count)
     ]
 
@@ -64,7 +80,9 @@ def strangers(kind: str, name: str, *places: str, **labels: str) -> list[dict[st
     """Pods of a controller that is no workload of an inventory, one on each of the given nodes."""
     found = pods(workload(name, labels=labels or {"app": name}), *places)
     for pod in found:
-        pod["metadata"]["ownerReferences"] = [{"kind": kind, "name": name, "uid": f"u-{kind}", "controller": True}]
+        pod["metadata"]["ownerReferences"] = [
+            {"kind": kind, "name": name, "uid": f"u-{kind}", "controller": True}
+        ]
     return found
 
 

@@ -20,7 +20,9 @@ def check_replicas(memcached: Object) -> Iterator[Problem]:
     replicas = memcached.get("spec", {}).get("replicas", 1)
     if replicas < 2:
         patch = {"spec": {"replicas": 2}} if replicas else None  # scaling to zero is deliberate
-        yield Problem(f"spec.replicas is {replicas}", code="few-replicas", field="spec.replicas", patch=patch)
+        yield Problem(
+            f"spec.replicas is {replicas}", code="few-replicas", field="spec.replicas", patch=patch
+        )
 
 
 CHECKS = [check_replicas]

@@ -31,4 +31,6 @@ def restore_replicas(cluster: Cluster, fault: Mapping[str, Any]) -> None:
     memcacheds = cluster.resource(API_VERSION, "Memcached")
     current = memcacheds.find(fault["name"], fault["namespace"])
     if current and current["spec"]["replicas"] == 0:
-        memcacheds.patch(fault["name"], {"spec": {"replicas": fault["replicas"]}}, fault["namespace"])
+        memcacheds.patch(
+            fault["name"], {"spec": {"replicas": fault["replicas"]}}, fault["namespace"]
+        )

@@ -33,22 +33,34 @@ class DependencyMap:
     gaps: dict[str, str] = field(default_factory=dict)
 
     def as_dict(self) -> dict[str, Any]:
-        return {"edges": [dict(vars(edge)) for edge in self.edges], "backends": self.backends, "gaps": self.gaps}
+        return {
+            "edges": [dict(vars(edge)) for edge in self.edges],
+            "backends": self.backends,
+            "gaps": self.gaps,
+        }
 
     @classmethod
     def from_dict(cls, data: Any) -> DependencyMap:
         """Reads the result of `as_dict` from a file that is not trusted. What is invalid becomes a gap."""
         try:
-            edges = [Edge(**{key: row[key] for key in Edge.__match_args__}) for row in data["edges"]]
+            edges = [
+                Edge(**{key: row[key] for key in Edge.__match_args__}) for row in data["edges"]
+            ]
             backends = {service: [*names] for service, names in data["backends"].items()}
             texts = [text for edge in edges for text in (edge.caller, edge.target, edge.detail)]
-            texts += [*data["gaps"].values(), *(name for names in backends.values() for name in names)]
+            texts += [
+                *data["gaps"].values(),
+                *(name for names in backends.values() for name in names),
+            ]
             sources, needs = get_args(Source), get_args(Need)
-            is_valid = all(e.source in sources and e.need in needs and type(e.port) is int for e in edges)
+            is_valid = all(
+                e.source in sources and e.need in needs and type(e.port) is int for e in edges
+            )
             if is_valid and all(isinstance(text, str) for text in texts):
                 return cls(tuple(edges), backends, data["gaps"])
         except (KeyError, TypeError, AttributeError):
             pass
+
         return cls(gaps={"stored edges": "they are not valid"})
 
     def merged(self, newer: DependencyMap) -> DependencyMap:
@@ -57,7 +69,9 @@ class DependencyMap:
         for edge in (*self.edges, *newer.edges):
             key = edge.caller, edge.target, edge.port, edge.source, edge.detail
             edges[key] = edge if edge.need else edges.get(key, edge)
-        return DependencyMap(tuple(sorted(edges.values())), self.backends | newer.backends, self.gaps | newer.gaps)
+        return DependencyMap(
+            tuple(sorted(edges.values())), self.backends | newer.backends, self.gaps | newer.gaps
+        )
 
     def with_line(self, data: dict[str, Any]) -> DependencyMap:
         """Adds a line of a record. One about the ``whole`` cluster replaces the declared edges of earlier lines."""
@@ -69,13 +83,20 @@ class DependencyMap:
         """Returns a map with these edges, and the backends of their targets."""
         kept = tuple(sorted(set(edges)))
         targets = dict.fromkeys(edge.target for edge in kept)
-        return DependencyMap(kept, {name: self.backends[name] for name in targets if name in self.backends}, self.gaps)
+        return DependencyMap(
+            kept,
+            {name: self.backends[name] for name in targets if name in self.backends},
+            self.gaps,
+        )
 
     @property
     def gap_text(self) -> str:
         """Says what the map lacks. Empty if everything could be read."""
         by_reason = grouped((reason, kind) for kind, reason in self.gaps.items())
-        return "; ".join(f"{', '.join(names)} could not be read ({reason})" for reason, names in by_reason.items())
+        return "; ".join(
+            f"{', '.join(names)} could not be read ({reason})"
+            for reason, names in by_reason.items()
+        )
 
     @cached_property
     def needed(self) -> list[Edge]:
@@ -90,7 +111,11 @@ class DependencyMap:
 
     @cached_property
     def _services(self) -> dict[str, list[str]]:
-        return grouped((workload, service) for service, workloads in self.backends.items() for workload in workloads)
+        return grouped(
+            (workload, service)
+            for service, workloads in self.backends.items()
+            for workload in workloads
+        )
 
     @cached_property
     def dependents_of(self) -> Callable[[str], tuple[str, ...]]:
@@ -100,17 +125,26 @@ class DependencyMap:
     def dependents(self, node: str, also_down: Collection[str] = ()) -> list[str]:
         """Returns the workloads and routes that depend on a workload or Service, the nearest first. A route is named
         ``route HOST`` if it has a host. A Service is down once all of its workloads are."""
-        queue, down, names = [node], {node}, dict[str, None]()
+        queue = [node]
+        down = {node}
+        names = dict[str, None]()
         for current in queue:
             services = self._services.get(current, ())
-            lost = [s for s in services if all(other in down or other in also_down for other in self.backends[s])]
-            for edge in (edge for target in (current, *lost) for edge in self._incoming.get(target, ())):
+            lost = [
+                s
+                for s in services
+                if all(other in down or other in also_down for other in self.backends[s])
+            ]
+            for edge in (
+                edge for target in (current, *lost) for edge in self._incoming.get(target, ())
+            ):
                 if edge.source == "route":
                     names[f"route {edge.detail}" if edge.detail else edge.caller] = None
                 elif edge.caller not in down:
                     names[edge.caller] = None
                     down.add(edge.caller)
                     queue.append(edge.caller)
+
                 if len(names) == MAX_DEPENDENTS:
                     return [*names]
         return [*names]

@@ -44,7 +44,9 @@ class ApiProxy:
         self._server = ThreadingHTTPServer((HOST, 0), _handler(client, prefix))
         self._server.daemon_threads = True
         self.url = f"http://{HOST}:{self._server.server_port}{prefix}"
-        threading.Thread(target=self._server.serve_forever, name="k8sha-api-proxy", daemon=True).start()
+        threading.Thread(
+            target=self._server.serve_forever, name="k8sha-api-proxy", daemon=True
+        ).start()
 
     def close(self) -> None:
         self._server.shutdown()
@@ -72,22 +74,32 @@ def _handler(client: Client, prefix: str) -> type[BaseHTTPRequestHandler]:
             if not path.startswith(f"{prefix}/"):
                 self._refuse(404, "NotFound", "the requested path was not found")
                 return
+
             if self.headers.get("Upgrade"):
                 how = "the guard does not proxy exec, attach, cp or port-forward: use the cluster fixture's methods"
                 self._refuse(403, "Forbidden", how)
                 return
+
             # The package `kubernetes` 37 names no type when it creates an object, and the API server assumes JSON.
             content_type = self.headers.get("Content-Type") or "application/json"
-            headers = {name: value for name, value in self.headers.items() if name.lower() in _PASSED_ON}
+            headers = {
+                name: value for name, value in self.headers.items() if name.lower() in _PASSED_ON
+            }
             if self.command != "GET":
                 headers["Accept"] = "application/json"  # the guard reads what was created
+
             arguments = parse_qs(query, keep_blank_values=True)
             try:
-                parsed_body, encode = _parsed(body, content_type) if body else (None, lambda data: data)
+                parsed_body, encode = (
+                    _parsed(body, content_type) if body else (None, lambda data: data)
+                )
                 response = client.relay(
                     self.command,
                     path.removeprefix(prefix),
-                    query={key: values[0] if len(values) == 1 else values for key, values in arguments.items()},
+                    query={
+                        key: values[0] if len(values) == 1 else values
+                        for key, values in arguments.items()
+                    },
                     body=parsed_body,
                     encode=encode,
                     content_type=content_type,
@@ -97,7 +109,11 @@ def _handler(client: Client, prefix: str) -> type[BaseHTTPRequestHandler]:
             except ImpactRefused as error:
                 self._refuse(403, "Forbidden", str(error))
             except (ValueError, YAMLError) as error:
-                self._refuse(400, "BadRequest", f"the request was not sent because the guard cannot check it: {error}")
+                self._refuse(
+                    400,
+                    "BadRequest",
+                    f"the request was not sent because the guard cannot check it: {error}",
+                )
             except K8shaError as error:
                 self._refuse(503, "ServiceUnavailable", str(error))
             else:
@@ -113,15 +129,18 @@ def _handler(client: Client, prefix: str) -> type[BaseHTTPRequestHandler]:
             for name in ("Content-Type", "Retry-After", "Warning"):
                 if name in response.headers:
                     self.send_header(name, response.headers[name])
+
             if self.command != "GET":
                 self.send_header("Content-Length", str(len(response.data)))
                 self.end_headers()
                 self.wfile.write(response.data)
                 return
+
             self.send_header("Transfer-Encoding", "chunked")
             self.end_headers()
             try:
-                for chunk in filter(None, response.stream(amt=None)):  # an empty one would end the answer
+                # An empty one would end the answer.
+                for chunk in filter(None, response.stream(amt=None)):
                     self.wfile.write(b"%x\r\n%s\r\n" % (len(chunk), chunk))
                     self.wfile.flush()
                 self.wfile.write(b"0\r\n\r\n")
@@ -147,9 +166,15 @@ def _parsed(body: bytes, content_type: str) -> tuple[Any, Callable[[Any], Any]]:
         described = protobuf.read(body)
 
         def encode(stamped: Any) -> bytes:
-            return body if stamped is described else protobuf.labelled(body, stamped["metadata"]["labels"])
+            if stamped is described:
+                return body
+            return protobuf.labelled(body, stamped["metadata"]["labels"])
 
         return described, encode
+
     if "json" in content_type or "yaml" in content_type:
-        return json.loads(body) if body[:1] in {b"{", b"["} else yaml_io.load(body.decode()), lambda data: data
+        return json.loads(body) if body[:1] in {b"{", b"["} else yaml_io.load(
+            body.decode()
+        ), lambda data: data
+
     raise ValueError(f"the content type {content_type} is not supported")

@@ -43,7 +43,9 @@ class DeploymentTool:
     """Whether an object is a step of a deployment, and not a part of its result."""
     always_recreates: Callable[[Mapping[str, Any]], bool] = lambda _: False
     """Whether every change to a manifest deletes the object and creates it again."""
-    recreates_if_invalid: Callable[[Mapping[str, Any], Mapping[str, Any], ObjectsOfKind], bool] = lambda *_: False
+    recreates_if_invalid: Callable[[Mapping[str, Any], Mapping[str, Any], ObjectsOfKind], bool] = (
+        lambda *_: False
+    )
     """Whether it does so if the API server rejects the update as invalid. It gets the manifest and the live object."""
     package_format: PackageFormat | None = None
     """Lets `Cluster.apply` and the linter render its packages."""
@@ -53,7 +55,9 @@ class DeploymentTool:
     """Whether a change to any other object of its source recreates the object too."""
     skips: Callable[[Mapping[str, Any], Mapping[str, Any]], bool] = lambda *_: False
     """Whether the tool leaves an existing object as it is. It gets the manifest and the live object."""
-    with_options: Callable[[Mapping[str, Any], Mapping[str, Any], ObjectsOfKind], Mapping[str, Any]] = lambda m, *_: m
+    with_options: Callable[
+        [Mapping[str, Any], Mapping[str, Any], ObjectsOfKind], Mapping[str, Any]
+    ] = lambda m, *_: m
     """Returns a manifest with the options that it inherits from the live object and from its source, as annotations.
     ``keeps`` and the three functions about recreation get the result."""
 
@@ -76,25 +80,42 @@ def tools_of(obj: Mapping[str, Any]) -> list[DeploymentTool]:
 
 def _manager(obj: Mapping[str, Any]) -> tuple[str, str]:
     """Returns `Change.managed_by` and `Change.patch_field`."""
-    if owner := controller(obj):
+    owner = controller(obj)
+    if owner:
         return f"The controller of {owner.get('kind')} {owner.get('name')}", ""
     tools = sorted(DEPLOYMENT_TOOLS, key=lambda tool: not tool.reconciles)
-    return next(((source, tool.patch_field(obj)) for tool in tools if (source := tool.source_of(obj))), ("", ""))
+    return next(
+        ((source, tool.patch_field(obj)) for tool in tools if (source := tool.source_of(obj))),
+        ("", ""),
+    )
 
 
-def patch(obj: Mapping[str, Any], body: Any, patch_type: Literal["strategic", "merge", "json"] = "strategic") -> Change:
+def patch(
+    obj: Mapping[str, Any],
+    body: Any,
+    patch_type: Literal["strategic", "merge", "json"] = "strategic",
+) -> Change:
     """Returns a patch for a live object, which must have its ``apiVersion`` and ``kind``.
 
     Custom resources do not support strategic merge patches. A JSON patch that addresses a list item by its index must
     begin with a ``test`` operation, because the list may have changed by the time that the patch is applied.
     """
-    is_skipped = not controller(obj) and any(tool.skips(obj, obj) for tool in DEPLOYMENT_TOOLS if tool.source_of(obj))
-    return Change("patch", *_identity(obj), body, patch_type, *(("", "") if is_skipped else _manager(obj)))
+    is_skipped = not controller(obj) and any(
+        tool.skips(obj, obj) for tool in DEPLOYMENT_TOOLS if tool.source_of(obj)
+    )
+    return Change(
+        "patch", *_identity(obj), body, patch_type, *(("", "") if is_skipped else _manager(obj))
+    )
 
 
 def create(manifest: Mapping[str, Any], like: Mapping[str, Any] | None = None) -> Change:
     """Returns the creation of an object. ``like`` is the live object in whose source the new one belongs."""
-    return Change("create", *_identity(manifest), body=dict(manifest), managed_by=managed_by(like) if like else "")
+    return Change(
+        "create",
+        *_identity(manifest),
+        body=dict(manifest),
+        managed_by=managed_by(like) if like else "",
+    )
 
 
 def delete(obj: Mapping[str, Any]) -> Change:
@@ -102,4 +123,9 @@ def delete(obj: Mapping[str, Any]) -> Change:
 
 
 def _identity(obj: Mapping[str, Any]) -> tuple[str, str, str, str]:
-    return obj["apiVersion"], obj["kind"], obj["metadata"]["name"], obj["metadata"].get("namespace", "")
+    return (
+        obj["apiVersion"],
+        obj["kind"],
+        obj["metadata"]["name"],
+        obj["metadata"].get("namespace", ""),
+    )

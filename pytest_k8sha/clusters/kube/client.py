@@ -45,7 +45,8 @@ class _Lease:
     """A connection for the lifetime of a thread."""
 
     def __init__(self, connection: Connection, idle: deque[Connection]) -> None:
-        self.connection, self._idle = connection, idle
+        self.connection = connection
+        self._idle = idle
 
     def __del__(self) -> None:
         self._idle.append(self.connection)
@@ -77,9 +78,13 @@ class Client:
         self._headers = urllib3.HTTPHeaderDict(headers or {})
         if not self.impersonates:
             self._headers.extend(getattr(make, "impersonation", ()))
+
         self._headers.setdefault("User-Agent", f"pytest-k8sha/{__version__} (run {guard.run.id})")
-        self._encoded_headers = urllib3.HTTPHeaderDict((name, _in_utf8(text)) for name, text in self._headers.items())
-        self.who, self.retries = who, Retries()
+        self._encoded_headers = urllib3.HTTPHeaderDict(
+            (name, _in_utf8(text)) for name, text in self._headers.items()
+        )
+        self.who = who
+        self.retries = Retries()
         self._discovery = discovery
         if guard.look is None:
             guard.look = self.look
@@ -111,6 +116,7 @@ class Client:
             except IndexError:
                 connection = self._connect()
             self._local.lease = _Lease(connection, self._idle)
+
         lease: _Lease = self._local.lease
         return lease
 
@@ -150,22 +156,28 @@ class Client:
         ticket = self.guard.admit(method, path, query, body, self.who)
 
         def send() -> Any:
-            response = self._send(method, path, query, ticket.body, content_type, headers, timeout, stream=False)
+            response = self._send(
+                method, path, query, ticket.body, content_type, headers, timeout, stream=False
+            )
             return responses.decoded(method, path, response)
 
         try:
-            answer = self.retries.send(method, path, send) if timeout == TIMEOUT else send()  # a probe has its own
+            # A probe has its own.
+            answer = self.retries.send(method, path, send) if timeout == TIMEOUT else send()
         except ApiError as error:
             # A 5xx may come after the object was stored; only a rejection proves that nothing was created.
             self.guard.settle(ticket, method, path, None, refused=400 <= error.status < 500)
             raise
+
         self.guard.settle(ticket, method, path, answer, refused=False)
         return answer
 
     def get(self, path: str, **query: Any) -> Any:
         return self.request("GET", path, query=query or None)
 
-    def answer(self, path: str, *, query: Mapping[str, Any] | None = None, timeout: float = TIMEOUT) -> Answer:
+    def answer(
+        self, path: str, *, query: Mapping[str, Any] | None = None, timeout: float = TIMEOUT
+    ) -> Answer:
         """Sends one GET and returns the response with its headers, whatever the status.
 
         Raises `TransportError` when no usable answer came, and `ImpactRefused`.
@@ -176,15 +188,21 @@ class Client:
             body = responses.decoded("GET", path, response)
         except ApiError as error:
             body = {"reason": error.reason, "message": error.message}
-        self.guard.learn_secrets(path, body)
-        return Answer(response.status, {name.lower(): text for name, text in response.headers.items()}, body)
 
-    def stream(self, path: str, *, query: Mapping[str, Any], timeout: float = TIMEOUT) -> Iterator[bytes]:
+        self.guard.learn_secrets(path, body)
+        return Answer(
+            response.status, {name.lower(): text for name, text in response.headers.items()}, body
+        )
+
+    def stream(
+        self, path: str, *, query: Mapping[str, Any], timeout: float = TIMEOUT
+    ) -> Iterator[bytes]:
         """Yields the lines of a streaming GET, such as a watch. ``timeout`` is the idle timeout."""
         self.guard.admit("GET", path, query, None)
         response = self._send("GET", path, query, None, None, None, timeout, stream=True)
         if response.status >= 400:
             responses.decoded("GET", path, response)
+
         rest = b""
         try:
             for chunk in response.stream(amt=None):
@@ -196,17 +214,27 @@ class Client:
             raise _transport(error, "GET", path) from error
         finally:
             response.close()
-        if rest.strip():
-            raise TransportError("truncated", method="GET", path=path, cause="the last event is truncated")
 
-    def relay(self, method: str, path: str, *, body: Any, content_type: str, **sent: Any) -> urllib3.BaseHTTPResponse:
+        if rest.strip():
+            raise TransportError(
+                "truncated", method="GET", path=path, cause="the last event is truncated"
+            )
+
+    def relay(
+        self, method: str, path: str, *, body: Any, content_type: str, **sent: Any
+    ) -> urllib3.BaseHTTPResponse:
         """Sends another program's request, checked, labelled and journalled like ours. ``sent`` has ``query``,
         ``headers``, ``timeout`` and ``encode``, which serializes the checked body. The response to a GET is a stream.
         Raises `TransportError` and `ImpactRefused`."""
-        ticket, reads = self.guard.admit(method, path, sent["query"], body), method == "GET"
-        query, headers, timeout = sent["query"], sent["headers"], sent["timeout"]
+        ticket = self.guard.admit(method, path, sent["query"], body)
+        reads = method == "GET"
+        query = sent["query"]
+        headers = sent["headers"]
+        timeout = sent["timeout"]
         data = sent["encode"](ticket.body)
-        response = self._send(method, path, query, data, content_type, headers, timeout, stream=reads)
+        response = self._send(
+            method, path, query, data, content_type, headers, timeout, stream=reads
+        )
         if not reads:
             is_json = "json" in response.headers.get("Content-Type", "")
             answer = json.loads(response.data) if is_json and response.data else None
@@ -221,6 +249,7 @@ class Client:
         if self.impersonates:
             problem = f"{path} cannot be opened as {self.who}: impersonation is not supported for WebSockets"
             raise Inconclusive(problem, remedy="use the identity's own certificate or token")
+
         self.guard.admit("GET", path, query, None)
         configuration = self.api_client.configuration  # loads the library, in one thread at a time
         from kubernetes.stream.ws_client import get_websocket_url
@@ -228,17 +257,26 @@ class Client:
 
         from pytest_k8sha.clusters.kube.stream import Stream
 
-        headers = {s["key"]: s["value"] for s in configuration.auth_settings().values() if s.get("value")}
-        pairs = [(k, v) for k, values in query.items() for v in (values if isinstance(values, list) else [values])]
+        headers = {
+            s["key"]: s["value"] for s in configuration.auth_settings().values() if s.get("value")
+        }
+        pairs = [
+            (k, v)
+            for k, values in query.items()
+            for v in (values if isinstance(values, list) else [values])
+        ]
         url = get_websocket_url(configuration.host.rstrip("/") + path, pairs)  # type: ignore[no-untyped-call]
         try:
             opened = Stream(configuration, url, headers, capture_all=False, binary=True)  # type: ignore[no-untyped-call]
         except WebSocketBadStatusException as error:
             status = responses.status_object(error.resp_body)
             reason, message = status.get("reason", ""), status.get("message", "")
-            raise ApiError(error.status_code, method="GET", path=path, reason=reason, message=message) from error
+            raise ApiError(
+                error.status_code, method="GET", path=path, reason=reason, message=message
+            ) from error
         except (WebSocketException, OSError) as error:
             raise _transport(error, "GET", path) from error
+
         opened.sock.settimeout(timeout)
         return opened
 
@@ -247,20 +285,30 @@ class Client:
         return Resource(self, self.discovery.find(api_version, kind))
 
     def impersonate(
-        self, user: str, groups: tuple[str, ...] = (), uid: str = "", extra: Mapping[str, str] | None = None
+        self,
+        user: str,
+        groups: tuple[str, ...] = (),
+        uid: str = "",
+        extra: Mapping[str, str] | None = None,
     ) -> Client:
         """The same connection, acting as another user; the server must allow this identity to impersonate."""
         headers = urllib3.HTTPHeaderDict(
-            (name, value) for name, value in self._headers.items() if not name.lower().startswith("impersonate-")
+            (name, value)
+            for name, value in self._headers.items()
+            if not name.lower().startswith("impersonate-")
         )
         if user:
             headers["Impersonate-User"] = user
+
         for group in groups:
             headers.add("Impersonate-Group", group)
+
         if uid:
             headers["Impersonate-Uid"] = uid
+
         for key, value in (extra or {}).items():
             headers.add(f"Impersonate-Extra-{key}", value)
+
         other = self._derive(self._make, headers, who=user)
         vars(other).update(_local=self._local, _idle=self._idle, retries=self.retries)
         return other
@@ -273,7 +321,9 @@ class Client:
     def with_certificate(self, certificate: str, key: str, *, who: str) -> Client:
         """The same server with a client certificate (both PEM). They are kept in the run's private folder."""
         self.guard.run.secrets.add(key)
-        cert_file, key_file = (private_file(self._private, text.encode()) for text in (certificate, key))
+        cert_file, key_file = (
+            private_file(self._private, text.encode()) for text in (certificate, key)
+        )
         return self._with_credentials(who, cert_file=cert_file, key_file=key_file)
 
     def anonymous(self) -> Client:
@@ -285,13 +335,24 @@ class Client:
         ``url`` is its scheme, host and port. ``server_name`` is the name that its certificate is checked for, where
         that is not the host of ``url``.
         """
-        return self._derive(lambda: self._connect().at(url, server_name), self._headers, who=self.who)
+        return self._derive(
+            lambda: self._connect().at(url, server_name), self._headers, who=self.who
+        )
 
     def _derive(self, make: _Make, headers: Mapping[str, str] | None, *, who: str) -> Client:
-        return Client(make, guard=self.guard, private=self._private, headers=headers, who=who, discovery=self.discovery)
+        return Client(
+            make,
+            guard=self.guard,
+            private=self._private,
+            headers=headers,
+            who=who,
+            discovery=self.discovery,
+        )
 
     def _with_credentials(self, identity: str, **credentials: str) -> Client:
-        return self._derive(lambda: self._lease.connection.with_credentials(**credentials), None, who=identity)
+        return self._derive(
+            lambda: self._lease.connection.with_credentials(**credentials), None, who=identity
+        )
 
     def look(self, namespace: str) -> Mapping[str, Any] | None:
         """Returns a namespace; None if it does not exist or may not be read.
@@ -317,14 +378,24 @@ class Client:
     ) -> urllib3.BaseHTTPResponse:
         connection, credential = self._ready()
         sent = self._encoded_headers.copy()
-        authorization = {"Authorization": credential.authorization} if credential.authorization else {}
+        authorization = (
+            {"Authorization": credential.authorization} if credential.authorization else {}
+        )
         for name, value in {"Accept": _JSON, **authorization, **(headers or {})}.items():
             sent[name] = _in_utf8(value)
+
         data = None
         if body is not None:
-            sent["Content-Type"] = content_type or ("application/merge-patch+json" if method == "PATCH" else _JSON)
+            sent["Content-Type"] = content_type or (
+                "application/merge-patch+json" if method == "PATCH" else _JSON
+            )
             data = body if isinstance(body, bytes) else json.dumps(body).encode()
-        pairs = [(k, str(v).lower() if isinstance(v, bool) else v) for k, v in (query or {}).items() if v is not None]
+
+        pairs = [
+            (k, str(v).lower() if isinstance(v, bool) else v)
+            for k, v in (query or {}).items()
+            if v is not None
+        ]
         try:
             pool, prefix = connection.route
             response = pool.urlopen(
@@ -339,6 +410,7 @@ class Client:
             )
         except (urllib3.exceptions.HTTPError, OSError) as error:
             raise _transport(error, method, path) from error
+
         if response.status == 401:
             connection.source.reject(credential)
         return response
@@ -350,7 +422,8 @@ def _in_utf8(value: str) -> str:
 
 
 def _transport(error: Exception, method: str, path: str) -> TransportError:
-    errors, text = urllib3.exceptions, str(error)
+    errors = urllib3.exceptions
+    text = str(error)
     cause = error.args[-1] if error.args else None
     kind = "other"
     if isinstance(error, (errors.SSLError, ssl.SSLError)):
@@ -361,6 +434,9 @@ def _transport(error: Exception, method: str, path: str) -> TransportError:
         kind = "timeout"
     elif isinstance(error, errors.IncompleteRead) or "IncompleteRead" in text:
         kind = "truncated"
-    elif isinstance(error, (errors.ProtocolError, ConnectionError)) or isinstance(cause, ConnectionError):
+    elif isinstance(error, (errors.ProtocolError, ConnectionError)) or isinstance(
+        cause, ConnectionError
+    ):
         kind = "reset"
+
     return TransportError(kind, method=method, path=path, cause=text)

@@ -21,7 +21,12 @@ from urllib.parse import unquote, urlsplit
 import urllib3
 
 from pytest_k8sha.clusters.kube import kubeconfig_rules
-from pytest_k8sha.clusters.kube.credential_source import ContextCredentials, Credential, CredentialSource, unusable
+from pytest_k8sha.clusters.kube.credential_source import (
+    ContextCredentials,
+    Credential,
+    CredentialSource,
+    unusable,
+)
 from pytest_k8sha.clusters.kube.proxies import proxy_of
 from pytest_k8sha.clusters.kube.tls import pooled, unverified
 from pytest_k8sha.clusters.kube.user_credentials import source_of
@@ -36,7 +41,14 @@ POOL = 32
 """Connections kept per thread and cluster."""
 
 _LOADING = threading.Lock()
-_TLS_SETTINGS = ("ssl_ca_cert", "ca_cert_data", "cert_file", "key_file", "tls_server_name", "assert_hostname")
+_TLS_SETTINGS = (
+    "ssl_ca_cert",
+    "ca_cert_data",
+    "cert_file",
+    "key_file",
+    "tls_server_name",
+    "assert_hostname",
+)
 """As the package ``kubernetes`` names them."""
 _IN_URLLIB3 = {"ssl_ca_cert": "ca_certs", "tls_server_name": "server_hostname"}
 
@@ -58,14 +70,22 @@ class Connection:
     @classmethod
     def of(cls, client: ApiClient) -> Connection:
         """Returns the connection of an ``ApiClient``, which may be a user's own."""
-        settings, pools = client.configuration, client.rest_client.pool_manager
+        settings = client.configuration
+        pools = client.rest_client.pool_manager
 
         def fetch() -> Credential:
-            values = (setting.get("value") for setting in dict[str, Any](settings.auth_settings()).values())
+            values = (
+                setting.get("value")
+                for setting in dict[str, Any](settings.auth_settings()).values()
+            )
             return Credential(next(filter(None, values), ""), expires=-inf)
 
         proxy = "" if type(pools) is urllib3.PoolManager else settings.proxy
-        attributes: dict[str, Any] = {"proxy": proxy, "source": CredentialSource(fetch), "certificate": ""}
+        attributes: dict[str, Any] = {
+            "proxy": proxy,
+            "source": CredentialSource(fetch),
+            "certificate": "",
+        }
         attributes = {name: getattr(client, name, default) for name, default in attributes.items()}
         tls = {name: getattr(settings, name, None) for name in _TLS_SETTINGS}
         connection = cls(str(settings.host), settings.verify_ssl, tls, **attributes)
@@ -76,16 +96,30 @@ class Connection:
         """Returns the same credentials for another server."""
         return replace(self, host=url, tls={**self.tls, "tls_server_name": server_name or None})
 
-    def with_credentials(self, authorization: str = "", cert_file: str = "", key_file: str = "") -> Connection:
+    def with_credentials(
+        self, authorization: str = "", cert_file: str = "", key_file: str = ""
+    ) -> Connection:
         """Returns the same server with other credentials, or with none."""
         tls = {**self.tls, "cert_file": cert_file or None, "key_file": key_file or None}
-        return replace(self, tls=tls, source=CredentialSource(lambda: Credential(authorization)), certificate="")
+        return replace(
+            self,
+            tls=tls,
+            source=CredentialSource(lambda: Credential(authorization)),
+            certificate="",
+        )
 
     @cached_property
     def pools(self) -> urllib3.PoolManager:
         """The open sockets. Raises `EnvironmentFailure` if the proxy cannot be used."""
-        options = {_IN_URLLIB3.get(name, name): value for name, value in self.tls.items() if value is not None}
-        options |= {"cert_reqs": ssl.CERT_REQUIRED if self.verify else ssl.CERT_NONE, "maxsize": POOL}
+        options = {
+            _IN_URLLIB3.get(name, name): value
+            for name, value in self.tls.items()
+            if value is not None
+        }
+        options |= {
+            "cert_reqs": ssl.CERT_REQUIRED if self.verify else ssl.CERT_NONE,
+            "maxsize": POOL,
+        }
         with self._proxy() as (proxy, headers):
             if proxy.lower().startswith("socks"):
                 from urllib3.contrib.socks import SOCKSProxyManager
@@ -100,7 +134,9 @@ class Connection:
         """What sends a request, and the prefix of its path. Finding the pool only once saves a fifth of its cost."""
         if type(self.pools) is not urllib3.PoolManager:
             return self.pools, self.host.rstrip("/")
-        return self.pools.connection_from_url(self.host), (urllib3.util.parse_url(self.host).path or "").rstrip("/")
+        return self.pools.connection_from_url(self.host), (
+            urllib3.util.parse_url(self.host).path or ""
+        ).rstrip("/")
 
     @cached_property
     def api_client(self) -> ApiClient:
@@ -110,15 +146,25 @@ class Connection:
 
         def refresh(current: Configuration) -> None:
             authorization = self.source.credential().authorization
-            current.api_key = dict.fromkeys(("authorization", "BearerToken"), authorization) if authorization else {}
+            current.api_key = (
+                dict.fromkeys(("authorization", "BearerToken"), authorization)
+                if authorization
+                else {}
+            )
 
         settings = Configuration()
-        settings.host, settings.verify_ssl = self.host, self.verify
-        vars(settings).update(self.tls, retries=False, connection_pool_maxsize=POOL, refresh_api_key_hook=refresh)
+        settings.host = self.host
+        settings.verify_ssl = self.verify
+        vars(settings).update(
+            self.tls, retries=False, connection_pool_maxsize=POOL, refresh_api_key_hook=refresh
+        )
         refresh(settings)
         with self._proxy() as (proxy, headers):
-            settings.proxy, settings.no_proxy, settings.proxy_headers = proxy or None, "", headers
+            settings.proxy = proxy or None
+            settings.no_proxy = ""
+            settings.proxy_headers = headers
             client = ApiClient(configuration=settings)
+
         self.set_up_tls(client.rest_client.pool_manager)
         vars(client).update(source=self.source, certificate=self.certificate, proxy=self.proxy)
         return client
@@ -131,16 +177,20 @@ class Connection:
 
     @contextmanager
     def _proxy(self) -> Iterator[tuple[str, dict[str, str] | None]]:
-        proxy, headers = proxy_of(self.host, self.proxy), None
+        proxy = proxy_of(self.host, self.proxy)
+        headers = None
         parts = urlsplit(proxy)
         if parts.username is not None:
             pair = f"{unquote(parts.username)}:{unquote(parts.password or '')}"
             headers = {"proxy-authorization": f"Basic {b64encode(pair.encode()).decode()}"}
+
         try:
             yield proxy, headers
         except (ImportError, AssertionError) as error:
             problem = f"the proxy {parts.scheme}://{parts.hostname} cannot be used ({error})"
-            raise EnvironmentFailure(problem, remedy="pip install PySocks 'kubernetes>=37'") from error
+            raise EnvironmentFailure(
+                problem, remedy="pip install PySocks 'kubernetes>=37'"
+            ) from error
 
 
 @dataclass(frozen=True)
@@ -164,30 +214,44 @@ class Connector:
 
     def connection(self) -> Connection:
         """Raises `EnvironmentFailure` when the credentials cannot be used, such as a plugin that fails."""
-        if problems := kubeconfig_rules.problems(self.context, self.cluster, self.user, anonymous=self.anonymous):
+        problems = kubeconfig_rules.problems(
+            self.context, self.cluster, self.user, anonymous=self.anonymous
+        )
+        if problems:
             raise unusable(self.context, "; ".join(problems), "correct the kubeconfig")
+
         source = ContextCredentials(self.context, source_of(self.user, self.cluster))
         credential = source.credential()
-        tls = {"ssl_ca_cert": self._authority(), "tls_server_name": self.cluster.get("tls-server-name") or None}
+        tls = {
+            "ssl_ca_cert": self._authority(),
+            "tls_server_name": self.cluster.get("tls-server-name") or None,
+        }
         if credential.key:
             tls["cert_file"] = private_file(self.private, credential.certificate.encode())
             tls["key_file"] = private_file(self.private, credential.key.encode())
             try:
                 _validate(tls["cert_file"], tls["key_file"])
             except OSError as error:
-                raise unusable(self.context, f"the client certificate or its key cannot be read ({error})") from error
+                raise unusable(
+                    self.context, f"the client certificate or its key cannot be read ({error})"
+                ) from error
+
         host = str(self.cluster["server"]).split("?")[0].rstrip("/")
-        verify, proxy = not self.cluster.get("insecure-skip-tls-verify"), self.cluster.get("proxy-url") or ""
+        verify = not self.cluster.get("insecure-skip-tls-verify")
+        proxy = self.cluster.get("proxy-url") or ""
         return Connection(host, verify, tls, proxy, source, credential.certificate)
 
     def _authority(self) -> str | None:
         data = self.cluster.get("certificate-authority-data")
         if not data:
             return self.cluster.get("certificate-authority") or None
+
         try:
             return private_file(self.private, b64decode(data))
         except ValueError as error:
-            raise EnvironmentFailure(f"certificate-authority-data is not valid base64: {error}") from error
+            raise EnvironmentFailure(
+                f"certificate-authority-data is not valid base64: {error}"
+            ) from error
 
 
 @cache  # the name of a private file is the hash of its content
@@ -207,7 +271,10 @@ class SharedConnector(Generic[T]):
     def __call__(self) -> T:
         with self._lock:
             client = self._client
-            if client is None or vars(client)["source"].credential().certificate != vars(client)["certificate"]:
+            if (
+                client is None
+                or vars(client)["source"].credential().certificate != vars(client)["certificate"]
+            ):
                 client = self._client = self._make()
             return client
 

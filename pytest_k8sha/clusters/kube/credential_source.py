@@ -49,6 +49,7 @@ class CredentialSource:
                 except EnvironmentFailure as error:
                     self._failure, self._failed = error, clock.now()
                     raise
+
                 left = self._current.expires - clock.epoch()
                 self._renewal = self._current.expires - max(0.0, min(_MARGIN, left / 5))
             return self._current
@@ -79,4 +80,6 @@ class ContextCredentials:
 
 
 def unusable(context: str, problem: str, remedy: str | None = None) -> EnvironmentFailure:
-    return EnvironmentFailure(f"the credentials of context {context} cannot be used: {problem}", remedy=remedy)
+    return EnvironmentFailure(
+        f"the credentials of context {context} cannot be used: {problem}", remedy=remedy
+    )

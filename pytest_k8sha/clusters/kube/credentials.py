@@ -30,18 +30,30 @@ def of(context: Context) -> Credentials:
     """Returns the credentials that this context would send; of several, the first to expire."""
     user: dict[str, Any] = context.config["users"][0].get("user") or {}
     if user.get("exec") and not has_own(user):
-        return Credentials("command", said=f"fetched on demand by {user['exec'].get('command', 'a command')}")
-    if credentials := [credential for credential in (_certificate(user), _token(user)) if credential is not None]:
-        return min(credentials, key=lambda credential: float("inf") if credential.ends is None else credential.ends)
+        return Credentials(
+            "command", said=f"fetched on demand by {user['exec'].get('command', 'a command')}"
+        )
+
+    credentials = [
+        credential for credential in (_certificate(user), _token(user)) if credential is not None
+    ]
+    if credentials:
+        return min(
+            credentials,
+            key=lambda credential: float("inf") if credential.ends is None else credential.ends,
+        )
     if user.get("username"):
         return Credentials("password", said="a password does not expire")
+
     return Credentials("none", said="the context has no credentials")
 
 
 def _certificate(user: dict[str, Any]) -> Credentials | None:
-    inline, path = user.get("client-certificate-data"), user.get("client-certificate", "")
+    inline = user.get("client-certificate-data")
+    path = user.get("client-certificate", "")
     if not (inline or path):
         return None
+
     from cryptography import x509
 
     try:
@@ -49,6 +61,7 @@ def _certificate(user: dict[str, Any]) -> Credentials | None:
         ends = x509.load_pem_x509_certificate(raw).not_valid_after_utc
     except (OSError, ValueError) as error:
         return Credentials("certificate", said=f"the client certificate cannot be read ({error})")
+
     return Credentials("certificate", ends.timestamp(), "client certificate")
 
 
@@ -60,9 +73,20 @@ def _token(user: dict[str, Any]) -> Credentials | None:
             token = Path(user["tokenFile"]).read_text().strip() or token
         except OSError as error:
             if not token:
-                return Credentials("token", said=f"the token file cannot be read ({error.strerror})")
+                return Credentials(
+                    "token", said=f"the token file cannot be read ({error.strerror})"
+                )
     if not token:
         return None
-    ends, issued = jwt_end(str(token)), jwt_claim(str(token), "iat", float)
-    subject = jwt_claim(str(token), "sub", str) if ends and issued and ends - issued <= 86400 else ""
-    return Credentials("token", ends, "token" if ends is not None else "a token without a known expiry", subject or "")
+
+    ends = jwt_end(str(token))
+    issued = jwt_claim(str(token), "iat", float)
+    subject = (
+        jwt_claim(str(token), "sub", str) if ends and issued and ends - issued <= 86400 else ""
+    )
+    return Credentials(
+        "token",
+        ends,
+        "token" if ends is not None else "a token without a known expiry",
+        subject or "",
+    )

@@ -34,8 +34,10 @@ class IdToken:
 
     def fetch(self) -> tuple[str, float]:
         """Returns the ``Authorization`` header and the expiry of its token. Raises `EnvironmentFailure`."""
-        if missing := [name for name in ("idp-issuer-url", "client-id") if not self._config.get(name)]:
+        missing = [name for name in ("idp-issuer-url", "client-id") if not self._config.get(name)]
+        if missing:
             raise EnvironmentFailure(f"the auth-provider oidc has no {' and no '.join(missing)}")
+
         token = self._config.get("id-token") or ""
         ends = jwt_end(token)
         if token and ends is None:
@@ -48,14 +50,19 @@ class IdToken:
     def _refreshed(self) -> str:
         config = self._config
         if not config.get("refresh-token"):
-            raise EnvironmentFailure("there is no valid id-token, and no refresh-token to renew it", remedy=_REMEDY)
+            raise EnvironmentFailure(
+                "there is no valid id-token, and no refresh-token to renew it", remedy=_REMEDY
+            )
+
         issuer = config["idp-issuer-url"].removesuffix("/")
         endpoint = self._request(f"{issuer}/.well-known/openid-configuration").get("token_endpoint")
         if not endpoint:
             raise EnvironmentFailure(f"{issuer} does not publish a token_endpoint")
+
         answer = self._exchanged(endpoint)
         if not answer.get("id_token"):
             raise EnvironmentFailure(f"{endpoint} returned no id_token", remedy=_REMEDY)
+
         config["id-token"] = str(answer["id_token"])
         config["refresh-token"] = str(answer.get("refresh_token") or config["refresh-token"])
         return config["id-token"]
@@ -63,24 +70,36 @@ class IdToken:
     def _exchanged(self, endpoint: str) -> dict[str, Any]:
         """Exchanges the refresh token. The client authenticates in the header or, if that is rejected, in the form (RFC
         6749, section 2.3.1)."""
-        client, secret = self._config["client-id"], self._config.get("client-secret") or ""
+        client = self._config["client-id"]
+        secret = self._config.get("client-secret") or ""
         form = {"grant_type": "refresh_token", "refresh_token": self._config["refresh-token"]}
         pair = base64.b64encode(f"{quote_plus(client)}:{quote_plus(secret)}".encode()).decode()
         try:
             return self._request(endpoint, form, {"Authorization": f"Basic {pair}"})
         except EnvironmentFailure:
-            return self._request(endpoint, form | {"client_id": client} | ({"client_secret": secret} if secret else {}))
+            return self._request(
+                endpoint,
+                form | {"client_id": client} | ({"client_secret": secret} if secret else {}),
+            )
 
     def _request(
-        self, url: str, form: Mapping[str, str] | None = None, headers: Mapping[str, str] | None = None
+        self,
+        url: str,
+        form: Mapping[str, str] | None = None,
+        headers: Mapping[str, str] | None = None,
     ) -> dict[str, Any]:
         data = self._config.get("idp-certificate-authority-data")
         authority = base64.b64decode(data).decode() if data else None
         scheme = url.partition(":")[0]
         if scheme not in {"http", "https"}:
-            raise EnvironmentFailure(f"the id-token cannot be refreshed: {url} is not an HTTP or HTTPS URL")
+            raise EnvironmentFailure(
+                f"the id-token cannot be refreshed: {url} is not an HTTP or HTTPS URL"
+            )
+
         try:
-            context = trust_store.client_context(self._config.get("idp-certificate-authority"), authority)
+            context = trust_store.client_context(
+                self._config.get("idp-certificate-authority"), authority
+            )
             proxies = {scheme: proxy} if (proxy := proxy_of(url)) else {}
             opener = build_opener(ProxyHandler(proxies), HTTPSHandler(context=context))
             body = urlencode(form).encode() if form else None
@@ -92,7 +111,10 @@ class IdToken:
             problem = f"the id-token cannot be refreshed: {url} returned {error.code} {detail}"
             raise EnvironmentFailure(problem, remedy=_REMEDY) from error
         except (OSError, ValueError, HTTPException) as error:
-            raise EnvironmentFailure(f"the id-token cannot be refreshed: {url} did not respond ({error})") from error
+            raise EnvironmentFailure(
+                f"the id-token cannot be refreshed: {url} did not respond ({error})"
+            ) from error
+
         if not isinstance(answer, dict):
             raise EnvironmentFailure(f"the id-token cannot be refreshed: {url} returned {answer!r}")
         return answer
@@ -107,6 +129,8 @@ def jwt_claim(token: str, name: str, convert: Callable[[Any], T]) -> T | None:
     """Returns None if the token is not a JWT or lacks the claim. Verifying the signature is left to the server."""
     try:
         _, payload, _ = token.split(".")
-        return convert(json.loads(base64.urlsafe_b64decode(payload + "=" * (-len(payload) % 4)))[name])
+        return convert(
+            json.loads(base64.urlsafe_b64decode(payload + "=" * (-len(payload) % 4)))[name]
+        )
     except (ValueError, KeyError, TypeError):
         return None

@@ -28,9 +28,12 @@ CLUSTER_EXTENSION = f"{GROUP}/exec"
 
 def run(plugin: Mapping[str, Any], cluster: Mapping[str, Any] | None) -> Credential:
     """Runs the plugin, and passes ``cluster`` as its cluster information. Raises `EnvironmentFailure`."""
-    command, shown = str(plugin["command"]), 0
+    command = str(plugin["command"])
+    shown = 0
 
-    def refused(problem: str, remedy: str = "log in again, or check the plugin") -> EnvironmentFailure:
+    def refused(
+        problem: str, remedy: str = "log in again, or check the plugin"
+    ) -> EnvironmentFailure:
         return EnvironmentFailure(f"the plugin {command} {problem}", remedy=remedy)
 
     def show(stderr: str) -> None:
@@ -40,14 +43,20 @@ def run(plugin: Mapping[str, Any], cluster: Mapping[str, Any] | None) -> Credent
         sys.stderr.flush()
         shown = len(stderr)
 
-    mode, terminal = plugin.get("interactiveMode"), os.isatty(0)
+    mode = plugin.get("interactiveMode")
+    terminal = os.isatty(0)
     if mode == "Always" and not terminal:
-        raise refused("requires a terminal (interactiveMode: Always)", "use a non-interactive login, such as a token")
+        raise refused(
+            "requires a terminal (interactiveMode: Always)",
+            "use a non-interactive login, such as a token",
+        )
+
     interactive = terminal and mode != "Never"
     program = shutil.which(command)  # use our PATH, not one that the plugin's env sets
     hint = plugin.get("installHint") or f"install {command}"
     if program is None:
         raise refused("is not executable" if Path(command).is_file() else "is not installed", hint)
+
     spec = {"interactive": interactive} | ({"cluster": cluster} if cluster else {})
     info = {"apiVersion": plugin["apiVersion"], "kind": "ExecCredential", "spec": spec}
     variables = {entry["name"]: str(entry.get("value") or "") for entry in plugin.get("env") or []}
@@ -64,9 +73,15 @@ def run(plugin: Mapping[str, Any], cluster: Mapping[str, Any] | None) -> Credent
     except ProgramUnavailable as error:
         raise refused(f"cannot be started ({error.problem})", hint) from error
     except ProgramFailed as error:
-        raise refused(f"did not respond within {TIMEOUT:g} s: it may be waiting for a login") from error
+        raise refused(
+            f"did not respond within {TIMEOUT:g} s: it may be waiting for a login"
+        ) from error
+
     if output.code:
-        raise refused(f"exited with code {output.code}: {output.stderr.strip()[-500:] or 'no error output'}")
+        raise refused(
+            f"exited with code {output.code}: {output.stderr.strip()[-500:] or 'no error output'}"
+        )
+
     return _parsed(output.stdout, plugin["apiVersion"], refused)
 
 
@@ -75,15 +90,20 @@ def _parsed(text: str, version: str, refused: Callable[[str], EnvironmentFailure
         answer = json.loads(text)
         status = answer["status"]
         actual, token = answer.get("apiVersion"), status.get("token") or ""
-        certificate, key = status.get("clientCertificateData") or "", status.get("clientKeyData") or ""
+        certificate, key = (
+            status.get("clientCertificateData") or "",
+            status.get("clientKeyData") or "",
+        )
         ends = status.get("expirationTimestamp")
         expires = datetime.fromisoformat(ends).timestamp() if ends else inf
     except (ValueError, KeyError, TypeError, AttributeError) as error:
         raise refused("did not print an ExecCredential with a status") from error
+
     if actual != version:
         raise refused(f"returned apiVersion {actual}, but the kubeconfig specifies {version}")
     if bool(certificate) != bool(key) or not (token or key):
         raise refused("returned neither a token nor a certificate with its key")
+
     return Credential(f"Bearer {token}" if token else "", certificate, key, expires)
 
 
@@ -92,7 +112,18 @@ def cluster_info(cluster: Mapping[str, Any]) -> dict[str, Any]:
     authority = cluster.get("certificate-authority-data")
     if not authority and cluster.get("certificate-authority"):
         authority = b64encode(Path(cluster["certificate-authority"]).read_bytes()).decode()
-    extensions = {entry.get("name"): entry.get("extension") for entry in cluster.get("extensions") or []}
-    names = ("server", "tls-server-name", "insecure-skip-tls-verify", "proxy-url", "disable-compression")
+
+    extensions = {
+        entry.get("name"): entry.get("extension") for entry in cluster.get("extensions") or []
+    }
+    names = (
+        "server",
+        "tls-server-name",
+        "insecure-skip-tls-verify",
+        "proxy-url",
+        "disable-compression",
+    )
     fields = {name: cluster.get(name) for name in names} | {"certificate-authority-data": authority}
-    return {name: value for name, value in fields.items() if value} | {"config": extensions.get(CLUSTER_EXTENSION)}
+    return {name: value for name, value in fields.items() if value} | {
+        "config": extensions.get(CLUSTER_EXTENSION)
+    }

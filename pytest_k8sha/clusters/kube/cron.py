@@ -53,11 +53,13 @@ def parse(text: str, fields: int | None = None) -> Cron:
     body = _ZONE.sub("", text.strip(), count=1)
     if body.startswith("@"):
         return _descriptor(body)
+
     parts = body.split()
     if fields and len(parts) != fields:
         raise CronError(f"it has {len(parts)} fields instead of {fields}")
     if len(parts) not in {5, 6}:
         raise CronError(f"it has {len(parts)} fields; five are needed, or six with seconds first")
+
     parts = ["0", *parts] if len(parts) == 5 else parts
     sets = [_field(part, *spec) for part, spec in zip(parts, _FIELDS, strict=True)]
     # The days of the month and of the week are alternatives as soon as both are limited.
@@ -76,12 +78,24 @@ def longest_interval(text: str) -> int | None:
     if body.startswith("@"):
         longer = {"@monthly": 31 * 86400, "@yearly": 366 * 86400, "@annually": 366 * 86400}
         return longer.get(body, schedule.interval // SECOND)
+
     parts = ["0", *body.split()][-6:]
-    seconds, minutes, hours, days, months, weekdays = (_field(p, *spec) for p, spec in zip(parts, _FIELDS, strict=True))
+    seconds, minutes, hours, days, months, weekdays = (
+        _field(p, *spec) for p, spec in zip(parts, _FIELDS, strict=True)
+    )
     combine = all if {parts[3], parts[5]} & {"*", "?"} else any
     calendar = (date(2024, 1, 1) + timedelta(offset) for offset in range(5 * 366))
-    dates = [d for d in calendar if d.month in months and combine((d.day in days, d.isoweekday() % 7 in weekdays))]
-    times = sorted(3600 * hour + 60 * minute + second for hour in hours for minute in minutes for second in seconds)
+    dates = [
+        d
+        for d in calendar
+        if d.month in months and combine((d.day in days, d.isoweekday() % 7 in weekdays))
+    ]
+    times = sorted(
+        3600 * hour + 60 * minute + second
+        for hour in hours
+        for minute in minutes
+        for second in seconds
+    )
     overnight = max((b - a).days for a, b in pairwise(dates)) * 86400 - (times[-1] - times[0])
     return max([overnight, *(b - a for a, b in pairwise(times))])
 
@@ -94,6 +108,7 @@ def _descriptor(body: str) -> Cron:
         if every is None:
             raise CronError(f"{body.removeprefix('@every ').strip()!r} is not a valid duration")
         return Cron(max(every // SECOND, 1) * SECOND, never=every <= 0)
+
     raise CronError(f"{body!r} is not one of @every DURATION, {', '.join(DESCRIPTORS)}")
 
 
@@ -103,10 +118,12 @@ def _field(text: str, name: str, low: int, high: int, names: dict[str, int]) -> 
         body, slash, step_text = part.partition("/")
         first, dash, last = body.partition("-")
         if body in {"*", "?"}:
-            start, end = low, high
+            start = low
+            end = high
         else:
             start = _number(first, name, names)
             end = _number(last, name, names) if dash else (high if slash else start)
+
         step = _number(step_text, name, {}) if slash else 1
         if start < low or end > high:
             raise CronError(f"the {name} {body!r} is not in the range {low} to {high}")
@@ -138,4 +155,7 @@ def _least_gap(seconds: set[int], minutes: set[int], hours: set[int]) -> int:
 
 def _gap(values: set[int], cycle: int) -> int:
     ordered = sorted(values)
-    return min((b - a for a, b in zip(ordered, [*ordered[1:], ordered[0] + cycle], strict=True)), default=cycle)
+    return min(
+        (b - a for a, b in zip(ordered, [*ordered[1:], ordered[0] + cycle], strict=True)),
+        default=cycle,
+    )

@@ -37,7 +37,9 @@ class Requests(Protocol):
 
     def get(self, path: str, **query: Any) -> Any: ...
 
-    def stream(self, path: str, *, query: Mapping[str, Any], timeout: float = TIMEOUT) -> Iterator[bytes]: ...
+    def stream(
+        self, path: str, *, query: Mapping[str, Any], timeout: float = TIMEOUT
+    ) -> Iterator[bytes]: ...
 
     @property
     def discovery(self) -> Discovery: ...
@@ -59,18 +61,24 @@ class Kind:
 
     @property
     def api_version(self) -> str:
-        return f"{self.group}/{self.version}" if self.group else self.version
+        if not self.group:
+            return self.version
+        return f"{self.group}/{self.version}"
 
     @property
     def qualified(self) -> str:
         """``deployments.apps``; for the core group just the plural."""
-        return f"{self.plural}.{self.group}" if self.group else self.plural
+        if not self.group:
+            return self.plural
+        return f"{self.plural}.{self.group}"
 
     def path(self, namespace: str = "", name: str = "", subresource: str = "") -> str:
         """The URL path of the collection, of one object, or of its subresource."""
         base = f"/apis/{self.group}/{self.version}" if self.group else f"/api/{self.version}"
         middle = f"/namespaces/{escape(namespace)}" if self.namespaced and namespace else ""
-        return "/".join(filter(None, [f"{base}{middle}/{self.plural}", name and escape(name), subresource]))
+        return "/".join(
+            filter(None, [f"{base}{middle}/{self.plural}", name and escape(name), subresource])
+        )
 
 
 class Discovery:
@@ -107,7 +115,11 @@ class Discovery:
 
     @cached_property
     def _index(self) -> dict[tuple[str, str], Kind]:
-        return {(kind.api_version, kind.kind): kind for kind in reversed(self.kinds) if "/" not in kind.plural}
+        return {
+            (kind.api_version, kind.kind): kind
+            for kind in reversed(self.kinds)
+            if "/" not in kind.plural
+        }
 
     def find(self, api_version: str, kind: str) -> Kind:
         """Raises `KindNotServed` when the server does not offer the kind."""
@@ -115,8 +127,12 @@ class Discovery:
             return self._index[api_version, kind]
         except KeyError:
             problem = f"the cluster does not offer {api_version} {kind}"
-            if elsewhere := next((k.api_version for k in self.kinds if k.kind == kind), None):
-                raise KindNotServed(problem, value=kind, remedy=f"it is served as {elsewhere}") from None
+            elsewhere = next((k.api_version for k in self.kinds if k.kind == kind), None)
+            if elsewhere:
+                raise KindNotServed(
+                    problem, value=kind, remedy=f"it is served as {elsewhere}"
+                ) from None
+
             near = [k.kind for k in self.kinds if k.api_version == api_version]
             remedy = None if near else "install its CustomResourceDefinition"
             raise KindNotServed(problem, value=kind, allowed=near or None, remedy=remedy) from None
@@ -133,13 +149,23 @@ class Discovery:
             name = group.get("metadata", {}).get("name", "")
             for version in group.get("versions", []):
                 if version.get("freshness") == "Stale":
-                    self.unavailable[f"{name}/{version['version']}"] = "its discovery document is marked stale"
+                    self.unavailable[f"{name}/{version['version']}"] = (
+                        "its discovery document is marked stale"
+                    )
+
                 for res in version.get("resources", []):
                     kind = res["responseKind"]["kind"] if res.get("responseKind") else ""
-                    plural, namespaced = res["resource"], res.get("scope") == "Namespaced"
-                    verbs, short = frozenset(res.get("verbs", [])), frozenset(res.get("shortNames", []))
-                    subs = {sub["subresource"]: frozenset(sub.get("verbs", [])) for sub in res.get("subresources", [])}
-                    yield Kind(name, version["version"], kind, plural, namespaced, verbs, subs, short)
+                    plural = res["resource"]
+                    namespaced = res.get("scope") == "Namespaced"
+                    verbs = frozenset(res.get("verbs", []))
+                    short = frozenset(res.get("shortNames", []))
+                    subs = {
+                        sub["subresource"]: frozenset(sub.get("verbs", []))
+                        for sub in res.get("subresources", [])
+                    }
+                    yield Kind(
+                        name, version["version"], kind, plural, namespaced, verbs, subs, short
+                    )
 
     def _legacy(self, root: str, answer: dict[str, Any]) -> Iterable[Kind]:
         if root == "/api":
@@ -148,8 +174,11 @@ class Discovery:
             versions = []
             for group in answer.get("groups", []):
                 first = group.get("preferredVersion", {}).get("version")
-                names = sorted((v["version"] for v in group.get("versions", [])), key=lambda v: v != first)
+                names = sorted(
+                    (v["version"] for v in group.get("versions", [])), key=lambda v: v != first
+                )
                 versions += [(group["name"], name) for name in names]
+
         for group_name, version in versions:
             path = f"{root}/{group_name}/{version}" if group_name else f"{root}/{version}"
             try:
@@ -157,8 +186,24 @@ class Discovery:
             except ApiError as error:
                 self.unavailable[path.removeprefix("/apis/")] = error.message
                 continue
+
             verbs = {res["name"]: frozenset(res.get("verbs", [])) for res in listed}
             for res in (res for res in listed if "/" not in res["name"]):
-                plural, namespaced, short = res["name"], bool(res.get("namespaced")), res.get("shortNames", [])
-                subs = {name.partition("/")[2]: verbs[name] for name in verbs if name.startswith(f"{plural}/")}
-                yield Kind(group_name, version, res["kind"], plural, namespaced, verbs[plural], subs, frozenset(short))
+                plural = res["name"]
+                namespaced = bool(res.get("namespaced"))
+                short = res.get("shortNames", [])
+                subs = {
+                    name.partition("/")[2]: verbs[name]
+                    for name in verbs
+                    if name.startswith(f"{plural}/")
+                }
+                yield Kind(
+                    group_name,
+                    version,
+                    res["kind"],
+                    plural,
+                    namespaced,
+                    verbs[plural],
+                    subs,
+                    frozenset(short),
+                )

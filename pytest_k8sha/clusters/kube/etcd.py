@@ -36,7 +36,13 @@ _ALL = {"key": "AA==", "range_end": "AA=="}
 """The key 0x00 and the range end 0x00: everything."""
 
 _CHANGING = frozenset(
-    {"/v3/kv/put", "/v3/kv/txn", "/v3/kv/compaction", "/v3/maintenance/defragment", "/v3/cluster/member/add"}
+    {
+        "/v3/kv/put",
+        "/v3/kv/txn",
+        "/v3/kv/compaction",
+        "/v3/maintenance/defragment",
+        "/v3/cluster/member/add",
+    }
 )
 
 _PIPELINED = 64
@@ -116,7 +122,8 @@ class Etcd:
     """
 
     def __init__(self, access: EtcdAccess, ceiling: Impact) -> None:
-        self._access, self._ceiling = access, ceiling
+        self._access = access
+        self._ceiling = ceiling
         self._kept: dict[int, http.client.HTTPConnection] = {}
 
     @property
@@ -152,8 +159,10 @@ class Etcd:
 
     def quota(self, member: int, *, timeout: float = TIMEOUT) -> int:
         """The member's storage quota in bytes, or 0 if it is unknown. Before 3.6 only etcd's metrics report it."""
-        if quota := self.status(member, timeout=timeout).quota:
+        quota = self.status(member, timeout=timeout).quota
+        if quota:
             return quota
+
         with self._request(member, "/metrics", None, timeout) as response:
             match = _QUOTA_METRIC.search(response.read())
             return int(float(match[1])) if match else 0
@@ -161,15 +170,24 @@ class Etcd:
     def members(self, member: int, *, timeout: float = TIMEOUT) -> list[Member]:
         """The list of members as one member has it."""
         members = []
-        for entry in self.ask(member, "/v3/cluster/member/list", timeout=timeout).get("members") or []:
-            name, is_learner = str(entry.get("name", "")), bool(entry.get("isLearner", False))
-            client_urls, peer_urls = tuple(entry.get("clientURLs") or ()), tuple(entry.get("peerURLs") or ())
+        for entry in (
+            self.ask(member, "/v3/cluster/member/list", timeout=timeout).get("members") or []
+        ):
+            name = str(entry.get("name", ""))
+            is_learner = bool(entry.get("isLearner", False))
+            client_urls = tuple(entry.get("clientURLs") or ())
+            peer_urls = tuple(entry.get("peerURLs") or ())
             members.append(Member(_hex(entry.get("ID")), name, is_learner, client_urls, peer_urls))
         return members
 
     def alarms(self, member: int, *, timeout: float = TIMEOUT) -> list[tuple[str, str]]:
         """The raised alarms: the id of the member that raised it, and its name such as ``NOSPACE``."""
-        alarms = self.ask(member, "/v3/maintenance/alarm", {"action": "GET"}, timeout=timeout).get("alarms") or []
+        alarms = (
+            self.ask(member, "/v3/maintenance/alarm", {"action": "GET"}, timeout=timeout).get(
+                "alarms"
+            )
+            or []
+        )
         return [(_hex(alarm.get("memberID")), str(alarm.get("alarm", "NONE"))) for alarm in alarms]
 
     def healthy(self, member: int, *, timeout: float = TIMEOUT) -> bool:
@@ -179,26 +197,43 @@ class Etcd:
 
     def value(self, member: int, key: str, *, timeout: float = TIMEOUT) -> bytes | None:
         """The raw value of a key as this member has stored it (a serializable read); None where there is none."""
-        response = self.ask(member, "/v3/kv/range", {"key": _b64(key.encode()), "serializable": True}, timeout=timeout)
+        response = self.ask(
+            member,
+            "/v3/kv/range",
+            {"key": _b64(key.encode()), "serializable": True},
+            timeout=timeout,
+        )
         pairs = response.get("kvs") or []
-        return base64.b64decode(pairs[0].get("value", "")) if pairs else None
+        if not pairs:
+            return None
+        return base64.b64decode(pairs[0].get("value", ""))
 
     def values(self, member: int, prefix: str, *, timeout: float = TIMEOUT) -> dict[str, bytes]:
         end = prefix[:-1] + chr(ord(prefix[-1]) + 1)
         body = {"key": _b64(prefix.encode()), "range_end": _b64(end.encode())}
         pairs = self.ask(member, "/v3/kv/range", body, timeout=timeout).get("kvs") or []
-        return {base64.b64decode(pair["key"]).decode(): base64.b64decode(pair.get("value", "")) for pair in pairs}
+        return {
+            base64.b64decode(pair["key"]).decode(): base64.b64decode(pair.get("value", ""))
+            for pair in pairs
+        }
 
     def revision(self, member: int, *, timeout: float = TIMEOUT) -> int:
-        return int(self.ask(member, "/v3/maintenance/status", timeout=timeout).get("header", {}).get("revision", 0))
+        return int(
+            self.ask(member, "/v3/maintenance/status", timeout=timeout)
+            .get("header", {})
+            .get("revision", 0)
+        )
 
-    def content(self, member: int, revision: int = 0, *, timeout: float = 60.0) -> dict[bytes, KeyValue]:
+    def content(
+        self, member: int, revision: int = 0, *, timeout: float = 60.0
+    ) -> dict[bytes, KeyValue]:
         """Every live key as of ``revision`` (0: now), read at one revision throughout, from this member alone."""
         content: dict[bytes, KeyValue] = {}
         body: dict[str, Any] = {**_ALL, "limit": PAGE, "serializable": True}
         while True:
             if revision:
                 body["revision"] = revision
+
             response = self.ask(member, "/v3/kv/range", body, timeout=timeout)
             revision = revision or int(response["header"]["revision"])
             page = [_key_value(pair) for pair in response.get("kvs") or []]
@@ -231,7 +266,12 @@ class Etcd:
 
     def compact(self, member: int, revision: int, *, timeout: float = 30.0) -> None:
         """Compacts the history before ``revision``, and waits until it is removed from disk."""
-        self.ask(member, "/v3/kv/compaction", {"revision": str(revision), "physical": True}, timeout=timeout)
+        self.ask(
+            member,
+            "/v3/kv/compaction",
+            {"revision": str(revision), "physical": True},
+            timeout=timeout,
+        )
 
     def defragment(self, member: int, *, timeout: float = 60.0) -> None:
         """Releases the free pages of one member, which serves no requests meanwhile."""
@@ -243,24 +283,35 @@ class Etcd:
         self.ask(member, "/v3/maintenance/alarm", body, timeout=timeout)
 
     def put(self, member: int, key: str, value: bytes, *, timeout: float = TIMEOUT) -> None:
-        self.ask(member, "/v3/kv/put", {"key": _b64(key.encode()), "value": _b64(value)}, timeout=timeout)
+        self.ask(
+            member, "/v3/kv/put", {"key": _b64(key.encode()), "value": _b64(value)}, timeout=timeout
+        )
 
     def create(self, member: int, values: Mapping[str, bytes], *, timeout: float = TIMEOUT) -> bool:
         """Creates up to 128 keys in one transaction. Writes nothing and returns False if any of them exists."""
         keys = {_b64(key.encode()): _b64(value) for key, value in values.items()}
         transaction = {
             "compare": [{"key": key, "target": "VERSION", "version": "0"} for key in keys],
-            "success": [{"request_put": {"key": key, "value": value}} for key, value in keys.items()],
+            "success": [
+                {"request_put": {"key": key, "value": value}} for key, value in keys.items()
+            ],
         }
         return bool(self.ask(member, "/v3/kv/txn", transaction, timeout=timeout).get("succeeded"))
 
     def add_learner(self, member: int, peer_url: str, *, timeout: float = 10.0) -> None:
         """Adds a learner (a non-voting member), to be started at ``peer_url``."""
-        self.ask(member, "/v3/cluster/member/add", {"peerURLs": [peer_url], "isLearner": True}, timeout=timeout)
+        self.ask(
+            member,
+            "/v3/cluster/member/add",
+            {"peerURLs": [peer_url], "isLearner": True},
+            timeout=timeout,
+        )
 
     # --- transport ---
 
-    def ask(self, member: int, path: str, body: dict[str, Any] | None = None, *, timeout: float) -> dict[str, Any]:
+    def ask(
+        self, member: int, path: str, body: dict[str, Any] | None = None, *, timeout: float
+    ) -> dict[str, Any]:
         if path in _CHANGING or (body or {}).get("action") == "DEACTIVATE":
             self._admit_change(path)
         with self._request(member, path, body or {}, timeout) as answer:
@@ -269,10 +320,14 @@ class Etcd:
     def write_each(self, member: int, path: str, bodies: Iterable[Mapping[str, Any]]) -> None:
         """Sends writes in order over the connection of `keep_alive`, without waiting for one response at a time."""
         self._admit_change(path)
-        connection, contents = self._kept[member], map(json.dumps, bodies)
+        connection = self._kept[member]
+        contents = map(json.dumps, bodies)
         head = f"POST {path} HTTP/1.1\r\nHost: {connection.host}\r\nContent-Length: "
         with self._transport_errors(member, "POST", path):
-            while batch := [f"{head}{len(text)}\r\n\r\n{text}" for text in itertools.islice(contents, _PIPELINED)]:
+            while batch := [
+                f"{head}{len(text)}\r\n\r\n{text}"
+                for text in itertools.islice(contents, _PIPELINED)
+            ]:
                 connection.send("".join(batch).encode())
 
                 # The socket is not closed as long as a file of it is open.
@@ -285,7 +340,9 @@ class Etcd:
 
     def _admit_change(self, path: str) -> None:
         if self._ceiling < Impact.DISRUPT:
-            raise ImpactRefused(f"POST {path} changes etcd, but the impact ceiling is {self._ceiling}; it was not sent")
+            raise ImpactRefused(
+                f"POST {path} changes etcd, but the impact ceiling is {self._ceiling}; it was not sent"
+            )
 
     @contextmanager
     def keep_alive(self, member: int, *, timeout: float) -> Iterator[None]:
@@ -306,7 +363,9 @@ class Etcd:
         connection = self._kept.get(member) or self._connection(self.urls[member], timeout)
         try:
             with self._transport_errors(member, method, path):
-                connection.request(method, path, body=content, headers={"Content-Type": "application/json"})
+                connection.request(
+                    method, path, body=content, headers={"Content-Type": "application/json"}
+                )
                 with connection.getresponse() as response:
                     yield response
         finally:
@@ -318,14 +377,20 @@ class Etcd:
         try:
             yield
         except (OSError, http.client.HTTPException, ValueError) as error:
-            kind = next((kind for cause, kind in _ERROR_KINDS.items() if isinstance(error, cause)), "other")
-            raise TransportError(kind, method=method, path=f"{self.urls[member]}{path}", cause=str(error)) from error
+            kind = next(
+                (kind for cause, kind in _ERROR_KINDS.items() if isinstance(error, cause)), "other"
+            )
+            raise TransportError(
+                kind, method=method, path=f"{self.urls[member]}{path}", cause=str(error)
+            ) from error
 
     def _connection(self, url: str, timeout: float) -> http.client.HTTPConnection:
         if url.startswith(_UNIX):
             return _SocketConnection(url.removeprefix(_UNIX), timeout)
         parts = urlsplit(url)
-        return http.client.HTTPSConnection(parts.hostname or "", parts.port, timeout=timeout, context=self._tls)
+        return http.client.HTTPSConnection(
+            parts.hostname or "", parts.port, timeout=timeout, context=self._tls
+        )
 
 
 class _SocketConnection(http.client.HTTPConnection):
@@ -358,14 +423,24 @@ class _Responses(io.BufferedReader):
 def _accepted(path: str, status: int, content: bytes) -> dict[str, Any]:
     response = dict(json.loads(content))
     if status != 200:
-        raise ApiError(status, method="POST", path=path, reason="etcd", message=str(response.get("message", response)))
+        raise ApiError(
+            status,
+            method="POST",
+            path=path,
+            reason="etcd",
+            message=str(response.get("message", response)),
+        )
     return response
 
 
 def _key_value(pair: Mapping[str, Any]) -> KeyValue:
-    key, value = base64.b64decode(pair["key"]), base64.b64decode(pair.get("value") or "")
-    created, modified = int(pair.get("create_revision") or 0), int(pair.get("mod_revision") or 0)
-    return KeyValue(key, value, created, modified, int(pair.get("version") or 0), int(pair.get("lease") or 0))
+    key = base64.b64decode(pair["key"])
+    value = base64.b64decode(pair.get("value") or "")
+    created = int(pair.get("create_revision") or 0)
+    modified = int(pair.get("mod_revision") or 0)
+    return KeyValue(
+        key, value, created, modified, int(pair.get("version") or 0), int(pair.get("lease") or 0)
+    )
 
 
 def _hex(number: object) -> str:

@@ -28,6 +28,7 @@ def fill(etcd: Etcd, member: int = 0) -> int:
         problem = "etcd can be filled only if its quota is small"
         remedy = "create the cluster with etcd-args=quota-backend-bytes=33554432"
         raise UsageError(problem, value=f"{quota / 2**20:.0f} MiB", remedy=remedy)
+
     for written in range(2 * quota // _CHUNK_BYTES + 1):
         try:
             etcd.put(member, KEY, bytes(_CHUNK_BYTES), timeout=_TIMEOUT)
@@ -35,7 +36,10 @@ def fill(etcd: Etcd, member: int = 0) -> int:
             if "space" in error.message:
                 return written
             raise
-    raise UsageError(f"etcd accepted twice its quota of {quota / 2**20:.0f} MiB and raised no alarm")
+
+    raise UsageError(
+        f"etcd accepted twice its quota of {quota / 2**20:.0f} MiB and raised no alarm"
+    )
 
 
 def compact_and_defragment(etcd: Etcd, member: int = 0) -> None:
@@ -46,6 +50,7 @@ def compact_and_defragment(etcd: Etcd, member: int = 0) -> None:
     except ApiError as error:
         if "compacted" not in error.message:  # it was, by an earlier try or by the API server
             raise
+
     for index in range(len(etcd)):
         etcd.defragment(index)
 

@@ -20,7 +20,8 @@ class CommandEnded(RequestError):
     """The command exited before it responded. ``code`` is its exit code, ``said`` the tail of its standard error."""
 
     def __init__(self, command: str, code: int, stderr: str) -> None:
-        self.code, self.said = code, stderr
+        self.code = code
+        self.said = stderr
         super().__init__(f"{command} exited with code {code}: {stderr or 'no error output'}")
 
 
@@ -41,7 +42,9 @@ class ExecSession:
         self._socket, self._path = connect(
             client, pod, namespace, command, container=container, stdin=True, timeout=timeout
         )
-        self._stdout, self._stderr, self._status = bytearray(), bytearray(), bytearray()
+        self._stdout = bytearray()
+        self._stderr = bytearray()
+        self._status = bytearray()
 
     def ask(self, text: bytes, until: bytes, timeout: float) -> tuple[bytes, bytes]:
         """Sends ``text``, and returns what the command printed before the line that begins with ``until``, and the rest
@@ -52,39 +55,58 @@ class ExecSession:
         """
         from websocket import WebSocketException, WebSocketTimeoutException
 
-        deadline, ended = clock.Deadline(timeout), False
+        deadline = clock.Deadline(timeout)
+        ended = False
         try:
             self._socket.write_stdin(text)
             while True:
-                if (response := self._answer(until)) is not None:
+                response = self._answer(until)
+                if response is not None:
                     return response
                 if self._status:
                     tail = self._stderr.decode("utf-8", "replace").strip()[-1000:]
-                    raise CommandEnded(self._command, exit_code(bytes(self._status), self._path), tail)
+                    raise CommandEnded(
+                        self._command, exit_code(bytes(self._status), self._path), tail
+                    )
+
                 if ended:
                     cause = f"{self._command} was disconnected before it responded"
                     raise TransportError("reset", method="EXEC", path=self._path, cause=cause)
+
                 if deadline.passed:
                     cause = f"{self._command} did not respond within {timeout:g} s"
                     raise TransportError("timeout", method="EXEC", path=self._path, cause=cause)
-                ended = not self._socket.is_open()  # one more iteration reads the buffered data (see `execute`)
+
+                # One more iteration reads the buffered data (see `execute`).
+                ended = not self._socket.is_open()
                 try:
                     self._socket.update(timeout=deadline.left)
                 except WebSocketTimeoutException:
                     continue  # an incomplete frame; the deadline handles it
-                for channel, kept in ((ERROR_CHANNEL, self._status), (1, self._stdout), (2, self._stderr)):
+
+                for channel, kept in (
+                    (ERROR_CHANNEL, self._status),
+                    (1, self._stdout),
+                    (2, self._stderr),
+                ):
                     kept += self._socket.take(channel)
         except (WebSocketException, OSError) as error:
-            raise TransportError("reset", method="EXEC", path=self._path, cause=str(error)) from error
+            raise TransportError(
+                "reset", method="EXEC", path=self._path, cause=str(error)
+            ) from error
 
     def _answer(self, until: bytes) -> tuple[bytes, bytes] | None:
         """Returns the response once its final line is complete."""
         start = 0 if self._stdout.startswith(until) else self._stdout.find(b"\n" + until) + 1
         if start == 0 and not self._stdout.startswith(until):
             return None
-        if (end := self._stdout.find(b"\n", start)) < 0:
+
+        end = self._stdout.find(b"\n", start)
+        if end < 0:
             return None
-        before, rest = bytes(self._stdout[:start]), bytes(self._stdout[start + len(until) : end])
+
+        before = bytes(self._stdout[:start])
+        rest = bytes(self._stdout[start + len(until) : end])
         del self._stdout[: end + 1]
         return before, rest
 

@@ -46,14 +46,19 @@ def execute(
     """
     warm()  # outside the timeout
     deadline = clock.Deadline(timeout)
-    socket, path = connect(client, pod, namespace, command, container=container, stdin=bool(stdin), timeout=timeout)
+    socket, path = connect(
+        client, pod, namespace, command, container=container, stdin=bool(stdin), timeout=timeout
+    )
     with closing(socket):
         if stdin:
             socket.write_stdin(stdin)
             if socket.subprotocol == "v5.channel.k8s.io":  # only v5 can signal the end of the input
                 socket.close_channel(0)
         out, err, status = _listen(socket, deadline, command[0], path)
-    return Executed(exit_code(status, path), out.decode("utf-8", "replace"), err.decode("utf-8", "replace"))
+
+    return Executed(
+        exit_code(status, path), out.decode("utf-8", "replace"), err.decode("utf-8", "replace")
+    )
 
 
 def upload(
@@ -71,36 +76,61 @@ def upload(
     from websocket import WebSocketException
 
     deadline = clock.Deadline(timeout)
-    socket, path = connect(client, pod, namespace, command, container=container, stdin=True, timeout=timeout)
+    socket, path = connect(
+        client, pod, namespace, command, container=container, stdin=True, timeout=timeout
+    )
     with closing(socket):
         for chunk in chunks:
             if deadline.passed:
-                raise TransportError("timeout", method="EXEC", path=path, cause=f"no end after {timeout:g} s")
+                raise TransportError(
+                    "timeout", method="EXEC", path=path, cause=f"no end after {timeout:g} s"
+                )
+
             try:
                 socket.write_stdin(chunk)
             except (WebSocketException, OSError):
                 break  # the command may have exited, and its status says why
         out, err, status = _listen(socket, deadline, command[0], path)
-    return Executed(exit_code(status, path), out.decode("utf-8", "replace"), err.decode("utf-8", "replace"))
+
+    return Executed(
+        exit_code(status, path), out.decode("utf-8", "replace"), err.decode("utf-8", "replace")
+    )
 
 
 def connect(
-    client: Client, pod: str, namespace: str, command: Sequence[str], *, container: str, stdin: bool, timeout: float
+    client: Client,
+    pod: str,
+    namespace: str,
+    command: Sequence[str],
+    *,
+    container: str,
+    stdin: bool,
+    timeout: float,
 ) -> tuple[Any, str]:
     """Starts a command and returns the connection to it, with the path for messages. Raises as `Client.socket`."""
     path = f"/api/v1/namespaces/{namespace}/pods/{pod}/exec"
-    query = {"command": list(command), "stdout": "true", "stderr": "true", "stdin": str(stdin).lower(), "tty": "false"}
+    query = {
+        "command": list(command),
+        "stdout": "true",
+        "stderr": "true",
+        "stdin": str(stdin).lower(),
+        "tty": "false",
+    }
     if container:
         query["container"] = container
     return client.socket(path, query=query, timeout=timeout), path
 
 
-def _listen(socket: Any, deadline: clock.Deadline, command: str, path: str) -> tuple[bytes, bytes, bytes]:
+def _listen(
+    socket: Any, deadline: clock.Deadline, command: str, path: str
+) -> tuple[bytes, bytes, bytes]:
     """Reads both outputs and the status, which the server sends last. It need not close the connection then: some leave
     that to the client when the command could not be started."""
     from websocket import WebSocketException, WebSocketTimeoutException
 
-    out, err, status = bytearray(), bytearray(), bytearray()
+    out = bytearray()
+    err = bytearray()
+    status = bytearray()
     ended = False
     while not (status or ended):
         # One more iteration reads the data that arrived as the connection closed.
@@ -113,9 +143,11 @@ def _listen(socket: Any, deadline: clock.Deadline, command: str, path: str) -> t
             pass  # an incomplete frame; the deadline below handles it
         except (WebSocketException, OSError) as error:
             raise TransportError("reset", method="EXEC", path=path, cause=str(error)) from error
+
         if deadline.passed and not status:
             cause = f"{command} did not exit within {deadline.seconds:g} s"
             raise TransportError("timeout", method="EXEC", path=path, cause=cause)
+
     return bytes(out), bytes(err), bytes(status)
 
 
@@ -127,10 +159,19 @@ def exit_code(raw: bytes, path: str) -> int:
     except ValueError as error:
         cause = "the connection ended without the status that carries the exit code"
         raise TransportError("truncated", method="EXEC", path=path, cause=cause) from error
+
     if status.get("status") == "Success":
         return 0
+
     for cause in (status.get("details") or {}).get("causes") or []:
         if cause.get("reason") == "ExitCode":
             return int(cause["message"])
+
     # The command never ran, such as an executable that is not there.
-    raise ApiError(500, method="EXEC", path=path, reason=status.get("reason", ""), message=status.get("message", ""))
+    raise ApiError(
+        500,
+        method="EXEC",
+        path=path,
+        reason=status.get("reason", ""),
+        message=status.get("message", ""),
+    )

@@ -24,7 +24,9 @@ def read_secrets_again(client: Client, url: str) -> None:
     """If the URL of another client's request names Secrets, reads them, so that their values are masked."""
     parts = urlsplit(url)
     if Target.of(parts.path).is_secret:
-        selectors = {name: value for name, value in parse_qsl(parts.query) if name.endswith("Selector")}
+        selectors = {
+            name: value for name, value in parse_qsl(parts.query) if name.endswith("Selector")
+        }
         with suppress(K8shaError):  # the other client reports its own error
             client.get(parts.path, **selectors)
 
@@ -43,16 +45,22 @@ def observed(api_client: ApiClient, client: Client) -> ApiClient:
     return api_client
 
 
-def read_secrets_of_command(client: Client, arguments: Sequence[str], namespace: Callable[[], str]) -> None:
+def read_secrets_of_command(
+    client: Client, arguments: Sequence[str], namespace: Callable[[], str]
+) -> None:
     """As `read_secrets_again` for a kubectl command that names Secrets, which may print them in any format.
     ``namespace`` returns the namespace of a command that names none."""
     line = " ".join(arguments)
     if not re.search(r"(?:^|[ ,])secrets?(?:$|[ ,/.])", line, re.IGNORECASE):
         return
+
     literals = re.findall(r"--from-literal[=\0]([^=\0]+)=([^\0]*)", "\0".join(arguments))
     client.guard.learn_secrets("/api/v1/secrets", {"stringData": dict(literals)})
     if {"-A", "--all-namespaces"} & {*arguments}:
         read_secrets_again(client, "/api/v1/secrets")
     else:
         option = re.search(r"(?:^| )(?:-n|--namespace)[ =]?([a-z0-9-]+)", line)
-        read_secrets_again(client, f"/api/v1/namespaces/{option[1] if option else namespace() or 'default'}/secrets")
+        read_secrets_again(
+            client,
+            f"/api/v1/namespaces/{option[1] if option else namespace() or 'default'}/secrets",
+        )

@@ -25,11 +25,15 @@ class Forward:
     propagate: a caller that reads or writes must treat any exception as the end of the connection.
     """
 
-    def __init__(self, client: Client, pod: str, namespace: str, port: int, lanes: int = LANES) -> None:
+    def __init__(
+        self, client: Client, pod: str, namespace: str, port: int, lanes: int = LANES
+    ) -> None:
         self.lanes = min(lanes, LANES)
         self._begun: set[int] = set()
         path = f"/api/v1/namespaces/{namespace}/pods/{pod}/portforward"
-        self._socket: Any = client.socket(path, query={"ports": [str(port)] * self.lanes}, timeout=30.0)
+        self._socket: Any = client.socket(
+            path, query={"ports": [str(port)] * self.lanes}, timeout=30.0
+        )
 
     def __enter__(self) -> Self:
         return self
@@ -61,6 +65,7 @@ class Forward:
                     continue
                 self._begun.add(channel)
                 data = data[2:]  # each stream begins with the two bytes of its port
+
             del channels[channel]
             if data and channel < 2 * self.lanes:
                 frames.append((*divmod(channel, 2), data))

@@ -14,7 +14,11 @@ def read(data: bytes, method: str) -> tuple[int, dict[str, str], str]:
     response = http.client.HTTPResponse(socket, method=method)  # type: ignore[arg-type]
     response.begin()
     body = response.read()
-    return response.status, {k.lower(): v for k, v in response.getheaders()}, body.decode("utf-8", "replace")
+    return (
+        response.status,
+        {k.lower(): v for k, v in response.getheaders()},
+        body.decode("utf-8", "replace"),
+    )
 
 
 def length(data: bytearray) -> int:
@@ -22,6 +26,7 @@ def length(data: bytearray) -> int:
     head, blank, _ = bytes(data).partition(b"\r\n\r\n")
     if not blank:
         return 0
+
     begin = len(head) + 4
     for line in head.lower().split(b"\r\n")[1:]:
         name, _, value = line.partition(b":")

@@ -46,10 +46,14 @@ class Context:
 
         A call raises `EnvironmentFailure` when the credentials cannot be used, such as an exec plugin that fails.
         """
-        from pytest_k8sha.clusters.kube.connection import Connector  # lazy: some commands send no requests
+        # lazy: some commands send no requests.
+        from pytest_k8sha.clusters.kube.connection import Connector
 
-        cluster, user = self._part("clusters", "cluster"), self._part("users", "user")
-        return Connector(self.name, cluster, user, private, tuple(self.impersonation), self.anonymous)
+        cluster = self._part("clusters", "cluster")
+        user = self._part("users", "user")
+        return Connector(
+            self.name, cluster, user, private, tuple(self.impersonation), self.anonymous
+        )
 
     def _part(self, section: str, part: str) -> dict[str, Any]:
         return self.config[section][0].get(part) or {}
@@ -60,12 +64,17 @@ class Context:
         user = self._part("users", "user")
         if not user.get("as"):
             return []
+
         headers = [("Impersonate-User", str(user["as"]))]
         if user.get("as-uid"):
             headers.append(("Impersonate-Uid", str(user["as-uid"])))
+
         headers += [("Impersonate-Group", str(group)) for group in user.get("as-groups") or []]
         for key, values in (user.get("as-user-extra") or {}).items():
-            headers += [(f"Impersonate-Extra-{quote(str(key), safe=_PLAIN)}", str(value)) for value in values or []]
+            headers += [
+                (f"Impersonate-Extra-{quote(str(key), safe=_PLAIN)}", str(value))
+                for value in values or []
+            ]
         return headers
 
 
@@ -73,6 +82,7 @@ def paths(explicit: str | Path | None = None) -> list[Path]:
     """Returns the kubeconfig files: the explicit one, else those of ``KUBECONFIG``, else ``~/.kube/config``."""
     if explicit:
         return [Path(explicit).expanduser()]
+
     listed = [Path(p).expanduser() for p in os.environ.get("KUBECONFIG", "").split(os.pathsep) if p]
     if listed:
         return list(dict.fromkeys(listed))
@@ -103,6 +113,7 @@ def load(explicit: str | Path | None = None, context: str | None = None) -> Cont
         if not explicit and context in {None, "", IN_CLUSTER} and (pod := _of_pod()):
             return pod
         contents = contents or {files[0]: _read(files[0])}  # which reports why it cannot be read
+
     merged: dict[str, list[dict[str, Any]]] = {section: [] for section in _SECTIONS}
     current = ""
     for path, data in contents.items():
@@ -110,23 +121,38 @@ def load(explicit: str | Path | None = None, context: str | None = None) -> Cont
         for section, entries in merged.items():
             names = {entry["name"] for entry in entries}
             for entry in data.get(section) or []:
-                if entry.get("name") not in names:  # as in kubectl, the first file that sets a value wins
+                # As in kubectl, the first file that sets a value wins.
+                if entry.get("name") not in names:
                     entries.append(_resolved(entry, path.parent))
+
     name = context or current
-    if (chosen := _named(merged["contexts"], name)) is None:
+    chosen = _named(merged["contexts"], name)
+    if chosen is None:
         problem = "unknown kubeconfig context" if name else "the kubeconfig has no current context"
         allowed = [entry["name"] for entry in merged["contexts"]]
         raise UsageError(problem, value=name or str(next(iter(contents))), allowed=allowed)
+
     inner = chosen.get("context") or {}
-    cluster, user = _named(merged["clusters"], inner.get("cluster")), _named(merged["users"], inner.get("user"))
+    cluster = _named(merged["clusters"], inner.get("cluster"))
+    user = _named(merged["users"], inner.get("user"))
     if cluster is None:
-        raise UsageError(f"context {name} names a cluster that is not in the kubeconfig", value=inner.get("cluster"))
+        raise UsageError(
+            f"context {name} names a cluster that is not in the kubeconfig",
+            value=inner.get("cluster"),
+        )
+
     user = user or {"name": inner.get("user", ""), "user": {}}
     sections = {"contexts": [chosen], "clusters": [cluster], "users": [user]}
-    return Context(name, {"apiVersion": "v1", "kind": "Config", "current-context": name, **sections}, anonymous=False)
+    return Context(
+        name,
+        {"apiVersion": "v1", "kind": "Config", "current-context": name, **sections},
+        anonymous=False,
+    )
 
 
-def single_context(name: str, cluster: dict[str, Any], user: dict[str, Any], user_name: str = "") -> dict[str, Any]:
+def single_context(
+    name: str, cluster: dict[str, Any], user: dict[str, Any], user_name: str = ""
+) -> dict[str, Any]:
     """Returns a kubeconfig with one context. Its cluster has the same name, and so has its user by default."""
     return {
         "apiVersion": "v1",
@@ -140,13 +166,17 @@ def single_context(name: str, cluster: dict[str, Any], user: dict[str, Any], use
 
 def _of_pod() -> Context | None:
     """The service account of the pod in which this process runs; None outside of one."""
-    host, port = os.environ.get("KUBERNETES_SERVICE_HOST"), os.environ.get("KUBERNETES_SERVICE_PORT")
-    token, authority = SERVICE_ACCOUNT / "token", SERVICE_ACCOUNT / "ca.crt"
+    host = os.environ.get("KUBERNETES_SERVICE_HOST")
+    port = os.environ.get("KUBERNETES_SERVICE_PORT")
+    token = SERVICE_ACCOUNT / "token"
+    authority = SERVICE_ACCOUNT / "ca.crt"
     if not (host and port and token.is_file()):
         return None
+
     cluster = {"server": f"https://{join_host_port(host, port)}"}
     if authority.is_file():
         cluster["certificate-authority"] = str(authority)
+
     return Context(IN_CLUSTER, single_context(IN_CLUSTER, cluster, {"tokenFile": str(token)}))
 
 
@@ -158,15 +188,19 @@ def _read(path: Path) -> dict[str, Any]:
     try:
         data = yaml_io.load(manifests.text_of(path))
     except OSError as error:
-        raise FileProblems([FileProblem(str(path), 0, "", f"cannot be read ({error.strerror})")]) from error
+        raise FileProblems(
+            [FileProblem(str(path), 0, "", f"cannot be read ({error.strerror})")]
+        ) from error
     except UnicodeDecodeError as error:
         raise FileProblems([manifests.undecodable(str(path), error)]) from None
     except yaml_io.InvalidYaml as error:
         raise FileProblems([FileProblem(str(path), error.line, "", error.message)]) from None
+
     if data is None:
         return {}
     if not isinstance(data, dict):
         raise FileProblems([FileProblem(str(path), 1, "", "is not a kubeconfig")])
+
     problems = [
         FileProblem(str(path), 0, field, f"is {data[field]}, but {expected} is expected")
         for field, expected in (("apiVersion", "v1"), ("kind", "Config"))
@@ -178,7 +212,8 @@ def _read(path: Path) -> dict[str, Any]:
         if not _named_all(data.get(section) or [], part)
     ]
     problems = problems or [
-        FileProblem(str(path), 0, field, problem) for field, problem in (*_duplicates(data), *mistyped_fields(data))
+        FileProblem(str(path), 0, field, problem)
+        for field, problem in (*_duplicates(data), *mistyped_fields(data))
     ]
     if problems:
         raise FileProblems(problems)
@@ -190,13 +225,18 @@ def _duplicates(data: dict[str, Any]) -> Iterator[tuple[str, str]]:
         names = [entry["name"] for entry in data.get(section) or []]
         for number, name in enumerate(names):
             if name in names[:number]:
-                yield f"{section}.{number}.name", f"there is another entry with the duplicate name {name}"
+                yield (
+                    f"{section}.{number}.name",
+                    f"there is another entry with the duplicate name {name}",
+                )
 
 
 def _named_all(entries: Any, part: str) -> bool:
     """Whether ``entries`` is a list of mappings, each with a name and an optional mapping under ``part``."""
     return isinstance(entries, list) and all(
-        isinstance(entry, dict) and isinstance(entry.get("name"), str) and isinstance(entry.get(part) or {}, dict)
+        isinstance(entry, dict)
+        and isinstance(entry.get("name"), str)
+        and isinstance(entry.get(part) or {}, dict)
         for entry in entries
     )
 
@@ -210,9 +250,14 @@ def _resolved(entry: dict[str, Any], folder: Path) -> dict[str, Any]:
             for key in _FILES:
                 if inner.get(key):
                     inner[key] = os.path.normpath(folder.absolute() / inner[key])
+
             command = (inner.get("exec") or {}).get("command", "")
-            if "/" in command:  # keep symlinks: some programs depend on the name by which they are invoked
-                inner["exec"] = {**inner["exec"], "command": os.path.normpath(folder.absolute() / command)}
+            # keep symlinks: some programs depend on the name by which they are invoked.
+            if "/" in command:
+                inner["exec"] = {
+                    **inner["exec"],
+                    "command": os.path.normpath(folder.absolute() / command),
+                }
             result[part] = inner
     return result
 

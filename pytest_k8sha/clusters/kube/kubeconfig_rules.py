@@ -28,7 +28,9 @@ def _is_texts(value: Any) -> bool:
 
 def _is_variables(value: Any) -> bool:
     return isinstance(value, list) and all(
-        isinstance(entry, dict) and entry.get("name") and _is_texts([entry["name"], entry.get("value") or ""])
+        isinstance(entry, dict)
+        and entry.get("name")
+        and _is_texts([entry["name"], entry.get("value") or ""])
         for entry in value
     )
 
@@ -40,7 +42,10 @@ _FORMS: dict[str, _Form] = {
     **dict.fromkeys(_TEXTS, _TEXT),
     "insecure-skip-tls-verify": _FLAG,
     "as-groups": (_is_texts, "a list of strings"),
-    "as-user-extra": (lambda v: isinstance(v, dict) and all(map(_is_texts, v.values())), "a mapping of string lists"),
+    "as-user-extra": (
+        lambda v: isinstance(v, dict) and all(map(_is_texts, v.values())),
+        "a mapping of string lists",
+    ),
 }
 _PLUGIN_FORMS: dict[str, _Form] = {
     **dict.fromkeys(("command", "apiVersion", "interactiveMode", "installHint"), _TEXT),
@@ -53,24 +58,30 @@ _PLUGIN_FORMS: dict[str, _Form] = {
 def mistyped_fields(data: Mapping[str, Any]) -> Iterator[tuple[str, str]]:
     for section, part in (("clusters", "cluster"), ("users", "user")):
         for number, entry in enumerate(data.get(section) or []):
-            inner, field = entry.get(part) or {}, f"{section}.{number}.{part}"
+            inner = entry.get(part) or {}
+            field = f"{section}.{number}.{part}"
             yield from _mistyped(inner, field, _FORMS)
             plugin = inner.get("exec")
             if plugin and not (isinstance(plugin, dict) and plugin.get("command")):
                 yield f"{field}.exec", "a mapping with a command is expected"
             elif plugin:
                 yield from _mistyped(plugin, f"{field}.exec", _PLUGIN_FORMS)
+
             if not isinstance(inner.get("auth-provider") or {}, dict):
                 yield f"{field}.auth-provider", "a mapping with a name is expected"
 
 
-def _mistyped(entry: Mapping[str, Any], field: str, forms: Mapping[str, _Form]) -> Iterator[tuple[str, str]]:
+def _mistyped(
+    entry: Mapping[str, Any], field: str, forms: Mapping[str, _Form]
+) -> Iterator[tuple[str, str]]:
     for key, (fits, form) in forms.items():
         if entry.get(key) is not None and not fits(entry[key]):
             yield f"{field}.{key}", f"{form} is expected"
 
 
-def problems(context: str, cluster: Mapping[str, Any], user: Mapping[str, Any], *, anonymous: bool) -> list[str]:
+def problems(
+    context: str, cluster: Mapping[str, Any], user: Mapping[str, Any], *, anonymous: bool
+) -> list[str]:
     """Returns all problems of a context; empty if it is usable. With ``anonymous``, its user needs no credentials."""
     anonymous = anonymous or not str(cluster.get("server")).startswith("https:")
     return [*_of_cluster(context, cluster), *_of_user(user, anonymous=anonymous), *_of_plugin(user)]
@@ -79,11 +90,15 @@ def problems(context: str, cluster: Mapping[str, Any], user: Mapping[str, Any], 
 def _of_cluster(context: str, cluster: Mapping[str, Any]) -> Iterator[str]:
     if not cluster.get("server"):
         yield f"the cluster of context {context} has no server"
+
     scheme = urlsplit(cluster.get("proxy-url") or "http:").scheme
     if scheme not in _PROXIES:
         yield f"proxy-url has the scheme {scheme}, but only {', '.join(_PROXIES)} are allowed"
+
     yield from _of_file(cluster, "certificate-authority")
-    has_authority = cluster.get("certificate-authority") or cluster.get("certificate-authority-data")
+    has_authority = cluster.get("certificate-authority") or cluster.get(
+        "certificate-authority-data"
+    )
     if cluster.get("insecure-skip-tls-verify") and has_authority:
         yield "insecure-skip-tls-verify cannot be combined with a certificate-authority"
 
@@ -91,18 +106,22 @@ def _of_cluster(context: str, cluster: Mapping[str, Any]) -> Iterator[str]:
 def _of_user(user: Mapping[str, Any], *, anonymous: bool) -> Iterator[str]:
     if user.get("token") and (user.get("username") or user.get("password")):
         yield "there is more than one authentication method: a token and a password"
+
     has_certificate = user.get("client-certificate") or user.get("client-certificate-data")
     if has_certificate:
         for key in ("client-certificate", "client-key"):
             yield from _of_file(user, key)
         if not (user.get("client-key") or user.get("client-key-data")):
             yield "client-key or client-key-data must be specified with a client certificate"
+
     methods = ("token", "tokenFile", "username", "exec", "auth-provider")
     if not (anonymous or has_certificate or any(map(user.get, methods))):
         yield "it has no credentials, and kubectl would ask for a Username"
+
     acting = [key for key in ("as-uid", "as-groups", "as-user-extra") if user.get(key)]
     if acting and not user.get("as"):
         yield f"{' and '.join(acting)} cannot be used without `as`, the user to impersonate"
+
     provider = user.get("auth-provider") or {}
     name = provider.get("name")
     if name in _REMOVED:
@@ -112,9 +131,12 @@ def _of_user(user: Mapping[str, Any], *, anonymous: bool) -> Iterator[str]:
 
 
 def _of_plugin(user: Mapping[str, Any]) -> Iterator[str]:
-    if not (plugin := user.get("exec")):
+    plugin = user.get("exec")
+    if not plugin:
         return
-    version, mode = plugin.get("apiVersion"), plugin.get("interactiveMode")
+
+    version = plugin.get("apiVersion")
+    mode = plugin.get("interactiveMode")
     if user.get("auth-provider"):
         yield "an auth-provider cannot be used in combination with an exec plugin"
     if version not in PLUGIN_VERSIONS:

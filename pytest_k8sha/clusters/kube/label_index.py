@@ -23,6 +23,7 @@ def _requirements(selector: Mapping[str, Any]) -> Iterator[list[Term]]:
     """Lists of terms; labels that match the selector have one term of each list."""
     for key, value in (selector.get("matchLabels") or {}).items():
         yield [(key, value)]
+
     for rule in selector.get("matchExpressions") or []:
         if rule.get("operator") == "In":
             yield [(rule.get("key", ""), value) for value in rule.get("values") or []]
@@ -39,27 +40,34 @@ class LabelIndex(Generic[T]):
 
     def __init__(self, items: Iterable[tuple[Mapping[str, str], T]]) -> None:
         self.items = list(items)
-        positions = grouped((term, at) for at, (labels, _) in enumerate(self.items) for term in _terms(labels))
+        positions = grouped(
+            (term, at) for at, (labels, _) in enumerate(self.items) for term in _terms(labels)
+        )
         self._terms = positions.keys()
-        self._positions = cache(lambda term: set(positions.get(term, ())))  # sets are large, and few terms are used
+        # sets are large, and few terms are used.
+        self._positions = cache(lambda term: set(positions.get(term, ())))
 
     def has_key(self, key: str) -> bool:
         return (key, None) in self._terms
 
     def sample(self, key: str, value: str, count: int) -> list[T]:
         """Up to ``count`` items that have a label."""
-        return [self.items[position][1] for position in islice(self._positions((key, value)), count)]
+        return [
+            self.items[position][1] for position in islice(self._positions((key, value)), count)
+        ]
 
     def select(self, selector: Selector) -> Iterator[T]:
         """The items that the selector matches, in their order."""
         if selector is None:
             return
+
         options = [[self._positions(term) for term in terms] for terms in _requirements(selector)]
         fewest = min(options, key=lambda sets: sum(map(len, sets)), default=None)
         positions = set(range(len(self.items))) if fewest is None else set[int]().union(*fewest)
         for sets in options:
             if len(sets) == 1:
                 positions &= sets[0]
+
         for position in sorted(positions):
             labels, item = self.items[position]
             if selects(selector, labels):
@@ -79,8 +87,11 @@ class SelectorIndex(Generic[T]):
             anchors: Sequence[Term | None] = (None,) if rarest is None else rarest
             for term in anchors:
                 self._positions[term].append(position)
+
         self._keys = {key for key, _ in uses} | {
-            rule.get("key") for selector, _ in self._items for rule in selector.get("matchExpressions") or []
+            rule.get("key")
+            for selector, _ in self._items
+            for rule in selector.get("matchExpressions") or []
         }
         self._matches: dict[tuple[tuple[str, str], ...], tuple[int, ...]] = {}
 
@@ -90,7 +101,12 @@ class SelectorIndex(Generic[T]):
         for labels in label_sets if self._items else ():
             used = tuple(label for label in labels.items() if label[0] in self._keys)
             if used not in self._matches:
-                candidates = (p for term in (None, *_terms(labels)) for p in self._positions.get(term, ()))
-                self._matches[used] = tuple(p for p in candidates if selects(self._items[p][0], labels))
+                candidates = (
+                    p for term in (None, *_terms(labels)) for p in self._positions.get(term, ())
+                )
+                self._matches[used] = tuple(
+                    p for p in candidates if selects(self._items[p][0], labels)
+                )
             positions.update(self._matches[used])
+
         return [self._items[position][1] for position in sorted(positions)]

@@ -41,16 +41,22 @@ class Snapshot:
             if key not in self._lists:
                 compact = Compactor(api_version, kind)
                 with garbage_collection.paused():
-                    by_namespace = {"": self.client.resource(api_version, kind).list(each_page=compact)}
+                    by_namespace = {
+                        "": self.client.resource(api_version, kind).list(each_page=compact)
+                    }
+
                 for item in by_namespace[""]:
-                    if name := item["metadata"].get("namespace"):
+                    name = item["metadata"].get("namespace")
+                    if name:
                         by_namespace.setdefault(name, []).append(item)
                 self._lists[key] = by_namespace
             return self._lists[key].get(namespace, [])
 
     def of_kind(self, group: str, kind: str) -> Objects:
         """As `list`, in the preferred version. Empty, without a request, if the kind is not served."""
-        served = next((k for k in self.client.discovery.preferred if (k.group, k.kind) == (group, kind)), None)
+        served = next(
+            (k for k in self.client.discovery.preferred if (k.group, k.kind) == (group, kind)), None
+        )
         return self.list(served.api_version, kind) if served else []
 
     def cached(self, api_version: str, kind: str) -> Objects | None:
@@ -72,6 +78,7 @@ class Snapshot:
             except ApiError as error:
                 if error.status != 403 or not namespace:
                     raise
+
         return self.client.resource(api_version, kind).list(namespace)
 
     def namespace(self, name: str) -> dict[str, Any]:
@@ -115,10 +122,14 @@ class Compactor:
                 item["metadata"].pop("managedFields", None)
             for entry in item["metadata"].get("managedFields") or ():
                 entry.pop("fieldsV1", None)
+
         if len(page) >= 100:
             for item in page:
                 self._share(item)
-        self._parts, self._repeated = self._repeated, {}  # the other parts are unlikely to be on the next page
+
+        # The other parts are unlikely to be on the next page.
+        self._parts = self._repeated
+        self._repeated = {}
 
     def _share(self, parent: Any) -> None:
         parts = self._parts
@@ -130,6 +141,7 @@ class Compactor:
                 if first is not value:
                     parent[key] = self._repeated[content] = first
                 elif not is_text:
-                    if type(value) is dict and len(value) > 8:  # orjson gives these a larger table than they need
+                    # orjson gives these a larger table than they need.
+                    if type(value) is dict and len(value) > 8:
                         value = parent[key] = parts[content] = dict(value.items())
                     self._share(value)

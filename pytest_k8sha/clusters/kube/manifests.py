@@ -65,6 +65,7 @@ def load(paths: Iterable[Path], values: Mapping[str, str] | None = None) -> list
     objects: list[Manifest] = []
     for path in files_of(paths, problems):
         objects += _objects(parse_file(path, problems), str(path), values or {}, problems)
+
     if problems:
         raise FileProblems(problems)
     return in_order(objects)
@@ -84,17 +85,30 @@ def load_text(
 
 
 def _objects(
-    documents: list[tuple[Any, Lines]], path: str, values: Mapping[str, str], problems: list[FileProblem]
+    documents: list[tuple[Any, Lines]],
+    path: str,
+    values: Mapping[str, str],
+    problems: list[FileProblem],
 ) -> Iterator[Manifest]:
     """The objects of parsed documents, those of lists one by one. Adds to ``problems``."""
     for document, lines in documents:
         if document is None:
             continue
-        is_list = isinstance(document, dict) and str(document.get("kind", "")).endswith("List") and "items" in document
+
+        is_list = (
+            isinstance(document, dict)
+            and str(document.get("kind", "")).endswith("List")
+            and "items" in document
+        )
         members = (document["items"] or []) if is_list else [document]
         if not isinstance(members, list):
-            problems.append(FileProblem(path, line_of(lines, document, ["items"]), "items", "a list is expected"))
+            problems.append(
+                FileProblem(
+                    path, line_of(lines, document, ["items"]), "items", "a list is expected"
+                )
+            )
             continue
+
         for member in members:
             filled = substitute(member, values)
             problems += _validate(filled, member, lines, path, values)
@@ -143,7 +157,9 @@ def files_of(paths: Iterable[Path], problems: list[FileProblem]) -> list[Path]:
     files: list[Path] = []
     for path in paths:
         if path.is_dir():
-            manifests = sorted(p for p in path.rglob("*") if p.suffix.lower() in SUFFIXES and not p.is_dir())
+            manifests = sorted(
+                p for p in path.rglob("*") if p.suffix.lower() in SUFFIXES and not p.is_dir()
+            )
             if not manifests:
                 problems.append(FileProblem(str(path), 0, "", "contains no *.yaml file"))
             files += manifests
@@ -158,26 +174,38 @@ def secret_problems(obj: Manifest) -> Iterator[tuple[tuple[str, ...], str]]:
     """The fields of a Secret that the API server would reject with a message that quotes the value, and why."""
     if (obj.get("apiVersion"), obj.get("kind")) != ("v1", "Secret"):
         return
+
     for name in ("data", "stringData"):
         entries = obj.get(name)
         if entries is not None and not isinstance(entries, dict):
             yield (name,), "a mapping is expected; is the space after a colon missing?"
             continue
+
         for key, value in (entries or {}).items():
             if not _SECRET_KEY.fullmatch(_PLACEHOLDER.sub("x", str(key))):
                 problem = "a key may only have letters, digits, '-', '_' and '.'; is a space missing after a colon?"
                 yield (name,), problem
             elif value is not None and not isinstance(value, str):
-                type_name = {bool: "boolean", dict: "mapping", list: "list"}.get(type(value), "number")
-                yield (name, str(key)), f"a string is expected, not a {type_name}; put the value in quotes"
+                type_name = {bool: "boolean", dict: "mapping", list: "list"}.get(
+                    type(value), "number"
+                )
+                yield (
+                    (name, str(key)),
+                    f"a string is expected, not a {type_name}; put the value in quotes",
+                )
 
 
 def _validate(
-    filled: Any, member: Any, lines: Mapping[int, Mapping[Any, int]], path: str, values: Mapping[str, str]
+    filled: Any,
+    member: Any,
+    lines: Mapping[int, Mapping[Any, int]],
+    path: str,
+    values: Mapping[str, str],
 ) -> list[FileProblem]:
     """Validates an object after `substitute`. ``member`` is the original object, which has the line numbers."""
     if not isinstance(member, dict):
         return [FileProblem(path, 0, "", f"an object is expected, not {type(member).__name__}")]
+
     line = min((lines.get(id(member)) or {"": 0}).values())
     missing = [name for name in ("apiVersion", "kind") if not isinstance(member.get(name), str)]
     problems = [FileProblem(path, line, name, "is missing or not a string") for name in missing]
@@ -187,12 +215,19 @@ def _validate(
     ]
     meta = member.get("metadata")
     if not isinstance(meta, dict) or not (meta.get("name") or meta.get("generateName")):
-        problems.append(FileProblem(path, line_of(lines, member, ["metadata"]) or line, "metadata.name", "is missing"))
+        problems.append(
+            FileProblem(
+                path, line_of(lines, member, ["metadata"]) or line, "metadata.name", "is missing"
+            )
+        )
         return problems
+
     for key in ("name", "namespace"):
         left = _PLACEHOLDER.search(str(filled["metadata"].get(key)))
         # No name may look like that, so that it can only be a placeholder; a value may be one that is filled later.
         if left and left[2] not in values:
             where = line_of(lines, member, ["metadata", key])
-            problems.append(FileProblem(path, where, f"metadata.{key}", f"no value is known for {left[0]}"))
+            problems.append(
+                FileProblem(path, where, f"metadata.{key}", f"no value is known for {left[0]}")
+            )
     return problems

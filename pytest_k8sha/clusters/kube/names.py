@@ -11,4 +11,9 @@ PATH_SEGMENT = 'a string without / and %, other than "." and "..", is expected'
 
 def is_path_segment(name: object) -> bool:
     """Whether the name can be a part of a URL and of an etcd key."""
-    return isinstance(name, str) and name not in {"", ".", ".."} and "/" not in name and "%" not in name
+    return (
+        isinstance(name, str)
+        and name not in {"", ".", ".."}
+        and "/" not in name
+        and "%" not in name
+    )

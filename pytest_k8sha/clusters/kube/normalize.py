@@ -47,7 +47,12 @@ ANNOTATIONS = {
     "Deployment": ("deployment.kubernetes.io/revision",),
     "DaemonSet": ("deprecated.daemonset.template.generation",),
 }
-_JOB_LABELS = ("controller-uid", "batch.kubernetes.io/controller-uid", "job-name", "batch.kubernetes.io/job-name")
+_JOB_LABELS = (
+    "controller-uid",
+    "batch.kubernetes.io/controller-uid",
+    "job-name",
+    "batch.kubernetes.io/job-name",
+)
 _LAST_APPLIED = "kubectl.kubernetes.io/last-applied-configuration"
 
 NEVER = frozenset(
@@ -85,7 +90,15 @@ a monitoring system."""
 
 EMPTY = frozenset(
     {
-        *("labels", "annotations", "matchLabels", "nodeSelector", "data", "binaryData", "parameters"),
+        *(
+            "labels",
+            "annotations",
+            "matchLabels",
+            "nodeSelector",
+            "data",
+            "binaryData",
+            "parameters",
+        ),
         *("limits", "requests"),
         *("conditions", "metadata", "resources", "securityContext", "strategy", "updateStrategy"),
     }
@@ -98,7 +111,9 @@ _RESOLUTION = 1
 """Object timestamps have a resolution of one second."""
 
 
-IGNORED_METADATA: ExtensionPoint[IgnoredMetadata] = ExtensionPoint("AddOn.ignored_metadata", IgnoredMetadata)
+IGNORED_METADATA: ExtensionPoint[IgnoredMetadata] = ExtensionPoint(
+    "AddOn.ignored_metadata", IgnoredMetadata
+)
 
 
 def group_of(api_version: str) -> str:
@@ -109,24 +124,36 @@ def group_of(api_version: str) -> str:
 def built_in(obj: Mapping[str, Any]) -> str:
     """Returns the kind of a built-in object; empty for a custom API group, which may reuse a kind name, such as the
     namespaces of a message broker."""
-    return "" if "." in group_of(str(obj.get("apiVersion", ""))) else str(obj.get("kind", ""))
+    if "." in group_of(str(obj.get("apiVersion", ""))):
+        return ""
+    return str(obj.get("kind", ""))
 
 
 def skipped(obj: Mapping[str, Any]) -> str:
     """Returns why this object is never restored; empty if it is restored. The rule for Endpoints also needs the
     Service: see `pytest_k8sha.disaster_recovery.backup.manifests.backup.without_computed_endpoints`."""
-    kind, meta = str(obj.get("kind", "")), obj.get("metadata") or {}
-    name, namespace = str(meta.get("name", "")), str(meta.get("namespace", ""))
-    labels, annotations = labels_of(obj), annotations_of(obj)
+    kind = str(obj.get("kind", ""))
+    meta = obj.get("metadata") or {}
+    name = str(meta.get("name", ""))
+    namespace = str(meta.get("namespace", ""))
+    labels = labels_of(obj)
+    annotations = annotations_of(obj)
     group = group_of(str(obj.get("apiVersion", "")))
     if (group, kind) in NEVER:
         return f"{kind} objects are made by the cluster"
-    if (group, kind) not in {("scheduling.k8s.io", "PriorityClass"), ("discovery.k8s.io", "EndpointSlice")}:
-        kind = built_in(obj)  # the rules for a kind do not apply to a custom resource with the same kind name
+    if (group, kind) not in {
+        ("scheduling.k8s.io", "PriorityClass"),
+        ("discovery.k8s.io", "EndpointSlice"),
+    }:
+        # The rules for a kind do not apply to a custom resource with the same kind name.
+        kind = built_in(obj)
     if (name if kind == "Namespace" else namespace) in SYSTEM:
         return "the namespace belongs to the cluster itself"
-    if _is_recreated(kind, [owner for owner in meta.get("ownerReferences") or [] if owner.get("controller")]):
+    if _is_recreated(
+        kind, [owner for owner in meta.get("ownerReferences") or [] if owner.get("controller")]
+    ):
         return "its owner makes it again"
+
     reserved = kind == "PriorityClass" and name.startswith("system-")
     reserved = reserved or (not namespace and kind != "Namespace" and name.startswith("system:"))
     reserved = reserved or labels.get("kubernetes.io/bootstrapping") == "rbac-defaults"
@@ -134,12 +161,20 @@ def skipped(obj: Mapping[str, Any]) -> str:
     user_managed = annotations.get("rbac.authorization.kubernetes.io/autoupdate") == "false"
     if reserved and not (user_managed or _has_added_subjects(obj)):
         return "the API server makes it"
+
     auto_updated = annotations.get("apf.kubernetes.io/autoupdate-spec", "false") != "false"
     if auto_updated or "kube-aggregator.kubernetes.io/automanaged" in labels:
         return "the API server makes it"
-    if (namespace, name) == ("default", "kubernetes") and kind in {"Service", "Endpoints", "EndpointSlice"}:
+    if (namespace, name) == ("default", "kubernetes") and kind in {
+        "Service",
+        "Endpoints",
+        "EndpointSlice",
+    }:
         return "the cluster makes it"
-    if (kind, name) == ("ConfigMap", "kube-root-ca.crt") or ((kind, name) in GIVEN and _bare_object(obj)):
+
+    if (kind, name) == ("ConfigMap", "kube-root-ca.crt") or (
+        (kind, name) in GIVEN and _bare_object(obj)
+    ):
         return "the cluster makes it"
     if kind == "Secret" and obj.get("type") == "kubernetes.io/service-account-token":
         return "a token is valid on one cluster alone"
@@ -161,7 +196,11 @@ def _is_recreated(kind: str, leading: Sequence[Mapping[str, Any]]) -> bool:
 def _has_added_subjects(obj: Mapping[str, Any]) -> bool:
     """Whether a user was added to a default binding, such as a person to ``cluster-admin``. The bindings that the API
     server creates have only system subjects."""
-    outsiders = (subject for subject in obj.get("subjects") or [] if not subject["name"].startswith("system:"))
+    outsiders = (
+        subject
+        for subject in obj.get("subjects") or []
+        if not subject["name"].startswith("system:")
+    )
     return any(subject.get("namespace") not in SYSTEM for subject in outsiders)
 
 
@@ -175,17 +214,25 @@ def _bare_object(obj: Mapping[str, Any]) -> bool:
 
 def normal(obj: Mapping[str, Any]) -> Object:
     """Returns a copy with only the compared fields. Two objects are equal if their normal forms are."""
-    normalized: Object = copy.deepcopy({key: value for key, value in obj.items() if key != "status"})
+    normalized: Object = copy.deepcopy(
+        {key: value for key, value in obj.items() if key != "status"}
+    )
     meta = normalized.get("metadata") or {}
     kind = built_in(normalized)
     for key in METADATA:
         meta.pop(key, None)
+
     labels: tuple[str, ...] = RUN_LABELS
     annotations = (*ANNOTATIONS.get(kind, ()), _LAST_APPLIED)
     group = group_of(str(normalized.get("apiVersion", "")))
     for ignored in IGNORED_METADATA:
-        if ignored.api_group in {None, group} and ignored.kind in {None, str(normalized.get("kind"))}:
-            labels, annotations = labels + ignored.labels, annotations + ignored.annotations
+        if ignored.api_group in {None, group} and ignored.kind in {
+            None,
+            str(normalized.get("kind")),
+        }:
+            labels = labels + ignored.labels
+            annotations = annotations + ignored.annotations
+
     _drop(meta, "labels", labels)
     _drop(meta, "annotations", annotations)
     spec = normalized.get("spec")
@@ -205,14 +252,19 @@ def normal(obj: Mapping[str, Any]) -> Object:
             case "PersistentVolume":
                 for key in ("uid", "resourceVersion"):
                     (spec.get("claimRef") or {}).pop(key, None)
+
     if kind == "Namespace":
         normalized.pop("spec", None)  # it holds the finalizers of the cluster alone
         _drop(meta, "labels", ("kubernetes.io/metadata.name",))
+
     if kind == "ServiceAccount":
         # Those that the cluster generates; others belong to a user, such as the credentials of a pipeline.
         generated = tuple(f"{meta.get('name')}-{suffix}-" for suffix in ("token", "dockercfg"))
         secrets = normalized.get("secrets") or []
-        normalized["secrets"] = [secret for secret in secrets if not str(secret.get("name")).startswith(generated)]
+        normalized["secrets"] = [
+            secret for secret in secrets if not str(secret.get("name")).startswith(generated)
+        ]
+
     bare: Object = without_empty_values(normalized)
     return bare
 
@@ -226,8 +278,14 @@ def differences(expected: Any, actual: Any, path: str = "") -> list[str]:
             step = f"{path}{key}" if str(key).startswith("[") else f"{path}.{key}".lstrip(".")
             paths += differences(expected.get(key), actual.get(key), step)
         return paths
+
     if isinstance(expected, list) and isinstance(actual, list) and len(expected) == len(actual):
-        return [line for n, item in enumerate(expected) for line in differences(item, actual[n], f"{path}[{n}]")]
+        return [
+            line
+            for n, item in enumerate(expected)
+            for line in differences(item, actual[n], f"{path}[{n}]")
+        ]
+
     return [] if expected == actual else [path or "the object"]
 
 
@@ -236,13 +294,17 @@ def _service(spec: Object, obj: Mapping[str, Any]) -> None:
     if spec.get("clusterIP") != "None":
         spec.pop("clusterIP", None)
         spec.pop("clusterIPs", None)
+
     spec.pop("healthCheckNodePort", None)
     text = annotations_of(obj).get(_LAST_APPLIED, "")
     try:
         applied = json.loads(text) if text else {}
-        requested_ports = {port.get("nodePort") for port in applied.get("spec", {}).get("ports", [])} - {None}
+        requested_ports = {
+            port.get("nodePort") for port in applied.get("spec", {}).get("ports", [])
+        } - {None}
     except (ValueError, AttributeError, TypeError):
         requested_ports = set()
+
     for port in spec.get("ports") or []:
         if port.get("nodePort") not in requested_ports:
             port.pop("nodePort", None)
@@ -251,25 +313,45 @@ def _service(spec: Object, obj: Mapping[str, Any]) -> None:
 def _pod(spec: Object) -> None:
     for key in ("nodeName", "priority"):
         spec.pop(key, None)
-    tokens = {v["name"] for v in spec.get("volumes") or [] if str(v.get("name", "")).startswith("kube-api-access-")}
-    spec["volumes"] = [volume for volume in spec.get("volumes") or [] if volume["name"] not in tokens]
+
+    tokens = {
+        v["name"]
+        for v in spec.get("volumes") or []
+        if str(v.get("name", "")).startswith("kube-api-access-")
+    }
+    spec["volumes"] = [
+        volume for volume in spec.get("volumes") or [] if volume["name"] not in tokens
+    ]
     for group in ("containers", "initContainers"):
         for container in spec.get(group) or []:
-            container["volumeMounts"] = [m for m in container.get("volumeMounts") or [] if m["name"] not in tokens]
+            container["volumeMounts"] = [
+                m for m in container.get("volumeMounts") or [] if m["name"] not in tokens
+            ]
 
 
 def _drop(meta: Object, key: str, names: tuple[str, ...]) -> None:
     values = meta.get(key) or {}
     prefixes = tuple(name for name in names if name.endswith("/"))
-    meta[key] = {k: v for k, v in values.items() if k not in names and not (prefixes and k.startswith(prefixes))}
+    meta[key] = {
+        k: v
+        for k, v in values.items()
+        if k not in names and not (prefixes and k.startswith(prefixes))
+    }
 
 
 def without_empty_values(value: Any) -> Any:
     """Removes nulls, empty lists, and empty mappings that have no meaning (`EMPTY`)."""
     if isinstance(value, dict):
         cleaned = {key: without_empty_values(item) for key, item in value.items()}
-        return {k: item for k, item in cleaned.items() if item not in ([], None) and not (item == {} and k in EMPTY)}
-    return [without_empty_values(item) for item in value] if isinstance(value, list) else value
+        return {
+            k: item
+            for k, item in cleaned.items()
+            if item not in ([], None) and not (item == {} and k in EMPTY)
+        }
+    if not isinstance(value, list):
+        return value
+
+    return [without_empty_values(item) for item in value]
 
 
 def changed_after_backup(obj: Mapping[str, Any], began: float, *, in_backup: bool) -> str:
@@ -277,9 +359,12 @@ def changed_after_backup(obj: Mapping[str, Any], began: float, *, in_backup: boo
     can. ``in_backup`` is whether the backup has it: an object older than the backup must be in it, changed or not."""
     if made_since(obj, began):
         return "created since the backup began"
+
     # A default object counts only once a user has added to it, which may have been later.
     is_default = (obj.get("kind"), (obj.get("metadata") or {}).get("name")) in GIVEN
-    return "changed since the backup began" if changed(obj) >= began - _RESOLUTION and (in_backup or is_default) else ""
+    if changed(obj) >= began - _RESOLUTION and (in_backup or is_default):
+        return "changed since the backup began"
+    return ""
 
 
 def made_since(obj: Mapping[str, Any], began: float) -> bool:
@@ -292,5 +377,9 @@ def changed(obj: Mapping[str, Any]) -> float:
     """Returns when a user last changed the compared fields of a live object, in seconds since the epoch, according to
     its managedFields; 0 if unknown."""
     entries = (obj.get("metadata") or {}).get("managedFields") or []
-    times = [entry["time"] for entry in entries if entry.get("time") and entry.get("subresource") != "status"]
+    times = [
+        entry["time"]
+        for entry in entries
+        if entry.get("time") and entry.get("subresource") != "status"
+    ]
     return max(map(seconds_of, times), default=0.0)

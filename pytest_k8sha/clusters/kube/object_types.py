@@ -26,7 +26,9 @@ def class_of(api_version: str, kind: str) -> str:
     group, _, version = api_version.rpartition("/")
     name = f"{version.capitalize()}{kind}"
     builtin = "." not in group or group.endswith(".k8s.io")
-    return name if builtin and name.isalnum() and fields(name) else ""
+    if builtin and name.isalnum() and fields(name):
+        return name
+    return ""
 
 
 @cache

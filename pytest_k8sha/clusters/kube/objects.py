@@ -8,7 +8,14 @@ from typing import Any
 
 def controller(obj: Mapping[str, Any]) -> Mapping[str, Any]:
     """Returns the owner reference of an object's controller (there is at most one); empty if it has none."""
-    return next((owner for owner in obj["metadata"].get("ownerReferences") or [] if owner.get("controller")), {})
+    return next(
+        (
+            owner
+            for owner in obj["metadata"].get("ownerReferences") or []
+            if owner.get("controller")
+        ),
+        {},
+    )
 
 
 def owner_of(obj: Mapping[str, Any]) -> Mapping[str, Any]:

@@ -13,7 +13,8 @@ from typing import Any
 CONTENT_TYPE = "application/vnd.kubernetes.protobuf"
 MAGIC = b"k8s\x00"
 
-_TYPE, _RAW = 1, 2
+_TYPE = 1
+_RAW = 2
 _METADATA = 1
 _NAMES = {1: "name", 2: "generateName", 3: "namespace"}
 _LABELS = 11
@@ -25,6 +26,7 @@ def read(body: bytes) -> dict[str, Any]:
     """Type, name, namespace and labels of an object. Raises `ValueError` for anything else."""
     if not body.startswith(MAGIC):
         raise ValueError("the data is not a Kubernetes object")
+
     envelope = dict(_fields(body[len(MAGIC) :]))
     type_fields = dict(_fields(envelope.get(_TYPE, b"")))
     metadata: dict[str, Any] = {}
@@ -32,13 +34,16 @@ def read(body: bytes) -> dict[str, Any]:
     for number, value in _fields(envelope.get(_RAW, b"")):
         if number != _METADATA:
             continue
+
         for field, content in _fields(value):
             if field in _NAMES and content:
                 metadata[_NAMES[field]] = content.decode()
             elif field == _LABELS:
                 pair = dict(_fields(content))
                 labels[pair.get(1, b"").decode()] = pair.get(2, b"").decode()
-    api_version, kind = type_fields.get(1, b"").decode(), type_fields.get(2, b"").decode()
+
+    api_version = type_fields.get(1, b"").decode()
+    kind = type_fields.get(2, b"").decode()
     return {"apiVersion": api_version, "kind": kind, "metadata": {**metadata, "labels": labels}}
 
 
@@ -46,9 +51,11 @@ def integer(body: bytes, *path: int) -> int:
     """The number at a path of field numbers in an object; 0 where it is absent. Raises `ValueError` as `read` does."""
     if not body.startswith(MAGIC):
         raise ValueError("the data is not a Kubernetes object")
+
     message = body[len(MAGIC) :]
     for number in (_RAW, *path[:-1]):
         message = dict(_fields(message)).get(number, b"")
+
     value = dict(_all_fields(message)).get(path[-1])
     return value if isinstance(value, int) else 0
 
@@ -56,7 +63,8 @@ def integer(body: bytes, *path: int) -> int:
 def labelled(body: bytes, labels: Mapping[str, str]) -> bytes:
     """Returns the object with additional labels. They are appended, because protobuf merges a repeated message."""
     pairs = b"".join(
-        _field(_LABELS, _field(1, name.encode()) + _field(2, value.encode())) for name, value in labels.items()
+        _field(_LABELS, _field(1, name.encode()) + _field(2, value.encode()))
+        for name, value in labels.items()
     )
     parts = [
         _field(number, value + _field(_METADATA, pairs) if number == _RAW else value)
@@ -74,7 +82,8 @@ def _all_fields(data: bytes) -> Iterator[tuple[int, int | bytes]]:
     position = 0
     while position < len(data):
         tag, position = _number(data, position)
-        size, wire = 0, tag & 7
+        size = 0
+        wire = tag & 7
         if wire == _BYTES:
             size, position = _number(data, position)
             if position + size > len(data):
@@ -96,6 +105,7 @@ def _number(data: bytes, position: int) -> tuple[int, int]:
     while True:
         if position >= len(data):
             raise ValueError("the message is truncated")
+
         byte = data[position]
         position += 1
         value |= (byte & 127) << shift

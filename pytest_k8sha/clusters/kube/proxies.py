@@ -10,13 +10,19 @@ from urllib.parse import urlsplit
 def proxy_of(url: str, explicit: str = "") -> str:
     """Returns the proxy for a server: that of the kubeconfig, or else of the environment, which localhost bypasses."""
     server = urlsplit(url)
-    host, port = server.hostname or "", server.port or (443 if server.scheme == "https" else 80)
+    host = server.hostname or ""
+    port = server.port or (443 if server.scheme == "https" else 80)
     if not explicit:
-        names = ("HTTPS_PROXY", "https_proxy") if server.scheme == "https" else ("HTTP_PROXY", "http_proxy")
+        names = (
+            ("HTTPS_PROXY", "https_proxy")
+            if server.scheme == "https"
+            else ("HTTP_PROXY", "http_proxy")
+        )
         explicit = next((os.environ[name] for name in names if os.environ.get(name)), "")
         without = os.environ.get("NO_PROXY") or os.environ.get("no_proxy") or ""
         if not explicit or _is_excepted(host, port, without):
             return ""
+
     # With `socks5` the client library resolves names itself, whereas kubectl leaves that to the proxy.
     proxy = explicit if "://" in explicit else f"http://{explicit}"
     return proxy.replace("socks5://", "socks5h://", 1)
@@ -36,6 +42,7 @@ def _matches(entry: str, host: str, port: int) -> bool:
             return False
     if entry == "*":
         return True
+
     try:
         return ipaddress.ip_address(host) in ipaddress.ip_network(entry, strict=False)
     except ValueError:

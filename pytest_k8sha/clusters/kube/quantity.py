@@ -32,8 +32,10 @@ def parse(text: str | float) -> Fraction:
 
 @lru_cache(maxsize=1024)
 def _parse(text: str) -> Fraction:
-    if not (match := _FORM.fullmatch(text.strip())):
+    match = _FORM.fullmatch(text.strip())
+    if not match:
         raise UsageError("invalid quantity", value=text, allowed=["500m", "2", "1Gi", "1e3"])
+
     number, exponent, suffix = match.groups()
     scale = Fraction(10) ** int(exponent[1:]) if exponent else _FACTORS[suffix or ""]
     return Fraction(number) * scale
@@ -51,8 +53,10 @@ def scaled(value: int | str | None, total: int, *, up: bool) -> int:
     counts as 0."""
     if not isinstance(value, str):
         return 0 if value is None else value
+
     digits = value.removesuffix("%")
     if not value.endswith("%") or not digits.isdigit():
         return 0
+
     share = int(digits) * total / 100
     return math.ceil(share) if up else math.floor(share)

@@ -66,26 +66,38 @@ class Resource:
             try:
                 answer = self.client.request("GET", self.kind.path(namespace), query=query)
             except ApiError as error:
-                if error.status != 410 or not (query.get("continue") and query["limit"]):  # once only
+                # once only.
+                if error.status != 410 or not (query.get("continue") and query["limit"]):
                     raise
                 items.clear()
                 query.update({"continue": None, "limit": None})
                 continue
+
             if each_page:
                 each_page(answer.get("items") or [])
+
             items += answer.get("items") or []
             query["continue"] = answer.get("metadata", {}).get("continue")
             if not query["continue"]:
                 return sorted(map(self._typed, items), key=_storage_key)
 
-    def create(self, body: Mapping[str, Any], namespace: str = "", *, dry_run: bool = False) -> Object:
+    def create(
+        self, body: Mapping[str, Any], namespace: str = "", *, dry_run: bool = False
+    ) -> Object:
         where = namespace or (body.get("metadata") or {}).get("namespace", "")
         query = {**_STRICT, "dryRun": "All" if dry_run else None}
         full = {"apiVersion": self.kind.api_version, "kind": self.kind.kind, **body}
-        return self._typed(self.client.request("POST", self.kind.path(where), query=query, body=full))
+        return self._typed(
+            self.client.request("POST", self.kind.path(where), query=query, body=full)
+        )
 
     def apply(
-        self, body: Mapping[str, Any], namespace: str = "", *, dry_run: bool = False, force: bool = True
+        self,
+        body: Mapping[str, Any],
+        namespace: str = "",
+        *,
+        dry_run: bool = False,
+        force: bool = True,
     ) -> Object:
         """Server-side apply with strict validation.
 
@@ -100,9 +112,17 @@ class Resource:
         run = self.client.guard.run
         if existing is None or (existing["metadata"].get("labels") or {}).get(LABEL_RUN) == run.id:
             full = self.client.guard.stamp(full)
+
         path = self.kind.path(where, ref.name)
-        answer = self.client.request("PATCH", path, query=query, body=full, content_type="application/apply-patch+yaml")
-        if existing is None and not dry_run and self.kind.plural == "namespaces" and not self.kind.group:
+        answer = self.client.request(
+            "PATCH", path, query=query, body=full, content_type="application/apply-patch+yaml"
+        )
+        if (
+            existing is None
+            and not dry_run
+            and self.kind.plural == "namespaces"
+            and not self.kind.group
+        ):
             self.client.guard.namespaces.add(ref.name)
         return self._typed(answer)
 
@@ -119,10 +139,17 @@ class Resource:
         """A merge patch by default; a list is a JSON patch with ``application/json-patch+json``."""
         query = {"dryRun": "All"} if dry_run else None
         path = self.kind.path(namespace, name, subresource)
-        return self._typed(self.client.request("PATCH", path, query=query, body=patch, content_type=content_type))
+        return self._typed(
+            self.client.request("PATCH", path, query=query, body=patch, content_type=content_type)
+        )
 
     def replace(
-        self, body: Mapping[str, Any], namespace: str = "", *, subresource: str = "", dry_run: bool = False
+        self,
+        body: Mapping[str, Any],
+        namespace: str = "",
+        *,
+        subresource: str = "",
+        dry_run: bool = False,
     ) -> Object:
         ref = ObjectRef.of(dict(body))
         path = self.kind.path(namespace or ref.namespace, ref.name, subresource)
@@ -141,19 +168,31 @@ class Resource:
     ) -> None:
         """Deletes in the background. ``uid`` is a precondition, ``grace`` is in seconds, and ``missing_ok`` ignores an
         object that is already gone (404)."""
-        options: Object = {"apiVersion": "v1", "kind": "DeleteOptions", "propagationPolicy": "Background"}
+        options: Object = {
+            "apiVersion": "v1",
+            "kind": "DeleteOptions",
+            "propagationPolicy": "Background",
+        }
         if uid:
             options["preconditions"] = {"uid": uid}
         if grace is not None:
             options["gracePeriodSeconds"] = grace
         if dry_run:
             options["dryRun"] = ["All"]  # the server ignores the query if there is a body
+
         query = {"dryRun": "All"} if dry_run else None
         with ApiError.suppress(404) if missing_ok else nullcontext():
-            self.client.request("DELETE", self.kind.path(namespace, name), query=query, body=options)
+            self.client.request(
+                "DELETE", self.kind.path(namespace, name), query=query, body=options
+            )
 
     def watch(
-        self, namespace: str = "", *, labels: str | None = None, fields: str | None = None, timeout: float = 30.0
+        self,
+        namespace: str = "",
+        *,
+        labels: str | None = None,
+        fields: str | None = None,
+        timeout: float = 30.0,
     ) -> Iterator[Event]:
         """Events from now on, for ``timeout`` seconds (see `pytest_k8sha.clusters.kube.watch`)."""
         from pytest_k8sha.clusters.kube.watch import watch

@@ -30,19 +30,32 @@ class Answer:
 def decoded(method: str, path: str, response: urllib3.BaseHTTPResponse) -> Any:
     """The parsed body (text where it is not JSON). Raises `ApiError` for a status of 400 or more, and `TransportError`
     for a body that was cut."""
-    raw, is_json = response.data, "json" in response.headers.get("Content-Type", "")
+    raw = response.data
+    is_json = "json" in response.headers.get("Content-Type", "")
     try:
         parsed = _parse(raw) if is_json else raw.decode("utf-8", "replace")
     except ValueError as error:
         raise TransportError("truncated", method=method, path=path, cause=str(error)) from error
+
     if response.status < 400:
         return parsed
-    status: dict[str, Any] = parsed if isinstance(parsed, dict) else {"message": str(parsed)[:LONGEST_MESSAGE]}
-    reason, message = status.get("reason") or response.reason or "", status.get("message", "")
+
+    status: dict[str, Any] = (
+        parsed if isinstance(parsed, dict) else {"message": str(parsed)[:LONGEST_MESSAGE]}
+    )
+    reason = status.get("reason") or response.reason or ""
+    message = status.get("message", "")
     after = response.headers.get("Retry-After", "")
-    wait, details = float(after) if after.isdigit() else None, status.get("details")
+    wait = float(after) if after.isdigit() else None
+    details = status.get("details")
     raise ApiError(
-        response.status, method=method, path=path, reason=reason, message=message, details=details, retry_after=wait
+        response.status,
+        method=method,
+        path=path,
+        reason=reason,
+        message=message,
+        details=details,
+        retry_after=wait,
     )
 
 
@@ -57,6 +70,7 @@ def status_object(body: bytes | None) -> dict[str, Any]:
     """Returns the Status of a rejected upgrade. If the body is not a Status, its text becomes the message."""
     text = (body or b"").decode("utf-8", "replace")
     with suppress(ValueError):
-        if isinstance(parsed := json.loads(text), dict):
+        parsed = json.loads(text)
+        if isinstance(parsed, dict):
             return parsed
     return {"message": text[:2000]}

@@ -45,16 +45,21 @@ class Retries:
     def send(self, method: str, path: str, request: Callable[[], T]) -> T:
         """Retries ``request`` after 429, 5xx and a broken connection. Health endpoints are not retried, nor are dry
         runs, whose 500 comes from a webhook that fails closed."""
-        reads = path.startswith(("/api", "/version")) if method == "GET" else path.endswith("reviews")
+        reads = (
+            path.startswith(("/api", "/version")) if method == "GET" else path.endswith("reviews")
+        )
         if method == "GET" and not self.enabled:
             return _when_cache_is_ready(request)
         if not (self.enabled and reads):
             return request()
-        group, pauses = "/".join(path.split("/")[:3]), iter(PAUSES)
+
+        group = "/".join(path.split("/")[:3])
+        pauses = iter(PAUSES)
         for scope in (_SERVER, group):
             rest, reason = self._suspended.get(scope, (None, ""))
             if rest and not rest.passed:
                 raise TransportError("other", method=method, path=path, cause=reason)
+
         while True:
             try:
                 answer = request()
@@ -64,10 +69,16 @@ class Retries:
                     raise
                 if isinstance(error, TransportError) and error.kind == "refused":
                     raise  # it costs no time, and the next check may find the server back
+
                 pause, retry_after = next(pauses, None), getattr(error, "retry_after", None) or 0.0
-                if pause is None or retry_after > LONGEST_PAUSE or getattr(error, "kind", "") == "timeout":
+                if (
+                    pause is None
+                    or retry_after > LONGEST_PAUSE
+                    or getattr(error, "kind", "") == "timeout"
+                ):
                     self._failed(group, error)
                     raise
+
                 with self._lock:
                     self.repeated += 1
                 clock.pause(max(pause, retry_after))

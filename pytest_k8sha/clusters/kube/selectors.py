@@ -14,14 +14,17 @@ def selects(selector: Mapping[str, Any] | None, labels: Mapping[str, str]) -> bo
     """
     if selector is None:
         return False
+
     match_labels = selector.get("matchLabels") or {}
     if any(labels.get(key) != value for key, value in match_labels.items()):
         return False
+
     return all(_holds(rule, labels) for rule in selector.get("matchExpressions") or [])
 
 
 def _holds(rule: Mapping[str, Any], labels: Mapping[str, str]) -> bool:
-    key, values = rule.get("key", ""), rule.get("values") or []
+    key = rule.get("key", "")
+    values = rule.get("values") or []
     match rule.get("operator"):
         case "In":
             return key in labels and labels[key] in values
@@ -36,14 +39,22 @@ def _holds(rule: Mapping[str, Any], labels: Mapping[str, str]) -> bool:
 
 def required_labels(selector: Mapping[str, Any] | None) -> dict[str, str]:
     """The labels for which a LabelSelector allows only one value, in ``matchLabels`` or with the operator ``In``."""
-    rules = [rule for rule in (selector or {}).get("matchExpressions") or [] if rule.get("operator") == "In"]
-    single = {rule["key"]: rule["values"][0] for rule in rules if len(rule.get("values") or ()) == 1}
+    rules = [
+        rule
+        for rule in (selector or {}).get("matchExpressions") or []
+        if rule.get("operator") == "In"
+    ]
+    single = {
+        rule["key"]: rule["values"][0] for rule in rules if len(rule.get("values") or ()) == 1
+    }
     return {**((selector or {}).get("matchLabels") or {}), **single}
 
 
 def covers(selector: Mapping[str, str] | None, labels: Mapping[str, str]) -> bool:
     """Whether a Service's selector matches. An empty one selects nothing, since its endpoints are managed manually."""
-    return bool(selector) and all(labels.get(key) == value for key, value in (selector or {}).items())
+    return bool(selector) and all(
+        labels.get(key) == value for key, value in (selector or {}).items()
+    )
 
 
 def text(selector: Mapping[str, Any] | None) -> str:
@@ -52,9 +63,18 @@ def text(selector: Mapping[str, Any] | None) -> str:
         return "no selector"
     if not set(selector) & {"matchLabels", "matchExpressions"}:
         return ",".join(f"{k}={v}" for k, v in sorted(selector.items())) or "everything"
+
     parts = [f"{k}={v}" for k, v in sorted((selector.get("matchLabels") or {}).items())]
     for rule in selector.get("matchExpressions") or []:
         values = ",".join(rule.get("values") or [])
-        operators = {"In": f"in ({values})", "NotIn": f"notin ({values})", "Exists": "exists", "DoesNotExist": "absent"}
-        parts.append(f"{rule.get('key')} {operators.get(rule.get('operator', ''), rule.get('operator'))}")
+        operators = {
+            "In": f"in ({values})",
+            "NotIn": f"notin ({values})",
+            "Exists": "exists",
+            "DoesNotExist": "absent",
+        }
+        parts.append(
+            f"{rule.get('key')} {operators.get(rule.get('operator', ''), rule.get('operator'))}"
+        )
+
     return ",".join(parts) or "everything"

@@ -33,8 +33,10 @@ def is_simulated(node: Mapping[str, Any]) -> bool:
 
 def require_real_node(client: Requests, pod: Mapping[str, Any]) -> None:
     """Raises `NodesSimulated` if the pod is on a simulated node. A node that may not be read counts as real."""
-    if not (name := (pod.get("spec") or {}).get("nodeName")):
+    name = (pod.get("spec") or {}).get("nodeName")
+    if not name:
         return
+
     with ApiError.suppress(403, 404):
         if is_simulated(client.get(f"/api/v1/nodes/{name}")):
             problem = f"pod {pod['metadata']['name']} is on the simulated node {name}, where no container runs"

@@ -38,9 +38,11 @@ class Stream(WSClient):
         if not self.sock.connected:
             self._connected = False
             return False
+
         socket = self.sock.sock
         if getattr(socket, "pending", int)():  # what TLS has decrypted already
             return True
+
         poll = select.poll()
         poll.register(socket, select.POLLIN)
         return bool(poll.poll(timeout * 1000))

@@ -12,4 +12,6 @@ def seconds_of(stamp: str) -> float:
 
 def hours(seconds: float) -> str:
     """A duration for people: in seconds, or in hours."""
-    return f"{seconds:.0f} s" if seconds < 600 else f"{seconds / 3600:.1f} h"
+    if seconds < 600:
+        return f"{seconds:.0f} s"
+    return f"{seconds / 3600:.1f} h"

@@ -68,22 +68,30 @@ def pooled(options: dict[str, Any]) -> None:
     with _context_lock:
         if "ssl_context" in options:
             return
+
         trusted = tuple(options.get(name) for name in _TRUSTED)
         client_certificate = tuple(options.get(name) for name in _OWN)
         checks = (options.get("cert_reqs"), options.get("assert_hostname"))
         try:
             # Certificates are renewed in place.
-            modified = tuple(Path(path).stat().st_mtime_ns for path in (trusted[0], *client_certificate[:2]) if path)
+            modified = tuple(
+                Path(path).stat().st_mtime_ns
+                for path in (trusted[0], *client_certificate[:2])
+                if path
+            )
             context = _context(trusted, client_certificate, checks, modified)
         except OSError:
             return
+
         for name in (*_TRUSTED, *_OWN):
             options.pop(name, None)
         options["ssl_context"] = context
 
 
 @lru_cache(maxsize=256)
-def _context(trusted: tuple[Any, ...], client: tuple[Any, ...], checks: tuple[Any, ...], _: object) -> ssl.SSLContext:
+def _context(
+    trusted: tuple[Any, ...], client: tuple[Any, ...], checks: tuple[Any, ...], _: object
+) -> ssl.SSLContext:
     """Returns one context for all clients with the same certificates, because creating one takes milliseconds."""
     context = closing(create_urllib3_context(cert_reqs=checks[0]))
     if any(trusted):
@@ -91,6 +99,7 @@ def _context(trusted: tuple[Any, ...], client: tuple[Any, ...], checks: tuple[An
     else:
         context.load_default_certs()  # urllib3 does this only for contexts that it created
         trust_store.fill_if_empty(context)
+
     if client[0]:
         context.load_cert_chain(*client)
     return context

@@ -5,7 +5,16 @@ from __future__ import annotations
 import re
 from fractions import Fraction
 
-UNITS = {"ns": 1, "us": 10**3, "µs": 10**3, "μs": 10**3, "ms": 10**6, "s": 10**9, "m": 60 * 10**9, "h": 3600 * 10**9}
+UNITS = {
+    "ns": 1,
+    "us": 10**3,
+    "µs": 10**3,
+    "μs": 10**3,
+    "ms": 10**6,
+    "s": 10**9,
+    "m": 60 * 10**9,
+    "h": 3600 * 10**9,
+}
 """Units of a Go duration, in nanoseconds. There is no unit for a day."""
 
 SECOND = 10**9
@@ -33,15 +42,19 @@ def duration(text: str) -> int | None:
         return 0
     if not body:
         return None
-    total, at = 0, 0
+
+    total = 0
+    at = 0
     while at < len(body):
         part = _PART.match(body, at)
         if part is None or part[3] not in UNITS or not (part[1] or part[2]):
             return None
+
         unit = UNITS[part[3]]
         integer = int(part[1] or "0")
         if integer > _LIMIT // unit:
             return None
+
         total += integer * unit
         if part[2]:
             # Go keeps the digits of a fraction that fit into 63 bits; the rest is less than a nanosecond.
@@ -49,8 +62,10 @@ def duration(text: str) -> int | None:
         if total > _LIMIT:
             return None
         at = part.end()
+
     if text[0] == "-":
         return -total
+
     return total if total < _LIMIT else None
 
 
@@ -74,7 +89,9 @@ def number(text: str) -> float | None:
 
 def percent_of_memory(text: str) -> int | None:
     """The number of ``"50%"``; None where the text is no percentage."""
-    return int(text[:-1]) if re.fullmatch(r"[+-]?[0-9]{1,9}%", text, re.ASCII) else None
+    if not re.fullmatch(r"[+-]?[0-9]{1,9}%", text, re.ASCII):
+        return None
+    return int(text[:-1])
 
 
 def is_size(text: str) -> bool:

@@ -37,13 +37,21 @@ def source_of(user: Mapping[str, Any], cluster: Mapping[str, Any]) -> Credential
         from pytest_k8sha.clusters.kube.credentials_plugin import cluster_info
 
         plugin = user["exec"]
-        return _of_plugin(json.dumps([plugin, cluster_info(cluster) if plugin.get("provideClusterInfo") else None]))
-    if (user.get("auth-provider") or {}).get("name") == "oidc" and not any(map(user.get, _AUTHORIZATION)):
+        return _of_plugin(
+            json.dumps(
+                [plugin, cluster_info(cluster) if plugin.get("provideClusterInfo") else None]
+            )
+        )
+
+    if (user.get("auth-provider") or {}).get("name") == "oidc" and not any(
+        map(user.get, _AUTHORIZATION)
+    ):
         from pytest_k8sha.clusters.kube.credentials_oidc import IdToken
 
         certificate = _Files(user)
         tokens = IdToken(user["auth-provider"].get("config") or {})
         return CredentialSource(lambda: certificate.credential(*tokens.fetch()))
+
     return CredentialSource(_Files(user).credential)
 
 
@@ -67,7 +75,8 @@ class _Files:
         user = self._user
         certificate = key = ""
         if any(user.get(name) for name in _CERTIFICATE):
-            certificate, key = self._pem("client-certificate"), self._pem("client-key")
+            certificate = self._pem("client-certificate")
+            key = self._pem("client-key")
         if user.get("tokenFile"):
             self._read_token(Path(user["tokenFile"]))
         if self._token:
@@ -75,8 +84,10 @@ class _Files:
         elif user.get("username"):
             pair = f"{user['username']}:{user.get('password') or ''}"
             authorization = f"Basic {b64encode(pair.encode()).decode()}"
+
         if any(user.get(name) for name in ("tokenFile", "client-certificate", "client-key")):
             expires = min(expires, clock.epoch() + FILE_PERIOD)
+
         return Credential(authorization, certificate, key, expires)
 
     def _pem(self, name: str) -> str:
@@ -92,8 +103,11 @@ class _Files:
             token = path.read_text().strip()
         except (OSError, UnicodeDecodeError) as error:
             if not self._token:
-                raise EnvironmentFailure(f"the token file {path} cannot be read ({error})") from error
+                raise EnvironmentFailure(
+                    f"the token file {path} cannot be read ({error})"
+                ) from error
             return
+
         self._token = token or self._token
         if not self._token:
             raise EnvironmentFailure(f"the token file {path} is empty")

@@ -55,7 +55,13 @@ def watch(
             answer = resource.client.request("GET", path, query=selectors)
             version = answer["metadata"]["resourceVersion"]
             yield Event("RELISTED", answer.get("items") or [])
-        query = {**selectors, "watch": "true", "resourceVersion": version, "allowWatchBookmarks": "true"}
+
+        query = {
+            **selectors,
+            "watch": "true",
+            "resourceVersion": version,
+            "allowWatchBookmarks": "true",
+        }
         query["timeoutSeconds"] = max(1, int(deadline.left))
         try:
             silence = min(SILENCE, max(0.1, deadline.left))
@@ -66,8 +72,16 @@ def watch(
                     if item.get("code") == 410:
                         version = None
                         break
+
                     reason, message = item.get("reason", ""), item.get("message", "")
-                    raise ApiError(item.get("code", 500), method="WATCH", path=path, reason=reason, message=message)
+                    raise ApiError(
+                        item.get("code", 500),
+                        method="WATCH",
+                        path=path,
+                        reason=reason,
+                        message=message,
+                    )
+
                 version = item["metadata"]["resourceVersion"]
                 if kind != "BOOKMARK":
                     yield Event(kind, item)

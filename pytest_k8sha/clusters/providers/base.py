@@ -343,6 +343,8 @@ class SupportsPrerequisites(Protocol):
 class SupportsConnect(Protocol):
     """A `Provider` that implements ``cluster.connect``."""
 
-    def connect(self, state: ClusterState, nodes: Sequence[Object], other_nodes: Sequence[Object]) -> None:
+    def connect(
+        self, state: ClusterState, nodes: Sequence[Object], other_nodes: Sequence[Object]
+    ) -> None:
         """Routes pod traffic between the Nodes of this cluster and those of another cluster of this provider. Raises
         `UsageError`, before any change, if their pod CIDRs overlap."""

@@ -18,9 +18,12 @@ class ContextOptions(BaseModel):
 
     model_config = ConfigDict(extra="forbid")
 
-    kubeconfig: str | None = Field(None, description="the kubeconfig file (default: KUBECONFIG, then ~/.kube/config)")
+    kubeconfig: str | None = Field(
+        None, description="the kubeconfig file (default: KUBECONFIG, then ~/.kube/config)"
+    )
     uid: str | None = Field(
-        None, description="the uid of the cluster's kube-system namespace; needed for a ceiling above rehearse"
+        None,
+        description="the uid of the cluster's kube-system namespace; needed for a ceiling above rehearse",
     )
 
 
@@ -39,6 +42,7 @@ class ContextProvider(Provider):
             chosen = kubeconfig.load(options.kubeconfig, request.argument)
         except UsageError as error:
             raise EnvironmentFailure(str(error)) from error
+
         state = ClusterState(
             name=request.name,
             provider=self.name,

@@ -19,7 +19,8 @@ class Registry:
         """``progress`` receives messages about slow operations on a running cluster."""
         self._progress = progress
         self._providers: dict[str, Provider] = {}
-        if (extra := list(extra)) or has_third_party_systems():
+        extra = list(extra)
+        if extra or has_third_party_systems():
             for provider in [self.get("local"), self.get("context"), *PROVIDERS, *extra]:
                 # A plugin may have used the name twin before it was built in.
                 if self._providers.setdefault(provider.name, provider) is not provider:
@@ -34,19 +35,31 @@ class Registry:
             from pytest_k8sha.clusters.providers.context import ContextProvider
 
             return ContextProvider()
+
         if name == "local":
             from pytest_k8sha.clusters.providers.local.provider import LocalProvider
 
             return LocalProvider(progress=self._progress)
+
         if name == "twin":
             from pytest_k8sha.clusters.providers.twin.provider import TwinProvider
 
             return TwinProvider(progress=self._progress)
+
         for provider in PROVIDERS:
             if provider.name == name:
                 return provider
+
         raise UsageError("unknown provider", value=name, allowed=self.names)
 
     @property
     def names(self) -> list[str]:
-        return sorted({"context", "local", "twin", *self._providers, *(provider.name for provider in PROVIDERS)})
+        return sorted(
+            {
+                "context",
+                "local",
+                "twin",
+                *self._providers,
+                *(provider.name for provider in PROVIDERS),
+            }
+        )

@@ -18,14 +18,20 @@ class AppliedObjects:
 
     def add(self, obj: Object) -> None:
         metadata = {key: obj["metadata"].get(key, "") for key in ("name", "namespace", "uid")}
-        self._by_uid[metadata["uid"]] = {"apiVersion": obj["apiVersion"], "kind": obj["kind"], "metadata": metadata}
+        self._by_uid[metadata["uid"]] = {
+            "apiVersion": obj["apiVersion"],
+            "kind": obj["kind"],
+            "metadata": metadata,
+        }
 
     def discard(self, obj: Object) -> None:
         self._by_uid.pop(obj["metadata"].get("uid", ""), None)
 
     def take(self, namespaces: Collection[str]) -> list[Object]:
         """Returns references to those in the namespaces, and forgets them."""
-        objects = [obj for obj in list(self._by_uid.values()) if obj["metadata"]["namespace"] in namespaces]
+        objects = [
+            obj for obj in list(self._by_uid.values()) if obj["metadata"]["namespace"] in namespaces
+        ]
         for obj in objects:
             self.discard(obj)
         return objects

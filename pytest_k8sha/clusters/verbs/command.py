@@ -21,11 +21,34 @@ if TYPE_CHECKING:
 __tracebackhide__ = True  # pytest shows the line of the test, and not what it called here
 
 AS_JSON = frozenset(
-    {"get", "create", "apply", "patch", "replace", "label", "annotate", "set", "scale", "expose", "run", "version"}
+    {
+        "get",
+        "create",
+        "apply",
+        "patch",
+        "replace",
+        "label",
+        "annotate",
+        "set",
+        "scale",
+        "expose",
+        "run",
+        "version",
+    }
 )
 """The commands that support JSON output."""
 WITHOUT_NAMESPACE = frozenset(
-    {"version", "api-resources", "api-versions", "cluster-info", "config", "explain", "cordon", "uncordon", "drain"}
+    {
+        "version",
+        "api-resources",
+        "api-versions",
+        "cluster-info",
+        "config",
+        "explain",
+        "cordon",
+        "uncordon",
+        "drain",
+    }
 )
 TO_KUBELET = frozenset({"logs", "exec", "attach", "port-forward", "cp"})
 """Commands for which the API server connects to a node."""
@@ -53,20 +76,28 @@ def run(
     Raises `ProgramFailed` with kubectl's error output, or `ProgramUnavailable`.
     """
     line = split(arguments)
-    target_namespace = namespace() if not _has(line, _NAMESPACE) and _is_namespaced(client, line) else ""
+    target_namespace = (
+        namespace() if not _has(line, _NAMESPACE) and _is_namespaced(client, line) else ""
+    )
     formatted = _has(line, _OUTPUT)
     wants_json = line[:1] and line[0] in AS_JSON and not formatted
     # Insert before "--": the arguments after it belong to another program.
     command = ["kubectl", *line[:1], *(["--output=json"] if wants_json else []), *line[1:]]
     try:
         with temporary.folder() as folder:
-            env = {**os.environ, "KUBECONFIG": _kubeconfig_files(kubeconfig, target_namespace, folder)}
-            result = programs.run([command], need="`cluster.kubectl`", stdin=stdin, env=env, timeout=timeout)
+            env = {
+                **os.environ,
+                "KUBECONFIG": _kubeconfig_files(kubeconfig, target_namespace, folder),
+            }
+            result = programs.run(
+                [command], need="`cluster.kubectl`", stdin=stdin, env=env, timeout=timeout
+            )
     except ProgramUnavailable as error:
         remedy = f"{error.remedy}; `cluster.get`, `apply`, `wait`, `logs` and the other verbs do not need it"
         raise ProgramUnavailable(error.problem, remedy=remedy) from error
     finally:
         read_secrets_of_command(client, line, namespace)
+
     try:
         return json.loads(result.stdout)
     except ValueError:
@@ -83,7 +114,9 @@ def _kubeconfig_files(kubeconfig: Path, namespace: str, folder: Path) -> str:
     name = config["current-context"]
     context = next(entry["context"] for entry in config["contexts"] if entry["name"] == name)
     entry = {"name": name, "context": {**context, "namespace": namespace} if namespace else context}
-    (folder / "context").write_text(json.dumps({"apiVersion": "v1", "kind": "Config", "contexts": [entry]}))
+    (folder / "context").write_text(
+        json.dumps({"apiVersion": "v1", "kind": "Config", "contexts": [entry]})
+    )
     (folder / "cluster").symlink_to(kubeconfig.absolute())  # its own path may contain the separator
     return os.pathsep.join(str(folder / file) for file in ("context", "cluster"))
 
@@ -91,13 +124,17 @@ def _kubeconfig_files(kubeconfig: Path, namespace: str, folder: Path) -> str:
 def _has(line: Sequence[str], options: Sequence[str]) -> bool:
     """Whether one of the options is given: ``-n NAME``, ``-nNAME``, ``--namespace NAME``, ``--namespace=NAME``."""
     arguments = line[: line.index("--")] if "--" in line else line
-    names = (argument.partition("=")[0] if argument.startswith("--") else argument[:2] for argument in arguments)
+    names = (
+        argument.partition("=")[0] if argument.startswith("--") else argument[:2]
+        for argument in arguments
+    )
     return any(name in options for name in names)
 
 
 def _is_namespaced(client: Client, line: Sequence[str]) -> bool:
     if not line or line[0] in WITHOUT_NAMESPACE:
         return False
+
     kind = next((argument for argument in line[1:] if not argument.startswith("-")), "")
     try:
         return resolve(client, kind.partition("/")[0].partition(",")[0]).namespaced

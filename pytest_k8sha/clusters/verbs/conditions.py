@@ -23,7 +23,9 @@ ABSENT = "it does not exist"
 
 _FIELD = re.compile(rf"(?P<path>{jsonpath.PATTERN})\}}?'?(?:=(?P<value>.*))?", re.DOTALL)
 _BEFORE_FIELD = re.compile(r"^(?:jsonpath=)?'?\{?\$?\.?")
-_BUILT_IN = frozenset({"rbac.authorization.k8s.io", "flowcontrol.apiserver.k8s.io", "internal.apiserver.k8s.io"})
+_BUILT_IN = frozenset(
+    {"rbac.authorization.k8s.io", "flowcontrol.apiserver.k8s.io", "internal.apiserver.k8s.io"}
+)
 """The API groups of Kubernetes itself that have more than one word before ``.k8s.io``."""
 
 
@@ -52,16 +54,27 @@ def parse(text: str | Callable[[Object], Any]) -> Goal:
         from pytest_k8sha.core.condition_source import expression
 
         return Goal(f"satisfies {expression(text)}", _by(text))
+
     phrase = text.strip()
     if phrase in {"", "ready"}:
-        return Goal("is ready", lambda obj: (False, ABSENT) if obj is None else readiness(obj), ready=True)
+        return Goal(
+            "is ready", lambda obj: (False, ABSENT) if obj is None else readiness(obj), ready=True
+        )
+
     if phrase == "create":
-        return Goal("exists", lambda obj: (obj is not None, "it exists" if obj else ABSENT), starting=False)
+        return Goal(
+            "exists", lambda obj: (obj is not None, "it exists" if obj else ABSENT), starting=False
+        )
+
     if phrase == "delete":
-        return Goal("is gone", lambda obj: (obj is None, _remains(obj) if obj else ABSENT), starting=False)
+        return Goal(
+            "is gone", lambda obj: (obj is None, _remains(obj) if obj else ABSENT), starting=False
+        )
+
     if re.fullmatch(r"(condition=[^=\s]+|[A-Za-z]\w*)(=\w+)?", phrase):
         name, _, status = phrase.removeprefix("condition=").partition("=")
         return _conditional(name, status or "True")
+
     match = _FIELD.fullmatch(_BEFORE_FIELD.sub(".", phrase))
     if not match or phrase.startswith("condition="):
         raise UsageError(
@@ -70,6 +83,7 @@ def parse(text: str | Callable[[Object], Any]) -> Goal:
             remedy="give a condition such as Available, a field such as .status.phase=Bound, `create`, `delete`, "
             "or a function of the object. A JSONPath may have fields, indexes, [*] and filters with == or !=",
         )
+
     return _field(match["path"], match["value"])
 
 
@@ -77,6 +91,7 @@ def _by(function: Callable[[Object], Any]) -> Callable[[Object | None], Judgemen
     def judge(obj: Object | None) -> Judgement:
         if obj is None:
             return False, ABSENT
+
         try:
             value = function(obj)
         except (KeyError, IndexError, TypeError) as error:  # a status that is not written yet
@@ -90,14 +105,20 @@ def _conditional(name: str, status: str) -> Goal:
     def judge(obj: Object | None) -> Judgement:
         if obj is None:
             return False, ABSENT
+
         current = condition(obj, name)
         if not current:
             types = [str(c.get("type")) for c in (obj.get("status") or {}).get("conditions") or []]
-            return False, f"it has no condition {name} (its conditions: {', '.join(types) or 'none'})"
+            return (
+                False,
+                f"it has no condition {name} (its conditions: {', '.join(types) or 'none'})",
+            )
+
         explanation = f"{current.get('reason') or ''} {current.get('message') or ''}"
         state = f"{current['type']}={current.get('status')} {explanation}"
         if is_outdated(obj, current):
             return False, f"{state.strip()} (of an earlier generation)"
+
         return str(current.get("status")).lower() == status.lower(), " ".join(state.split())
 
     fails = status.lower() != "true" or name.lower() in {"failed", "failuretarget"}
@@ -107,7 +128,9 @@ def _conditional(name: str, status: str) -> Goal:
 
 def is_outdated(obj: Object, current: Any = None) -> bool:
     """Whether the object's controller has not yet observed its latest generation."""
-    observed = (current or {}).get("observedGeneration") or (obj.get("status") or {}).get("observedGeneration")
+    observed = (current or {}).get("observedGeneration") or (obj.get("status") or {}).get(
+        "observedGeneration"
+    )
     # Argo Rollouts writes the number as a string, and its older releases wrote a hash.
     return str(observed).isdecimal() and int(str(observed)) < obj["metadata"].get("generation", 0)
 
@@ -118,14 +141,20 @@ def _field(path: str, expected: str | None) -> Goal:
     def judge(obj: Object | None) -> Judgement:
         if obj is None:
             return False, ABSENT
+
         values = jsonpath.find(path, obj)
         if not values:
             return False, f"{path} is not set"
         if len(values) > 1:  # kubectl refuses this too
             remedy = "select one with an index or a filter, or give a function of the object"
-            raise UsageError(f"the JSONPath selects {len(values)} values", value=path, remedy=remedy)
+            raise UsageError(
+                f"the JSONPath selects {len(values)} values", value=path, remedy=remedy
+            )
+
         text = jsonpath.as_text(values[0])
-        return (text in accepted if accepted else values[0] not in ("", [], {})), f"{path} is {text}"
+        return (
+            text in accepted if accepted else values[0] not in ("", [], {})
+        ), f"{path} is {text}"
 
     return Goal(f"has {path}" + (f"={expected}" if expected is not None else ""), judge)
 
@@ -134,30 +163,46 @@ def _remains(obj: Object) -> str:
     finalizers = ", ".join(obj["metadata"].get("finalizers") or [])
     if not obj["metadata"].get("deletionTimestamp"):
         return "it exists, and its deletion was not requested"
-    return f"it waits for its finalizers {finalizers}" if finalizers else "it is being deleted"
+    if finalizers:
+        return f"it waits for its finalizers {finalizers}"
+    return "it is being deleted"
 
 
 def readiness(obj: Object) -> Judgement:
     """Whether an object is ready for use. For workloads this matches `kubectl rollout status`."""
-    status, spec = obj.get("status") or {}, obj.get("spec") or {}
+    status = obj.get("status") or {}
+    spec = obj.get("spec") or {}
     if is_outdated(obj):
         return False, "its controller has not seen the change yet"
+
     expected = spec["replicas"] if isinstance(spec.get("replicas"), int) else 1
     group = group_of(obj)
-    is_observed, available = "observedGeneration" in status, status.get("availableReplicas") or 0
+    is_observed = "observedGeneration" in status
+    available = status.get("availableReplicas") or 0
     # Custom resources reuse these names. Only those with a pod template also keep the status fields.
-    match obj["kind"] if group in {"", "apps", "batch", "apiextensions.k8s.io"} or "template" in spec else "":
+    match (
+        obj["kind"]
+        if group in {"", "apps", "batch", "apiextensions.k8s.io"} or "template" in spec
+        else ""
+    ):
         case "Deployment":
-            updated, total = status.get("updatedReplicas") or 0, status.get("replicas") or 0
-            state = f"{updated} of {expected} replicas updated, {available} available, {total} in all"
+            updated = status.get("updatedReplicas") or 0
+            total = status.get("replicas") or 0
+            state = (
+                f"{updated} of {expected} replicas updated, {available} available, {total} in all"
+            )
             return is_observed and updated == available == total == expected, state
         case "StatefulSet":
             return _stateful_set(spec, status, expected)
         case "ReplicaSet" | "ReplicationController":
-            return is_observed and available == expected, f"{available} of {expected} replicas available"
+            return (
+                is_observed and available == expected,
+                f"{available} of {expected} replicas available",
+            )
         case "DaemonSet":
             desired = status.get("desiredNumberScheduled") or 0
-            updated, available = status.get("updatedNumberScheduled") or 0, status.get("numberAvailable") or 0
+            updated = status.get("updatedNumberScheduled") or 0
+            available = status.get("numberAvailable") or 0
             state = f"{available} of {desired} nodes have it, {updated} updated"
             return is_observed and updated == available == desired, state
         case "Pod":
@@ -172,30 +217,44 @@ def readiness(obj: Object) -> Judgement:
             return phase in {"Bound", "Active"}, f"its phase is {phase}"
         case "CustomResourceDefinition":
             return _conditional("Established", "True").judge(obj)
-    if judgement := custom_readiness.readiness(group, obj):
+
+    judgement = custom_readiness.readiness(group, obj)
+    if judgement:
         return judgement
-    if name := custom_readiness.CONDITIONS.get((group, obj["kind"])):
+
+    name = custom_readiness.CONDITIONS.get((group, obj["kind"]))
+    if name:
         return _conditional(name, "True").judge(obj)
-    if names := [name for name in ("Ready", "Available") if condition(obj, name)]:
+
+    names = [name for name in ("Ready", "Available") if condition(obj, name)]
+    if names:
         return _conditional(names[0], "True").judge(obj)
     if group in _BUILT_IN or "." not in group.removesuffix(".k8s.io"):
         return True, "it exists"
+
     # A custom resource without a status has not been reconciled yet.
     state = _conditional("Ready", "True").judge(obj)[1]
-    return False, f"{state}; if its kind never gets one, wait for `create`, another condition or a field"
+    return (
+        False,
+        f"{state}; if its kind never gets one, wait for `create`, another condition or a field",
+    )
 
 
 def _stateful_set(spec: Object, status: Object, expected: int) -> Judgement:
-    ready, updated = status.get("readyReplicas") or 0, status.get("updatedReplicas") or 0
+    ready = status.get("readyReplicas") or 0
+    updated = status.get("updatedReplicas") or 0
     strategy = spec.get("updateStrategy") or {}
     partition = (strategy.get("rollingUpdate") or {}).get("partition") or 0
-    on_delete = strategy.get("type") == "OnDelete"  # its currentRevision is not advanced by older controllers
+    # Its currentRevision is not advanced by older controllers.
+    on_delete = strategy.get("type") == "OnDelete"
     if partition or on_delete:
         complete = updated >= expected - partition
     else:
         complete = status.get("currentRevision") == status.get("updateRevision")
+
     state = f"{ready} of {expected} replicas ready"
     if not complete:
         state += ", the update is not complete"
         state += ": OnDelete updates a pod only when it is deleted" if on_delete else ""
+
     return "observedGeneration" in status and ready == expected and complete, state

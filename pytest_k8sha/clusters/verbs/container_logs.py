@@ -22,8 +22,15 @@ def containers_of(pod: Object, name: str = "", *, restarted: bool = False) -> li
     """Returns the started containers of a pod, init containers first, or only the named one. With ``restarted``,
     returns only those that have restarted."""
     status = pod.get("status") or {}
-    statuses = [*(status.get("initContainerStatuses") or []), *(status.get("containerStatuses") or [])]
-    started = [s for s in statuses if s.get("restartCount") or not (restarted or (s.get("state") or {}).get("waiting"))]
+    statuses = [
+        *(status.get("initContainerStatuses") or []),
+        *(status.get("containerStatuses") or []),
+    ]
+    started = [
+        s
+        for s in statuses
+        if s.get("restartCount") or not (restarted or (s.get("state") or {}).get("waiting"))
+    ]
     return [status["name"] for status in started if name in {"", status["name"]}]
 
 
@@ -32,16 +39,23 @@ def read(client: Client, pod: Object, container: str, **query: Any) -> str:
     `NodesSimulated` without requesting the log."""
     require_real_node(client, pod)
     meta = pod["metadata"]
-    text = client.get(f"/api/v1/namespaces/{meta['namespace']}/pods/{meta['name']}/log", container=container, **query)
+    text = client.get(
+        f"/api/v1/namespaces/{meta['namespace']}/pods/{meta['name']}/log",
+        container=container,
+        **query,
+    )
     return str(text)
 
 
-def last_lines(client: Client, namespace: str, pods: Iterable[Object], pod: str, container: str) -> list[str]:
+def last_lines(
+    client: Client, namespace: str, pods: Iterable[Object], pod: str, container: str
+) -> list[str]:
     """Returns a header line and the tail of a container's log, with the values of the namespace's Secrets redacted. The
     log is omitted if the Secrets cannot be read."""
     chosen = next((p for p in pods if p["metadata"]["name"] == pod), None)
     if chosen is None or not container:
         return []
+
     masks = Masks()
     try:
         objects = [client.resource("v1", kind).list(namespace) for kind in ("Secret", "ConfigMap")]
@@ -51,6 +65,11 @@ def last_lines(client: Client, namespace: str, pods: Iterable[Object], pod: str,
         return [f"{pod} is on a simulated node and has no log"]
     except K8shaError as error:
         return [f"the log of {pod}, container {container}, cannot be shown: {error}"]
+
     if not lines:
         return [f"the log of {pod}, container {container}, is empty"]
-    return [f"the last lines of {pod}, container {container}:", *(f"  {line[:_LONGEST]}" for line in lines)]
+
+    return [
+        f"the last lines of {pod}, container {container}:",
+        *(f"  {line[:_LONGEST]}" for line in lines),
+    ]

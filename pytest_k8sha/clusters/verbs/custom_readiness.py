@@ -16,7 +16,9 @@ CONDITIONS = {(GATEWAY_API, "Gateway"): "Programmed", (GATEWAY_API, "GatewayClas
 """The condition that means ready, by API group and kind."""
 
 
-READINESS_RULES: ExtensionPoint[ReadinessRule] = ExtensionPoint("AddOn.readiness_rules", ReadinessRule)
+READINESS_RULES: ExtensionPoint[ReadinessRule] = ExtensionPoint(
+    "AddOn.readiness_rules", ReadinessRule
+)
 
 _BUILT_IN = [ReadinessRule(GATEWAY_API, ["ReferenceGrant"])]
 
@@ -26,9 +28,12 @@ def readiness(group: str, obj: Object) -> tuple[bool, str] | None:
     kind = obj["kind"]
     if group == GATEWAY_API and kind.endswith("Route"):
         return _route(obj)
+
     for rule in (*_BUILT_IN, *READINESS_RULES):
         if rule.api_group == group and kind in rule.kinds:
-            return rule.evaluate(obj.get("status") or {}) if rule.evaluate else (True, "it exists")
+            if rule.evaluate:
+                return rule.evaluate(obj.get("status") or {})
+            return (True, "it exists")
     return None
 
 
@@ -36,13 +41,18 @@ def _route(route: Object) -> tuple[bool, str]:
     """A route is ready when each of its parents has accepted its current generation and resolved its references."""
     parents = (route.get("status") or {}).get("parents") or []
     expected = max(1, len((route.get("spec") or {}).get("parentRefs") or []))
-    generation, accepted = route["metadata"].get("generation", 0), 0
+    generation = route["metadata"].get("generation", 0)
+    accepted = 0
     for parent in parents:
         for condition in parent.get("conditions") or []:
             if condition.get("observedGeneration", generation) < generation:
                 continue
             if condition["type"] in {"Accepted", "ResolvedRefs"} and condition["status"] != "True":
                 state = f"{condition['type']}={condition['status']} {condition.get('reason', '')}"
-                return False, f"{parent['parentRef']['name']} reports {state} {condition.get('message', '')}".strip()
+                return (
+                    False,
+                    f"{parent['parentRef']['name']} reports {state} {condition.get('message', '')}".strip(),
+                )
             accepted += condition["type"] == "Accepted"
+
     return accepted >= expected, f"{accepted} of {expected} parents have accepted it"

@@ -34,8 +34,12 @@ _REFUSED = re.compile(
     re.IGNORECASE,
 )
 """Matches a registry's response that the image does not exist or requires authentication."""
-_UNSTARTABLE = re.compile(r"executable file not found|no such file or directory|permission denied|exec format error")
-_FINAL = re.compile(r"denied the request|violates PodSecurity|is forbidden: (maximum|minimum)|is invalid")
+_UNSTARTABLE = re.compile(
+    r"executable file not found|no such file or directory|permission denied|exec format error"
+)
+_FINAL = re.compile(
+    r"denied the request|violates PodSecurity|is forbidden: (maximum|minimum)|is invalid"
+)
 """Matches a permanent rejection of a pod by a webhook, a policy, a LimitRange or API validation."""
 _SCALING = ("TriggeredScaleUp", "Nominated")
 """The events by which cluster-autoscaler and Karpenter announce a new node."""
@@ -58,22 +62,39 @@ class Failure:
         return f"{self.subject}: {self.reason}: {' '.join(self.message.split())}".rstrip(": ")
 
 
-def of_pods(pods: Sequence[Object], neighbours: Iterable[Object], events: Iterable[Object]) -> Iterator[Failure]:
+def of_pods(
+    pods: Sequence[Object], neighbours: Iterable[Object], events: Iterable[Object]
+) -> Iterator[Failure]:
     """Returns the failures of one workload's pods. ``neighbours`` are the other pods of the namespace, which a crashing
     container may depend on. ``events`` are the events of the namespace."""
-    neighbours, events = list(neighbours), list(events)
+    neighbours = list(neighbours)
+    events = list(events)
     for pod in pods:
         if is_serving(pod) or pod["metadata"].get("deletionTimestamp"):
             continue
+
         scheduled = condition(pod, "PodScheduled")
         if scheduled.get("status") == "False":
             yield _unschedulable(pod, scheduled, neighbours, events)
+
         status = pod.get("status") or {}
         if status.get("phase") == "Failed" and not status.get("containerStatuses"):
-            yield Failure(_name(pod), status.get("reason", "Failed"), status.get("message", ""), "", 0.0)
-        specs = {c["name"]: c for group in ("initContainers", "containers") for c in pod["spec"].get(group) or []}
-        for container in [*(status.get("initContainerStatuses") or []), *(status.get("containerStatuses") or [])]:
-            failure = _of_container(pod, specs.get(container["name"], {}), container, neighbours, events)
+            yield Failure(
+                _name(pod), status.get("reason", "Failed"), status.get("message", ""), "", 0.0
+            )
+
+        specs = {
+            c["name"]: c
+            for group in ("initContainers", "containers")
+            for c in pod["spec"].get(group) or []
+        }
+        for container in [
+            *(status.get("initContainerStatuses") or []),
+            *(status.get("containerStatuses") or []),
+        ]:
+            failure = _of_container(
+                pod, specs.get(container["name"], {}), container, neighbours, events
+            )
             if failure:
                 yield failure
 
@@ -83,36 +104,69 @@ def _name(pod: Object) -> str:
 
 
 def _of_container(
-    pod: Object, spec: Mapping[str, Any], status: Mapping[str, Any], neighbours: list[Object], events: list[Object]
+    pod: Object,
+    spec: Mapping[str, Any],
+    status: Mapping[str, Any],
+    neighbours: list[Object],
+    events: list[Object],
 ) -> Failure | None:
     state = status.get("state") or {}
-    waiting, ended = state.get("waiting") or {}, state.get("terminated") or {}
+    waiting = state.get("waiting") or {}
+    ended = state.get("terminated") or {}
     reason = "CrashLoopBackOff" if in_crash_loop(status) else waiting.get("reason", "")
     message = waiting.get("message", "")
     subject = f"{_name(pod)}, container {status['name']}"
     if reason in IMAGES | NO_IMAGE:
-        if reason == "ImagePullBackOff" and message.count(": ") < 1:  # kubelets before 1.32 do not repeat the cause
+        # kubelets before 1.32 do not repeat the cause.
+        if reason == "ImagePullBackOff" and message.count(": ") < 1:
             message = _last(events, pod, "Failed", "pull image") or message
+
         certain = reason in NO_IMAGE or bool(_REFUSED.search(message))
-        return Failure(subject, reason, message, _of_image(spec), 0.0 if certain else SOON, container=status["name"])
+        return Failure(
+            subject,
+            reason,
+            message,
+            _of_image(spec),
+            0.0 if certain else SOON,
+            container=status["name"],
+        )
+
     last = ended or (status.get("lastState") or {}).get("terminated") or {}
     owners = [owner.get("kind") for owner in pod["metadata"].get("ownerReferences") or []]
     where = {"pod": pod["metadata"]["name"], "container": status["name"]}
     if reason in {"CrashLoopBackOff", "RunContainerError", "CreateContainerError"}:
-        message = " ".join(filter(None, [_end_of(last), message if reason != "CrashLoopBackOff" else ""]))
-        if _UNSTARTABLE.search(f"{last.get('message', '')} {message}") and last.get("reason") != "Error":
-            remedy = "correct `command` and `args`, or build the image for the nodes' CPU architecture"
+        message = " ".join(
+            filter(None, [_end_of(last), message if reason != "CrashLoopBackOff" else ""])
+        )
+        if (
+            _UNSTARTABLE.search(f"{last.get('message', '')} {message}")
+            and last.get("reason") != "Error"
+        ):
+            remedy = (
+                "correct `command` and `args`, or build the image for the nodes' CPU architecture"
+            )
             return Failure(subject, reason, message, remedy, 0.0, **where)
-        certain = "Job" not in owners and status.get("restartCount", 0) > 0 and _alone(pod, last, neighbours)
-        remedy = "the log has the cause; `previous=True` returns the log from before the last restart"
+
+        certain = (
+            "Job" not in owners
+            and status.get("restartCount", 0) > 0
+            and _alone(pod, last, neighbours)
+        )
+        remedy = (
+            "the log has the cause; `previous=True` returns the log from before the last restart"
+        )
         return Failure(subject, reason, message, remedy, 0.0 if certain else NEVER, **where)
+
     if reason == "CreateContainerConfigError":
         remedy = "create the missing object in the namespace of the pod"
         return Failure(subject, reason, message, remedy, container=status["name"])
+
     if ended.get("exitCode") and pod["spec"].get("restartPolicy") == "Never":
         permanent_after = NEVER if owners else 0.0  # its controller may create a replacement
         remedy = "the log has the cause"
-        return Failure(subject, ended.get("reason", "Error"), _end_of(ended), remedy, permanent_after, **where)
+        return Failure(
+            subject, ended.get("reason", "Error"), _end_of(ended), remedy, permanent_after, **where
+        )
     return None
 
 
@@ -122,21 +176,28 @@ def in_crash_loop(status: Mapping[str, Any]) -> bool:
     state = status.get("state") or {}
     if (state.get("waiting") or {}).get("reason") == "CrashLoopBackOff":
         return True
+
     ends = [state.get("terminated") or {}, (status.get("lastState") or {}).get("terminated") or {}]
-    crashes = [seconds_of(end["finishedAt"]) for end in ends if end.get("finishedAt") and _is_crash(end)]
+    crashes = [
+        seconds_of(end["finishedAt"]) for end in ends if end.get("finishedAt") and _is_crash(end)
+    ]
     return len(crashes) == 2 and crashes[0] - crashes[1] < BACK_OFF_RESET
 
 
 def _is_crash(terminated: Mapping[str, Any]) -> bool:
     """Whether a termination is a crash. An external SIGKILL is not, nor is a node restart (reason Unknown)."""
     reason = terminated.get("reason")
-    return reason in {"OOMKilled", "StartError"} or (reason == "Error" and terminated.get("exitCode") != 137)
+    return reason in {"OOMKilled", "StartError"} or (
+        reason == "Error" and terminated.get("exitCode") != 137
+    )
 
 
 def _end_of(terminated: Mapping[str, Any]) -> str:
     if not terminated:
         return ""
-    killed = " (it used more memory than its limit)" if terminated.get("reason") == "OOMKilled" else ""
+    killed = (
+        " (it used more memory than its limit)" if terminated.get("reason") == "OOMKilled" else ""
+    )
     message = f": {terminated['message']}" if terminated.get("message") else ""
     return f"ended with exit code {terminated.get('exitCode')}{killed}{message}"
 
@@ -144,8 +205,13 @@ def _end_of(terminated: Mapping[str, Any]) -> str:
 def _alone(crashed: Object, last: Mapping[str, Any], neighbours: list[Object]) -> bool:
     """Whether everything else had already started when the container last started."""
     began = seconds_of(last["startedAt"]) if last.get("startedAt") else 0.0
-    if began < seconds_of(crashed["status"].get("startTime") or crashed["metadata"]["creationTimestamp"]) + SETTLED:
+    if (
+        began
+        < seconds_of(crashed["status"].get("startTime") or crashed["metadata"]["creationTimestamp"])
+        + SETTLED
+    ):
         return False
+
     for pod in neighbours:
         ready = condition(pod, "Ready")
         if is_terminated(pod) or ready.get("status") == "True":
@@ -163,7 +229,9 @@ def _of_image(spec: Mapping[str, Any]) -> str:
             f"push {image} to its registry, correct its name, or build it on this machine: an image of the container "
             "engine is copied to a kind cluster when a manifest that names it is applied"
         )
-    untagged = "@" not in image and (image.endswith(":latest") or ":" not in image.rpartition("/")[2])
+    untagged = "@" not in image and (
+        image.endswith(":latest") or ":" not in image.rpartition("/")[2]
+    )
     return (
         f"its imagePullPolicy is Always{', the default of the tag latest' if untagged else ''}: the registry is asked "
         f"for {image} although the node may have it; set imagePullPolicy: IfNotPresent"
@@ -176,12 +244,15 @@ def _unschedulable(
 ) -> Failure:
     message = str(scheduled.get("message", ""))
     transient = any(_last(events, pod, reason) for reason in _SCALING) or any(
-        part in message for part in ("PersistentVolumeClaim", "persistentvolumeclaim", "not-ready", "unreachable")
+        part in message
+        for part in ("PersistentVolumeClaim", "persistentvolumeclaim", "not-ready", "unreachable")
     )
     pods_terminating = any(other["metadata"].get("deletionTimestamp") for other in neighbours)
     remedy = "compare the pod's requests, nodeSelector, affinity and tolerations with the nodes, or add nodes"
     permanent_after = NEVER if transient or pods_terminating else SOON
-    return Failure(_name(pod), scheduled.get("reason", "Unschedulable"), message, remedy, permanent_after)
+    return Failure(
+        _name(pod), scheduled.get("reason", "Unschedulable"), message, remedy, permanent_after
+    )
 
 
 def _frees_quota(owner: Object) -> bool:
@@ -200,24 +271,39 @@ def of_creation(
     """Why a workload's controller cannot create its pods: quotas, policies, webhooks."""
     created = [str(pod["metadata"]["creationTimestamp"]) for pod in pods]
     replica_failure = condition(owner, "ReplicaFailure")
-    message = str(replica_failure.get("message", "")) if replica_failure.get("status") == "True" else ""
+    message = (
+        str(replica_failure.get("message", "")) if replica_failure.get("status") == "True" else ""
+    )
     if not replica_failure:  # a StatefulSet, DaemonSet or Job only has events
         message = _last(list(events), owner, "FailedCreate", since=max(created, default=""))
     if not message:
         return None
+
     subject = f"{owner['kind']} {owner['metadata']['name']}"
     if "exceeded quota" in message:
         remedy = "raise the ResourceQuota of the namespace, or lower what the pods request"
         leaving = any(pod["metadata"].get("deletionTimestamp") for pod in neighbours)
-        return Failure(subject, "FailedCreate", message, remedy, NEVER if leaving or _frees_quota(owner) else SOON)
+        return Failure(
+            subject,
+            "FailedCreate",
+            message,
+            remedy,
+            NEVER if leaving or _frees_quota(owner) else SOON,
+        )
+
     remedy = "change the pod template, or the rule that the message names"
-    return Failure(subject, "FailedCreate", message, remedy, 0.0 if _FINAL.search(message) else NEVER)
+    return Failure(
+        subject, "FailedCreate", message, remedy, 0.0 if _FINAL.search(message) else NEVER
+    )
 
 
 def _last(events: list[Object], about: Object, reason: str, part: str = "", since: str = "") -> str:
     """Returns the message of an object's latest matching event, if it is later than ``since``."""
     messages = [
-        (str(event.get("lastTimestamp") or event.get("eventTime") or ""), str(event.get("message", "")))
+        (
+            str(event.get("lastTimestamp") or event.get("eventTime") or ""),
+            str(event.get("message", "")),
+        )
         for event in events
         if event.get("reason") == reason
         and (event.get("involvedObject") or {}).get("uid") == about["metadata"].get("uid")

@@ -33,16 +33,23 @@ class HttpProxy(PortForward):
             if not chunk or len(received) > LONGEST_HEAD:
                 raise ConnectionAbortedError
             received += chunk
+
         caller.settimeout(None)
         try:
             method, url, _ = received.decode("latin-1").split(" ", 2)
-            connect = self._connector(urlsplit(f"//{url}" if method == "CONNECT" else url).port or 80)
+            connect = self._connector(
+                urlsplit(f"//{url}" if method == "CONNECT" else url).port or 80
+            )
         except (ValueError, K8shaError) as error:
             reason = " ".join(str(error).split())
-            caller.sendall(f"HTTP/1.1 502 {reason}\r\nContent-Length: 0\r\n\r\n".encode("ascii", "replace"))
+            caller.sendall(
+                f"HTTP/1.1 502 {reason}\r\nContent-Length: 0\r\n\r\n".encode("ascii", "replace")
+            )
             raise ConnectionAbortedError from error
+
         if method != "CONNECT":
             return connect, _for_server(received)
+
         caller.sendall(b"HTTP/1.1 200 OK\r\n\r\n")
         return connect, received.partition(b"\r\n\r\n")[2]
 

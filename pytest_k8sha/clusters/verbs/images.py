@@ -19,13 +19,19 @@ def containers(value: Any) -> Iterator[dict[str, Any]]:
     elif isinstance(value, dict):
         for key, item in value.items():
             if key in {"containers", "initContainers"} and isinstance(item, list):
-                yield from (c for c in item if isinstance(c, dict) and isinstance(c.get("image"), str))
+                yield from (
+                    c for c in item if isinstance(c, dict) and isinstance(c.get("image"), str)
+                )
             else:
                 yield from containers(item)
 
 
 def named_in(manifests: Iterable[Mapping[str, Any]]) -> list[str]:
-    return list(dict.fromkeys(c["image"] for manifest in manifests for c in containers(manifest.get("spec"))))
+    return list(
+        dict.fromkeys(
+            c["image"] for manifest in manifests for c in containers(manifest.get("spec"))
+        )
+    )
 
 
 def repository(image: str) -> str:
@@ -35,19 +41,28 @@ def repository(image: str) -> str:
     return f"{head}{slash}{last.partition(':')[0]}"
 
 
-def replaced(manifests: Iterable[Mapping[str, Any]], images: Mapping[str, str]) -> list[dict[str, Any]]:
+def replaced(
+    manifests: Iterable[Mapping[str, Any]], images: Mapping[str, str]
+) -> list[dict[str, Any]]:
     """Returns the manifests with images replaced. ``images`` maps a name, with or without its tag, to the new image.
 
     Raises `UsageError` for a name that no container uses.
     """
-    listed, used = copy.deepcopy([dict(manifest) for manifest in manifests]), set[str]()
+    listed = copy.deepcopy([dict(manifest) for manifest in manifests])
+    used = set[str]()
     for manifest in listed:
         for container in containers(manifest.get("spec")):
-            name = next((n for n in (container["image"], repository(container["image"])) if n in images), None)
+            name = next(
+                (n for n in (container["image"], repository(container["image"])) if n in images),
+                None,
+            )
             if name is not None:
                 used.add(name)
                 container["image"] = images[name]
+
     unused = sorted(set(images) - used)
     if unused:
-        raise UsageError("no container has this image", value=", ".join(unused), allowed=named_in(listed))
+        raise UsageError(
+            "no container has this image", value=", ".join(unused), allowed=named_in(listed)
+        )
     return listed

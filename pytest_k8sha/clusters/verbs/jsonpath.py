@@ -20,23 +20,33 @@ def find(path: str, obj: Any) -> list[Any]:
     """The values that a path selects. The path must match `PATTERN`."""
     values = [obj]
     for step in _STEPS.finditer(path):
-        values = [child for value in values for child in _children(step, value) if child is not None]
+        values = [
+            child for value in values for child in _children(step, value) if child is not None
+        ]
     return values
 
 
 def as_text(value: Any) -> str:
     """A value as kubectl compares it."""
-    return str(value).lower() if isinstance(value, bool) else str(value)
+    if not isinstance(value, bool):
+        return str(value)
+    return str(value).lower()
 
 
 def _children(step: re.Match[str], value: Any) -> list[Any]:
-    if key := step["key"] or step["quoted"]:
-        return [value.get(key.replace("\\", ""))] if isinstance(value, dict) else []
+    key = step["key"] or step["quoted"]
+    if key:
+        if not isinstance(value, dict):
+            return []
+        return [value.get(key.replace("\\", ""))]
     if not isinstance(value, list):
         return []
     if step["index"]:
         index = int(step["index"])
-        return [value[index]] if -len(value) <= index < len(value) else []
+        if -len(value) <= index < len(value):
+            return [value[index]]
+        return []
+
     return [item for item in value if step["all"] or _passes(step, item)]
 
 

@@ -43,7 +43,9 @@ class NodeImages:
     """The images on one cluster's nodes. A ``provider`` that can load images has the method ``images``."""
 
     def __init__(self, provider: Any, state: ClusterState, ceiling: Impact) -> None:
-        self._provider, self._state, self._ceiling = provider, state, ceiling
+        self._provider = provider
+        self._state = state
+        self._ceiling = ceiling
         self._record = Path(state.place) / RECORD
         self._unchanged: dict[str, str] = {}
         """The builds that the nodes already had before the local container engine retagged any image."""
@@ -64,11 +66,13 @@ class NodeImages:
             problem = f"the provider {self._state.provider} cannot copy images to the nodes of {self._state.name}"
             remedy = "push it to a registry that the nodes can reach, or use a cluster of the provider kind"
             raise UsageError(problem, value=image, remedy=remedy)
+
         if self._ceiling < Impact.EXERCISE:
             problem = f"copying an image to the nodes has the impact exercise, above the ceiling of {self._state.name}"
             raise ImpactRefused(problem, value=str(self._ceiling))
         if build:
             images.engine.build(image, build, timeout=BUILD)
+
         self._copy(images, image)
 
     def load_named(self, manifests: Iterable[Mapping[str, Any]]) -> None:
@@ -80,7 +84,8 @@ class NodeImages:
             try:
                 if images and images.engine.image(name):
                     self._copy(images, name, only_new=True)
-            except K8shaError as error:  # the nodes may be able to pull it; if not, a wait reports this
+            except K8shaError as error:
+                # The nodes may be able to pull it; if not, a wait reports this.
                 self.problems[name] = str(error)
 
     def _copy(self, images: _Images, image: str, *, only_new: bool = False) -> None:
@@ -95,6 +100,8 @@ class NodeImages:
             if only_new and image not in builds and not images.may_differ(image):
                 self._unchanged[image] = build
                 return
+
             images.load(image)
             files.write(self._record, json.dumps({**builds, image: build}))
+
         self.problems.pop(image, None)

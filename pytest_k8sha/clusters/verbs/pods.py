@@ -27,16 +27,20 @@ def pods_of(client: Client, obj: Object) -> list[Object]:
     """
     if obj["kind"] == "Pod":
         return [obj]
+
     selector = (obj.get("spec") or {}).get("selector")
     if not selector:
         remedy = "name a pod, a Deployment, StatefulSet, DaemonSet, ReplicaSet, Job or Service"
         raise UsageError(f"{ObjectRef.of(obj)} selects no pods", remedy=remedy)
+
     by_expression = bool(set(selector) & {"matchLabels", "matchExpressions"})
     matches = selects if by_expression else covers
     pods = client.resource("v1", "Pod").list(obj["metadata"]["namespace"])
     chosen = [pod for pod in pods if matches(selector, labels_of(pod))]
     chosen.sort(key=lambda pod: str(pod["metadata"]["creationTimestamp"]), reverse=True)
-    chosen.sort(key=lambda pod: (bool(pod["metadata"].get("deletionTimestamp")), not is_serving(pod)))
+    chosen.sort(
+        key=lambda pod: (bool(pod["metadata"].get("deletionTimestamp")), not is_serving(pod))
+    )
     return chosen
 
 
@@ -45,7 +49,10 @@ def replica_set(client: Client, deployment: Object) -> Object | None:
     owned = [
         rs
         for rs in client.resource("apps/v1", "ReplicaSet").list(deployment["metadata"]["namespace"])
-        if any(o.get("uid") == deployment["metadata"]["uid"] for o in rs["metadata"].get("ownerReferences") or [])
+        if any(
+            o.get("uid") == deployment["metadata"]["uid"]
+            for o in rs["metadata"].get("ownerReferences") or []
+        )
     ]
     return max(owned, key=lambda rs: int(annotations_of(rs).get(REVISION, 0)), default=None)
 
@@ -56,6 +63,7 @@ def current_pods(client: Client, obj: Object) -> list[Object]:
     if obj["kind"] == "Deployment":
         template = labels_of(replica_set(client, obj) or {}).get(HASH)
         return [pod for pod in pods if labels_of(pod).get(HASH) == template]
+
     revision = (obj.get("status") or {}).get("updateRevision")
     if obj["kind"] == "StatefulSet" and revision:
         return [pod for pod in pods if labels_of(pod).get("controller-revision-hash") == revision]

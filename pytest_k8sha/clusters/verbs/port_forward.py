@@ -28,8 +28,11 @@ class PortForward:
     """Listens on ``port`` of 127.0.0.1 (0 picks a free port) until the context exits. ``connect`` opens a connection to
     a pod, and is called for each client connection."""
 
-    def __init__(self, connect: Callable[[], Forward], port: int = 0, *, timeout: float | None = None) -> None:
-        self._connect, self._timeout = connect, CONNECT_TIMEOUT if timeout is None else timeout
+    def __init__(
+        self, connect: Callable[[], Forward], port: int = 0, *, timeout: float | None = None
+    ) -> None:
+        self._connect = connect
+        self._timeout = CONNECT_TIMEOUT if timeout is None else timeout
         self._listener = socket.create_server((HOST, port))
         self.port: int = self._listener.getsockname()[1]
         self._open: set[socket.socket] = set()
@@ -43,6 +46,7 @@ class PortForward:
         self._closed.set()
         with contextlib.suppress(OSError):
             self._listener.shutdown(socket.SHUT_RDWR)  # wakes the thread that accepts
+
         self._listener.close()
         for caller in list(self._open):
             with contextlib.suppress(OSError):
@@ -54,8 +58,11 @@ class PortForward:
                 caller, _ = self._listener.accept()
             except OSError:
                 return
+
             self._open.add(caller)
-            threading.Thread(target=self._serve, args=(caller,), name=f"k8sha-forward-{self.port}", daemon=True).start()
+            threading.Thread(
+                target=self._serve, args=(caller,), name=f"k8sha-forward-{self.port}", daemon=True
+            ).start()
 
     def _greet(self, caller: socket.socket) -> tuple[Callable[[], Forward], bytes]:  # noqa: ARG002 - a proxy reads it
         """Returns the destination of a new connection, and the bytes already read from it."""
@@ -73,6 +80,7 @@ class PortForward:
                             return
                 except K8shaError:
                     pass  # no pod at this moment
+
                 if deadline.passed:
                     return
                 clock.pause(_AGAIN)
@@ -84,11 +92,13 @@ class PortForward:
 
     def _carry(self, caller: socket.socket, forward: Forward, sent: bytearray) -> bool:
         """Relays the data. Returns False if the pod refused the connection and it is safe to retry."""
-        answered, ended = False, None
+        answered = False
+        ended = None
         ends: list[Any] = [forward, caller]
         try:
             if sent:
                 forward.write(0, bytes(sent))
+
             while True:
                 frames = forward.read(0.0)
                 for _, kind, data in frames:
@@ -96,10 +106,12 @@ class PortForward:
                         return answered or b"refused" not in data or len(sent) > _REPEATABLE
                     answered = True
                     caller.sendall(data)
+
                 if frames:
                     continue
                 if not forward.is_open:
                     return True
+
                 ready = select.select(ends, [], [], _LINGER if ended else None)[0]
                 if caller in ready:
                     data = caller.recv(_CHUNK)

@@ -27,16 +27,22 @@ def endpoint(client: Client, obj: Object, port: int | str) -> tuple[Object, int]
         raise Inconclusive(f"{obj['kind']} {obj['metadata']['name']} has no running pod")
     if isinstance(target, int) and target:
         return pods[0], target
+
     ports = [p for container in _containers(pods[0]) for p in container.get("ports") or []]
     for declared in ports:
         if target in {0, declared.get("name")}:
             return pods[0], int(declared["containerPort"])
+
     names = [str(p.get("name") or p["containerPort"]) for p in ports]
-    raise UsageError(f"pod {pods[0]['metadata']['name']} declares no such port", value=target, allowed=names)
+    raise UsageError(
+        f"pod {pods[0]['metadata']['name']} declares no such port", value=target, allowed=names
+    )
 
 
 def is_running(pod: Object) -> bool:
-    return (pod.get("status") or {}).get("phase") == "Running" and not pod["metadata"].get("deletionTimestamp")
+    return (pod.get("status") or {}).get("phase") == "Running" and not pod["metadata"].get(
+        "deletionTimestamp"
+    )
 
 
 def _containers(pod: Object) -> list[dict[str, Any]]:
@@ -49,5 +55,8 @@ def _target(service: Object, port: int | str) -> int | str:
         if port in {0, declared["port"], declared.get("name")}:
             target = declared.get("targetPort") or declared["port"]
             return target if isinstance(target, int) else str(target)
+
     allowed = [str(declared["port"]) for declared in ports]
-    raise UsageError(f"service {service['metadata']['name']} has no such port", value=port, allowed=allowed)
+    raise UsageError(
+        f"service {service['metadata']['name']} has no such port", value=port, allowed=allowed
+    )

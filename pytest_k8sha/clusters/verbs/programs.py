@@ -34,6 +34,9 @@ def run(
         path = shutil.which(str(command[0]))
         if path:
             return processes.run([path, *command[1:]], stdin=stdin, env=env, timeout=timeout)
+
     names = [str(command[0]) for command in commands]
     problem = f"{need} needs the program {' or '.join(names)}, and none is on PATH"
-    raise ProgramUnavailable(problem, remedy=f"install it: {', '.join(PAGES[name] for name in names)}")
+    raise ProgramUnavailable(
+        problem, remedy=f"install it: {', '.join(PAGES[name] for name in names)}"
+    )

@@ -28,15 +28,26 @@ class ObjectName:
     namespace: str
 
     @classmethod
-    def parse(cls, client: Client, reference: str | Mapping[str, Any], namespace: str) -> ObjectName:
+    def parse(
+        cls, client: Client, reference: str | Mapping[str, Any], namespace: str
+    ) -> ObjectName:
         """``reference`` is TYPE/NAME, or an object as `apply` returns it. Raises `UsageError`."""
         if not isinstance(reference, str):
             ref = ObjectRef.of(dict(reference))
             version, slash, _ = ref.api_version.rpartition("/")
-            return cls(client, f"{ref.kind}.{version}" if slash else ref.kind, ref.name, ref.namespace or namespace)
+            return cls(
+                client,
+                f"{ref.kind}.{version}" if slash else ref.kind,
+                ref.name,
+                ref.namespace or namespace,
+            )
+
         kind, slash, name = reference.partition("/")
         if not (kind and slash and name) or "/" in name:
-            raise UsageError("an object is named as TYPE/NAME", value=reference, remedy="such as deployment/shop")
+            raise UsageError(
+                "an object is named as TYPE/NAME", value=reference, remedy="such as deployment/shop"
+            )
+
         return cls(client, kind, name, namespace)
 
     def __str__(self) -> str:

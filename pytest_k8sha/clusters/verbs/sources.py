@@ -25,7 +25,9 @@ KUSTOMIZATIONS = ("kustomization.yaml", "kustomization.yml", "Kustomization")
 CHART = "Chart.yaml"
 
 
-PACKAGE_FORMATS: ExtensionPoint[PackageFormat] = ExtensionPoint("DeploymentTool.package_format", PackageFormat)
+PACKAGE_FORMATS: ExtensionPoint[PackageFormat] = ExtensionPoint(
+    "DeploymentTool.package_format", PackageFormat
+)
 
 
 def package_format(path: Path) -> PackageFormat | None:
@@ -50,10 +52,13 @@ def read(
     items = [sources] if isinstance(sources, (Mapping, str, Path)) else list(sources)
     dictionaries = [dict(item) for item in items if isinstance(item, Mapping)]
     objects = list(dictionaries)
-    bases, plain, packages = list(folders), list[Path](), list[tuple[Path, PackageFormat]]()
+    bases = list(folders)
+    plain = list[Path]()
+    packages = list[tuple[Path, PackageFormat]]()
     for item in items:
         if isinstance(item, Mapping):
             continue
+
         path = next((base / item for base in bases if (base / item).exists()), bases[0] / item)
         if any((path / name).is_file() for name in KUSTOMIZATIONS):
             objects += _kustomization(path, _texts(values))
@@ -61,15 +66,24 @@ def read(
             packages.append((path, package))
         else:
             plain.append(path)
+
     if plain:
         objects += manifests.load(plain, _texts(values))
+
     for path, package in packages:
-        objects += package.render(path, namespace(), values or {}, client=client, applied_with=objects)
-    return manifests.in_order(objects) if len(items) > len(dictionaries) else objects
+        objects += package.render(
+            path, namespace(), values or {}, client=client, applied_with=objects
+        )
+
+    if len(items) > len(dictionaries):
+        return manifests.in_order(objects)
+    return objects
 
 
 def _texts(values: Mapping[str, Any] | None) -> dict[str, str]:
-    structured = [name for name, value in (values or {}).items() if not isinstance(value, (str, int, float))]
+    structured = [
+        name for name, value in (values or {}).items() if not isinstance(value, (str, int, float))
+    ]
     if structured:
         problem = "the value of a manifest placeholder must be a string or a number"
         raise UsageError(problem, value=", ".join(structured))
@@ -77,6 +91,9 @@ def _texts(values: Mapping[str, Any] | None) -> dict[str, str]:
 
 
 def _kustomization(path: Path, values: Mapping[str, str]) -> list[Manifest]:
-    candidates = [commands.argv("kustomize build {}", path), commands.argv("kubectl kustomize {}", path)]
+    candidates = [
+        commands.argv("kustomize build {}", path),
+        commands.argv("kubectl kustomize {}", path),
+    ]
     answer = programs.run(candidates, need=f"the kustomization {path}")
     return manifests.load_text(answer.stdout, f"{path} (kustomize build)", values)

@@ -78,7 +78,9 @@ class Verbs:
     def namespace(self) -> str:
         """The test's own namespace, as the fixture `namespace` gives it. Raises `UsageError` outside of a test."""
         if self.test_namespace is None:
-            raise UsageError("no test is running, so there is no default namespace", remedy="give namespace=…")
+            raise UsageError(
+                "no test is running, so there is no default namespace", remedy="give namespace=…"
+            )
         return self.test_namespace()
 
     @cached_property
@@ -90,7 +92,11 @@ class Verbs:
         target = ObjectName.parse(self.client, reference, namespace)
         if not target.namespace and target.namespaced:
             target = ObjectName.parse(self.client, reference, self.namespace)
-        candidate = target.namespace in self.guard.namespaces or target.namespace.startswith("k8sha-")  # any worker's
+
+        # Any worker's.
+        candidate = target.namespace in self.guard.namespaces or target.namespace.startswith(
+            "k8sha-"
+        )
         if self.note_namespace and candidate and self.guard.owns(target.namespace):
             self.note_namespace(target.namespace)
         return target
@@ -98,14 +104,26 @@ class Verbs:
     def require_real_pods(self, verb: str) -> None:
         """Raises `NodesSimulated` where no pod runs."""
         if self.capabilities.missing(["nodes:real"]):
-            problem = f"`{verb}` needs pods that run, and the nodes of cluster {self.name} are simulated"
+            problem = (
+                f"`{verb}` needs pods that run, and the nodes of cluster {self.name} are simulated"
+            )
             raise NodesSimulated(problem, remedy=simulated_nodes.REMEDY)
 
-    def kubectl(self, *arguments: str, namespace: str = "", stdin: bytes | None = None, timeout: float = 60.0) -> Any:
+    def kubectl(
+        self,
+        *arguments: str,
+        namespace: str = "",
+        stdin: bytes | None = None,
+        timeout: float = 60.0,
+    ) -> Any:
         """Runs `kubectl` with a command line or with separate arguments: ``cluster.kubectl("get pods -l app=shop")``.
         Returns dictionaries if the command can print JSON, otherwise text."""
         verb = kubectl.split(arguments)[:1]
-        if verb and verb[0] in kubectl.TO_KUBELET and not self.capabilities.missing(["nodes:simulated"]):
+        if (
+            verb
+            and verb[0] in kubectl.TO_KUBELET
+            and not self.capabilities.missing(["nodes:simulated"])
+        ):
             self.require_real_pods(f"kubectl {verb[0]}")
 
         def default_namespace() -> str:
@@ -169,7 +187,13 @@ class Verbs:
         argv = shlex.split(command) if isinstance(command, str) else command
         meta = pod["metadata"]
         return execute(
-            self.client, meta["name"], meta["namespace"], argv, container=container, stdin=stdin, timeout=timeout
+            self.client,
+            meta["name"],
+            meta["namespace"],
+            argv,
+            container=container,
+            stdin=stdin,
+            timeout=timeout,
         )
 
     def logs(
@@ -186,7 +210,11 @@ class Verbs:
         ``since`` seconds. ``previous`` selects the logs from before the last restart."""
         self.require_real_pods("logs")
         obj = self._target(reference, namespace).get()
-        query = {"tailLines": tail, "sinceSeconds": since and max(1, round(since)), "previous": previous or None}
+        query = {
+            "tailLines": tail,
+            "sinceSeconds": since and max(1, round(since)),
+            "previous": previous or None,
+        }
         return "".join(
             container_logs.read(self.client, pod, name, **query)
             for pod in pods_of(self.client, obj)
@@ -196,10 +224,13 @@ class Verbs:
     def events(self, reference: Reference | None = None, namespace: str = "") -> list[Object]:
         """Returns the events of a namespace or of one object, oldest first."""
         if reference is None:
-            where, name = namespace or self.namespace, ""
+            where = namespace or self.namespace
+            name = ""
         else:
             target = self._target(reference, namespace)
-            where, name = target.namespace or "default", target.name
+            where = target.namespace or "default"
+            name = target.name
+
         fields = f"involvedObject.name={name}" if name else None
         events = self.client.resource("v1", "Event").list(where, fields=fields)
         if reference is not None:
@@ -241,16 +272,21 @@ class Verbs:
         return _forwarded(partial(HttpProxy, partial(self._connector, target)), "http")
 
     def _connector(self, target: ObjectName, port: int | str) -> Callable[[], Forward]:
-        endpoint(self.client, target.get(), port)  # a wrong port is reported before anything is sent
+        # A wrong port is reported before anything is sent.
+        endpoint(self.client, target.get(), port)
 
         def connect() -> Forward:
             pod, number = endpoint(self.client, target.get(), port)
             simulated_nodes.require_real_node(self.client, pod)
-            return Forward(self.client, pod["metadata"]["name"], pod["metadata"]["namespace"], number, lanes=1)
+            return Forward(
+                self.client, pod["metadata"]["name"], pod["metadata"]["namespace"], number, lanes=1
+            )
 
         return connect
 
-    def scale(self, reference: Reference, replicas: int, namespace: str = "", *, timeout: float = START) -> None:
+    def scale(
+        self, reference: Reference, replicas: int, namespace: str = "", *, timeout: float = START
+    ) -> None:
         """Sets the number of replicas and waits until all are ready. With ``timeout=0`` it does not wait."""
         target = self._target(reference, namespace)
         patch = {"spec": {"replicas": replicas}}
@@ -268,7 +304,8 @@ class Verbs:
             self._wait(target, conditions.parse(""), timeout)
 
     def _wait(self, target: ObjectName, goal: conditions.Goal, timeout: float) -> Object | None:
-        steady = 0.0 if self.capabilities.missing(["nodes:real"]) else STEADY  # simulated pods do not crash
+        # simulated pods do not crash.
+        steady = 0.0 if self.capabilities.missing(["nodes:real"]) else STEADY
         wait = Wait(self.client, target, goal, uncopied=self.node_images.problems, steady=steady)
         obj = wait.run(timeout)
         if obj and goal.ready:
@@ -282,10 +319,13 @@ class Verbs:
         def judge(obj: Object | None) -> tuple[bool, str]:
             pods = pods_of(self.client, obj) if obj else []
             chosen[:] = filter(is_running, pods)
-            return bool(chosen), f"{len(pods)} pods, none of them runs" if obj else conditions.ABSENT
+            return bool(
+                chosen
+            ), f"{len(pods)} pods, none of them runs" if obj else conditions.ABSENT
 
         self._wait(target, conditions.Goal("has a pod that runs", judge), timeout)
-        simulated_nodes.require_real_node(self.client, chosen[0])  # a cluster can have both kinds of nodes
+        # A cluster can have both kinds of nodes.
+        simulated_nodes.require_real_node(self.client, chosen[0])
         return chosen[0]
 
 
@@ -297,4 +337,8 @@ def _forwarded(listen: Callable[[], PortForward], scheme: str) -> Iterator[str]:
 
 def _time(event: Object) -> str:
     """Returns when an event was last seen, from the fields of the old or the new API, or else its creation time."""
-    return str(event.get("lastTimestamp") or event.get("eventTime") or event["metadata"]["creationTimestamp"])
+    return str(
+        event.get("lastTimestamp")
+        or event.get("eventTime")
+        or event["metadata"]["creationTimestamp"]
+    )

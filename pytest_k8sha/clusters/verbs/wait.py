@@ -49,12 +49,21 @@ class Wait:
     """A wait for one object. Tracks how long each failure has lasted."""
 
     def __init__(
-        self, client: Client, target: ObjectName, goal: Goal, *, uncopied: Mapping[str, str], steady: float
+        self,
+        client: Client,
+        target: ObjectName,
+        goal: Goal,
+        *,
+        uncopied: Mapping[str, str],
+        steady: float,
     ) -> None:
         """``uncopied`` gives the reason for each local image that could not be loaded onto the nodes. ``steady`` is the
         number of seconds for which a workload without readiness probes must stay ready."""
         self.steady = steady
-        self.client, self.target, self.goal, self.uncopied = client, target, goal, uncopied
+        self.client = client
+        self.target = target
+        self.goal = goal
+        self.uncopied = uncopied
         self._since: dict[tuple[str, str], float] = {}
         self._ready_since: float | None = None
 
@@ -80,11 +89,17 @@ class Wait:
                 raise
             self.client.discovery.forget()  # a CustomResourceDefinition may add the kind later
             return Look(*self.goal.judge(None))
+
         reached, state = self.goal.judge(obj)
         if not reached:
             self._ready_since = None
         elif obj is not None and self.goal.ready and self._may_crash(obj):
-            return Look(reached=False, state=f"{state}; a container without a readinessProbe has just started", obj=obj)
+            return Look(
+                reached=False,
+                state=f"{state}; a container without a readinessProbe has just started",
+                obj=obj,
+            )
+
         look = Look(reached, state, obj)
         if not reached and obj is not None and self.goal.starting:
             look.failures, look.pods = find(self.client, obj)
@@ -97,11 +112,18 @@ class Wait:
         now = clock.now()
         if self._ready_since is None:
             self._ready_since = now
-        if not self.steady or obj["kind"] not in WITH_PODS or now - self._ready_since >= self.steady:
+        if (
+            not self.steady
+            or obj["kind"] not in WITH_PODS
+            or now - self._ready_since >= self.steady
+        ):
             return False
+
         return any(
             any("readinessProbe" not in container for container in pod["spec"]["containers"])
-            and clock.epoch() - seconds_of(condition(pod, "Ready").get("lastTransitionTime") or NEVER) < RECENT
+            and clock.epoch()
+            - seconds_of(condition(pod, "Ready").get("lastTransitionTime") or NEVER)
+            < RECENT
             for pod in current_pods(self.client, obj)
             if (pod.get("status") or {}).get("phase") == "Running"
         )
@@ -110,7 +132,9 @@ class Wait:
         now = clock.now()
         lasting = {(f.subject, f.remedy): f for f in look.failures}
         self._since = {key: self._since.get(key, now) for key in lasting}
-        certain = [failure for key, failure in lasting.items() if now - self._since[key] >= failure.timeout]
+        certain = [
+            failure for key, failure in lasting.items() if now - self._since[key] >= failure.timeout
+        ]
         if certain:
             worst = min(certain, key=lambda failure: failure.timeout)
             raise WaitFailed(
@@ -125,14 +149,20 @@ class Wait:
             for image, problem in self.uncopied.items()
             if image in failure.remedy
         ]
-        return problems + last_lines(self.client, self.target.namespace, look.pods, failure.pod, failure.container)
+        return problems + last_lines(
+            self.client, self.target.namespace, look.pods, failure.pod, failure.container
+        )
 
     def _describe(self, look: Look) -> str:
         """Describes the state and the failures, with the log of the first failure that has one."""
         lines = [look.state, *(str(failure) for failure in look.failures[:SHOWN])]
         if len(look.failures) > SHOWN:
             lines.append(f"and {len(look.failures) - SHOWN} more")
-        lines += next((self._log(look, failure) for failure in look.failures if failure.pod or self.uncopied), [])
+
+        lines += next(
+            (self._log(look, failure) for failure in look.failures if failure.pod or self.uncopied),
+            [],
+        )
         lines += [f"remedy: {failure.remedy}" for failure in look.failures[:1] if failure.remedy]
         return "\n".join(lines)
 
@@ -143,10 +173,14 @@ def find(client: Client, obj: Object) -> tuple[list[Failure], list[Object]]:
         ended = condition(obj, "Failed")
         if ended.get("status") == "True":
             return [_of_job(client, obj, ended)], pods_of(client, obj)
+
     spec = obj.get("spec") or {}
     has_selector = isinstance(spec.get("selector"), dict) and spec["selector"]
-    if obj["kind"] != "Pod" and not (has_selector and ("template" in spec or obj["kind"] == "Service")):
+    if obj["kind"] != "Pod" and not (
+        has_selector and ("template" in spec or obj["kind"] == "Service")
+    ):
         return [], []
+
     namespace = obj["metadata"]["namespace"]
     try:
         pods = current_pods(client, obj)
@@ -156,6 +190,7 @@ def find(client: Client, obj: Object) -> tuple[list[Failure], list[Object]]:
         if error.status == 403:  # a user who may not list pods waits until the deadline
             return [], []
         raise
+
     names = {pod["metadata"]["name"] for pod in pods}
     neighbours = [pod for pod in listed if pod["metadata"]["name"] not in names]
     refused = failures.of_creation(obj, pods, neighbours, events) if "template" in spec else None
@@ -165,7 +200,13 @@ def find(client: Client, obj: Object) -> tuple[list[Failure], list[Object]]:
 def _of_job(client: Client, job: Object, ended: Any) -> Failure:
     """Describes a failed Job. The log of its last pod has the cause."""
     pods = pods_of(client, job)
-    pod, container = (pods[0]["metadata"]["name"], pods[0]["spec"]["containers"][0]["name"]) if pods else ("", "")
-    subject, remedy = f"Job {job['metadata']['name']}", "the log has the cause"
-    reason, message = str(ended.get("reason", "Failed")), str(ended.get("message", ""))
+    pod, container = (
+        (pods[0]["metadata"]["name"], pods[0]["spec"]["containers"][0]["name"])
+        if pods
+        else ("", "")
+    )
+    subject = f"Job {job['metadata']['name']}"
+    remedy = "the log has the cause"
+    reason = str(ended.get("reason", "Failed"))
+    message = str(ended.get("message", ""))
     return failures.Failure(subject, reason, message, remedy, 0.0, pod, container)

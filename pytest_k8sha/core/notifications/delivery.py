@@ -44,9 +44,11 @@ class Notification:
 
     def plain(self, max_bytes: int | None = None) -> str:
         """Title, text and link. A text that is too long is cut, and the link stays."""
-        head, tail = f"{self.title}\n{self.text}".strip(), f"\n{self.link}".rstrip()
+        head = f"{self.title}\n{self.text}".strip()
+        tail = f"\n{self.link}".rstrip()
         if max_bytes is None or len(f"{head}{tail}".encode()) <= max_bytes:
             return f"{head}{tail}"
+
         ending = f"… (cut){tail}".encode()[: max_bytes // 2]
         return (head.encode()[: max_bytes - len(ending)] + ending).decode(errors="ignore")
 
@@ -59,7 +61,9 @@ class Delivery:
     error: str = ""
 
     def __str__(self) -> str:
-        return f"{self.receiver} was not notified: {self.error}" if self.error else f"notified {self.receiver}"
+        if self.error:
+            return f"{self.receiver} was not notified: {self.error}"
+        return f"notified {self.receiver}"
 
 
 def send(
@@ -81,11 +85,17 @@ def send(
         transport = _mail if receiver.kind == "email" else _post
         transport(receiver, Notification(**redactor.redact(content)), timeout)
 
-    outcomes = wait.at_once({str(index): partial(deliver, entry) for index, entry in enumerate(receivers)}, timeout)
+    outcomes = wait.at_once(
+        {str(index): partial(deliver, entry) for index, entry in enumerate(receivers)}, timeout
+    )
     deliveries = []
     for index, receiver in enumerate(receivers):
         error = outcomes.get(str(index), TimeoutError(f"timed out after {timeout:g} s"))
-        reason = "" if error is None else " ".join(redactor.text(str(error)).split())[:300] or type(error).__name__
+        reason = (
+            ""
+            if error is None
+            else " ".join(redactor.text(str(error)).split())[:300] or type(error).__name__
+        )
         deliveries.append(Delivery(str(receiver), reason))
     return deliveries
 
@@ -93,28 +103,44 @@ def send(
 def _payload(kind: str, notification: Notification) -> dict[str, Any]:
     if kind == "webhook":
         return {**vars(notification), "time": clock.wall().isoformat(timespec="seconds")}
+
     text = notification.plain(MAX_BYTES[kind])
     if kind == "slack":  # unescaped, <!channel> in the name of an object would wake the channel
         return {"text": html.escape(text, quote=False), "mrkdwn": False}
+
     return {"msgtype": "text", "text": {"content": text}}
 
 
 def _post(receiver: Receiver, notification: Notification, timeout: float) -> None:
     """Posts through the environment's proxy. A redirect is a failure: following it would turn the POST into a GET."""
     url = receiver.url
-    headers = {"Content-Type": "application/json; charset=utf-8", "User-Agent": f"k8sha/{__version__}"}
+    headers = {
+        "Content-Type": "application/json; charset=utf-8",
+        "User-Agent": f"k8sha/{__version__}",
+    }
     if url.username:
         login = unquote(f"{url.username}:{url.password or ''}")
         headers["Authorization"] = f"Basic {base64.b64encode(login.encode()).decode()}"
+
     if receiver.kind == "dingtalk" and url.fragment:
         timestamp = round(clock.epoch() * 1000)
-        digest = hmac.digest(url.fragment.encode(), f"{timestamp}\n{url.fragment}".encode(), "sha256")
-        url = url._replace(query=f"{url.query}&{urlencode({'timestamp': timestamp, 'sign': base64.b64encode(digest)})}")
+        digest = hmac.digest(
+            url.fragment.encode(), f"{timestamp}\n{url.fragment}".encode(), "sha256"
+        )
+        url = url._replace(
+            query=f"{url.query}&{urlencode({'timestamp': timestamp, 'sign': base64.b64encode(digest)})}"
+        )
+
     address = url._replace(netloc=url.netloc.rpartition("@")[2], fragment="").geturl()
     body = json.dumps(_payload(receiver.kind, notification)).encode()
     opener = urllib.request.OpenerDirector()
-    for handler in (urllib.request.ProxyHandler(), urllib.request.HTTPHandler(), urllib.request.HTTPSHandler()):
+    for handler in (
+        urllib.request.ProxyHandler(),
+        urllib.request.HTTPHandler(),
+        urllib.request.HTTPSHandler(),
+    ):
         opener.add_handler(handler)
+
     request = urllib.request.Request(address, body, headers)  # noqa: S310 - a receiver has http or https
     with opener.open(request, timeout=timeout) as response:
         answer = response.read(65536).decode(errors="replace")
@@ -141,19 +167,29 @@ def _mail(receiver: Receiver, notification: Notification, timeout: float) -> Non
     domain = sender.partition("@")[2]
     message["Message-ID"] = make_msgid(domain=domain)
     message.set_content(notification.plain(), cte="quoted-printable")
-    context, encrypted = trust_store.client_context(), url.scheme == "smtps"
+    context = trust_store.client_context()
+    encrypted = url.scheme == "smtps"
     connect = partial(smtplib.SMTP_SSL, context=context) if encrypted else partial(smtplib.SMTP)
-    with closing(connect(url.hostname or "", url.port or 0, local_hostname=domain, timeout=timeout)) as smtp:
+    with closing(
+        connect(url.hostname or "", url.port or 0, local_hostname=domain, timeout=timeout)
+    ) as smtp:
         smtp.ehlo()
         if not encrypted and smtp.has_extn("starttls"):
             smtp.starttls(context=context)
             encrypted = True
+
         if url.username:
             if not encrypted:
-                raise EnvironmentFailure("the server offers no STARTTLS, so the login was not sent", remedy="smtps://")
+                raise EnvironmentFailure(
+                    "the server offers no STARTTLS, so the login was not sent", remedy="smtps://"
+                )
             smtp.login(unquote(url.username), unquote(url.password or ""))
+
         refused = smtp.send_message(message)
         with suppress(OSError):  # the server has the message
             smtp.quit()
+
     if refused:
-        raise EnvironmentFailure(f"the server refused {', '.join(refused)}, and accepted the other recipients")
+        raise EnvironmentFailure(
+            f"the server refused {', '.join(refused)}, and accepted the other recipients"
+        )

@@ -14,7 +14,11 @@ from pytest_k8sha.core.errors import UsageError
 
 VARIABLE = "K8SHA_NOTIFY"
 
-HOSTS = {"hooks.slack.com": "slack", "oapi.dingtalk.com": "dingtalk", "qyapi.weixin.qq.com": "wecom"}
+HOSTS = {
+    "hooks.slack.com": "slack",
+    "oapi.dingtalk.com": "dingtalk",
+    "qyapi.weixin.qq.com": "wecom",
+}
 """The URLs of these hosts need no prefix."""
 
 FORMS = ("https://…", *(f"{kind}+https://…" for kind in HOSTS.values()), "smtp://…", "smtps://…")
@@ -44,7 +48,10 @@ class Receiver:
         parts = [url.geturl(), url.password or "", url.fragment]
         if self.kind != "email":
             segments = re.split(r"[/&=]", f"{url.path}/{url.query}")
-            parts += [segment for segment in segments if not re.fullmatch(r"[a-z_-]{0,15}", segment)]
+            parts += [
+                segment for segment in segments if not re.fullmatch(r"[a-z_-]{0,15}", segment)
+            ]
+
         return [form for part in parts if part for form in {part, unquote(part)}]
 
 
@@ -52,7 +59,10 @@ def resolve(references: Iterable[str] = ()) -> list[Receiver]:
     """The receivers of URLs, ``env:NAME`` and ``file:PATH``; without any, those of ``K8SHA_NOTIFY``. Sends nothing.
     Raises `UsageError`."""
     default = os.environ.get(VARIABLE, "").split()
-    expanded = (default if default and reference == f"env:{VARIABLE}" else [reference] for reference in references)
+    expanded = (
+        default if default and reference == f"env:{VARIABLE}" else [reference]
+        for reference in references
+    )
     sources = [source for group in expanded for source in group] or default
     return list(
         dict.fromkeys(
@@ -67,13 +77,23 @@ def _urls(reference: str) -> list[str]:
     prefix, _, name = reference.partition(":")
     if prefix not in {"env", "file"} or "://" in name:
         return [reference]
+
     try:
         text = os.environ.get(name, "") if prefix == "env" else _read(Path(name))
     except OSError as error:
         raise UsageError(f"the receivers in {name} cannot be read ({error.strerror})") from error
-    urls = [url for line in text.splitlines() if not line.lstrip().startswith("#") for url in line.split()]
+
+    urls = [
+        url
+        for line in text.splitlines()
+        if not line.lstrip().startswith("#")
+        for url in line.split()
+    ]
     if not urls:
-        raise UsageError(f"{reference} is empty or not set", remedy="put the URL of a notification receiver there")
+        raise UsageError(
+            f"{reference} is empty or not set",
+            remedy="put the URL of a notification receiver there",
+        )
     return urls
 
 
@@ -96,16 +116,24 @@ def _parse(text: str, source: str) -> Receiver:
             raise invalid
     except ValueError:
         raise invalid from None
+
     if url.scheme in {"smtp", "smtps"}:
         receiver = Receiver("email", url)
-        senders, recipients = receiver.mailboxes("from"), receiver.mailboxes("to")
-        if len(senders) != 1 or not recipients or not all(map(_MAILBOX.fullmatch, senders + recipients)):
+        senders = receiver.mailboxes("from")
+        recipients = receiver.mailboxes("to")
+        if (
+            len(senders) != 1
+            or not recipients
+            or not all(map(_MAILBOX.fullmatch, senders + recipients))
+        ):
             raise UsageError(
                 f"{source} needs the e-mail addresses of one sender and at least one recipient",
                 remedy="end the URL with ?from=k8sha@example.com&to=ops@example.com",
             )
         return receiver
+
     kind, _, scheme = url.scheme.rpartition("+")
     if scheme not in {"http", "https"} or kind not in {"", *HOSTS.values()}:
         raise invalid
+
     return Receiver(kind or HOSTS.get(url.hostname, "webhook"), url._replace(scheme=scheme))

@@ -19,7 +19,9 @@ class Archive:
     """A seekable file that may unpack to ``limit`` bytes. Its methods raise `LimitExceeded`."""
 
     def __init__(self, file: IO[bytes], path: Path, limit: int) -> None:
-        self._file, self._path, self._limit = file, path, limit
+        self._file = file
+        self._path = path
+        self._limit = limit
         self._packed = file.seek(0, os.SEEK_END)
         self._declared = 0
 
@@ -34,7 +36,9 @@ class Archive:
             raise limits.LimitExceeded(self._path, unpacked_too_large(self._limit))
         if size > max(limits.COMPRESSION_RATIO_FROM, self._packed * limits.COMPRESSION_RATIO):
             reason = f"unpacks to more than the limit of {limits.COMPRESSION_RATIO} times its size"
-            raise limits.LimitExceeded(self._path, f"{reason}; if you trust it, unpack it and pass the folder")
+            raise limits.LimitExceeded(
+                self._path, f"{reason}; if you trust it, unpack it and pass the folder"
+            )
 
     def stream(self) -> IO[bytes]:
         """The content from its start, decompressed if it is gzip, bzip2 or xz."""
@@ -60,8 +64,10 @@ class _Checked:
     """Checks each position before decompressing up to it. This also covers skipped members and extended headers."""
 
     def __init__(self, stream: IO[bytes], archive: Archive) -> None:
-        self._stream, self._archive = stream, archive
-        self.tell, self.seekable = stream.tell, stream.seekable
+        self._stream = stream
+        self._archive = archive
+        self.tell = stream.tell
+        self.seekable = stream.seekable
 
     def read(self, size: int) -> bytes:
         self._archive.check(self.tell() + size)

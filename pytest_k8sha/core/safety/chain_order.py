@@ -26,12 +26,14 @@ def problems(links: list[Link], damaged: list[int]) -> list[tuple[int, str]]:
     """Line numbers with what is wrong there. A ``damaged`` line is reported already, and does not count as removed."""
     if all(_follows(before, link) for before, link in pairwise([_START, *links])):
         return []
+
     messages = []
     unique: dict[str, Link] = {}
     for link in links:
         first = unique.setdefault(link.hash, link)
         if first is not link:
             messages.append((link.number, f"repeats line {first.number}"))
+
     foreign = _foreign(list(unique.values()))
     messages += [(number, "belongs to another record; it was inserted") for number in foreign]
     in_file = [link for link in unique.values() if link.number not in foreign]
@@ -45,19 +47,34 @@ def _follows(before: Link, link: Link) -> bool:
 
 def _foreign(links: list[Link]) -> set[int]:
     """Lines that are linked with no other one, although their neighbours by number or by position are linked."""
-    hashes, parents = {link.hash for link in links}, {link.prev for link in links}
-    isolated = {link.number for link in links if link.prev not in hashes and link.hash not in parents}
+    hashes = {link.hash for link in links}
+    parents = {link.prev for link in links}
+    isolated = {
+        link.number for link in links if link.prev not in hashes and link.hash not in parents
+    }
     linked = {link.seq for link in links if link.number not in isolated}
-    bypassed = {b.number for a, b, c in zip([_START, *links], links, links[1:], strict=False) if _follows(a, c)}
-    return isolated & (bypassed | {link.number for link in links if linked & {link.seq - 1, link.seq, link.seq + 1}})
+    bypassed = {
+        b.number
+        for a, b, c in zip([_START, *links], links, links[1:], strict=False)
+        if _follows(a, c)
+    }
+    return isolated & (
+        bypassed
+        | {link.number for link in links if linked & {link.seq - 1, link.seq, link.seq + 1}}
+    )
 
 
 def _moves(in_file: list[Link], in_order: list[Link]) -> list[tuple[int, str]]:
-    displaced = [actual for actual, expected in zip(in_file, in_order, strict=True) if actual is not expected]
+    displaced = [
+        actual for actual, expected in zip(in_file, in_order, strict=True) if actual is not expected
+    ]
     if len(displaced) == 2:
         return [(displaced[0].number, f"was swapped with line {displaced[1].number}")]
     return [
-        (link.number, f"was written as line {link.seq + 1}, but comes after line {before.seq + 1}; lines were moved")
+        (
+            link.number,
+            f"was written as line {link.seq + 1}, but comes after line {before.seq + 1}; lines were moved",
+        )
         for before, link in pairwise(in_file)
         if link.seq < before.seq
     ]
@@ -67,7 +84,9 @@ def _gaps(in_order: list[Link], reported: list[int]) -> list[tuple[int, str]]:
     messages = []
     for before, link in pairwise([_START, *in_order]):
         missing = link.seq - before.seq - 1
-        removed = missing - max(0, bisect_left(reported, link.number) - bisect_left(reported, before.number))
+        removed = missing - max(
+            0, bisect_left(reported, link.number) - bisect_left(reported, before.number)
+        )
         if removed > 0:
             count = "1 line before it was" if removed == 1 else f"{removed:,} lines before it were"
             messages.append((link.number, f"{count} removed"))

@@ -17,11 +17,17 @@ SENSITIVE = re.compile(
     re.IGNORECASE,
 )
 """Matches the name of a flag, field or annotation whose value is never kept, however harmless it looks."""
-HARMLESS = re.compile(r"(?i:true|false|enabled|disabled|yes|no|on|off)|-?\d{1,5}(\.\d{1,3})?(%|ms|[smhd]|[KMGT]i?)?|")
+HARMLESS = re.compile(
+    r"(?i:true|false|enabled|disabled|yes|no|on|off)|-?\d{1,5}(\.\d{1,3})?(%|ms|[smhd]|[KMGT]i?)?|"
+)
 PROGRAM = re.compile(r"[\w./-]{1,128}")
 
-_URL = re.compile(r"([a-z][a-z0-9+.-]{0,20}://)(?:.*@)?([\w.-]+(?::\d+)?|\[[0-9a-f:]+](?::\d+)?)([/?#].*)?")
-_AMOUNT = re.compile(r"(?i)-?\d{1,5}(\.\d{1,3})? ?([kmgt]i?b?|ms|sec|min)|(\d{1,3}\.){3}\d{1,3}([:/]\d{1,5})?")
+_URL = re.compile(
+    r"([a-z][a-z0-9+.-]{0,20}://)(?:.*@)?([\w.-]+(?::\d+)?|\[[0-9a-f:]+](?::\d+)?)([/?#].*)?"
+)
+_AMOUNT = re.compile(
+    r"(?i)-?\d{1,5}(\.\d{1,3})? ?([kmgt]i?b?|ms|sec|min)|(\d{1,3}\.){3}\d{1,3}([:/]\d{1,5})?"
+)
 """An IPv4 address or range, or a quantity whose unit may be misspelt."""
 _NAME = r"[a-z0-9][a-z0-9.:/-]{0,252}"
 _REFERENCE = (
@@ -38,7 +44,9 @@ _PART = re.compile(
 _MAX_LENGTH = 2000
 
 
-def redact_text(text: object, form: Literal["message", "value", "command", "path"] = "message") -> str:
+def redact_text(
+    text: object, form: Literal["message", "value", "command", "path"] = "message"
+) -> str:
     """Returns what a message may show of a text. The ``form`` of the text decides what that is:
 
     - ``command``, a list of arguments: the program.
@@ -51,11 +59,13 @@ def redact_text(text: object, form: Literal["message", "value", "command", "path
         if not PROGRAM.fullmatch(str(program)):
             return MASK
         return f"{program} {MASK}" if arguments else str(program)
+
     text = "" if text is None else str(text)
     if form == "path":
         return _path(text)
     if form == "value":
         return text if _is_harmless(text) else MASK
+
     return _message(" ".join(text[:_MAX_LENGTH].split()))
 
 
@@ -69,11 +79,16 @@ def origin_of(url: str) -> tuple[str, str] | None:
 
 
 def _path(text: str) -> str:
-    if origin := origin_of(text):
-        return origin[0] if origin[0] == text else f"{origin[0]}/{MASK}"
+    origin = origin_of(text)
+    if origin:
+        if origin[0] == text:
+            return origin[0]
+        return f"{origin[0]}/{MASK}"
+
     path, separator, *_ = *re.split(r"([?#;=&\s])", text, maxsplit=1), ""
     if "@" in path or "://" in path:
         return MASK
+
     return path + separator + MASK if separator else path
 
 
@@ -94,13 +109,19 @@ def _message(text: str) -> str:
             return MASK
         if content.isdigit() and any(map(SENSITIVE.search, text[: part.start()].split()[-2:])):
             return MASK  # a PIN, as in "the password is 1234"
-        return content if _is_harmless(content) or content in {"-", "."} else MASK
+        if _is_harmless(content) or content in {"-", "."}:
+            return content
+        return MASK
 
-    return re.sub(rf"{re.escape(MASK)}(?:[ ,:]+{re.escape(MASK)})+", MASK, _PART.sub(redacted, text))
+    return re.sub(
+        rf"{re.escape(MASK)}(?:[ ,:]+{re.escape(MASK)})+", MASK, _PART.sub(redacted, text)
+    )
 
 
 def _is_harmless(text: str) -> bool:
-    return bool(HARMLESS.fullmatch(text) or _AMOUNT.fullmatch(text)) or text.lower() in _common_words()
+    return (
+        bool(HARMLESS.fullmatch(text) or _AMOUNT.fullmatch(text)) or text.lower() in _common_words()
+    )
 
 
 @cache

@@ -67,15 +67,22 @@ class Target:
         """Reads ``/api/v1/…`` and ``/apis/GROUP/VERSION/…``; any other path gives an empty target."""
         parts = [unquote(part) for part in path.split("?")[0].split("/") if part]
         if parts[:1] == ["api"] and len(parts) > 2:
-            group, version, rest = "", parts[1], parts[2:]
+            group = ""
+            version = parts[1]
+            rest = parts[2:]
         elif parts[:1] == ["apis"] and len(parts) > 3:
-            group, version, rest = parts[1], parts[2], parts[3:]
+            group = parts[1]
+            version = parts[2]
+            rest = parts[3:]
         else:
             return cls()
+
         namespace = ""
         # namespaces/NS/RESOURCE is a namespaced object, unless RESOURCE is a subresource of the namespace itself.
         if rest[0] == "namespaces" and len(rest) > 2 and rest[2] not in {"status", "finalize"}:
-            namespace, rest = rest[1], rest[2:]
+            namespace = rest[1]
+            rest = rest[2:]
+
         resource, name, sub = (*rest, "", "", "")[:3]
         return cls(group, version, resource, namespace, name, sub)
 
@@ -137,7 +144,9 @@ class Guard:
         self._foreign: set[str] = set()
         self._lock = threading.RLock()
 
-    def impact(self, method: str, path: str, query: Mapping[str, Any] | None = None, body: Any = None) -> Impact:
+    def impact(
+        self, method: str, path: str, query: Mapping[str, Any] | None = None, body: Any = None
+    ) -> Impact:
         """The `pytest_k8sha.core.model.Impact` of a request."""
         method = method.upper()
         target = Target.of(path)
@@ -150,10 +159,16 @@ class Guard:
             return Impact.REHEARSE
         if method == "POST" and target.namespace and not target.name and isinstance(body, dict):
             metadata = body.get("metadata")  # a new object is named in the body
-            target = replace(target, name=str(metadata.get("name", "")) if isinstance(metadata, dict) else "")
-        return Impact.EXERCISE if self._is_own(method, target) else Impact.DISRUPT
+            target = replace(
+                target, name=str(metadata.get("name", "")) if isinstance(metadata, dict) else ""
+            )
+        if self._is_own(method, target):
+            return Impact.EXERCISE
+        return Impact.DISRUPT
 
-    def admit(self, method: str, path: str, query: Mapping[str, Any] | None, body: Any, identity: str = "") -> Ticket:
+    def admit(
+        self, method: str, path: str, query: Mapping[str, Any] | None, body: Any, identity: str = ""
+    ) -> Ticket:
         """Lets a request through, stamped and journalled, or raises `ImpactRefused`."""
         self.learn_secrets(path, body)
         if _UNCLEAR.search(path) or ("%" in path and escape(unquote(path)) != path):
@@ -162,6 +177,7 @@ class Guard:
                 value=path,
                 remedy="use plain names in the path, and pass query parameters separately",
             )
+
         method = method.upper()
         impact = self.impact(method, path, query, body)
         if impact > self.ceiling:
@@ -172,16 +188,32 @@ class Guard:
             )
         if self.observer:
             self.observer.sending(identity, method, path, body)
-        if impact < Impact.EXERCISE or method not in {"POST", "PATCH", "PUT"} or not isinstance(body, dict):
+        if (
+            impact < Impact.EXERCISE
+            or method not in {"POST", "PATCH", "PUT"}
+            or not isinstance(body, dict)
+        ):
             return Ticket(body)
+
         target = Target.of(path)
-        creates = method == "POST" and not target.subresource and not target.name and "metadata" in body
-        applies = method == "PATCH" and not target.subresource and (query or {}).get("fieldManager") and "kind" in body
-        if not creates and not (applies and body.get("metadata", {}).get("labels", {}).get(LABEL_RUN) == self.run.id):
+        creates = (
+            method == "POST" and not target.subresource and not target.name and "metadata" in body
+        )
+        applies = (
+            method == "PATCH"
+            and not target.subresource
+            and (query or {}).get("fieldManager")
+            and "kind" in body
+        )
+        if not creates and not (
+            applies and body.get("metadata", {}).get("labels", {}).get(LABEL_RUN) == self.run.id
+        ):
             return Ticket(body)
+
         stamped = self.stamp(body)
         if self.journal is None:
             return Ticket(stamped)
+
         ref = ObjectRef.of(stamped)
         entry = self.journal.intent(
             "object",
@@ -209,6 +241,7 @@ class Guard:
                 self.claim(ref.name)
             elif not target.namespace:
                 self.own.add((target.group, target.resource, ref.name))
+
         if ticket.entry and self.journal and isinstance(answer, dict):
             meta = answer.get("metadata", {})
             created = {"object": meta.get("uid", "")}
@@ -230,11 +263,14 @@ class Guard:
     def _is_own(self, method: str, target: Target) -> bool:
         kind = (target.group, target.resource)
         if target.namespace:
-            return (*kind, f"{target.namespace}/{target.name}") in self.own or self.owns(target.namespace)
+            return (*kind, f"{target.namespace}/{target.name}") in self.own or self.owns(
+                target.namespace
+            )
         if kind == ("", "namespaces") and target.name:
             return self.owns(target.name)
         if method == "POST" and not target.name:
             return kind in OWNABLE
+
         return (*kind, target.name) in self.own
 
     def claim(self, namespace: str) -> None:
@@ -250,6 +286,7 @@ class Guard:
                 return True
             if namespace in self._foreign or self.look is None:
                 return False
+
             namespace_object = self.look(namespace)
             labels = (namespace_object or {}).get("metadata", {}).get("labels") or {}
             owned = bool(labels.get(LABEL_RUN) == self.run.id)

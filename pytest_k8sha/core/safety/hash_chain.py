@@ -35,7 +35,17 @@ if TYPE_CHECKING:
     from types import TracebackType
 
 DRILL_KINDS = ("drill.start", "drill.step", "drill.event", "drill.objective", "drill.end")
-KINDS = ("run.start", "cluster", "result", "patches", "dependencies", "teardown", "note", "run.end", *DRILL_KINDS)
+KINDS = (
+    "run.start",
+    "cluster",
+    "result",
+    "patches",
+    "dependencies",
+    "teardown",
+    "note",
+    "run.end",
+    *DRILL_KINDS,
+)
 """The kinds of lines; the documentation of the record describes the data of each."""
 
 
@@ -51,7 +61,9 @@ class Problem:
     message: str
 
     def __str__(self) -> str:
-        return f"line {self.line}: {self.message}" if self.line else self.message
+        if not self.line:
+            return self.message
+        return f"line {self.line}: {self.message}"
 
 
 @dataclass
@@ -118,27 +130,35 @@ class Record:
     its chain is intact. Raises `UsageError` when it is not, `EnvironmentFailure` when the file cannot be written.
     """
 
-    def __init__(self, path: Path, run: Run | str | None = None, *, redactor: Redactor | None = None) -> None:
+    def __init__(
+        self, path: Path, run: Run | str | None = None, *, redactor: Redactor | None = None
+    ) -> None:
         self.path = path
         self.redactor = redactor if redactor is not None else Redactor()
         self._run = run
         self._lock = threading.Lock()
-        self._seq, self._head = 0, GENESIS
+        self._seq = 0
+        self._head = GENESIS
         try:
             path.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
             self._fd = os.open(path, os.O_RDWR | os.O_CREAT | os.O_APPEND | os.O_CLOEXEC, 0o600)
         except OSError as error:
-            raise EnvironmentFailure(f"the record cannot be opened: {error.strerror}", value=str(path)) from error
+            raise EnvironmentFailure(
+                f"the record cannot be opened: {error.strerror}", value=str(path)
+            ) from error
+
         if not _claim(self._fd):
             os.close(self._fd)
             raise _busy(path)
+
         if os.fstat(self._fd).st_size:
             try:
                 before = _continued(path)
             except BaseException:
                 os.close(self._fd)
                 raise
-            self._seq, self._head = before.length, before.head
+            self._seq = before.length
+            self._head = before.head
 
     @property
     def head(self) -> str:
@@ -154,16 +174,23 @@ class Record:
         """Writes one line and returns it as written. Raises `EnvironmentFailure` when the write fails."""
         if kind not in KINDS:
             raise UsageError("unknown kind of line", value=kind, allowed=KINDS)
+
         content = dict(data or {})
         if kind == "run.start" and self._run is not None:
             owner = {"owner": self._run.owner} if isinstance(self._run, Run) else {}
-            content = {"run": self._run.id if isinstance(self._run, Run) else self._run, **owner, **content}
+            content = {
+                "run": self._run.id if isinstance(self._run, Run) else self._run,
+                **owner,
+                **content,
+            }
         if kind == "drill.start":
             content["salt"] = salt()
+
         clean: dict[str, Any] = self.redactor.redact(plain(content))
         with self._lock:
             if self._fd < 0:
                 raise EnvironmentFailure("the record is closed", value=str(self.path))
+
             line: Line = {
                 "seq": self._seq,
                 "time": clock.wall().isoformat(timespec="milliseconds"),
@@ -176,7 +203,9 @@ class Record:
             self._write(text)
             if kind in {"run.start", "run.end"}:
                 os.fsync(self._fd)
-            self._seq, self._head = self._seq + 1, line["hash"]
+
+            self._seq = self._seq + 1
+            self._head = line["hash"]
         return line
 
     def close(self) -> None:
@@ -189,7 +218,12 @@ class Record:
     def __enter__(self) -> Self:
         return self
 
-    def __exit__(self, kind: type[BaseException] | None, error: BaseException | None, tb: TracebackType | None) -> None:
+    def __exit__(
+        self,
+        kind: type[BaseException] | None,
+        error: BaseException | None,
+        tb: TracebackType | None,
+    ) -> None:
         self.close()
 
     def _write(self, text: bytes) -> None:
@@ -199,10 +233,14 @@ class Record:
             problem = "" if written == len(text) else "only part of a line was written"
         except OSError as error:
             problem = error.strerror or str(error)
+
         if problem:
-            with suppress(OSError):  # not every file can be truncated; the reader detects a torn line
+            # Not every file can be truncated; the reader detects a torn line.
+            with suppress(OSError):
                 os.ftruncate(self._fd, size)
-            raise EnvironmentFailure(f"the record cannot be written: {problem}", value=str(self.path))
+            raise EnvironmentFailure(
+                f"the record cannot be written: {problem}", value=str(self.path)
+            )
 
 
 class Busy(UsageError):
@@ -232,7 +270,11 @@ def _claim(fd: int) -> bool:
 def _busy(path: Path) -> Busy:
     first = next(iter(read(path).lines), None)
     run = f"run {first['data'].get('run')}" if first else "another run"
-    return Busy(f"{run} is writing this record", value=str(path), remedy="wait until it ends, or choose another folder")
+    return Busy(
+        f"{run} is writing this record",
+        value=str(path),
+        remedy="wait until it ends, or choose another folder",
+    )
 
 
 def _continued(path: Path) -> RecordFile:
@@ -317,10 +359,13 @@ def _scan(path: Path, chain: _Chain, *, canonical: bool) -> Iterator[Line]:
                 raise limits.LimitExceeded(path, reason)
             continue
 
-        if damage := record_line.damage(raw, line):
+        damage = record_line.damage(raw, line)
+        if damage:
             chain.problems.append(Problem(number, "chain", damage))
         elif canonical and not record_line.canonical(raw, line):
-            chain.problems.append(Problem(number, "format", "not in the canonical form of RFC 8785"))
+            chain.problems.append(
+                Problem(number, "format", "not in the canonical form of RFC 8785")
+            )
         else:
             links.append(chain_order.Link(number, line["seq"], line["prev"], line["hash"]))
 
@@ -335,9 +380,14 @@ def _scan(path: Path, chain: _Chain, *, canonical: bool) -> Iterator[Line]:
         raise UsageError("not a record: no line of it can be read", value=str(path), remedy=remedy)
 
     damaged = [problem.line for problem in chain.problems]
-    chain.problems += [Problem(at, "chain", message) for at, message in chain_order.problems(links, damaged)]
+    chain.problems += [
+        Problem(at, "chain", message) for at, message in chain_order.problems(links, damaged)
+    ]
     if incomplete_line:
-        chain.problems.append(Problem(number, "cut", "cut short; the run crashed or is still writing"))
+        chain.problems.append(
+            Problem(number, "cut", "cut short; the run crashed or is still writing")
+        )
+
     chain.problems.sort(key=lambda problem: problem.line)
 
 
@@ -372,7 +422,9 @@ def files(path: Path) -> list[Path]:
     return [path]
 
 
-def verify(path: Path, expect_head: str | None = None, expect_length: int | None = None) -> Verification:
+def verify(
+    path: Path, expect_head: str | None = None, expect_length: int | None = None
+) -> Verification:
     """Checks a record as an auditor would: the chain, the canonical form by RFC 8785, and the anchors if given.
 
     ``expect_head`` and ``expect_length`` were noted when the run ended; only they show that nothing was cut off the
@@ -382,9 +434,13 @@ def verify(path: Path, expect_head: str | None = None, expect_length: int | None
     head = None if expect_head is None else expect_head.strip().lower()
     kinds: Counter[str] = Counter()
     open_runs: list[str] = []  # the id of each one's drill, if it has one
-    ended_drills, head_line, drill_version, running = set(), 0, 0, False
+    ended_drills = set()
+    head_line = 0
+    drill_version = 0
+    running = False
     for line in reader.lines:
-        kind, data = line["kind"], line["data"]
+        kind = line["kind"]
+        data = line["data"]
         kinds[kind] += 1
         if line["hash"] == head:
             head_line = reader.length
@@ -400,14 +456,19 @@ def verify(path: Path, expect_head: str | None = None, expect_length: int | None
                 ended_drills.add(open_runs[-1])
             elif kind == "drill.start" and isinstance(data.get("version"), int):
                 drill_version = max(drill_version, data["version"])
+
     problems = [*_anchor_problems(reader, head, expect_length, head_line), *reader.problems]
     crashed = not kinds["run.end"] or kinds["run.end"] != kinds["run.start"]
     continued = bool(open_runs) and not running and ended_drills.issuperset(open_runs)
     unknown = () if reader.problems else tuple(sorted(kinds.keys() - set(KINDS)))
-    return Verification(reader.head, reader.length, tuple(problems), crashed, continued, unknown, drill_version)
+    return Verification(
+        reader.head, reader.length, tuple(problems), crashed, continued, unknown, drill_version
+    )
 
 
-def _anchor_problems(reader: Reader, head: str | None, length: int | None, head_line: int) -> Iterator[Problem]:
+def _anchor_problems(
+    reader: Reader, head: str | None, length: int | None, head_line: int
+) -> Iterator[Problem]:
     """``head_line`` is the line that has the expected head, or 0."""
     if length is not None and length != reader.length:
         yield Problem(0, "anchor", f"the record has {reader.length} lines, expected {length}")
@@ -421,4 +482,5 @@ def _anchor_problems(reader: Reader, head: str | None, length: int | None, head_
         cause = "; its end was cut off, or it is another record"
     else:
         cause = "; it was rewritten, or it is another record"
+
     yield Problem(0, "anchor", f"the head is {reader.head}, expected {head}{cause}")

@@ -66,7 +66,12 @@ class Journal:
         self._next = 1 + max((entry.n for entry in read(path).entries), default=0)
         if path.stat().st_size == 0:
             process = owner or ProcessId.own()
-            head = {"op": "run", "id": run, "owner": {"pid": process.pid, "created": process.created}, "label": label}
+            head = {
+                "op": "run",
+                "id": run,
+                "owner": {"pid": process.pid, "created": process.created},
+                "label": label,
+            }
             self._write([head])
 
     def intent(self, what: str, **data: Any) -> int:
@@ -78,7 +83,10 @@ class Journal:
         with self._lock:
             numbers = list(range(self._next, self._next + len(items)))
             self._next += len(items)
-            lines = [{"op": "intent", "n": n, "what": what, **item} for n, item in zip(numbers, items, strict=True)]
+            lines = [
+                {"op": "intent", "n": n, "what": what, **item}
+                for n, item in zip(numbers, items, strict=True)
+            ]
             self._write(lines)
         return numbers
 
@@ -126,11 +134,14 @@ def read(path: Path) -> Replay:
             line = json.loads(raw)
         except (ValueError, RecursionError):
             continue  # a write that a crash cut short
+
         if not isinstance(line, dict):
             continue
+
         match line.pop("op", None):
             case "run":
-                replay.run, replay.label = line["id"], line.get("label", "")
+                replay.run = line["id"]
+                replay.label = line.get("label", "")
                 replay.owner = ProcessId(**line["owner"])
             case "intent":
                 entry = Entry(line.pop("n"), line.pop("what"), line)

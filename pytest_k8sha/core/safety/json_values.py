@@ -25,7 +25,9 @@ def plain(value: Any, depth: int = 0) -> Any:
     if depth < MAX_DEPTH and type(value) is dict:  # the most frequent of the other types
         return {_text(str(key)): plain(item, depth + 1) for key, item in value.items()}
     if isinstance(value, Enum):
-        return _text(str(value)) if isinstance(value, (str, IntEnum)) else plain(value.value, depth)
+        if isinstance(value, (str, IntEnum)):
+            return _text(str(value))
+        return plain(value.value, depth)
     if isinstance(value, str):
         return _text(value)
     if isinstance(value, int):
@@ -50,4 +52,6 @@ def plain(value: Any, depth: int = 0) -> Any:
 
 
 def _text(value: str) -> str:
-    return value if type(value) is str and value.isascii() else value.encode("utf-8", "replace").decode("utf-8")
+    if type(value) is str and value.isascii():
+        return value
+    return value.encode("utf-8", "replace").decode("utf-8")

@@ -27,8 +27,10 @@ class Lines:
         self._torn = True
         while rest:
             rest = rest[os.write(self.fd, rest) :]
+
         if durable:
             os.fsync(self.fd)
+
         self._torn = False
 
     def close(self) -> None:

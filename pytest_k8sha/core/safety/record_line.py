@@ -30,7 +30,8 @@ def _number(text: str) -> int | float:
 
 _FIELD_TYPES = {"seq": int, "time": str, "kind": str, "data": dict, "prev": str, "hash": str}
 _DECODER = json.JSONDecoder(parse_int=_number)
-_WHOLE_FLOAT, _EXPONENT = re.compile(rb"\.0[,}\]]"), re.compile(rb"e(?<=\de)[+-]?\d+[,}\]]")
+_WHOLE_FLOAT = re.compile(rb"\.0[,}\]]")
+_EXPONENT = re.compile(rb"e(?<=\de)[+-]?\d+[,}\]]")
 _ASTRAL = re.compile(rb"[\xf0-\xf4]")
 
 
@@ -53,9 +54,15 @@ def parse(raw: bytes) -> Line | None:
         line = _DECODER.decode(raw.decode("utf-8", "surrogatepass").removeprefix("\ufeff"))
     except (ValueError, RecursionError):
         return None
-    if not isinstance(line, dict) or {key: type(value) for key, value in line.items()} != _FIELD_TYPES:
+
+    if (
+        not isinstance(line, dict)
+        or {key: type(value) for key, value in line.items()} != _FIELD_TYPES
+    ):
         return None
-    return None if limits.nested_too_deeply(line) else cast("Line", line)
+    if limits.nested_too_deeply(line):
+        return None
+    return cast("Line", line)
 
 
 def damage(raw: bytes, line: Line) -> str:
@@ -65,6 +72,7 @@ def damage(raw: bytes, line: Line) -> str:
         end = f'"hash":"{line["hash"]}",'.encode() + tail
     except UnicodeEncodeError:
         tail = end = b"\n"
+
     if raw.endswith(b"\r"):
         return "ends with a carriage return; Git or an editor converted the line ends"
     if not raw.startswith(b'{"data":') or not raw.endswith(end):

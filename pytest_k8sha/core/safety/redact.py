@@ -36,18 +36,27 @@ _Q = r"""\\{0,8}["']"""
 _IS = rf"(?:{_Q})?\s*[:=]\s*(?:{_Q})?"
 _SHORT_FIELDS = r"(?:client-key-data|password|passwd|passphrase)"
 _LONG_FIELDS = (
-    r"token|client[-_]?secret|api[-_]?key|secret[-_]?key|secret[-_]?access[-_]?key|private[-_]?key|client[-_]?key"
+    r"token|client[-_]?secret|api[-_]?key|secret[-_]?key|"
+    r"secret[-_]?access[-_]?key|private[-_]?key|client[-_]?key"
 )
 _MISFIT = r"expected [\w() ]{1,40}, got "
 _REFUSED = r"(?:invalid|unsupported|duplicate) value: "
 """The text with which an API server introduces a quoted value: one of the wrong type (``structured-merge-diff``,
 ``typed/validate.go``), or an invalid one (``apimachinery``, ``field/errors.go``)."""
 _PATTERNS = (
-    ("private key", r"-----BEGIN [A-Z0-9 ]*PRIVATE KEY-----.*?(?:-----END [A-Z0-9 ]*PRIVATE KEY-----|\Z)", MASK),
+    (
+        "private key",
+        r"-----BEGIN [A-Z0-9 ]*PRIVATE KEY-----.*?(?:-----END [A-Z0-9 ]*PRIVATE KEY-----|\Z)",
+        MASK,
+    ),
     # The same in base64, as kubeconfigs and Secrets carry it; a certificate begins alike and is no secret.
     ("ls0tls1", r"LS0tLS1CRUdJTi(?!BDRVJUSUZJQ0FUR)[A-Za-z0-9+/_=-]+", MASK),
     ("eyj", r"eyJ[A-Za-z0-9_-]{4,}\.[A-Za-z0-9_-]{4,}(?:\.[A-Za-z0-9_-]*)?", MASK),
-    ("bearer|token", rf"(?i)\b((?:bearer|authorization{_IS}token)\s+)[A-Za-z0-9._~+/=-]{{8,}}", rf"\1{MASK}"),
+    (
+        "bearer|token",
+        rf"(?i)\b((?:bearer|authorization{_IS}token)\s+)[A-Za-z0-9._~+/=-]{{8,}}",
+        rf"\1{MASK}",
+    ),
     (r"on\W*[:=]", rf"(?i)\b(authorization{_IS}(?:basic|negotiate)\s+)[^\s\"',]+", rf"\1{MASK}"),
     ("://", r"(\b[a-zA-Z][a-zA-Z0-9+.-]{0,20}://)(?:[^\s/@\"']+@)+", rf"\1{MASK}@"),
     # Of a Secret, or a variable of a pod. Nothing tells where such a value ends, which may hold braces: the rest of
@@ -62,8 +71,16 @@ _PATTERNS = (
         rf"\1{MASK}",
     ),
     # In quotes up to the same quotes again: a password may have spaces and commas.
-    ("key-data|pass[wp]", rf"(?i)({_SHORT_FIELDS}(?:{_Q})?\s*[:=]\s*({_Q}))(?!\2)[^\n]+?(?=(?<!\\)\2)", rf"\1{MASK}"),
-    ("key-data|pass[wp]", rf"(?i)({_SHORT_FIELDS}{_IS})(?!{_MISFIT}|{_REFUSED})[^\s\"',;&\\]{{3,}}", rf"\1{MASK}"),
+    (
+        "key-data|pass[wp]",
+        rf"(?i)({_SHORT_FIELDS}(?:{_Q})?\s*[:=]\s*({_Q}))(?!\2)[^\n]+?(?=(?<!\\)\2)",
+        rf"\1{MASK}",
+    ),
+    (
+        "key-data|pass[wp]",
+        rf"(?i)({_SHORT_FIELDS}{_IS})(?!{_MISFIT}|{_REFUSED})[^\s\"',;&\\]{{3,}}",
+        rf"\1{MASK}",
+    ),
     # An environment variable as a pod has it.
     (
         r"value\W*[:=]",
@@ -71,7 +88,11 @@ _PATTERNS = (
         rf"\1{MASK}",
     ),
     # A word after a colon may be plain English here ("token: refused"); a credential is longer.
-    (r"(?:token|secret|key)\W*[:=]", rf"(?i)((?:{_LONG_FIELDS}){_IS})[A-Za-z0-9._~+/=-]{{16,}}", rf"\1{MASK}"),
+    (
+        r"(?:token|secret|key)\W*[:=]",
+        rf"(?i)((?:{_LONG_FIELDS}){_IS})[A-Za-z0-9._~+/=-]{{16,}}",
+        rf"\1{MASK}",
+    ),
 )
 """A hint, a pattern and its replacement. Every match has the hint in lower case, which is much faster to search for."""
 _HINT = re.compile(r"ls0tls1|eyj|bearer|author|://|pass[wp]|token|secret|key|, got &|patch: ")
@@ -83,11 +104,13 @@ _SECRET_YAML = re.compile(r"^(\s*)(?:-\s+)?(?:data|stringData):\s*(?:#.*)?$")
 
 def mask_spans(text: str, spans: Iterable[tuple[int, int]]) -> str:
     """Replaces each span of the text by `MASK`. Spans that overlap or touch become one."""
-    pieces, position = list[str](), 0
+    pieces = list[str]()
+    position = 0
     for start, end in sorted(spans):
         if start > position or not pieces:
             pieces += [text[position:start], MASK]
         position = max(position, end)
+
     return "".join([*pieces, text[position:]])
 
 
@@ -119,7 +142,8 @@ class Redactor:
 
     def __init__(self, secrets: Iterable[str | bytes] = ()) -> None:
         self._known = _Known()
-        self._cached_text = lru_cache(_CACHED_TEXTS)(self._text)  # keys and most values repeat in each finding
+        # keys and most values repeat in each finding.
+        self._cached_text = lru_cache(_CACHED_TEXTS)(self._text)
         for secret in secrets:
             self.add(secret)
 
@@ -132,11 +156,13 @@ class Redactor:
         text = raw.decode("utf-8", "replace").strip()
         if len(text) < MIN_SECRET:
             return False
+
         variants = {text, raw.hex(), *_written(text), *_base64(raw), *_base64(text.encode())}
         variants |= {part.strip() for part in text.splitlines() if len(part.strip()) >= MIN_LINE}
         # What is a part of the mask itself reveals nothing, and could never be taken out.
         self._known.add(form for form in variants if len(form) >= MIN_SECRET and form not in MASK)
-        self._cached_text = lru_cache(_CACHED_TEXTS)(self._text)  # another thread may still write to the old cache
+        # Another thread may still write to the old cache.
+        self._cached_text = lru_cache(_CACHED_TEXTS)(self._text)
         return True
 
     def redact(self, value: Any) -> Any:
@@ -153,9 +179,11 @@ class Redactor:
             before = value
             if "Secret" in value and _IS_SECRET.search(value):
                 value = _mask_yaml(_mask_json(value))
+
             for hint, pattern, replacement in _PATTERNS:
                 if re.search(hint, lower):
                     value = re.sub(pattern, replacement, value, flags=re.DOTALL)
+
             if value != before:
                 value = self._known_out(value)  # masking may have joined text into a known secret
         return value
@@ -163,10 +191,13 @@ class Redactor:
     def _known_out(self, value: str) -> str:
         secrets = self._known
         for _ in range(3):
-            before, value = value, secrets.masked(value)
+            before = value
+            value = secrets.masked(value)
             if value == before:
                 return value
-        return value if secrets.masked(value) == value else MASK  # the rest and the mask keep forming a secret
+
+        # The rest and the mask keep forming a secret.
+        return value if secrets.masked(value) == value else MASK
 
     def _value(self, value: Any, *, in_secret: bool) -> Any:
         if isinstance(value, str):
@@ -175,14 +206,22 @@ class Redactor:
             return self._object(value, in_secret=in_secret)
         if isinstance(value, list):
             # What follows an option such as --db-password is its value.
-            options = [False, *(isinstance(item, str) and item[:1] == "-" and is_credential(item) for item in value)]
+            options = [
+                False,
+                *(
+                    isinstance(item, str) and item[:1] == "-" and is_credential(item)
+                    for item in value
+                ),
+            ]
             return [
                 MASK if option and isinstance(item, str) else self._value(item, in_secret=in_secret)
                 for item, option in zip(value, options, strict=False)
             ]
         if value is None or isinstance(value, bool):
             return value
-        return value if self._known.masked(str(value)) == str(value) else MASK
+        if self._known.masked(str(value)) != str(value):
+            return MASK
+        return value
 
     def _object(self, value: dict[str, Any], *, in_secret: bool) -> dict[str, Any]:
         # The items of a SecretList carry no kind of their own.
@@ -197,12 +236,22 @@ class Redactor:
                 item = dict.fromkeys(item, MASK) if isinstance(item, dict) else MASK
             elif key == _LAST_APPLIED:
                 item = self._last_applied(item)
-            elif isinstance(item, str) and item and (is_credential(key) or (variable and key == "value")):
+            elif (
+                isinstance(item, str)
+                and item
+                and (is_credential(key) or (variable and key == "value"))
+            ):
                 item = MASK
+
             name = text(key)
             while name in clean:
                 name += "'"  # two keys that became the same by masking both stay
-            clean[name] = text(item) if type(item) is str else self._value(item, in_secret=listed and key == "items")
+
+            clean[name] = (
+                text(item)
+                if type(item) is str
+                else self._value(item, in_secret=listed and key == "items")
+            )
         return clean
 
     def _last_applied(self, item: Any) -> Any:
@@ -226,7 +275,14 @@ def _mask_json(text: str) -> str:
     at = 0
     while start := _SECRET_JSON.search(text, at):
         out += [text[at : start.end()], MASK, "}"]
-        brace = next((match for match in _QUOTED_OR_BRACE.finditer(text, start.end()) if match[0] in {"{", "}"}), None)
+        brace = next(
+            (
+                match
+                for match in _QUOTED_OR_BRACE.finditer(text, start.end())
+                if match[0] in {"{", "}"}
+            ),
+            None,
+        )
         at = brace.end() if brace and brace[0] == "}" else len(text)
     return "".join([*out, text[at:]])
 
@@ -241,6 +297,7 @@ def _mask_yaml(text: str) -> str:
             name, colon, _ = line.partition(":")
             out.append(f"{name}: {MASK}" if colon else " " * indent + MASK)
             continue
+
         if _SECRET_YAML.match(line):
             block = indent
         elif line.strip():
@@ -268,7 +325,8 @@ def _base64(raw: bytes) -> set[str]:
     for shift in range(3):
         shifted = bytes(shift) + raw
         # Only the characters that depend on nothing but ``raw``: those at the seams hold bits of what is beside it.
-        first, last = -(-shift * 8 // 6), len(shifted) * 8 // 6
+        first = -(-shift * 8 // 6)
+        last = len(shifted) * 8 // 6
         for encode in (base64.b64encode, base64.urlsafe_b64encode):
             variants.add(encode(shifted).decode()[first:last])
     return variants

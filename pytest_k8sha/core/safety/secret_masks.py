@@ -37,11 +37,16 @@ class Masks:
 
 def _of_others(maps: Iterable[Obj], pods: Iterable[Obj]) -> Iterator[str]:
     for obj in (*maps, *pods):
-        pairs = [*(obj.get("data") or {}).items(), *(obj["metadata"].get("annotations") or {}).items()]
+        pairs = [
+            *(obj.get("data") or {}).items(),
+            *(obj["metadata"].get("annotations") or {}).items(),
+        ]
         spec = obj.get("spec") or {}
         for group in ("initContainers", "containers", "ephemeralContainers"):
             for container in spec.get(group) or []:
-                pairs += [(env["name"], env.get("value") or "") for env in container.get("env") or []]
+                pairs += [
+                    (env["name"], env.get("value") or "") for env in container.get("env") or []
+                ]
                 yield from _arguments(container)
         yield from (str(value) for name, value in pairs if _NAME.search(name))
 
@@ -56,5 +61,6 @@ def _arguments(container: Obj) -> Iterator[str]:
             texts += ((handler.get("exec") or handler).get("command") or [])[1:]
             texts += [header.get("value") for header in request.get("httpHeaders") or []]
             texts.append(request.get("path", "").partition("?")[2])
+
     tokens = re.findall(r"(?:--[\w.-]+=?|-\w)?([^\s=&;:@'\"]*)", " ".join(map(str, texts)))
     return (token for token in tokens if re.search(r"[\dA-Z]", token) and token[0] not in "/$")

@@ -44,6 +44,7 @@ def learn(run: Run, document: Any) -> None:
             run.secret_values.pop(value, None)
             if len(value) >= MIN_SECRET:
                 run.secret_values[value] = None
+
         if MIN_SECRET <= len(encoded) <= MAX_CREDENTIAL:
             run.secrets.add(text if _looks_like_credential(key, text) else encoded)
 
@@ -61,27 +62,35 @@ class OutputMask:
     def __call__(self, text: str) -> str:
         if not self._values or len(text) < MIN_SECRET:
             return text
+
         whole_values = (re.escape(value) for value in self._values if value in text)
         spans = [match.span() for pattern in whole_values for match in re.finditer(pattern, text)]
-        spans += [(i, i + FRAGMENT) for i in range(len(text)) if text[i : i + FRAGMENT] in self._fragments]
+        spans += [
+            (i, i + FRAGMENT) for i in range(len(text)) if text[i : i + FRAGMENT] in self._fragments
+        ]
         return mask_spans(text, spans)
 
     @cached_property
     def _fragments(self) -> set[str]:
-        fragments, budget = set[str](), FRAGMENT_BUDGET
+        fragments = set[str]()
+        budget = FRAGMENT_BUDGET
         for value in reversed(self._values):
             if budget <= 0:
                 break
             budget -= len(value)
             parts = (value[i : i + FRAGMENT] for i in range(len(value) - FRAGMENT + 1))
-            fragments.update(part for part in parts if "  " not in part and "\n" not in part and part not in MASK)
+            fragments.update(
+                part for part in parts if "  " not in part and "\n" not in part and part not in MASK
+            )
         return fragments
 
 
 def _looks_like_credential(key: str, text: str) -> bool:
     if len(text) < MIN_SECRET or "\n" in text:
         return False
-    return not _NAME.fullmatch(text) or (is_credential(key) and len(text) >= 2 * MIN_SECRET and not text.isalpha())
+    return not _NAME.fullmatch(text) or (
+        is_credential(key) and len(text) >= 2 * MIN_SECRET and not text.isalpha()
+    )
 
 
 def values_in(document: Any) -> Iterator[tuple[str, bytes]]:
@@ -89,6 +98,7 @@ def values_in(document: Any) -> Iterator[tuple[str, bytes]]:
     if isinstance(document, bytes):
         with suppress(ValueError):
             document = json.loads(document)
+
     if isinstance(document, list):
         for item in document:
             yield from values_in(item)
@@ -97,11 +107,18 @@ def values_in(document: Any) -> Iterator[tuple[str, bytes]]:
     if "op" in document:
         section, _, key = str(document.get("path")).lstrip("/").partition("/")
         document = {section: {key: document.get("value")} if key else document.get("value")}
+
     for section in ("data", "stringData"):
         entries = document.get(section)
         for key, value in entries.items() if isinstance(entries, dict) else ():
             if value is not None and (document.get("type"), key) != _TOKEN_NAMESPACE:
-                yield str(key), _decoded(str(value)) if section == "data" else str(value).encode("utf-8", "replace")
+                yield (
+                    str(key),
+                    _decoded(str(value))
+                    if section == "data"
+                    else str(value).encode("utf-8", "replace"),
+                )
+
     for nested in ("items", "rows", "object"):
         yield from values_in(document.get(nested))
 

@@ -45,7 +45,9 @@ def load(text: str) -> Any:
     """Returns the only non-empty document of a text, or None. Raises `InvalidYaml`, a `yaml.YAMLError`."""
     documents = [document for document in load_all(text) if document is not None]
     if len(documents) > 1:
-        raise InvalidYaml("expected a single document, but found several", yaml.Mark("", 0, 0, 0, None, 0))
+        raise InvalidYaml(
+            "expected a single document, but found several", yaml.Mark("", 0, 0, 0, None, 0)
+        )
     return documents[0] if documents else None
 
 
@@ -56,7 +58,13 @@ def load_all(text: str) -> list[Any]:
 
 def dump(data: object, **options: Any) -> str:
     """Like `yaml.safe_dump`, but keeps the order of keys by default, and uses libyaml where it is installed."""
-    return str(yaml.dump(data, Dumper=getattr(yaml, "CSafeDumper", yaml.SafeDumper), **{"sort_keys": False, **options}))
+    return str(
+        yaml.dump(
+            data,
+            Dumper=getattr(yaml, "CSafeDumper", yaml.SafeDumper),
+            **{"sort_keys": False, **options},
+        )
+    )
 
 
 def round_trip(text: str) -> YAML:

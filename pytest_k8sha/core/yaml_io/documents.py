@@ -84,10 +84,16 @@ def parse(
     except MemoryError:
         builder = Builder()
         errors.append(FileProblem(path, 0, "", limits.OUT_OF_MEMORY))
+
     for key, line, first in () if duplicate_keys else builder.duplicates:
-        problems.append(FileProblem(path, line, str(key), f"this key is given twice (first on line {first})"))
+        problems.append(
+            FileProblem(path, line, str(key), f"this key is given twice (first on line {first})")
+        )
+
     problems += errors
-    documents = [document for document in builder.documents if document is not None] or builder.documents[:1]
+    documents = [
+        document for document in builder.documents if document is not None
+    ] or builder.documents[:1]
     return [(document, builder.lines) for document in documents]
 
 
@@ -102,7 +108,8 @@ def parse_file(path: Path, problems: list[FileProblem]) -> list[tuple[Any, Lines
 
 def line_of(lines: Mapping[int, Mapping[Any, int]], document: Any, field: Iterable[Any]) -> int:
     """The line of a field, given as its path of keys and indexes; that of the nearest parent where it is absent."""
-    line, node = 0, document
+    line = 0
+    node = document
     for step in field:
         line = (lines.get(id(node)) or {}).get(step, line)
         try:

@@ -22,7 +22,12 @@ def read(path: Path) -> str:
 def undecodable(path: str, error: UnicodeDecodeError) -> FileProblem:
     """The problem of a file in another encoding, such as Windows-1252 or GBK."""
     line = error.object.count(b"\n", 0, error.start) + 1
-    return FileProblem(path, line, "", f"cannot be read: it is not valid {error.encoding.upper()}; save it as UTF-8")
+    return FileProblem(
+        path,
+        line,
+        "",
+        f"cannot be read: it is not valid {error.encoding.upper()}; save it as UTF-8",
+    )
 
 
 def text_of(path: Path) -> str:
@@ -39,11 +44,17 @@ def decoded(content: bytes) -> str:
 
 def encoding_of(content: bytes) -> str:
     """Detects the encoding from the byte order mark, which is optional for UTF-8."""
-    return "utf-16" if content[:2] in {b"\xff\xfe", b"\xfe\xff"} else "utf-8-sig"
+    if content[:2] in {b"\xff\xfe", b"\xfe\xff"}:
+        return "utf-16"
+    return "utf-8-sig"
 
 
 def encoded_like(text: str, original: bytes) -> bytes:
     """The text in the encoding of a file's ``original`` content, with the same byte order mark or none."""
-    marks = {codecs.BOM_UTF8: "utf-8", codecs.BOM_UTF16_LE: "utf-16-le", codecs.BOM_UTF16_BE: "utf-16-be"}
+    marks = {
+        codecs.BOM_UTF8: "utf-8",
+        codecs.BOM_UTF16_LE: "utf-16-le",
+        codecs.BOM_UTF16_BE: "utf-16-be",
+    }
     mark = next((mark for mark in marks if original.startswith(mark)), b"")
     return mark + text.encode(marks.get(mark, "utf-8"))

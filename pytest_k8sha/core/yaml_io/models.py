@@ -47,11 +47,16 @@ def load_text(
     """Like `load`, for a string; ``path`` names it in errors. If the model sets ``scalars_as_text``, every value is a
     string, even without quotes."""
     problems: list[FileProblem] = []
-    documents = parse(text, path, problems, scalars_as_text=getattr(model, "scalars_as_text", False))
+    documents = parse(
+        text, path, problems, scalars_as_text=getattr(model, "scalars_as_text", False)
+    )
     document = single_mapping(documents, path, problems, expected)
     if problems:
         raise FileProblems(problems)
-    instance, errors = validate(lambda: model.model_validate(document.data), document.lines, further=further)
+
+    instance, errors = validate(
+        lambda: model.model_validate(document.data), document.lines, further=further
+    )
     document.report_all(errors)
     return document.result(instance)
 
@@ -59,7 +64,11 @@ def load_text(
 def message_of(detail: Mapping[str, Any]) -> str:
     message = str(detail["msg"]).removeprefix("Value error, ")
     wants_mapping = detail["type"] in {"dict_type", "model_type"}
-    if wants_mapping and isinstance(detail["input"], str) and (cause := odd_character(detail["input"])):
+    if (
+        wants_mapping
+        and isinstance(detail["input"], str)
+        and (cause := odd_character(detail["input"]))
+    ):
         return f"{message} ({cause})"
     return message
 
@@ -84,9 +93,14 @@ def validate(
         return None, errors_of(error, describe)
 
 
-def errors_of(error: ValidationError, describe: Callable[[Mapping[str, Any]], str] = message_of) -> list[FieldError]:
+def errors_of(
+    error: ValidationError, describe: Callable[[Mapping[str, Any]], str] = message_of
+) -> list[FieldError]:
     """Returns the field and the message of each validation error. An invalid key is reported under its own name."""
-    return [(tuple(step for step in detail["loc"] if step != "[key]"), describe(detail)) for detail in error.errors()]
+    return [
+        (tuple(step for step in detail["loc"] if step != "[key]"), describe(detail))
+        for detail in error.errors()
+    ]
 
 
 def restore(lines: Mapping[int, Any], validate: Callable[[], object]) -> None:
@@ -101,12 +115,18 @@ def restore(lines: Mapping[int, Any], validate: Callable[[], object]) -> None:
     """
     if not isinstance(lines, Lines):
         return
+
     _restore_keys(lines)
-    scalars = [(container, key, container[key], text, object()) for container, key, text in lines.values_as_written]
+    scalars = [
+        (container, key, container[key], text, object())
+        for container, key, text in lines.values_as_written
+    ]
     if not scalars:
         return
+
     for container, key, _, _, placeholder in scalars:
         container[key] = placeholder
+
     expected: dict[int, set[str]] = defaultdict(set)
     try:
         validate()
@@ -127,8 +147,11 @@ def _restore_keys(lines: Lines) -> None:
             items = [(names.get((id(mapping), key), key), value) for key, value in keyed.items()]
             keyed.clear()
             keyed.update(items)
+
     values = lines.values_as_written
-    lines.values_as_written = [(parent, names.get((id(parent), key), key), text) for parent, key, text in values]
+    lines.values_as_written = [
+        (parent, names.get((id(parent), key), key), text) for parent, key, text in values
+    ]
     lines.keys_as_written = []
 
 
@@ -137,5 +160,7 @@ def _is_misread(value: object, text: str, types: set[str]) -> bool:
     if isinstance(value, bool):
         return "bool" not in types and (numeric or not types.isdisjoint({"string", "path"}))
     if numeric:
-        return isinstance(value, int) and text.lstrip("+-").isdigit() and int(text) != value  # octal
+        # octal.
+        return isinstance(value, int) and text.lstrip("+-").isdigit() and int(text) != value
+
     return not types.isdisjoint({"string", "path"})

@@ -52,7 +52,8 @@ class InvalidYaml(yaml.MarkedYAMLError):
     """A text cannot be parsed. ``line`` and ``column`` count from 1; ``message`` follows the file's name."""
 
     def __init__(self, problem: str, mark: Any) -> None:
-        self.line, self.column = mark.line + 1, mark.column + 1
+        self.line = mark.line + 1
+        self.column = mark.column + 1
         super().__init__(problem=problem, problem_mark=_mark(mark.line, mark.column))
 
     @property
@@ -95,7 +96,9 @@ def _join_surrogates(event: Any) -> Any:
         try:
             event.value = event.value.encode("utf-16", "surrogatepass").decode("utf-16")
         except UnicodeDecodeError:
-            raise InvalidYaml("found an escape sequence for half a character", event.start_mark) from None
+            raise InvalidYaml(
+                "found an escape sequence for half a character", event.start_mark
+            ) from None
     return event
 
 
@@ -116,7 +119,8 @@ def unchecked_events(text: str) -> Iterator[Any]:
 
 
 def _limited(source: Iterator[Any]) -> Iterator[Any]:
-    anchors: dict[str, list[int]] = {}  # values, characters and levels of the node; empty until the node ends
+    # values, characters and levels of the node; empty until the node ends.
+    anchors: dict[str, list[int]] = {}
     parents: list[tuple[list[int] | None, int, int, int]] = []
     values = size = deepest = aliased_values = aliased_size = 0
     for event in source:
@@ -130,8 +134,10 @@ def _limited(source: Iterator[Any]) -> Iterator[Any]:
             totals: list[int] | None = None
             if event.anchor is not None:
                 totals = anchors[event.anchor] = []
+
             parents.append((totals, values, size, deepest))
-            values, deepest = values + 1, len(parents)
+            values = values + 1
+            deepest = len(parents)
             if deepest > limits.DEPTH:
                 raise YamlLimitExceeded(limits.NESTED_TOO_DEEPLY, event.start_mark)
         elif kind is MappingEndEvent or kind is SequenceEndEvent:
@@ -141,8 +147,10 @@ def _limited(source: Iterator[Any]) -> Iterator[Any]:
             deepest = max(deepest, deepest_before)
         elif kind is AliasEvent:
             more_values, more_size, levels = _target(anchors, event)
-            values, aliased_values = values + more_values, aliased_values + more_values
-            size, aliased_size = size + more_size, aliased_size + more_size
+            values = values + more_values
+            aliased_values = aliased_values + more_values
+            size = size + more_size
+            aliased_size = aliased_size + more_size
             deepest = max(deepest, len(parents) + levels)
             _check_expansion(event, aliased_values, aliased_size, deepest)
         elif kind is DocumentStartEvent:
@@ -153,9 +161,14 @@ def _limited(source: Iterator[Any]) -> Iterator[Any]:
 def _target(anchors: dict[str, list[int]], alias: AliasEvent) -> list[int]:
     totals = anchors.get(str(alias.anchor))
     if totals is None:
-        raise InvalidYaml(f"found an undefined alias (a value that begins with *); {QUOTE_IT}", alias.start_mark)
+        raise InvalidYaml(
+            f"found an undefined alias (a value that begins with *); {QUOTE_IT}", alias.start_mark
+        )
+
     if not totals:
-        raise YamlLimitExceeded(f"{limits.NESTED_TOO_DEEPLY}: an alias refers to its own parent", alias.start_mark)
+        raise YamlLimitExceeded(
+            f"{limits.NESTED_TOO_DEEPLY}: an alias refers to its own parent", alias.start_mark
+        )
     return totals
 
 
@@ -168,34 +181,52 @@ def _check_expansion(alias: AliasEvent, values: int, size: int, depth: int) -> N
         limit = limits.size_text(limits.ALIASED_SIZE)
     else:
         return
-    raise YamlLimitExceeded(f"its aliases expand to more than the limit of {limit}", alias.start_mark)
+
+    raise YamlLimitExceeded(
+        f"its aliases expand to more than the limit of {limit}", alias.start_mark
+    )
 
 
 def _syntax_error(error: Exception, text: str) -> InvalidYaml:
     mark = getattr(error, "problem_mark", None)
     if mark is None:
-        if not (match := _UNPRINTABLE.search(text)):
+        match = _UNPRINTABLE.search(text)
+        if not match:
             return InvalidYaml("found an invalid escape sequence in double quotes", _mark(0, 0))
+
         start = match.start()
         mark = _mark(text.count("\n", 0, start), start - text.rfind("\n", 0, start) - 1)
-        hint = "; if this is UTF-16 without a byte order mark, save it as UTF-8" if match[0] == "\0" else ""
-        return InvalidYaml(f"special characters are not allowed: found U+{ord(match[0]):04X}{hint}", mark)
+        hint = (
+            "; if this is UTF-16 without a byte order mark, save it as UTF-8"
+            if match[0] == "\0"
+            else ""
+        )
+        return InvalidYaml(
+            f"special characters are not allowed: found U+{ord(match[0]):04X}{hint}", mark
+        )
     if text.startswith("```"):
         return InvalidYaml("found a Markdown code fence; remove the lines with ```", mark)
+
     problem = str(getattr(error, "problem", ""))
     # Newer versions of libyaml have a limit, which their lookahead reaches first.
     if "maximum nesting depth" in problem:
         return YamlLimitExceeded(limits.NESTED_TOO_DEEPLY, mark)
+
     for pattern, replacement in _REWORDED.items():
-        if match := re.fullmatch(pattern, problem):
+        match = re.fullmatch(pattern, problem)
+        if match:
             problem = match.expand(replacement)
             break
+
     context = getattr(error, "context_mark", None) or mark
     # The parser notices such a character up to one key later.
     first = max(0, mark.line - 20, min(context.line, mark.line - 1))
     if _ODD_CHARACTER.search(text):
-        for number, line in enumerate(text.split("\n", mark.line + 1)[first : mark.line + 1], first):
-            if match := _ODD_SYNTAX.match(line):
+        for number, line in enumerate(
+            text.split("\n", mark.line + 1)[first : mark.line + 1], first
+        ):
+            match = _ODD_SYNTAX.match(line)
+            if match:
                 problem = f"{odd_character(match['odd'])} ({problem})"
                 return _SyntaxError(problem, _mark(number, match.start("odd")))
     return _SyntaxError(problem, mark)
@@ -203,8 +234,10 @@ def _syntax_error(error: Exception, text: str) -> InvalidYaml:
 
 def odd_character(text: str) -> str:
     """Names the first character that only looks like a space or a colon, with the remedy; empty if there is none."""
-    if not (match := _ODD_CHARACTER.search(text)):
+    match = _ODD_CHARACTER.search(text)
+    if not match:
         return ""
+
     name = unicodedata.name(match[0]).lower()
     remedy = "replace it with a colon and a space" if "colon" in name else "replace it with a space"
     remedy = "remove it" if "zero" in name or "joiner" in name else remedy

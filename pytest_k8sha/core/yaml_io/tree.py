@@ -15,23 +15,46 @@ from sys import intern
 from typing import Any
 
 import yaml
-from yaml import AliasEvent, DocumentStartEvent, MappingEndEvent, MappingStartEvent, ScalarEvent, SequenceEndEvent
+from yaml import (
+    AliasEvent,
+    DocumentStartEvent,
+    MappingEndEvent,
+    MappingStartEvent,
+    ScalarEvent,
+    SequenceEndEvent,
+)
 
 from pytest_k8sha.core import limits
-from pytest_k8sha.core.yaml_io.parser import InvalidYaml, YamlLimitExceeded, events, parse_with, unchecked_events
+from pytest_k8sha.core.yaml_io.parser import (
+    InvalidYaml,
+    YamlLimitExceeded,
+    events,
+    parse_with,
+    unchecked_events,
+)
 
 Scalar = str | int | float | bool | None
 Span = tuple[int, int, int, int]
 
 _BOOLS = {
-    **dict.fromkeys(("y", "Y", "yes", "Yes", "YES", "true", "True", "TRUE", "on", "On", "ON"), True),
-    **dict.fromkeys(("n", "N", "no", "No", "NO", "false", "False", "FALSE", "off", "Off", "OFF"), False),
+    **dict.fromkeys(
+        ("y", "Y", "yes", "Yes", "YES", "true", "True", "TRUE", "on", "On", "ON"), True
+    ),
+    **dict.fromkeys(
+        ("n", "N", "no", "No", "NO", "false", "False", "FALSE", "off", "Off", "OFF"), False
+    ),
 }
-_RESOLVED_TAGS = {None, "!", *(f"tag:yaml.org,2002:{name}" for name in ("int", "float", "bool", "null"))}
+_RESOLVED_TAGS = {
+    None,
+    "!",
+    *(f"tag:yaml.org,2002:{name}" for name in ("int", "float", "bool", "null")),
+}
 _NULLS = {"", "~", "null", "Null", "NULL"}
 _INT = re.compile(r"[-+]?(?:0|[1-9][0-9]{0,30})\Z")
 _OTHER_INT = re.compile(r"[-+]?0(?:[xX][0-9a-fA-F]{1,30}|[oO]?[0-7]{1,30}|[bB][01]{1,64})\Z")
-_FLOAT = re.compile(r"[-+]?(?:[0-9]{1,300}(?:\.[0-9]{0,300})?|\.[0-9]{1,300})(?:[eE][-+]?[0-9]{1,4})?\Z")
+_FLOAT = re.compile(
+    r"[-+]?(?:[0-9]{1,300}(?:\.[0-9]{0,300})?|\.[0-9]{1,300})(?:[eE][-+]?[0-9]{1,4})?\Z"
+)
 _SURROGATE_PAIR = re.compile(r"\\u[dD][89abAB][0-9a-fA-F]{2}\\u[dD][c-fC-F][0-9a-fA-F]{2}")
 """How JSON escapes an emoji. YAML has no such escape."""
 _KEY_IN_FIELD = 320
@@ -71,7 +94,9 @@ class Node:
     @property
     def key_place(self) -> tuple[int, int]:
         """Line and column of the value's key, from 1."""
-        return (self.key[0] + 1, self.key[1] + 1) if self.key else self.place
+        if not self.key:
+            return self.place
+        return (self.key[0] + 1, self.key[1] + 1)
 
     @property
     def name(self) -> str:
@@ -85,7 +110,10 @@ class Node:
             if node is None or not isinstance(node.value, dict):
                 return None
             node = node.value.get(name)
-        return node if node is not None and node.value is not None else None
+
+        if node is not None and node.value is not None:
+            return node
+        return None
 
     def child(self, step: object) -> Node | None:
         """Returns the value of a key or the item at an index, even if it is empty. None if it is missing."""
@@ -95,11 +123,15 @@ class Node:
 
     def text(self, *names: str) -> str | None:
         node = self.get(*names)
-        return node.value if node is not None and isinstance(node.value, str) else None
+        if node is not None and isinstance(node.value, str):
+            return node.value
+        return None
 
     def number(self, *names: str) -> int | None:
         node = self.get(*names)
-        return node.value if node and isinstance(node.value, int) and not isinstance(node.value, bool) else None
+        if node and isinstance(node.value, int) and not isinstance(node.value, bool):
+            return node.value
+        return None
 
     def members_at(self, *names: str) -> list[Node]:
         """Returns the members of the list at this path; nothing if there is no list."""
@@ -141,6 +173,7 @@ class Node:
         if not self.flow and isinstance(self.value, dict | list) and self.value:
             below = self.value.values() if isinstance(self.value, dict) else self.value
             return max((node.last_line for node in below), default=self.line)
+
         line, column = self.end
         ended = line - 1 if column == 0 and line > self.line else line
         return max(self.line, ended)
@@ -168,10 +201,13 @@ class Document:
 def parse(text: str) -> tuple[list[Document], list[Mistake]]:
     """Returns the documents of a text and its YAML errors. Never raises, and no message quotes a value."""
     if "\\u" in text and text.lstrip().startswith("{"):
-        text = _SURROGATE_PAIR.sub(r"\\ufffd\\ufffd", text)  # equally long, so columns stay the same
+        # equally long, so columns stay the same.
+        text = _SURROGATE_PAIR.sub(r"\\ufffd\\ufffd", text)
+
     builder = _Builder(expands_aliases=False)
     try:
-        with suppress(yaml.YAMLError, ValueError, OverflowError):  # few texts have an alias or an error
+        # few texts have an alias or an error.
+        with suppress(yaml.YAMLError, ValueError, OverflowError):
             builder.build(unchecked_events(text))
             return builder.documents, builder.mistakes
         builder = _Builder()
@@ -185,6 +221,7 @@ def parse(text: str) -> tuple[list[Document], list[Mistake]]:
         del builder  # with the traceback, this frees the memory for the message
     else:
         return builder.documents, builder.mistakes
+
     return [], [Mistake(0, 0, limits.OUT_OF_MEMORY, fatal=True)]
 
 
@@ -223,10 +260,14 @@ class _Builder:
         self._events: Iterator[Any] = iter(())
 
     def build(self, events: Iterator[Any]) -> None:
-        self.documents, self.mistakes, self._events = [], [], events
+        self.documents = []
+        self.mistakes = []
+        self._events = events
         for event in events:
             if type(event) is DocumentStartEvent:
-                self._anchors, self._merged, self._depth = {}, False, 0
+                self._anchors = {}
+                self._merged = False
+                self._depth = 0
                 root = self._node(next(events), "", None)
                 self.documents.append(Document(root, shared=self._merged or bool(self._anchors)))
 
@@ -236,21 +277,32 @@ class _Builder:
             if not self._expands_aliases:
                 raise YamlLimitExceeded("has an alias", event.start_mark)
             return _copy(self._anchors[event.anchor], field, key)
+
         node = _new(Node)  # this runs for each value, and __init__ is slower
         start = event.start_mark
-        node.field, node.key, node.line, node.column = field, key, start.line, start.column
+        node.field = field
+        node.key = key
+        node.line = start.line
+        node.column = start.column
         if event.anchor is not None:
             self._anchors[event.anchor] = node
         if kind is ScalarEvent:
-            end, raw, style = event.end_mark, event.value, event.style or ""
-            node.end, node.flow, node.raw, node.style = (end.line, end.column), False, raw, style
+            end = event.end_mark
+            raw = event.value
+            style = event.style or ""
+            node.end = (end.line, end.column)
+            node.flow = False
+            node.raw = raw
+            node.style = style
             node.value = raw if style or event.tag not in _RESOLVED_TAGS else _cached_scalar(raw)
             return node
+
         node.raw = node.style = ""
         node.flow = bool(event.flow_style)
         self._depth += 1
         if self._depth > limits.DEPTH:
             raise YamlLimitExceeded(limits.NESTED_TOO_DEEPLY, start)
+
         end = self._mapping(node) if kind is MappingStartEvent else self._sequence(node)
         self._depth -= 1
         node.end = end.line, end.column
@@ -270,25 +322,30 @@ class _Builder:
         node.value = entries
         merged: list[Node] = []
         name: str | None
-        events, prefix = self._events, f"{node.field}." if node.field else ""
+        events = self._events
+        prefix = f"{node.field}." if node.field else ""
         while type(event := next(events)) is not MappingEndEvent:
-            start, end = event.start_mark, event.end_mark
+            start = event.start_mark
+            end = event.end_mark
             key = start.line, start.column, end.line, end.column
             if type(event) is ScalarEvent and event.anchor is None:
                 name = intern(event.value)
             elif (name := self._key(event, node)) is None:
                 self._node(next(events), prefix, key)
                 continue
+
             value = self._node(next(events), prefix + name[:_KEY_IN_FIELD], key)
             if name == "<<" and not getattr(event, "style", None):
                 self._merged = True
                 merged += value.members or [value]
                 continue
+
             if name in entries:
                 first = entries[name].key_place[0]
                 message = f"the key {name!r} is given twice (first on line {first}); only one of the two is used"
                 self.mistakes.append(Mistake(*value.key_place, message, field=value.field))
             entries[name] = value
+
         for source in merged:
             for name, value in source.entries.items():
                 if name not in entries:
@@ -300,20 +357,28 @@ class _Builder:
         key = self._node(event, parent.field, None)
         if not isinstance(key.value, dict | list):
             return key.raw
+
         start = event.start_mark
-        self.mistakes.append(Mistake(start.line + 1, start.column + 1, "a key must be a string", field=parent.field))
+        self.mistakes.append(
+            Mistake(start.line + 1, start.column + 1, "a key must be a string", field=parent.field)
+        )
         return None
 
 
 def _copy(node: Node, field: str, key: Span | None) -> Node:
     """An anchored node as the value of another field. It keeps the positions of the anchor."""
     copy = Node(node.value, field, (node.line, node.column), node.end, key=key, flow=node.flow)
-    copy.raw, copy.style = node.raw, node.style
+    copy.raw = node.raw
+    copy.style = node.style
     if isinstance(node.value, dict):
         prefix = f"{field}." if field else ""
-        copy.value = {name: _copy(n, prefix + name[:_KEY_IN_FIELD], n.key) for name, n in node.value.items()}
+        copy.value = {
+            name: _copy(n, prefix + name[:_KEY_IN_FIELD], n.key) for name, n in node.value.items()
+        }
     elif isinstance(node.value, list):
-        copy.value = [_copy(member, f"{field}[{index}]", None) for index, member in enumerate(node.value)]
+        copy.value = [
+            _copy(member, f"{field}[{index}]", None) for index, member in enumerate(node.value)
+        ]
     return copy
 
 
@@ -323,6 +388,7 @@ def scalar(raw: str) -> Scalar:
         return None
     if raw in _BOOLS:
         return _BOOLS[raw]
+
     first = raw[0]
     if first.isdigit() or first in "+-.":
         if _INT.match(raw):

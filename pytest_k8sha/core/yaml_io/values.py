@@ -8,7 +8,14 @@ from collections.abc import Iterator
 from typing import Any, Literal
 
 import yaml
-from yaml import AliasEvent, DocumentStartEvent, MappingEndEvent, MappingStartEvent, ScalarEvent, SequenceEndEvent
+from yaml import (
+    AliasEvent,
+    DocumentStartEvent,
+    MappingEndEvent,
+    MappingStartEvent,
+    ScalarEvent,
+    SequenceEndEvent,
+)
 
 from pytest_k8sha.core.yaml_io.parser import QUOTE_IT, InvalidYaml
 
@@ -51,14 +58,17 @@ class Builder:
         self._anchors: dict[str, Any] = {}
         self._anchored_scalars: dict[str, Any] = {}
         self._written: dict[tuple[int, Any], str] = {}
-        self._kept: list[Any] = []  # replaced and merged mappings, so that no other mapping gets their id
+        # replaced and merged mappings, so that no other mapping gets their id.
+        self._kept: list[Any] = []
         self.documents: list[Any] = []
         self.lines = Lines()
         self.duplicates: list[tuple[Any, int, int]] = []
 
     def build(self, events: Iterator[Any]) -> list[Any]:
         """The documents. Raises `InvalidYaml`."""
-        self.documents, self.lines, self.duplicates = [], Lines(), []
+        self.documents = []
+        self.lines = Lines()
+        self.duplicates = []
         self._written.clear()
         for event in events:
             if type(event) is DocumentStartEvent:
@@ -76,9 +86,11 @@ class Builder:
             return scalar
         if kind is AliasEvent:
             return self._anchors[event.anchor]
+
         is_mapping = kind is MappingStartEvent
         if event.tag not in {None, "!", _TAG + ("map" if is_mapping else "seq")}:
             raise _unsupported_tag(event)
+
         value: Any = {} if is_mapping else []
         if event.anchor is not None:
             self._anchors[event.anchor] = value
@@ -92,7 +104,9 @@ class Builder:
 
     def _note_spelling(self, container: Any, key: Any, event: Any) -> None:
         if isinstance(container[key], int | float):
-            event = self._anchored_scalars[str(event.anchor)] if type(event) is AliasEvent else event
+            event = (
+                self._anchored_scalars[str(event.anchor)] if type(event) is AliasEvent else event
+            )
             if _is_ambiguous(container[key], event):
                 self._written[id(container), key] = event.value
                 self.lines.values_as_written.append((container, key, event.value))
@@ -107,6 +121,7 @@ class Builder:
             if key not in explicit and (text := self._written.get((id(source), key))):
                 self._written[id(mapping), key] = text
                 self.lines.values_as_written.append((mapping, key, text))
+
         mapping |= explicit
 
     def _fill(self, mapping: dict[Any, Any], events: Iterator[Any]) -> None:
@@ -117,24 +132,34 @@ class Builder:
             if isinstance(key, dict | list):
                 problem = "found unhashable key: a mapping or a list is used as a key; is this a template?"
                 raise InvalidYaml(problem, event.start_mark)
+
             value = self._value(value_event := next(events), events)
             if key is _MERGE:
                 self._kept.append(value)
                 merged += value if isinstance(value, list) else [value]
-                if not all(isinstance(source, dict) for source in (value if isinstance(value, list) else [value])):
-                    raise InvalidYaml("expected a mapping or list of mappings for merging", event.start_mark)
+                if not all(
+                    isinstance(source, dict)
+                    for source in (value if isinstance(value, list) else [value])
+                ):
+                    raise InvalidYaml(
+                        "expected a mapping or list of mappings for merging", event.start_mark
+                    )
                 continue
+
             line = event.start_mark.line + 1
             if key in lines:
                 self.duplicates.append((key, line, lines[key]))
                 self._kept.append(mapping[key])
             if _is_ambiguous(key, event):
                 self.lines.keys_as_written.append((mapping, key, event.value))
+
             lines.setdefault(key, line)
             mapping[key] = value
             self._note_spelling(mapping, key, value_event)
+
         if merged:
             self._merge(mapping, merged)
+
         self.lines[id(mapping)] = lines
 
     def _scalar(self, event: Any) -> Any:
@@ -155,29 +180,44 @@ class Builder:
             return None
         if name not in {"bool", "int", "float"} or self._scalars == "text":
             return text
+
         try:
             value = self._convert(name, event)
         except InvalidYaml:  # such as 0x_
             return text
-        return text if self._scalars == "unambiguous" and _is_ambiguous(value, event) else value
+
+        if self._scalars == "unambiguous" and _is_ambiguous(value, event):
+            return text
+        return value
 
     def _convert(self, name: str, event: Any) -> Any:
-        if name in {"str", "timestamp", "value"} or (name in {"int", "float"} and ":" in event.value):
+        if name in {"str", "timestamp", "value"} or (
+            name in {"int", "float"} and ":" in event.value
+        ):
             return event.value
         if name not in {"null", "bool", "int", "float"}:
             raise _unsupported_tag(event)
+
         try:
             node = yaml.ScalarNode(_TAG + name, event.value[:_LONGEST_NUMBER])
             return self._constructor.yaml_constructors[node.tag](self._constructor, node)
         except (ValueError, LookupError):
-            raise InvalidYaml(f"the value does not match its tag !!{name}", event.start_mark) from None
+            raise InvalidYaml(
+                f"the value does not match its tag !!{name}", event.start_mark
+            ) from None
 
 
 def _is_ambiguous(value: Any, event: Any) -> bool:
-    if not isinstance(value, int | float) or type(event) is not ScalarEvent or event.tag is not None:
+    if (
+        not isinstance(value, int | float)
+        or type(event) is not ScalarEvent
+        or event.tag is not None
+    ):
         return False
     return isinstance(value, bool) or str(value) != event.value
 
 
 def _unsupported_tag(event: Any) -> InvalidYaml:
-    return InvalidYaml(f"found an unsupported tag (a value that begins with !); {QUOTE_IT}", event.start_mark)
+    return InvalidYaml(
+        f"found an unsupported tag (a value that begins with !); {QUOTE_IT}", event.start_mark
+    )

@@ -18,5 +18,7 @@ def below(folder: Path) -> list[Path]:
             raise error
 
     return sorted(
-        Path(parent, name) for parent, folders, files in os.walk(folder, onerror=refuse) for name in (*folders, *files)
+        Path(parent, name)
+        for parent, folders, files in os.walk(folder, onerror=refuse)
+        for name in (*folders, *files)
     )

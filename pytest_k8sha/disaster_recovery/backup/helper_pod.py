@@ -25,7 +25,13 @@ HOME = "/k8sha/home"
 _START_TIMEOUT = 300.0
 """Seconds for a pod to become ready. A cloud provider takes minutes to create a disk from a snapshot and attach it."""
 
-_INHERITED_FIELDS = ("accessModes", "resources", "storageClassName", "volumeMode", "volumeAttributesClassName")
+_INHERITED_FIELDS = (
+    "accessModes",
+    "resources",
+    "storageClassName",
+    "volumeMode",
+    "volumeAttributesClassName",
+)
 """The fields of a claim's spec that a copy inherits. The other fields refer to the bound volume."""
 
 
@@ -37,8 +43,14 @@ def manifest(
     read-only at their paths. ``node`` pins the pod, because a volume may be attached to the node that uses it."""
     spec = like["spec"]
     server = next((c for c in spec["containers"] if c["name"] == container), spec["containers"][0])
-    kept = {key: spec[key] for key in ("securityContext", "imagePullSecrets", "tolerations") if key in spec}
-    mounts = [{"name": f"claim-{n}", "mountPath": path, "readOnly": True} for n, path in enumerate(claims)]
+    kept = {
+        key: spec[key]
+        for key in ("securityContext", "imagePullSecrets", "tolerations")
+        if key in spec
+    }
+    mounts = [
+        {"name": f"claim-{n}", "mountPath": path, "readOnly": True} for n, path in enumerate(claims)
+    ]
     helper: Object = {
         "name": "beside",
         "image": image or server["image"],
@@ -49,24 +61,32 @@ def manifest(
     }
     if "securityContext" in server:
         helper["securityContext"] = server["securityContext"]
+
     volumes: list[Object] = [
-        {"name": f"claim-{n}", "persistentVolumeClaim": {"claimName": claim}} for n, claim in enumerate(claims.values())
+        {"name": f"claim-{n}", "persistentVolumeClaim": {"claimName": claim}}
+        for n, claim in enumerate(claims.values())
     ]
     if node:
         kept["nodeSelector"] = {"kubernetes.io/hostname": node}
+
     settings = {**kept, "automountServiceAccountToken": False, "terminationGracePeriodSeconds": 1}
     contents = {"containers": [helper], "volumes": [*volumes, {"name": "home", "emptyDir": {}}]}
     return {"metadata": {"name": nonce("k8sha-beside")}, "spec": {**settings, **contents}}
 
 
-def claim_like(claim: Object, prefix: str, source: Object | None = None, *, size: str = "") -> Object:
+def claim_like(
+    claim: Object, prefix: str, source: Object | None = None, *, size: str = ""
+) -> Object:
     """Returns a new claim of the same class and size, either empty or populated from ``source``. ``size`` is the
     minimum that the source needs: a driver that rounds sizes up cannot restore a snapshot into a smaller claim."""
     spec = {key: claim["spec"][key] for key in _INHERITED_FIELDS if key in claim["spec"]}
     requests = (spec.get("resources") or {}).get("requests") or {}
     if size and parse(size) > parse(requests.get("storage", "0")):
         spec["resources"] = {**spec.get("resources", {}), "requests": {**requests, "storage": size}}
-    return {"metadata": {"name": nonce(prefix)}, "spec": {**spec, **({"dataSource": source} if source else {})}}
+    return {
+        "metadata": {"name": nonce(prefix)},
+        "spec": {**spec, **({"dataSource": source} if source else {})},
+    }
 
 
 @dataclass(frozen=True)
@@ -77,7 +97,13 @@ class HelperPod:
 
     def run(self, script: str, *arguments: str, timeout: float) -> Executed:
         """Runs a shell script with arguments. Raises the errors of `pytest_k8sha.clusters.kube.execute.execute`."""
-        return execute(self.client, self.name, self.namespace, ["sh", "-c", script, "sh", *arguments], timeout=timeout)
+        return execute(
+            self.client,
+            self.name,
+            self.namespace,
+            ["sh", "-c", script, "sh", *arguments],
+            timeout=timeout,
+        )
 
 
 @contextmanager
@@ -93,7 +119,9 @@ def temporary_object(
         with ApiError.suppress(404):
             kind = resource.kind
             if (kind.group, kind.plural) in volume_cleanup.MADE:
-                volume_cleanup.release(resource.client, kind.group, kind.plural, resource.get(name, namespace))
+                volume_cleanup.release(
+                    resource.client, kind.group, kind.plural, resource.get(name, namespace)
+                )
             resource.delete(name, namespace, grace=grace)
 
 
@@ -102,12 +130,16 @@ def running(cluster: Cluster, pod_manifest: Object, namespace: str) -> Iterator[
     """Runs the pod during the block. Raises `ApiError` if it is rejected, and `WaitTimeout` if it does not start."""
     with helper_pods.created(cluster, [pod_manifest], namespace) as pods:
         name = name_of(pods[0])
-        helper_pods.wait_for(cluster, pods, what=f"pod {namespace}/{name} is ready", timeout=_START_TIMEOUT)
+        helper_pods.wait_for(
+            cluster, pods, what=f"pod {namespace}/{name} is ready", timeout=_START_TIMEOUT
+        )
         yield HelperPod(cluster.client, name, namespace)
 
 
 @contextmanager
-def reading(cluster: Cluster, namespace: str, claims: Mapping[str, str], image: str = "") -> Iterator[HelperPod]:
+def reading(
+    cluster: Cluster, namespace: str, claims: Mapping[str, str], image: str = ""
+) -> Iterator[HelperPod]:
     """Runs a pod that mounts ``claims`` at their paths, next to the pod that uses the first claim.
 
     Raises `Inconclusive` if no pod uses it and no ``image`` is given, and the errors of `running`.
@@ -123,11 +155,16 @@ def _user(cluster: Cluster, namespace: str, claim: str, image: str) -> Object:
     node: a completed pod may have run elsewhere, and a pending pod has no node."""
 
     def uses(pod: Object) -> bool:
-        return any(value_at(v, "persistentVolumeClaim.claimName") == claim for v in pod["spec"].get("volumes") or [])
+        return any(
+            value_at(v, "persistentVolumeClaim.claimName") == claim
+            for v in pod["spec"].get("volumes") or []
+        )
 
-    if users := [pod for pod in cluster.resource("v1", "Pod").list(namespace) if uses(pod)]:
+    users = [pod for pod in cluster.resource("v1", "Pod").list(namespace) if uses(pod)]
+    if users:
         return max(users, key=lambda pod: (pod.get("status") or {}).get("phase") == "Running")
     if image:
         return {"spec": {"containers": [{"name": "beside", "image": image}]}}
+
     problem = f"no pod uses the claim {namespace}/{claim}, so there is no image to read it with"
     raise Inconclusive(problem, remedy="set `image` in the restore plan")

@@ -32,10 +32,15 @@ class Objectives(Part):
     of the backups in the plan. Unless it comes from ``service``, it also applies to backups that are not listed."""
 
     rto: Seconds = Field(
-        default=3600.0, description="recovery time objective: from the disaster until the service is back"
+        default=3600.0,
+        description="recovery time objective: from the disaster until the service is back",
     )
-    rpo: Seconds = Field(default=3600.0, description="recovery point objective: the maximum data loss")
-    service: str = Field(default="", description="a service of the BIA file, whose RTO and RPO apply instead")
+    rpo: Seconds = Field(
+        default=3600.0, description="recovery point objective: the maximum data loss"
+    )
+    service: str = Field(
+        default="", description="a service of the BIA file, whose RTO and RPO apply instead"
+    )
 
     @model_validator(mode="after")
     def _one_source(self) -> Self:
@@ -65,7 +70,9 @@ class EtcdPlan(Part):
     foreign: bool = Field(default=False, description="the snapshot may be from another cluster")
     max_age: Seconds = Field(default=86400.0, description="the maximum age of a snapshot's content")
     bump: int = Field(
-        default=BUMP, ge=0, description="revisions that the restore skips; 0: none, as in a plain restore"
+        default=BUMP,
+        ge=0,
+        description="revisions that the restore skips; 0: none, as in a plain restore",
     )
     members: list[int] = Field(
         default_factory=list,
@@ -81,9 +88,12 @@ class ManifestsPlan(Part):
         description="the backup to check; if unset, a new backup is created and only its restore is checked",
     )
     required: list[str] = Field(
-        default_factory=list, description="kinds that it must contain, besides all kinds with objects in the cluster"
+        default_factory=list,
+        description="kinds that it must contain, besides all kinds with objects in the cluster",
     )
-    max_age: Seconds = Field(default=86400.0, description="the maximum age of the backup, from its metadata.json")
+    max_age: Seconds = Field(
+        default=86400.0, description="the maximum age of the backup, from its metadata.json"
+    )
 
 
 class ObjectStorePlan(Part):
@@ -103,16 +113,31 @@ class ObjectStorePlan(Part):
     endpoint: str = Field(default="", description="the URL of the service; empty: AWS")
     region: str = Field(default="", description="the region; empty: the default of boto3")
     max_age: Seconds = Field(default=86400.0, description="the maximum age of the newest backup")
-    min_size: int = Field(default=1_000_000, ge=0, description="the minimum size of the newest backup, in bytes")
-    shrink: float = Field(
-        default=0.5, ge=0, le=1, description="the minimum size of the newest backup, as a fraction of the usual size"
+    min_size: int = Field(
+        default=1_000_000, ge=0, description="the minimum size of the newest backup, in bytes"
     )
-    retention: Seconds = Field(default=30 * 86400.0, description="how far back the backups must reach")
-    encrypted: bool = Field(default=True, description="require default encryption (off by default for a folder)")
-    versioned: bool = Field(default=True, description="require versioning (off by default for a folder)")
-    locked: bool = Field(default=False, description="require an object lock on new objects for the `retention` period")
+    shrink: float = Field(
+        default=0.5,
+        ge=0,
+        le=1,
+        description="the minimum size of the newest backup, as a fraction of the usual size",
+    )
+    retention: Seconds = Field(
+        default=30 * 86400.0, description="how far back the backups must reach"
+    )
+    encrypted: bool = Field(
+        default=True, description="require default encryption (off by default for a folder)"
+    )
+    versioned: bool = Field(
+        default=True, description="require versioning (off by default for a folder)"
+    )
+    locked: bool = Field(
+        default=False,
+        description="require an object lock on new objects for the `retention` period",
+    )
     compliance_mode: bool = Field(
-        default=False, description="with `locked`: reject GOVERNANCE mode, which a privileged user can bypass"
+        default=False,
+        description="with `locked`: reject GOVERNANCE mode, which a privileged user can bypass",
     )
 
     @model_validator(mode="after")
@@ -132,38 +157,54 @@ class ApplicationPlan(Part):
 
     namespace: str = Field(description="the namespace of its CronJob, claim and database")
     cronjob: str = Field(description="the CronJob that creates the backup")
-    max_age: Seconds = Field(default=26 * 3600.0, description="the maximum age of its last successful run and dump")
+    max_age: Seconds = Field(
+        default=26 * 3600.0, description="the maximum age of its last successful run and dump"
+    )
     claim: str = Field(default="", description="the claim that it writes dumps to")
     bucket: str = Field(
-        default="", description="the S3 bucket that it uploads dumps to (needs the extra `s3`); preferred to `claim`"
+        default="",
+        description="the S3 bucket that it uploads dumps to (needs the extra `s3`); preferred to `claim`",
     )
     endpoint: str = Field(default="", description="the URL of the bucket's service; empty: AWS")
     region: str = Field(default="", description="the bucket's region; empty: the default of boto3")
-    prefix: str = Field(default="", description="the start of the keys or paths of its dumps, such as nightly/")
+    prefix: str = Field(
+        default="", description="the start of the keys or paths of its dumps, such as nightly/"
+    )
     claim_only: bool = Field(
         default=False,
         description="the job writes only to that claim, so it can be rerun with an empty one; "
         "without this no dump is created, because a job that mirrors the claim elsewhere would mirror the empty claim",
     )
-    file: str = Field(default="*", description="a file name pattern for dumps, if the job also writes other files")
-    system: str = Field(default="", description="the name of the database cluster, if the namespace has several")
+    file: str = Field(
+        default="*", description="a file name pattern for dumps, if the job also writes other files"
+    )
+    system: str = Field(
+        default="", description="the name of the database cluster, if the namespace has several"
+    )
     database: str = Field(default="postgres", description="the database that is dumped")
     all_databases: bool = Field(
-        default=False, description="the dump holds all databases of the server; true by default if `database` is unset"
+        default=False,
+        description="the dump holds all databases of the server; true by default if `database` is unset",
     )
     excluded: list[str] = Field(
         default_factory=list, description="tables that are intentionally excluded, as SCHEMA.TABLE"
     )
-    takes: Seconds = Field(default=600.0, gt=0, description="the timeout for a dump, and for its restore")
+    takes: Seconds = Field(
+        default=600.0, gt=0, description="the timeout for a dump, and for its restore"
+    )
     image: str = Field(
         default="",
         description="an image with sh, find and stat that unpacks its dumps; empty: that of the job or the database",
     )
     scratch_memory: str = Field(
-        default="", pattern=f"^({_SIZE})?$", description="the scratch server's memory limit; empty: as the database's"
+        default="",
+        pattern=f"^({_SIZE})?$",
+        description="the scratch server's memory limit; empty: as the database's",
     )
     scratch_storage: str = Field(
-        default="10Gi", pattern=f"^{_SIZE}$", description="how much of a node's disk the scratch server may use"
+        default="10Gi",
+        pattern=f"^{_SIZE}$",
+        description="how much of a node's disk the scratch server may use",
     )
 
     @model_validator(mode="before")
@@ -189,7 +230,8 @@ class VolumePlan(Part):
     namespace: str
     claim: str = Field(description="the claim that the application uses")
     restored: str = Field(
-        default="", description="a claim in the same namespace that was restored from its backup; empty: no comparison"
+        default="",
+        description="a claim in the same namespace that was restored from its backup; empty: no comparison",
     )
     taken: AwareDatetime | None = Field(
         default=None,
@@ -197,9 +239,12 @@ class VolumePlan(Part):
         "changed since then are ignored; not needed for a claim that was created from a VolumeSnapshot",
     )
     image: str = Field(
-        default="", description="an image with sh, find, stat and sha256sum; empty: that of the pod that uses the claim"
+        default="",
+        description="an image with sh, find, stat and sha256sum; empty: that of the pod that uses the claim",
     )
-    max_age: Seconds = Field(default=26 * 3600.0, description="the maximum age of its newest snapshot")
+    max_age: Seconds = Field(
+        default=26 * 3600.0, description="the maximum age of its newest snapshot"
+    )
     keep: int = Field(default=1, ge=1, description="the minimum number of usable snapshots")
     takes: Seconds = Field(default=600.0, gt=0, description="the timeout for reading its files")
 
@@ -216,23 +261,35 @@ class VolumePlan(Part):
 class _CommonSections(Part):
     """The sections of a restore plan that no system adds."""
 
-    bia: Path | None = Field(default=None, description="the BIA file, with the objectives of the services (R7, R8)")
-    records: list[Path] = Field(default_factory=list, description="records of earlier runs, for their measurements")
-    observed: Seconds = Field(
-        default=0.0, description="the period that those records cover; 0: availability is not computed"
+    bia: Path | None = Field(
+        default=None, description="the BIA file, with the objectives of the services (R7, R8)"
     )
-    objectives: Objectives = Field(default_factory=Objectives, description="the objectives of every restore")
+    records: list[Path] = Field(
+        default_factory=list, description="records of earlier runs, for their measurements"
+    )
+    observed: Seconds = Field(
+        default=0.0,
+        description="the period that those records cover; 0: availability is not computed",
+    )
+    objectives: Objectives = Field(
+        default_factory=Objectives, description="the objectives of every restore"
+    )
     etcd: EtcdPlan = Field(default_factory=EtcdPlan, description="snapshots of etcd (R1)")
-    manifests: ManifestsPlan = Field(default_factory=ManifestsPlan, description="backups of manifests (R5)")
+    manifests: ManifestsPlan = Field(
+        default_factory=ManifestsPlan, description="backups of manifests (R5)"
+    )
     object_stores: list[ObjectStorePlan] = Field(
         default_factory=list, alias="objectStores", description="where backups are kept (R6)"
     )
     applications: list[ApplicationPlan] = Field(
         default_factory=list, description="applications that back themselves up (R4)"
     )
-    volumes: list[VolumePlan] = Field(default_factory=list, description="claims that are backed up as volumes (R3)")
+    volumes: list[VolumePlan] = Field(
+        default_factory=list, description="claims that are backed up as volumes (R3)"
+    )
     databases: list[NamedDatabase] = Field(
-        default_factory=list, description="databases that discovery misses, or whose credentials it cannot find"
+        default_factory=list,
+        description="databases that discovery misses, or whose credentials it cannot find",
     )
 
 
@@ -264,9 +321,18 @@ def _plan_model(sections: tuple[RestorePlanSection, ...]) -> type[Plan]:
     fields: dict[str, Any] = {}
     for section in sections:
         if section.name in fields or section.name in _CommonSections.model_fields:
-            raise UsageError("two sections of the restore plan have the same name", value=section.name)
-        fields[section.name] = (section.model | None, Field(default=None, description=section.description))
-    model = create_model("Plan", __base__=_CommonSections, __doc__="One restore plan.", __module__=__name__, **fields)
+            raise UsageError(
+                "two sections of the restore plan have the same name", value=section.name
+            )
+
+        fields[section.name] = (
+            section.model | None,
+            Field(default=None, description=section.description),
+        )
+
+    model = create_model(
+        "Plan", __base__=_CommonSections, __doc__="One restore plan.", __module__=__name__, **fields
+    )
     return cast("type[Plan]", model)
 
 
@@ -291,8 +357,10 @@ def load(path: Path) -> Plan:
     plan: Plan = placed(typed(path, model, expected=expected, further=problems), path.parent)
     for validate in RESTORE_PLAN_VALIDATORS:
         validate(plan)
+
     if plan.objectives.service:
         plan = _promised(plan, path)
+
     return cast("Plan", aged(plan, plan.objectives.promised))
 
 
@@ -301,9 +369,11 @@ def _promised(plan: Plan, path: Path) -> Plan:
 
     assert plan.bia is not None  # noqa: S101 - checked by `load`
     services = {service.name: service for service in bia.load(plan.bia).services}
-    if (service := services.get(plan.objectives.service)) is None:
+    service = services.get(plan.objectives.service)
+    if service is None:
         message = f"there is no service {plan.objectives.service!r} in {plan.bia.name}"
         raise FileProblems([FileProblem(str(path), 0, "objectives.service", message)])
+
     promised = plan.objectives.model_copy(update={"rto": service.rto, "rpo": service.rpo})
     return plan.model_copy(update={"objectives": promised})
 
@@ -318,7 +388,10 @@ def aged(part: Any, rpo: float | None) -> Any:
         if "max_age" in fields and "max_age" not in part.model_fields_set:
             fields["max_age"] = rpo
         return part.model_copy(update=fields)
-    return [aged(element, rpo) for element in part] if isinstance(part, list) else part
+    if not isinstance(part, list):
+        return part
+
+    return [aged(element, rpo) for element in part]
 
 
 if not TYPE_CHECKING:

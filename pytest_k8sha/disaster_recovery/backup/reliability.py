@@ -36,7 +36,9 @@ class Rta:
         return self.detect + self.decide + self.recover + self.verify
 
     @classmethod
-    def between(cls, inject: Interval, noticed: float, began: Interval, rto: Interval, verified: float) -> Rta:
+    def between(
+        cls, inject: Interval, noticed: float, began: Interval, rto: Interval, verified: float
+    ) -> Rta:
         """Computes the phases from times on one monotonic clock. The fault was injected within ``inject``, the first
         failure was seen at ``noticed``, the restore or failover started at ``began``, and verification ended at
         ``verified``. ``rto`` counts from the injection. An action that starts before any alert has a decision time of
@@ -102,15 +104,20 @@ def recoveries(records: Iterable[Path], measure: str = RTO) -> list[Recovery]:
         record = hash_chain.read(path)
         if not record.intact:
             raise Inconclusive(f"the record {path} is not intact: {record.problems[0]}")
+
         for line in record.lines:
             measures = (line["data"].get("measures") or {}) if line["kind"] == "result" else {}
-            parts = [_interval(measures[f"RTA {part}"]) for part in PARTS if f"RTA {part}" in measures]
+            parts = [
+                _interval(measures[f"RTA {part}"]) for part in PARTS if f"RTA {part}" in measures
+            ]
             rta = Rta(*parts) if len(parts) == len(PARTS) else None
             for name, value in measures.items():
                 if name == measure or name.startswith(f"{measure} of "):
                     at = datetime.fromisoformat(line["time"]).timestamp()
-                    cluster, check = str(line["data"].get("cluster", "")), str(line["data"].get("check", ""))
+                    cluster = str(line["data"].get("cluster", ""))
+                    check = str(line["data"].get("check", ""))
                     measured.append(Recovery(at, cluster, check, _interval(value), rta))
+
     return sorted(measured, key=lambda recovery: recovery.at)
 
 
@@ -127,11 +134,15 @@ def reliability(outages: Sequence[Interval], span: float) -> Reliability:
     """
     if span <= 0:
         raise Inconclusive("nothing was observed, so reliability cannot be computed")
+
     down = Interval(sum(o.lo for o in outages), sum(o.hi for o in outages))
     if down.hi > span:
-        raise Inconclusive(f"the outages last {down.hi:.0f} s, longer than the {span:.0f} s that were observed")
+        raise Inconclusive(
+            f"the outages last {down.hi:.0f} s, longer than the {span:.0f} s that were observed"
+        )
     if not outages:
         return Reliability(0, Interval(0.0, 0.0), Interval(span, inf), Interval(1.0, 1.0))
+
     count = len(outages)
     mttr = Interval(down.lo / count, down.hi / count)
     mtbf = Interval((span - down.hi) / count, (span - down.lo) / count)

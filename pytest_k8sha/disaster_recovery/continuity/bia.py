@@ -27,7 +27,12 @@ Strategy = Literal["backup-restore", "cold-standby", "warm-standby", "hot-standb
 _WORKLOADS = "its workloads and Services as NAMESPACE/NAME, or its outside hosts; default: those with its name"
 
 HOUR = 3600.0
-RTO_TIERS = ((HOUR, "under 1 h"), (4 * HOUR, "under 4 h"), (24 * HOUR, "under 24 h"), (72 * HOUR, "under 72 h"))
+RTO_TIERS = (
+    (HOUR, "under 1 h"),
+    (4 * HOUR, "under 4 h"),
+    (24 * HOUR, "under 24 h"),
+    (72 * HOUR, "under 72 h"),
+)
 RPO_TIERS = ((0.0, "none"), (300.0, "under 5 min"), (HOUR, "under 1 h"), (24 * HOUR, "under 24 h"))
 BEYOND = "beyond every tier"
 
@@ -52,10 +57,16 @@ class Service(Entry):
     availability: float = Field(
         default=0.0, ge=0, lt=1, description="availability objective, such as 0.999; 0: not set"
     )
-    dependencies: list[str] = Field(default_factory=list, description="the services and resources that it depends on")
-    impact: str | dict[str, Any] = Field(default="", description="the impact of an outage, as text or by area")
+    dependencies: list[str] = Field(
+        default_factory=list, description="the services and resources that it depends on"
+    )
+    impact: str | dict[str, Any] = Field(
+        default="", description="the impact of an outage, as text or by area"
+    )
     priority: int = Field(default=0, ge=0, description="the order of recovery, 1 first; 0: not set")
-    strategy: Strategy | None = Field(default=None, description="how it recovers; default: see recovery_strategies")
+    strategy: Strategy | None = Field(
+        default=None, description="how it recovers; default: see recovery_strategies"
+    )
     workloads: list[str] = Field(default_factory=list, description=_WORKLOADS)
 
 
@@ -67,7 +78,9 @@ class Resource(Entry):
     services: list[str] = Field(default_factory=list, description="the services that need it")
     rto: Length | None = Field(default=None, description="recovery time objective, if any")
     rpo: Length | None = Field(default=None, description="recovery point objective, if any")
-    ha_config: dict[str, Any] = Field(default_factory=dict, description="replicas, backup_frequency …")
+    ha_config: dict[str, Any] = Field(
+        default_factory=dict, description="replicas, backup_frequency …"
+    )
     workloads: list[str] = Field(default_factory=list, description=_WORKLOADS)
 
 
@@ -77,7 +90,9 @@ class Scenario(Entry):
     scenario: str = Field(description="what happens")
     strategy: str = Field(default="", description="how the services recover")
     estimated_rto: Length = Field(description="how long that takes")
-    estimated_rpo: Length | None = Field(default=None, description="the estimated data loss; empty: not set")
+    estimated_rpo: Length | None = Field(
+        default=None, description="the estimated data loss; empty: not set"
+    )
     automation_level: str = Field(default="", description="full, partial, manual …")
 
 
@@ -91,15 +106,19 @@ class Bia(Entry):
     """A BIA file."""
 
     services: list[Service] = Field(min_length=1, description="the services")
-    critical_resources: list[Resource] = Field(default_factory=list, description="the resources that the services need")
-    recovery_strategies: Annotated[dict[str, Strategy] | list[Scenario], WrapValidator(_by_form)] = Field(
-        default_factory=dict, description="strategy by service, or a list of scenarios"
+    critical_resources: list[Resource] = Field(
+        default_factory=list, description="the resources that the services need"
     )
+    recovery_strategies: Annotated[
+        dict[str, Strategy] | list[Scenario], WrapValidator(_by_form)
+    ] = Field(default_factory=dict, description="strategy by service, or a list of scenarios")
 
     @property
     def scenarios(self) -> list[Scenario]:
         """The recovery strategies that are listed by scenario."""
-        return self.recovery_strategies if isinstance(self.recovery_strategies, list) else []
+        if not isinstance(self.recovery_strategies, list):
+            return []
+        return self.recovery_strategies
 
     def dependency(self, name: str) -> Service | Resource | None:
         """Returns the service or resource with this name, or None for an external dependency."""
@@ -125,7 +144,9 @@ def of(document: documents.Document) -> Bia:
     objectives need units."""
     if "services" in document.data:
         return document.typed(Bia, lambda bia: _validation_errors(bia, outside=False))
-    return document.typed(Bia, lambda bia: (*_without_units(document.data), *_validation_errors(bia, outside=True)))
+    return document.typed(
+        Bia, lambda bia: (*_without_units(document.data), *_validation_errors(bia, outside=True))
+    )
 
 
 def _without_units(data: dict[Any, Any]) -> Iterator[tuple[tuple[Any, ...], str]]:
@@ -161,12 +182,22 @@ def _validation_errors(bia: Bia, *, outside: bool) -> Iterator[tuple[tuple[Any, 
             if not outside and bia.dependency(other) is None:
                 message = f"there is no service {other!r}, and no critical resource of this name"
                 yield ("services", position, "dependencies", index), message
+
     for name in bia.recovery_strategies if isinstance(bia.recovery_strategies, dict) else ():
         if name not in names:
             yield ("recovery_strategies", name), f"there is no service {name!r}"
+
     for position, resource in enumerate(bia.critical_resources):
         for index, name in enumerate(resource.services):
             if name not in names:
-                yield ("critical_resources", position, "services", index), f"there is no service {name!r}"
-    if loop := circle(bia):
-        yield ("services",), f"these services form a dependency cycle: {' → '.join([*loop, loop[0]])}"
+                yield (
+                    ("critical_resources", position, "services", index),
+                    f"there is no service {name!r}",
+                )
+
+    loop = circle(bia)
+    if loop:
+        yield (
+            ("services",),
+            f"these services form a dependency cycle: {' → '.join([*loop, loop[0]])}",
+        )

@@ -49,7 +49,9 @@ class Occurrence:
             return "done"
         if self.drill.date < self.today:
             return "overdue"
-        return "due" if self.drill.date <= self.today + EARLY else "planned"
+        if self.drill.date <= self.today + EARLY:
+            return "due"
+        return "planned"
 
     @property
     def result(self) -> str:
@@ -63,7 +65,12 @@ class Occurrence:
 
     def as_dict(self) -> dict[str, Any]:
         runs = [
-            {"id": run.id, "started": run.started.isoformat(), "verdict": run.verdict, "record": run.records[-1].path}
+            {
+                "id": run.id,
+                "started": run.started.isoformat(),
+                "verdict": run.verdict,
+                "record": run.records[-1].path,
+            }
             for run in self.runs
         ]
         return {
@@ -78,7 +85,10 @@ class Occurrence:
 
 
 def occurrences(
-    schedule: Iterable[PlannedDrill], runs: Sequence[DrillResult], today: date, year: int | None = None
+    schedule: Iterable[PlannedDrill],
+    runs: Sequence[DrillResult],
+    today: date,
+    year: int | None = None,
 ) -> list[Occurrence]:
     """Returns the drills of a year, by date. Defaults to the current year, plus the drills of adjacent years that are
     due or recently overdue."""
@@ -86,17 +96,27 @@ def occurrences(
     unscheduled: dict[tuple[str, int], Occurrence] = {}
     for run in runs:
         day = run.started.date()
-        candidates = [entry for entry in planned if _is_run_of(entry.drill, run) and _in_time(entry.drill.date, day)]
+        candidates = [
+            entry
+            for entry in planned
+            if _is_run_of(entry.drill, run) and _in_time(entry.drill.date, day)
+        ]
         if candidates:
             min(candidates, key=lambda entry: abs(entry.drill.date - day)).runs.append(run)
         else:
             first = Occurrence(_as_planned(run, day), today, scheduled=False)
             unscheduled.setdefault((run.plan.name, day.year), first).runs.append(run)
+
     for run in {run.plan.name: run for run in runs if carried_out(run)}.values():
-        day, next_date = run.started.date(), run.plan.next_date
-        upcoming = any(_is_run_of(entry.drill, run) and entry.drill.date > day and not entry.runs for entry in planned)
+        day = run.started.date()
+        next_date = run.plan.next_date
+        upcoming = any(
+            _is_run_of(entry.drill, run) and entry.drill.date > day and not entry.runs
+            for entry in planned
+        )
         if next_date and next_date > day + EARLY and not upcoming:
             planned.append(Occurrence(_as_planned(run, next_date), today))
+
     return [
         entry
         for entry in sorted([*planned, *unscheduled.values()], key=lambda entry: entry.drill.date)
@@ -108,11 +128,17 @@ def occurrences(
 def _is_run_of(drill: PlannedDrill, run: DrillResult) -> bool:
     """Whether a run counts for a planned drill. A tabletop exercise does not count for another type of drill, and the
     service must match."""
-    if run.plan.type == "tabletop" and drill.type and not re.search("table.?top|桌面", plain_text(drill.type)):
+    if (
+        run.plan.type == "tabletop"
+        and drill.type
+        and not re.search("table.?top|桌面", plain_text(drill.type))
+    ):
         return False
     if drill.services and run.plan.service and run.plan.service not in drill.services:
         return False
-    return drill.drill_name == run.plan.name or _slug(drill.name) == _slug(run.plan.scheduled or run.plan.name)
+    return drill.drill_name == run.plan.name or _slug(drill.name) == _slug(
+        run.plan.scheduled or run.plan.name
+    )
 
 
 def _slug(name: str) -> str:
@@ -126,7 +152,9 @@ def _in_time(planned: date, day: date) -> bool:
 
 def _as_planned(run: DrillResult, day: date) -> PlannedDrill:
     plan = run.plan
-    return PlannedDrill(name=plan.name, type=plan.type, date=day, services=[plan.service] if plan.service else [])
+    return PlannedDrill(
+        name=plan.name, type=plan.type, date=day, services=[plan.service] if plan.service else []
+    )
 
 
 def as_icalendar(entries: Iterable[Occurrence]) -> bytes:
@@ -138,7 +166,8 @@ def as_icalendar(entries: Iterable[Occurrence]) -> bytes:
     calendar.add("version", "2.0")
     counts: Counter[str] = Counter()
     for entry in entries:
-        drill, event = entry.drill, icalendar.Event()
+        drill = entry.drill
+        event = icalendar.Event()
         key = f"k8sha:drill:{drill.date.year}:{entry.scheduled}:{drill.name}"
         counts[key] += 1
         facts = {
@@ -153,8 +182,14 @@ def as_icalendar(entries: Iterable[Occurrence]) -> bytes:
         event.add("dtstamp", clock.wall())
         event.add("dtstart", drill.date)
         event.add("dtend", drill.date + timedelta(days=1))
-        event.add("summary", f"{one_line(drill.name)} ({entry.decisive.verdict if entry.decisive else entry.status})")
-        event.add("description", "\n".join(f"{label}: {one_line(text)}" for label, text in facts.items() if text))
+        event.add(
+            "summary",
+            f"{one_line(drill.name)} ({entry.decisive.verdict if entry.decisive else entry.status})",
+        )
+        event.add(
+            "description",
+            "\n".join(f"{label}: {one_line(text)}" for label, text in facts.items() if text),
+        )
         event.add("transp", "TRANSPARENT")
         calendar.add_component(event)
     return bytes(calendar.to_ical())

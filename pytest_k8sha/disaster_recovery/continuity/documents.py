@@ -35,17 +35,24 @@ class Document:
 
     def line(self, number: int) -> int:
         """Converts a line number in the text to one in the file. For quoted text, returns the line of the key."""
-        return self.offset + number if self.scalar is None or self.scalar.style == "|" else self.offset
+        if self.scalar is None or self.scalar.style == "|":
+            return self.offset + number
+        return self.offset
 
     def problem(self, field: Field, message: str) -> FileProblem:
         """Returns a validation error for a field, whose path uses the model's field names."""
         keys: list[Any] = []
-        node, line = self._root, 0
+        node = self._root
+        line = 0
         for step in field:
             names = node.entries if node else {}
-            keys.append(next((key for key in (step, *SPELLINGS.get(step, ())) if key in names), step))
-            if node := node and node.child(keys[-1]):
+            keys.append(
+                next((key for key in (step, *SPELLINGS.get(step, ())) if key in names), step)
+            )
+            node = node and node.child(keys[-1])
+            if node:
                 line = node.key_place[0]
+
         return FileProblem(str(self.path), self.line(line), ".".join(map(str, keys)), message)
 
     @cached_property
@@ -53,7 +60,9 @@ class Document:
         return yaml_io.compose(self.text)
 
     def typed(
-        self, model: type[Model], further: Callable[[Model], Iterable[tuple[Field, str]]] = lambda _: ()
+        self,
+        model: type[Model],
+        further: Callable[[Model], Iterable[tuple[Field, str]]] = lambda _: (),
     ) -> Model:
         """Validates the document against a model. ``further`` checks rules that the schema cannot express. Raises
         `FileProblems` with all errors."""
@@ -79,19 +88,32 @@ def parse(path: Path, text: str) -> list[Document]:
         for data in values(part, path, parse_errors):
             if not isinstance(data, dict):
                 continue
+
             document = Document(path, part, data, offset)
             may_embed = not parse_errors and not data.keys().isdisjoint({"data", "items"})
             scalars = list(_scalars(yaml_io.compose(part))) if may_embed else []
-            documents += [_embedded(document, *scalar, problems) for scalar in scalars] if scalars else [document]
-        problems += [replace(problem, line=problem.line and offset + problem.line) for problem in parse_errors]
+            documents += (
+                [_embedded(document, *scalar, problems) for scalar in scalars]
+                if scalars
+                else [document]
+            )
+
+        problems += [
+            replace(problem, line=problem.line and offset + problem.line)
+            for problem in parse_errors
+        ]
+
     if problems:
         raise FileProblems(problems)
+
     return [document for document in documents if document.data]
 
 
 def values(text: str, path: Path | str, problems: list[FileProblem]) -> list[Any]:
     """Parses the documents in a text. ``no`` and ``1.30`` stay strings until the schema converts them."""
-    return [data for data, _ in yaml_documents.parse(text, str(path), problems, scalars="unambiguous")]
+    return [
+        data for data, _ in yaml_documents.parse(text, str(path), problems, scalars="unambiguous")
+    ]
 
 
 def _check_limits(path: Path, text: str) -> None:
@@ -109,7 +131,9 @@ def select(path: Path, keys: Collection[str], expected: str) -> Document:
     """Returns the document that has one of the keys, or else the file's only document. Raises `FileProblems`, with the
     message ``expected`` unless there is exactly one such document."""
     documents = read(path)
-    suitable = [document for document in documents if not document.data.keys().isdisjoint(keys)] or documents
+    suitable = [
+        document for document in documents if not document.data.keys().isdisjoint(keys)
+    ] or documents
     if len(suitable) != 1:
         raise FileProblems([FileProblem(str(path), 1, "", expected)])
     return suitable[0]
@@ -117,12 +141,21 @@ def select(path: Path, keys: Collection[str], expected: str) -> Document:
 
 def _own_entries(node: Node | None) -> dict[str, Node]:
     """Returns the entries of a mapping, except those that ``<<`` merges from an earlier one."""
-    return {key: value for key, value in node.entries.items() if value.key_place >= node.place} if node else {}
+    if not node:
+        return {}
+    return {key: value for key, value in node.entries.items() if value.key_place >= node.place}
 
 
 def _parts(text: str) -> Iterator[tuple[int, str]]:
     """Yields the text of each document, with the number of lines before it."""
-    starts = [0, *(match.start() for match in re.finditer(r"^---(?=\s|$)", text, re.MULTILINE) if match.start())]
+    starts = [
+        0,
+        *(
+            match.start()
+            for match in re.finditer(r"^---(?=\s|$)", text, re.MULTILINE)
+            if match.start()
+        ),
+    ]
     offset = 0
     for start, end in zip(starts, [*starts[1:], len(text)], strict=True):
         yield offset, text[start:end]
@@ -134,6 +167,7 @@ def _scalars(node: Node | None) -> Iterator[tuple[str, Node]]:
     entries = _own_entries(node)
     for item in entries["items"].members if "items" in entries else ():
         yield from _scalars(item)
+
     for key, value in _own_entries(entries.get("data")).items():
         if not isinstance(value.value, dict | list):
             yield key, value
@@ -149,4 +183,5 @@ def _embedded(outer: Document, key: str, scalar: Node, problems: list[FileProble
         problems += [replace(problem, line=document.line(problem.line)) for problem in parse_errors]
     if parse_errors or len(contents) != 1 or not isinstance(contents[0], dict):
         return document
+
     return replace(document, data=contents[0])

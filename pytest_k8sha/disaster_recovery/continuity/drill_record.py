@@ -28,7 +28,15 @@ Status = Literal["completed", "aborted", "recovered", "crashed"]
 """``recovered``: killed, then rolled back by ``k8sha recover``. ``crashed``: killed, or still running."""
 
 EventKind = Literal[
-    "fault", "alarm", "decision", "service back", "data complete", "fault removed", "abort", "resumed", "deviation"
+    "fault",
+    "alarm",
+    "decision",
+    "service back",
+    "data complete",
+    "fault removed",
+    "abort",
+    "resumed",
+    "deviation",
 ]
 
 
@@ -164,7 +172,9 @@ class Cause(_Model):
 
     @property
     def title(self) -> str:
-        return f"{self.subject} on {self.cluster}" if self.cluster else self.subject
+        if not self.cluster:
+            return self.subject
+        return f"{self.subject} on {self.cluster}"
 
 
 class Diagnosis(_Model):
@@ -186,14 +196,21 @@ class Diagnosis(_Model):
             return "No cause was captured: the outage or the fault ended before the search for one had finished."
         if not self.searched:
             return f"No cause was found: {'nothing could be read' if self.unread else 'the drill has no cluster'}."
+
         return f"No cause was found in {', '.join(self.searched)}."
 
     def lines(self, limit: int = 3) -> list[str]:
         """Returns the text for a terminal or a message, with at most ``limit`` causes."""
         lines = [self.absence, f"Seen: {self.symptom}" if self.absence and self.symptom else ""]
         for cause in self.causes[:limit]:
-            lines += [f"{cause.title}: {cause.message}", f"  remedy: {cause.remedy}" if cause.remedy else ""]
-        lines.append(f"and {len(self.causes) - limit} more in the report" if len(self.causes) > limit else "")
+            lines += [
+                f"{cause.title}: {cause.message}",
+                f"  remedy: {cause.remedy}" if cause.remedy else "",
+            ]
+
+        lines.append(
+            f"and {len(self.causes) - limit} more in the report" if len(self.causes) > limit else ""
+        )
         lines.append(f"Not read: {'; '.join(self.unread[:limit])}" if self.unread else "")
         return ["why the service stayed down:", *(f"  {line}" for line in lines if line)]
 
@@ -216,7 +233,11 @@ class End(Entry):
         return self.diagnosis.lines() if self.diagnosis else []
 
 
-CRASHED = End(status="crashed", verdict=Verdict.INCONCLUSIVE, reason="the drill was killed, or is still running")
+CRASHED = End(
+    status="crashed",
+    verdict=Verdict.INCONCLUSIVE,
+    reason="the drill was killed, or is still running",
+)
 _ENTRIES = {entry.line_kind: entry for entry in (Plan, Step, Objective, Event, End)}
 _TIME = TypeAdapter(AwareDatetime)
 
@@ -247,7 +268,9 @@ class DrillResult:
     @property
     def verdict(self) -> Verdict:
         """The recorded verdict, except that a changed record never passes."""
-        return Verdict.INCONCLUSIVE if self.end.verdict is Verdict.PASSED and not self.intact else self.end.verdict
+        if self.end.verdict is Verdict.PASSED and not self.intact:
+            return Verdict.INCONCLUSIVE
+        return self.end.verdict
 
     @property
     def resumed(self) -> bool:
@@ -255,7 +278,10 @@ class DrillResult:
 
     @property
     def timeline(self) -> list[Event]:
-        return sorted((event for event in self.events if event.kind != "deviation"), key=lambda event: event.time)
+        return sorted(
+            (event for event in self.events if event.kind != "deviation"),
+            key=lambda event: event.time,
+        )
 
     @property
     def deviations(self) -> list[Event]:
@@ -274,7 +300,8 @@ class DrillResult:
             case Event():
                 self.events.append(entry)
             case End():
-                self.end, self.ended = entry, time
+                self.end = entry
+                self.ended = time
 
 
 def line_data(drill: str, entry: Entry) -> dict[str, Any]:
@@ -299,11 +326,14 @@ def results(records: Iterable[hash_chain.RecordFile]) -> list[DrillResult]:
     """
     drills: dict[str, DrillResult] = {}
     hashes: set[str] = set()
-    for record in sorted((r for r in records if r.lines), key=lambda r: (r.lines[0]["time"], -r.length)):
+    for record in sorted(
+        (r for r in records if r.lines), key=lambda r: (r.lines[0]["time"], -r.length)
+    ):
         drill = None
         for line in record.lines:
             if line["hash"] in hashes:
                 continue
+
             hashes.add(line["hash"])
             if line["kind"] in _ENTRIES:
                 drill = _add(drills, record, line)
@@ -313,26 +343,37 @@ def results(records: Iterable[hash_chain.RecordFile]) -> list[DrillResult]:
                 drill.clusters[str(line["data"].get("name"))] = line["data"]
             elif line["kind"] == "result":
                 drill.checks.append(line["data"])
+
     return sorted(drills.values(), key=lambda drill: drill.started)
 
 
-def _add(drills: dict[str, DrillResult], record: hash_chain.RecordFile, line: hash_chain.Line) -> DrillResult:
-    data, location = line["data"], f"{record.path}:{line['seq'] + 1}"
-    if isinstance(version := data.get("version"), int) and version > VERSION:
+def _add(
+    drills: dict[str, DrillResult], record: hash_chain.RecordFile, line: hash_chain.Line
+) -> DrillResult:
+    data = line["data"]
+    location = f"{record.path}:{line['seq'] + 1}"
+    version = data.get("version")
+    if isinstance(version, int) and version > VERSION:
         problem = f"{location}: the drill was recorded in format {version}; this release reads up to format {VERSION}"
         raise UsageError(problem, remedy="upgrade pytest-k8sha")
+
     try:
-        entry, time = _ENTRIES[line["kind"]].model_validate(data), _TIME.validate_python(line["time"])
+        entry, time = (
+            _ENTRIES[line["kind"]].model_validate(data),
+            _TIME.validate_python(line["time"]),
+        )
     except ValidationError as error:
         first = error.errors()[0]
         problem = f"{location}: malformed {line['kind']} line: {'.'.join(map(str, first['loc']))}: {first['msg']}"
         raise UsageError(problem, remedy=commands.command("k8sha verify {}", record.path)) from None
+
     drill_id = str(data.get("drill"))
     if isinstance(entry, Plan):
         drills.setdefault(drill_id, DrillResult(drill_id, entry, time))
     if drill_id not in drills:
         problem = f"{location}: the start of the drill is missing"
         raise UsageError(problem, value=drill_id, remedy="pass all records of the drill")
+
     drill = drills[drill_id]
     drill.add(entry, time)
     if all(other is not record for other in drill.records):

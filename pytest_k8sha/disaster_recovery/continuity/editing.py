@@ -29,9 +29,11 @@ def edited(document: Document) -> Iterator[Any]:
     after = yaml_io.dumped(yaml, data)
     if after == before:
         return
+
     changed = _merged(document.text, before, after)
     if _values(changed) != _values(after):
         changed = after
+
     _write(document, changed)
 
 
@@ -41,12 +43,18 @@ def _merged(original: str, before: str, after: str) -> str:
     lines, old, new = (text.splitlines(keepends=True) for text in (original, before, after))
     dumped, written = ([line.rstrip() for line in text] for text in (old, lines))
     position = {-1: -1}  # of each line of `before` in the original
-    for _, start, end, first, last in SequenceMatcher(None, dumped, written, autojunk=False).get_opcodes():
+    for _, start, end, first, last in SequenceMatcher(
+        None, dumped, written, autojunk=False
+    ).get_opcodes():
         if end - start == last - first:
             position |= zip(range(start, end), range(first, last), strict=True)
-    for tag, start, end, first, last in reversed(SequenceMatcher(None, old, new, autojunk=False).get_opcodes()):
+
+    for tag, start, end, first, last in reversed(
+        SequenceMatcher(None, old, new, autojunk=False).get_opcodes()
+    ):
         if tag == "equal":
             continue
+
         neighbours = range(start, end) or range(start - 1, start)
         if not position.keys() >= set(neighbours):
             return after
@@ -64,7 +72,8 @@ def _end_of_block(lines: list[str], number: int, indent: int) -> int:
     """Returns the line after a block that ends before ``number``. Trailing blank lines and less indented comments
     belong to the next block."""
     while number and (
-        not (text := lines[number - 1].strip()) or (text[0] == "#" and _indent(lines[number - 1]) < indent)
+        not (text := lines[number - 1].strip())
+        or (text[0] == "#" and _indent(lines[number - 1]) < indent)
     ):
         number -= 1
     return number
@@ -84,9 +93,15 @@ def _write(document: Document, text: str) -> None:
     content = limits.read_bytes(path)
     source = encoding.decoded(content)
     current = documents.parse(document.path, source)
-    index = next((index for index, other in enumerate(current) if other.text == document.text), None)
+    index = next(
+        (index for index, other in enumerate(current) if other.text == document.text), None
+    )
     if index is None:
-        raise UsageError(f"{document.path} has changed since it was read, so it was not modified", remedy="try again")
+        raise UsageError(
+            f"{document.path} has changed since it was read, so it was not modified",
+            remedy="try again",
+        )
+
     separator = "\n" if "\n" in source else "\r"
     lines = source.split(separator)
     _replace(lines, current[index], text)
@@ -95,9 +110,17 @@ def _write(document: Document, text: str) -> None:
         values = [other.data for other in documents.parse(document.path, result)]
     except FileProblems:
         values = []
-    if values != [*(other.data for other in current[:index]), *_values(text), *(o.data for o in current[index + 1 :])]:
+
+    if values != [
+        *(other.data for other in current[:index]),
+        *_values(text),
+        *(o.data for o in current[index + 1 :]),
+    ]:
         problem = f"the change cannot be written into {document.path}, so it was not modified"
-        raise UsageError(problem, remedy="write the text in the ConfigMap as a block, which begins with |")
+        raise UsageError(
+            problem, remedy="write the text in the ConfigMap as a block, which begins with |"
+        )
+
     try:
         files.write(path, encoding.encoded_like(result, content), mode=path.stat().st_mode & 0o777)
     except OSError as error:
@@ -106,18 +129,23 @@ def _write(document: Document, text: str) -> None:
 
 def _replace(lines: list[str], document: Document, text: str) -> None:
     """Replaces the document in the lines of its file. A quoted text becomes a block."""
-    scalar, start = document.scalar, document.offset
+    scalar = document.scalar
+    start = document.offset
     old, new = (part.removesuffix("\n").split("\n") for part in (document.text, text))
     if scalar is None or scalar.style == "|":
         number = next(number for number, line in enumerate(old) if line.strip())
         margin = lines[start + number].removesuffix("\r").removesuffix(old[number])
-        for _, begin, end, first, last in reversed(SequenceMatcher(None, old, new, autojunk=False).get_opcodes()):
+        for _, begin, end, first, last in reversed(
+            SequenceMatcher(None, old, new, autojunk=False).get_opcodes()
+        ):
             if old[begin:end] != new[first:last]:
                 neighbour = lines[start + begin - (begin == end)]
                 lines[start + begin : start + end] = _alike(new[first:last], margin, neighbour)
         return
+
     end = start - 1 + scalar.end[0] - scalar.line
-    key, rest = lines[start - 1][: scalar.column], lines[end][scalar.end[1] :]
+    key = lines[start - 1][: scalar.column]
+    rest = lines[end][scalar.end[1] :]
     margin = " " * (len(key) - len(key.lstrip()) + 2)
     header = f"{key}{'|' if text.endswith(chr(10)) else '|-'}{rest}"
     lines[start - 1 : end + 1] = [header, *_alike(new, margin, header)]

@@ -53,7 +53,9 @@ class Entry(Part):
     model_config = ConfigDict(
         extra="allow",
         coerce_numbers_to_str=True,
-        alias_generator=AliasGenerator(validation_alias=lambda name: AliasChoices(name, *SPELLINGS.get(name, ()))),
+        alias_generator=AliasGenerator(
+            validation_alias=lambda name: AliasChoices(name, *SPELLINGS.get(name, ()))
+        ),
     )
 
     @model_validator(mode="wrap")
@@ -61,14 +63,21 @@ class Entry(Part):
     def _complete(cls, data: Any, handler: ModelWrapValidatorHandler[Self]) -> Self:
         if not isinstance(data, dict):
             return handler(data)
+
         errors = list(cls._misspelt(data))
         try:
             entry = handler({key: value for key, value in data.items() if value is not None})
         except ValidationError as error:
             errors += errors_of(error)
+
         if errors:
-            causes = [(field, PydanticCustomError("entry", "{message}", {"message": text})) for field, text in errors]
-            details = [InitErrorDetails(type=cause, loc=field, input=data) for field, cause in causes]
+            causes = [
+                (field, PydanticCustomError("entry", "{message}", {"message": text}))
+                for field, text in errors
+            ]
+            details = [
+                InitErrorDetails(type=cause, loc=field, input=data) for field, cause in causes
+            ]
             raise ValidationError.from_exception_data(cls.__name__, details)
         return entry
 
@@ -78,13 +87,19 @@ class Entry(Part):
         for name in cls.model_fields:
             spellings = [key for key in (name, *SPELLINGS.get(name, ())) if key in data]
             if len(spellings) > 1:
-                yield (spellings[1],), f"means the same as {spellings[0]!r}, which is given as well; keep one of them"
+                yield (
+                    (spellings[1],),
+                    f"means the same as {spellings[0]!r}, which is given as well; keep one of them",
+                )
+
         for key in data:
             if key not in keys and (near := similar_key(key, keys)) and near not in data:
                 yield (key,), f"is not known; did you mean {near!r}?"
 
     @classmethod
-    def __get_pydantic_json_schema__(cls, core_schema: CoreSchema, handler: GetJsonSchemaHandler) -> JsonSchemaValue:
+    def __get_pydantic_json_schema__(
+        cls, core_schema: CoreSchema, handler: GetJsonSchemaHandler
+    ) -> JsonSchemaValue:
         """Adds the aliases of each key to the schema."""
         schema = handler.resolve_ref_schema(reference := handler(core_schema))
         for name, spellings in SPELLINGS.items():
@@ -107,9 +122,12 @@ def cycle(needs: Mapping[str, Sequence[str]]) -> list[str]:
             return path[path.index(name) :]
         if name in done:
             return []
+
         for other in needs.get(name, []):
-            if names := walk(other, [*path, name]):
+            names = walk(other, [*path, name])
+            if names:
                 return names
+
         done.add(name)
         return []
 
@@ -130,17 +148,25 @@ def _plain(key: str) -> str:
 
 def _time(value: Any) -> datetime:
     """Raises ValueError for a date without a time of day, and for the name of a zone other than UTC."""
-    if match := re.fullmatch(r"(\S+?)[t ]+(\d\d?)(:\d\d.*)", plain_text(str(value))):
+    match = re.fullmatch(r"(\S+?)[t ]+(\d\d?)(:\d\d.*)", plain_text(str(value)))
+    if match:
         with suppress(ValueError):
             clock = f"{match[2]:0>2}{match[3]}".replace(" ", "").upper().replace("UTC", "Z")
             time = datetime.fromisoformat(f"{parse_date(match[1])}T{clock}")
-            return time if time.tzinfo else time.replace(tzinfo=ASSUMED_UTC)
-    raise ValueError(f"{value!r} is not a date with a time of day; write it as 2024-01-31 14:05+08:00")
+            if time.tzinfo:
+                return time
+            return time.replace(tzinfo=ASSUMED_UTC)
+
+    raise ValueError(
+        f"{value!r} is not a date with a time of day; write it as 2024-01-31 14:05+08:00"
+    )
 
 
 def duration_text(seconds: float) -> str:
     """Formats a duration as in a file, such as ``15m``."""
-    return units.in_one_unit(round(seconds * units.SECOND)) if seconds else "0"
+    if not seconds:
+        return "0"
+    return units.in_one_unit(round(seconds * units.SECOND))
 
 
 def without_unit(value: Any) -> bool:
@@ -154,11 +180,17 @@ def _with_unit(value: Any) -> Any:
     return value
 
 
-Date = Annotated[date, BeforeValidator(parse_date), WithJsonSchema({"type": "string", "examples": ["2024-01-31"]})]
+Date = Annotated[
+    date,
+    BeforeValidator(parse_date),
+    WithJsonSchema({"type": "string", "examples": ["2024-01-31"]}),
+]
 """A day."""
 
 Time = Annotated[
-    datetime, BeforeValidator(_time), WithJsonSchema({"type": "string", "examples": ["2024-01-31 14:05Z"]})
+    datetime,
+    BeforeValidator(_time),
+    WithJsonSchema({"type": "string", "examples": ["2024-01-31 14:05Z"]}),
 ]
 """A timestamp with a time zone."""
 

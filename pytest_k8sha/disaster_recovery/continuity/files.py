@@ -12,7 +12,13 @@ from pytest_k8sha.clusters.kube import manifests
 from pytest_k8sha.core.errors import FileProblem, FileProblems
 from pytest_k8sha.core.limits import MIB
 from pytest_k8sha.core.yaml_io import encoding
-from pytest_k8sha.disaster_recovery.continuity import bia, documents, improvements, incidents, schedule
+from pytest_k8sha.disaster_recovery.continuity import (
+    bia,
+    documents,
+    improvements,
+    incidents,
+    schedule,
+)
 from pytest_k8sha.disaster_recovery.continuity.entries import similar_key
 
 if TYPE_CHECKING:
@@ -27,9 +33,13 @@ KEYS = (*bia.KEYS, *schedule.KEYS, *improvements.KEYS, *incidents.KEYS)
 _FOREIGN = frozenset({"site-packages", "node_modules", "k8sha-out"})
 """Folders to skip. For example, a virtual environment contains this package's examples."""
 
-_KEY = re.compile(rf"^[ \t]*[\"']?({'|'.join(KEYS)})[\"']?[ \t]*[:\uff1a]", re.MULTILINE | re.IGNORECASE)
+_KEY = re.compile(
+    rf"^[ \t]*[\"']?({'|'.join(KEYS)})[\"']?[ \t]*[:\uff1a]", re.MULTILINE | re.IGNORECASE
+)
 
-_TYPICAL_FIELDS = frozenset({"rto", "rpo", "criticality", "drills", "timeline", "assignee", "estimated_completion"})
+_TYPICAL_FIELDS = frozenset(
+    {"rto", "rpo", "criticality", "drills", "timeline", "assignee", "estimated_completion"}
+)
 """Fields that distinguish these files from those of other tools."""
 
 
@@ -65,7 +75,11 @@ class Files:
     @property
     def checks(self) -> set[str]:
         """The ids of the checks that close improvements."""
-        return {entry.verify_by.check for entry in self.improvements if entry.verify_by and entry.verify_by.check}
+        return {
+            entry.verify_by.check
+            for entry in self.improvements
+            if entry.verify_by and entry.verify_by.check
+        }
 
     @property
     def counts(self) -> dict[str, int]:
@@ -105,6 +119,7 @@ def load(paths: Iterable[Path]) -> Files:
             if file.resolve() in loaded:  # named, and in a folder that is named
                 recognised = True
                 continue
+
             try:
                 contents = documents.read(file)
             except FileProblems as error:
@@ -112,13 +127,16 @@ def load(paths: Iterable[Path]) -> Files:
                     problems += error.problems
                     recognised = True
                 continue
+
             for document in contents:
-                if misspelt := _misspelt_keys(document):
+                misspelt = _misspelt_keys(document)
+                if misspelt:
                     problems += misspelt
                     recognised = True
                     continue
                 if file != path and not _listed(document):
                     continue
+
                 try:
                     if files.add(document):
                         recognised = True
@@ -126,8 +144,12 @@ def load(paths: Iterable[Path]) -> Files:
                 except FileProblems as error:
                     problems += error.problems
                     recognised = True
+
         if not recognised and path.exists():
-            problems.append(FileProblem(str(path), 0, "", f"has none of the keys {', '.join(KEYS)}"))
+            problems.append(
+                FileProblem(str(path), 0, "", f"has none of the keys {', '.join(KEYS)}")
+            )
+
     if problems:
         raise FileProblems(problems)
     return files
@@ -167,7 +189,10 @@ def _listed(document: Document) -> bool:
     other tools have no timeline."""
     if any(_has_typical_entry(document.data.get(key)) for key in KEYS):
         return True
+
     keys = [key for key in KEYS if isinstance(document.data.get(key), list)]
     if keys == list(incidents.KEYS):
-        return any(isinstance(entry, dict) and "timeline" in entry for entry in document.data[keys[0]])
+        return any(
+            isinstance(entry, dict) and "timeline" in entry for entry in document.data[keys[0]]
+        )
     return bool(keys)

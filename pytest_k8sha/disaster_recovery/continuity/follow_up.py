@@ -26,7 +26,11 @@ if TYPE_CHECKING:
 
 def check(path: Path, verifies: Iterable[str] = ()) -> None:
     """Raises `UsageError` if the file is invalid or lacks one of the ids. A missing file counts as empty."""
-    ids = [improvement.id for improvement in _Tracker([path]).files.improvements] if path.exists() else []
+    ids = (
+        [improvement.id for improvement in _Tracker([path]).files.improvements]
+        if path.exists()
+        else []
+    )
     for id_ in verifies:
         if id_ not in ids:
             raise UsageError(f"{path} has no such improvement", value=id_, allowed=ids)
@@ -36,11 +40,15 @@ def after_drill(path: Path, result: DrillResult) -> list[str]:
     """Like `update`, for one drill and its related improvements."""
     if not path.exists() and not result.end.findings:
         return []
-    return update([path], History(result.records), lambda improvement: proof.concerns(result, improvement))
+    return update(
+        [path], History(result.records), lambda improvement: proof.concerns(result, improvement)
+    )
 
 
 def update(
-    paths: Sequence[Path], history: History, selected: Callable[[Improvement], bool] = lambda _: True
+    paths: Sequence[Path],
+    history: History,
+    selected: Callable[[Improvement], bool] = lambda _: True,
 ) -> list[str]:
     """Opens and closes improvements. Returns a line for each change, and for each improvement that stays open.
     Idempotent for the same records. Creates the last path if it is a missing file. Raises `UsageError` and
@@ -50,7 +58,10 @@ def update(
         for drill in history.drills:
             for finding in drill.end.findings if drill.intact else ():
                 tracker.open(drill, finding)
-        while any(tracker.close(entry, history) for entry in filter(selected, tracker.files.improvements)):
+
+        while any(
+            tracker.close(entry, history) for entry in filter(selected, tracker.files.improvements)
+        ):
             pass  # an improvement may have waited for the one that was closed
     return list(tracker.lines.values())
 
@@ -90,14 +101,23 @@ class _Tracker:
         self._paths = list(dict.fromkeys(opened.document.path for opened in self.files.trackings))
         if not self._paths:
             problem = f"{', '.join(map(str, paths))} has no list `improvements`"
-            raise UsageError(problem, remedy="name a file such as improvements.yaml; it is created when it is missing")
+            raise UsageError(
+                problem,
+                remedy="name a file such as improvements.yaml; it is created when it is missing",
+            )
 
     def open(self, drill: DrillResult, finding: DrillFinding) -> None:
         for entry in reversed(self.files.improvements):
             criteria = entry.verify_by
-            if criteria is None or (criteria.drill, criteria.finding) != (drill.plan.name, finding.subject):
+            if criteria is None or (criteria.drill, criteria.finding) != (
+                drill.plan.name,
+                finding.subject,
+            ):
                 continue
-            if set(criteria.clusters) != set(drill.plan.clusters) or set(criteria.uids) != cluster_uids(drill):
+
+            if set(criteria.clusters) != set(drill.plan.clusters) or set(
+                criteria.uids
+            ) != cluster_uids(drill):
                 continue
             if criteria.after and criteria.after >= drill.started:
                 return
@@ -105,11 +125,14 @@ class _Tracker:
                 with self._edited(entry) as data:
                     data["verify_by"]["after"] = _quoted(drill.started.isoformat())
                 return
-        id_, document = self._next_id(drill.started.year), self.files.trackings[-1].document
+
+        id_ = self._next_id(drill.started.year)
+        document = self.files.trackings[-1].document
         with edited(document) as data:
             if not data["improvements"]:
                 data["improvements"].fa.set_block_style()
             data["improvements"].append(_quoted({"id": id_, **_improvement(drill, finding)}))
+
         self._reload()
         self.lines[id_] = f"opened {id_} in {document.path}: {finding.text}"
 
@@ -118,6 +141,7 @@ class _Tracker:
         was completed without it."""
         if entry.status == "cancelled" or (entry.finished and entry.record_heads):
             return False
+
         try:
             evidence = proof.of(entry, history)
             if evidence.heads == entry.record_heads:
@@ -129,41 +153,66 @@ class _Tracker:
             if not entry.finished:
                 self.lines.setdefault(entry.id, f"{entry.id} stays {entry.status}: {error}")
             return False
+
         with self._edited(entry) as data:
             day = max(evidence.day, entry.created_at or evidence.day)
             data.update(_quoted({"status": "completed", "completed_at": str(day)}))
             if "progress" in data:
                 data["progress"] = 100
+
             data["verification"] = data.get("verification") or {}
-            notes = "; ".join(filter(None, [entry.verification.notes if entry.verification else "", evidence.notes]))
-            fields = {"method": evidence.method, "result": "passed", "notes": notes, "record_heads": evidence.heads}
+            notes = "; ".join(
+                filter(
+                    None, [entry.verification.notes if entry.verification else "", evidence.notes]
+                )
+            )
+            fields = {
+                "method": evidence.method,
+                "result": "passed",
+                "notes": notes,
+                "record_heads": evidence.heads,
+            }
             data["verification"].update(_quoted(fields))
+
         self.lines[entry.id] = f"closed {entry.id}: the {evidence.method} passed on {evidence.day}"
         return True
 
     @contextmanager
     def _edited(self, entry: Improvement) -> Iterator[Any]:
-        opened = next(opened for opened in self.files.trackings if entry in opened.content.improvements)
+        opened = next(
+            opened for opened in self.files.trackings if entry in opened.content.improvements
+        )
         with edited(opened.document) as data:
             yield data["improvements"][opened.content.improvements.index(entry)]
         self._reload()
 
     def _reload(self) -> None:
         self.files = files.load(self._paths)
-        if [change for opened in self.files.trackings for change in metrics.correct(opened.document, opened.content)]:
+        if [
+            change
+            for opened in self.files.trackings
+            for change in metrics.correct(opened.document, opened.content)
+        ]:
             self.files = files.load(self._paths)
 
     def _next_id(self, year: int) -> str:
-        matches = (re.fullmatch(rf"IMP-{year}-(\d+)", entry.id) for entry in self.files.improvements)
+        matches = (
+            re.fullmatch(rf"IMP-{year}-(\d+)", entry.id) for entry in self.files.improvements
+        )
         return f"IMP-{year}-{max((int(match[1]) for match in matches if match), default=0) + 1:03}"
 
 
 def _improvement(drill: DrillResult, finding: DrillFinding) -> dict[str, Any]:
     """Returns the improvement for a finding. To close it, a drill needs the same faults, and the step or limit that the
     finding is about."""
-    plan, objective = drill.plan, drill.objectives.get(finding.subject)
+    plan = drill.plan
+    objective = drill.objectives.get(finding.subject)
     faults = {event.step for event in drill.events if event.kind == "fault"}
-    steps = [step.name for step in drill.steps.values() if step.id in faults or step.name == finding.subject]
+    steps = [
+        step.name
+        for step in drill.steps.values()
+        if step.id in faults or step.name == finding.subject
+    ]
     return {
         "title": finding.text,
         "source": f"drill {plan.name} of {drill.started.date()}",
@@ -191,4 +240,7 @@ def _quoted(value: Any) -> Any:
         return {key: _quoted(member) for key, member in value.items() if member not in ("", [], {})}
     if isinstance(value, list):
         return [_quoted(member) for member in value]
-    return DoubleQuotedScalarString(value) if isinstance(value, str) else value
+    if not isinstance(value, str):
+        return value
+
+    return DoubleQuotedScalarString(value)

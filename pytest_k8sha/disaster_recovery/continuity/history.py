@@ -52,9 +52,14 @@ def load(paths: Sequence[Path], today: date, checks: Iterable[str] = ()) -> Hist
             files.update(file for file in path.rglob("record*.jsonl") if _mentions(file, markers))
         else:
             files.update(hash_chain.files(path))
+
     records = [record for record in map(hash_chain.read, sorted(files)) if record.lines]
     originals = {record.lines[0]["time"] for record in records if not _withheld(record)}
-    records = [record for record in records if not (_withheld(record) and record.lines[0]["time"] in originals)]
+    records = [
+        record
+        for record in records
+        if not (_withheld(record) and record.lines[0]["time"] in originals)
+    ]
     return History([record for record in records if record.lines[0]["time"][:10] <= str(today)])
 
 
@@ -94,10 +99,14 @@ def against(objective: drill_record.Objective | None, limit: float) -> Verdict:
         return Verdict.NOT_EVALUATED
     if limit == objective.limit or objective.verdict not in {Verdict.PASSED, Verdict.FAILED}:
         return objective.verdict
-    if (measured := objective.measured) is None:
+
+    measured = objective.measured
+    if measured is None:
         return Verdict.INCONCLUSIVE
+
     upper = objective.relation.startswith("<")
     within = [end <= limit if upper else end >= limit for end in (measured.lo, measured.hi)]
     if all(within):
         return Verdict.PASSED
+
     return Verdict.INCONCLUSIVE if any(within) else Verdict.FAILED

@@ -9,7 +9,14 @@ from typing import TYPE_CHECKING, Annotated, Any, Literal
 from pydantic import BeforeValidator, Field
 
 from pytest_k8sha.core.plan_file import Part
-from pytest_k8sha.disaster_recovery.continuity.entries import Date, Entry, Level, Time, cycle, plain_text
+from pytest_k8sha.disaster_recovery.continuity.entries import (
+    Date,
+    Entry,
+    Level,
+    Time,
+    cycle,
+    plain_text,
+)
 
 if TYPE_CHECKING:
     from datetime import date
@@ -25,7 +32,9 @@ PASSED = ("passed", "pass", "ok", "successful", "success", "通过", "已通过"
 
 def _hyphenated(value: Any) -> Any:
     """Converts ``In Progress`` and ``in_progress`` to ``in-progress``."""
-    return re.sub(r"[\s_]+", "-", plain_text(value)) if isinstance(value, str) else value
+    if not isinstance(value, str):
+        return value
+    return re.sub(r"[\s_]+", "-", plain_text(value))
 
 
 Status = Literal["open", "planned", "in-progress", "blocked", "completed", "cancelled"]
@@ -37,13 +46,24 @@ class Criteria(Part):
     drill: str = Field(default="", description="the name of a drill")
     check: str = Field(default="", description="the id of a check")
     clusters: list[str] = Field(
-        default_factory=list, description="the clusters where it must pass; a check needs at least one"
+        default_factory=list,
+        description="the clusters where it must pass; a check needs at least one",
     )
-    uids: list[str] = Field(default_factory=list, description="the UIDs of kube-system in the drill's clusters")
-    finding: str = Field(default="", description="the subject of a finding that the drill must not have")
-    objectives: dict[str, float] = Field(default_factory=dict, description="limits to meet, in seconds or percent")
-    steps: list[str] = Field(default_factory=list, description="the names of steps that the drill has to pass")
-    after: Time | None = Field(default=None, description="only later runs count (default: the end of created_at)")
+    uids: list[str] = Field(
+        default_factory=list, description="the UIDs of kube-system in the drill's clusters"
+    )
+    finding: str = Field(
+        default="", description="the subject of a finding that the drill must not have"
+    )
+    objectives: dict[str, float] = Field(
+        default_factory=dict, description="limits to meet, in seconds or percent"
+    )
+    steps: list[str] = Field(
+        default_factory=list, description="the names of steps that the drill has to pass"
+    )
+    after: Time | None = Field(
+        default=None, description="only later runs count (default: the end of created_at)"
+    )
 
 
 class Verification(Entry):
@@ -70,27 +90,46 @@ class Improvement(Entry):
     description: str = Field(default="", description="what was wrong")
     category: str = Field(default="", description="configuration, monitoring, architecture …")
     priority: Level | None = Field(default=None, description="critical, high, medium or low")
-    status: Annotated[Status, BeforeValidator(_hyphenated)] = Field(description="its current status")
+    status: Annotated[Status, BeforeValidator(_hyphenated)] = Field(
+        description="its current status"
+    )
     assignee: str = Field(default="", description="the person or team that does it")
     created_at: Date | None = Field(default=None, description="the day on which it was opened")
-    estimated_start: Date | None = Field(default=None, description="the day on which the work begins")
-    estimated_completion: Date | None = Field(default=None, description="the day on which it is due")
+    estimated_start: Date | None = Field(
+        default=None, description="the day on which the work begins"
+    )
+    estimated_completion: Date | None = Field(
+        default=None, description="the day on which it is due"
+    )
     completed_at: Date | None = Field(default=None, description="the day on which it was completed")
     progress: float | None = Field(default=None, ge=0, le=100, description="in percent")
-    dependencies: list[str] = Field(default_factory=list, description="ids of improvements that it waits for")
+    dependencies: list[str] = Field(
+        default_factory=list, description="ids of improvements that it waits for"
+    )
     verification: Verification | None = Field(default=None, description="how it was verified")
-    verify_by: Criteria | None = Field(default=None, description="the drill or check that closes it")
+    verify_by: Criteria | None = Field(
+        default=None, description="the drill or check that closes it"
+    )
 
     @property
     def record_heads(self) -> list[str]:
-        return self.verification.record_heads if self.verification else []
+        if not self.verification:
+            return []
+        return self.verification.record_heads
 
     def overdue(self, today: date) -> bool:
-        return not self.finished and self.estimated_completion is not None and self.estimated_completion < today
+        return (
+            not self.finished
+            and self.estimated_completion is not None
+            and self.estimated_completion < today
+        )
 
     def comes_from(self, incident: str) -> bool:
         """Whether its source mentions the incident's id."""
-        return re.search(rf"(?<![\w-]){re.escape(incident)}(?![\w-])", self.source, re.ASCII) is not None
+        return (
+            re.search(rf"(?<![\w-]){re.escape(incident)}(?![\w-])", self.source, re.ASCII)
+            is not None
+        )
 
     @property
     def finished(self) -> bool:
@@ -101,7 +140,9 @@ class Tracking(Entry):
     """A file of improvements."""
 
     improvements: list[Improvement] = Field(description="the improvements")
-    metrics: dict[str, Any] = Field(default_factory=dict, description="metrics that `k8sha bcp check --fix` updates")
+    metrics: dict[str, Any] = Field(
+        default_factory=dict, description="metrics that `k8sha bcp check --fix` updates"
+    )
 
 
 def of(document: Document) -> Tracking:
@@ -114,14 +155,31 @@ def _validation_errors(tracking: Tracking) -> Iterator[tuple[tuple[Any, ...], st
     for index, id_ in enumerate(ids):
         if ids.index(id_) != index:
             yield ("improvements", index, "id"), f"two improvements have the id {id_!r}"
-        criteria, field = tracking.improvements[index].verify_by, ("improvements", index, "verify_by")
+
+        criteria = tracking.improvements[index].verify_by
+        field = ("improvements", index, "verify_by")
         if criteria and bool(criteria.drill) == bool(criteria.check):
             yield field, "needs either `drill` or `check`"
         elif criteria and criteria.check and not criteria.clusters:
-            yield field, f"needs the `clusters` on which {criteria.check} has to pass, such as [prod]"
+            yield (
+                field,
+                f"needs the `clusters` on which {criteria.check} has to pass, such as [prod]",
+            )
         elif (
-            criteria and criteria.check and (criteria.uids or criteria.finding or criteria.objectives or criteria.steps)
+            criteria
+            and criteria.check
+            and (criteria.uids or criteria.finding or criteria.objectives or criteria.steps)
         ):
-            yield field, "`uids`, `finding`, `objectives` and `steps` apply to a drill, not to a check"
-    if circle := cycle({improvement.id: improvement.dependencies for improvement in tracking.improvements}):
-        yield ("improvements",), f"these improvements form a dependency cycle: {' → '.join([*circle, circle[0]])}"
+            yield (
+                field,
+                "`uids`, `finding`, `objectives` and `steps` apply to a drill, not to a check",
+            )
+
+    circle = cycle(
+        {improvement.id: improvement.dependencies for improvement in tracking.improvements}
+    )
+    if circle:
+        yield (
+            ("improvements",),
+            f"these improvements form a dependency cycle: {' → '.join([*circle, circle[0]])}",
+        )

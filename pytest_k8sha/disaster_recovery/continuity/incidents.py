@@ -17,18 +17,28 @@ if TYPE_CHECKING:
 KEYS = ("incidents",)
 """A mapping with this key is a log of incidents."""
 
-SPANS = {"detect": ("started", "detected"), "respond": ("detected", "responded"), "recover": ("started", "recovered")}
+SPANS = {
+    "detect": ("started", "detected"),
+    "respond": ("detected", "responded"),
+    "recover": ("started", "recovered"),
+}
 """The start and end events of the times to detect, respond and recover."""
 
-Milestone = Annotated[Literal["started", "detected", "responded", "recovered", "note"], BeforeValidator(plain_text)]
-Severity = Annotated[Literal["P1", "P2", "P3", "P4"], BeforeValidator(lambda value: plain_text(str(value)).upper())]
+Milestone = Annotated[
+    Literal["started", "detected", "responded", "recovered", "note"], BeforeValidator(plain_text)
+]
+Severity = Annotated[
+    Literal["P1", "P2", "P3", "P4"], BeforeValidator(lambda value: plain_text(str(value)).upper())
+]
 
 
 class Event(Entry):
     """A point of a timeline."""
 
     time: Time = Field(description="such as 2026-03-02 14:05+08:00; UTC if it has no offset")
-    event: Milestone = Field(default="note", description="started, detected, responded, recovered or note")
+    event: Milestone = Field(
+        default="note", description="started, detected, responded, recovered or note"
+    )
     text: str = Field(default="", description="what happened")
 
 
@@ -38,7 +48,9 @@ class Incident(Entry):
     id: str = Field(description="such as INC-2026-001; its improvements name it as their source")
     title: str = Field(description="the impact on users")
     severity: Severity = Field(description="P1, the worst, to P4")
-    services: list[str] = Field(default_factory=list, description="the affected services of the BIA file")
+    services: list[str] = Field(
+        default_factory=list, description="the affected services of the BIA file"
+    )
     cause: str = Field(default="", description="the root cause")
     timeline: list[Event] = Field(min_length=1, description="its events")
 
@@ -73,10 +85,21 @@ def _validation_errors(log: Log) -> Iterator[tuple[tuple[Any, ...], str]]:
         if ids.index(incident.id) != index:
             yield ("incidents", index, "id"), f"two incidents have the id {incident.id!r}"
         if len({event.time.tzinfo is ASSUMED_UTC for event in incident.timeline}) > 1:
-            yield field, "some times have an offset and others have none; give each its offset, such as +08:00"
+            yield (
+                field,
+                "some times have an offset and others have none; give each its offset, such as +08:00",
+            )
             continue
+
         for span, (begin, end) in SPANS.items():
             if (incident.time_to(span) or 0) < 0:
-                yield field, f"{end} at {incident.time_of(end)} is before {begin} at {incident.time_of(begin)}"
+                yield (
+                    field,
+                    f"{end} at {incident.time_of(end)} is before {begin} at {incident.time_of(begin)}",
+                )
+
         if sum(event.event == "started" for event in incident.timeline) > 1:
-            yield field, "an incident starts once; write a relapse as a note, or as another incident"
+            yield (
+                field,
+                "an incident starts once; write a relapse as a note, or as another incident",
+            )

@@ -31,7 +31,11 @@ def correct(document: Document, tracking: Tracking) -> list[FileProblem]:
                 # A number such as 33.30 was read as a string. It stays a number in the file.
                 is_number = isinstance(parent.get(name), int | float) and isinstance(figure, str)
                 parent[name] = json.loads(figure) if is_number else figure
-    return [document.problem(field, f"changed from {value} to {figure}") for field, value, figure in changes]
+
+    return [
+        document.problem(field, f"changed from {value} to {figure}")
+        for field, value, figure in changes
+    ]
 
 
 def outdated(tracking: Tracking) -> Iterator[tuple[tuple[str, ...], Any, Any]]:
@@ -44,7 +48,8 @@ def outdated(tracking: Tracking) -> Iterator[tuple[tuple[str, ...], Any, Any]]:
             counts = value if isinstance(value, dict) else {}
             keys = {plain_text(key): key for key in (*figure, *counts)} if counts else {}
             for text, key in keys.items():
-                if (count := _corrected(counts.get(key, 0), figure[text])) != counts.get(key, 0):
+                count = _corrected(counts.get(key, 0), figure[text])
+                if count != counts.get(key, 0):
                     yield ("metrics", name, key), counts.get(key, 0), count
         elif figure is not None and (new := _corrected(value, figure)) != value:
             yield ("metrics", name), value, new
@@ -62,9 +67,13 @@ def _figures(improvements: Sequence[Improvement]) -> dict[str, Any]:
     return {
         "total_improvements": len(improvements),
         **{status.replace("-", "_"): statuses[status] for status in get_args(Status)},
-        "completion_rate": 100 * statuses["completed"] / len(improvements) if improvements else None,
+        "completion_rate": 100 * statuses["completed"] / len(improvements)
+        if improvements
+        else None,
         "by_category": Counter(filter(None, categories)),
-        "by_priority": Counter(improvement.priority for improvement in improvements if improvement.priority),
+        "by_priority": Counter(
+            improvement.priority for improvement in improvements if improvement.priority
+        ),
         "average_completion_time": sum(days) / len(days) if days else None,
     }
 
@@ -75,8 +84,12 @@ def _corrected(value: Any, figure: float) -> Any:
     match = _FIGURE.fullmatch(str(value))
     if match is None or isinstance(value, bool):
         return value
+
     digits = len(match[2] or "")
     if abs(float(match[1]) - figure) < 10**-digits:
         return value
+
     text = f"{figure:.{digits}f}"
-    return f"{text}{match[3]}" if isinstance(value, str) else type(value)(text)
+    if isinstance(value, str):
+        return f"{text}{match[3]}"
+    return type(value)(text)

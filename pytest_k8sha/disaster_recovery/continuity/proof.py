@@ -9,7 +9,12 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.errors import Inconclusive
 from pytest_k8sha.core.model import Verdict
-from pytest_k8sha.disaster_recovery.continuity.history import History, against, cluster_uids, outcome
+from pytest_k8sha.disaster_recovery.continuity.history import (
+    History,
+    against,
+    cluster_uids,
+    outcome,
+)
 from pytest_k8sha.disaster_recovery.continuity.improvements import Criteria, Improvement
 
 if TYPE_CHECKING:
@@ -32,20 +37,34 @@ def of(improvement: Improvement, history: History) -> Proof:
     criteria = improvement.verify_by or Criteria()
     if criteria.check:
         return _by_check(criteria, _earliest(improvement, criteria), history)
+
     drills = [drill for drill in history.drills if concerns(drill, improvement)]
     if not drills and not criteria.drill:
-        raise Inconclusive("it names no drill or check under `verify_by`, and no drill lists it under `verifies`")
+        raise Inconclusive(
+            "it names no drill or check under `verify_by`, and no drill lists it under `verifies`"
+        )
+
     drills = [drill for drill in drills if set(criteria.clusters) <= set(drill.plan.clusters)]
     if not drills:
         clusters = f" on {', '.join(criteria.clusters)}" if criteria.clusters else ""
         raise Inconclusive(f"no record has the drill {criteria.drill}{clusters}")
+
     drills = [drill for drill in drills if cluster_uids(drill).issuperset(criteria.uids)]
     if not drills:
-        raise Inconclusive(f"the drill {criteria.drill} ran on other clusters than those of `verify_by.uids`")
+        raise Inconclusive(
+            f"the drill {criteria.drill} ran on other clusters than those of `verify_by.uids`"
+        )
+
     drill = drills[-1]
-    if objection := next(_objections(drill, improvement, criteria), ""):
+    objection = next(_objections(drill, improvement, criteria), "")
+    if objection:
         raise Inconclusive(f"the drill {drill.plan.name} {objection}")
-    notes = [f"{name} {entry.measured} {entry.unit}" for name, entry in drill.objectives.items() if entry.measured]
+
+    notes = [
+        f"{name} {entry.measured} {entry.unit}"
+        for name, entry in drill.objectives.items()
+        if entry.measured
+    ]
     heads = [record.head for record in drill.records]
     return Proof(f"drill {drill.plan.name}", drill.started.date(), heads, ", ".join(notes))
 
@@ -53,16 +72,20 @@ def of(improvement: Improvement, history: History) -> Proof:
 def concerns(drill: DrillResult, improvement: Improvement) -> bool:
     """Whether the drill refers to the improvement, or the reverse."""
     criteria = improvement.verify_by
-    return improvement.id in drill.plan.verifies or (criteria is not None and criteria.drill == drill.plan.name)
+    return improvement.id in drill.plan.verifies or (
+        criteria is not None and criteria.drill == drill.plan.name
+    )
 
 
 def doubt(improvement: Improvement, history: History) -> str:
     """Returns why the records do not confirm a completed improvement. Empty if they do."""
     if not improvement.record_heads:
         return "names no record of a drill or check that passed"
+
     cited = history.at_heads(improvement.record_heads)
     if not cited.records:
         return "its record is not among those that were read"
+
     try:
         of(improvement, cited)
     except Inconclusive as error:
@@ -82,17 +105,25 @@ def _earliest(improvement: Improvement, criteria: Criteria) -> datetime:
 def _objections(drill: DrillResult, improvement: Improvement, criteria: Criteria) -> Iterator[str]:
     if drill.verdict is not Verdict.PASSED or drill.end.status != "completed":
         yield f"has not passed: {outcome(drill)}"
-    if criteria.finding and any(finding.subject == criteria.finding for finding in drill.end.findings):
+    if criteria.finding and any(
+        finding.subject == criteria.finding for finding in drill.end.findings
+    ):
         yield f"still has the finding {criteria.finding!r}"
+
     if criteria.after or improvement.id not in drill.plan.verifies:
         earliest = _earliest(improvement, criteria)
         if drill.started <= earliest:
             yield f"has not run since {earliest:%Y-%m-%d %H:%M %Z}"
-    elif improvement.created_at and drill.started.date() < improvement.created_at - timedelta(days=1):  # time zones
+    elif improvement.created_at and drill.started.date() < improvement.created_at - timedelta(
+        days=1
+    ):
+        # time zones.
         yield f"has not run since {improvement.created_at}"
+
     for name, limit in criteria.objectives.items():
         if against(drill.objectives.get(name), limit) is not Verdict.PASSED:
             yield f"passed, but did not show {name} within {limit:g}, the limit in `verify_by.objectives`"
+
     passed = {step.name for step in drill.steps.values() if step.verdict is Verdict.PASSED}
     for name in criteria.steps:
         if name not in passed:
@@ -104,20 +135,29 @@ def _by_check(criteria: Criteria, earliest: datetime, history: History) -> Proof
     cited: list[tuple[Line, RecordFile]] = []
     since = earliest.astimezone(UTC).isoformat(timespec="milliseconds")
     for cluster in criteria.clusters:
-        results = sorted(_results(history, criteria.check, cluster), key=lambda result: result[0]["time"])
+        results = sorted(
+            _results(history, criteria.check, cluster), key=lambda result: result[0]["time"]
+        )
         newest = {
             str(line["data"].get("nodeid")).rpartition("::")[2]: (line, record)
             for line, record in results
             if line["time"] > since
         }
         if not newest:
-            raise Inconclusive(f"{criteria.check} has no result for {cluster} since {earliest:%Y-%m-%d %H:%M %Z}")
+            raise Inconclusive(
+                f"{criteria.check} has no result for {cluster} since {earliest:%Y-%m-%d %H:%M %Z}"
+            )
+
         for line, record in newest.values():
-            if (verdict := line["data"].get("verdict")) != Verdict.PASSED:
-                raise Inconclusive(f"{criteria.check} has not passed on {cluster}: {verdict} on {line['time'][:10]}")
+            verdict = line["data"].get("verdict")
+            if verdict != Verdict.PASSED:
+                raise Inconclusive(
+                    f"{criteria.check} has not passed on {cluster}: {verdict} on {line['time'][:10]}"
+                )
             if not record.intact or record.crashed:
                 raise Inconclusive(f"{record.path} was changed, or its run did not end")
         cited += newest.values()
+
     day = datetime.fromisoformat(max(line["time"] for line, _ in cited)).date()
     method = f"check {criteria.check} on {', '.join(criteria.clusters)}"
     return Proof(method, day, sorted({record.head for _, record in cited}))
@@ -135,6 +175,7 @@ def _results(history: History, check: str, cluster: str) -> Iterator[tuple[Line,
     for record in history.records:
         if existing and True in _provisioned(record, cluster):
             continue
+
         fleet: list[str] = []
         for line in record.lines:
             data = line["data"]

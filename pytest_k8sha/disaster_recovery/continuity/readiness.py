@@ -41,14 +41,23 @@ class Readiness:
     @property
     def dependencies(self) -> list[str]:
         """The dependencies that the service lists, and the resources that list the service."""
-        resources = [entry.name for entry in self.bia.critical_resources if self.service.name in entry.services]
+        resources = [
+            entry.name
+            for entry in self.bia.critical_resources
+            if self.service.name in entry.services
+        ]
         return list(dict.fromkeys([*self.service.dependencies, *resources]))
 
     @cached_property
     def latest(self) -> list[DrillResult]:
         """The newest run of each drill on each set of clusters, so that an earlier pass cannot hide a later failure."""
         runs = [run for run in self.runs if carried_out(run) or _may_have_failed(run)]
-        return list({(run.plan.name, frozenset(run.plan.clusters), cluster_uids(run)): run for run in runs}.values())
+        return list(
+            {
+                (run.plan.name, frozenset(run.plan.clusters), cluster_uids(run)): run
+                for run in runs
+            }.values()
+        )
 
     @property
     def current(self) -> list[DrillResult]:
@@ -58,12 +67,20 @@ class Readiness:
         """Evaluates a run's ``rto`` or ``rpo`` against the BIA. A planned but missing measurement is inconclusive."""
         verdict = against(run.objectives.get(name), getattr(self.service, name))
         unmeasured = name in run.objectives and verdict is Verdict.NOT_EVALUATED
-        return Verdict.INCONCLUSIVE if unmeasured or not run.intact else verdict
+        if unmeasured or not run.intact:
+            return Verdict.INCONCLUSIVE
+        return verdict
 
     def worst(self, name: str) -> tuple[Verdict, Objective | None]:
         """Returns the worst current measurement of ``rto`` or ``rpo``."""
-        results = [(self.judged(run, name), run.objectives[name]) for run in self.current if name in run.objectives]
-        results.sort(key=lambda result: (_WORST_FIRST.index(result[0]), -(result[1].hi or result[1].lo or 0)))
+        results = [
+            (self.judged(run, name), run.objectives[name])
+            for run in self.current
+            if name in run.objectives
+        ]
+        results.sort(
+            key=lambda result: (_WORST_FIRST.index(result[0]), -(result[1].hi or result[1].lo or 0))
+        )
         return results[0] if results else (Verdict.NOT_EVALUATED, None)
 
     @property
@@ -75,7 +92,9 @@ class Readiness:
             return Verdict.FAILED
         if objectives == {Verdict.NOT_EVALUATED}:
             return Verdict.NOT_EVALUATED
-        return Verdict.PASSED if verdicts == {Verdict.PASSED} else Verdict.INCONCLUSIVE
+        if verdicts == {Verdict.PASSED}:
+            return Verdict.PASSED
+        return Verdict.INCONCLUSIVE
 
 
 def _may_have_failed(run: DrillResult) -> bool:
@@ -88,7 +107,12 @@ def _may_have_failed(run: DrillResult) -> bool:
 def of(files: Files, runs: Sequence[DrillResult], today: date) -> list[Readiness]:
     """Returns the services in recovery order: dependencies first, then by priority and RTO."""
     entries = [
-        Readiness(service, opened.content, [run for run in runs if run.plan.service == service.name], today)
+        Readiness(
+            service,
+            opened.content,
+            [run for run in runs if run.plan.service == service.name],
+            today,
+        )
         for opened in files.impact_analyses
         for service in opened.content.services
     ]
@@ -121,9 +145,13 @@ def commands(run: DrillResult) -> dict[str, str]:
 
 def _command_lines(node: Any) -> Iterator[tuple[str, str]]:
     if isinstance(node, dict):
-        if command := node.get("command"):
-            argv = list(map(str, command)) if isinstance(command, list) else shlex.split(str(command))
+        command = node.get("command")
+        if command:
+            argv = (
+                list(map(str, command)) if isinstance(command, list) else shlex.split(str(command))
+            )
             yield str(node.get("name")), _commands.join(Redactor().redact(argv))
+
         for key in ("steps", "during", "parallel"):
             for step in node.get(key) or ():
                 yield from _command_lines(step)
@@ -131,7 +159,11 @@ def _command_lines(node: Any) -> Iterator[tuple[str, str]]:
 
 def recovery_steps(run: DrillResult) -> list[Step]:
     """Returns the steps after the first fault. A runbook must not tell its reader to inject the fault."""
-    steps = [step for step in run.steps.values() if step.phase == "steps" and step.kind not in {"parallel", "standby"}]
+    steps = [
+        step
+        for step in run.steps.values()
+        if step.phase == "steps" and step.kind not in {"parallel", "standby"}
+    ]
     faults = {event.step for event in run.events if event.kind == "fault"}
     faults |= {step.id for step in steps if step.kind == "experiment"}
     first = next((index for index, step in enumerate(steps) if step.id in faults), 0)

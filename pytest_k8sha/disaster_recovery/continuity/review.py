@@ -27,32 +27,45 @@ if TYPE_CHECKING:
     """Field paths, using the model's field names, each with its problem."""
 
 
-def contradictions(files: Files, today: date, runs: Sequence[DrillResult] = ()) -> list[FileProblem]:
+def contradictions(
+    files: Files, today: date, runs: Sequence[DrillResult] = ()
+) -> list[FileProblem]:
     """Returns the inconsistencies with file, line and field, in file order."""
     problems: list[FileProblem] = []
     schedules = [opened.content for opened in files.schedules]
     services = [service for opened in files.impact_analyses for service in opened.content.services]
     improvements = {entry.id: entry for entry in files.improvements}
     for analysis in files.impact_analyses:
-        rules = [_objectives(analysis.content), _scenarios(analysis.content), _backups(analysis.content)]
+        rules = [
+            _objectives(analysis.content),
+            _scenarios(analysis.content),
+            _backups(analysis.content),
+        ]
         if schedules:
             rules.append(_without_drill(analysis.content, schedules, runs, today))
         problems += [analysis.document.problem(*problem) for rule in rules for problem in rule]
+
     for calendar in files.schedules:
         rules = [_quarters(calendar.content), _services(calendar.content, services)]
         problems += [calendar.document.problem(*problem) for rule in rules for problem in rule]
+
     for tracking in files.trackings:
         rules = [_improvements(tracking.content, improvements, today), _metrics(tracking.content)]
         problems += [tracking.document.problem(*problem) for rule in rules for problem in rule]
+
     for log in files.logs:
-        problems += [log.document.problem(*problem) for problem in _incidents(log.content, services, files)]
+        problems += [
+            log.document.problem(*problem) for problem in _incidents(log.content, services, files)
+        ]
     return problems
 
 
 def unproved(files: Files, history: History) -> list[FileProblem]:
     """Reports improvements whose verification the records do not confirm, unless `contradictions` reports them."""
     return [
-        opened.document.problem(("improvements", index, "verification"), f"{entry.id} is completed, and {doubt}")
+        opened.document.problem(
+            ("improvements", index, "verification"), f"{entry.id} is completed, and {doubt}"
+        )
         for opened in files.trackings
         for index, entry in enumerate(opened.content.improvements)
         if entry.status == "completed" and entry.verification and entry.verification.passed
@@ -63,9 +76,13 @@ def unproved(files: Files, history: History) -> list[FileProblem]:
 def unread(files: Files) -> list[FileProblem]:
     """Reports the lists that are ignored because their document is of another type."""
     documents = [opened.document for opened in files.impact_analyses]
-    documents += [opened.document for opened in files.schedules] + [opened.document for opened in files.trackings]
+    documents += [opened.document for opened in files.schedules] + [
+        opened.document for opened in files.trackings
+    ]
     return [
-        document.problem((key,), "is not read here; move it into a file or a YAML document of its own")
+        document.problem(
+            (key,), "is not read here; move it into a file or a YAML document of its own"
+        )
         for document in documents
         for key in [key for key in KEYS if key in document.data][1:]
     ]
@@ -76,10 +93,19 @@ def unknown_recoveries(files: Files) -> list[FileProblem]:
     problems = []
     for opened in files.impact_analyses:
         for position, service in enumerate(opened.content.services):
-            dependencies = [(name, opened.content.dependency(name)) for name in service.dependencies]
-            if unknown := [name for name, dependency in dependencies if dependency is None or dependency.rto is None]:
+            dependencies = [
+                (name, opened.content.dependency(name)) for name in service.dependencies
+            ]
+            unknown = [
+                name
+                for name, dependency in dependencies
+                if dependency is None or dependency.rto is None
+            ]
+            if unknown:
                 message = f"{service.name} depends on {_listed(unknown)}, for which no RTO is given"
-                problems.append(opened.document.problem(("services", position, "dependencies"), message))
+                problems.append(
+                    opened.document.problem(("services", position, "dependencies"), message)
+                )
     return problems
 
 
@@ -88,13 +114,15 @@ def _objectives(bia: Bia) -> Problems:
         for name in service.dependencies:
             dependency = bia.dependency(name)
             for objective in ("rto", "rpo"):
-                promised, needed = getattr(service, objective), getattr(dependency, objective, None)
+                promised = getattr(service, objective)
+                needed = getattr(dependency, objective, None)
                 if needed is not None and needed > promised:
                     message = (
                         f"{service.name} promises an {objective.upper()} of {duration_text(promised)} "
                         f"and depends on {name}, which promises {duration_text(needed)}"
                     )
                     yield ("services", position, objective), message
+
             if isinstance(dependency, Service) and 0 < service.priority < dependency.priority:
                 message = f"{service.name} is recovered before {name}, on which it depends"
                 yield ("services", position, "priority"), message
@@ -105,7 +133,11 @@ def _scenarios(bia: Bia) -> Problems:
         for objective in ("rto", "rpo"):
             field = f"estimated_{objective}"
             estimate = getattr(scenario, field)
-            late = [entry for entry in bia.services if estimate is not None and getattr(entry, objective) < estimate]
+            late = [
+                entry
+                for entry in bia.services
+                if estimate is not None and getattr(entry, objective) < estimate
+            ]
             if late:
                 promises = f"the {objective.upper()} of {_promises(late, objective)}"
                 message = f"{scenario.scenario}: {duration_text(estimate)} (estimated) is more than {promises}"
@@ -118,14 +150,17 @@ def _backups(bia: Bia) -> Problems:
             interval = duration(resource.ha_config.get("backup_frequency"))
         except ValueError:
             continue
+
         if not isinstance(interval, int | float):
             continue
+
         dependents = [
             service
             for service in bia.services
             if resource.name in service.dependencies or service.name in resource.services
         ]
-        if strict := [service for service in dependents if service.rpo < interval]:
+        strict = [service for service in dependents if service.rpo < interval]
+        if strict:
             message = (
                 f"backups of {resource.name} are {duration_text(interval)} apart, more than the RPO of "
                 f"{_promises(strict, 'rpo')}; replicas do not bring back deleted data"
@@ -133,32 +168,47 @@ def _backups(bia: Bia) -> Problems:
             yield ("critical_resources", index, "ha_config", "backup_frequency"), message
 
 
-def _without_drill(bia: Bia, schedules: list[Schedule], runs: Sequence[DrillResult], today: date) -> Problems:
-    drills = [drill for schedule in schedules for _, drill in schedule.drills() if drill.date.year == today.year]
+def _without_drill(
+    bia: Bia, schedules: list[Schedule], runs: Sequence[DrillResult], today: date
+) -> Problems:
+    drills = [
+        drill
+        for schedule in schedules
+        for _, drill in schedule.drills()
+        if drill.date.year == today.year
+    ]
     reason = (
         f"no drill of {today.year} names it; list it under `services` of the drill that covers it"
         if drills
         else f"no drill is planned for {today.year}"
     )
     names = [service.name for service in bia.services]
-    drilled = {run.plan.service for run in runs if run.started.year == today.year and carried_out(run)}
+    drilled = {
+        run.plan.service for run in runs if run.started.year == today.year and carried_out(run)
+    }
     for position, service in enumerate(bia.services):
         if service.name in drilled:
             continue
-        if service.criticality == "critical" and not any(drill.covers(service.name, names) for drill in drills):
+        if service.criticality == "critical" and not any(
+            drill.covers(service.name, names) for drill in drills
+        ):
             yield ("services", position, "name"), f"{service.name} is critical, and {reason}"
 
 
 def _quarters(schedule: Schedule) -> Problems:
     """Yields the drills that are listed in the wrong quarter. If that is half of them or more, yields none: the team's
     year starts in another month."""
-    misplaced, drills = [], 0
+    misplaced = []
+    drills = 0
     for field, drill in schedule.drills():
-        quarter = re.search(r"Q([1-4])", schedule.annual_drills[int(field[1])].quarter, re.IGNORECASE)
+        quarter = re.search(
+            r"Q([1-4])", schedule.annual_drills[int(field[1])].quarter, re.IGNORECASE
+        )
         drills += 1
         if quarter and int(quarter[1]) != (actual := (drill.date.month + 2) // 3):
             message = f"{drill.date} is in Q{actual}, and the drill is listed in {quarter[0]}"
             misplaced.append(((*field, "date"), message))
+
     if 2 * len(misplaced) < drills:
         yield from misplaced
 
@@ -171,7 +221,9 @@ def _services(schedule: Schedule, services: list[Service]) -> Problems:
                 yield (*field, "services", index), f"no BIA file has a service {name!r}"
 
 
-def _improvements(tracking: Tracking, improvements: Mapping[str, Improvement], today: date) -> Problems:
+def _improvements(
+    tracking: Tracking, improvements: Mapping[str, Improvement], today: date
+) -> Problems:
     for index, entry in enumerate(tracking.improvements):
         field = ("improvements", index)
         for key, problem in (*_progress(entry, today), *_waiting(entry, improvements)):
@@ -185,26 +237,44 @@ def _progress(entry: Improvement, today: date) -> Problems:
             yield ("status",), "is completed, and has no completed_at"
         elif entry.created_at and entry.completed_at < entry.created_at:
             yield ("completed_at",), f"was completed on {entry.completed_at}, before it was created"
+
         if entry.verification is None:
-            yield ("status",), "is completed, and has no verification: name the drill or check that passed"
+            yield (
+                ("status",),
+                "is completed, and has no verification: name the drill or check that passed",
+            )
         elif not entry.verification.passed:
             result = entry.verification.result or "missing"
             message = f"is completed, and the result of its verification is {result!r}; allowed: {', '.join(PASSED)}"
             yield ("verification", "result"), message
         elif entry.verify_by and not entry.record_heads:
             name = entry.verify_by.drill or entry.verify_by.check
-            yield ("status",), f"is completed without a record: `k8sha bcp update` adds it when {name} has passed"
+            yield (
+                ("status",),
+                f"is completed without a record: `k8sha bcp update` adds it when {name} has passed",
+            )
     elif entry.status != "cancelled":
         if entry.overdue(today):
-            yield ("estimated_completion",), f"was due on {entry.estimated_completion} and is {entry.status}"
-        elif entry.status in {"open", "planned"} and entry.estimated_start and entry.estimated_start < today:
-            yield ("estimated_start",), f"was to begin on {entry.estimated_start} and is {entry.status}"
+            yield (
+                ("estimated_completion",),
+                f"was due on {entry.estimated_completion} and is {entry.status}",
+            )
+        elif (
+            entry.status in {"open", "planned"}
+            and entry.estimated_start
+            and entry.estimated_start < today
+        ):
+            yield (
+                ("estimated_start",),
+                f"was to begin on {entry.estimated_start} and is {entry.status}",
+            )
 
 
 def _waiting(entry: Improvement, improvements: Mapping[str, Improvement]) -> Problems:
     """Yields the conflicts between an improvement and its dependencies."""
     for position, name in enumerate(entry.dependencies):
-        field, dependency = ("dependencies", position), improvements.get(name)
+        field = ("dependencies", position)
+        dependency = improvements.get(name)
         if dependency is None:
             yield field, f"waits for {name}, which is in no file"
             continue
@@ -215,7 +285,9 @@ def _waiting(entry: Improvement, improvements: Mapping[str, Improvement]) -> Pro
         if entry.status == "completed":
             yield field, f"is completed, and waits for {name}, which is {dependency.status}"
             continue
-        begin, end = entry.estimated_start, dependency.estimated_completion or dependency.estimated_start
+
+        begin = entry.estimated_start
+        end = dependency.estimated_completion or dependency.estimated_start
         if begin and end and end > begin:
             yield field, f"begins on {begin} and waits for {name}, which is planned for {end}"
         elif (due := entry.estimated_completion) and end and end > due:
@@ -226,25 +298,46 @@ def _incidents(log: Log, services: list[Service], files: Files) -> Problems:
     for index, incident in enumerate(log.incidents):
         for position, name in enumerate(incident.services):
             if services and all(service.name != name for service in services):
-                yield ("incidents", index, "services", position), f"no BIA file has a service {name!r}"
-        if not incident.time_of("recovered") or any(entry.comes_from(incident.id) for entry in files.improvements):
+                yield (
+                    ("incidents", index, "services", position),
+                    f"no BIA file has a service {name!r}",
+                )
+
+        if not incident.time_of("recovered") or any(
+            entry.comes_from(incident.id) for entry in files.improvements
+        ):
             continue
-        outage, field = incident.time_to("recover") or 0, ("incidents", index, "id")
+
+        outage = incident.time_to("recover") or 0
+        field = ("incidents", index, "id")
         ending = "and no improvement names it as its source"
-        if late := [service for service in services if service.name in incident.services and service.rto < outage]:
+        late = [
+            service
+            for service in services
+            if service.name in incident.services and service.rto < outage
+        ]
+        if late:
             promises = f"the RTO of {_promises(late, 'rto')}"
-            yield field, f"{incident.id} lasted {duration_text(outage)}, more than {promises}, {ending}"
+            yield (
+                field,
+                f"{incident.id} lasted {duration_text(outage)}, more than {promises}, {ending}",
+            )
         elif incident.severity in {"P1", "P2"}:
             yield field, f"{incident.id} is {incident.severity}, {ending}"
 
 
 def _metrics(tracking: Tracking) -> Problems:
     for field, value, figure in outdated(tracking):
-        yield field, f"is {value}, but the improvements give {figure}; `k8sha bcp check --fix` corrects it"
+        yield (
+            field,
+            f"is {value}, but the improvements give {figure}; `k8sha bcp check --fix` corrects it",
+        )
 
 
 def _promises(services: list[Service], objective: str) -> str:
-    return _listed([f"{service.name} ({duration_text(getattr(service, objective))})" for service in services])
+    return _listed(
+        [f"{service.name} ({duration_text(getattr(service, objective))})" for service in services]
+    )
 
 
 def _listed(names: list[str]) -> str:

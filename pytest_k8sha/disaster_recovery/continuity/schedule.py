@@ -26,18 +26,27 @@ class PlannedDrill(Entry):
     duration: Length | None = Field(default=None, description="how long it takes")
     participants: list[str] = Field(default_factory=list, description="teams and people")
     objectives: list[str] = Field(default_factory=list, description="what it should demonstrate")
-    services: list[str] = Field(default_factory=list, description="the services of the BIA file that it covers")
-    drill_name: str = Field(default="", description="the `name` in its drill file, if that is different")
+    services: list[str] = Field(
+        default_factory=list, description="the services of the BIA file that it covers"
+    )
+    drill_name: str = Field(
+        default="", description="the `name` in its drill file, if that is different"
+    )
 
     def covers(self, service: str, names: Iterable[str] = ()) -> bool:
         """Whether the drill lists the service, or mentions it in its name or an objective. A mention of a longer entry
         of ``names``, such as ``web shop`` for ``shop``, does not count."""
         if service in self.services:
             return True
+
         text = "\n".join((self.name, *self.objectives))
         for name in names:
             text = text.replace(name, "") if service in name and service != name else text
-        return re.search(rf"(?<![a-z0-9]){re.escape(service)}(?![a-z0-9])", text, re.IGNORECASE) is not None
+
+        return (
+            re.search(rf"(?<![a-z0-9]){re.escape(service)}(?![a-z0-9])", text, re.IGNORECASE)
+            is not None
+        )
 
 
 class Quarter(Entry):

@@ -20,12 +20,16 @@ def as_operator(operator: Any, error: type[Exception]) -> Any:
     """
     if hasattr(operator, "discover") and hasattr(operator, "engine"):
         built_in = type(operator).__module__.startswith("pytest_k8sha.")
-        return operator if built_in else _OperatorAdapter(operator, error)
+        if built_in:
+            return operator
+        return _OperatorAdapter(operator, error)
     return _PlugAdapter(operator)
 
 
 def as_database(database: Any) -> Any:
-    return database if hasattr(database, "temporary_tables") else _SystemAdapter(database)
+    if hasattr(database, "temporary_tables"):
+        return database
+    return _SystemAdapter(database)
 
 
 class _Adapter:
@@ -50,7 +54,9 @@ class _OperatorAdapter(_Adapter):
 
     def discover(self, cluster: Any, namespaces: Collection[str]) -> list[Any]:
         return [
-            database if hasattr(database, "container") else _MemberMapAdapter(database, self.engine, self._error)
+            database
+            if hasattr(database, "container")
+            else _MemberMapAdapter(database, self.engine, self._error)
             for database in self._wrapped.discover(cluster, namespaces)
         ]
 
@@ -60,7 +66,8 @@ class _MemberMapAdapter(_DatabaseAdapter):
 
     def __init__(self, database: Any, engine: str, error: type[Exception]) -> None:
         super().__init__(database)
-        self._engine, self._error = engine, error
+        self._engine = engine
+        self._error = error
 
     def __str__(self) -> str:
         return f"{self._engine} {self._wrapped.namespace}/{self._wrapped.name}"
@@ -94,7 +101,9 @@ class _SystemAdapter(_DatabaseAdapter):
     def lagging(self, timeout: float) -> dict[str, str]:
         replicas = self._wrapped.verify(timeout)
         if not replicas:  # then other members must not count as replicas that are up to date
-            return dict.fromkeys(sorted({*self._wrapped.members()} - {*self.primaries()}), "it is not a replica")
+            return dict.fromkeys(
+                sorted({*self._wrapped.members()} - {*self.primaries()}), "it is not a replica"
+            )
         return {member: problem for member, problem in replicas.items() if problem}
 
     def temporary_tables(self, names: Sequence[str]) -> ExitStack:
@@ -104,6 +113,7 @@ class _SystemAdapter(_DatabaseAdapter):
             with suppress(Exception):  # the first error is the one to report
                 self._wrapped.clear()
             raise
+
         tables = ExitStack()
         tables.callback(self._wrapped.clear)
         return tables
@@ -115,7 +125,8 @@ class _SystemAdapter(_DatabaseAdapter):
 class _SeatAdapter(_Adapter):
     def __init__(self, seat: Any, system: Any, table: str) -> None:
         super().__init__(seat)
-        self._system, self._table = system, table
+        self._system = system
+        self._table = table
 
     def write(self, seq: int, payload: bytes) -> Any:
         return self._wrapped.store.write(seq, payload)

@@ -32,7 +32,9 @@ the primary's responses after it resumes must be received."""
 COMMAND_NOT_FOUND = 127
 """The exit code of a shell for a command that is not found."""
 
-LOGIN_REMEDY = "set `user` and `password_env` or `password_file` under `databases` in the restore plan"
+LOGIN_REMEDY = (
+    "set `user` and `password_env` or `password_file` under `databases` in the restore plan"
+)
 
 
 class ClientSession(ABC):
@@ -47,14 +49,26 @@ class ClientSession(ABC):
     """Whether the client connects to a Service or a pool. It then reconnects after a timeout, as applications do."""
 
     def __init__(
-        self, client: Client, pod: str, namespace: str, command: Sequence[str], *, container: str, timeout: float
+        self,
+        client: Client,
+        pod: str,
+        namespace: str,
+        command: Sequence[str],
+        *,
+        container: str,
+        timeout: float,
     ) -> None:
-        self._client, self._pod, self._namespace = client, pod, namespace
-        self._command, self._container, self._timeout = command, container, timeout
+        self._client = client
+        self._pod = pod
+        self._namespace = namespace
+        self._command = command
+        self._container = container
+        self._timeout = timeout
         self._session: ExecSession | None = None
         self._reconnect_at = clock.Deadline(0.0)
         self._inactivity = clock.Deadline(INACTIVITY_TIMEOUT)
-        self._mark, self._number = nonce("said"), 0
+        self._mark = nonce("said")
+        self._number = 0
         self.trouble = ""
         """Why the last session could not be opened. Empty if it was opened."""
 
@@ -75,14 +89,19 @@ class ClientSession(ABC):
             if self.is_remote or not is_timeout or self._inactivity.passed:
                 self.close()
             raise Inconclusive(f"{self} returned no definite result: {error}") from error
+
         self._inactivity = clock.Deadline(INACTIVITY_TIMEOUT)
         return rows
 
     @abstractmethod
-    def _execute(self, session: ExecSession, statement: str, timeout: float) -> list[tuple[Any, ...]]:
+    def _execute(
+        self, session: ExecSession, statement: str, timeout: float
+    ) -> list[tuple[Any, ...]]:
         """Sends a statement with `_ask`, and parses the response. Raises `SqlRefused` or `Inconclusive`."""
 
-    def _ask(self, session: ExecSession, statement: str, echo: str, timeout: float) -> tuple[list[str], str]:
+    def _ask(
+        self, session: ExecSession, statement: str, echo: str, timeout: float
+    ) -> tuple[list[str], str]:
         """Sends the statement, then ``echo``: a command that prints a line that starts with ``{mark}``.
 
         Returns the lines that the statement printed, and the rest of the marked line.
@@ -92,8 +111,12 @@ class ClientSession(ABC):
         text = f"{statement}\n{echo.replace('{mark}', mark)}\n"
         printed, rest = session.ask(text.encode(), mark.encode(), timeout)
         lines = printed.decode("utf-8", "replace").splitlines()
-        late = max((number for number, line in enumerate(lines, 1) if line.startswith(self._mark)), default=0)
-        return lines[late:], rest.decode("utf-8", "replace").strip()  # earlier lines belong to timed-out statements
+        late = max(
+            (number for number, line in enumerate(lines, 1) if line.startswith(self._mark)),
+            default=0,
+        )
+        # earlier lines belong to timed-out statements.
+        return lines[late:], rest.decode("utf-8", "replace").strip()
 
     def _open_session(self) -> ExecSession:
         """Returns the session, and opens it if necessary. Raises `SqlRefused` if that fails, since no statement was
@@ -102,20 +125,26 @@ class ClientSession(ABC):
             return self._session
         if not self._reconnect_at.passed:
             raise SqlRefused(f"{self}: {self.trouble}")
-        self._reconnect_at, self.trouble = clock.Deadline(RECONNECT_DELAY), "the connection was interrupted"
+
+        self._reconnect_at = clock.Deadline(RECONNECT_DELAY)
+        self.trouble = "the connection was interrupted"
         session = None
         try:
             target = self._client, self._pod, self._namespace, self._command
             session = ExecSession(*target, container=self._container, timeout=self._timeout)
             self._execute(
-                session, self.ping, ENDPOINT_TIMEOUT if self.is_remote else max(CONNECT_TIMEOUT, self._timeout)
+                session,
+                self.ping,
+                ENDPOINT_TIMEOUT if self.is_remote else max(CONNECT_TIMEOUT, self._timeout),
             )
         except (RequestError, Inconclusive, SqlRefused) as error:
             if session is not None:
                 session.close()
             self.trouble = self._describe_failure(error)
             raise SqlRefused(f"{self}: {self.trouble}") from error
-        self._session, self.trouble = session, ""
+
+        self._session = session
+        self.trouble = ""
         self._inactivity = clock.Deadline(INACTIVITY_TIMEOUT)
         return session
 
@@ -126,6 +155,7 @@ class ClientSession(ABC):
             return "its image has no shell"
         if isinstance(error, CommandEnded):
             return error.said or str(error)
+
         return str(error).removeprefix(f"{self}: ")
 
     def close(self) -> None:

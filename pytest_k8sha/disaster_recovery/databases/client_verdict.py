@@ -14,7 +14,8 @@ if TYPE_CHECKING:
     from pytest_k8sha.rules.judge import Judge
 
 _SERVICE_REMEDY = (
-    "select the primary by a label that the failover moves, and use a readiness probe that fails on a member that hangs"
+    "select the primary by a label that the failover moves, "
+    "and use a readiness probe that fails on a member that hangs"
 )
 _RECONNECT_REMEDY = (
     "a Service never moves an open connection, so let applications reconnect after a read-only error, and declare that "
@@ -37,7 +38,9 @@ _ANOMALIES = {
 def judge_endpoints(judge: Judge, case: Case, name: str, inject: Interval, limit: float) -> str:
     """Returns the outage of each endpoint, for the report's table."""
     for endpoint, (problem, is_named) in case.writing.unusable.items():
-        (judge.inconclusive if is_named else judge.skipped)(f"{name}: writes through {endpoint}", problem)
+        (judge.inconclusive if is_named else judge.skipped)(
+            f"{name}: writes through {endpoint}", problem
+        )
     outages = {
         client.endpoint.name: _judge_endpoint(judge, case, name, client, inject, limit)
         for client in case.writing.clients
@@ -45,17 +48,25 @@ def judge_endpoints(judge: Judge, case: Case, name: str, inject: Interval, limit
     return "; ".join(f"{endpoint}: {outage}" for endpoint, outage in outages.items() if outage)
 
 
-def _judge_endpoint(judge: Judge, case: Case, name: str, client: EndpointClient, inject: Interval, limit: float) -> str:
+def _judge_endpoint(
+    judge: Judge, case: Case, name: str, client: EndpointClient, inject: Interval, limit: float
+) -> str:
     endpoint = client.endpoint
     subject = f"{name}: no writes through {endpoint.name}"
     if not case.clients_can_write:
-        judge.skipped(subject, "no member that the client could reach accepted writes during the fault")
+        judge.skipped(
+            subject, "no member that the client could reach accepted writes during the fault"
+        )
         return ""
+
     is_down = endpoint.name in case.endpoints_down
     outage = None if is_down else case.writing.halt(inject.lo, [case.writing.writes_of(client)])
     if (outage is None or outage.hi > limit) and client.was_restarted():
-        judge.inconclusive(subject, f"the client ran in the container of {client.pod}, which was restarted")
+        judge.inconclusive(
+            subject, f"the client ran in the container of {client.pod}, which was restarted"
+        )
         return ""
+
     remedy = _SENTINEL_REMEDY if endpoint.monitored else case.service_remedy or _SERVICE_REMEDY
     if client.stays_on_replica:
         remedy = _RECONNECT_REMEDY
@@ -63,11 +74,15 @@ def _judge_endpoint(judge: Judge, case: Case, name: str, client: EndpointClient,
         remedy = case.remedies.proxy
     if outage is None:
         observation = f"{case.what} and the database accepted writes again, but none got through within {limit:g} s"
-        observation += "; the client stayed connected to a replica" * client.stays_on_replica + f": {client.error}"
+        observation += (
+            "; the client stayed connected to a replica" * client.stays_on_replica
+            + f": {client.error}"
+        )
         code = "connected-to-replica" if client.stays_on_replica else "endpoint-not-resumed"
         rule = "applications can write again within the objective"
         judge.failed(subject, seen=observation, rule=rule, remedy=remedy, code=code)
         return f"more than {limit:g}"
+
     thresholds.within(judge, subject, outage, limit, remedy, outage=True)
     return str(outage)
 
@@ -81,22 +96,42 @@ def judge_reads(judge: Judge, case: Case, name: str) -> str:
     if not case.writing.reader.reads:
         judge.inconclusive(f"{name}: reads", f"no read from {case.writing.leader} succeeded")
         return ""
+
     reads: dict[Anomaly, list[Read]] = {kind: [] for kind in Anomaly}
     for history in histories:
         for kind, read in find_anomalies(history):
             reads[kind].append(read)
+
     proxies = {client.endpoint.name for client in case.writing.clients if client.endpoint.is_proxy}
     promised = case.replication.prevents if case.replication else frozenset()
     for kind, text in _ANOMALIES.items():
-        subject, clients = f"{name}: {text}", sorted({read.client for read in reads[kind]})
-        observation = f"{len(reads[kind])} of {total} reads" + (f", by {' and '.join(clients)}" if clients else "")
+        subject = f"{name}: {text}"
+        clients = sorted({read.client for read in reads[kind]})
+        observation = f"{len(reads[kind])} of {total} reads" + (
+            f", by {' and '.join(clients)}" if clients else ""
+        )
         if kind is Anomaly.IMPOSSIBLE_READ and not clients and kind not in case.required:
             continue
-        if kind in case.required or (kind in promised and not (clients and proxies.issuperset(clients))):
+        if kind in case.required or (
+            kind in promised and not (clients and proxies.issuperset(clients))
+        ):
             source = "the plan requires" if kind in case.required else "the set-up promises"
-            rule, observation = f"there are no {text}", f"{observation}; {source} that there are none"
+            rule = f"there are no {text}"
+            observation = f"{observation}; {source} that there are none"
             remedy = _READ_REMEDY if kind is Anomaly.STALE_READ else case.remedies.data_loss
-            judge.that(not clients, subject, seen=observation, rule=rule, remedy=remedy, name=name, code=str(kind))
+            judge.that(
+                not clients,
+                subject,
+                seen=observation,
+                rule=rule,
+                remedy=remedy,
+                name=name,
+                code=str(kind),
+            )
         else:
             judge.passed(subject, f"{observation}; the set-up does not promise to prevent them")
-    return "; ".join(f"{len(reads[kind])} {kind}" for kind in _ANOMALIES if reads[kind]) or f"0 in {total} reads"
+
+    return (
+        "; ".join(f"{len(reads[kind])} {kind}" for kind in _ANOMALIES if reads[kind])
+        or f"0 in {total} reads"
+    )

@@ -27,7 +27,8 @@ INTERVAL = 0.25
 
 def read_numbers(session: Session, client: str, table: str) -> Read:
     """Reads a table with the server's default consistency. Raises as `Session`."""
-    invoked, numbers = clock.now(), getattr(session, "numbers", None)
+    invoked = clock.now()
+    numbers = getattr(session, "numbers", None)
     values = as_bits(numbers(table) if numbers else (record.seq for record in session.read(table)))
     return Read(client, invoked, clock.now(), values)
 
@@ -35,8 +36,14 @@ def read_numbers(session: Session, client: str, table: str) -> Read:
 def client_pod(database: PodDatabase, primary: str) -> str:
     """Returns the replica in whose container the clients run, if possible on another node than the primary's. Returns
     an empty string if there is no replica."""
-    nodes = {name_of(pod): pod["spec"].get("nodeName") for pod in database.pods() if is_serving(pod)}
-    return max(nodes.keys() - {primary}, key=lambda name: (nodes[name] != nodes.get(primary), name), default="")
+    nodes = {
+        name_of(pod): pod["spec"].get("nodeName") for pod in database.pods() if is_serving(pod)
+    }
+    return max(
+        nodes.keys() - {primary},
+        key=lambda name: (nodes[name] != nodes.get(primary), name),
+        default="",
+    )
 
 
 class _Client(Poller):
@@ -48,7 +55,9 @@ class _Client(Poller):
         super().end()
         self._session.close()
         if has_failed:
-            raise Inconclusive("a client of the trial ended early, so its measurements are incomplete")
+            raise Inconclusive(
+                "a client of the trial ended early, so its measurements are incomplete"
+            )
 
 
 class EndpointClient(_Client):
@@ -56,25 +65,35 @@ class EndpointClient(_Client):
     that is closed or a request times out. A client of Sentinel also drops it after a refused write, and with
     ``clients_reconnect`` so does any client that has reached a replica."""
 
-    def __init__(self, database: PodDatabase, endpoint: Endpoint, pod: str, table: str, ledger: Ledger) -> None:
+    def __init__(
+        self, database: PodDatabase, endpoint: Endpoint, pod: str, table: str, ledger: Ledger
+    ) -> None:
         super().__init__("database-client")
-        self.endpoint, self.pod, self.table, self.ledger = endpoint, pod, table, ledger
+        self.endpoint = endpoint
+        self.pod = pod
+        self.table = table
+        self.ledger = ledger
         self.reads: list[Read] = []
         self.error = ""
         """The error of the last write that failed."""
         self.stays_on_replica = False
         """Whether that write reached a server that is not a primary, and the client kept the connection."""
-        self._database, self._container = database, ""
+        self._database = database
+        self._container = ""
 
     def connect(self, primary: str) -> None:
         """Writes the first record directly to the primary. Raises `K8shaError` unless the client can read that record
         through the endpoint, which proves that it leads to this database, and can add another."""
-        database, error = self._database, Inconclusive("there is no login")
+        database = self._database
+        error = Inconclusive("there is no login")
         self._container = self._container_id()
         with closing(database.session(primary)) as session:
             self._write(session)
+
         login = replace(database.login, host=self.endpoint.host, port=self.endpoint.port)
-        server = Server(database.cluster, database.namespace, self.pod, database.container(self.pod), login)
+        server = Server(
+            database.cluster, database.namespace, self.pod, database.container(self.pod), login
+        )
         for session in database.client_sessions(server, self.endpoint, self.table, TIMEOUT):
             try:
                 if not read_numbers(session, self.endpoint.name, self.table).values:
@@ -86,6 +105,7 @@ class EndpointClient(_Client):
             else:
                 self._session = session
                 return
+
         raise error
 
     def _write(self, session: Session) -> None:
@@ -96,6 +116,7 @@ class EndpointClient(_Client):
                 attempt.outcome = Outcome.OK
             except SqlRefused as error:
                 attempt.outcome, refusal = Outcome.FAIL, error
+
         if refusal:
             raise refusal
 
@@ -106,7 +127,9 @@ class EndpointClient(_Client):
             self.error = error.problem.partition("\n")[0]
             is_refused, is_sentinel = isinstance(error, SqlRefused), bool(self.endpoint.monitored)
             self.stays_on_replica = is_refused and not is_sentinel and self._has_replica()
-            if is_refused and (is_sentinel or (self.stays_on_replica and self._database.clients_reconnect)):
+            if is_refused and (
+                is_sentinel or (self.stays_on_replica and self._database.clients_reconnect)
+            ):
                 self.stays_on_replica = False
                 self._session.close()
         else:
@@ -130,23 +153,33 @@ class EndpointClient(_Client):
 
     def _container_id(self) -> str:
         pod = self._database.cluster.resource("v1", "Pod").get(self.pod, self._database.namespace)
-        name, statuses = self._database.container(self.pod), pod["status"].get("containerStatuses") or []
-        return next((str(status.get("containerID")) for status in statuses if status["name"] == name), "")
+        name = self._database.container(self.pod)
+        statuses = pod["status"].get("containerStatuses") or []
+        return next(
+            (str(status.get("containerID")) for status in statuses if status["name"] == name), ""
+        )
 
 
 class PrimaryReader(_Client):
     """Reads all tables from the original primary. Reads count only if the server calls itself the primary before and
     after them, since a replica may lag. ``tables`` returns the tables that have records."""
 
-    def __init__(self, database: PodDatabase, primary: str, tables: Callable[[], Sequence[str]]) -> None:
+    def __init__(
+        self, database: PodDatabase, primary: str, tables: Callable[[], Sequence[str]]
+    ) -> None:
         super().__init__("database-reader")
         self.reads: dict[str, list[Read]] = {}
-        self._primary, self._tables, self._session = primary, tables, database.session(primary, TIMEOUT)
+        self._primary = primary
+        self._tables = tables
+        self._session = database.session(primary, TIMEOUT)
 
     def look(self) -> float:
         with suppress(K8shaError):
             if self._session.status().primary:
-                reads = {table: read_numbers(self._session, self._primary, table) for table in self._tables()}
+                reads = {
+                    table: read_numbers(self._session, self._primary, table)
+                    for table in self._tables()
+                }
                 for table in reads if self._session.status().primary else ():
                     self.reads.setdefault(table, []).append(reads[table])
         return 2 * INTERVAL

@@ -18,7 +18,11 @@ from pytest_k8sha.core.errors import Inconclusive, K8shaError, WaitTimeout
 from pytest_k8sha.core.model import nonce
 from pytest_k8sha.core.wait import eventually, wait_at_most
 from pytest_k8sha.disaster_recovery.databases.adapters import as_database
-from pytest_k8sha.disaster_recovery.databases.clients import EndpointClient, PrimaryReader, client_pod
+from pytest_k8sha.disaster_recovery.databases.clients import (
+    EndpointClient,
+    PrimaryReader,
+    client_pod,
+)
 from pytest_k8sha.disaster_recovery.databases.endpoints import endpoints_of
 from pytest_k8sha.disaster_recovery.databases.operators import await_primary, primary_of, read_table
 from pytest_k8sha.disaster_recovery.databases.pod_database import PodDatabase
@@ -71,15 +75,24 @@ class MemberWrites:
 
     def attempts(self) -> list[Attempt]:
         """Returns the completed attempts, ordered by sequence number."""
-        return [attempt for attempt in list(self.ledger.attempts.values()) if attempt.settled is not None]
+        return [
+            attempt
+            for attempt in list(self.ledger.attempts.values())
+            if attempt.settled is not None
+        ]
 
     def taken(self) -> list[AcknowledgedWrite]:
-        return taken(self.attempts(), lambda _: self.name, self.seat.term if self.seat else lambda _: "")
+        return taken(
+            self.attempts(), lambda _: self.name, self.seat.term if self.seat else lambda _: ""
+        )
 
     def periods(self) -> list[list[AcknowledgedWrite]]:
         """Returns the acknowledged writes, split wherever the member refused one."""
         refused = [attempt.seq for attempt in self.attempts() if attempt.outcome is Outcome.FAIL]
-        return [list(writes) for _, writes in groupby(self.taken(), lambda write: bisect(refused, write.seq))]
+        return [
+            list(writes)
+            for _, writes in groupby(self.taken(), lambda write: bisect(refused, write.seq))
+        ]
 
 
 @dataclass
@@ -111,10 +124,17 @@ class ConcurrentWrites:
             statuses = self.system.statuses()[0]
             self.multi_primary = any(status.component for status in statuses.values())
             for member, status in statuses.items():
-                if setting := status.writable_replica:
-                    raise Inconclusive(f"test writes would make the replica {member} diverge: {setting}")
-        names, token = self.system.members(), nonce("k8sha").replace("-", "_")
-        database = self.system if self.as_application and isinstance(self.system, PodDatabase) else None
+                setting = status.writable_replica
+                if setting:
+                    raise Inconclusive(
+                        f"test writes would make the replica {member} diverge: {setting}"
+                    )
+
+        names = self.system.members()
+        token = nonce("k8sha").replace("-", "_")
+        database = (
+            self.system if self.as_application and isinstance(self.system, PodDatabase) else None
+        )
         endpoints = endpoints_of(database) if database else []
         tables = [f"{token}_{number}" for number in range(len(names) + len(endpoints))]
         self._tables.enter_context(self.system.temporary_tables(tables))
@@ -126,25 +146,37 @@ class ConcurrentWrites:
                 self.members.append(MemberWrites(name, table, connection, ledger))
                 # One thread: a connection is not thread-safe, and a hung member blocks only its own writer.
                 measurement.add_ledger(ledger, connection, rate=RATE, threads=1)
+
             if database:
                 pod = client_pod(database, self.leader) if endpoints else ""
                 for endpoint, table in zip(endpoints, tables[len(names) :], strict=True):
                     self._add_client(measurement, database, endpoint, pod, table)
-                self.reader = measurement.enter_context(PrimaryReader(database, self.leader, self._written_tables))
+                self.reader = measurement.enter_context(
+                    PrimaryReader(database, self.leader, self._written_tables)
+                )
             self._stack = measurement.pop_all()
         return self
 
-    def _add_client(self, stack: Measurement, database: PodDatabase, endpoint: Endpoint, pod: str, table: str) -> None:
+    def _add_client(
+        self, stack: Measurement, database: PodDatabase, endpoint: Endpoint, pod: str, table: str
+    ) -> None:
         is_named = database.named_endpoints is not None
         if not pod:
-            self.unusable[endpoint.name] = "the client runs in a replica's container, and none is ready", is_named
+            self.unusable[endpoint.name] = (
+                "the client runs in a replica's container, and none is ready",
+                is_named,
+            )
             return
+
         ledger = stack.enter_context(closing(Ledger.open(self.folder / f"{table}.jsonl")))
         client = EndpointClient(database, endpoint, pod, table, ledger)
         try:
             client.connect(self.leader)
         except K8shaError as error:
-            self.unusable[endpoint.name] = f"a client in {pod} could not use it before the fault: {error}", is_named
+            self.unusable[endpoint.name] = (
+                f"a client in {pod} could not use it before the fault: {error}",
+                is_named,
+            )
         else:
             self.clients.append(stack.enter_context(client))
 
@@ -154,7 +186,9 @@ class ConcurrentWrites:
     def _writers(self) -> list[MemberWrites]:
         """Returns the members and endpoints that have acknowledged a write."""
         writers = (*self.members, *map(self.writes_of, self.clients))
-        return [writer for writer in writers if any(a.outcome is Outcome.OK for a in writer.attempts())]
+        return [
+            writer for writer in writers if any(a.outcome is Outcome.OK for a in writer.attempts())
+        ]
 
     def _written_tables(self) -> list[str]:
         return [writer.place for writer in self._writers()]
@@ -162,10 +196,16 @@ class ConcurrentWrites:
     def histories(self) -> list[History]:
         """Returns the writes and reads of each table. Call `lost` first, which adds the final reads."""
         reads = {table: [read] for table, read in self._final_reads.items()}
-        recorded = [*(self.reader.reads.items() if self.reader else ()), *((c.table, c.reads) for c in self.clients)]
+        recorded = [
+            *(self.reader.reads.items() if self.reader else ()),
+            *((c.table, c.reads) for c in self.clients),
+        ]
         for table, client_reads in recorded:
             reads.setdefault(table, []).extend(client_reads)
-        return [History(w.name, list(w.ledger.attempts.values()), reads.get(w.place, [])) for w in self._writers()]
+        return [
+            History(w.name, list(w.ledger.attempts.values()), reads.get(w.place, []))
+            for w in self._writers()
+        ]
 
     def __exit__(self, *details: Any) -> None:  # noqa: PYI036 - passed on to a typed method
         self._stack.__exit__(*details)
@@ -176,7 +216,10 @@ class ConcurrentWrites:
 
     def taken(self, writers: Sequence[MemberWrites] = ()) -> list[AcknowledgedWrite]:
         """Returns the acknowledged writes of ``writers``, by default the members, ordered by acknowledgement."""
-        return sorted((write for w in writers or self.members for write in w.taken()), key=lambda write: write.settled)
+        return sorted(
+            (write for w in writers or self.members for write in w.taken()),
+            key=lambda write: write.settled,
+        )
 
     def await_control(self, within: float) -> None:
         """Waits until the leader has acknowledged `MIN_WRITES` writes, and every other member has rejected one. Raises
@@ -186,9 +229,14 @@ class ConcurrentWrites:
             for member in self.members:
                 if member.name == self.leader:
                     count = len(member.taken())
-                    assert count >= MIN_WRITES, f"{member.name} is the leader, and accepted {count} writes"  # noqa: S101
+                    assert count >= MIN_WRITES, (  # noqa: S101  # noqa: S101
+                        f"{member.name} is the leader, and accepted {count} writes"
+                    )
                 else:
-                    assert any(map(_answered, member.attempts())), f"{member.name} is not responding"  # noqa: S101
+                    assert any(map(_answered, member.attempts())), (  # noqa: S101
+                        f"{member.name} is not responding"
+                    )
+
             assert not self.reader or self.reader.reads, f"no read from {self.leader} has succeeded"  # noqa: S101
             return True
 
@@ -200,14 +248,19 @@ class ConcurrentWrites:
 
         def all_answered() -> bool:
             acknowledged = any(write.invoked > since for write in self.taken())
-            acknowledged &= all(client.endpoint.name in down or client.has_written(since) for client in self.clients)
+            acknowledged &= all(
+                client.endpoint.name in down or client.has_written(since) for client in self.clients
+            )
             return acknowledged and all(
-                any(a.invoked > since and _answered(a) for a in member.attempts()) for member in self.members
+                any(a.invoked > since and _answered(a) for a in member.attempts())
+                for member in self.members
             )
 
         wait_at_most(all_answered, goal="every member has responded", timeout=within)
 
-    def resumed(self, since: float, *, elsewhere: bool, began: float | None = None) -> AcknowledgedWrite | None:
+    def resumed(
+        self, since: float, *, elsewhere: bool, began: float | None = None
+    ) -> AcknowledgedWrite | None:
         """Returns the first write that was acknowledged after a fault whose injection lasted from ``began`` to
         ``since``.
 
@@ -218,17 +271,25 @@ class ConcurrentWrites:
         for write in self.taken():
             if write.invoked <= since:
                 continue
-            if write.member != self.leader or (not elsewhere and self._failed(began, write.invoked)):
+            if write.member != self.leader or (
+                not elsewhere and self._failed(began, write.invoked)
+            ):
                 return write
         return None
 
     def is_asked(self, since: float) -> bool:
         """Whether a write was sent to the original leader after ``since``, with or without a response."""
-        return any(attempt.invoked > since for attempt in list(self._original_leader.ledger.attempts.values()))
+        return any(
+            attempt.invoked > since
+            for attempt in list(self._original_leader.ledger.attempts.values())
+        )
 
     def has_responded(self, since: float) -> bool:
         """Whether the original leader has acknowledged or refused a write that was sent after ``since``."""
-        return any(attempt.invoked > since and _answered(attempt) for attempt in self._original_leader.attempts())
+        return any(
+            attempt.invoked > since and _answered(attempt)
+            for attempt in self._original_leader.attempts()
+        )
 
     @property
     def _original_leader(self) -> MemberWrites:
@@ -236,7 +297,9 @@ class ConcurrentWrites:
 
     def _failed(self, start: float, end: float) -> bool:
         attempts = self._original_leader.attempts()
-        return any(a.outcome is not Outcome.OK and start < (a.settled or 0.0) <= end for a in attempts)
+        return any(
+            a.outcome is not Outcome.OK and start < (a.settled or 0.0) <= end for a in attempts
+        )
 
     def halt(self, since: float, writers: Sequence[MemberWrites] = ()) -> Interval | None:
         """Returns the longest write outage of ``writers``, by default the members, between two acknowledged writes.
@@ -246,17 +309,30 @@ class ConcurrentWrites:
         by the new one. An outage that lasted until the writes stopped has no upper bound.
         """
         writers, writes = writers or self.members, self.taken(writers)
-        if not (pairs := [(a, b) for a, b in pairwise(writes) if b.settled > since]):
+        pairs = [(a, b) for a, b in pairwise(writes) if b.settled > since]
+        if not pairs:
             return None
+
         before, after = max(pairs, key=lambda pair: pair[1].settled - pair[0].invoked)
-        failures = {m.name: [a for a in m.attempts() if a.outcome is not Outcome.OK] for m in writers}
+        failures = {
+            m.name: [a for a in m.attempts() if a.outcome is not Outcome.OK] for m in writers
+        }
         failed = [a.settled or 0.0 for a in failures[before.member] if a.invoked > before.invoked]
         refused = [a.invoked for a in failures[after.member] if a.invoked < after.invoked]
         longest = after.settled - before.invoked
         lower_bound = max(refused) - min(failed) if refused and failed else 0.0
         last = writes[-1]
-        if failing := [a for a in failures[last.member] if a.invoked > last.invoked]:
-            return Interval(max(0.0, min(lower_bound, longest), failing[-1].invoked - (failing[0].settled or 0.0)), inf)
+        failing = [a for a in failures[last.member] if a.invoked > last.invoked]
+        if failing:
+            return Interval(
+                max(
+                    0.0,
+                    min(lower_bound, longest),
+                    failing[-1].invoked - (failing[0].settled or 0.0),
+                ),
+                inf,
+            )
+
         return Interval(min(max(0.0, lower_bound), longest), longest)
 
     def lost(self, inject: Interval) -> dict[str, Loss]:
@@ -265,12 +341,15 @@ class ConcurrentWrites:
 
         Raises `Inconclusive` if no write was acknowledged at all, and the errors of `read_table`.
         """
-        read, losses = self._reader(), {}
+        read = self._reader()
+        losses = {}
         for writer in self._writers():
-            invoked, records = clock.now(), read(writer.place)
+            invoked = clock.now()
+            records = read(writer.place)
             values = as_bits(record.seq for record in records)
             self._final_reads[writer.place] = Read("the final read", invoked, clock.now(), values)
             losses[writer.name] = writer.ledger.compare(records, inject=inject)
+
         if not losses:
             raise Inconclusive(f"{self.system} acknowledged no write, so none can be lost")
         return losses
@@ -286,7 +365,11 @@ class ConcurrentWrites:
                 await_primary(self.system, SETTLE_TIMEOUT)
         except WaitTimeout:
             primaries = self.system.primaries()
-            successors = [write.member for write in writes if write.member != self.leader and write.member in primaries]
+            successors = [
+                write.member
+                for write in writes
+                if write.member != self.leader and write.member in primaries
+            ]
             if not successors:
                 raise
 
@@ -295,6 +378,7 @@ class ConcurrentWrites:
                     return connection.read()
 
             return read
+
         return partial(read_table, self.system)
 
     def overlap(self) -> Overlap | None:
@@ -304,22 +388,37 @@ class ConcurrentWrites:
         """
         writes = self.taken()
         if all(write.term for write in writes):
-            if (rivals := self.rivals()) is None:
+            rivals = self.rivals()
+            if rivals is None:
                 return None
             first, second = rivals
-            return Overlap.between(first, [w for w in writes if (w.member, w.term) == (second.member, second.term)][-1])
-        periods = sorted((p for member in self.members for p in member.periods()), key=lambda p: p[0].settled)
+            return Overlap.between(
+                first, [w for w in writes if (w.member, w.term) == (second.member, second.term)][-1]
+            )
+
+        periods = sorted(
+            (p for member in self.members for p in member.periods()), key=lambda p: p[0].settled
+        )
         for period in periods:
-            begin, end = period[0], period[-1]
+            begin = period[0]
+            end = period[-1]
             for write in writes:
-                if write.member != begin.member and begin.settled < write.invoked and write.settled < end.invoked:
+                if (
+                    write.member != begin.member
+                    and begin.settled < write.invoked
+                    and write.settled < end.invoked
+                ):
                     return Overlap.between(write, end)
         return None
 
     def overlap_of_sides(self, partition: Interval) -> Overlap | None:
         """Like `overlap`, for multi-primary replication: whether the original leader and the other members both
         acknowledged writes during a partition between them."""
-        writes = [write for write in self.taken() if partition.lo < write.invoked and write.settled < partition.hi]
+        writes = [
+            write
+            for write in self.taken()
+            if partition.lo < write.invoked and write.settled < partition.hi
+        ]
         isolated = [write for write in writes if write.member == self.leader]
         remaining = [write for write in writes if write.member != self.leader]
         if isolated and remaining and remaining[0].settled < isolated[-1].invoked:

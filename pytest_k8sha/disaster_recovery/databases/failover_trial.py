@@ -14,7 +14,11 @@ from pytest_k8sha.core.errors import Inconclusive, K8shaError, NotEvaluated, Wai
 from pytest_k8sha.core.registry import ExtensionPoint
 from pytest_k8sha.core.wait import eventually, parallel_map, wait_at_most
 from pytest_k8sha.disaster_recovery.databases import faults
-from pytest_k8sha.disaster_recovery.databases.concurrent_writes import SETTLE_TIMEOUT, ConcurrentWrites, Overlap
+from pytest_k8sha.disaster_recovery.databases.concurrent_writes import (
+    SETTLE_TIMEOUT,
+    ConcurrentWrites,
+    Overlap,
+)
 from pytest_k8sha.disaster_recovery.databases.database import SplitBrain
 from pytest_k8sha.disaster_recovery.databases.pod_database import PodDatabase
 from pytest_k8sha.disaster_recovery.databases.services import await_write_services
@@ -73,7 +77,9 @@ class FailoverRemedies:
     )
 
 
-FAILOVER_REMEDIES: ExtensionPoint[FailoverRemedies] = ExtensionPoint("DatabaseSystem.remedies", FailoverRemedies)
+FAILOVER_REMEDIES: ExtensionPoint[FailoverRemedies] = ExtensionPoint(
+    "DatabaseSystem.remedies", FailoverRemedies
+)
 
 
 @dataclass(eq=False)
@@ -110,7 +116,9 @@ class Case:
     @property
     def required(self) -> frozenset[str]:
         """The anomalies in reads that the plan rules out."""
-        return self.system.prevents if isinstance(self.system, PodDatabase) else frozenset()
+        if not isinstance(self.system, PodDatabase):
+            return frozenset()
+        return self.system.prevents
 
     @property
     def _isolates_primary(self) -> bool:
@@ -120,34 +128,58 @@ class Case:
     def clients_can_write(self) -> bool:
         """Whether a member that the clients can reach accepted writes during the fault. They run beside a replica, so a
         partition from the replicas separates them from the old primary."""
-        return self.resumed is not None and not (self._isolates_primary and self.resumed.member == self.writing.leader)
+        return self.resumed is not None and not (
+            self._isolates_primary and self.resumed.member == self.writing.leader
+        )
 
     @property
     def service_remedy(self) -> str:
-        return self.replication.service_remedy if self.replication else ""
+        if not self.replication:
+            return ""
+        return self.replication.service_remedy
 
     @property
     def remedies(self) -> FailoverRemedies:
-        matching = (remedies for remedies in FAILOVER_REMEDIES if str(self).startswith(f"{remedies.engine} "))
-        general, replication = next(matching, FailoverRemedies("")), self.replication
+        matching = (
+            remedies
+            for remedies in FAILOVER_REMEDIES
+            if str(self).startswith(f"{remedies.engine} ")
+        )
+        general = next(matching, FailoverRemedies(""))
+        replication = self.replication
         if replication is None:
             return general
-        outage, data_loss = replication.outage_remedy or general.outage, replication.loss_remedy or general.data_loss
+
+        outage = replication.outage_remedy or general.outage
+        data_loss = replication.loss_remedy or general.data_loss
         return replace(general, outage=outage, data_loss=data_loss)
 
     def order(self, threshold: TrialThreshold) -> ExperimentSpec:
-        return faults.container_fault(self.system, self.writing.leader, self.action, _rejoin_timeout(threshold))
+        return faults.container_fault(
+            self.system, self.writing.leader, self.action, _rejoin_timeout(threshold)
+        )
 
     def await_replicas(self) -> None:
         """Waits until the database is fit for a fault. Raises `K8shaError` unless it has one primary whose writes reach
         every replica: otherwise the fault could destroy the only copy, and would show nothing about a failover."""
         database = self.system
-        if lagging := database.lagging(REPLICA_TIMEOUT):
-            raise Inconclusive(f"no fault was injected: {', '.join(lagging)} did not replicate; see AVL-DBS-001")
+        lagging = database.lagging(REPLICA_TIMEOUT)
+        if lagging:
+            raise Inconclusive(
+                f"no fault was injected: {', '.join(lagging)} did not replicate; see AVL-DBS-001"
+            )
+
         if isinstance(database, PodDatabase):
             try:
                 condition, problem = f"{database} can fail over", database.failover_problem
-                eventually(problem, what=condition, timeout=MANAGER_TIMEOUT, interval=1.0, accept=not_, describe=str)
+                eventually(
+                    problem,
+                    what=condition,
+                    timeout=MANAGER_TIMEOUT,
+                    interval=1.0,
+                    accept=not_,
+                    describe=str,
+                )
             except WaitTimeout as error:
                 self.failover_problem = error.last
 
@@ -156,14 +188,23 @@ class Case:
         is ready may not have rejoined yet, or may replicate asynchronously at first."""
         try:
             could_fail_over = self.replication is not None and self.replication.failover
-            if could_fail_over and isinstance(self.system, PodDatabase) and self.system.replication().failover is False:
-                return Observation(holds=False, seen=f"{self} cannot fail over, but could before the fault")
+            if (
+                could_fail_over
+                and isinstance(self.system, PodDatabase)
+                and self.system.replication().failover is False
+            ):
+                return Observation(
+                    holds=False, seen=f"{self} cannot fail over, but could before the fault"
+                )
             durable = not self.guarded or self.system.is_synchronous()
         except K8shaError as error:
             # A split brain that outlasts the fault does not end by itself. The verdict reports it.
-            settled = self.effective is not None and clock.now() - self.effective.hi > SETTLE_TIMEOUT
+            settled = (
+                self.effective is not None and clock.now() - self.effective.hi > SETTLE_TIMEOUT
+            )
             permanent = isinstance(error, SplitBrain) and settled and self.overlap() is not None
             return Observation(holds=permanent or None, seen=str(error))
+
         durability = "as before" if durable else "on only one member, but on two before the fault"
         return Observation(holds=durable, seen=f"{self} stores writes {durability}")
 
@@ -171,7 +212,9 @@ class Case:
         """Returns how long there were two primaries that did not agree, or None if there never were."""
         if not self.writing.multi_primary:
             return self.writing.overlap()
-        return self.writing.overlap_of_sides(self.effective) if self._isolates_primary and self.effective else None
+        if self._isolates_primary and self.effective:
+            return self.writing.overlap_of_sides(self.effective)
+        return None
 
     def look(self) -> bool:
         """Whether the database accepts writes again during the fault.
@@ -181,8 +224,12 @@ class Case:
         """
         frozen = self.action == faults.FREEZE
         if self.resumed is None and self.inject is not None:
-            self.resumed = self.writing.resumed(self.inject.hi, elsewhere=frozen, began=self.inject.lo)
-        return self.resumed is not None and (not frozen or self.writing.is_asked(self.resumed.settled))
+            self.resumed = self.writing.resumed(
+                self.inject.hi, elsewhere=frozen, began=self.inject.lo
+            )
+        return self.resumed is not None and (
+            not frozen or self.writing.is_asked(self.resumed.settled)
+        )
 
 
 def run(cluster: Cluster, cases: Sequence[Case], threshold: TrialThreshold) -> None:
@@ -191,7 +238,9 @@ def run(cluster: Cluster, cases: Sequence[Case], threshold: TrialThreshold) -> N
     if not cases:
         return
     with ClusterLock(cluster, "leaders", LOCK_MARGIN + 3 * threshold.within) as lock:
-        parallel_map(lambda case: _run_case(cluster, case, threshold, lock), cases, workers=len(cases))
+        parallel_map(
+            lambda case: _run_case(cluster, case, threshold, lock), cases, workers=len(cases)
+        )
 
 
 def _rejoin_timeout(threshold: TrialThreshold) -> float:
@@ -207,15 +256,21 @@ def _run_case(cluster: Cluster, case: Case, threshold: TrialThreshold, lock: Clu
     try:
         with ExitStack() as fault:
             injected: list[Interval] = []
-            experiments = faults.experiments(cluster, case.system, case.writing.leader, case.action, recover_within)
+            experiments = faults.experiments(
+                cluster, case.system, case.writing.leader, case.action, recover_within
+            )
             for spec, engine in experiments:
                 # Only the outermost experiment waits for the database, which cannot be steady during its fault.
-                experiment = Experiment(cluster, spec, engine, steady=None if injected else steady, within=lock)
+                experiment = Experiment(
+                    cluster, spec, engine, steady=None if injected else steady, within=lock
+                )
                 fault.enter_context(experiment.running())
                 injected.append(Interval(*experiment.report.injected))
+
             case.inject, verified = injected[0], clock.now()
             if case.action == faults.DRAIN:
                 case.inject = Interval(injected[0].lo, verified)  # the evictions follow the cordon
+
             try:
                 _hold(case, threshold, verified)
                 _await_endpoints(case, verified + threshold.within + ENDPOINT_GRACE)
@@ -230,19 +285,38 @@ def _members_ready(cluster: Cluster, case: Case) -> Observation:
     """After a drain, the node is steady long before the evicted members are."""
     if case.action != faults.DRAIN:
         return Observation(holds=True, seen="")
-    pods = {pod["metadata"]["name"]: pod for pod in cluster.resource("v1", "Pod").list(case.system.namespace)}
+    pods = {
+        pod["metadata"]["name"]: pod
+        for pod in cluster.resource("v1", "Pod").list(case.system.namespace)
+    }
     ready = sum(name in pods and is_serving(pods[name]) for name in case.system.members())
-    return Observation(ready >= len(case.writing.members), f"{ready} of {len(case.writing.members)} members are ready")
+    return Observation(
+        ready >= len(case.writing.members),
+        f"{ready} of {len(case.writing.members)} members are ready",
+    )
 
 
 def _hold(case: Case, threshold: TrialThreshold, verified: float) -> None:
     if case.action not in faults.PARTITIONS:
-        wait_at_most(case.look, goal=f"{case} accepts writes", timeout=threshold.within, interval=0.2, growth=1.0)
+        wait_at_most(
+            case.look,
+            goal=f"{case} accepts writes",
+            timeout=threshold.within,
+            interval=0.2,
+            growth=1.0,
+        )
         return
+
     while not partition_is_over(case, threshold, verified, clock.now()):
         clock.pause(0.2)
-    database, resumed = case.system, case.resumed
-    replaced = resumed is not None and resumed.member != case.writing.leader and not case.writing.multi_primary
+
+    database = case.system
+    resumed = case.resumed
+    replaced = (
+        resumed is not None
+        and resumed.member != case.writing.leader
+        and not case.writing.multi_primary
+    )
     if resumed and replaced and isinstance(database, PodDatabase):
         case.services = await_write_services(database, lambda: [resumed.member])
 
@@ -252,11 +326,18 @@ def _await_endpoints(case: Case, deadline: float) -> None:
 
     def down() -> list[str]:
         since = case.resumed.invoked if case.resumed else 0.0
-        return [client.endpoint.name for client in case.writing.clients if not client.has_written(since)]
+        return [
+            client.endpoint.name for client in case.writing.clients if not client.has_written(since)
+        ]
 
     if case.clients_can_write:
         timeout = max(deadline - clock.now(), ENDPOINT_GRACE)
-        wait_at_most(lambda: not down(), goal=f"the endpoints of {case} accept writes", timeout=timeout, growth=1.0)
+        wait_at_most(
+            lambda: not down(),
+            goal=f"the endpoints of {case} accept writes",
+            timeout=timeout,
+            growth=1.0,
+        )
         case.endpoints_down = down()
 
 
@@ -268,12 +349,17 @@ def partition_is_over(case: Case, threshold: TrialThreshold, since: float, now: 
     multi-primary replication the other members write anyway, so that is no takeover.
     """
     detection = case.replication.detection if case.replication else None
-    watch = threshold.within if detection is None else min(1.5 * detection + 2 * OVERLAP_WATCH, MAX_PARTITION)
+    watch = (
+        threshold.within
+        if detection is None
+        else min(1.5 * detection + 2 * OVERLAP_WATCH, MAX_PARTITION)
+    )
     writes = [write for write in case.writing.taken() if write.invoked > since]
     takeover = next((write for write in writes if write.member != case.writing.leader), None)
     recent = writes[-1] if writes and now - writes[-1].settled < OVERLAP_WATCH else None
     case.resumed = takeover or recent
     if takeover is None:
         return now - since >= (watch if recent else max(watch, threshold.within))
+
     decided = not case.writing.multi_primary and case.writing.has_responded(takeover.settled)
     return now - takeover.settled >= OVERLAP_WATCH and (decided or now - since >= watch)

@@ -30,29 +30,44 @@ def judge_case(judge: Judge, case: Case, threshold: TrialThreshold) -> None:
     if case.inject is None:
         _judge_without_fault(judge, case)
         return
-    row: dict[str, Any] = {"database": str(case), "fault": f"the primary {faults.DESCRIPTIONS[case.action]}"}
+
+    row: dict[str, Any] = {
+        "database": str(case),
+        "fault": f"the primary {faults.DESCRIPTIONS[case.action]}",
+    }
     row["write outage (s)"] = _judge_outage(judge, case, case.inject, threshold)
     outages = judge_endpoints(judge, case, _subject(case), case.inject, threshold.within)
     row["outage for applications (s)"] = outages or UNKNOWN
     if case.problem:
         judge.inconclusive(f"{_subject(case)}: whole again", case.problem)
+
     row["two primaries (s)"] = _judge_split_brain(judge, case)
     row["lost writes"] = _judge_loss(judge, case, case.inject)
     row["anomalies in reads"] = judge_reads(judge, case, _subject(case)) or UNKNOWN
-    row["replication"] = f"{case.replication.mode} ({case.replication.setting})" if case.replication else UNKNOWN
+    row["replication"] = (
+        f"{case.replication.mode} ({case.replication.setting})" if case.replication else UNKNOWN
+    )
     _judge_services(judge, case)
     judge.table(TABLE, [*judge.tables.get(TABLE, []), row])
 
 
 def _subject(case: Case) -> str:
     """One check injects two partitions into a database that has an operator."""
-    return f"{case}, with its node" if case.action == faults.WITH_NODE else str(case)
+    if case.action != faults.WITH_NODE:
+        return str(case)
+    return f"{case}, with its node"
 
 
 def _judge_without_fault(judge: Judge, case: Case) -> None:
     if isinstance(case.error, Blocked):
         remedy = "allow the eviction of one member at a time, and spread the members over nodes"
-        judge.failed(case, seen=case.problem, rule="its node can be drained", remedy=remedy, code="drain-blocked")
+        judge.failed(
+            case,
+            seen=case.problem,
+            rule="its node can be drained",
+            remedy=remedy,
+            code="drain-blocked",
+        )
     elif isinstance(case.error, NotEvaluated):
         judge.skipped(_subject(case), case.problem)
     else:
@@ -64,39 +79,85 @@ def _judge_outage(judge: Judge, case: Case, inject: Interval, threshold: TrialTh
     if case.resumed is None:
         description = f"{case.what}, and no member accepted a write within {threshold.within:g} s{_setting(case)}"
         rule = f"writes are accepted again within {threshold.within:g} s ({threshold.source})"
-        judge.failed(subject, seen=description, rule=rule, remedy=case.remedies.outage, code="writes-not-resumed")
+        judge.failed(
+            subject,
+            seen=description,
+            rule=rule,
+            remedy=case.remedies.outage,
+            code="writes-not-resumed",
+        )
         return f"more than {threshold.within:g}"
+
     observation = f"{case.what}, and {case.resumed.member} accepted writes"
-    if case.action in faults.PARTITIONS and case.resumed.member == case.writing.leader and case.effective:
+    if (
+        case.action in faults.PARTITIONS
+        and case.resumed.member == case.writing.leader
+        and case.effective
+    ):
         observation += f"; no other member took over in {case.effective.hi - inject.hi:.0f} s"
-        cut_off = case.action != faults.FROM_API and case.replication and case.replication.replaced_if_partitioned
+        cut_off = (
+            case.action != faults.FROM_API
+            and case.replication
+            and case.replication.replaced_if_partitioned
+        )
         if cut_off or case.failover_problem:
-            reason = case.failover_problem or "one should have; check that a quorum remains without the primary's pod"
-            judge.inconclusive(subject, f"{observation}, so the trial does not show that a failover is safe: {reason}")
+            reason = (
+                case.failover_problem
+                or "one should have; check that a quorum remains without the primary's pod"
+            )
+            judge.inconclusive(
+                subject,
+                f"{observation}, so the trial does not show that a failover is safe: {reason}",
+            )
             return UNKNOWN
+
     judge.passed(subject, observation)
-    if (outage := case.writing.halt(inject.lo)) is None:
+    outage = case.writing.halt(inject.lo)
+    if outage is None:
         return UNKNOWN
+
     remedy = case.remedies.outage
-    thresholds.within(judge, f"{subject}: no writes", outage, threshold.within, remedy, name=subject, outage=True)
+    thresholds.within(
+        judge, f"{subject}: no writes", outage, threshold.within, remedy, name=subject, outage=True
+    )
     return str(outage)
 
 
 def _setting(case: Case) -> str:
-    return f"; it uses {case.replication.mode} ({case.replication.setting})" if case.replication else ""
+    if not case.replication:
+        return ""
+    return f"; it uses {case.replication.mode} ({case.replication.setting})"
 
 
 def _judge_split_brain(judge: Judge, case: Case) -> str:
-    writes, subject = case.writing, _subject(case)
-    overlap, writer = case.overlap(), "group of primaries" if writes.multi_primary else "member"
+    writes = case.writing
+    subject = _subject(case)
+    overlap = case.overlap()
+    writer = "group of primaries" if writes.multi_primary else "member"
     observation = f"{len(writes.taken())} writes were acknowledged, by one {writer} at a time"
     if overlap:
         lead = f"{overlap.duration.lo:.1f} s after {overlap.new} had taken over"
         observation = f"{overlap.old} acknowledged a write {lead}{_setting(case)}"
-        judge.measure(f"{subject}: two primaries", overlap.duration.hi, "s", overlap.duration.lo, overlap.duration.hi)
-    rule, remedy = "only one member accepts writes at a time", case.remedies.data_loss
+        judge.measure(
+            f"{subject}: two primaries",
+            overlap.duration.hi,
+            "s",
+            overlap.duration.lo,
+            overlap.duration.hi,
+        )
+
+    rule = "only one member accepts writes at a time"
+    remedy = case.remedies.data_loss
     title = f"{subject}: one leader"
-    judge.that(overlap is None, title, seen=observation, rule=rule, remedy=remedy, name=subject, code="split-brain")
+    judge.that(
+        overlap is None,
+        title,
+        seen=observation,
+        rule=rule,
+        remedy=remedy,
+        name=subject,
+        code="split-brain",
+    )
     return str(overlap.duration) if overlap else "0"
 
 
@@ -108,34 +169,58 @@ def _judge_loss(judge: Judge, case: Case, inject: Interval) -> str:
     except K8shaError as error:
         judge.inconclusive(subject, str(error))
         return UNKNOWN
+
     count = sum(len(loss.lost) for loss in losses.values())
     rpo = case.system.rpo if isinstance(case.system, PodDatabase) else 0.0
     altered = any(loss.altered for loss in losses.values())
     observation = "; ".join(f"{member}: {loss}" for member, loss in losses.items())
     verdict = Verdict.FAILED if altered or count else Verdict.PASSED
     if count:
-        mode, setting = (case.replication.mode, f" ({case.replication.setting})") if case.replication else ("it", "")
+        mode, setting = (
+            (case.replication.mode, f" ({case.replication.setting})")
+            if case.replication
+            else ("it", "")
+        )
         writes = f"{count} acknowledged write{'' if count == 1 else 's'}"
-        observation = f"{mode} lost {writes}{setting}; the RPO is {f'{rpo:g} s' if rpo else 0}; {observation}"
+        observation = (
+            f"{mode} lost {writes}{setting}; the RPO is {f'{rpo:g} s' if rpo else 0}; {observation}"
+        )
         if rpo and not altered:
             windows = [loss.rpo(inject) for loss in losses.values() if loss.lost]
             window = Interval(max(each.lo for each in windows), max(each.hi for each in windows))
-            verdict, observation = thresholds.verdict(window, rpo), f"{observation}; the lost writes span {window} s"
+            verdict = thresholds.verdict(window, rpo)
+            observation = f"{observation}; the lost writes span {window} s"
+
     judge.measure(f"{name}: writes lost", count, "writes")
     if verdict is Verdict.INCONCLUSIVE:
         judge.inconclusive(subject, f"{observation}: the measurement is too coarse to tell")
     else:
-        rule, remedy = "every acknowledged write is still present and unchanged", case.remedies.data_loss
+        rule = "every acknowledged write is still present and unchanged"
+        remedy = case.remedies.data_loss
         code = "data-altered" if altered else "writes-lost"
-        judge.that(verdict is Verdict.PASSED, subject, seen=observation, rule=rule, remedy=remedy, name=name, code=code)
+        judge.that(
+            verdict is Verdict.PASSED,
+            subject,
+            seen=observation,
+            rule=rule,
+            remedy=remedy,
+            name=name,
+            code=code,
+        )
+
     return f"{count} of {sum(loss.acknowledged for loss in losses.values())}"
 
 
 def _judge_services(judge: Judge, case: Case) -> None:
     """A Service that also leads to the old primary may work for one connection, and fail for the next."""
     database = case.system
-    if not isinstance(database, PodDatabase) or not case.resumed or case.resumed.member == case.writing.leader:
+    if (
+        not isinstance(database, PodDatabase)
+        or not case.resumed
+        or case.resumed.member == case.writing.leader
+    ):
         return
+
     for name, problem in case.services.items():
         observation = f"{case.what} and replaced; {SERVICE_TIMEOUT:g} s later {problem}"
         judge.that(
@@ -148,16 +233,29 @@ def _judge_services(judge: Judge, case: Case) -> None:
             "member that is neither the primary nor replicating from it",
             code="service-wrong-member",
         )
+
     try:
         problems = await_write_services(
-            database, lambda: [member for member, status in database.statuses()[0].items() if status.primary]
+            database,
+            lambda: [member for member, status in database.statuses()[0].items() if status.primary],
         )
     except K8shaError as error:
         judge.inconclusive(f"{_subject(case)}: Services", str(error))
         return
+
     rule = "a Service for writes leads to the primary"
-    remedy = case.service_remedy or "select the primary by a label that the failover moves, not by the name of a pod"
+    remedy = (
+        case.service_remedy
+        or "select the primary by a label that the failover moves, not by the name of a pod"
+    )
     for name, problem in problems.items():
         subject = f"{_subject(case)}: Service {name}"
         observation = f"after the failover {problem or 'it leads to the primary'}"
-        judge.that(not problem, subject, seen=observation, rule=rule, remedy=remedy, code="service-wrong-member")
+        judge.that(
+            not problem,
+            subject,
+            seen=observation,
+            rule=rule,
+            remedy=remedy,
+            code="service-wrong-member",
+        )

@@ -20,8 +20,12 @@ if TYPE_CHECKING:
     from pytest_k8sha.disaster_recovery.databases.operators import Database
     from pytest_k8sha.faults.chaos.engine import ChaosEngine
 
-KILL, FREEZE, DRAIN = "container-kill", "freeze", "drain"
-FROM_REPLICAS, FROM_API, FROM_BOTH, WITH_NODE = (f"partition-{side}" for side in ("replicas", "api", "both", "node"))
+KILL = "container-kill"
+FREEZE = "freeze"
+DRAIN = "drain"
+FROM_REPLICAS, FROM_API, FROM_BOTH, WITH_NODE = (
+    f"partition-{side}" for side in ("replicas", "api", "both", "node")
+)
 
 PARTITIONS = frozenset({FROM_REPLICAS, FROM_API, FROM_BOTH, WITH_NODE})
 
@@ -49,36 +53,57 @@ def experiments(
     which the trial reports. Raises `NotEvaluated` if the fault is not possible."""
     if fault in {KILL, FREEZE}:
         return [(container_fault(database, primary, fault, recover_within), PodsEngine(cluster))]
-    namespace, name = database.namespace, _name(fault, primary)
+
+    namespace = database.namespace
+    name = _name(fault, primary)
     node = cluster.resource("v1", "Pod").get(primary, namespace)["spec"]["nodeName"]
     managers = database.managers() if isinstance(database, PodDatabase) else []
     pods = {*database.members(), *managers}
     if fault == DRAIN:
         engine = NodesEngine(cluster, only={(namespace, pod) for pod in pods})
         return [(node_fault_spec(name, DRAIN, [node], NODE_PROVE_WITHIN), engine)]
+
     peers = sorted(pods - {primary}) if fault != FROM_API else []
     if fault == FROM_REPLICAS and not peers:
         raise NotEvaluated("it has no replica")
+
     selection = {"namespaces": [namespace], "names": peers} if peers else None
     other = OtherSide.model_validate({"pods": selection, "apiServer": fault != FROM_REPLICAS})
-    spec = _pod_fault(name, "partition", [namespace], [primary], other_side=other, recover_within=recover_within)
+    spec = _pod_fault(
+        name, "partition", [namespace], [primary], other_side=other, recover_within=recover_within
+    )
     if fault != WITH_NODE:
         return [(spec, PartitionEngine(cluster))]
     if is_control_plane(cluster.resource("v1", "Node").get(node)):
         raise NotEvaluated(f"its primary runs on the control plane node {node}")
+
     provider_partitions(cluster)
     # An operator that still reaches the primary does not replace it, even if its node is NotReady.
     running = filter(runs, cluster.resource("v1", "Pod").list())
-    remote = [pod for pod in running if pod["spec"].get("nodeName") != node and not pod["spec"].get("hostNetwork")]
+    remote = [
+        pod
+        for pod in running
+        if pod["spec"].get("nodeName") != node and not pod["spec"].get("hostNetwork")
+    ]
     return [
         (spec, PartitionEngine(cluster, remote=remote)),
         (node_fault_spec(name, "partition", [node], NODE_PROVE_WITHIN), NodesEngine(cluster)),
     ]
 
 
-def container_fault(database: Database, primary: str, fault: str, recover_within: float) -> ExperimentSpec:
-    name, container = _name(fault, primary), database.container(primary)
-    return _pod_fault(name, fault, [database.namespace], [primary], container=container, recover_within=recover_within)
+def container_fault(
+    database: Database, primary: str, fault: str, recover_within: float
+) -> ExperimentSpec:
+    name = _name(fault, primary)
+    container = database.container(primary)
+    return _pod_fault(
+        name,
+        fault,
+        [database.namespace],
+        [primary],
+        container=container,
+        recover_within=recover_within,
+    )
 
 
 def _name(fault: str, primary: str) -> str:

@@ -38,7 +38,9 @@ class DatabaseOperator(Protocol):
         """Returns the databases in the namespaces, or in all but the system namespaces if none is given."""
 
 
-DATABASE_OPERATORS: ExtensionPoint[DatabaseOperator] = ExtensionPoint("DatabaseSystem.operators", DatabaseOperator)
+DATABASE_OPERATORS: ExtensionPoint[DatabaseOperator] = ExtensionPoint(
+    "DatabaseSystem.operators", DatabaseOperator
+)
 
 
 def registered(extra: Iterable[object] = ()) -> list[DatabaseOperator]:
@@ -47,15 +49,27 @@ def registered(extra: Iterable[object] = ()) -> list[DatabaseOperator]:
 
 
 def discover(
-    cluster: Cluster, namespaces: Collection[str], entries: Iterable[NamedDatabase] = (), extra: Iterable[object] = ()
+    cluster: Cluster,
+    namespaces: Collection[str],
+    entries: Iterable[NamedDatabase] = (),
+    extra: Iterable[object] = (),
 ) -> list[Database]:
     """Returns the databases in the namespaces: those that the plan names, those that the registered operators and
     ``extra`` find, and those in the remaining pods. A pod belongs to only one."""
-    managed = [database for operator in registered(extra) for database in operator.discover(cluster, namespaces)]
+    managed = [
+        database
+        for operator in registered(extra)
+        for database in operator.discover(cluster, namespaces)
+    ]
     members = [_member_pods(database) for database in managed]
     discovered = discovery.discover(cluster, namespaces, entries, set().union(*members))
-    assigned = {(database.namespace, member) for database in discovered for member in database.members()}
-    return [*(database for database, pods in zip(managed, members, strict=True) if not pods & assigned), *discovered]
+    assigned = {
+        (database.namespace, member) for database in discovered for member in database.members()
+    }
+    return [
+        *(database for database, pods in zip(managed, members, strict=True) if not pods & assigned),
+        *discovered,
+    ]
 
 
 def _member_pods(database: Database) -> set[tuple[str, str]]:
@@ -68,4 +82,8 @@ def _member_pods(database: Database) -> set[tuple[str, str]]:
 
 def engines() -> str:
     """Returns the names of the registered database products for a message, joined by "or"."""
-    return " or ".join(sorted({*(operator.engine for operator in registered()), *(e.name for e in DATABASE_ENGINES)}))
+    return " or ".join(
+        sorted(
+            {*(operator.engine for operator in registered()), *(e.name for e in DATABASE_ENGINES)}
+        )
+    )

@@ -25,7 +25,13 @@ from pytest_k8sha.rules.workloads.model import is_terminated
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.clusters.kube.resources import Object
-    from pytest_k8sha.disaster_recovery.databases.engine import Endpoint, Engine, Replication, Session, Status
+    from pytest_k8sha.disaster_recovery.databases.engine import (
+        Endpoint,
+        Engine,
+        Replication,
+        Session,
+        Status,
+    )
 
 STATEMENT_TIMEOUT = 30.0
 """Seconds for a request that is not part of a measurement."""
@@ -39,7 +45,9 @@ _BUILT_IN_OWNERS = frozenset({"StatefulSet", "ReplicaSet", "Deployment", "Daemon
 def group_of(pod: Object) -> str:
     """Returns ``KIND/NAME`` of the pod's controller, or of the pod itself if it has none."""
     owner = controller(pod)
-    return f"{owner['kind']}/{owner['name']}" if owner else f"Pod/{pod['metadata']['name']}"
+    if owner:
+        return f"{owner['kind']}/{owner['name']}"
+    return f"Pod/{pod['metadata']['name']}"
 
 
 @dataclass
@@ -89,9 +97,15 @@ class PodDatabase:
         pods = {
             pod["metadata"]["name"]: pod
             for pod in self.cluster.resource("v1", "Pod").list(self.namespace)
-            if group_of(pod) in self.containers and not is_terminated(pod) and "job-name" not in labels_of(pod)
+            if group_of(pod) in self.containers
+            and not is_terminated(pod)
+            and "job-name" not in labels_of(pod)
         }
-        return [pods[name] for name in sorted(pods) if name not in self.voters and name in (self.only or pods)]
+        return [
+            pods[name]
+            for name in sorted(pods)
+            if name not in self.voters and name in (self.only or pods)
+        ]
 
     def members(self) -> list[str]:
         return [pod["metadata"]["name"] for pod in self.pods()]
@@ -100,14 +114,21 @@ class PodDatabase:
         """Returns the current pods of the other shards of the same database."""
         if not self.shard:
             return []
-        members, pods = self.members(), self.cluster.resource("v1", "Pod").list(self.namespace)
-        related = [pod for pod in pods if name_of(pod) in self.voters or group_of(pod) in self.containers]
+
+        members = self.members()
+        pods = self.cluster.resource("v1", "Pod").list(self.namespace)
+        related = [
+            pod for pod in pods if name_of(pod) in self.voters or group_of(pod) in self.containers
+        ]
         return [pod for pod in related if name_of(pod) not in members]
 
     def container(self, member: str) -> str:
-        if len(names := set(self.containers.values())) == 1:
+        names = set(self.containers.values())
+        if len(names) == 1:
             return names.pop()
-        return self.containers[group_of(self.cluster.resource("v1", "Pod").get(member, self.namespace))]
+        return self.containers[
+            group_of(self.cluster.resource("v1", "Pod").get(member, self.namespace))
+        ]
 
     def session(self, member: str, timeout: float = STATEMENT_TIMEOUT) -> Session:
         """Returns a session with one member. The caller closes it."""
@@ -118,7 +139,13 @@ class PodDatabase:
         """Returns the endpoints whose clients ask for the address of the primary."""
         return []
 
-    def client_sessions(self, server: Server, endpoint: Endpoint, table: str, timeout: float) -> Iterator[Session]:  # noqa: ARG002
+    def client_sessions(
+        self,
+        server: Server,
+        endpoint: Endpoint,  # noqa: ARG002
+        table: str,  # noqa: ARG002
+        timeout: float,
+    ) -> Iterator[Session]:
         """Yields a session for each login to try. ``server`` has the endpoint's address. The caller closes them."""
         yield self.engine.connect(server, timeout)
 
@@ -135,7 +162,9 @@ class PodDatabase:
         members = self.members()
         answers = dict(zip(members, parallel_map(ask, members, workers=8), strict=True))
         errors = {member: answer for member, answer in answers.items() if isinstance(answer, str)}
-        return {member: answer for member, answer in answers.items() if not isinstance(answer, str)}, errors
+        return {
+            member: answer for member, answer in answers.items() if not isinstance(answer, str)
+        }, errors
 
     def primaries(self) -> list[str]:
         """Primaries that agree on each write count as one, and the first stands for them."""
@@ -144,6 +173,7 @@ class PodDatabase:
         for member, status in statuses.items():
             if status.primary:
                 primaries.setdefault(status.component or member, member)
+
         if errors and not primaries:
             raise Inconclusive("; ".join([f"{self}: no member is the leader", *errors.values()]))
         return list(primaries.values())
@@ -152,6 +182,7 @@ class PodDatabase:
         """Returns how the primary replicates. ``failover`` is None if something may promote a replica."""
         with closing(self.session(primary_of(self))) as session:
             replication = session.replication()
+
         if self.failover is not None:
             return replace(replication, failover=self.failover)
         if replication.failover is None and not self._may_be_managed():
@@ -170,35 +201,52 @@ class PodDatabase:
         """Whether a custom resource owns its pods, directly or through their workload."""
         owner = controller(pods[0]) if (pods := self.pods()) else {}
         while owner.get("kind") in _BUILT_IN_OWNERS and owner["apiVersion"] == "apps/v1":
-            workload = self.cluster.resource("apps/v1", owner["kind"]).find(owner["name"], self.namespace)
+            workload = self.cluster.resource("apps/v1", owner["kind"]).find(
+                owner["name"], self.namespace
+            )
             owners = workload["metadata"].get("ownerReferences") if workload else None
             owner = owners[0] if owners else {}
         return bool(owner)
 
     def managers(self) -> list[str]:
         """Returns the other pods that take part in a failover: the voters, and those that match `Engine.managers`."""
-        pattern, members = self.engine.managers, self.members()
+        pattern = self.engine.managers
+        members = self.members()
         return [
             name
             for pod in self.cluster.resource("v1", "Pod").list(self.namespace)
             if (name := pod["metadata"]["name"]) not in members
-            and (name in self.voters or (pattern and re.search(pattern, _programs(pod), re.IGNORECASE)))
+            and (
+                name in self.voters
+                or (pattern and re.search(pattern, _programs(pod), re.IGNORECASE))
+            )
         ]
 
     def failover_problem(self) -> str:
         """Returns why what promotes a replica may be unable to do so now, or an empty string."""
-        managers, pods = self.managers(), self.cluster.resource("v1", "Pod").list(self.namespace)
-        expected = [pod for pod in pods if not is_terminated(pod) and controller(pod).get("kind") != "Job"]
-        names = [name_of(pod) for pod in expected if name_of(pod) in managers and not is_serving(pod)]
-        return f"these pods take part in a failover and are not ready: {', '.join(names)}" if names else ""
+        managers = self.managers()
+        pods = self.cluster.resource("v1", "Pod").list(self.namespace)
+        expected = [
+            pod for pod in pods if not is_terminated(pod) and controller(pod).get("kind") != "Job"
+        ]
+        names = [
+            name_of(pod) for pod in expected if name_of(pod) in managers and not is_serving(pod)
+        ]
+        if not names:
+            return ""
+
+        return f"these pods take part in a failover and are not ready: {', '.join(names)}"
 
     def _may_be_managed(self) -> bool:
         if self.has_operator() or self.managers():
             return True
+
         config_maps = self.cluster.resource("v1", "ConfigMap").list(self.namespace)
         scripts = [json.dumps(item.get("data")) for item in config_maps]
         texts = [*self.processes, *map(_programs, self.pods()), *scripts]
-        return bool(self.engine.managers) and any(re.search(self.engine.managers, t, re.IGNORECASE) for t in texts)
+        return bool(self.engine.managers) and any(
+            re.search(self.engine.managers, t, re.IGNORECASE) for t in texts
+        )
 
     def temporary_tables(self, names: Sequence[str]) -> AbstractContextManager[object]:
         with ExitStack() as tables:
@@ -217,10 +265,12 @@ class PodDatabase:
                     session.create(name)
             yield primary
         except BaseException:
-            with suppress(K8shaError):  # the journal entry remains, so this is retried at the end of the run
+            # The journal entry remains, so this is retried at the end of the run.
+            with suppress(K8shaError):
                 self.drop_tables(names)
                 undo.end(self.cluster, entry)
             raise
+
         self.drop_tables(names)
         undo.end(self.cluster, entry)
 
@@ -228,7 +278,10 @@ class PodDatabase:
         """Drops the tables on every primary. Raises `K8shaError` if there are members and none is a primary."""
         primaries = self.primaries()
         if not primaries and self.members():
-            raise EnvironmentFailure(f"{self} has no primary, so its test tables cannot be dropped: {', '.join(names)}")
+            raise EnvironmentFailure(
+                f"{self} has no primary, so its test tables cannot be dropped: {', '.join(names)}"
+            )
+
         for primary in primaries:
             with closing(self.session(primary)) as session:
                 for name in names:
@@ -251,16 +304,27 @@ class PodDatabase:
         return TableConnection(self, member, table)
 
     def lagging(self, timeout: float) -> dict[str, str]:
-        table, note = nonce("k8sha").replace("-", "_"), ""
+        table = nonce("k8sha").replace("-", "_")
+        note = ""
         with self._tables([table]) as primary:
             with closing(self.session(primary, TIMEOUT)) as session:
                 try:
                     session.write(table, 0, b"k8sha")
-                except Inconclusive:  # the primary may be waiting for the replicas that are being checked
+                except Inconclusive:
+                    # The primary may be waiting for the replicas that are being checked.
                     note = f"; the primary did not acknowledge the write within {TIMEOUT:g} s"
-            deadline, replicas = clock.Deadline(timeout), [member for member in self.members() if member != primary]
-            problems = parallel_map(lambda replica: self._lag(replica, table, deadline), replicas, workers=8)
-        return {replica: problem + note for replica, problem in zip(replicas, problems, strict=True) if problem}
+
+            deadline = clock.Deadline(timeout)
+            replicas = [member for member in self.members() if member != primary]
+            problems = parallel_map(
+                lambda replica: self._lag(replica, table, deadline), replicas, workers=8
+            )
+
+        return {
+            replica: problem + note
+            for replica, problem in zip(replicas, problems, strict=True)
+            if problem
+        }
 
     def _lag(self, replica: str, table: str, deadline: clock.Deadline) -> str:
         """Raises `K8shaError` if the replica's pod is ready and its server cannot be asked."""
@@ -268,12 +332,16 @@ class PodDatabase:
 
             def has_record() -> bool:
                 try:
-                    return not session.replication_problem() if replica in self.delayed else bool(session.read(table))
+                    if replica in self.delayed:
+                        return not session.replication_problem()
+                    return bool(session.read(table))
                 except K8shaError as error:
-                    raise AssertionError(str(error)) from error  # the table has not arrived, or the server is starting
+                    # The table has not arrived, or the server is starting.
+                    raise AssertionError(str(error)) from error
 
             if wait_at_most(has_record, goal=replica, timeout=max(deadline.left, 0.1)):
                 return ""
+
             pod = self.cluster.resource("v1", "Pod").find(replica, self.namespace)
             try:
                 reason = session.replication_problem()
@@ -281,6 +349,7 @@ class PodDatabase:
                 if pod and is_serving(pod):
                     raise
                 return f"its pod is not ready: {error}"
+
         return "it has not received a new write" + (f": {reason}" if reason else "")
 
 
@@ -288,7 +357,9 @@ class TableConnection:
     """Implements `Connection` with a `Session`."""
 
     def __init__(self, database: PodDatabase, member: str, table: str) -> None:
-        self._database, self._member, self._table = database, member, table
+        self._database = database
+        self._member = member
+        self._table = table
         self._session = database.session(member, TIMEOUT)
         self._terms: dict[int, str] = {}
 
@@ -302,7 +373,8 @@ class TableConnection:
         return Outcome.OK
 
     def read(self) -> list[Record]:
-        with closing(self._database.session(self._member)) as session:  # it may take longer than a write
+        # It may take longer than a write.
+        with closing(self._database.session(self._member)) as session:
             return session.read(self._table)
 
     def status(self) -> Status:
@@ -319,14 +391,21 @@ def drop_journalled_tables(cluster: Cluster, step: Mapping[str, Any]) -> None:
     """Drops the tables of a killed run. ``step`` comes from `PodDatabase.drop_tables_undo`."""
     engine = next((engine for engine in DATABASE_ENGINES if engine.name == step["engine"]), None)
     if engine is None:
-        raise EnvironmentFailure(f"no installed system supports {step['engine']}", remedy="install it again")
-    only, login = frozenset(step["only"]), Login(**step["login"])
-    database = PodDatabase(cluster, engine, step["namespace"], step["name"], step["containers"], only, login=login)
+        raise EnvironmentFailure(
+            f"no installed system supports {step['engine']}", remedy="install it again"
+        )
+
+    only = frozenset(step["only"])
+    login = Login(**step["login"])
+    database = PodDatabase(
+        cluster, engine, step["namespace"], step["name"], step["containers"], only, login=login
+    )
     database.drop_tables(step["tables"])
 
 
 def _programs(pod: Object) -> str:
     containers = [*pod["spec"]["containers"], *(pod["spec"].get("initContainers") or [])]
     return "\n".join(
-        " ".join([c["name"], c.get("image", ""), *(c.get("command") or []), *(c.get("args") or [])]) for c in containers
+        " ".join([c["name"], c.get("image", ""), *(c.get("command") or []), *(c.get("args") or [])])
+        for c in containers
     )

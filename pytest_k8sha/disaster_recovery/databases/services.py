@@ -14,7 +14,8 @@ if TYPE_CHECKING:
     from pytest_k8sha.clusters.kube.resources import Object
     from pytest_k8sha.disaster_recovery.databases.pod_database import PodDatabase
 
-WRITE, READ = "write", "read"
+WRITE = "write"
+READ = "read"
 
 SERVICE_TIMEOUT = 30.0
 """Seconds for a write Service to lead to a new primary."""
@@ -28,7 +29,10 @@ _KEYS = {role: f"(.*[/._-])?(is)?({values})" for role, values in _VALUES.items()
 _SCOPE_KEYS = ("cluster-name", "patroni", "scope")
 """The endings of the pod label that names the Endpoints in which the primary holds its lock."""
 
-_SUFFIXES = {WRITE: "rw|write|writer|master|primary|leader", READ: "ro|read|reader|repl|replicas?|slaves?|secondary"}
+_SUFFIXES = {
+    WRITE: "rw|write|writer|master|primary|leader",
+    READ: "ro|read|reader|repl|replicas?|slaves?|secondary",
+}
 
 
 @dataclass(frozen=True)
@@ -53,34 +57,52 @@ class DatabaseService:
                 return ""  # there is no replica to read from
             if self.has_other_shards:
                 return "it leads only to other shards"
+
             labels = ",".join(f"{key}={value}" for key, value in self.selector.items())
-            return f"it has no ready endpoint: no ready pod has the labels {labels}" if labels else "it has no endpoint"
+            if labels:
+                return f"it has no ready endpoint: no ready pod has the labels {labels}"
+            return "it has no endpoint"
+
         allowed = set(primaries if self.role == WRITE else members)
         if self.role == READ and self.selects_role and len(primaries) == 1:
             allowed -= set(primaries)
+
         unexpected = sorted(set(self.endpoints) - allowed)
-        return f"it leads to {', '.join(unexpected)}, and the primary is {', '.join(primaries)}" if unexpected else ""
+        if not unexpected:
+            return ""
+
+        return f"it leads to {', '.join(unexpected)}, and the primary is {', '.join(primaries)}"
 
 
 def services_of(database: PodDatabase) -> list[DatabaseService]:
     """Returns the Services that lead to the database's port, or would if a member had the role that they select."""
-    cluster, namespace, pods = database.cluster, database.namespace, database.pods()
+    cluster = database.cluster
+    namespace = database.namespace
+    pods = database.pods()
     slices = cluster.resource("discovery.k8s.io/v1", "EndpointSlice").list(namespace)
     services = cluster.resource("v1", "Service").list(namespace)
-    return classify(services, slices, pods, database.login.port or database.engine.port, database.other_shards())
+    return classify(
+        services, slices, pods, database.login.port or database.engine.port, database.other_shards()
+    )
 
 
-def await_write_services(database: PodDatabase, primaries: Callable[[], Collection[str]]) -> dict[str, str]:
+def await_write_services(
+    database: PodDatabase, primaries: Callable[[], Collection[str]]
+) -> dict[str, str]:
     """Waits until the write Services lead only to the primaries. Returns what is then wrong with each, by name."""
     problems: dict[str, str] = {}
 
     def all_correct() -> bool:
         services = [service for service in services_of(database) if service.role == WRITE]
         current = primaries() if services else ()
-        problems.update({service.name: service.problem(current, current) for service in services if current})
+        problems.update(
+            {service.name: service.problem(current, current) for service in services if current}
+        )
         return not any(problems.values())
 
-    wait_at_most(all_correct, goal="the Services lead to the primary", timeout=SERVICE_TIMEOUT, interval=1.0)
+    wait_at_most(
+        all_correct, goal="the Services lead to the primary", timeout=SERVICE_TIMEOUT, interval=1.0
+    )
     return problems
 
 
@@ -93,22 +115,39 @@ def classify(
 ) -> list[DatabaseService]:
     """Returns those of ``services`` that belong to the member ``pods``. ``other_shards`` are the pods of the other
     shards of the same database."""
-    members, shard_addresses = _by_address(pods), _by_address(other_shards).keys()
-    declared = [p for pod in pods for container in pod["spec"]["containers"] for p in container.get("ports") or []]
+    members = _by_address(pods)
+    shard_addresses = _by_address(other_shards).keys()
+    declared = [
+        p
+        for pod in pods
+        for container in pod["spec"]["containers"]
+        for p in container.get("ports") or []
+    ]
     targets = {port, *(p["name"] for p in declared if p["containerPort"] == port and p.get("name"))}
     # Any node of a sharded database redirects its clients, so a StatefulSet NAME-leader may hold replicas too.
-    workloads = {controller(pod).get("name", "") for pod in (*pods, *other_shards)} if other_shards else set()
+    workloads = (
+        {controller(pod).get("name", "") for pod in (*pods, *other_shards)}
+        if other_shards
+        else set()
+    )
     no_roles = {name.rpartition("-")[2] for name in workloads}
     matching = []
     for service in services:
-        name, spec = name_of(service), service["spec"]
-        selector, labels = spec.get("selector") or {}, labels_of(service)
-        ports = [p["port"] for p in spec.get("ports") or [] if p.get("targetPort", p["port"]) in targets]
+        name = name_of(service)
+        spec = service["spec"]
+        selector = spec.get("selector") or {}
+        labels = labels_of(service)
+        ports = [
+            p["port"] for p in spec.get("ports") or [] if p.get("targetPort", p["port"]) in targets
+        ]
         if not ports or spec.get("externalName"):
             continue
+
         addresses = _addresses(name, services, slices)
         selected = _roles(selector, no_roles)
-        labelled = {key: role for key, role in _roles(labels, no_roles).items() if "role" in key.lower()}
+        labelled = {
+            key: role for key, role in _roles(labels, no_roles).items() if "role" in key.lower()
+        }
         is_lock = not selector and any(_is_scope(name, pod) for pod in pods)
         if selector:
             rest = {key: value for key, value in selector.items() if key not in selected}
@@ -116,17 +155,29 @@ def classify(
         else:
             rest = {key: value for key, value in labels.items() if key not in labelled}
             belongs = is_lock or (not addresses and _matches(rest, pods))
+
         if not belongs and not addresses & members.keys():
             continue
+
         roles = [*selected.values(), *labelled.values()]
-        if is_lock or any("leader" in annotations_of(item) for item in _slices_of(name, slices) if not selector):
+        if is_lock or any(
+            "leader" in annotations_of(item) for item in _slices_of(name, slices) if not selector
+        ):
             roles.append(WRITE)
         if name not in workloads:
             roles.append(role_of_name(name))
-        endpoints = tuple(sorted({members.get(address, address) for address in addresses - shard_addresses}))
-        role, has_other_shards = next(iter(roles), ""), bool(addresses & shard_addresses)
+
+        endpoints = tuple(
+            sorted({members.get(address, address) for address in addresses - shard_addresses})
+        )
+        role = next(iter(roles), "")
+        has_other_shards = bool(addresses & shard_addresses)
         client_port = port if spec.get("clusterIP") == "None" else ports[0]
-        matching.append(DatabaseService(name, role, bool(selected), selector, endpoints, has_other_shards, client_port))
+        matching.append(
+            DatabaseService(
+                name, role, bool(selected), selector, endpoints, has_other_shards, client_port
+            )
+        )
     return matching
 
 
@@ -154,7 +205,11 @@ def _addresses(name: str, services: Sequence[Object], slices: Sequence[Object]) 
     }
     siblings = [service for service in services if name_of(service) != name]
     for other in siblings:
-        if cluster_ips := addresses & {other["spec"].get("clusterIP"), *(other["spec"].get("clusterIPs") or [])}:
+        cluster_ips = addresses & {
+            other["spec"].get("clusterIP"),
+            *(other["spec"].get("clusterIPs") or []),
+        }
+        if cluster_ips:
             addresses = (addresses - cluster_ips) | _addresses(name_of(other), siblings, slices)
     return addresses
 
@@ -177,8 +232,12 @@ def _roles(labels: Mapping[str, str], ignored_values: Collection[str]) -> dict[s
             roles[key] = READ
         elif value not in ignored_values:
             roles[key] = _role(_VALUES, value)
+
     return {key: role for key, role in roles.items() if role}
 
 
 def _role(patterns: Mapping[str, str], text: str) -> str:
-    return next((role for role, pattern in patterns.items() if re.fullmatch(pattern, text, re.IGNORECASE)), "")
+    return next(
+        (role for role, pattern in patterns.items() if re.fullmatch(pattern, text, re.IGNORECASE)),
+        "",
+    )

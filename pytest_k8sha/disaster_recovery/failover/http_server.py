@@ -44,7 +44,9 @@ class Server(ThreadingHTTPServer):
 
     request_queue_size = 256
 
-    def __init__(self, listen: str, answer: Callable[[Request], Response], *, threads: int = 16) -> None:
+    def __init__(
+        self, listen: str, answer: Callable[[Request], Response], *, threads: int = 16
+    ) -> None:
         host, _, port = listen.rpartition(":")
         self.answer = answer
         self._pool = ThreadPoolExecutor(threads)
@@ -70,15 +72,20 @@ class _Handler(BaseHTTPRequestHandler):
         parts = urlsplit(self.path)
         length = int(self.headers.get("Content-Length") or 0)
         body = self.rfile.read(length)
-        if len(body) < length:  # the client disconnected; storing this part would look like a corrupt write
+        # The client disconnected; storing this part would look like a corrupt write.
+        if len(body) < length:
             return
-        request = Request(self.command, parts.path, dict(parse_qsl(parts.query)), self.headers, body)
+
+        request = Request(
+            self.command, parts.path, dict(parse_qsl(parts.query)), self.headers, body
+        )
         response = self.server.answer(request)
         text = response.body if isinstance(response.body, str) else json.dumps(response.body)
         data = text.encode()
         self.send_response(response.status)
         for name, value in {**response.headers, "Content-Length": str(len(data))}.items():
             self.send_header(name, value)
+
         self.end_headers()
         self.wfile.write(data)
 

@@ -37,7 +37,9 @@ if TYPE_CHECKING:
     from contextlib import AbstractContextManager
 
     from pytest_k8sha.clusters.cluster import Cluster
-    from pytest_k8sha.disaster_recovery.failover.mechanisms.base import Mechanism as FailoverMechanism
+    from pytest_k8sha.disaster_recovery.failover.mechanisms.base import (
+        Mechanism as FailoverMechanism,
+    )
 
     Problem = tuple[tuple[str, ...], str]
 
@@ -61,8 +63,11 @@ def _pattern(value: str) -> str:
         groups = re.compile(value).groups
     except re.error as error:
         raise ValueError(f"{value!r} is not a valid regular expression: {error}") from error
+
     if groups != 1:
-        raise ValueError(f"{value!r} has {groups} groups; put the member's name in one, such as 'served by (\\w+)'")
+        raise ValueError(
+            f"{value!r} has {groups} groups; put the member's name in one, such as 'served by (\\w+)'"
+        )
     return value
 
 
@@ -72,7 +77,14 @@ Action = Annotated[
     list[str],
     BeforeValidator(lambda value: [value] if isinstance(value, str) else value),
     Field(min_length=1),
-    WithJsonSchema({"anyOf": [{"type": "string"}, {"type": "array", "items": {"type": "string"}, "minItems": 1}]}),
+    WithJsonSchema(
+        {
+            "anyOf": [
+                {"type": "string"},
+                {"type": "array", "items": {"type": "string"}, "minItems": 1},
+            ]
+        }
+    ),
 ]
 """A command line, or the URL of an HTTP call. ``${to}`` and ``${member}`` are replaced by member names."""
 
@@ -89,25 +101,37 @@ class Service(Part):
         "PUT URL/BOOK/NUMBER stores a payload, GET URL/BOOK/NUMBER returns it, GET "
         "URL/BOOK returns all records as a JSON object or a list of pairs, DELETE URL/BOOK removes it"
     )
-    header: str = Field(default="X-Member", description="the response header that names the serving member")
+    header: str = Field(
+        default="X-Member", description="the response header that names the serving member"
+    )
     body: Annotated[str, AfterValidator(_pattern)] | None = Field(
         default=None,
         description="without a ledger: a regular expression whose group captures the member's name from a response",
     )
     ledger: bool | None = Field(
-        default=None, description="whether it accepts numbered writes; if omitted, one test PUT detects this"
+        default=None,
+        description="whether it accepts numbered writes; if omitted, one test PUT detects this",
     )
     rate: float | None = Field(
-        default=None, ge=2, le=100, description="reads per second, and writes per second (default: 10)"
+        default=None,
+        ge=2,
+        le=100,
+        description="reads per second, and writes per second (default: 10)",
     )
-    timeout: Seconds = Field(default=1.0, gt=0, le=60, description="a request that takes longer has failed")
+    timeout: Seconds = Field(
+        default=1.0, gt=0, le=60, description="a request that takes longer has failed"
+    )
 
 
 class Loss(Part):
     """How to inject a fault into a member, and how to undo it."""
 
-    lose: Action = Field(description="injects the fault: a program with its arguments, or a URL that is POSTed to")
-    restore: Action = Field(description="undoes the fault; must be idempotent, since `k8sha recover` may repeat it")
+    lose: Action = Field(
+        description="injects the fault: a program with its arguments, or a URL that is POSTed to"
+    )
+    restore: Action = Field(
+        description="undoes the fault; must be idempotent, since `k8sha recover` may repeat it"
+    )
     shows: Url = Field(description="a URL that returns 200 normally, but not during the fault")
 
 
@@ -116,44 +140,69 @@ class Member(Part):
 
     priority: int = Field(ge=1, description="1 is the primary; the next one takes over")
     weight: int | None = Field(
-        default=None, ge=0, le=100, description="its percentage of the reads; if omitted, reads go to the active member"
+        default=None,
+        ge=0,
+        le=100,
+        description="its percentage of the reads; if omitted, reads go to the active member",
     )
     url: Url | None = Field(
-        default=None, description="the direct URL of this member's service, for clients that bypass the mechanism"
+        default=None,
+        description="the direct URL of this member's service, for clients that bypass the mechanism",
     )
-    address: Listener | None = Field(default=None, description="gate: HOST:PORT of the service of this member")
+    address: Listener | None = Field(
+        default=None, description="gate: HOST:PORT of the service of this member"
+    )
     health: Url | None = Field(
         default=None,
         description="gate: returns 200 if the member can serve; the response must echo any `{nonce}` in it",
     )
     right: Url | None = Field(
-        default=None, description="gate: ?held=no releases the write lease at once, ?held=yes acquires it"
+        default=None,
+        description="gate: ?held=no releases the write lease at once, ?held=yes acquires it",
     )
     workload: Loss | None = Field(default=None, description="the service in this cluster")
-    path: Loss | None = Field(default=None, description="the network between this cluster and all its peers")
+    path: Loss | None = Field(
+        default=None, description="the network between this cluster and all its peers"
+    )
     answers: Loss | None = Field(
-        default=None, description="the return path only: the cluster receives requests, but its replies are lost"
+        default=None,
+        description="the return path only: the cluster receives requests, but its replies are lost",
     )
 
 
 class Objectives(Part):
     """The objectives that a failover must meet."""
 
-    rto: Seconds = Field(default=180.0, description="the recovery time objective: the maximum outage after a fault")
-    rpo: Seconds = Field(default=0.0, description="the recovery point objective: the maximum period of lost writes")
-    errors: Percent = Field(default=5.0, description="the percentage of requests that may fail within the `window`")
-    window: Seconds = Field(default=3600.0, gt=0, description="the period, with one failover, that `errors` applies to")
-    pause: Seconds = Field(default=10.0, description="how long users may wait during a planned switchover")
-    calm: Seconds = Field(
-        default=300.0, description="the cooldown: how long after a failover no automatic one may follow"
+    rto: Seconds = Field(
+        default=180.0, description="the recovery time objective: the maximum outage after a fault"
     )
-    failback: Seconds = Field(default=60.0, description="how long a failback is retried before a switch is used")
+    rpo: Seconds = Field(
+        default=0.0, description="the recovery point objective: the maximum period of lost writes"
+    )
+    errors: Percent = Field(
+        default=5.0, description="the percentage of requests that may fail within the `window`"
+    )
+    window: Seconds = Field(
+        default=3600.0, gt=0, description="the period, with one failover, that `errors` applies to"
+    )
+    pause: Seconds = Field(
+        default=10.0, description="how long users may wait during a planned switchover"
+    )
+    calm: Seconds = Field(
+        default=300.0,
+        description="the cooldown: how long after a failover no automatic one may follow",
+    )
+    failback: Seconds = Field(
+        default=60.0, description="how long a failback is retried before a switch is used"
+    )
 
 
 class Orders(Part):
     """A mechanism that is controlled by programs or HTTP calls."""
 
-    status: Action = Field(description="prints or returns the name of the active member, or JSON with `active`")
+    status: Action = Field(
+        description="prints or returns the name of the active member, or JSON with `active`"
+    )
     switch: Action = Field(description="makes `${to}` the active member")
     drain: Action = Field(description="moves the service away from `${member}`")
     failback: Action = Field(description="makes the primary active again")
@@ -169,7 +218,8 @@ class Patched(Part):
     name: str
     namespace: str = ""
     field: str = Field(
-        pattern=r"^[^.]+(\.[^.]+)*$", description="the field with the active member, such as spec.active"
+        pattern=r"^[^.]+(\.[^.]+)*$",
+        description="the field with the active member, such as spec.active",
     )
     values: dict[str, str] = Field(
         default_factory=dict, description="the field's value for each member, if not its name"
@@ -182,8 +232,14 @@ class Records(Part):
     server: Listener = Field(description="the name server that accepts updates, HOST:PORT")
     zone: str
     name: str = Field(description="the name within the zone")
-    addresses: dict[str, Annotated[str, AfterValidator(address)]] = Field(description="the address of each member")
-    ttl: int = Field(default=30, ge=0, description="seconds that resolvers may cache the address; it adds to an outage")
+    addresses: dict[str, Annotated[str, AfterValidator(address)]] = Field(
+        description="the address of each member"
+    )
+    ttl: int = Field(
+        default=30,
+        ge=0,
+        description="seconds that resolvers may cache the address; it adds to an outage",
+    )
     key: str = Field(default="", description="the name of the TSIG key")
     secret: Path | None = Field(default=None, description="a file with the key's secret in base64")
     timeout: Seconds = Field(default=10.0, gt=0)
@@ -193,38 +249,63 @@ class Gate(Part):
     """The reference mechanism: `k8sha failover gate PLAN`, on HAProxy."""
 
     listen: Listener = Field(description="the address that users connect to, HOST:PORT")
-    control: Listener = Field(description="where it accepts commands, and requests for the write lease")
-    token: Path | None = Field(default=None, description="a file with a token that commands and members must send")
+    control: Listener = Field(
+        description="where it accepts commands, and requests for the write lease"
+    )
+    token: Path | None = Field(
+        default=None, description="a file with a token that commands and members must send"
+    )
     socket: Path | None = Field(
-        default=None, description="the runtime API socket of a running HAProxy; if omitted, one is started"
+        default=None,
+        description="the runtime API socket of a running HAProxy; if omitted, one is started",
     )
     every: Seconds = Field(default=30.0, gt=0, description="time between two health checks")
-    timeout: Seconds = Field(default=10.0, gt=0, description="a health check that takes longer has failed")
-    failures: int = Field(default=3, ge=1, description="consecutive failed checks after which a member is down")
-    cooldown: Seconds = Field(default=300.0, description="the minimum time until the next automatic failover")
-    failovers: int = Field(default=3, ge=0, description="automatic failovers before an operator must intervene")
+    timeout: Seconds = Field(
+        default=10.0, gt=0, description="a health check that takes longer has failed"
+    )
+    failures: int = Field(
+        default=3, ge=1, description="consecutive failed checks after which a member is down"
+    )
+    cooldown: Seconds = Field(
+        default=300.0, description="the minimum time until the next automatic failover"
+    )
+    failovers: int = Field(
+        default=3, ge=0, description="automatic failovers before an operator must intervene"
+    )
     failback_after: Seconds = Field(
-        default=3600.0, alias="failbackAfter", description="how long the primary must be healthy before a failback"
+        default=3600.0,
+        alias="failbackAfter",
+        description="how long the primary must be healthy before a failback",
     )
     lease: Seconds = Field(
-        default=15.0, gt=0, description="the duration of the write lease, and so the wait for a lost member"
+        default=15.0,
+        gt=0,
+        description="the duration of the write lease, and so the wait for a lost member",
     )
 
 
 class Expected(Part):
     """An alert that must fire when the primary cluster is lost."""
 
-    labels: dict[str, str] = Field(default_factory=dict, description="labels that it must have in addition to its name")
+    labels: dict[str, str] = Field(
+        default_factory=dict, description="labels that it must have in addition to its name"
+    )
     receiver: str = Field(default="", description="the receiver of Alertmanager that it must go to")
-    fires: Seconds = Field(default=300.0, gt=0, description="how soon after the loss a receiver must be notified")
-    ends: Seconds = Field(default=600.0, gt=0, description="how soon after the recovery it must be resolved")
+    fires: Seconds = Field(
+        default=300.0, gt=0, description="how soon after the loss a receiver must be notified"
+    )
+    ends: Seconds = Field(
+        default=600.0, gt=0, description="how soon after the recovery it must be resolved"
+    )
 
 
 class Alerts(Part):
     """The alerts that must fire when a cluster is lost."""
 
     alertmanager: Url = Field(description="the base URL of Alertmanager")
-    prometheus: Url | None = Field(default=None, description="Prometheus, whose rules fire the alerts")
+    prometheus: Url | None = Field(
+        default=None, description="Prometheus, whose rules fire the alerts"
+    )
     token: Path | None = Field(default=None, description="a file with a bearer token for both")
     expected: dict[str, Expected] = Field(min_length=1, description="the expected alerts, by name")
 
@@ -246,14 +327,19 @@ class Mechanism(Part):
         added: dict[str, BaseModel] = {}
         if isinstance(data, dict) and (unknown := data.keys() - cls.model_fields.keys()):
             for name, kind in installed_kinds().items():
-                if name in unknown:  # validated as a mapping, so that the path of an error includes the key
+                # validated as a mapping, so that the path of an error includes the key.
+                if name in unknown:
                     adapter = TypeAdapter(dict[str, kind.settings])  # type: ignore[name-defined]
                     added |= adapter.validate_python({name: data[name]})
             data = {key: value for key, value in data.items() if key not in added}
+
         mechanism = handler(data)
         mechanism._added.update(added)  # noqa: SLF001 - an instance of this class
-        if (count := len(mechanism.configured)) != 1:
-            raise ValueError(f"exactly one of {', '.join([*cls.model_fields, *added])} is expected, not {count}")
+        count = len(mechanism.configured)
+        if count != 1:
+            raise ValueError(
+                f"exactly one of {', '.join([*cls.model_fields, *added])} is expected, not {count}"
+            )
         return mechanism
 
     @property
@@ -266,7 +352,9 @@ class Plan(Part):
     """One failover plan."""
 
     service: Service
-    members: dict[str, Member] = Field(description="the members, by their cluster names in the fleet")
+    members: dict[str, Member] = Field(
+        description="the members, by their cluster names in the fleet"
+    )
     objectives: Objectives = Field(default_factory=Objectives)
     mechanism: Mechanism
     alerts: Alerts | None = None
@@ -278,10 +366,15 @@ class Plan(Part):
         if len(value) < 2:
             problems.append(f"a failover needs two members or more, not {len(value)}")
         if len({member.priority for member in value.values()}) < len(value):
-            problems.append("two members have the same priority, so it is unclear which of them takes over")
+            problems.append(
+                "two members have the same priority, so it is unclear which of them takes over"
+            )
+
         weights = [member.weight for member in value.values() if member.weight is not None]
         if weights and (len(weights) < len(value) or sum(weights) != 100):
-            problems.append(f"every member needs a weight, and the weights must add up to 100 (given: {sum(weights)})")
+            problems.append(
+                f"every member needs a weight, and the weights must add up to 100 (given: {sum(weights)})"
+            )
         if problems:
             raise ValueError("; ".join(problems))
         return value
@@ -308,7 +401,9 @@ class MechanismKind:
     """Runs an example service on the clusters, with its files in a folder, and yields the path of its plan."""
 
 
-FAILOVER_MECHANISMS: ExtensionPoint[MechanismKind] = ExtensionPoint("FailoverTool.mechanisms", MechanismKind)
+FAILOVER_MECHANISMS: ExtensionPoint[MechanismKind] = ExtensionPoint(
+    "FailoverTool.mechanisms", MechanismKind
+)
 
 _BUILT_IN_KINDS = ("orders", "object", "dns")
 
@@ -319,7 +414,9 @@ def installed_kinds() -> dict[str, MechanismKind]:
     for system, kind in FAILOVER_MECHANISMS.items():
         if kind.name in kinds or kind.name in _BUILT_IN_KINDS:
             remedy = f"rename the one in {system.package}, or uninstall that package"
-            raise UsageError("two failover mechanisms have the same name", value=kind.name, remedy=remedy)
+            raise UsageError(
+                "two failover mechanisms have the same name", value=kind.name, remedy=remedy
+            )
         kinds[kind.name] = kind
     return kinds
 
@@ -334,15 +431,26 @@ def load(path: Path, clusters: Iterable[str] | None = None) -> Plan:
     def further(plan: Plan) -> Iterator[Problem]:
         for name in plan.members:
             if fleet_names is not None and name not in fleet_names:
-                yield ("members", name), f"the fleet has no such cluster; it has {', '.join(sorted(fleet_names))}"
+                yield (
+                    ("members", name),
+                    f"the fleet has no such cluster; it has {', '.join(sorted(fleet_names))}",
+                )
+
         yield from _mechanism(plan, path.parent)
         for name, member in plan.members.items():
             for part in ("workload", "path", "answers"):
                 loss: Loss | None = getattr(member, part)
-                for action_name, action in (("lose", loss.lose), ("restore", loss.restore)) if loss else ():
+                for action_name, action in (
+                    (("lose", loss.lose), ("restore", loss.restore)) if loss else ()
+                ):
                     yield from _program(action, ("members", name, part, action_name), path.parent)
 
-    return typed(path, Plan, expected="one mapping is expected, as `k8sha schema failover` describes", further=further)
+    return typed(
+        path,
+        Plan,
+        expected="one mapping is expected, as `k8sha schema failover` describes",
+        further=further,
+    )
 
 
 def _mechanism(plan: Plan, base: Path) -> Iterator[Problem]:
@@ -351,6 +459,7 @@ def _mechanism(plan: Plan, base: Path) -> Iterator[Problem]:
     for name, settings in mechanism.configured.items():
         if name not in _BUILT_IN_KINDS and (validate := installed_kinds()[name].validate):
             yield from validate(settings, plan, base)
+
     if mechanism.orders:
         for key in ("status", "switch", "drain", "failback"):
             action = getattr(mechanism.orders, key)
@@ -358,11 +467,18 @@ def _mechanism(plan: Plan, base: Path) -> Iterator[Problem]:
             try:
                 fill(action, {"to": "", "member": ""})
             except KeyError as error:
-                yield ("mechanism", "orders", key), f"${{{error.args[0]}}} is neither `to` nor `member`; write $${{…}}"
+                yield (
+                    ("mechanism", "orders", key),
+                    f"${{{error.args[0]}}} is neither `to` nor `member`; write $${{…}}",
+                )
     if mechanism.object and mechanism.object.cluster not in plan.members:
         yield ("mechanism", "object", "cluster"), f"{mechanism.object.cluster} is not a member"
     if mechanism.dns and set(mechanism.dns.addresses) != set(plan.members):
-        yield ("mechanism", "dns", "addresses"), f"an address for each of {', '.join(plan.members)} is expected"
+        yield (
+            ("mechanism", "dns", "addresses"),
+            f"an address for each of {', '.join(plan.members)} is expected",
+        )
+
     for field, file in (
         (("mechanism", "dns", "secret"), mechanism.dns and mechanism.dns.secret),
         (("alerts", "token"), plan.alerts and plan.alerts.token),
@@ -379,10 +495,16 @@ def secret_file_problem(file: Path) -> str:
         return "does not exist"
     except (OSError, UnicodeDecodeError):
         return "cannot be read as text"
-    return "" if len(tokens) == 1 else "must contain exactly one word"
+
+    if len(tokens) == 1:
+        return ""
+
+    return "must contain exactly one word"
 
 
 def _program(action: list[str], field: tuple[str, ...], base: Path) -> Iterator[Problem]:
     program = action[0]
-    if not (is_call(action) or ((base / program).is_file() if "/" in program else shutil.which(program))):
+    if not (
+        is_call(action) or ((base / program).is_file() if "/" in program else shutil.which(program))
+    ):
         yield field, f"there is no program {program}"

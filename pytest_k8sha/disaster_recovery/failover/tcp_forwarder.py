@@ -47,7 +47,9 @@ class TcpForwarder:
     async def _open(self) -> None:
         for name, (port, _) in self._ends.items():
             self._ways[name] = LinkDirection(), LinkDirection()
-            self._servers.append(await asyncio.start_server(partial(self._accept, name), "127.0.0.1", port))
+            self._servers.append(
+                await asyncio.start_server(partial(self._accept, name), "127.0.0.1", port)
+            )
 
     async def _close(self) -> None:
         for server in self._servers:
@@ -56,12 +58,16 @@ class TcpForwarder:
             task.cancel()
         await asyncio.gather(*self._tasks, return_exceptions=True)
 
-    def _accept(self, name: str, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+    def _accept(
+        self, name: str, reader: asyncio.StreamReader, writer: asyncio.StreamWriter
+    ) -> None:
         task = asyncio.ensure_future(self._relay(name, reader, writer))
         self._tasks.add(task)
         task.add_done_callback(self._tasks.discard)
 
-    async def _relay(self, name: str, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+    async def _relay(
+        self, name: str, reader: asyncio.StreamReader, writer: asyncio.StreamWriter
+    ) -> None:
         directions = self._ways[name]
         try:
             await directions[0].open.wait()

@@ -88,22 +88,33 @@ class LossRecord:
         return frozenset(alert for poll in self.during for alert in self.loss_alerts(poll))
 
     def time_to_alert(self) -> Interval:
-        return _time_until(self.lost, self.during, lambda p: None if p.alerts is None else bool(self.loss_alerts(p)))
+        return _time_until(
+            self.lost,
+            self.during,
+            lambda p: None if p.alerts is None else bool(self.loss_alerts(p)),
+        )
 
     def time_to_resolve(self) -> Interval:
         raised = self.raised
-        return _time_until(self.restored, self.after, lambda p: None if p.alerts is None else not p.alerts & raised)
+        return _time_until(
+            self.restored, self.after, lambda p: None if p.alerts is None else not p.alerts & raised
+        )
 
     def time_to_data(self) -> Interval:
         restored = self.restored
-        return _time_until(restored, self.after, lambda p: None if p.query_error else p.has_data_after(restored.lo))
+        return _time_until(
+            restored, self.after, lambda p: None if p.query_error else p.has_data_after(restored.lo)
+        )
 
 
-def _time_until(event: Interval, polls: Sequence[Poll], condition: Callable[[Poll], bool | None]) -> Interval:
+def _time_until(
+    event: Interval, polls: Sequence[Poll], condition: Callable[[Poll], bool | None]
+) -> Interval:
     """``condition`` returns None for a poll that says nothing."""
     low = 0.0
     for poll in polls:
-        if holds := condition(poll):
+        holds = condition(poll)
+        if holds:
             return Interval(low, poll.end - event.lo)
         if holds is not None:
             low = max(low, poll.start - event.hi)
@@ -111,29 +122,40 @@ def _time_until(event: Interval, polls: Sequence[Poll], condition: Callable[[Pol
 
 
 def poll_server(client: MetricsClient, plan: MonitoringPlan, value: str) -> Poll:
-    start, age, query_error = clock.now(), None, ""
+    start = clock.now()
+    age = None
+    query_error = ""
     try:
         age = client.cluster_ages(plan.label, plan.heartbeat).seconds.get(value)
     except Inconclusive as error:
         query_error = str(error)
+
     try:
         rules = [rule for rule in client.rules() if rule.is_alert]
     except Inconclusive as error:
         return Poll(start, clock.now(), None, age, query_error, [str(error)])
-    alerts = frozenset(Alert(rule.name, frozenset(labels.items())) for rule in rules for labels in rule.firing)
+
+    alerts = frozenset(
+        Alert(rule.name, frozenset(labels.items())) for rule in rules for labels in rule.firing
+    )
     errors = [f"{rule.name}: {rule.error}" for rule in rules if rule.error]
     return Poll(start, clock.now(), alerts, age, query_error, errors)
 
 
-def lose(cluster: Cluster, monitored: MonitoredCluster, plan: MonitoringPlan, folder: Path) -> LossRecord:
+def lose(
+    cluster: Cluster, monitored: MonitoredCluster, plan: MonitoringPlan, folder: Path
+) -> LossRecord:
     """Runs the trial. ``folder`` contains the plan file.
 
     Raises `Inconclusive` before any fault if the server has no fresh data of the cluster, and what
     `Experiment.running` raises.
     """
-    client, objectives = plan.server.connect(), plan.objectives
+    client = plan.server.connect()
+    objectives = plan.objectives
 
-    def watch(polls: list[Poll], pause: Callable[[float], None], until: float, is_done: Callable[[], bool]) -> None:
+    def watch(
+        polls: list[Poll], pause: Callable[[float], None], until: float, is_done: Callable[[], bool]
+    ) -> None:
         while True:
             polls.append(poll_server(client, plan, monitored.value))
             if is_done() or clock.now() > until:
@@ -145,21 +167,42 @@ def lose(cluster: Cluster, monitored: MonitoredCluster, plan: MonitoringPlan, fo
 
     before = poll_server(client, plan, monitored.value)
     if before.alerts is None or before.age is None or before.age > objectives.max_age:
-        problem = before.rule_errors[0] if before.alerts is None else before.query_error or "it has no fresh data"
-        raise Inconclusive(f"{cluster.name} is not monitored before the fault: {problem}", remedy="see FLT-MON-001")
+        problem = (
+            before.rule_errors[0]
+            if before.alerts is None
+            else before.query_error or "it has no fresh data"
+        )
+        raise Inconclusive(
+            f"{cluster.name} is not monitored before the fault: {problem}", remedy="see FLT-MON-001"
+        )
+
     part = cluster_faults.CLUSTER if monitored.control_plane else _LOSS
-    experiment = cluster_faults.experiment(cluster, Member(priority=1, workload=monitored.loss), part, folder)
+    experiment = cluster_faults.experiment(
+        cluster, Member(priority=1, workload=monitored.loss), part, folder
+    )
     longest = objectives.fires + MARGIN + objectives.lasts  # the cluster's lock must last as long
     spec = experiment.order.spec.model_copy(update={"hold": longest})
     experiment.order = experiment.order.model_copy(update={"spec": spec})
     with experiment.running() as live:
         record = LossRecord(monitored, before, experiment.fault)
         limit = record.lost.hi + objectives.fires + MARGIN
-        watch(record.during, live.hold, limit, lambda: is_decided(record.time_to_alert(), objectives.fires))
+        watch(
+            record.during,
+            live.hold,
+            limit,
+            lambda: is_decided(record.time_to_alert(), objectives.fires),
+        )
         if record.raised:
             watch(record.during, live.hold, clock.now() + objectives.lasts, lambda: False)
         restore_start = clock.now()
+
     record.restored = Interval(restore_start, clock.now())
-    limit, times = record.restored.hi + objectives.ends + MARGIN, (record.time_to_data, record.time_to_resolve)
-    watch(record.after, clock.pause, limit, lambda: all(is_decided(time(), objectives.ends) for time in times))
+    limit = record.restored.hi + objectives.ends + MARGIN
+    times = (record.time_to_data, record.time_to_resolve)
+    watch(
+        record.after,
+        clock.pause,
+        limit,
+        lambda: all(is_decided(time(), objectives.ends) for time in times),
+    )
     return record

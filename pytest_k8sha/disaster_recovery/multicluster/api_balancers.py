@@ -26,12 +26,17 @@ class BalancerPlan(Part):
 
     system: str = Field(description="the program that moves the address")
     address: str = Field(description="the virtual IP address")
-    port: int = Field(default=6443, ge=1, le=65535, description="the port of the API at that address")
+    port: int = Field(
+        default=6443, ge=1, le=65535, description="the port of the API at that address"
+    )
     hosts: dict[str, Annotated[list[str], Field(min_length=1)]] = Field(
         min_length=2,
         description="for each host, a command that runs its last argument in a shell there, such as [ssh, root@lb1]",
     )
-    stop: str = Field(default="", description="the shell command that stops the proxy; default: that of the system")
+    stop: str = Field(
+        default="",
+        description="the shell command that stops the proxy; default: that of the system",
+    )
     start: str = Field(default="", description="starts the proxy, and succeeds if it already runs")
     running: str = Field(default="", description="exits with 0 only while the proxy runs")
 
@@ -48,7 +53,9 @@ class BalancerPlan(Part):
         try:
             return str(ip_address(value))
         except ValueError:
-            raise ValueError(f"{value!r} is not an IP address; write it without a port or prefix length") from None
+            raise ValueError(
+                f"{value!r} is not an IP address; write it without a port or prefix length"
+            ) from None
 
     @property
     def url(self) -> str:

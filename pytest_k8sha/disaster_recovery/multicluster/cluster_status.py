@@ -126,7 +126,11 @@ class ClusterStatus:
         minor versions older (https://kubernetes.io/releases/version-skew-policy/)."""
         server = minor(self.version)
         versions = sorted(filter(minor, self.kubelets)) if server else []
-        return {name: self.kubelets[name] for name in versions if not 0 <= server - minor(name) <= KUBELET_SKEW}
+        return {
+            name: self.kubelets[name]
+            for name in versions
+            if not 0 <= server - minor(name) <= KUBELET_SKEW
+        }
 
     @property
     def not_ready(self) -> list[str]:
@@ -152,17 +156,21 @@ def look(cluster: Cluster, seconds: float) -> ClusterStatus:
         identity = credentials.of(context)
         status.sort, status.ends, status.credentials = identity.sort, identity.ends, identity.said
         status.short_lived_user = identity.short_lived_user
-        status.uid = str(_get(cluster, deadline, "/api/v1/namespaces/kube-system")["metadata"]["uid"])
+        status.uid = str(
+            _get(cluster, deadline, "/api/v1/namespaces/kube-system")["metadata"]["uid"]
+        )
     except K8shaError as error:
         if not isinstance(error, ApiError) or error.status != 403:
             status.failure, status.took = str(error), deadline.spent
             return status
         status.unread[IDENTITY] = str(error)  # it is reachable, and the other parts may be allowed
+
     for name, part in _PARTS.items():
         try:
             part(cluster, deadline, status)
         except K8shaError as error:
             status.unread[name] = str(error)
+
     status.took = deadline.spent
     return status
 
@@ -180,7 +188,11 @@ def _get(cluster: Cluster, deadline: clock.Deadline, path: str, **query: Any) ->
 
 def _items(cluster: Cluster, deadline: clock.Deadline, path: str, **query: Any) -> Iterator[Object]:
     """A read-only run reuses its cached list of pods, to which ``query`` does not apply. The rest must be current."""
-    cached = cluster.snapshot.cached("v1", "Pod") if path == "/api/v1/pods" and cluster.only_read else None
+    cached = (
+        cluster.snapshot.cached("v1", "Pod")
+        if path == "/api/v1/pods" and cluster.only_read
+        else None
+    )
     yield from cached or ()
     continue_token = "" if cached is None else None
     while continue_token is not None:
@@ -195,11 +207,13 @@ def _version(cluster: Cluster, deadline: clock.Deadline, status: ClusterStatus) 
     status.version = str(version.get("gitVersion", ""))
     if version.get("emulationMinor") and version["emulationMinor"] != version.get("minor"):
         status.emulates = f"v{version.get('emulationMajor', '1')}.{version['emulationMinor']}"
+
     latencies = []
     for _ in range(LATENCY_SAMPLES):
         timer = clock.Deadline(0)
         _get(cluster, deadline, "/version")
         latencies.append(timer.spent)
+
     status.latency = tuple(latencies)
 
 
@@ -210,9 +224,13 @@ def _health(cluster: Cluster, deadline: clock.Deadline, status: ClusterStatus) -
     except ApiError as error:
         if error.status < 500 or "[-]" not in error.message:
             raise
-        status.failing = tuple(f"readyz: {name}" for name in parse_health(error.message, ok=False).failed)
+        status.failing = tuple(
+            f"readyz: {name}" for name in parse_health(error.message, ok=False).failed
+        )
+
     for problem in _leaderless(cluster, deadline):
         status.failing += (problem,)
+
     exempt_pods = cache(lambda: _daemons_on_transitional_nodes(cluster, deadline))
     for path, desired_field, ready_field in (
         ("deployments", "spec.replicas", "status.readyReplicas"),
@@ -221,8 +239,12 @@ def _health(cluster: Cluster, deadline: clock.Deadline, status: ClusterStatus) -
         for item in _items(cluster, deadline, f"/apis/apps/v1/namespaces/kube-system/{path}"):
             desired = int(value_at(item, desired_field) or 0)
             ready = int(value_at(item, ready_field) or 0)
-            if ready < desired and (path == "deployments" or ready + exempt_pods()[item["metadata"]["name"]] < desired):
-                status.failing += (f"{path.removesuffix('s')} {item['metadata']['name']}: {ready} of {desired} ready",)
+            if ready < desired and (
+                path == "deployments" or ready + exempt_pods()[item["metadata"]["name"]] < desired
+            ):
+                status.failing += (
+                    f"{path.removesuffix('s')} {item['metadata']['name']}: {ready} of {desired} ready",
+                )
 
 
 def _daemons_on_transitional_nodes(cluster: Cluster, deadline: clock.Deadline) -> Counter[str]:
@@ -232,7 +254,9 @@ def _daemons_on_transitional_nodes(cluster: Cluster, deadline: clock.Deadline) -
     with suppress(RequestError):
         for node in filter(node_lifecycle.transition, _items(cluster, deadline, "/api/v1/nodes")):
             selector = f"spec.nodeName={node['metadata']['name']}"
-            for pod in _items(cluster, deadline, "/api/v1/namespaces/kube-system/pods", fieldSelector=selector):
+            for pod in _items(
+                cluster, deadline, "/api/v1/namespaces/kube-system/pods", fieldSelector=selector
+            ):
                 if controller(pod).get("kind") == "DaemonSet" and not is_ready(pod):
                     daemons[controller(pod)["name"]] += 1
     return daemons
@@ -247,7 +271,11 @@ def _leaderless(cluster: Cluster, deadline: clock.Deadline) -> Iterator[str]:
         if answer.status == 404:
             continue
         if answer.status >= 400:
-            raise RequestError(f"the Lease {name} could not be read", value=answer.body.get("message", answer.status))
+            raise RequestError(
+                f"the Lease {name} could not be read",
+                value=answer.body.get("message", answer.status),
+            )
+
         date = answer.headers.get("date")
         now = parsedate_to_datetime(date).timestamp() if date else clock.epoch()
         lease_age = age(answer.body, now)
@@ -262,10 +290,14 @@ def _certificate(cluster: Cluster, deadline: clock.Deadline, status: ClusterStat
     url = urlsplit(status.server)
     if url.scheme != "https" or not url.hostname:
         return
+
     left = _left(deadline, "its certificate")
     answer = tls_handshake.ask(Listener("kube-apiserver", -1, url.hostname, url.port or 443), left)
     if answer.certificate is None:
-        raise RequestError(f"the server presents no certificate: {answer.problem}", value=status.server)
+        raise RequestError(
+            f"the server presents no certificate: {answer.problem}", value=status.server
+        )
+
     status.serves = answer.certificate.ends.timestamp()
 
 
@@ -273,15 +305,23 @@ def _nodes(cluster: Cluster, deadline: clock.Deadline, status: ClusterStatus) ->
     capacity: dict[str, Fraction] = defaultdict(Fraction)
     for node in _items(cluster, deadline, "/api/v1/nodes"):
         node_status = node.get("status") or {}
-        if transition := node_lifecycle.transition(node):
+        transition = node_lifecycle.transition(node)
+        if transition:
             status.transitional[node["metadata"]["name"]] = transition
             continue
+
         status.nodes[node["metadata"]["name"]] = is_ready(node)
         kubelet = str((node_status.get("nodeInfo") or {}).get("kubeletVersion", ""))
         status.kubelets[kubelet] = status.kubelets.get(kubelet, 0) + 1
         for resource in ("cpu", "memory"):
             capacity[resource] += parse((node_status.get("allocatable") or {}).get(resource, "0"))
-    pods = _items(cluster, deadline, "/api/v1/pods", fieldSelector="status.phase!=Succeeded,status.phase!=Failed")
+
+    pods = _items(
+        cluster,
+        deadline,
+        "/api/v1/pods",
+        fieldSelector="status.phase!=Succeeded,status.phase!=Failed",
+    )
     requests = Counter(
         request
         for pod in pods
@@ -292,13 +332,24 @@ def _nodes(cluster: Cluster, deadline: clock.Deadline, status: ClusterStatus) ->
     used: dict[str, Fraction] = defaultdict(Fraction)
     for (resource, text), count in requests.items():
         used[resource] += count * parse(text)
-    status.share = {resource: float(used[resource] / total) for resource, total in capacity.items() if total}
+
+    status.share = {
+        resource: float(used[resource] / total) for resource, total in capacity.items() if total
+    }
 
 
 def _balancers(cluster: Cluster, deadline: clock.Deadline, status: ClusterStatus) -> None:
-    balancers = [s for s in _items(cluster, deadline, "/api/v1/services") if s["spec"].get("type") == "LoadBalancer"]
+    balancers = [
+        s
+        for s in _items(cluster, deadline, "/api/v1/services")
+        if s["spec"].get("type") == "LoadBalancer"
+    ]
     status.balancers = len(balancers)
-    pending = [service["metadata"] for service in balancers if not value_at(service, "status.loadBalancer.ingress")]
+    pending = [
+        service["metadata"]
+        for service in balancers
+        if not value_at(service, "status.loadBalancer.ingress")
+    ]
     status.addressless = tuple(f"{meta['namespace']}/{meta['name']}" for meta in pending)
 
 
@@ -309,20 +360,34 @@ def _rights(cluster: Cluster, deadline: clock.Deadline, status: ClusterStatus) -
     review = _review(cluster, deadline, "SelfSubjectRulesReview", {"namespace": NAMESPACE})
     if review.get("incomplete") or review.get("evaluationError"):
         for pair in pairs:
-            status.rights[f"{pair.verb} {pair.resource}"] = _is_allowed(cluster, deadline, pair, NAMESPACE)
+            status.rights[f"{pair.verb} {pair.resource}"] = _is_allowed(
+                cluster, deadline, pair, NAMESPACE
+            )
     else:
         rules = [rule for rule in map(Rule.of, review.get("resourceRules") or []) if not rule.names]
         for pair in pairs:
-            status.rights[f"{pair.verb} {pair.resource}"] = any(rule.matches(pair) for rule in rules)
+            status.rights[f"{pair.verb} {pair.resource}"] = any(
+                rule.matches(pair) for rule in rules
+            )
+
     # A RoleBinding may name cluster-scoped resources, but grants no access to them.
     for group, resource in CLUSTER_WIDE:
         for verb in VERBS:
-            status.rights[f"{verb} {resource}"] = _is_allowed(cluster, deadline, Pair(verb, group, resource), "")
+            status.rights[f"{verb} {resource}"] = _is_allowed(
+                cluster, deadline, Pair(verb, group, resource), ""
+            )
 
 
 def _is_allowed(cluster: Cluster, deadline: clock.Deadline, pair: Pair, namespace: str) -> bool:
-    attributes = {"verb": pair.verb, "group": pair.group, "resource": pair.resource, "namespace": namespace}
-    review = _review(cluster, deadline, "SelfSubjectAccessReview", {"resourceAttributes": attributes})
+    attributes = {
+        "verb": pair.verb,
+        "group": pair.group,
+        "resource": pair.resource,
+        "namespace": namespace,
+    }
+    review = _review(
+        cluster, deadline, "SelfSubjectAccessReview", {"resourceAttributes": attributes}
+    )
     return bool(review.get("allowed"))
 
 

@@ -17,7 +17,14 @@ from pytest_k8sha.clusters.identity import DuplicateCluster
 from pytest_k8sha.clusters.identity import duplicates as twins
 from pytest_k8sha.clusters.kube.normalize import built_in, differences, normal, skipped
 from pytest_k8sha.core.add_ons import DriftRule
-from pytest_k8sha.core.errors import ApiError, Inconclusive, K8shaError, NotEvaluated, RequestError, UsageError
+from pytest_k8sha.core.errors import (
+    ApiError,
+    Inconclusive,
+    K8shaError,
+    NotEvaluated,
+    RequestError,
+    UsageError,
+)
 from pytest_k8sha.core.registry import ExtensionPoint
 from pytest_k8sha.core.wait import at_once
 from pytest_k8sha.disaster_recovery.backup.manifests.backup import Key
@@ -56,7 +63,10 @@ UNORDERED = frozenset(
 USUAL = (
     *(("apps/v1", kind) for kind in ("Deployment", "StatefulSet", "DaemonSet")),
     ("batch/v1", "CronJob"),
-    *(("v1", kind) for kind in ("ConfigMap", "Service", "ServiceAccount", "ResourceQuota", "LimitRange")),
+    *(
+        ("v1", kind)
+        for kind in ("ConfigMap", "Service", "ServiceAccount", "ResourceQuota", "LimitRange")
+    ),
     *(("networking.k8s.io/v1", kind) for kind in ("Ingress", "NetworkPolicy")),
     ("policy/v1", "PodDisruptionBudget"),
     *(("rbac.authorization.k8s.io/v1", kind) for kind in ("Role", "RoleBinding")),
@@ -114,7 +124,13 @@ class Difference:
 
     def as_dict(self) -> dict[str, str]:
         names = {"kind": self.key.qualified, "namespace": self.key.namespace, "name": self.key.name}
-        return {"cluster": self.cluster, "reference": self.reference, **names, "how": self.how, "path": self.path}
+        return {
+            "cluster": self.cluster,
+            "reference": self.reference,
+            **names,
+            "how": self.how,
+            "path": self.path,
+        }
 
 
 @dataclass(frozen=True)
@@ -136,7 +152,9 @@ class Override:
         target, colon, path = text.partition(":")
         kind, _, where = target.partition("/")
         if not colon or not kind or not OVERRIDE.fullmatch(path):
-            raise UsageError("an override must have the form KIND[/NAMESPACE/NAME]:PATH", value=text)
+            raise UsageError(
+                "an override must have the form KIND[/NAMESPACE/NAME]:PATH", value=text
+            )
         return cls(kind, where, path, values)
 
     def speaks_of(self, key: Key) -> bool:
@@ -146,13 +164,17 @@ class Override:
         return (
             difference.how == "different"
             and self.speaks_of(difference.key)
-            and (difference.path == self.path or difference.path.startswith((f"{self.path}.", f"{self.path}[")))
+            and (
+                difference.path == self.path
+                or difference.path.startswith((f"{self.path}.", f"{self.path}["))
+            )
         )
 
     def broken(self, known: Mapping[str, Mapping[Key, Object]]) -> Iterator[Difference]:
         """Yields a difference for each cluster that does not have its declared value."""
         if self.values is None:
             return
+
         field = re.split(r"[.\[]", self.path)[-1]
         for name, objects in known.items():
             declared = _sorted(self.values.get(name, self.values.get(OTHERS)), field)
@@ -178,7 +200,11 @@ def kind_of(text: str) -> tuple[str, str]:
     """Splits ``apps/v1/Deployment`` into (apiVersion, kind). Raises `UsageError`."""
     version, slash, kind = text.rpartition("/")
     if not slash or not kind or not version:
-        raise UsageError("a kind must have the form APIVERSION/KIND", value=text, remedy="e.g. apps/v1/Deployment")
+        raise UsageError(
+            "a kind must have the form APIVERSION/KIND",
+            value=text,
+            remedy="e.g. apps/v1/Deployment",
+        )
     return version, kind
 
 
@@ -204,14 +230,21 @@ def gather(
         for kind in cluster.client.discovery.preferred if optional else ():
             if (kind.group, kind.kind) in optional:
                 try:
-                    listed = cluster.resource(kind.api_version, kind.kind).list(namespace, labels=labels or None)
+                    listed = cluster.resource(kind.api_version, kind.kind).list(
+                        namespace, labels=labels or None
+                    )
                 except ApiError as error:
                     unreadable[kind.group, kind.kind] = f"cluster {cluster.name}: {error}"
                     continue
-                # Clusters may prefer different versions of a kind.
-                yield from ({**obj, "apiVersion": f"{kind.group}/*"} for obj in listed if not skipped(obj))
 
-    def read_cluster(cluster: Cluster) -> tuple[str, list[Object], dict[tuple[str, str], NotEvaluated]] | K8shaError:
+                # Clusters may prefer different versions of a kind.
+                yield from (
+                    {**obj, "apiVersion": f"{kind.group}/*"} for obj in listed if not skipped(obj)
+                )
+
+    def read_cluster(
+        cluster: Cluster,
+    ) -> tuple[str, list[Object], dict[tuple[str, str], NotEvaluated]] | K8shaError:
         objects: list[Object] = []
         absent = {}
         try:
@@ -221,7 +254,8 @@ def gather(
                     listed = cluster.resource(version, kind).list(namespace, labels=labels or None)
                     objects += [obj for obj in listed if not skipped(obj)]
                 except NotEvaluated as error:
-                    if why := cluster.client.discovery.unavailable.get(version):
+                    why = cluster.client.discovery.unavailable.get(version)
+                    if why:
                         message = f"cannot determine whether {cluster.name} serves {version} {kind}: {why}"
                         raise RequestError(message) from error
                     absent[version, kind] = error
@@ -230,11 +264,20 @@ def gather(
             return error
         return uid, objects, absent
 
-    answered = at_once({name: partial(read_cluster, cluster) for name, cluster in clusters.items()}, timeout)
-    timeout_message = f"did not answer within {timeout:g} s; its credential plugin may be waiting for a login"
-    answers = {name: answered.get(name) or RequestError(f"cluster {name} {timeout_message}") for name in clusters}
+    answered = at_once(
+        {name: partial(read_cluster, cluster) for name, cluster in clusters.items()}, timeout
+    )
+    timeout_message = (
+        f"did not answer within {timeout:g} s; its credential plugin may be waiting for a login"
+    )
+    answers = {
+        name: answered.get(name) or RequestError(f"cluster {name} {timeout_message}")
+        for name in clusters
+    }
     reading = Reading(skipped=dict(unreadable))
-    duplicates = twins({name: answer[0] for name, answer in answers.items() if isinstance(answer, tuple)})
+    duplicates = twins(
+        {name: answer[0] for name, answer in answers.items() if isinstance(answer, tuple)}
+    )
     lacking = [answer[2] for answer in answers.values() if isinstance(answer, tuple)]
     unserved = [kind for kind in kinds if all(kind in absent for absent in lacking)]
     for name, answer in answers.items():
@@ -248,12 +291,17 @@ def gather(
             reading.problems[name] = answer[2][unserved[0]]
         else:
             left_out = {(f"{group}/*", kind) for group, kind in reading.skipped}
-            reading.objects[name] = [o for o in answer[1] if (o.get("apiVersion"), o.get("kind")) not in left_out]
+            reading.objects[name] = [
+                o for o in answer[1] if (o.get("apiVersion"), o.get("kind")) not in left_out
+            ]
     return reading
 
 
 def read(
-    clusters: Mapping[str, Cluster], kinds: Sequence[tuple[str, str]], namespace: str = "", timeout: float = TIMEOUT
+    clusters: Mapping[str, Cluster],
+    kinds: Sequence[tuple[str, str]],
+    namespace: str = "",
+    timeout: float = TIMEOUT,
 ) -> dict[str, list[Object]]:
     """Like `gather`, but requires every cluster: one that was not read cannot be called identical.
 
@@ -266,7 +314,9 @@ def read(
     return reading.objects
 
 
-def compare(sets: Mapping[str, Iterable[Object]], overrides: Sequence[Override] = ()) -> list[Difference]:
+def compare(
+    sets: Mapping[str, Iterable[Object]], overrides: Sequence[Override] = ()
+) -> list[Difference]:
     """Returns each cluster's differences from the first one, and from the values that overrides declare. ``sets`` holds
     the objects by cluster name.
 
@@ -275,20 +325,35 @@ def compare(sets: Mapping[str, Iterable[Object]], overrides: Sequence[Override] 
     """
     if len(sets) < 2:
         raise UsageError("drift needs at least two clusters to compare", value=", ".join(sets))
-    keyed = {name: {Key.of(obj): _sorted(_normalized(obj)) for obj in objects} for name, objects in sets.items()}
+
+    keyed = {
+        name: {Key.of(obj): _sorted(_normalized(obj)) for obj in objects}
+        for name, objects in sets.items()
+    }
     if not any(keyed.values()):
         raise Inconclusive("there is no object to compare in any of the clusters")
+
     first, *other_clusters = keyed
     drift: list[Difference] = []
     for other in other_clusters:
         for key in sorted({*keyed[first], *keyed[other]}):
-            expected, actual = keyed[first].get(key), keyed[other].get(key)
+            expected = keyed[first].get(key)
+            actual = keyed[other].get(key)
             if expected is None or actual is None:
-                drift.append(Difference(other, first, key, how="missing" if actual is None else "extra"))
+                drift.append(
+                    Difference(other, first, key, how="missing" if actual is None else "extra")
+                )
             elif expected != actual:
                 paths = differences(untracked(expected), untracked(actual))
-                drift += [Difference(other, first, key, how="different", path=path) for path in paths]
-    kept = [difference for difference in drift if not any(override.covers(difference) for override in overrides)]
+                drift += [
+                    Difference(other, first, key, how="different", path=path) for path in paths
+                ]
+
+    kept = [
+        difference
+        for difference in drift
+        if not any(override.covers(difference) for override in overrides)
+    ]
     return kept + [difference for override in overrides for difference in override.broken(keyed)]
 
 
@@ -304,6 +369,7 @@ def at(value: Any, path: str) -> Any:
         return value
     if not isinstance(value, list | dict):
         return None
+
     for key, child in enumerate(value) if isinstance(value, list) else value.items():
         step = f"[{key}]" if isinstance(key, int) else str(key)
         if path == step or path.startswith((f"{step}.", f"{step}[")):
@@ -318,7 +384,8 @@ def untracked(obj: Object) -> Object:
     meta = dict(obj["metadata"])
     for part in ("labels", "annotations"):
         keys = {key for rule in DRIFT_RULES for key in getattr(rule, part)}
-        if kept := {key: value for key, value in meta.pop(part, {}).items() if key not in keys}:
+        kept = {key: value for key, value in meta.pop(part, {}).items() if key not in keys}
+        if kept:
             meta[part] = kept
     return {**obj, "metadata": meta}
 
@@ -328,10 +395,16 @@ def _normalized(obj: Object) -> Object:
     have no field manager. `normal` cannot do this: it also serves backups, which lack the managers."""
     normalized = normal(obj)
     if built_in(obj) == "Service":
-        managed = [entry.get("fieldsV1") or {} for entry in obj["metadata"].get("managedFields") or []]
+        managed = [
+            entry.get("fieldsV1") or {} for entry in obj["metadata"].get("managedFields") or []
+        ]
         ports = [(fields.get("f:spec") or {}).get("f:ports") or {} for fields in managed]
-        managed_ports = {key for entry in ports for key, fields in entry.items() if "f:nodePort" in fields}
-        for port, port_spec in zip(normalized["spec"].get("ports", ()), obj["spec"].get("ports") or (), strict=True):
+        managed_ports = {
+            key for entry in ports for key, fields in entry.items() if "f:nodePort" in fields
+        }
+        for port, port_spec in zip(
+            normalized["spec"].get("ports", ()), obj["spec"].get("ports") or (), strict=True
+        ):
             key = {"port": port_spec["port"], "protocol": port_spec.get("protocol", "TCP")}
             if f"k:{json.dumps(key, separators=(',', ':'))}" in managed_ports:
                 port["nodePort"] = port_spec.get("nodePort")
@@ -344,13 +417,23 @@ def _sorted(value: Any, field: str = "") -> Any:
         return {key: _sorted(element, key) for key, element in value.items()}
     if not isinstance(value, list):
         return value
+
     # A variable may refer to earlier ones, and then the order matters.
-    has_references = field == "env" and any("$(" in str(v.get("value", "")) for v in value if isinstance(v, dict))
+    has_references = field == "env" and any(
+        "$(" in str(v.get("value", "")) for v in value if isinstance(v, dict)
+    )
     for keys in () if has_references else KEYED.get(field, ()):
         if all(isinstance(element, dict) and keys[0] in element for element in value):
             defaults = {"protocol": "TCP"}  # as in the API server
-            by_key = {",".join(str(item.get(k, defaults.get(k, ""))) for k in keys): item for item in value}
+            by_key = {
+                ",".join(str(item.get(k, defaults.get(k, ""))) for k in keys): item
+                for item in value
+            }
             if len(by_key) == len(value):
                 return {f"[{key}]": _sorted(element) for key, element in by_key.items()}
+
     elements = [_sorted(element) for element in value]
-    return sorted(elements, key=partial(json.dumps, sort_keys=True)) if field in UNORDERED else elements
+    if field not in UNORDERED:
+        return elements
+
+    return sorted(elements, key=partial(json.dumps, sort_keys=True))

@@ -73,7 +73,10 @@ class EachMember:
 
     def apply(self, objects: Sequence[Object], own: Sequence[ClusterOverride] = ()) -> None:
         self._at_each(
-            lambda name: put(self.clusters[name], [customize_for_cluster(manifest, name, own) for manifest in objects])
+            lambda name: put(
+                self.clusters[name],
+                [customize_for_cluster(manifest, name, own) for manifest in objects],
+            )
         )
 
     def status(self) -> Mapping[str, str]:
@@ -109,7 +112,9 @@ def take(cluster: Cluster, objects: Iterable[Object]) -> None:
     """Deletes objects from one cluster in reverse order. Missing objects are ignored."""
     for manifest in reversed(list(objects)):
         key = Key.of(manifest)
-        cluster.resource(manifest["apiVersion"], key.kind).delete(key.name, key.namespace, missing_ok=True)
+        cluster.resource(manifest["apiVersion"], key.kind).delete(
+            key.name, key.namespace, missing_ok=True
+        )
 
 
 def customize_for_cluster(manifest: Object, cluster: str, own: Iterable[ClusterOverride]) -> Object:
@@ -124,7 +129,9 @@ def customize_for_cluster(manifest: Object, cluster: str, own: Iterable[ClusterO
     return customized
 
 
-FEDERATION_ENGINES: ExtensionPoint[Make] = ExtensionPoint("FederationEngine", type[FederationEngine])
+FEDERATION_ENGINES: ExtensionPoint[Make] = ExtensionPoint(
+    "FederationEngine", type[FederationEngine]
+)
 """The engines of outside systems: classes that implement `FederationEngine` and take the clusters by name."""
 
 

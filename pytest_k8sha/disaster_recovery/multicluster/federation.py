@@ -37,7 +37,9 @@ def _validated(read: Callable[[], T]) -> T:
 class OverridePlan(Part):
     """A value that differs between clusters on purpose."""
 
-    of: str = Field(description="the object, as KIND[.GROUP][/NAMESPACE/NAME], such as Deployment.apps/shop/web")
+    of: str = Field(
+        description="the object, as KIND[.GROUP][/NAMESPACE/NAME], such as Deployment.apps/shop/web"
+    )
     path: str = Field(description="the field path, such as spec.replicas")
     values: dict[str, Any] | None = Field(
         default=None,
@@ -58,9 +60,15 @@ class SetPlan(Part):
     """Objects that must be identical in every cluster."""
 
     name: str = Field(description="the name of the set in the report")
-    kinds: list[str] = Field(min_length=1, description="the kinds, as APIVERSION/KIND, such as apps/v1/Deployment")
-    namespace: str = Field(default="", description="only objects in this namespace; if empty, all namespaces")
-    labels: str = Field(default="", description="only objects that match this label selector, such as app=web")
+    kinds: list[str] = Field(
+        min_length=1, description="the kinds, as APIVERSION/KIND, such as apps/v1/Deployment"
+    )
+    namespace: str = Field(
+        default="", description="only objects in this namespace; if empty, all namespaces"
+    )
+    labels: str = Field(
+        default="", description="only objects that match this label selector, such as app=web"
+    )
     overrides: list[str | OverridePlan] = Field(
         default_factory=list,
         description="intended differences: KIND[/NAMESPACE/NAME]:PATH, or with the values of each cluster",
@@ -78,13 +86,18 @@ class SetPlan(Part):
 
     @property
     def meant(self) -> list[Override]:
-        return [Override.parse(entry) if isinstance(entry, str) else entry.override for entry in self.overrides]
+        return [
+            Override.parse(entry) if isinstance(entry, str) else entry.override
+            for entry in self.overrides
+        ]
 
 
 class PropagationPlan(Part):
     """The time limits for a change to reach every cluster."""
 
-    within: Seconds = Field(default=300.0, description="the time allowed for a change to reach every cluster")
+    within: Seconds = Field(
+        default=300.0, description="the time allowed for a change to reach every cluster"
+    )
     steady: Seconds = Field(
         default=5.0,
         gt=0,
@@ -95,7 +108,9 @@ class PropagationPlan(Part):
 class ServicePlan(Part):
     """A service that others reach by its name."""
 
-    url: str = Field(description="its URL, such as https://shop.example.com/healthz or tcp://db.example:5432")
+    url: str = Field(
+        description="its URL, such as https://shop.example.com/healthz or tcp://db.example:5432"
+    )
     clusters: list[str] = Field(
         default_factory=list, description="the clusters whose `object` may serve it; if empty, any"
     )
@@ -104,9 +119,13 @@ class ServicePlan(Part):
         description="the object whose address the name must resolve to: Service, Ingress or ServiceImport, as "
         "KIND/NAMESPACE/NAME",
     )
-    addresses: list[str] = Field(default_factory=list, description="the expected addresses, instead of `object`")
+    addresses: list[str] = Field(
+        default_factory=list, description="the expected addresses, instead of `object`"
+    )
     expect: str = Field(default="", description="text that its response must contain")
-    ca: Path | None = Field(default=None, description="the CA file for its certificate; default: this machine's CAs")
+    ca: Path | None = Field(
+        default=None, description="the CA file for its certificate; default: this machine's CAs"
+    )
     within: Seconds = Field(default=1.0, gt=0, description="the maximum response time")
 
     @field_validator("url")
@@ -120,11 +139,15 @@ class ServicePlan(Part):
     @model_validator(mode="after")
     def _one_place(self) -> Self:
         if self.object and not OBJECT.fullmatch(self.object):
-            raise ValueError("`object` must be a Service, Ingress or ServiceImport, written as KIND/NAMESPACE/NAME")
+            raise ValueError(
+                "`object` must be a Service, Ingress or ServiceImport, written as KIND/NAMESPACE/NAME"
+            )
         if self.object and self.addresses:
             raise ValueError("give `object` or `addresses`, not both")
         if self.clusters and not self.object:
-            raise ValueError("`clusters` needs an `object`: nothing else shows which cluster owns an address")
+            raise ValueError(
+                "`clusters` needs an `object`: nothing else shows which cluster owns an address"
+            )
         return self
 
     @property
@@ -159,14 +182,18 @@ class RangesPlan(Part):
             try:
                 networks_of(text)
             except ValueError:
-                raise ValueError(f"{text!r} is not a range; write it as 10.1.0.0/16 or 10.1.0.5-10.1.0.9") from None
+                raise ValueError(
+                    f"{text!r} is not a range; write it as 10.1.0.0/16 or 10.1.0.5-10.1.0.9"
+                ) from None
         return value
 
 
 class SourcePlan(Part):
     """The folder in Git that holds the empty objects of the trials, for an engine that deploys from Git."""
 
-    repository: str = Field(min_length=1, description="Argo CD: its URL; Flux: the name of its GitRepository")
+    repository: str = Field(
+        min_length=1, description="Argo CD: its URL; Flux: the name of its GitRepository"
+    )
     path: str = Field(min_length=1, description="the folder in the repository")
     revision: str = Field(default="HEAD", description="Argo CD: the branch, tag or commit")
     project: str = Field(default="default", description="Argo CD: the AppProject")
@@ -184,7 +211,9 @@ class OutagePlan(Part):
     lose: list[str] = Field(
         min_length=1, description="a program and its arguments; the cluster's API must then be down"
     )
-    restore: list[str] = Field(min_length=1, description="undoes that; must be idempotent, for `k8sha recover`")
+    restore: list[str] = Field(
+        min_length=1, description="undoes that; must be idempotent, for `k8sha recover`"
+    )
 
 
 class Plan(Part):
@@ -194,14 +223,33 @@ class Plan(Part):
         default="none",
         description="how objects reach every cluster; none: applied to each directly; systems and plugins add others",
     )
-    hub: str = Field(default="", description="the engine's hub; default: the only cluster that serves its resources")
-    source: SourcePlan | None = Field(default=None, description="for an engine that deploys from Git")
-    rto: Seconds = Field(default=300.0, gt=0, description="the time allowed to move the replicas of a lost member")
-    outages: dict[str, OutagePlan] = Field(default_factory=dict, description="the commands for each cluster, by name")
-    image: str = Field(default="registry.k8s.io/pause:3.10", min_length=1, description="the image of the trials' pods")
-    propagation: PropagationPlan = Field(default_factory=PropagationPlan, description="propagation time limits (M4)")
-    sets: list[SetPlan] = Field(default_factory=list, description="objects that must be identical in all clusters (M6)")
-    services: list[ServicePlan] = Field(default_factory=list, description="services that are reached by name (M7, M8)")
+    hub: str = Field(
+        default="",
+        description="the engine's hub; default: the only cluster that serves its resources",
+    )
+    source: SourcePlan | None = Field(
+        default=None, description="for an engine that deploys from Git"
+    )
+    rto: Seconds = Field(
+        default=300.0, gt=0, description="the time allowed to move the replicas of a lost member"
+    )
+    outages: dict[str, OutagePlan] = Field(
+        default_factory=dict, description="the commands for each cluster, by name"
+    )
+    image: str = Field(
+        default="registry.k8s.io/pause:3.10",
+        min_length=1,
+        description="the image of the trials' pods",
+    )
+    propagation: PropagationPlan = Field(
+        default_factory=PropagationPlan, description="propagation time limits (M4)"
+    )
+    sets: list[SetPlan] = Field(
+        default_factory=list, description="objects that must be identical in all clusters (M6)"
+    )
+    services: list[ServicePlan] = Field(
+        default_factory=list, description="services that are reached by name (M7, M8)"
+    )
     resolvers: dict[str, str] = Field(
         default_factory=dict,
         description="the name server that each cluster's pods use, as HOST[:PORT], by cluster name; it is queried from "
@@ -212,13 +260,16 @@ class Plan(Part):
         description="each cluster's id in its ClusterSet or on the hub, if that differs from its name in the fleet",
     )
     networks: list[NetworkPlan] = Field(
-        default_factory=list, description="groups of connected clusters, whose address ranges must not overlap"
+        default_factory=list,
+        description="groups of connected clusters, whose address ranges must not overlap",
     )
     ranges: dict[str, RangesPlan] = Field(
-        default_factory=dict, description="address ranges by cluster name, for clusters that do not show theirs"
+        default_factory=dict,
+        description="address ranges by cluster name, for clusters that do not show theirs",
     )
     balancers: dict[str, BalancerPlan] = Field(
-        default_factory=dict, description="the hosts that share the virtual address of the API, by cluster name"
+        default_factory=dict,
+        description="the hosts that share the virtual address of the API, by cluster name",
     )
 
     @field_validator("resolvers")
@@ -234,14 +285,23 @@ def load(path: Path, clusters: Iterable[str], engines: Iterable[str]) -> Plan:
 
     Raises `FileProblems` with every validation error.
     """
-    fleet_names, offered = set(clusters), set(engines)
+    fleet_names = set(clusters)
+    offered = set(engines)
 
     def problems(plan: Plan) -> Iterator[Mistake]:
         if plan.engine not in offered:
-            yield ("engine",), f"unknown engine {plan.engine!r}; allowed: {', '.join(sorted(offered))}"
+            yield (
+                ("engine",),
+                f"unknown engine {plan.engine!r}; allowed: {', '.join(sorted(offered))}",
+            )
+
         for field, name in _names(plan):
             if name not in fleet_names:
-                yield field, f"the fleet has no cluster {name!r}; it has {', '.join(sorted(fleet_names))}"
+                yield (
+                    field,
+                    f"the fleet has no cluster {name!r}; it has {', '.join(sorted(fleet_names))}",
+                )
+
         for field, file in paths(placed(plan, path.parent)):
             if not file.exists():
                 yield field, f"{file} does not exist"
@@ -254,12 +314,16 @@ def load(path: Path, clusters: Iterable[str], engines: Iterable[str]) -> Plan:
 def _names(plan: Plan) -> Iterator[Mistake]:
     if plan.hub:
         yield ("hub",), plan.hub
+
     for part in ("resolvers", "ids", "ranges", "outages", "balancers"):
         yield from (((part, name), name) for name in getattr(plan, part))
+
     for number, service in enumerate(plan.services):
         yield from ((("services", number, "clusters"), name) for name in service.clusters)
+
     for number, network in enumerate(plan.networks):
         yield from ((("networks", number, "clusters"), name) for name in network.clusters)
+
     for number, set_plan in enumerate(plan.sets):
         for index, override in enumerate(set_plan.overrides):
             values = override.values if isinstance(override, OverridePlan) else None

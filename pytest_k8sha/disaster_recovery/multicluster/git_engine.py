@@ -27,7 +27,9 @@ class GitEngine(HubEngine):
     @property
     def source(self) -> SourcePlan:
         if self.plan.source is None:
-            problem = f"the engine {self.name} deploys from Git, and the federation plan names no source"
+            problem = (
+                f"the engine {self.name} deploys from Git, and the federation plan names no source"
+            )
             remedy = "commit the folder that docs/multi-cluster.md shows, and add source: {repository: …, path: …}"
             raise NotEvaluated(problem, remedy=remedy)
         return self.plan.source

@@ -16,7 +16,13 @@ from pytest_k8sha.core.errors import Inconclusive, K8shaError, NotEvaluated
 from pytest_k8sha.core.lazy import cached_property
 from pytest_k8sha.core.safety.free_text import redact_text
 from pytest_k8sha.disaster_recovery.backup.manifests.backup import Key
-from pytest_k8sha.disaster_recovery.multicluster.engines import ClusterOverride, FederationEngine, Object, put, take
+from pytest_k8sha.disaster_recovery.multicluster.engines import (
+    ClusterOverride,
+    FederationEngine,
+    Object,
+    put,
+    take,
+)
 from pytest_k8sha.disaster_recovery.multicluster.federation import Plan
 
 if TYPE_CHECKING:
@@ -39,7 +45,10 @@ class Placement:
     def patch(self, manifest: Object, cluster: str) -> list[tuple[str, object]]:
         """Returns the JSON pointer and the value of each override of an object in a cluster."""
         return [
-            ("".join(f"/{step.replace('~', '~0').replace('/', '~1')}" for step in override.path), override.value)
+            (
+                "".join(f"/{step.replace('~', '~0').replace('/', '~1')}" for step in override.path),
+                override.value,
+            )
             for override in self.overrides
             if (override.cluster, override.key) == (cluster, Key.of(manifest))
         ]
@@ -59,7 +68,8 @@ class HubEngine(ABC):
     """The most seconds that the engine takes to notice drift, if no setting can shorten that."""
 
     def __init__(self, clusters: Mapping[str, Cluster]) -> None:
-        self.clusters, self.plan = dict(clusters), Plan()
+        self.clusters = dict(clusters)
+        self.plan = Plan()
         self.namespace = ""
         self._setup: list[Object] = []
         self._applied: list[Object] = []
@@ -87,7 +97,9 @@ class HubEngine(ABC):
     def require(self, feature: Feature) -> None:
         """Raises `NotEvaluated` if the engine does not have a feature."""
         if feature in self.unsupported:
-            raise NotEvaluated(f"the engine {self.name} cannot take this trial: {self.unsupported[feature]}")
+            raise NotEvaluated(
+                f"the engine {self.name} cannot take this trial: {self.unsupported[feature]}"
+            )
 
     @cached_property
     def hub(self) -> Cluster:
@@ -95,11 +107,18 @@ class HubEngine(ABC):
         names = [self.plan.hub] if self.plan.hub else list(self.clusters)
         if self.plan.hub and self.plan.hub not in self.clusters:
             raise Inconclusive(f"the hub {self.plan.hub} is unavailable")
-        hubs = [name for name in names if not self.clusters[name].capabilities.missing([f"kind:{self.hub_resource}"])]
+
+        hubs = [
+            name
+            for name in names
+            if not self.clusters[name].capabilities.missing([f"kind:{self.hub_resource}"])
+        ]
         if len(hubs) != 1:
             servers = f"{len(hubs)} of {', '.join(names)} serve {self.hub_resource}"
             remedy = "add the hub to the fleet, and name it under `hub` in the federation plan"
-            raise NotEvaluated(f"the engine {self.name} needs one hub, and {servers}", remedy=remedy)
+            raise NotEvaluated(
+                f"the engine {self.name} needs one hub, and {servers}", remedy=remedy
+            )
         return self.clusters[hubs[0]]
 
     def id_of(self, cluster: str) -> str:
@@ -109,7 +128,11 @@ class HubEngine(ABC):
     def members(self) -> Sequence[str]:
         registered = self.registered()
         ids = None if registered is None else set(registered)
-        return [name for name in members_of(self, self.clusters) if ids is None or self.id_of(name) in ids]
+        return [
+            name
+            for name in members_of(self, self.clusters)
+            if ids is None or self.id_of(name) in ids
+        ]
 
     def apply(self, objects: Sequence[Object], overrides: Sequence[ClusterOverride] = ()) -> None:
         self.distribute(objects, Placement(self.members(), overrides))
@@ -122,6 +145,7 @@ class HubEngine(ABC):
             for cluster in members_of(self, self.clusters).values():
                 put(cluster, [namespace])
             self._create(self.render_namespace(namespace), self._setup)
+
         manifests = self.render(contents, placement)
         keys = {Key.of(manifest) for manifest in manifests}
         self._create(manifests, self._applied)
@@ -148,15 +172,19 @@ class HubEngine(ABC):
     def remove(self, objects: Sequence[Object]) -> None:
         """Withdraws the last request. With a Namespace among ``objects``, also deletes the namespace everywhere."""
         namespaces = [obj for obj in objects if obj["kind"] == "Namespace"]
-        manifests, self._applied = self._applied, []
+        manifests = self._applied
+        self._applied = []
         if not namespaces:
             take(self.hub, manifests)
             return
+
         steps = [(self.hub, manifest) for manifest in reversed([*self._setup, *manifests])]
         steps += [(cluster, namespaces[0]) for cluster in members_of(self, self.clusters).values()]
-        self._setup, self.namespace = [], ""
+        self._setup = []
+        self.namespace = ""
         for cluster, manifest in steps:
-            with suppress(K8shaError):  # the end of the run retries it from the journal, or reports it
+            # The end of the run retries it from the journal, or reports it.
+            with suppress(K8shaError):
                 take(cluster, [manifest])
 
     def _find(self, manifest: Object) -> Object | None:
@@ -169,7 +197,10 @@ class HubEngine(ABC):
             key = Key.of(manifest)
             if key not in map(Key.of, created):
                 if self._find(manifest) is not None:
-                    raise Inconclusive(f"{key} already exists on the hub {self.hub.name}, and is left alone")
+                    raise Inconclusive(
+                        f"{key} already exists on the hub {self.hub.name}, and is left alone"
+                    )
+
                 if key.namespace not in {"", self.namespace}:
                     plural = self.hub.resource(manifest["apiVersion"], key.kind).kind.plural
                     self.hub.guard.own.add((key.group, plural, key.place))

@@ -12,7 +12,13 @@ from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import K8shaError, UsageError
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.core.wait import at_once
-from pytest_k8sha.disaster_recovery.multicluster.cluster_status import HEALTH, IDENTITY, NODES, ClusterStatus, look
+from pytest_k8sha.disaster_recovery.multicluster.cluster_status import (
+    HEALTH,
+    IDENTITY,
+    NODES,
+    ClusterStatus,
+    look,
+)
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
@@ -56,13 +62,24 @@ class Overview:
         nodes or identity could not be read (two names may then be one cluster). Otherwise passed."""
         if any(remark.grave for remark in self.remarks):
             return Verdict.FAILED
+
         required_parts = {HEALTH, NODES, IDENTITY} if len(self.sights) > 1 else {HEALTH, NODES}
-        complete = all(status.nodes and not required_parts & status.unread.keys() for status in self.sights)
-        return Verdict.PASSED if self.sights and complete else Verdict.INCONCLUSIVE
+        complete = all(
+            status.nodes and not required_parts & status.unread.keys() for status in self.sights
+        )
+        if self.sights and complete:
+            return Verdict.PASSED
+        return Verdict.INCONCLUSIVE
 
     def as_dict(self) -> dict[str, Any]:
-        clusters, remarks = [status.as_dict() for status in self.sights], [vars(remark) for remark in self.remarks]
-        return {"verdict": str(self.verdict), "took": round(self.took, 3), "clusters": clusters, "remarks": remarks}
+        clusters = [status.as_dict() for status in self.sights]
+        remarks = [vars(remark) for remark in self.remarks]
+        return {
+            "verdict": str(self.verdict),
+            "took": round(self.took, 3),
+            "clusters": clusters,
+            "remarks": remarks,
+        }
 
 
 def collect_status(clusters: Mapping[str, Cluster], timeout: float = TIMEOUT) -> Overview:
@@ -72,18 +89,31 @@ def collect_status(clusters: Mapping[str, Cluster], timeout: float = TIMEOUT) ->
     """
     if timeout <= 0:
         raise UsageError("the timeout must be greater than 0", value=timeout)
+
     deadline = clock.Deadline(timeout + GRACE)
-    answers = at_once({name: partial(look, cluster, timeout) for name, cluster in clusters.items()}, deadline.seconds)
+    answers = at_once(
+        {name: partial(look, cluster, timeout) for name, cluster in clusters.items()},
+        deadline.seconds,
+    )
     statuses = []
     for name, cluster in clusters.items():
         answer = answers.get(name)
         if isinstance(answer, ClusterStatus):
             statuses.append(answer)
             continue
-        failure = str(answer) if isinstance(answer, K8shaError) else f"{type(answer).__name__}: {answer}"
+
+        failure = (
+            str(answer) if isinstance(answer, K8shaError) else f"{type(answer).__name__}: {answer}"
+        )
         if answer is None:
-            failure = f"no answer within {timeout:g} s; its credential plugin may be waiting for a login"
-        statuses.append(ClusterStatus(name, cluster.state.context, failure=failure, took=deadline.spent))
+            failure = (
+                f"no answer within {timeout:g} s; its credential plugin may be waiting for a login"
+            )
+
+        statuses.append(
+            ClusterStatus(name, cluster.state.context, failure=failure, took=deadline.spent)
+        )
+
     return Overview(statuses, deadline.spent, remarks(statuses, clock.epoch()))
 
 
@@ -91,7 +121,10 @@ def remarks(sights: Sequence[ClusterStatus], now: float) -> list[Remark]:
     """Returns the problems of each cluster, and the differences between them. ``now`` is in epoch seconds."""
     all_remarks = [remark for status in sights for remark in _cluster_remarks(status, now)]
     duplicates = twins({status.name: status.uid for status in sights})
-    all_remarks += [Remark(name, f"is the same cluster as {other}", grave=True) for name, other in duplicates.items()]
+    all_remarks += [
+        Remark(name, f"is the same cluster as {other}", grave=True)
+        for name, other in duplicates.items()
+    ]
     return [*all_remarks, *_skew(sights), *_imbalance(sights), *_rights(sights)]
 
 
@@ -102,36 +135,51 @@ def _cluster_remarks(status: ClusterStatus, now: float) -> Iterator[Remark]:
         return
     if status.delay is not None and status.delay > SLOW:
         yield remark(f"answers in {1000 * status.delay:.0f} ms; the limit is {1000 * SLOW:.0f} ms")
+
     for name in status.failing:
         yield remark(f"is not healthy: {name}", grave=True)
+
     if not status.nodes and NODES not in status.unread:
         yield remark("has no node")
     if status.not_ready:
         count = f"{len(status.not_ready)} of {len(status.nodes)}"
         yield remark(f"has {count} nodes not ready: {', '.join(status.not_ready)}", grave=True)
+
     if status.ends is not None and status.ends <= now:
         yield remark(f"uses a {status.credentials} that has expired", grave=True)
     elif status.ends is not None and status.ends - now < SOON:
-        yield remark(f"uses a {status.credentials} that expires in {(status.ends - now) / 3600:.1f} h")
+        yield remark(
+            f"uses a {status.credentials} that expires in {(status.ends - now) / 3600:.1f} h"
+        )
+
     for name in status.addressless:
         yield remark(f"has a load balancer without an address: {name}")
+
     if status.serves is not None and status.serves <= now:
         yield remark("serves a certificate that has expired", grave=True)
     elif status.serves is not None and status.serves - now < SOON:
         yield remark(f"serves a certificate that expires in {(status.serves - now) / 3600:.1f} h")
+
     for kubelet, number in status.misfits.items():
-        yield remark(f"has {number} kubelets of {kubelet} with an API server of {status.version}", grave=True)
+        yield remark(
+            f"has {number} kubelets of {kubelet} with an API server of {status.version}", grave=True
+        )
+
     for name, why in status.unread.items():
         yield remark(f"could not be read ({name}): {why}")
 
 
 def _skew(statuses: Sequence[ClusterStatus]) -> list[Remark]:
     """Reports API servers more than one minor version apart: a manifest for one may not work on the other."""
-    if not (versioned := [status for status in statuses if status.speaks]):
+    versioned = [status for status in statuses if status.speaks]
+    if not versioned:
         return []
     newest = max(versioned, key=lambda status: status.speaks)
     return [
-        Remark(status.name, f"runs {status.spoken}, more than one minor version behind {newest.name} ({newest.spoken})")
+        Remark(
+            status.name,
+            f"runs {status.spoken}, more than one minor version behind {newest.name} ({newest.spoken})",
+        )
         for status in versioned
         if newest.speaks - status.speaks > 1
     ]
@@ -139,12 +187,19 @@ def _skew(statuses: Sequence[ClusterStatus]) -> list[Remark]:
 
 def _imbalance(statuses: Sequence[ClusterStatus]) -> Iterator[Remark]:
     for resource in ("cpu", "memory"):
-        shares = {status.name: status.share[resource] for status in statuses if resource in status.share}
+        shares = {
+            status.name: status.share[resource] for status in statuses if resource in status.share
+        }
         if len(shares) < 2:
             continue
-        low, high = min(shares, key=shares.__getitem__), max(shares, key=shares.__getitem__)
+
+        low = min(shares, key=shares.__getitem__)
+        high = max(shares, key=shares.__getitem__)
         if shares[high] - shares[low] > IMBALANCE:
-            yield Remark(high, f"has {shares[high]:.0%} of its {resource} requested, and {low} {shares[low]:.0%}")
+            yield Remark(
+                high,
+                f"has {shares[high]:.0%} of its {resource} requested, and {low} {shares[low]:.0%}",
+            )
 
 
 def _rights(statuses: Sequence[ClusterStatus]) -> list[Remark]:
@@ -157,4 +212,8 @@ def _rights(statuses: Sequence[ClusterStatus]) -> list[Remark]:
 
 
 def missing_permissions(status: ClusterStatus, others: Sequence[ClusterStatus]) -> list[str]:
-    return [name for name, allowed in status.rights.items() if not allowed and any(o.rights.get(name) for o in others)]
+    return [
+        name
+        for name, allowed in status.rights.items()
+        if not allowed and any(o.rights.get(name) for o in others)
+    ]

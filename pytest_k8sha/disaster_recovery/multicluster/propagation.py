@@ -25,7 +25,11 @@ from pytest_k8sha.core.model import Verdict, nonce
 from pytest_k8sha.core.wait import eventually, parallel_map
 from pytest_k8sha.disaster_recovery.backup.manifests.backup import Key
 from pytest_k8sha.disaster_recovery.multicluster import drift
-from pytest_k8sha.disaster_recovery.multicluster.engines import ClusterOverride, FederationEngine, take
+from pytest_k8sha.disaster_recovery.multicluster.engines import (
+    ClusterOverride,
+    FederationEngine,
+    take,
+)
 from pytest_k8sha.disaster_recovery.multicluster.hub import members_of
 from pytest_k8sha.faults.probes import thresholds
 from pytest_k8sha.faults.probes.interval import Interval
@@ -37,17 +41,28 @@ if TYPE_CHECKING:
     from pytest_k8sha.disaster_recovery.multicluster.federation import PropagationPlan
     from pytest_k8sha.rules.judge import Judge
 
-CHANGE_CONTROLS = ["SOC2:CC8.1", "ISO-27001:A.8.32", "NIST-800-53r5:CM-3", "NIST-800-53r5:CP-10", "DORA:9"]
+CHANGE_CONTROLS = [
+    "SOC2:CC8.1",
+    "ISO-27001:A.8.32",
+    "NIST-800-53r5:CM-3",
+    "NIST-800-53r5:CP-10",
+    "DORA:9",
+]
 
 
-NOTE, LOAD = "note", "load"
+NOTE = "note"
+LOAD = "load"
 RESPONSE_GRACE = 10.0
 """Seconds past the limit in which an unresponsive cluster may still report whether the change arrived."""
 FIRST_POLL_INTERVAL = 0.05
 """Seconds between the first polls. The interval grows to half a second, which keeps the relative error small."""
 
 _check = partial(
-    check, impact="exercise", controls=CHANGE_CONTROLS, clusters=2, causes=[Cause("changes-not-propagated")]
+    check,
+    impact="exercise",
+    controls=CHANGE_CONTROLS,
+    clusters=2,
+    causes=[Cause("changes-not-propagated")],
 )
 
 
@@ -64,7 +79,9 @@ class Arrival:
 
     def verdict(self, limit: float) -> Verdict:
         result = thresholds.verdict(self.after, limit)
-        return Verdict.INCONCLUSIVE if self.problem and result is Verdict.FAILED else result
+        if self.problem and result is Verdict.FAILED:
+            return Verdict.INCONCLUSIVE
+        return result
 
 
 @dataclass
@@ -107,22 +124,40 @@ class Order:
         spec = {"paused": True, "selector": {"matchLabels": labels}, "template": pod}
         meta = {"namespace": self.space, "annotations": {"k8sha.dev/word": self.word}}
         return [
-            {"apiVersion": "v1", "kind": "ConfigMap", "metadata": {**meta, "name": NOTE}, "data": {"word": self.word}},
-            {"apiVersion": "apps/v1", "kind": "Deployment", "metadata": {**meta, "name": LOAD}, "spec": spec},
+            {
+                "apiVersion": "v1",
+                "kind": "ConfigMap",
+                "metadata": {**meta, "name": NOTE},
+                "data": {"word": self.word},
+            },
+            {
+                "apiVersion": "apps/v1",
+                "kind": "Deployment",
+                "metadata": {**meta, "name": LOAD},
+                "spec": spec,
+            },
         ]
 
     @property
     def own(self) -> list[ClusterOverride]:
         key = Key.of(self.objects[1])
-        return [ClusterOverride(name, key, ("spec", "replicas"), count) for name, count in self.replicas.items()]
+        return [
+            ClusterOverride(name, key, ("spec", "replicas"), count)
+            for name, count in self.replicas.items()
+        ]
 
     def lacks(self, cluster: Cluster) -> str:
         """Returns the first difference from the shared desired state; empty if there is none."""
         for manifest in self.objects:
             key = Key.of(manifest)
-            if (actual := cluster.resource(manifest["apiVersion"], key.kind).find(key.name, key.namespace)) is None:
+            actual = cluster.resource(manifest["apiVersion"], key.kind).find(
+                key.name, key.namespace
+            )
+            if actual is None:
                 return f"{key} does not exist"
-            if path := missing(manifest, actual):
+
+            path = missing(manifest, actual)
+            if path:
                 return f"{key} differs from the desired state at {path}"
         return ""
 
@@ -130,7 +165,10 @@ class Order:
         """Describes the first object that still exists in the cluster; empty if all are gone."""
         for manifest in self.objects:
             key = Key.of(manifest)
-            if cluster.resource(manifest["apiVersion"], key.kind).find(key.name, key.namespace) is not None:
+            if (
+                cluster.resource(manifest["apiVersion"], key.kind).find(key.name, key.namespace)
+                is not None
+            ):
                 return f"{key} still exists"
         return ""
 
@@ -138,16 +176,26 @@ class Order:
 def missing(expected: Any, actual: Any, path: str = "") -> str:
     """Returns the first path at which ``actual`` differs from ``expected``. Extra fields are ignored."""
     if isinstance(expected, dict) and isinstance(actual, dict):
-        paths = (missing(field, actual.get(key), f"{path}.{key}".lstrip(".")) for key, field in expected.items())
+        paths = (
+            missing(field, actual.get(key), f"{path}.{key}".lstrip("."))
+            for key, field in expected.items()
+        )
         return next(filter(None, paths), "")
+
     if isinstance(expected, list) and isinstance(actual, list) and len(expected) == len(actual):
-        paths = (missing(a, b, f"{path}[{n}]") for n, (a, b) in enumerate(zip(expected, actual, strict=True)))
+        paths = (
+            missing(a, b, f"{path}[{n}]")
+            for n, (a, b) in enumerate(zip(expected, actual, strict=True))
+        )
         return next(filter(None, paths), "")
+
     return "" if expected == actual else path or "the object"
 
 
 @contextmanager
-def trial(engine: FederationEngine, fleet: Mapping[str, Cluster], plan: PropagationPlan) -> Iterator[PropagationResult]:
+def trial(
+    engine: FederationEngine, fleet: Mapping[str, Cluster], plan: PropagationPlan
+) -> Iterator[PropagationResult]:
     """Creates, changes and deletes the trial's objects while polling every cluster. Cleans up after the block.
 
     The rounds are ``creation``, ``change`` (which moves replicas between the clusters) and ``removal``. After the
@@ -155,25 +203,39 @@ def trial(engine: FederationEngine, fleet: Mapping[str, Cluster], plan: Propagat
     """
     distinct(fleet)  # two names for one cluster would get conflicting overrides
     fleet = members_of(engine, fleet)
-    namespace, names = nonce("k8sha-share"), list(fleet)
+    namespace = nonce("k8sha-share")
+    names = list(fleet)
     # Start at 2: a cluster that misses its override gets the server's default of 1.
     counts = dict(zip(names, range(2, len(names) + 2), strict=True))
     first = Order(namespace, nonce("word"), counts)
-    second = Order(namespace, nonce("word"), dict(zip(names, reversed(counts.values()), strict=True)))
+    second = Order(
+        namespace, nonce("word"), dict(zip(names, reversed(counts.values()), strict=True))
+    )
     namespace_manifest = {"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": namespace}}
-    result = PropagationResult(names, plan.within, engine.name, marks=engine.marks, steady=plan.steady)
+    result = PropagationResult(
+        names, plan.within, engine.name, marks=engine.marks, steady=plan.steady
+    )
     result.strangers = sorted(set(names) - set(engine.members()))
-    result.overrides = [drift.Override.parse(f"Deployment.apps/{namespace}/{LOAD}:spec.replicas", second.replicas)]
+    result.overrides = [
+        drift.Override.parse(f"Deployment.apps/{namespace}/{LOAD}:spec.replicas", second.replicas)
+    ]
     try:
         reached: Mapping[str, Cluster] = fleet
         for name, desired in (("creation", first), ("change", second)):
-            apply_change = partial(engine.apply, [namespace_manifest, *desired.objects], desired.own)
+            apply_change = partial(
+                engine.apply, [namespace_manifest, *desired.objects], desired.own
+            )
             result.rounds[name] = _round(apply_change, desired.lacks, reached, plan.within)
             result.said[name] = engine.status()
-            reached = {n: fleet[n] for n, arrival in result.rounds[name].items() if arrival.after.bounded}
+            reached = {
+                n: fleet[n] for n, arrival in result.rounds[name].items() if arrival.after.bounded
+            }
+
         result.objects = {name: _read(cluster, second) for name, cluster in reached.items()}
         _watch(result, reached, second)
-        result.rounds["removal"] = _round(partial(engine.remove, second.objects), second.remains, fleet, plan.within)
+        result.rounds["removal"] = _round(
+            partial(engine.remove, second.objects), second.remains, fleet, plan.within
+        )
         result.said["removal"] = engine.status()
         yield result
     finally:
@@ -186,13 +248,19 @@ def trial(engine: FederationEngine, fleet: Mapping[str, Cluster], plan: Propagat
 
 
 def _round(
-    desired: Callable[[], None], lacks: Callable[[Cluster], str], fleet: Mapping[str, Cluster], limit: float
+    desired: Callable[[], None],
+    lacks: Callable[[Cluster], str],
+    fleet: Mapping[str, Cluster],
+    limit: float,
 ) -> dict[str, Arrival]:
     """Submits a change, and polls every cluster from that moment on."""
     began = clock.now()
     with ThreadPoolExecutor(max_workers=len(fleet) + 1) as pool:
         submission = pool.submit(desired)
-        polls = {name: pool.submit(measure_arrival, partial(lacks, fleet[name]), began, limit) for name in fleet}
+        polls = {
+            name: pool.submit(measure_arrival, partial(lacks, fleet[name]), began, limit)
+            for name in fleet
+        }
         arrivals = {name: poll.result() for name, poll in polls.items()}
         submission.result()
     return arrivals
@@ -204,7 +272,8 @@ def measure_arrival(lacks: Callable[[], str], began: float, limit: float) -> Arr
 
     def poll() -> tuple[float, str, float]:
         sent = clock.now() - began
-        if lacking := lacks():
+        lacking = lacks()
+        if lacking:
             last[0] = sent
         return sent, lacking, clock.now() - began
 
@@ -220,12 +289,15 @@ def measure_arrival(lacks: Callable[[], str], began: float, limit: float) -> Arr
         return Arrival(Interval(last[0], math.inf), problem=f"no clear answer: {error.last}")
     except K8shaError as error:
         return Arrival(Interval(last[0], math.inf), problem=str(error))
+
     return Arrival(Interval(last[0], math.inf if lacking else done), lacking)
 
 
 def _read(cluster: Cluster, desired: Order) -> list[Object]:
     return [
-        cluster.resource(manifest["apiVersion"], manifest["kind"]).get(manifest["metadata"]["name"], desired.space)
+        cluster.resource(manifest["apiVersion"], manifest["kind"]).get(
+            manifest["metadata"]["name"], desired.space
+        )
         for manifest in desired.objects
     ]
 
@@ -236,12 +308,17 @@ def _watch(result: PropagationResult, reached: Mapping[str, Cluster], desired: O
 
     def changed(cluster: Cluster) -> str:
         """Describes how an object differs from the desired state, or from its state when it was first read."""
-        if change := desired.lacks(cluster):
+        change = desired.lacks(cluster)
+        if change:
             return change
+
         for before in result.objects[cluster.name]:
             key = Key.of(before)
             now = cluster.resource(before["apiVersion"], key.kind).get(key.name, key.namespace)
-            if paths := differences(normal(_unmarked(before, result.marks)), normal(_unmarked(now, result.marks))):
+            paths = differences(
+                normal(_unmarked(before, result.marks)), normal(_unmarked(now, result.marks))
+            )
+            if paths:
                 return f"{key} was changed at {', '.join(paths)}"
         return ""
 
@@ -289,17 +366,22 @@ def check_removal(course: PropagationResult, judge: Judge) -> None:
     "indefinitely.",
     remedy="Read the status that the engine reports for the cluster that the finding names, and check its agent there.",
 )
-def judge_arrival(judge: Judge, course: PropagationResult, rounds: Sequence[str] = ("creation", "change")) -> None:
+def judge_arrival(
+    judge: Judge, course: PropagationResult, rounds: Sequence[str] = ("creation", "change")
+) -> None:
     """Checks that each round reached each cluster within the limit, as observed in that cluster."""
     for name in course.strangers:
         description = f"the engine {course.engine} does not manage it"
         judge.failed(ClusterSubject(name), seen=description, code="cluster-not-registered")
+
     for round_name in rounds:
         for name, arrival in course.rounds[round_name].items():
             cluster = ClusterSubject(name)
             subject = Subject(f"{round_name} in {cluster}", cluster)
             hi = arrival.after.hi if arrival.after.bounded else None
-            judge.measure(str(subject), arrival.after.lo if hi is None else hi, "s", arrival.after.lo, hi)
+            judge.measure(
+                str(subject), arrival.after.lo if hi is None else hi, "s", arrival.after.lo, hi
+            )
             description = f"done after {arrival.after} s, {course.limit:g} s allowed"
             if hi is None:
                 engine_status = course.said[round_name].get(name) or "no problem"
@@ -307,13 +389,23 @@ def judge_arrival(judge: Judge, course: PropagationResult, rounds: Sequence[str]
                     f"not done after {arrival.after.lo:.1f} s, {course.limit:g} s allowed: {arrival.lacks}; "
                     f"the engine {course.engine} reports: {engine_status}"
                 )
+
             match arrival.verdict(course.limit):
-                case Verdict.PASSED if round_name == "removal" and not course.rounds["creation"][name].after.bounded:
-                    judge.inconclusive(subject, "the objects never arrived there, so there was nothing to remove")
+                case Verdict.PASSED if (
+                    round_name == "removal" and not course.rounds["creation"][name].after.bounded
+                ):
+                    judge.inconclusive(
+                        subject, "the objects never arrived there, so there was nothing to remove"
+                    )
                 case Verdict.PASSED:
                     judge.passed(subject, description)
                 case Verdict.FAILED:
-                    judge.failed(subject, seen=description, name=str(cluster), code=f"propagation-timeout:{round_name}")
+                    judge.failed(
+                        subject,
+                        seen=description,
+                        name=str(cluster),
+                        code=f"propagation-timeout:{round_name}",
+                    )
                 case _:
                     judge.inconclusive(subject, arrival.problem or description)
 
@@ -330,9 +422,15 @@ def judge_exactness(judge: Judge, course: PropagationResult) -> None:
     for name in course.clusters:
         if name not in course.objects:
             judge.inconclusive(ClusterSubject(name), "the objects never arrived there")
-    stripped = {name: [_unmarked(obj, course.marks) for obj in objects] for name, objects in course.objects.items()}
+
+    stripped = {
+        name: [_unmarked(obj, course.marks) for obj in objects]
+        for name, objects in course.objects.items()
+    }
     digests = {name: _digest(objects, course.overrides) for name, objects in stripped.items()}
-    judge.table("digests", [{"cluster": name, "digest": digest} for name, digest in digests.items()])
+    judge.table(
+        "digests", [{"cluster": name, "digest": digest} for name, digest in digests.items()]
+    )
     drifted = drift.compare(stripped, course.overrides) if len(stripped) > 1 else []
     for name in stripped if len(stripped) > 1 else ():
         own_drift = [difference for difference in drifted if difference.cluster == name]
@@ -377,4 +475,5 @@ def _digest(objects: Sequence[Object], overrides: Sequence[drift.Override]) -> s
                 for step in parents:
                     parent = parent.get(step, {})
                 parent.pop(last, None)
+
     return hashlib.sha256(json.dumps(normalized, sort_keys=True).encode()).hexdigest()

@@ -22,7 +22,17 @@ RIGHTS = "rights"
 FRAME = ("cluster", "state", "remarks")
 """The columns that have their own formatting."""
 
-COLUMNS = ("API", "version", "nodes", "healthy", "credentials", "rights", "load balancers", "CPU", "memory")
+COLUMNS = (
+    "API",
+    "version",
+    "nodes",
+    "healthy",
+    "credentials",
+    "rights",
+    "load balancers",
+    "CPU",
+    "memory",
+)
 """The other columns in display order, since a record sorts its keys alphabetically."""
 
 
@@ -40,8 +50,12 @@ def rows(overview: Overview, now: float) -> list[dict[str, str]]:
 def rights(overview: Overview) -> list[dict[str, str]]:
     """Returns each context's permissions: a row per cluster, and a column per resource with the allowed verbs. Empty if
     no cluster reported any."""
-    pairs = (right.split(" ") for right in dict.fromkeys(right for sight in overview.sights for right in sight.rights))
-    if not (columns := sorted(grouped((kind, verb) for verb, kind in pairs).items())):
+    pairs = (
+        right.split(" ")
+        for right in dict.fromkeys(right for sight in overview.sights for right in sight.rights)
+    )
+    columns = sorted(grouped((kind, verb) for verb, kind in pairs).items())
+    if not columns:
         return []
     return [
         {"cluster": status.name, **{kind: _allowed(status, kind, verbs) for kind, verbs in columns}}
@@ -53,7 +67,10 @@ def _allowed(status: ClusterStatus, kind: str, verbs: Sequence[str]) -> str:
     allowed = {verb: status.rights.get(f"{verb} {kind}") for verb in verbs}
     if "rights" in status.unread or None in allowed.values():
         return "?"
-    return "all" if all(allowed.values()) else " ".join(filter(allowed.get, verbs)) or "none"
+    if all(allowed.values()):
+        return "all"
+
+    return " ".join(filter(allowed.get, verbs)) or "none"
 
 
 def _row(status: ClusterStatus, notes: Sequence[Remark], now: float) -> dict[str, str]:
@@ -64,7 +81,9 @@ def _row(status: ClusterStatus, notes: Sequence[Remark], now: float) -> dict[str
         "cluster": status.name,
         "state": state if status.answers else "no answer",
         **(dict(_cells(status, now)) if status.answers else dict.fromkeys(COLUMNS, "")),
-        "remarks": "\n".join(remark.what for remark in sorted(notes, key=lambda remark: not remark.grave)),
+        "remarks": "\n".join(
+            remark.what for remark in sorted(notes, key=lambda remark: not remark.grave)
+        ),
     }
 
 
@@ -83,7 +102,10 @@ def _cells(status: ClusterStatus, now: float) -> Iterator[tuple[str, str]]:
         _credentials_cell(status, now),
         or_unread("rights", f"{sum(status.rights.values())}/{len(status.rights)}"),
         or_unread("load balancers", f"{addressed}/{status.balancers}" if status.balancers else "-"),
-        *(f"{status.share[resource]:.0%}" if resource in status.share else "?" for resource in ("cpu", "memory")),
+        *(
+            f"{status.share[resource]:.0%}" if resource in status.share else "?"
+            for resource in ("cpu", "memory")
+        ),
     )
     yield from zip(COLUMNS, texts, strict=True)
 
@@ -91,5 +113,8 @@ def _cells(status: ClusterStatus, now: float) -> Iterator[tuple[str, str]]:
 def _credentials_cell(status: ClusterStatus, now: float) -> str:
     if status.ends is None:
         return status.sort
+
     days = (status.ends - now) / 86400
-    return f"{status.sort}, expired" if days <= 0 else f"{status.sort}, {days:.0f} d"
+    if days <= 0:
+        return f"{status.sort}, expired"
+    return f"{status.sort}, {days:.0f} d"

@@ -29,14 +29,17 @@ MOUNTED_PACKAGES = {"agent": _PACKAGE, "hpack": "hpack"}
 def source_files(package: str) -> dict[str, str]:
     """Returns the modules of an installed package, by file name."""
     files = resources.files(package).iterdir()
-    return {file.name: file.read_text(encoding="utf-8") for file in files if file.name.endswith(".py")}
+    return {
+        file.name: file.read_text(encoding="utf-8") for file in files if file.name.endswith(".py")
+    }
 
 
 class Agents:
     """One privileged pod on each node that has a caller. Not thread-safe."""
 
     def __init__(self, cluster: Cluster) -> None:
-        self._cluster, self._namespace = cluster, ""
+        self._cluster = cluster
+        self._namespace = ""
         self._image = Settings.from_environment().proxy_image or IMAGE
         self._chain = nonce("k8sha").upper()
         """Unique, so that the agents remove only their own rules."""
@@ -45,17 +48,24 @@ class Agents:
 
     def start(self, nodes: Collection[str]) -> None:
         """Raises `NotEvaluated` if the image is not available, or does not run."""
-        cluster, new = self._cluster, sorted(set(nodes) - self.sessions.keys())
+        cluster = self._cluster
+        new = sorted(set(nodes) - self.sessions.keys())
         if not new:
             return
         if not self._namespace:
-            if ensure := getattr(cluster.provider, "ensure_image", None):
+            ensure = getattr(cluster.provider, "ensure_image", None)
+            if ensure:
                 ensure(cluster.state, self._image)
-            level = {f"pod-security.kubernetes.io/{mode}": "privileged" for mode in ("enforce", "warn", "audit")}
+
+            level = {
+                f"pod-security.kubernetes.io/{mode}": "privileged"
+                for mode in ("enforce", "warn", "audit")
+            }
             self._namespace = cluster.create_namespace("k8sha-proxy", level)
             for name, package in MOUNTED_PACKAGES.items():
                 config_map = {"metadata": {"name": name}, "data": source_files(package)}
                 cluster.resource("v1", "ConfigMap").create(config_map, self._namespace)
+
         pods = [helper_pods.create(cluster.client, self._pod(node)) for node in new]
         helper_pods.wait_for(
             cluster,
@@ -74,7 +84,9 @@ class Agents:
             # When its pod is deleted, an agent removes its rules.
             delete = undo.Undo("DELETE", f"/api/v1/namespaces/{self._namespace}/pods/{name}")
             self._journalled[node] = undo.begin(cluster, f"calls of the pods on {node}", [delete])
-            self.sessions[node] = ExecSession(cluster.client, name, self._namespace, self._command("serve"))
+            self.sessions[node] = ExecSession(
+                cluster.client, name, self._namespace, self._command("serve")
+            )
 
     def _is_ready(self, pod: Object) -> bool:
         for node in self.sessions:  # an agent that hears nothing ends
@@ -118,7 +130,10 @@ class Agents:
         try:
             _, line = self.sessions[node].ask(json.dumps(request).encode() + b"\n", b"= ", _ANSWER)
         except RequestError as error:
-            raise Inconclusive(f"the proxy on node {node} has ended, and its faults with it: {error}") from error
+            raise Inconclusive(
+                f"the proxy on node {node} has ended, and its faults with it: {error}"
+            ) from error
+
         answer: dict[str, Any] = json.loads(line)
         if "error" in answer:
             problem = f"the proxy on node {node} cannot intercept calls: {answer['error']}"
@@ -135,6 +150,7 @@ class Agents:
             finally:
                 session.close()
             undo.end(self._cluster, self._journalled[node])
+
         self.sessions = {}
         if self._namespace:
             try:

@@ -19,22 +19,39 @@ if TYPE_CHECKING:
     from pytest_k8sha.faults.calls.fault import Call, CallFault
     from pytest_k8sha.faults.chaos.spec import ExperimentSpec
 
-_EFFECTS = {"refuse": "refused", "hang": "held", "delay": "delayed", "status": "answered with an error"}
+_EFFECTS = {
+    "refuse": "refused",
+    "hang": "held",
+    "delay": "delayed",
+    "status": "answered with an error",
+}
 
 
 def effect(fault: CallFault, calls: Sequence[Call]) -> Observation:
     """Whether the fault has affected one of the calls."""
     caller, target = fault.dependency
-    if count := sum(call.fault == str(fault) for call in calls):
-        return Observation(holds=True, seen=f"calls from {caller} to {target} were {_EFFECTS[fault.action]}: {count}")
-    if fault.action == "status" and any(call.dependency.caller == caller and not call.fault for call in calls):
-        return Observation(holds=False, seen=f"{caller} made no call to {target} with HTTP or gRPC, and without TLS")
+    count = sum(call.fault == str(fault) for call in calls)
+    if count:
+        return Observation(
+            holds=True,
+            seen=f"calls from {caller} to {target} were {_EFFECTS[fault.action]}: {count}",
+        )
+
+    if fault.action == "status" and any(
+        call.dependency.caller == caller and not call.fault for call in calls
+    ):
+        return Observation(
+            holds=False,
+            seen=f"{caller} made no call to {target} with HTTP or gRPC, and without TLS",
+        )
+
     return Observation(holds=False, seen=f"{caller} made no call to {target}")
 
 
 def require_effect(faults: Iterable[CallFault], calls: Sequence[Call]) -> None:
     for fault in faults:
-        if not (observation := effect(fault, calls)).holds:
+        observation = effect(fault, calls)
+        if not observation.holds:
             raise Inconclusive(f"the fault had no effect: {observation.seen}")
 
 
@@ -44,7 +61,8 @@ class CallsEngine:
     name = "calls"
 
     def __init__(self, cluster: Cluster) -> None:
-        self._cluster, self._undo = cluster, ExitStack()
+        self._cluster = cluster
+        self._undo = ExitStack()
         self._pods: list[Object] = []
 
     def _workloads(self, order: ExperimentSpec) -> tuple[Application, list[Object]]:
@@ -59,16 +77,25 @@ class CallsEngine:
         self._pods = [pod for workload in application.workloads for pod in workload.pods]
         names = ", ".join(sorted(workload.name for workload in application.workloads)) or "none"
         instead = f"`from` names no running workload (running: {names})"
-        return Candidates(tuple(map(preflight.pod_target, callers)), len(self._pods), "running pods", instead)
+        return Candidates(
+            tuple(map(preflight.pod_target, callers)), len(self._pods), "running pods", instead
+        )
 
     def risks(self, order: ExperimentSpec, chosen: tuple[Target, ...]) -> Mapping[str, list[str]]:  # noqa: ARG002
         """The pods keep running, so only a system namespace is a risk."""
-        return {"system": preflight.pod_risks(self._pods, [], [target.uid for target in chosen])["system"]}
+        return {
+            "system": preflight.pod_risks(self._pods, [], [target.uid for target in chosen])[
+                "system"
+            ]
+        }
 
     def steady(self, order: ExperimentSpec) -> Observation:
-        pods, caller = self._workloads(order)[1], order.spec.call_fault.dependency.caller
+        pods = self._workloads(order)[1]
+        caller = order.spec.call_fault.dependency.caller
         ready = sum(map(is_serving, pods))
-        return Observation(holds=0 < ready == len(pods), seen=f"{ready} of {len(pods)} pods of {caller} are ready")
+        return Observation(
+            holds=0 < ready == len(pods), seen=f"{ready} of {len(pods)} pods of {caller} are ready"
+        )
 
     def inject(self, plan: Plan) -> None:
         self._proxy = Proxy(self._cluster, foreign=True)  # the preflight check has decided that

@@ -10,8 +10,22 @@ from pytest_k8sha.core import durations
 from pytest_k8sha.core.errors import UsageError
 
 GRPC_STATUSES = (
-    *("CANCELLED", "UNKNOWN", "INVALID_ARGUMENT", "DEADLINE_EXCEEDED", "NOT_FOUND", "ALREADY_EXISTS"),
-    *("PERMISSION_DENIED", "RESOURCE_EXHAUSTED", "FAILED_PRECONDITION", "ABORTED", "OUT_OF_RANGE", "UNIMPLEMENTED"),
+    *(
+        "CANCELLED",
+        "UNKNOWN",
+        "INVALID_ARGUMENT",
+        "DEADLINE_EXCEEDED",
+        "NOT_FOUND",
+        "ALREADY_EXISTS",
+    ),
+    *(
+        "PERMISSION_DENIED",
+        "RESOURCE_EXHAUSTED",
+        "FAILED_PRECONDITION",
+        "ABORTED",
+        "OUT_OF_RANGE",
+        "UNIMPLEMENTED",
+    ),
     *("INTERNAL", "UNAVAILABLE", "DATA_LOSS", "UNAUTHENTICATED"),
 )
 """In the order of their codes, from 1."""
@@ -21,7 +35,9 @@ _HTTP_TO_GRPC = {400: 13, 401: 16, 403: 7, 404: 12, 429: 14, 502: 14, 503: 14, 5
 NAME = r"(?:[a-z]+/)?[a-z0-9][a-z0-9.-]*"
 TARGET = rf"(?:{NAME}|\[[0-9a-f:]+\])(?::[1-9][0-9]{{0,4}})?"
 _LINE = re.compile(rf"\s*({NAME})\s*->\s*({TARGET})\s+(refuse|hang|delay|status)(?:\s+(\S+))?\s*")
-_FORMS = tuple(f"CALLER -> TARGET {action}" for action in ("refuse", "hang", "delay 2s", "status 503"))
+_FORMS = tuple(
+    f"CALLER -> TARGET {action}" for action in ("refuse", "hang", "delay 2s", "status 503")
+)
 
 
 class Dependency(NamedTuple):
@@ -45,8 +61,14 @@ class CallFault:
     def __post_init__(self) -> None:
         if self.action == "delay" and not self.seconds:
             raise UsageError("a delay needs a duration, such as 2s or 500ms", value=str(self))
-        if self.action == "status" and self.value not in GRPC_STATUSES and not re.fullmatch(r"[45]\d\d", self.value):
-            raise UsageError("unknown error status", value=str(self), allowed=["400 to 599", *GRPC_STATUSES])
+        if (
+            self.action == "status"
+            and self.value not in GRPC_STATUSES
+            and not re.fullmatch(r"[45]\d\d", self.value)
+        ):
+            raise UsageError(
+                "unknown error status", value=str(self), allowed=["400 to 599", *GRPC_STATUSES]
+            )
         if self.action in {"refuse", "hang"} and self.value:
             raise UsageError(f"`{self.action}` takes no value", value=str(self), allowed=_FORMS)
 

@@ -62,43 +62,69 @@ class Findings:
         for run in self.runs:
             if run.failed:
                 failed.setdefault(frozenset(dependencies(run.faults)), run)
+
         sets = [set(run.faults) for run in self.runs if run.failed]
-        return [run for run in failed.values() if not any(other < set(run.faults) for other in sets)]
+        return [
+            run for run in failed.values() if not any(other < set(run.faults) for other in sets)
+        ]
 
     def need(self, dependency: Dependency) -> Need:
         """Empty if the search has not shown it."""
-        sets = [run.faults for run in self.smallest_sets() if dependency in dependencies(run.faults)]
+        sets = [
+            run.faults for run in self.smallest_sets() if dependency in dependencies(run.faults)
+        ]
         if sets:
             return "required" if min(map(len, sets)) == 1 else "fallback"
+
         skipped = any(dependency in dependencies(faults) for faults in self.search.untried)
         actions = {run.faults[-1].action for run in self.runs_of(dependency)}
-        return "optional" if actions >= {"refuse", "hang"} and not skipped else ""
+        if actions >= {"refuse", "hang"} and not skipped:
+            return "optional"
+        return ""
 
     def attempts(self, run: Run) -> list[tuple[Dependency, int]]:
         """Returns how often each caller tries a failing call, from the faulty dependency up the chain. gRPC opens
         refused connections on its own schedule, and calls in the background distort a long hang: neither counts."""
-        fault, before = run.faults[-1], self.search.parent(run)
-        countable = {"status"} if "http2" in before.protocols(fault.dependency) else {"refuse", "status"}
+        fault = run.faults[-1]
+        before = self.search.parent(run)
+        countable = (
+            {"status"} if "http2" in before.protocols(fault.dependency) else {"refuse", "status"}
+        )
         if fault.action not in countable or fault.dependency in self.search.background:
             return []
+
         counts = run.counts.copy()
         # Many clients connect again by themselves when a pooled connection is reset.
         counts.subtract(call.dependency for call in run.calls if call.outcome == "reset")
-        growth = {other: count / before.counts[other] for other, count in counts.items() if other in before.counts}
+        growth = {
+            other: count / before.counts[other]
+            for other, count in counts.items()
+            if other in before.counts
+        }
         chain = [fault.dependency] if fault.dependency in growth else []
-        while chain and (outer := [d for d in growth if chain[-1].caller in self.behind(d.target) and d not in chain]):
+        while chain and (
+            outer := [
+                d for d in growth if chain[-1].caller in self.behind(d.target) and d not in chain
+            ]
+        ):
             chain.append(max(outer, key=growth.__getitem__))
+
         totals = [max(1.0, growth[dependency]) for dependency in chain]
         return [
-            (d, max(1, int(total / outer))) for d, total, outer in zip(chain, totals, [*totals[1:], 1.0], strict=False)
+            (d, max(1, int(total / outer)))
+            for d, total, outer in zip(chain, totals, [*totals[1:], 1.0], strict=False)
         ]
 
     def problems(self) -> list[Problem]:
         problems: dict[tuple[str, Dependency], Problem] = {}
         for run in self.runs:
             # A wrong timeout explains why the dependency is required.
-            for kind, text in (*self._retries(run), *(list(self._timeouts(run)) or self._unexpected(run))):
+            for kind, text in (
+                *self._retries(run),
+                *(list(self._timeouts(run)) or self._unexpected(run)),
+            ):
                 problems.setdefault((kind, run.faults[-1].dependency), Problem(kind, text, run))
+
         for run in self.search.unrecovered:
             caller, target = run.faults[-1].dependency
             text = f"{caller} does not recover within {self.search.recover_within:g} s after {target} works again"
@@ -110,8 +136,13 @@ class Findings:
         that other faults on the same call do not cause. Raises `Inconclusive` if the test is unreliable."""
         if self.search.replay:
             return
+
         problems = self.problems()
-        doubtful = [problem.run for problem in problems if problem.kind in {"retries", "timeout-order", "required"}]
+        doubtful = [
+            problem.run
+            for problem in problems
+            if problem.kind in {"retries", "timeout-order", "required"}
+        ]
         survived = {dependencies(run.faults) for run in self.runs if not run.failed}
         explained = [problem.run.faults for problem in problems]
         mixed = [run for run in self.smallest_sets() if dependencies(run.faults) in survived]
@@ -123,27 +154,54 @@ class Findings:
         (caller, target), hanging = fault.dependency, run.hits(fault)
         if fault.action != "hang":
             return
-        callers = [call for call in run.calls if not call.fault and caller in self.behind(call.dependency.target)]
-        pairs = [(o, inner) for o in callers for inner in hanging if o.start <= inner.start < (o.end or math.inf)]
-        if endless := [call for call in hanging if call.outcome == "limit"]:
+
+        callers = [
+            call
+            for call in run.calls
+            if not call.fault and caller in self.behind(call.dependency.target)
+        ]
+        pairs = [
+            (o, inner)
+            for o in callers
+            for inner in hanging
+            if o.start <= inner.start < (o.end or math.inf)
+        ]
+        endless = [call for call in hanging if call.outcome == "limit"]
+        if endless:
             # A long poll needs no timeout. Over TCP and TLS, a client can give up without closing its connection, so
             # only a waiting user shows that it has not.
-            answered = {call.dependency for call in self.search.parent(run).calls if call.outcome == "answered"}
+            answered = {
+                call.dependency
+                for call in self.search.parent(run).calls
+                if call.outcome == "answered"
+            }
             is_request = endless[0].protocol in HTTP and fault.dependency in answered
-            waits = any(o.outcome == "cancelled" or o.end >= inner.end for o, inner in pairs if inner in endless)
+            waits = any(
+                o.outcome == "cancelled" or o.end >= inner.end
+                for o, inner in pairs
+                if inner in endless
+            )
             if is_request or waits or run.blocked or run.timed_out:
-                yield "no-timeout", f"{caller} has no timeout for {target}: it still waits after {self.max_timeout:g} s"
+                yield (
+                    "no-timeout",
+                    f"{caller} has no timeout for {target}: it still waits after {self.max_timeout:g} s",
+                )
         elif pairs and pairs[0][0].outcome == "cancelled" and run.timeout:
             outer, inner = pairs[0]
             end = inner.end
             for attempt in hanging:
                 end = attempt.end if abs(attempt.start - end) < MARGIN else end
+
             if end > outer.end + MARGIN:
                 text = (
-                    f"{outer.dependency.caller} gives up on {outer.dependency.target} after {outer.waited:.1f} s, but "
+                    f"{outer.dependency.caller} gives up on {outer.dependency.target} "
+                    f"after {outer.waited:.1f} s, but "
                 )
                 text += f"{caller} waits {inner.waited:.1f} s for {target}"
-                yield "timeout-order", text + ("" if inner.end > outer.end + MARGIN else ", and then tries again")
+                yield (
+                    "timeout-order",
+                    text + ("" if inner.end > outer.end + MARGIN else ", and then tries again"),
+                )
 
     def _retries(self, run: Run) -> Iterator[tuple[str, str]]:
         chain = self.attempts(run)
@@ -151,13 +209,23 @@ class Findings:
         if len(retrying) > 1 and chain[0][1] > 1:
             dependency = chain[0][0]
             total = run.counts[dependency] // self.search.parent(run).counts[dependency]
-            factors = ", ".join(f"{d.caller} tries {d.target} {count} times" for d, count in retrying)
-            yield "retries", f"retries multiply, so that one call to {dependency.target} becomes {total}: {factors}"
+            factors = ", ".join(
+                f"{d.caller} tries {d.target} {count} times" for d, count in retrying
+            )
+            yield (
+                "retries",
+                f"retries multiply, so that one call to {dependency.target} becomes {total}: {factors}",
+            )
 
     def _unexpected(self, run: Run) -> Iterator[tuple[str, str]]:
         caller, target = run.faults[0].dependency
-        names = {name for to in (target, target.rpartition(":")[0]) for name in (to, f"{caller}->{to}")}
+        names = {
+            name for to in (target, target.rpartition(":")[0]) for name in (to, f"{caller}->{to}")
+        }
         listed = {"".join(entry.split()) for entry in self.required or ()}
         if self.required is not None and run.failed and len(run.faults) == 1 and not names & listed:
             cause = f" ({run.error})" if isinstance(run.error, NotReady) else ""
-            yield "required", f"{caller} requires {target}{cause}, which the test does not list as required"
+            yield (
+                "required",
+                f"{caller} requires {target}{cause}, which the test does not list as required",
+            )

@@ -29,7 +29,9 @@ class Proxy:
 
     def __init__(self, cluster: Cluster, *, foreign: bool = False) -> None:
         """``foreign`` allows callers in namespaces that the run did not create, on a cluster that it did not create."""
-        self._cluster, self._foreign, self._agents = cluster, foreign, Agents(cluster)
+        self._cluster = cluster
+        self._foreign = foreign
+        self._agents = Agents(cluster)
         self.application = Application(cluster, self._resolve)
         self.hang_limit = 0.0
         """Seconds after which a waiting call ends its hang; 0 is never."""
@@ -40,13 +42,16 @@ class Proxy:
         self._faults: list[CallFault] = []
         self._observers: list[bool] = []
         self._calls: dict[tuple[str, int], Call] = {}
-        self._lock, self._stopped = threading.RLock(), threading.Event()
+        self._lock = threading.RLock()
+        self._stopped = threading.Event()
         self._thread = threading.Thread(target=self._follow, name="k8sha-proxy", daemon=True)
         self._thread.start()
 
     def add_namespaces(self, namespaces: Iterable[str]) -> None:
         with self._lock:
-            self.application.namespaces = list(dict.fromkeys([*self.application.namespaces, *namespaces]))
+            self.application.namespaces = list(
+                dict.fromkeys([*self.application.namespaces, *namespaces])
+            )
 
     @contextmanager
     def observing(self, *, close: bool = False) -> Iterator[None]:
@@ -60,12 +65,20 @@ class Proxy:
         with self._lock:
             self._refresh(faults)
             for fault in faults:
-                self._agents.start({pod["spec"]["nodeName"] for _, pod in self._pods(fault.dependency.caller)})
+                self._agents.start(
+                    {pod["spec"]["nodeName"] for _, pod in self._pods(fault.dependency.caller)}
+                )
                 self.application.require(*fault.dependency)
+
         with self._changed(self._faults, faults):
             for fault in faults:
-                if not {pod["metadata"]["uid"] for _, pod in self._pods(fault.dependency.caller)} & self.intercepted:
-                    raise Inconclusive(f"the proxy finds no process of {fault.dependency.caller} on its nodes")
+                if (
+                    not {pod["metadata"]["uid"] for _, pod in self._pods(fault.dependency.caller)}
+                    & self.intercepted
+                ):
+                    raise Inconclusive(
+                        f"the proxy finds no process of {fault.dependency.caller} on its nodes"
+                    )
             yield
 
     @contextmanager
@@ -98,7 +111,9 @@ class Proxy:
     def edge(self, dependency: Dependency, test: str, need: Need = "") -> Edge:
         with self._lock:
             caller = next(map(str, self.application.callers(dependency.caller)), dependency.caller)
-            return Edge(caller, *self.application.describe(dependency.target), "observed", test, need)
+            return Edge(
+                caller, *self.application.describe(dependency.target), "observed", test, need
+            )
 
     def stop(self) -> None:
         self._stopped.set()
@@ -107,7 +122,8 @@ class Proxy:
 
     def _follow(self) -> None:
         while not self._stopped.wait(INTERVAL):
-            with self._lock, suppress(K8shaError):  # a lasting error also fails the next request of the test
+            # A lasting error also fails the next request of the test.
+            with self._lock, suppress(K8shaError):
                 if self._agents.sessions:
                     self._send()
                 if (self._faults or self._observers) and not self._stopped.is_set():
@@ -119,25 +135,39 @@ class Proxy:
 
     def _resolve(self, host: str) -> list[str]:
         node = next(iter(self._agents.sessions), "")
-        return list(self._agents.ask(node, {"resolve": host})["addresses"]) if node else []
+        if not node:
+            return []
+        return list(self._agents.ask(node, {"resolve": host})["addresses"])
 
     def _pods(self, caller: str = "") -> list[tuple[Component, Object]]:
         """Returns the pods of a caller, or of all workloads."""
-        application, cluster = self.application, self._cluster
-        everyone = [workload for workload in application.workloads if workload.namespace in application.namespaces]
+        application = self.application
+        cluster = self._cluster
+        everyone = [
+            workload
+            for workload in application.workloads
+            if workload.namespace in application.namespaces
+        ]
         workloads = application.callers(caller) if caller else everyone
         for workload in workloads:
             if not (self._foreign or cluster.state.made or cluster.guard.owns(workload.namespace)):
                 problem = f"neither cluster {cluster.name} nor the namespace of {workload} was created by k8sha"
                 raise UsageError(
-                    problem, remedy="apply the workload in the test, or use a drill that accepts `foreign`"
+                    problem,
+                    remedy="apply the workload in the test, or use a drill that accepts `foreign`",
                 )
+
         return [
-            (workload, pod) for workload in workloads for pod in workload.pods if not pod["spec"].get("hostNetwork")
+            (workload, pod)
+            for workload in workloads
+            for pod in workload.pods
+            if not pod["spec"].get("hostNetwork")
         ]
 
     def _wanted_pods(self) -> list[tuple[Component, Object]]:
-        callers = {fault.dependency.caller for fault in self._faults} | ({""} if self._observers else set())
+        callers = {fault.dependency.caller for fault in self._faults} | (
+            {""} if self._observers else set()
+        )
         return [entry for caller in callers for entry in self._pods(caller)]
 
     def _send(self) -> None:
@@ -145,8 +175,14 @@ class Proxy:
         uids = {pod["metadata"]["uid"] for _, pod in self._wanted_pods()} | self.intercepted
         pods = {p["metadata"]["uid"]: (w, p) for w in self.application.workloads for p in w.pods}
         for node in self._agents.sessions:
-            local = {uid: pods[uid] for uid in uids & pods.keys() if pods[uid][1]["spec"]["nodeName"] == node}
-            answer = self._agents.ask(node, {"pods": {uid: self._state(*entry) for uid, entry in local.items()}})
+            local = {
+                uid: pods[uid]
+                for uid in uids & pods.keys()
+                if pods[uid][1]["spec"]["nodeName"] == node
+            }
+            answer = self._agents.ask(
+                node, {"pods": {uid: self._state(*entry) for uid, entry in local.items()}}
+            )
             for uid, report in answer["pods"].items():
                 self.intercepted.add(uid)
                 self._store(node, uid, self.application.name_of(local[uid][0]), report)
@@ -166,7 +202,12 @@ class Proxy:
         ]
         observers = self._observers if workload.namespace in self.application.namespaces else []
         versions = sorted({6 if ":" in ip else 4 for ip in ips_of(pod)})
-        return {"versions": versions, "faults": faults, "all": bool(observers), "close": any(observers)}
+        return {
+            "versions": versions,
+            "faults": faults,
+            "all": bool(observers),
+            "close": any(observers),
+        }
 
     def _store(self, node: str, pod: str, caller: str, report: dict[str, Any]) -> None:
         faulted = {str(fault): fault.dependency for fault in self._faults}
@@ -174,7 +215,15 @@ class Proxy:
             ip, port = call["destination"]
             if port != _DNS or call["fault"]:
                 target = self.application.target_at(ip, port, call["host"])
-                fields = {key: call[key] for key in ("protocol", "start", "end", "outcome", "fault", "connection")}
+                fields = {
+                    key: call[key]
+                    for key in ("protocol", "start", "end", "outcome", "fault", "connection")
+                }
                 dependency = faulted.get(call["fault"], Dependency(caller, target))
                 self._calls[node, call["id"]] = Call(dependency, pod=pod, **fields)
-        self.open |= {Dependency(caller, self.application.target_at(*to)) for to in report["open"] if to[1] != _DNS}
+
+        self.open |= {
+            Dependency(caller, self.application.target_at(*to))
+            for to in report["open"]
+            if to[1] != _DNS
+        }

@@ -50,12 +50,15 @@ class ProxiedTest:
             proxy.application.refresh()
             if not proxy.application.workloads:  # the test creates them
                 self.runs += 1
-                if error := self.test():
+                error = self.test()
+                if error:
                     yield Run((), [], error)
                     return
                 proxy.add_namespaces(self.namespaces())
+
             stack.enter_context(proxy.observing(close=True))
-            intercepted, run = set(proxy.intercepted), self.run(())
+            intercepted = set(proxy.intercepted)
+            run = self.run(())
             proxy.add_namespaces(self.namespaces())
             proxy.sync()
             connected = {dependency.caller for dependency in proxy.open}
@@ -70,28 +73,35 @@ class ProxiedTest:
             yield run
 
     def run(self, faults: Faults) -> Run:
-        proxy, self.runs = self.proxy, self.runs + 1
+        proxy = self.proxy
+        self.runs = self.runs + 1
         logging.getLogger(__name__).info("run %d: %s", self.runs, describe(faults) or "no fault")
         with proxy.injected(faults):
-            earlier, since = proxy.calls(self._reported), len(proxy.calls())
+            earlier = proxy.calls(self._reported)
+            since = len(proxy.calls())
             is_unready = len(faults) == 1 and self._fails_probes(faults[0], since)
-            timer, error = clock.Deadline(0), self.test()
+            timer = clock.Deadline(0)
+            error = self.test()
             seconds = timer.spent
             proxy.sync()
             blocked = any(call.outcome == "limit" for call in proxy.calls(since))
             self._await_quiet(since)
+
         calls = proxy.calls(since)
         self._reported = since + len(calls)
         if is_unready:
             caller = faults[0].dependency.caller
             error = NotReady(f"no pod of {caller} stays ready")
             self._wait(lambda: all(map(is_ready, self.pods(caller))), START)
+
         return Run(faults, self._without_peers(calls), error, blocked, seconds, earlier)
 
     def _without_peers(self, calls: list[Call]) -> list[Call]:
         """Omits the calls between the pods of one workload, such as replication."""
         behind = cache(self.proxy.application.behind)
-        return [call for call in calls if behind(call.dependency.target) != {call.dependency.caller}]
+        return [
+            call for call in calls if behind(call.dependency.target) != {call.dependency.caller}
+        ]
 
     def pods(self, caller: str) -> list[Object]:
         return [pod for workload in self.proxy.application.callers(caller) for pod in workload.pods]
@@ -99,20 +109,32 @@ class ProxiedTest:
     def _watch_idle(self) -> None:
         """Finds the calls that are made without the test, for as long as it takes every probe to run once."""
         application = self.proxy.application
-        pods = [pod for c in application.workloads if c.namespace in application.namespaces for pod in c.pods]
-        if periods := [probe["periodSeconds"] for probe in _probes(pods)]:
+        pods = [
+            pod
+            for c in application.workloads
+            if c.namespace in application.namespaces
+            for pod in c.pods
+        ]
+        periods = [probe["periodSeconds"] for probe in _probes(pods)]
+        if periods:
             self._wait(lambda: False, LINGER / 2)  # the test's own calls end
             since = len(self.proxy.calls())
             self._wait(lambda: False, min(max(periods) + 1, PROBES))
-            self.background = {call.dependency for call in self._without_peers(self.proxy.calls(since))}
+            self.background = {
+                call.dependency for call in self._without_peers(self.proxy.calls(since))
+            }
 
     def _fails_probes(self, fault: CallFault, since: int) -> bool:
         """Lets a fault on a background call take effect. A refusal lasts until a probe could have failed."""
         caller = fault.dependency.caller
         if fault.dependency not in self.background:
             return False
+
         self._wait(lambda: any(call.fault for call in self.proxy.calls(since)), PROBES)
-        seconds = [probe["periodSeconds"] * probe["failureThreshold"] + 2 for probe in _probes(self.pods(caller))]
+        seconds = [
+            probe["periodSeconds"] * probe["failureThreshold"] + 2
+            for probe in _probes(self.pods(caller))
+        ]
         limit = min(max(seconds, default=0), 3 * PROBES) if fault.action == "refuse" else 0
         return bool(limit) and self._wait(lambda: not any(map(is_ready, self.pods(caller))), limit)
 
@@ -124,11 +146,16 @@ class ProxiedTest:
         return condition()
 
     def _await_quiet(self, since: int) -> None:
-        linger, longest, previous = clock.Deadline(LINGER), clock.Deadline(self.proxy.hang_limit + LINGER), None
+        linger = clock.Deadline(LINGER)
+        longest = clock.Deadline(self.proxy.hang_limit + LINGER)
+        previous = None
         while not longest.passed:
             calls = self.proxy.calls(since)
-            if not any(call.fault and not call.outcome for call in calls) and (calls == previous or linger.passed):
+            if not any(call.fault and not call.outcome for call in calls) and (
+                calls == previous or linger.passed
+            ):
                 return
+
             previous = calls
             clock.pause(QUIET)
             self.proxy.sync()
@@ -136,15 +163,25 @@ class ProxiedTest:
     def restart(self, callers: Collection[str]) -> None:
         """Restarts the containers if it can: their pods keep the rules, so even their first connections are proxied."""
         pods = [pod for caller in callers for pod in self.pods(caller)]
-        action = "kill" if self.cluster.capabilities.missing(["faults:containers"]) else "container-kill"
+        action = (
+            "kill" if self.cluster.capabilities.missing(["faults:containers"]) else "container-kill"
+        )
         namespaces = [pod["metadata"]["namespace"] for pod in pods]
-        names = [f"{namespace}/{name_of(pod)}" for namespace, pod in zip(namespaces, pods, strict=True)]
-        pod_fault(self.cluster, "restart", action, namespaces, names, accept=["outage", "budget"]).run()
+        names = [
+            f"{namespace}/{name_of(pod)}" for namespace, pod in zip(namespaces, pods, strict=True)
+        ]
+        pod_fault(
+            self.cluster, "restart", action, namespaces, names, accept=["outage", "budget"]
+        ).run()
         self.proxy.sync()
 
 
 def _probes(pods: list[Object]) -> list[Object]:
     """Returns the probes that run code of the application, which may call a dependency."""
     containers = [container for pod in pods for container in pod["spec"]["containers"]]
-    probes = [container.get(kind) for container in containers for kind in ("readinessProbe", "livenessProbe")]
+    probes = [
+        container.get(kind)
+        for container in containers
+        for kind in ("readinessProbe", "livenessProbe")
+    ]
     return [probe for probe in probes if probe and "tcpSocket" not in probe]

@@ -45,23 +45,31 @@ class Run:
     @property
     def reason(self) -> str:
         if self.error is None:
-            return "the test waits for as long as the call hangs" if self.blocked else ""
+            if not self.blocked:
+                return ""
+            return "the test waits for as long as the call hangs"
         return one_line(f"{type(self.error).__name__}: {self.error}".partition("\n")[0])[:200]
 
     @property
     def timed_out(self) -> bool:
         """Whether the test's own client gave up. The clients of Python have no common class for that."""
-        error, names = self.error, list[str]()
+        error = self.error
+        names = list[str]()
         while error and len(names) < 100:
-            names += [kind.__name__ for kind in (*type(error).__mro__, type(getattr(error, "reason", None)))]
+            names += [
+                kind.__name__
+                for kind in (*type(error).__mro__, type(getattr(error, "reason", None)))
+            ]
             error = error.__cause__ or error.__context__
+
         return any("Timeout" in name for name in names)
 
     @cached_property
     def counts(self) -> Counter[Dependency]:
         """The number of requests, or else of connections, to each dependency, in the order of their first calls."""
         units = {
-            (c.dependency, index if c.protocol in HTTP else -c.connection): 0 for index, c in enumerate(self.calls)
+            (c.dependency, index if c.protocol in HTTP else -c.connection): 0
+            for index, c in enumerate(self.calls)
         }
         return Counter(dependency for dependency, _ in units)
 
@@ -80,7 +88,9 @@ class Run:
         if not waits or any(call.outcome == "limit" for call in hanging):
             return None
         # A service that passes cancellations on gives up together with the test.
-        return None if self.timed_out and abs(self.seconds - max(waits)) < 0.5 else max(waits)
+        if self.timed_out and abs(self.seconds - max(waits)) < 0.5:
+            return None
+        return max(waits)
 
     def protocols(self, dependency: Dependency) -> set[str]:
         return {call.protocol for call in self.calls if call.dependency == dependency}
@@ -135,17 +145,23 @@ class Search:
             for faults in planned:
                 if not self._try(faults):
                     break
+
         if self._careful and not self._effect_lasted:
-            raise Inconclusive("the test is unreliable: it failed once, and the same faults do not cause that again")
+            raise Inconclusive(
+                "the test is unreliable: it failed once, and the same faults do not cause that again"
+            )
 
     def confirm(self, run: Run) -> None:
         """Repeats a run, and keeps the new result. Raises `Inconclusive` if the test then has the opposite one."""
         if self.incomplete or self._is_stuck(run.faults):
             return
+
         self._careful = self._effect_lasted = True
         self.budget += 1
         if self._try(run.faults) and self.results[run.faults].failed != run.failed:
-            raise Inconclusive(f"the test both passes and fails with the same faults: {describe(run.faults)}")
+            raise Inconclusive(
+                f"the test both passes and fails with the same faults: {describe(run.faults)}"
+            )
 
     def parent(self, run: Run) -> Run:
         """Returns the run without the last fault."""
@@ -162,12 +178,17 @@ class Search:
 
     def _plan(self) -> Iterator[Faults]:
         if self.replay:
-            yield from (self.replay[:-1], self.replay)  # a run is compared with that without its last fault
+            # A run is compared with that without its last fault.
+            yield from (self.replay[:-1], self.replay)
             return
+
         for dependency in (*self.baseline.counts, *sorted(self.background)):
             first, *remaining = ((fault,) for fault in _faults_on(dependency, self.baseline))
-            recurs = dependency in self._usual or (first in self.results and self.results[first].had_effect)
+            recurs = dependency in self._usual or (
+                first in self.results and self.results[first].had_effect
+            )
             yield from (first, *remaining) if recurs else (first,)
+
         expanded: set[tuple[Dependency, ...]] = set()
         for faults, run in self.results.items():
             last = faults[-1]
@@ -175,33 +196,57 @@ class Search:
                 continue
             if len(faults) == 1 and last.action == "hang" and run.timeout and run.timeout > 0.1:
                 yield (CallFault(last.dependency, "delay", f"{round(0.8 * run.timeout, 1):g}s"),)
-            if len(faults) == 1 and last.action == "refuse" and last.dependency not in self.background:
+            if (
+                len(faults) == 1
+                and last.action == "refuse"
+                and last.dependency not in self.background
+            ):
                 # A fallback is no new call if a probe makes it too.
-                fallbacks = [CallFault(d, "refuse") for d in self.background if d.caller == last.dependency.caller]
-                yield from ((last, f) for f in fallbacks if (f,) in self.results and not self.results[f,].failed)
+                fallbacks = [
+                    CallFault(d, "refuse")
+                    for d in self.background
+                    if d.caller == last.dependency.caller
+                ]
+                yield from (
+                    (last, f)
+                    for f in fallbacks
+                    if (f,) in self.results and not self.results[f,].failed
+                )
+
             expected = {
                 *self._usual,
                 *self.background,
                 *(self.parent(run).counts if faults[:-1] else ()),
                 *dependencies(faults),
             }
-            for dependency in (dependency for dependency in run.counts if dependency not in expected):
+            for dependency in (
+                dependency for dependency in run.counts if dependency not in expected
+            ):
                 # After the first way to reach a new call, only equal faults are combined: two hangs add up.
                 is_first = (key := (*dependencies(faults), dependency)) not in expanded
                 expanded.add(key)
-                yield from ((*faults, f) for f in _faults_on(dependency, run) if is_first or f.action == last.action)
+                yield from (
+                    (*faults, f)
+                    for f in _faults_on(dependency, run)
+                    if is_first or f.action == last.action
+                )
 
     def _is_stuck(self, faults: Faults) -> bool:
         return any(run.faults[-1].dependency in dependencies(faults) for run in self.unrecovered)
 
     def _try(self, faults: Faults) -> bool:
         """Returns False if results were discarded, so that the plan has changed."""
-        if reason := self.incomplete or ("the caller would not recover" if self._is_stuck(faults) else ""):
+        reason = self.incomplete or (
+            "the caller would not recover" if self._is_stuck(faults) else ""
+        )
+        if reason:
             self.untried[faults] = reason
             return True
+
         if self.budget <= 0:
             self.incomplete = self.untried[faults] = "the budget is used up"
             return True
+
         suspects, (run, is_trusted) = self._unverified, self._execute(faults)
         self.results[faults] = run
         if is_trusted and not self._careful:
@@ -217,8 +262,12 @@ class Search:
         self.budget -= 1
         run = self.runner.run(faults)
         is_trusted = self._calls_again(run)
-        self._unverified = [run] if not self._missing and not run.failed else [*self._unverified, run]
-        self._missing |= {(c.dependency, c.pod) for c in run.calls if c.fault and c.dependency in self._usual}
+        self._unverified = (
+            [run] if not self._missing and not run.failed else [*self._unverified, run]
+        )
+        self._missing |= {
+            (c.dependency, c.pod) for c in run.calls if c.fault and c.dependency in self._usual
+        }
         return run, is_trusted
 
     def _calls_again(self, run: Run) -> bool:
@@ -230,10 +279,14 @@ class Search:
         """Call it when the test passes again. The last of several failures in a row may be a late effect of an earlier
         fault, so it is repeated. If the test then passes, discards them all."""
         failed = [run for run in suspects if run.failed]
-        last = [run for run in failed if dependencies(run.faults) == dependencies(failed[-1].faults)]
+        last = [
+            run for run in failed if dependencies(run.faults) == dependencies(failed[-1].faults)
+        ]
         if self._careful or len(last) == len(failed) or self._execute(last[0].faults)[0].failed:
             return True
-        self._careful, self._unverified = True, []
+
+        self._careful = True
+        self._unverified = []
         for run in failed:
             self.results.pop(run.faults, None)
         return False
@@ -241,34 +294,46 @@ class Search:
     def _verify(self) -> bool:
         """Runs the test without faults. If a fault has had a lasting effect, restores the application. Unless the
         cause is plain, discards the runs in question, and returns False."""
-        suspects, self._unverified = self._unverified, []
+        suspects = self._unverified
+        self._unverified = []
         if self._is_healthy():
             return self._failures_repeat(suspects)
-        was_careful, self._careful = self._careful, True
+
+        was_careful = self._careful
+        self._careful = True
         self._effect_lasted |= was_careful
         if not self._await_healthy():
             self.unrecovered += suspects if was_careful else []
-            self.runner.restart({fault.dependency.caller for run in suspects for fault in run.faults})
+            self.runner.restart(
+                {fault.dependency.caller for run in suspects for fault in run.faults}
+            )
             if not self._await_healthy():
-                self.incomplete = f"the application does not work again after {describe(suspects[-1].faults)}"
+                self.incomplete = (
+                    f"the application does not work again after {describe(suspects[-1].faults)}"
+                )
                 return True
         if was_careful:
             return True
+
         for _ in range(3):
             self._require_pass(self.runner.run(()))
+
         for run in suspects:
             self.results.pop(run.faults, None)
         return False
 
     def _is_healthy(self) -> bool:
         """Repeats the test until a request has most likely reached each replica that a fault has hit."""
-        replicas = max((len(self.runner.pods(dependency.caller)) for dependency, _ in self._missing), default=1)
+        replicas = max(
+            (len(self.runner.pods(dependency.caller)) for dependency, _ in self._missing), default=1
+        )
         for _ in range(4 * replicas):
             run = self.runner.run(())
             if not self._calls_again(run) or run.failed:
                 return False
             if not self._missing:
                 break
+
         self._missing.clear()
         return True
 

@@ -30,14 +30,28 @@ def _row(findings: Findings, dependency: Dependency) -> dict[str, str]:
         need = "required (retried, no fallback)"
     elif need == "fallback":
         sets = [dependencies(run.faults) for run in findings.smallest_sets()]
-        after = [keys[keys.index(dependency) + 1].target for keys in sets if dependency in keys[:-1]]
+        after = [
+            keys[keys.index(dependency) + 1].target for keys in sets if dependency in keys[:-1]
+        ]
         before = [keys[-2].target for keys in sets if dependency == keys[-1]]
-        need = f"falls back to {', '.join(dict.fromkeys(after))}" if after else f"fallback for {', '.join(before)}"
+        need = (
+            f"falls back to {', '.join(dict.fromkeys(after))}"
+            if after
+            else f"fallback for {', '.join(before)}"
+        )
+
     return {
         "call": str(dependency),
         "dependency": need,
-        "test fails on": ", ".join(dict.fromkeys(run.faults[-1].action for run in runs if run.failed)) or "-",
-        "timeout": f"{max(timeouts):.1f} s" if timeouts else _waited(findings, hangs[0]) if hangs else "-",
+        "test fails on": ", ".join(
+            dict.fromkeys(run.faults[-1].action for run in runs if run.failed)
+        )
+        or "-",
+        "timeout": f"{max(timeouts):.1f} s"
+        if timeouts
+        else _waited(findings, hangs[0])
+        if hangs
+        else "-",
         "attempts": str(max(attempts, default="-")),
     }
 
@@ -45,7 +59,9 @@ def _row(findings: Findings, dependency: Dependency) -> dict[str, str]:
 def _waited(findings: Findings, hang: Run) -> str:
     if any(call.outcome == "limit" for call in hang.calls):
         return f"not seen in {findings.max_timeout:g} s"
-    return "unknown: the test gave up first" if hang.timed_out else "unknown"
+    if not hang.timed_out:
+        return "unknown"
+    return "unknown: the test gave up first"
 
 
 def overview(findings: Findings, replay: Replay) -> list[str]:
@@ -54,8 +70,14 @@ def overview(findings: Findings, replay: Replay) -> list[str]:
     cells = [list(table[0]), *(list(row.values()) for row in table)] if table else []
     widths = [max(map(len, column)) for column in zip(*cells, strict=True)]
     lines = ["  ".join(map(str.ljust, row, widths)).rstrip() for row in cells]
-    if sets := findings.smallest_sets():
-        lines += ["", "Smallest sets of faults that fail the test:", *(f"  {replay(run.faults)}" for run in sets)]
+    sets = findings.smallest_sets()
+    if sets:
+        lines += [
+            "",
+            "Smallest sets of faults that fail the test:",
+            *(f"  {replay(run.faults)}" for run in sets),
+        ]
+
     for reason, names in untried(findings).items():
         lines += ["", f"Not tried, because {reason}:", *(f"  {name}" for name in names)]
     return lines
@@ -65,7 +87,11 @@ def untried(findings: Findings) -> dict[str, list[str]]:
     """Returns the faults that were not tried, by reason."""
     reasons: dict[str, list[str]] = {}
     unmade = [faults for faults, run in findings.search.results.items() if not run.had_effect]
-    missed = {faults: "the call was not made again" for faults in unmade if not findings.need(faults[-1].dependency)}
+    missed = {
+        faults: "the call was not made again"
+        for faults in unmade
+        if not findings.need(faults[-1].dependency)
+    }
     for faults, reason in (missed | findings.search.untried).items():
         reasons.setdefault(reason, []).append(describe(faults))
     return reasons

@@ -54,21 +54,33 @@ class Clause:
         samples carry no data, but they advance the window, so older samples drop out.
         """
         now = max((s.done or s.scheduled for s in samples), default=0.0)
-        recent = [s for s in samples if s.outcome is not Outcome.MISSED and s.done >= now - self.over]
+        recent = [
+            s for s in samples if s.outcome is not Outcome.MISSED and s.done >= now - self.over
+        ]
         if len(recent) < MIN_REQUESTS:
-            reason = f"{len(recent)} requests in the last {self.over:g} s are too few for {self.figure}"
+            reason = (
+                f"{len(recent)} requests in the last {self.over:g} s are too few for {self.figure}"
+            )
             return Observation(None, reason)
+
         value = self._value(recent, samples)
         shown = f"{100 * value:.1f} %" if self.figure == "error_rate" else f"{value:.3f} s"
-        return Observation(value > self.limit, f"{self.figure} {shown} over {self.over:g} s, limit {self.text}")
+        return Observation(
+            value > self.limit, f"{self.figure} {shown} over {self.over:g} s, limit {self.text}"
+        )
 
     def _value(self, recent: list[Sample], samples: list[Sample]) -> float:
         if self.figure == "error_rate":
             return sum(not s.ok for s in recent) / len(recent)
-        if self.figure == "downtime":  # the current outage, from the last success to the last failure
+        # The current outage, from the last success to the last failure.
+        if self.figure == "downtime":
             last = max((s.sent for s in samples if s.ok), default=min(s.sent for s in samples))
             return max(0.0, max((s.done for s in recent if not s.ok), default=0.0) - last)
-        return quantile(sorted(s.done - s.sent if s.ok else math.inf for s in recent), float(self.figure[1:]) / 100)
+
+        return quantile(
+            sorted(s.done - s.sent if s.ok else math.inf for s in recent),
+            float(self.figure[1:]) / 100,
+        )
 
 
 @dataclass(frozen=True)
@@ -87,7 +99,8 @@ class Abort:
         for clause in self.clauses:
             count = round(rate * clause.over, 6)
             if count < MIN_REQUESTS:
-                longer, faster = math.ceil(1000 * MIN_REQUESTS / rate) / 1000, math.ceil(MIN_REQUESTS / clause.over)
+                longer = math.ceil(1000 * MIN_REQUESTS / rate) / 1000
+                faster = math.ceil(MIN_REQUESTS / clause.over)
                 raise UsageError(
                     f"the abort condition would abort every fault for lack of data: {count:g} requests are sent in "
                     f"{clause.over:g} s, and {MIN_REQUESTS} are needed",
@@ -102,7 +115,9 @@ class Abort:
         def look() -> Observation:
             samples = probe.samples()
             silent = _check_stalled(probe, samples)
-            return any_of([clause.look(samples) for clause in self.clauses]) if silent is None else silent
+            if silent is not None:
+                return silent
+            return any_of([clause.look(samples) for clause in self.clauses])
 
         return look
 
@@ -127,7 +142,9 @@ def any_of(looks: list[Observation]) -> Observation:
         for observation in looks:
             if observation.holds is verdict:
                 return observation
-    return Observation(False if looks else None, "; ".join(observation.seen for observation in looks))
+    return Observation(
+        False if looks else None, "; ".join(observation.seen for observation in looks)
+    )
 
 
 def _check_stalled(probe: Probe, samples: list[Sample]) -> Observation | None:
@@ -135,28 +152,45 @@ def _check_stalled(probe: Probe, samples: list[Sample]) -> Observation | None:
     last = max((s.done or s.scheduled for s in samples), default=probe.began)
     allowed = 2 * probe.timeout + 5 / probe.rate + MAX_SAMPLE_DELAY
     silent = clock.now() - last
-    return Observation(None, f"the probe has produced no sample for {silent:.1f} s") if silent > allowed else None
+    if silent > allowed:
+        return Observation(None, f"the probe has produced no sample for {silent:.1f} s")
+    return None
 
 
 def _clause(part: str, condition: str) -> Clause:
     match = _CLAUSE.fullmatch(part)
     number = units.number(match["number"]) if match else None
     if match is None or number is None:
-        remedy = "write it as error_rate > 20%, error_rate > 0.2 over 10s, downtime > 5s, or p99 > 500ms"
-        raise UsageError(f"cannot parse the abort condition at {part.strip()!r}", value=condition, remedy=remedy)
-    metric, unit = match["figure"], match["unit"] or ""
+        remedy = (
+            "write it as error_rate > 20%, error_rate > 0.2 over 10s, downtime > 5s, or p99 > 500ms"
+        )
+        raise UsageError(
+            f"cannot parse the abort condition at {part.strip()!r}", value=condition, remedy=remedy
+        )
+
+    metric = match["figure"]
+    unit = match["unit"] or ""
     window = (durations.seconds(match["over"]) or 0) if match["over"] else DEFAULT_WINDOW
     if window <= 0:
         raise UsageError("the window of an abort condition must be longer than 0", value=condition)
+
     text = part.strip()
     if metric == "error_rate":
         limit = number / 100 if unit == "%" else number
         if unit not in {"", "%"} or limit >= 1:
-            raise UsageError("error_rate must be a percentage below 100 %", value=condition, remedy="error_rate > 20%")
+            raise UsageError(
+                "error_rate must be a percentage below 100 %",
+                value=condition,
+                remedy="error_rate > 20%",
+            )
         return Clause(metric, limit, window, text)
+
     scale = SECONDS.get(unit)
     if scale is None:
-        raise UsageError(f"{metric} is a duration and needs a unit", value=condition, allowed=["ms", "s", "min"])
+        raise UsageError(
+            f"{metric} is a duration and needs a unit", value=condition, allowed=["ms", "s", "min"]
+        )
     if metric.startswith("p") and not 0 < (units.number(metric[1:]) or 0) < 100:
         raise UsageError("invalid percentile", value=metric, allowed=["p1 to p99.9"])
+
     return Clause(metric, number * scale, window, text)

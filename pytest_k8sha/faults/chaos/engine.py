@@ -36,10 +36,14 @@ class Target:
 
     @property
     def ref(self) -> ObjectRef:
-        return ObjectRef(self.kind, self.name, self.namespace, "v1" if self.kind in {"Pod", "Node"} else "")
+        return ObjectRef(
+            self.kind, self.name, self.namespace, "v1" if self.kind in {"Pod", "Node"} else ""
+        )
 
     def __str__(self) -> str:
-        return f"{self.kind} {self.namespace}/{self.name}" if self.namespace else f"{self.kind} {self.name}"
+        if self.namespace:
+            return f"{self.kind} {self.namespace}/{self.name}"
+        return f"{self.kind} {self.name}"
 
 
 @dataclass(frozen=True)
@@ -105,6 +109,7 @@ class Plan:
                 undo(target)
             except K8shaError as error:
                 failures.append(f"{target}: {error}")
+
         if failures:
             raise EnvironmentFailure("; ".join(failures))
 

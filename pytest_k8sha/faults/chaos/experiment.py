@@ -14,7 +14,13 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.core import clock
-from pytest_k8sha.core.errors import EnvironmentFailure, Inconclusive, K8shaError, NotEvaluated, WaitTimeout
+from pytest_k8sha.core.errors import (
+    EnvironmentFailure,
+    Inconclusive,
+    K8shaError,
+    NotEvaluated,
+    WaitTimeout,
+)
 from pytest_k8sha.core.model import Impact, ObjectRef
 from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.faults.chaos import preflight
@@ -68,7 +74,13 @@ class Phase:
 
     def as_dict(self) -> dict[str, Any]:
         ended = None if self.ended is None else round(self.ended, 3)
-        return {"phase": self.name, "began": round(self.began, 3), "ended": ended, "ok": self.ok, "said": self.said}
+        return {
+            "phase": self.name,
+            "began": round(self.began, 3),
+            "ended": ended,
+            "ok": self.ok,
+            "said": self.said,
+        }
 
 
 @dataclass
@@ -93,7 +105,9 @@ class Report:
     def injected(self) -> tuple[float, float]:
         """When the injection began and ended, on the monotonic clock."""
         phase = self.phase("inject")
-        return self.origin + phase.began, self.origin + (phase.began if phase.ended is None else phase.ended)
+        return self.origin + phase.began, self.origin + (
+            phase.began if phase.ended is None else phase.ended
+        )
 
     @property
     def effect(self) -> str:
@@ -114,7 +128,12 @@ class Report:
             times = [phases[name].ended for name in names if name in phases]
             return next((self.origin + at for at in times if at is not None), None)
 
-        return Fault(f"{self.name}: {self.title}", self.injected[0], ended("prove", "inject"), ended("recover"))
+        return Fault(
+            f"{self.name}: {self.title}",
+            self.injected[0],
+            ended("prove", "inject"),
+            ended("recover"),
+        )
 
     def as_dict(self) -> dict[str, Any]:
         return {
@@ -150,10 +169,16 @@ class Experiment:
         folder: Path | None = None,
         within: Experiment | ClusterLock | None = None,
     ) -> None:
-        self.cluster, self.order, self.engine = cluster, order, engine
-        self._steady, self._abort, self._manual_abort = steady, abort, hand
-        self._on_phase, self._folder = tell, folder
-        self._within, self._undone_early = within, False
+        self.cluster = cluster
+        self.order = order
+        self.engine = engine
+        self._steady = steady
+        self._abort = abort
+        self._manual_abort = hand
+        self._on_phase = tell
+        self._folder = folder
+        self._within = within
+        self._undone_early = False
         self.report = Report(order.name, order.title)
 
     def preflight(self) -> Plan:
@@ -165,16 +190,22 @@ class Experiment:
         self._check_ceiling()
         candidates = self.engine.resolve(self.order)
         targets = preflight.choose(candidates.targets, self.order.spec.choice, self.order.spec.seed)
-        risks = {name: list(reasons) for name, reasons in self.engine.risks(self.order, targets).items()}
+        risks = {
+            name: list(reasons) for name, reasons in self.engine.risks(self.order, targets).items()
+        }
         affected = () if self.cluster.state.made else dict.fromkeys((*targets, *candidates.beside))
-        foreign = [t for t in affected if not (t.namespace and self.cluster.guard.owns(t.namespace))]
+        foreign = [
+            t for t in affected if not (t.namespace and self.cluster.guard.owns(t.namespace))
+        ]
         risks["foreign"] = [f"{target} was not created by k8sha" for target in foreign]
         return preflight.plan(self.order, candidates, risks, targets)
 
     def _check_ceiling(self) -> None:
         if self.cluster.ceiling < Impact.DISRUPT:
             problem = f"cluster {self.cluster.name} has the impact ceiling {self.cluster.ceiling}; faults need disrupt"
-            raise NotEvaluated(problem, remedy="allow it for this cluster by name: …,ceiling=disrupt,uid=…")
+            raise NotEvaluated(
+                problem, remedy="allow it for this cluster by name: …,ceiling=disrupt,uid=…"
+            )
 
     def run(self) -> Report:
         """Runs all phases, and holds the fault for the time that the spec gives."""
@@ -196,21 +227,32 @@ class Experiment:
         with self._lock():
             with self._phase("preflight") as phase:
                 plan = self.preflight()
-                self.report.targets, self.report.notes = plan.targets, dict(plan.notes)
-                phase.said = "; ".join([plan.names, *(f"{rule}: {note}" for rule, note in plan.notes.items())])
+                self.report.targets = plan.targets
+                self.report.notes = dict(plan.notes)
+                phase.said = "; ".join(
+                    [plan.names, *(f"{rule}: {note}" for rule, note in plan.notes.items())]
+                )
+
             with self._phase("steady before") as phase:
-                phase.said = self._wait_for(self._can_inject, SETTLE, "the steady state before the fault").seen
+                phase.said = self._wait_for(
+                    self._can_inject, SETTLE, "the steady state before the fault"
+                ).seen
+
             first_error: BaseException | None = None
             try:
                 with self._phase("inject") as phase:
                     self.engine.inject(plan)
                     phase.said = f"{self.order.title}: {plan.names}"
+
                 with self._phase("prove") as phase:
                     within = self.order.spec.prove_within
-                    effect = self._wait_for(lambda: self._observe_effect(plan), within, "the effect of the fault")
+                    effect = self._wait_for(
+                        lambda: self._observe_effect(plan), within, "the effect of the fault"
+                    )
                     if effect.blocked:
                         raise Blocked(effect.seen)
                     phase.said = effect.seen
+
                 with self._phase("hold"):
                     yield self
                     self._check_fault_lasted(plan)
@@ -279,7 +321,10 @@ class Experiment:
         first = self.engine.steady(self.order)
         additional = [] if self._steady is None else [self._steady()]
         additional += [Observation(*query.observe(since)) for query in self.order.spec.steady_state]
-        return Observation.all_of([first, *additional]) if additional else first
+        if not additional:
+            return first
+
+        return Observation.all_of([first, *additional])
 
     def _can_inject(self) -> Observation:
         """Whether the state is steady and the abort condition is false. A degraded service gets no additional fault."""
@@ -287,13 +332,20 @@ class Experiment:
         first = self._is_steady()
         if self._abort is None:
             return first
-        check = self._abort()
-        return Observation.all_of([first, Observation(None if check.holds is None else not check.holds, check.seen)])
 
-    def _wait_for(self, check: Callable[[], Observation], seconds: float, condition: str) -> Observation:
+        check = self._abort()
+        return Observation.all_of(
+            [first, Observation(None if check.holds is None else not check.holds, check.seen)]
+        )
+
+    def _wait_for(
+        self, check: Callable[[], Observation], seconds: float, condition: str
+    ) -> Observation:
         try:
             goal = f"{condition} ({self.order.title})"
-            return eventually(check, what=goal, timeout=seconds, accept=_is_final, describe=lambda o: o.seen)
+            return eventually(
+                check, what=goal, timeout=seconds, accept=_is_final, describe=lambda o: o.seen
+            )
         except WaitTimeout as error:
             problem = f"{condition} was not measured within {seconds:g} s"
             raise Inconclusive(f"{self.order.name}: {problem}: {error.last}") from error
@@ -303,9 +355,11 @@ class Experiment:
         condition, because the block may not have called `hold`."""
         if self._undone_early:
             return
+
         self._watch()
         if not self.engine.lasts(plan):
             return
+
         try:
             observation = eventually(
                 lambda: self.engine.observe(plan),
@@ -317,8 +371,11 @@ class Experiment:
         except WaitTimeout as error:
             problem = "cannot confirm that the fault was still in effect"
             raise Inconclusive(f"{self.order.name}: {problem}: {error.last}") from error
+
         if observation.holds is False:
-            raise Inconclusive(f"{self.order.name}: the fault ended before it was undone: {observation.seen}")
+            raise Inconclusive(
+                f"{self.order.name}: the fault ended before it was undone: {observation.seen}"
+            )
 
     def _undo(self, plan: Plan, first_error: BaseException | None) -> None:
         failures: list[str] = []
@@ -332,17 +389,24 @@ class Experiment:
                     phase.said = step() or "done"
             except K8shaError as error:
                 failures.append(f"{name}: {error}")
+
         if not failures:
             return
+
         message = f"{self.order.name} was not recovered on cluster {self.cluster.name}: {'; '.join(failures)}"
         if first_error is not None:
-            first_error.add_note(message)  # the first error decides the verdict; the note keeps the second
+            # The first error decides the verdict; the note keeps the second.
+            first_error.add_note(message)
             return
+
         raise NotRecovered(message, remedy="`k8sha recover` undoes the faults in the journal")
 
     def _wait_until_steady(self) -> str:
-        undone, timeout = clock.now(), self.order.spec.recover_within
-        return self._wait_for(lambda: self._is_steady(undone), timeout, "the steady state after the fault").seen
+        undone = clock.now()
+        timeout = self.order.spec.recover_within
+        return self._wait_for(
+            lambda: self._is_steady(undone), timeout, "the steady state after the fault"
+        ).seen
 
     @contextmanager
     def _phase(self, name: str) -> Iterator[Phase]:

@@ -34,9 +34,21 @@ def pod_fault_spec(
 
     ``durations`` are ``hold``, ``prove_within`` and ``recover_within``, in seconds.
     """
-    selection = {"namespaces": sorted(set(namespaces)), "names": sorted(pods), "container": container}
+    selection = {
+        "namespaces": sorted(set(namespaces)),
+        "names": sorted(pods),
+        "container": container,
+    }
     with_units = {key: f"{seconds:g}s" for key, seconds in durations.items()}
-    return order(name, action, pods=selection, blastRadius="100%", accept=accept, other_side=other_side, **with_units)
+    return order(
+        name,
+        action,
+        pods=selection,
+        blastRadius="100%",
+        accept=accept,
+        other_side=other_side,
+        **with_units,
+    )
 
 
 def pod_fault(
@@ -50,7 +62,11 @@ def pod_fault(
     **options: Any,
 ) -> Experiment:
     """Returns an experiment on all of these pods. ``options`` are those of `pod_fault_spec`."""
-    return Experiment(cluster, pod_fault_spec(name, action, namespaces, pods, **options), engine or PodsEngine(cluster))
+    return Experiment(
+        cluster,
+        pod_fault_spec(name, action, namespaces, pods, **options),
+        engine or PodsEngine(cluster),
+    )
 
 
 def node_fault(
@@ -67,5 +83,9 @@ def node_fault(
     """Returns an experiment on all of these nodes. Its effect must be verified in ``prove_within`` seconds, and the
     nodes must be ready ``recover_within`` seconds after it is undone."""
     manifest = node_fault_spec(name, action, nodes, prove_within)
-    spec = manifest.spec.model_copy(update={"accept": tuple(accept), "recover_within": recover_within})
-    return Experiment(cluster, manifest.model_copy(update={"spec": spec}), engine or NodesEngine(cluster))
+    spec = manifest.spec.model_copy(
+        update={"accept": tuple(accept), "recover_within": recover_within}
+    )
+    return Experiment(
+        cluster, manifest.model_copy(update={"spec": spec}), engine or NodesEngine(cluster)
+    )

@@ -37,18 +37,25 @@ def load(paths: Iterable[Path], **terms: Any) -> list[ExperimentSpec]:
         documents = [(document, lines) for document, lines in parsed if document is not None]
         if not documents and len(problems) == before:
             problems.append(FileProblem(str(path), 0, "", "is empty"))
-        has_manifest = any(format_of(d) or format_of(value_at(d, "spec.manifest.object")) for d, _ in documents)
+
+        has_manifest = any(
+            format_of(d) or format_of(value_at(d, "spec.manifest.object")) for d, _ in documents
+        )
         if has_manifest and len(problems) == before:
             findings = linter.text(text_of(path), str(path))
             problems += [
                 FileProblem(f.path, f.line, f.field, f"{f.message} ({f.rule.id}; {f.remedy})")
                 for f in findings
                 if f.severity == "error"
-                and f.rule not in {k8sha_experiment.WRONG, k8sha_experiment.TERM}  # those are reported below
+                # Those are reported below.
+                and f.rule not in {k8sha_experiment.WRONG, k8sha_experiment.TERM}
             ]
+
         for document, lines in documents:
-            if experiment := _read(str(path), document, lines, problems, terms):
+            experiment = _read(str(path), document, lines, problems, terms)
+            if experiment:
                 experiments.append(experiment)
+
     names = [experiment.name for experiment in experiments]
     problems += [
         FileProblem("", 0, "metadata.name", f"two experiments are named {name!r}")
@@ -60,29 +67,43 @@ def load(paths: Iterable[Path], **terms: Any) -> list[ExperimentSpec]:
 
 
 def _read(
-    path: str, document: Any, lines: dict[int, dict[Any, int]], problems: list[FileProblem], terms: dict[str, Any]
+    path: str,
+    document: Any,
+    lines: dict[int, dict[Any, int]],
+    problems: list[FileProblem],
+    terms: dict[str, Any],
 ) -> ExperimentSpec | None:
     if not isinstance(document, dict):
         problems.append(FileProblem(path, 1, "", "an object is expected"))
         return None
+
     api_object = (document.get("apiVersion"), document.get("kind"))
     is_manifest = format_of(document) is not None
     if not is_manifest and api_object != (API_VERSION, KIND):
-        line = line_of(lines, document, ["kind"]) or min((lines.get(id(document)) or {"": 1}).values())
+        line = line_of(lines, document, ["kind"]) or min(
+            (lines.get(id(document)) or {"": 1}).values()
+        )
         engines = " or ".join(manifest_format.name for manifest_format in CHAOS_MANIFESTS)
         message = f"{KIND} of {API_VERSION} or an object of {engines} is expected, not {api_object}"
         problems.append(FileProblem(path, line, "kind", message))
         return None
+
     describe = k8sha_experiment.validation_message
     try:
         if is_manifest:
-            spec, errors = validate(lambda: spec_from_manifest(document, **terms), describe=describe)
+            spec, errors = validate(
+                lambda: spec_from_manifest(document, **terms), describe=describe
+            )
         else:
-            spec, errors = validate(lambda: ExperimentSpec.model_validate(document), lines, describe=describe)
+            spec, errors = validate(
+                lambda: ExperimentSpec.model_validate(document), lines, describe=describe
+            )
+
         if spec is not None:
             spec, errors = validate(partial(checked, spec), describe=describe)
     except UsageError as error:
         problems.append(FileProblem(path, line_of(lines, document, ["kind"]), "", str(error)))
         return None
+
     Document(path, document, lines, problems).report_all(errors)
     return spec

@@ -32,7 +32,8 @@ _RELEASE_TIMEOUT = 60.0
 _RENEW_TIMEOUT = 5.0
 """Timeout of a renewal request, in seconds."""
 
-NAMESPACE, NAME = "kube-system", "k8sha-experiment"
+NAMESPACE = "kube-system"
+NAME = "k8sha-experiment"
 
 
 class Locked(EnvironmentFailure):
@@ -46,10 +47,16 @@ class ClusterLock:
     Raises `Locked` if another experiment holds the lock, `ApiError` or `TransportError`.
     """
 
-    def __init__(self, cluster: Cluster, experiment: str, seconds: float, *, folder: Path | None = None) -> None:
-        self._cluster, self._experiment, self._seconds = cluster, experiment, max(1, round(seconds))
+    def __init__(
+        self, cluster: Cluster, experiment: str, seconds: float, *, folder: Path | None = None
+    ) -> None:
+        self._cluster = cluster
+        self._experiment = experiment
+        self._seconds = max(1, round(seconds))
         self._folder = folder or Settings.from_environment().state / "experiments"
-        self._uid, self._acquired_at, self._since = "", 0.0, clock.Deadline(0)
+        self._uid = ""
+        self._acquired_at = 0.0
+        self._since = clock.Deadline(0)
         self._released = threading.Event()
         self._stack = ExitStack()
 
@@ -77,6 +84,7 @@ class ClusterLock:
         except Timeout:
             problem = f"another process on this machine is running an experiment on cluster {self._cluster.name}"
             raise Locked(problem, remedy="wait for it to finish") from None
+
         stack.callback(lock.release)
 
     def _acquire_lease(self) -> None:
@@ -87,19 +95,27 @@ class ClusterLock:
         except ApiError as error:
             if error.status != 409:
                 raise
-            if existing := leases.find(NAME, NAMESPACE):
+
+            existing = leases.find(NAME, NAMESPACE)
+            if existing:
                 if not has_expired(existing, now):
                     raise self._locked_by(existing, now) from error
-                with suppress(ApiError):  # another run just deleted it; the next create decides who wins
+                # Another run just deleted it; the next create decides who wins.
+                with suppress(ApiError):
                     leases.delete(NAME, NAMESPACE, uid=existing["metadata"]["uid"])
+
             try:
                 lease = leases.create(self._lease(now), NAMESPACE)
             except ApiError as second:
                 if second.status != 409:
                     raise
-                raise Locked(f"another experiment on cluster {self._cluster.name} acquired the lock first") from second
+                raise Locked(
+                    f"another experiment on cluster {self._cluster.name} acquired the lock first"
+                ) from second
+
         self._uid = lease["metadata"]["uid"]
-        self._acquired_at, self._since = now, clock.Deadline(0)
+        self._acquired_at = now
+        self._since = clock.Deadline(0)
 
     def _renew(self) -> None:
         """Renews the Lease until it is released or replaced. Errors are retried, because the fault may affect the API
@@ -128,7 +144,8 @@ class ClusterLock:
         }
 
     def _locked_by(self, lease: Mapping[str, Any], now: float) -> Locked:
-        spec, run = lease.get("spec") or {}, labels_of(lease).get(LABEL_RUN, "")
+        spec = lease.get("spec") or {}
+        run = labels_of(lease).get(LABEL_RUN, "")
         experiment = annotations_of(lease).get("k8sha.dev/experiment", "an experiment")
         remaining = int(spec.get("leaseDurationSeconds") or 0) - (age(lease, now) or 0.0)
         holder = f"run {run}" if run else "its run"
@@ -144,16 +161,22 @@ class ClusterLock:
 
         def removed() -> bool:
             with ApiError.suppress(404, 409):  # already deleted, or replaced by another run
-                self._cluster.resource("coordination.k8s.io/v1", "Lease").delete(NAME, NAMESPACE, uid=self._uid)
+                self._cluster.resource("coordination.k8s.io/v1", "Lease").delete(
+                    NAME, NAMESPACE, uid=self._uid
+                )
             return True
 
-        eventually(removed, what=f"the lock {NAMESPACE}/{NAME} is removed", timeout=_RELEASE_TIMEOUT)
+        eventually(
+            removed, what=f"the lock {NAMESPACE}/{NAME} is removed", timeout=_RELEASE_TIMEOUT
+        )
 
 
 def has_expired(lease: Mapping[str, Any], now: float) -> bool:
     """Whether a lock has expired at ``now``, in seconds since the epoch on the server's clock."""
     seconds = age(lease, now)
-    return seconds is None or seconds > int((lease.get("spec") or {}).get("leaseDurationSeconds") or 0)
+    return seconds is None or seconds > int(
+        (lease.get("spec") or {}).get("leaseDurationSeconds") or 0
+    )
 
 
 def _stamp(now: float) -> str:

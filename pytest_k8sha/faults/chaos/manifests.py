@@ -18,7 +18,9 @@ from pytest_k8sha.faults.chaos.terms import PREFIX, TERMS, unknown_annotations
 def format_of(document: Any) -> ManifestFormat | None:
     """Returns the installed format that has the ``apiVersion`` of a document, if there is one."""
     version = document.get("apiVersion") if isinstance(document, dict) else None
-    return next((candidate for candidate in CHAOS_MANIFESTS if candidate.api_version == version), None)
+    return next(
+        (candidate for candidate in CHAOS_MANIFESTS if candidate.api_version == version), None
+    )
 
 
 def checked(order: ExperimentSpec) -> ExperimentSpec:
@@ -37,19 +39,27 @@ def spec_from_manifest(document: dict[str, Any], **terms: Any) -> ExperimentSpec
     """
     meta = _mapping(document, "metadata")
     annotations = _mapping(meta, "annotations")
-    if unknown := unknown_annotations(annotations):
+    unknown = unknown_annotations(annotations)
+    if unknown:
         raise UsageError("; ".join(f"{name}: {why}" for name, why in unknown.items()))
+
     spec: dict[str, Any] = {"action": "apply", "manifest": {"object": document}}
     for term in TERMS:
-        if (text := annotations.get(PREFIX + term)) is None:
+        text = annotations.get(PREFIX + term)
+        if text is None:
             continue
+
         try:
             spec[term] = yaml_io.load(str(text))
         except yaml_io.InvalidYaml as error:
-            raise UsageError(f"the annotation {PREFIX}{term} is not valid YAML ({error})", value=str(text)) from error
+            raise UsageError(
+                f"the annotation {PREFIX}{term} is not valid YAML ({error})", value=str(text)
+            ) from error
+
     spec |= terms
     if "measure" in spec:
         spec["manifest"]["measure"] = spec.pop("measure")
+
     name = re.sub(r"[^a-z0-9-]+", "-", str(meta.get("name", "")).lower())[:63].strip("-")
     return ExperimentSpec.model_validate({"metadata": {"name": name or "unnamed"}, "spec": spec})
 
@@ -57,5 +67,7 @@ def spec_from_manifest(document: dict[str, Any], **terms: Any) -> ExperimentSpec
 def _mapping(holder: dict[str, Any], name: str) -> dict[str, Any]:
     mapping = holder.get(name) or {}
     if not isinstance(mapping, dict):
-        raise UsageError(f"{name} must be a mapping", value=mapping, remedy=f"write {name}: {{NAME: VALUE}}")
+        raise UsageError(
+            f"{name} must be a mapping", value=mapping, remedy=f"write {name}: {{NAME: VALUE}}"
+        )
     return mapping

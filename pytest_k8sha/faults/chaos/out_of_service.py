@@ -46,12 +46,18 @@ def _update(cluster: Cluster, name: str, *, add: bool) -> None:
     def attempt() -> bool:
         node = nodes.find(name)
         current = (node or {}).get("spec", {}).get("taints") or []
-        taints = [taint for taint in current if (taint["key"], taint.get("value")) != (KEY, TAINT["value"])]
+        taints = [
+            taint
+            for taint in current
+            if (taint["key"], taint.get("value")) != (KEY, TAINT["value"])
+        ]
         if add and not any(taint["key"] == KEY for taint in taints):
             taints.append(TAINT)
         if node and taints != current:
             version = node["metadata"]["resourceVersion"]
-            nodes.patch(name, {"metadata": {"resourceVersion": version}, "spec": {"taints": taints}})
+            nodes.patch(
+                name, {"metadata": {"resourceVersion": version}, "spec": {"taints": taints}}
+            )
         return True
 
     eventually(attempt, what=f"the taints of node {name} are updated")

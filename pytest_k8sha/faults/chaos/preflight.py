@@ -42,27 +42,42 @@ class Refused(UsageError):
 
 
 def plan(
-    order: ExperimentSpec, candidates: Candidates, risks: Mapping[str, Sequence[str]], targets: tuple[Target, ...]
+    order: ExperimentSpec,
+    candidates: Candidates,
+    risks: Mapping[str, Sequence[str]],
+    targets: tuple[Target, ...],
 ) -> Plan:
     """Returns the plan with its targets pinned. Raises `Refused` with all reasons at once."""
-    reasons, refused_rules = [], []
+    reasons = []
+    refused_rules = []
     population = f"{candidates.population} {candidates.counted}"
     if not targets:
         instead = f": {candidates.instead}" if candidates.instead else ""
         reasons.append(f"zero targets: the selection matches none of {population}{instead}")
+
     share = 100 * len(targets) / candidates.population if candidates.population else 0.0
     if share > (limit := order.spec.limit):
-        reasons.append(f"{len(targets)} of {population} are {share:.0f} %, above the blast radius of {limit:g}%")
+        reasons.append(
+            f"{len(targets)} of {population} are {share:.0f} %, above the blast radius of {limit:g}%"
+        )
+
     notes = {**candidates.notes, "blast radius": f"{len(targets)} of {population} ({share:.0f} %)"}
     for rule, consequences in risks.items():
         if consequences:
             notes[rule] = "; ".join(consequences)
             if rule not in order.spec.accept:
                 refused_rules.append(rule)
-                reasons += [f"{consequence} ({rule}: {RULES[rule]})" for consequence in consequences]
+                reasons += [
+                    f"{consequence} ({rule}: {RULES[rule]})" for consequence in consequences
+                ]
+
     if reasons:
         accepted = f"[{', '.join(sorted(refused_rules))}]"  # in the syntax of the experiment's file
-        how = f'the annotation `k8sha.dev/accept: "{accepted}"`' if order.spec.manifest else f"`accept: {accepted}`"
+        how = (
+            f'the annotation `k8sha.dev/accept: "{accepted}"`'
+            if order.spec.manifest
+            else f"`accept: {accepted}`"
+        )
         remedy = f"choose other targets, or accept the risk with {how}" if refused_rules else ""
         raise Refused(order.name, reasons, remedy=remedy)
     return Plan(order, targets, notes)
@@ -77,6 +92,7 @@ def choose(targets: Iterable[Target], choice: Choice, seed: int) -> tuple[Target
         count = choice.count if choice.count <= len(matching) else 0
     elif choice.percent is not None:
         count = math.ceil(len(matching) * choice.percent / 100)
+
     return tuple(sorted(random.Random(seed).sample(matching, count)))  # noqa: S311 - repeatable, not secret
 
 
@@ -102,25 +118,40 @@ def _names(pod: Object) -> set[str]:
 def unmatched_names(selection: Pods, fitting: Iterable[Object]) -> list[str]:
     """Reports each name that matches no pod while other names match. The fault would be smaller than intended."""
     present = set[str]().union(*map(_names, fitting))
-    return [f"no matching pod is named {name}" for name in sorted({*selection.names} - present)] if present else []
+    if not present:
+        return []
+    return [f"no matching pod is named {name}" for name in sorted({*selection.names} - present)]
 
 
 def explain_no_match(
-    selection: Pods, namespaces: Collection[str], workloads: Sequence[Workload], pods: Sequence[Object]
+    selection: Pods,
+    namespaces: Collection[str],
+    workloads: Sequence[Workload],
+    pods: Sequence[Object],
 ) -> str:
     """Explains an empty selection: which namespace, pod, workload or container is missing, and which ones exist."""
-    if missing := sorted({*selection.namespaces} - {*namespaces}):
+    missing = sorted({*selection.namespaces} - {*namespaces})
+    if missing:
         return f"no such namespace {', '.join(missing)}; there are {join_names(namespaces)}"
+
     names = [pod["metadata"]["name"] for pod in pods if runs(pod)]
-    if missing := sorted({*selection.names}.difference(*(_names(pod) for pod in pods if runs(pod)))):
+    missing = sorted({*selection.names}.difference(*(_names(pod) for pod in pods if runs(pod))))
+    if missing:
         return f"no such pod {', '.join(missing)}; there are {join_names(names)}"
-    if containers := {c["name"] for pod in fitting_pods(pods, selection) for c in pod["spec"]["containers"]}:
+
+    containers = {
+        c["name"] for pod in fitting_pods(pods, selection) for c in pod["spec"]["containers"]
+    }
+    if containers:
         return f"no such container {selection.container}; there are {join_names(containers)}"
+
     selector = selection.selector.as_labels()
     if any(selects(selector, workload.labels) for workload in workloads):
         return "its workloads have no running pod"
+
     labels = (
-        f"{workload} ({', '.join(f'{k}={v}' for k, v in sorted(workload.labels.items()))})" for workload in workloads
+        f"{workload} ({', '.join(f'{k}={v}' for k, v in sorted(workload.labels.items()))})"
+        for workload in workloads
     )
     return f"no such workload; there are {join_names(labels)}"
 
@@ -142,13 +173,17 @@ def pod_target(pod: Object) -> Target:
     return Target("Pod", meta["name"], meta.get("namespace", ""), meta.get("uid", ""))
 
 
-def pod_risks(pods: Sequence[Object], budgets: Iterable[Object], hit: Iterable[str]) -> dict[str, list[str]]:
+def pod_risks(
+    pods: Sequence[Object], budgets: Iterable[Object], hit: Iterable[str]
+) -> dict[str, list[str]]:
     """Returns the risks of losing the pods whose UIDs are in ``hit``: violated PodDisruptionBudgets, workloads without
     a ready replica, lost etcd quorum, and system namespaces. ``pods`` are all pods of the affected namespaces."""
     lost_uids = set(hit)
     risks: dict[str, list[str]] = {"budget": [], "quorum": [], "outage": [], "system": []}
     by_namespace: dict[str, list[Object]] = {}
-    ready, surviving, owners = Counter[str](), Counter[str](), dict[str, str]()
+    ready = Counter[str]()
+    surviving = Counter[str]()
+    owners = dict[str, str]()
     for pod in pods:
         by_namespace.setdefault(pod["metadata"].get("namespace", ""), []).append(pod)
         owner = owner_of(pod)
@@ -158,13 +193,17 @@ def pod_risks(pods: Sequence[Object], budgets: Iterable[Object], hit: Iterable[s
         if is_serving(pod):
             ready[owner] += 1
             surviving[owner] += not lost
+
     for budget in budgets:
         namespace = budget["metadata"].get("namespace", "")
         selector = (budget.get("spec") or {}).get("selector")
         matched = [p for p in by_namespace.get(namespace, []) if selects(selector, labels_of(p))]
         if not any(p["metadata"].get("uid", "") in lost_uids for p in matched):
             continue
-        remaining = sum(is_serving(p) and p["metadata"].get("uid", "") not in lost_uids for p in matched)
+
+        remaining = sum(
+            is_serving(p) and p["metadata"].get("uid", "") not in lost_uids for p in matched
+        )
         # The controller's count includes replicas that do not exist at the moment.
         expected = (budget.get("status") or {}).get("expectedPods") or len(matched)
         required = desired_healthy(budget, expected)
@@ -173,14 +212,31 @@ def pod_risks(pods: Sequence[Object], budgets: Iterable[Object], hit: Iterable[s
                 f"PodDisruptionBudget {namespace}/{budget['metadata']['name']} ({bound(budget)}) needs {required} "
                 f"healthy, and {remaining} of {expected} would remain"
             )
+
     for owner, name in sorted(owners.items()):
         if ready[owner] and not surviving[owner]:
-            risks["outage"].append(f"none of {ready[owner]} ready pods of {owner or f'pod {name}'} would remain")
-    members = [p for p in pods if labels_of(p).items() >= ETCD.items() or node_roles.component_of(p) == "etcd"]
-    remaining = sum(is_serving(p) and p["metadata"].get("uid", "") not in lost_uids for p in members)
-    if remaining < quorum(len(members)) and any(p["metadata"].get("uid", "") in lost_uids for p in members):
+            risks["outage"].append(
+                f"none of {ready[owner]} ready pods of {owner or f'pod {name}'} would remain"
+            )
+
+    members = [
+        p
+        for p in pods
+        if labels_of(p).items() >= ETCD.items() or node_roles.component_of(p) == "etcd"
+    ]
+    remaining = sum(
+        is_serving(p) and p["metadata"].get("uid", "") not in lost_uids for p in members
+    )
+    if remaining < quorum(len(members)) and any(
+        p["metadata"].get("uid", "") in lost_uids for p in members
+    ):
         risks["quorum"].append(_no_quorum(remaining, len(members)))
-    affected = {p["metadata"].get("namespace", "") for p in pods if p["metadata"].get("uid", "") in lost_uids}
+
+    affected = {
+        p["metadata"].get("namespace", "")
+        for p in pods
+        if p["metadata"].get("uid", "") in lost_uids
+    }
     system = filter(is_system, sorted(affected))
     risks["system"] = [f"pods in the namespace {name} would be affected" for name in system]
     return risks
@@ -190,16 +246,20 @@ def owner_of(pod: Object) -> str:
     """Returns the direct controller of a pod, such as its ReplicaSet, as ``Kind namespace/name``. Empty if it has
     none."""
     owner = controller(pod)
-    return f"{owner.get('kind')} {pod['metadata'].get('namespace', '')}/{owner.get('name')}" if owner else ""
+    if not owner:
+        return ""
+    return f"{owner.get('kind')} {pod['metadata'].get('namespace', '')}/{owner.get('name')}"
 
 
 def workload_key(pod: Object) -> str:
     """Returns a key that a pod shares with its replacements: its controller, or the pod itself if it has none. All
     ReplicaSets of a Deployment share a key, so that a rollout does not count as a loss."""
-    owner, labels = owner_of(pod), labels_of(pod)
+    owner = owner_of(pod)
+    labels = labels_of(pod)
     for key in ("pod-template-hash", *TEMPLATE_HASH_LABELS):
         if key in labels:
             owner = owner.removesuffix(f"-{labels[key]}")
+
     return owner or f"Pod {pod['metadata'].get('namespace', '')}/{pod['metadata']['name']}"
 
 
@@ -229,10 +289,14 @@ def quorum(members: int) -> int:
 
 
 def _no_quorum(remaining: int, members: int) -> str:
-    return f"{remaining} of {members} etcd members would remain, but a quorum needs {quorum(members)}"
+    return (
+        f"{remaining} of {members} etcd members would remain, but a quorum needs {quorum(members)}"
+    )
 
 
-def member_risks(component: str, members: int, serving: Iterable[int], hit: Iterable[int]) -> dict[str, list[str]]:
+def member_risks(
+    component: str, members: int, serving: Iterable[int], hit: Iterable[int]
+) -> dict[str, list[str]]:
     """Returns the risks of losing control plane members. ``members`` is their total number without learners,
     ``serving`` lists those that serve now, and ``hit`` lists the targets."""
     remaining = sorted(set(serving) - set(hit))

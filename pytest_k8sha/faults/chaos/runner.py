@@ -64,7 +64,12 @@ class Trial:
         return self.reports
 
     def judged(
-        self, probe: Probe | None, judge: Judge, *, compare: bool = False, say: Callable[[str], None] = lambda _: None
+        self,
+        probe: Probe | None,
+        judge: Judge,
+        *,
+        compare: bool = False,
+        say: Callable[[str], None] = lambda _: None,
     ) -> dict[str, dict[str, Any]]:
         """Calls `run` inside `judging`. Raises as `run` does."""
         with self.judging(probe, judge, compare=compare, say=say) as metrics:
@@ -73,7 +78,12 @@ class Trial:
 
     @contextmanager
     def judging(
-        self, probe: Probe | None, judge: Judge, *, compare: bool = False, say: Callable[[str], None] = lambda _: None
+        self,
+        probe: Probe | None,
+        judge: Judge,
+        *,
+        compare: bool = False,
+        say: Callable[[str], None] = lambda _: None,
     ) -> Iterator[dict[str, dict[str, Any]]]:
         """Wraps a block that injects faults. Afterwards, waits for the service to recover and evaluates the probe
         against its objective.
@@ -82,16 +92,19 @@ class Trial:
         the end. ``say`` receives progress messages other than phases. If the block fails, the probe's results are
         recorded before the error is raised.
         """
-        baseline, metrics = None, dict[str, dict[str, Any]]()
+        baseline = None
+        metrics = dict[str, dict[str, Any]]()
         if compare and probe is not None:
             say(f"control run: the same requests without a fault, for {self.control_seconds:g} s")
             baseline = control(probe, self.control_seconds, judge)
+
         try:
             yield metrics
         except Exception:
             with suppress(K8shaError):  # report the first error
                 self._conclude(probe, judge, say)
             raise
+
         self._conclude(probe, judge, say)
         if baseline is not None and probe is not None:
             metrics |= compared(baseline, probe.outage())
@@ -104,7 +117,10 @@ class Trial:
             say("waiting for the service to recover")
             timeout = max(experiment.spec.recover_within for experiment in self.orders)
             for error in Measurement([probe]).await_recovery(timeout):
-                judge.inconclusive(ObjectRef.for_name(f"recovery of {probe.target.name}"), str(error))
+                judge.inconclusive(
+                    ObjectRef.for_name(f"recovery of {probe.target.name}"), str(error)
+                )
+
         if probe.faults and probe.objective is not None:
             probe.judge(judge)
         else:  # the timeline is still recorded
@@ -133,7 +149,10 @@ class Trial:
             if probe is not None:
                 mark(probe, live.report)
             if judge is not None:
-                judge.table(f"experiment {order.name}", [phase.as_dict() for phase in live.report.phases])
+                judge.table(
+                    f"experiment {order.name}", [phase.as_dict() for phase in live.report.phases]
+                )
+
         if judge is not None:
             steady = live.report.phase("steady after").said
             judge.passed(f"experiment {order.name}", f"{live.report.effect}; undone: {steady}")
@@ -141,7 +160,8 @@ class Trial:
 
 def mark(probe: Probe, report: Report) -> None:
     """Records an experiment on the probe's timeline (see `Report.as_fault`), unless it never reached the injection."""
-    if fault := report.as_fault():
+    fault = report.as_fault()
+    if fault:
         Measurement([probe]).mark(fault)
 
 
@@ -150,15 +170,23 @@ def control(probe: Probe, seconds: float, judge: Judge | None = None) -> Outage:
     cannot be evaluated under a fault, and ``judge`` gets an inconclusive result."""
     with availability(probe.target, rate=probe.rate, timeout=probe.timeout) as baseline:
         clock.pause(seconds)
+
     outage = baseline.outage()
     subject = ObjectRef.for_name(f"{probe.target.name} without a fault")
     # The control run has no fault, so recovery clauses do not apply.
-    clauses = tuple(c for c in probe.objective.clauses if c.figure != "recovery") if probe.objective else ()
+    clauses = (
+        tuple(c for c in probe.objective.clauses if c.figure != "recovery")
+        if probe.objective
+        else ()
+    )
     judgements = outage.judgements(Objective(clauses)) if clauses else []
     if judge is not None:
         for judgement in judgements:
             if judgement.verdict is Verdict.FAILED:
-                judge.inconclusive(subject, f"it misses its objective even without a fault: {judgement}")
+                judge.inconclusive(
+                    subject, f"it misses its objective even without a fault: {judgement}"
+                )
+
         if outage.broken or outage.never_up:
             judge.inconclusive(subject, outage.broken or "it never answered")
         judge.timelines.append(summary.summary(baseline, outage, subject.name, judgements))
@@ -174,4 +202,6 @@ def compared(quiet: Outage, hurt: Outage) -> dict[str, dict[str, Any]]:
         "p50 s": lambda outage: outage.latency(0.5),
         "p99 s": lambda outage: outage.latency(0.99),
     }
-    return {name: {"control": str(of(quiet)), "fault": str(of(hurt))} for name, of in metrics.items()}
+    return {
+        name: {"control": str(of(quiet)), "fault": str(of(hurt))} for name, of in metrics.items()
+    }

@@ -10,7 +10,15 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from typing import Annotated, Any, Literal, cast
 
-from pydantic import BaseModel, BeforeValidator, ConfigDict, Field, PlainSerializer, WithJsonSchema, model_validator
+from pydantic import (
+    BaseModel,
+    BeforeValidator,
+    ConfigDict,
+    Field,
+    PlainSerializer,
+    WithJsonSchema,
+    model_validator,
+)
 
 from pytest_k8sha.clusters.kube import units
 from pytest_k8sha.core import durations
@@ -19,7 +27,8 @@ from pytest_k8sha.core.registry import ExtensionPoint
 from pytest_k8sha.faults.calls.fault import NAME, TARGET, CallFault, Dependency
 from pytest_k8sha.faults.probes.steady_query import SteadyQuery
 
-API_VERSION, KIND = "k8sha.dev/v1", "K8shaExperiment"
+API_VERSION = "k8sha.dev/v1"
+KIND = "K8shaExperiment"
 
 RULES = {
     "budget": "a PodDisruptionBudget would be violated",
@@ -42,6 +51,7 @@ def _seconds(value: Any) -> Any:
         nanoseconds = units.duration(value)  # Go syntax, as in a manifest: ".5s", "0"
         if nanoseconds is not None and nanoseconds < 0:
             raise ValueError(f"{value!r} is negative")
+
         seconds = durations.seconds(value) if nanoseconds is None else nanoseconds / units.SECOND
         if seconds is None and value.strip().replace(".", "", 1).isdigit():
             raise ValueError(f"{value!r} has no unit; write {value.strip()}s or {value.strip()}m")
@@ -52,7 +62,11 @@ def _seconds(value: Any) -> Any:
 
 
 def _percent(value: Any) -> Any:
-    if isinstance(value, str) and value.endswith("%") and (number := units.number(value[:-1])) is not None:
+    if (
+        isinstance(value, str)
+        and value.endswith("%")
+        and (number := units.number(value[:-1])) is not None
+    ):
         return number
     raise ValueError(f"{value!r} is not a percentage; write it as 34%")
 
@@ -67,7 +81,11 @@ Seconds = Annotated[
     BeforeValidator(_seconds),
     PlainSerializer(text_of, return_type=str),
     WithJsonSchema(
-        {"type": "string", "pattern": r"^([0-9.]+(ns|us|µs|ms|s|m|h|min|d))+$", "examples": ["20s", "1m30s"]}
+        {
+            "type": "string",
+            "pattern": r"^([0-9.]+(ns|us|µs|ms|s|m|h|min|d))+$",
+            "examples": ["20s", "1m30s"],
+        }
     ),
 ]
 """A duration in seconds. In a file, a string with a unit."""
@@ -109,7 +127,9 @@ class Choice(_Model):
     """How many of the matching targets to select. The default is all of them."""
 
     count: int | None = Field(None, ge=1, description="the number of targets, chosen by the seed")
-    percent: Percent | None = Field(None, description="the percentage of targets, rounded up, chosen by the seed")
+    percent: Percent | None = Field(
+        None, description="the percentage of targets, rounded up, chosen by the seed"
+    )
 
     @model_validator(mode="after")
     def _count_or_percent(self) -> Choice:
@@ -121,18 +141,23 @@ class Choice(_Model):
 class Members(Choice):
     """Components of control plane members."""
 
-    component: Literal["kube-apiserver", "etcd", "kube-controller-manager", "kube-scheduler"] = Field(
-        description="the control plane component"
+    component: Literal["kube-apiserver", "etcd", "kube-controller-manager", "kube-scheduler"] = (
+        Field(description="the control plane component")
     )
     which: Literal["any", "leader", "followers"] = Field(
-        "any", description="only the leader, or only the others; not for kube-apiserver, which has no leader"
+        "any",
+        description="only the leader, or only the others; not for kube-apiserver, which has no leader",
     )
-    numbers: tuple[Annotated[int, Field(ge=0)], ...] = Field((), description="only these members, counted from 0")
+    numbers: tuple[Annotated[int, Field(ge=0)], ...] = Field(
+        (), description="only these members, counted from 0"
+    )
 
     @model_validator(mode="after")
     def _has_leader(self) -> Members:
         if self.which != "any" and self.component == "kube-apiserver":
-            raise ValueError("kube-apiserver has no leader: leave `which` out, or name members by `numbers`")
+            raise ValueError(
+                "kube-apiserver has no leader: leave `which` out, or name members by `numbers`"
+            )
         return self
 
 
@@ -147,8 +172,12 @@ class Nodes(Choice):
 class Pods(Choice):
     """Running pods in the named namespaces."""
 
-    namespaces: tuple[str, ...] = Field(min_length=1, description="the namespaces to search; there is no default")
-    names: tuple[str, ...] = Field((), description="only these pods; write NAMESPACE/NAME if a name is ambiguous")
+    namespaces: tuple[str, ...] = Field(
+        min_length=1, description="the namespaces to search; there is no default"
+    )
+    names: tuple[str, ...] = Field(
+        (), description="only these pods; write NAMESPACE/NAME if a name is ambiguous"
+    )
     selector: Selector = Selector()
     container: str = Field("", description="the container in each pod, for container-kill")
 
@@ -157,14 +186,18 @@ class OtherSide(_Model):
     """What the targets of a partition can no longer reach, and be reached by."""
 
     pods: Pods | None = Field(None, description="all pods that match, except the targets")
-    api_server: bool = Field(default=False, description="the Kubernetes API server", alias="apiServer")
+    api_server: bool = Field(
+        default=False, description="the Kubernetes API server", alias="apiServer"
+    )
 
     @model_validator(mode="after")
     def _not_empty(self) -> OtherSide:
         if self.pods is None and not self.api_server:
             raise ValueError("give pods, apiServer: true, or both")
         if self.pods and (self.pods.count or self.pods.percent or self.pods.container):
-            raise ValueError("the other side is all pods that match: leave out count, percent and container")
+            raise ValueError(
+                "the other side is all pods that match: leave out count, percent and container"
+            )
         return self
 
 
@@ -174,18 +207,25 @@ class Calls(_Model):
     namespace: str = Field(description="the namespace of the caller")
     caller: str = Field(pattern=f"^{NAME}$", description="the name of a workload", alias="from")
     to: str = Field(
-        pattern=f"^{TARGET}$", description="a Service as NAME[.NAMESPACE][:PORT], or an outside HOST[:PORT]"
+        pattern=f"^{TARGET}$",
+        description="a Service as NAME[.NAMESPACE][:PORT], or an outside HOST[:PORT]",
     )
-    status: int | str = Field(503, description="for `status`: an HTTP status, or the name of a gRPC status")
+    status: int | str = Field(
+        503, description="for `status`: an HTTP status, or the name of a gRPC status"
+    )
 
 
 class Measure(_Model):
     """A command, run in a pod, that verifies the effect of a fault for which there is no built-in meter."""
 
-    command: tuple[str, ...] = Field(min_length=1, description="the command and its arguments; no shell")
+    command: tuple[str, ...] = Field(
+        min_length=1, description="the command and its arguments; no shell"
+    )
     namespace: str = Field(description="the namespace of the pod")
     pod: str = Field("", description="the pod, by name")
-    selector: Selector | None = Field(None, description="or a ready pod with these labels, preferably a target")
+    selector: Selector | None = Field(
+        None, description="or a ready pod with these labels, preferably a target"
+    )
     container: str = ""
     effect: Literal["fails", "slower", "answers otherwise"] = Field(
         "fails", description="how the fault affects a command that otherwise succeeds"
@@ -205,7 +245,9 @@ class Manifest(Choice):
     """The manifest of a chaos engine. It defines the fault and its targets."""
 
     object: dict[str, Any] = Field(description="the complete manifest for the engine")
-    measure: Measure | None = Field(None, description="verifies the effect if no built-in meter does")
+    measure: Measure | None = Field(
+        None, description="verifies the effect if no built-in meter does"
+    )
 
 
 ACTIONS: dict[str, dict[str, str]] = {
@@ -247,23 +289,32 @@ ACTIONS: dict[str, dict[str, str]] = {
 class Spec(_Model):
     """The fault, its targets, its duration and its safety limits."""
 
-    action: str = Field(description="the fault; docs/fault-injection.md lists the actions of each block")
+    action: str = Field(
+        description="the fault; docs/fault-injection.md lists the actions of each block"
+    )
     members: Members | None = None
     nodes: Nodes | None = None
     pods: Pods | None = None
     calls: Calls | None = None
     manifest: Manifest | None = None
     latency: Seconds | None = Field(None, description="for `delay`: the one-way latency")
-    other_side: OtherSide | None = Field(None, description="for a `partition` of pods: the other side", alias="from")
+    other_side: OtherSide | None = Field(
+        None, description="for a `partition` of pods: the other side", alias="from"
+    )
     hold: Seconds = Field(
-        0.0, description="how long to hold the fault after its effect is verified; for a manifest, its `duration`"
+        0.0,
+        description="how long to hold the fault after its effect is verified; for a manifest, its `duration`",
     )
-    limit: Percent = Field(50.0, description="the maximum percentage that may be targeted", alias="blastRadius")
+    limit: Percent = Field(
+        50.0, description="the maximum percentage that may be targeted", alias="blastRadius"
+    )
     seed: int = Field(0, description="the same seed chooses the same targets")
-    accept: tuple[Literal["budget", "quorum", "outage", "system", "foreign", "hang", "empty"], ...] = Field(
-        (), description="the preflight risks to accept, by name"
+    accept: tuple[
+        Literal["budget", "quorum", "outage", "system", "foreign", "hang", "empty"], ...
+    ] = Field((), description="the preflight risks to accept, by name")
+    prove_within: Seconds = Field(
+        30.0, description="the timeout for verifying the effect", alias="proveWithin"
     )
-    prove_within: Seconds = Field(30.0, description="the timeout for verifying the effect", alias="proveWithin")
     recover_within: Seconds = Field(
         120.0, description="the timeout for the steady state to return", alias="recoverWithin"
     )
@@ -279,21 +330,36 @@ class Spec(_Model):
         manifest = data.get("manifest") if isinstance(data, dict) and "hold" not in data else None
         embedded = manifest.get("object") if isinstance(manifest, dict) else None
         duration = _fault_duration(embedded) if isinstance(embedded, dict) else None
-        return {**data, "hold": units.in_one_unit(duration)} if duration else data
+        if not duration:
+            return data
+
+        return {**data, "hold": units.in_one_unit(duration)}
 
     @model_validator(mode="after")
     def _validate_action(self) -> Spec:
         blocks = [name for name in ACTIONS if getattr(self, name) is not None]
         if len(blocks) != 1:
             names = " and ".join(blocks) or "none"
-            raise ValueError(f"exactly one of {', '.join(ACTIONS)} must select the targets (given: {names})")
+            raise ValueError(
+                f"exactly one of {', '.join(ACTIONS)} must select the targets (given: {names})"
+            )
+
         if self.action not in ACTIONS[blocks[0]]:
             allowed = ", ".join(ACTIONS[blocks[0]])
-            raise ValueError(f"{self.action!r} is not a valid action for {blocks[0]}; allowed: {allowed}")
+            raise ValueError(
+                f"{self.action!r} is not a valid action for {blocks[0]}; allowed: {allowed}"
+            )
+
         if (self.action == "delay") != (self.latency is not None):
-            raise ValueError("`latency` is required for the action delay, and not allowed otherwise")
+            raise ValueError(
+                "`latency` is required for the action delay, and not allowed otherwise"
+            )
+
         if (self.action == "partition" and self.pods is not None) != (self.other_side is not None):
-            raise ValueError("`from` is required for a partition of pods, and not allowed otherwise")
+            raise ValueError(
+                "`from` is required for a partition of pods, and not allowed otherwise"
+            )
+
         if self.calls:
             try:
                 _ = self.call_fault
@@ -305,7 +371,9 @@ class Spec(_Model):
     def call_fault(self) -> CallFault:
         calls = cast("Calls", self.calls)
         values = {"delay": text_of(self.latency or 0.0), "status": str(calls.status)}
-        return CallFault(Dependency(calls.caller, calls.to), self.action, values.get(self.action, ""))
+        return CallFault(
+            Dependency(calls.caller, calls.to), self.action, values.get(self.action, "")
+        )
 
     @property
     def block(self) -> str:
@@ -315,7 +383,9 @@ class Spec(_Model):
     @property
     def choice(self) -> Choice:
         block = getattr(self, self.block)
-        return block if isinstance(block, Choice) else Choice(count=None, percent=None)
+        if isinstance(block, Choice):
+            return block
+        return Choice(count=None, percent=None)
 
 
 class Metadata(_Model):
@@ -344,8 +414,15 @@ class ExperimentSpec(_Model):
         if self.spec.manifest:
             manifest = self.spec.manifest.object
             spec = manifest.get("spec") or {}
-            return f"{manifest.get('kind', '')} {spec.get('action') or spec.get('type') or ''}".strip()
-        subjects = {"members": self.spec.members.component if self.spec.members else "", "nodes": "node", "pods": "pod"}
+            return (
+                f"{manifest.get('kind', '')} {spec.get('action') or spec.get('type') or ''}".strip()
+            )
+
+        subjects = {
+            "members": self.spec.members.component if self.spec.members else "",
+            "nodes": "node",
+            "pods": "pod",
+        }
         delay = f" by {text_of(self.spec.latency)}" if self.spec.latency is not None else ""
         return f"{self.spec.action} {subjects[self.spec.block]}{delay}"
 
@@ -362,7 +439,9 @@ class ManifestFormat:
     """Returns the duration of a manifest's faults in nanoseconds. By default ``spec.duration`` is read."""
 
 
-CHAOS_MANIFESTS: ExtensionPoint[ManifestFormat] = ExtensionPoint("ManifestEngine.manifest_format", ManifestFormat)
+CHAOS_MANIFESTS: ExtensionPoint[ManifestFormat] = ExtensionPoint(
+    "ManifestEngine.manifest_format", ManifestFormat
+)
 
 
 def _fault_duration(manifest: dict[str, Any]) -> int | None:
@@ -371,9 +450,13 @@ def _fault_duration(manifest: dict[str, Any]) -> int | None:
     for manifest_format in CHAOS_MANIFESTS:
         if manifest_format.duration and manifest_format.api_version.partition("/")[0] == group:
             return manifest_format.duration(manifest)
+
     spec = manifest.get("spec")
     text = spec.get("duration") if isinstance(spec, dict) else None
-    return max(0, units.duration(text) or 0) if isinstance(text, str) else None
+    if not isinstance(text, str):
+        return None
+
+    return max(0, units.duration(text) or 0)
 
 
 def order(name: str, action: str, **spec: Any) -> ExperimentSpec:
@@ -381,7 +464,9 @@ def order(name: str, action: str, **spec: Any) -> ExperimentSpec:
 
     Raises pydantic's ``ValidationError``.
     """
-    return ExperimentSpec.model_validate({"metadata": {"name": name}, "spec": {"action": action, **spec}})
+    return ExperimentSpec.model_validate(
+        {"metadata": {"name": name}, "spec": {"action": action, **spec}}
+    )
 
 
 # Names of earlier releases.

@@ -37,13 +37,17 @@ def stopped(cluster: Cluster, pod: Object, container: str) -> Iterator[Fault]:
     The caller holds the `ClusterLock`. Raises `Inconclusive` if the container does not stop, or is running again at the
     end of the block.
     """
-    name, namespace = name_of(pod), pod["metadata"]["namespace"]
-    pods, details = cluster.resource("v1", "Pod"), {"namespace": namespace, "pod": name, "container": container}
+    name = name_of(pod)
+    namespace = pod["metadata"]["namespace"]
+    pods = cluster.resource("v1", "Pod")
+    details = {"namespace": namespace, "pod": name, "container": container}
     description = f"container {container} of pod {namespace}/{name}"
 
     def is_stopped() -> bool:
         statuses = container_statuses(pods.get(name, namespace))
-        return any(status["name"] == container and "running" not in status["state"] for status in statuses)
+        return any(
+            status["name"] == container and "running" not in status["state"] for status in statuses
+        )
 
     entry = undo.begin(cluster, description, way={"of": STOPPED_CONTAINER, **details})
     try:
@@ -51,9 +55,16 @@ def stopped(cluster: Cluster, pod: Object, container: str) -> Iterator[Fault]:
         _set_suffix(cluster, pod, container, SUFFIX)
         timeout = STOP_TIMEOUT + pod["spec"].get("terminationGracePeriodSeconds", 30)
         try:
-            eventually(is_stopped, what=f"{description} has stopped", timeout=timeout, interval=0.25, growth=1.0)
+            eventually(
+                is_stopped,
+                what=f"{description} has stopped",
+                timeout=timeout,
+                interval=0.25,
+                growth=1.0,
+            )
         except WaitTimeout as error:
             raise Inconclusive(f"{description} did not stop within {timeout:g} s") from error
+
         fault.end = clock.now()
         yield fault
         if not is_stopped():
@@ -67,7 +78,8 @@ def restart(cluster: Cluster, details: Mapping[str, Any]) -> None:
     """Restores the image name of a stopped container. Idempotent; a replaced pod is not changed."""
 
     def restore() -> bool:
-        if pod := cluster.resource("v1", "Pod").find(details["pod"], details["namespace"]):
+        pod = cluster.resource("v1", "Pod").find(details["pod"], details["namespace"])
+        if pod:
             _set_suffix(cluster, pod, details["container"], "")
         return True
 
@@ -76,12 +88,16 @@ def restart(cluster: Cluster, details: Mapping[str, Any]) -> None:
 
 def _set_suffix(cluster: Cluster, pod: Object, container: str, suffix: str) -> None:
     for index, spec in enumerate(pod["spec"]["containers"]):
-        image, path = spec["image"].removesuffix(SUFFIX) + suffix, f"/spec/containers/{index}/image"
+        image = spec["image"].removesuffix(SUFFIX) + suffix
+        path = f"/spec/containers/{index}/image"
         if spec["name"] == container and image != spec["image"]:
             operations = [
                 {"op": "test", "path": "/metadata/uid", "value": pod["metadata"]["uid"]},
                 {"op": "test", "path": path, "value": spec["image"]},
                 {"op": "replace", "path": path, "value": image},
             ]
-            name, namespace = name_of(pod), pod["metadata"]["namespace"]
-            cluster.resource("v1", "Pod").patch(name, operations, namespace, content_type="application/json-patch+json")
+            name = name_of(pod)
+            namespace = pod["metadata"]["namespace"]
+            cluster.resource("v1", "Pod").patch(
+                name, operations, namespace, content_type="application/json-patch+json"
+            )

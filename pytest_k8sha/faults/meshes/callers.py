@@ -40,7 +40,9 @@ class Reply:
     @property
     def server(self) -> str:
         """The name of the pod that served the request; empty if none did."""
-        return self.text if self.status == 200 and not self.exit_code else ""
+        if self.status == 200 and not self.exit_code:
+            return self.text
+        return ""
 
     @property
     def is_denied(self) -> bool:
@@ -54,7 +56,9 @@ class Reply:
     def __str__(self) -> str:
         if self.server:
             return f"served by {self.server}"
-        return f"HTTP {self.status} {self.text[:100]}".strip() if self.status else self.text[:200]
+        if self.status:
+            return f"HTTP {self.status} {self.text[:100]}".strip()
+        return self.text[:200]
 
 
 def parse(output: str) -> list[Reply]:
@@ -78,20 +82,35 @@ class Caller:
     name: str
     origin: str
 
-    def send(self, count: int = 1, *, method: str = "GET", path: str = PATH, token: str = "") -> list[Reply]:
+    def send(
+        self, count: int = 1, *, method: str = "GET", path: str = PATH, token: str = ""
+    ) -> list[Reply]:
         """Sends requests one after the other, each on a new connection. Stops after the first that gets no response."""
         command = commands.argv("curl --silent --fail-early --noproxy * --max-time {}", TIMEOUT)
         command += ["--request", method, "--header", "Connection: close", "--write-out", _TRAILER]
         command += ["--header", f"Authorization: Bearer {token}"] if token else []
-        command.append(f"{self.origin}{path}#[1-{count}]")  # curl expands the range, and sends no fragment
+        # curl expands the range, and sends no fragment.
+        command.append(f"{self.origin}{path}#[1-{count}]")
         timeout = 60 + count / 2
         try:
-            result = execute(self.client, self.name, self.namespace, command, container=CONTAINER, timeout=timeout)
+            result = execute(
+                self.client,
+                self.name,
+                self.namespace,
+                command,
+                container=CONTAINER,
+                timeout=timeout,
+            )
         except ApiError as error:
             if "executable file not found" not in str(error):
                 raise
             remedy = "use the default probe image, or one with curl 7.75 or later"
             raise NotEvaluated("the probe image has no curl", remedy=remedy) from None
-        if replies := parse(result.stdout):
+
+        replies = parse(result.stdout)
+        if replies:
             return replies
-        raise Inconclusive(f"curl in pod {self.name} reported no request: {result.stderr.strip()[-200:]}")
+
+        raise Inconclusive(
+            f"curl in pod {self.name} reported no request: {result.stderr.strip()[-200:]}"
+        )

@@ -44,11 +44,15 @@ class MeshService:
     def manifest(self, version: str = "") -> Object:
         """Returns the Service; with a ``version``, the Service ``NAME-VERSION`` for the pods of that version."""
         selector = self.selector | ({VERSION: version} if version else {})
-        ports = [{"name": "http", "port": self.port, "targetPort": self.port, "appProtocol": "http"}]
+        ports = [
+            {"name": "http", "port": self.port, "targetPort": self.port, "appProtocol": "http"}
+        ]
         name = f"{self.name}-{version}" if version else self.name
         return self.object("v1", "Service", {"selector": selector, "ports": ports}, name)
 
-    def object(self, api_version: str, kind: str, spec: Mapping[str, object], name: str = "") -> Object:
+    def object(
+        self, api_version: str, kind: str, spec: Mapping[str, object], name: str = ""
+    ) -> Object:
         """Returns an object in the trial's namespace, by default with the name of the Service."""
         metadata = {"name": name or self.name, "namespace": self.namespace}
         return {"apiVersion": api_version, "kind": kind, "metadata": metadata, "spec": dict(spec)}
@@ -102,7 +106,9 @@ class ServiceMesh:
         """Only callers in the mesh reach the Service."""
         raise self._unsupported("strict mTLS")
 
-    def allow_only(self, service: MeshService, account: str, method: str, path: str) -> list[Object]:
+    def allow_only(
+        self, service: MeshService, account: str, method: str, path: str
+    ) -> list[Object]:
         """Only this service account of the trial's namespace reaches the Service, with this method and exact path."""
         raise self._unsupported("authorization by identity, method and path")
 
@@ -131,4 +137,6 @@ SERVICE_MESHES: ExtensionPoint[ServiceMesh] = ExtensionPoint("ServiceMesh", Serv
 
 
 def installed(cluster: Cluster) -> list[ServiceMesh]:
-    return [mesh for mesh in SERVICE_MESHES if f"api:{mesh.api_group}" in cluster.capabilities.known]
+    return [
+        mesh for mesh in SERVICE_MESHES if f"api:{mesh.api_group}" in cluster.capabilities.known
+    ]

@@ -13,7 +13,14 @@ from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import Inconclusive, K8shaError, NotEvaluated
 from pytest_k8sha.core.model import ObjectRef, nonce
 from pytest_k8sha.faults.meshes.callers import CONTAINER, Caller, Reply, summary
-from pytest_k8sha.faults.meshes.mesh import APP, CALLERS, VERSION, MeshService, ServiceMesh, installed
+from pytest_k8sha.faults.meshes.mesh import (
+    APP,
+    CALLERS,
+    VERSION,
+    MeshService,
+    ServiceMesh,
+    installed,
+)
 from pytest_k8sha.faults.probes import traffic_thresholds
 from pytest_k8sha.rules.tenancy.network import probe_pods
 
@@ -41,7 +48,9 @@ def time_limit(config: Any) -> float:
     return traffic_thresholds.read(overrides)["mesh"].within
 
 
-def run_trial(cluster: Cluster, judge: Judge, limit: float, trial: Callable[[Testbed, Judge], None]) -> None:
+def run_trial(
+    cluster: Cluster, judge: Judge, limit: float, trial: Callable[[Testbed, Judge], None]
+) -> None:
     """Runs a trial on each mesh of the cluster. An error with one mesh does not affect the others."""
     for mesh in installed(cluster):
         try:
@@ -55,9 +64,11 @@ def run_trial(cluster: Cluster, judge: Judge, limit: float, trial: Callable[[Tes
 def settle(observe: Callable[[], T], accept: Callable[[T], bool], limit: float) -> T:
     """Observes until `ROUNDS` consecutive results are accepted, or one is not accepted after ``limit`` seconds. Returns
     the last result."""
-    deadline, accepted = clock.Deadline(limit), 0
+    deadline = clock.Deadline(limit)
+    accepted = 0
     while True:
-        is_late, result = deadline.passed, observe()
+        is_late = deadline.passed
+        result = observe()
         accepted = accepted + 1 if accept(result) else 0
         if accepted == ROUNDS or (is_late and not accepted):
             return result
@@ -75,25 +86,37 @@ class Testbed:
     __test__ = False  # not a class of tests
 
     def __init__(self, mesh: ServiceMesh, service: MeshService, limit: float) -> None:
-        self.mesh, self.service, self.limit = mesh, service, limit
+        self.mesh = mesh
+        self.service = service
+        self.limit = limit
         self._cluster = service.cluster
         self._applied: dict[tuple[str, str, str, str], Object] = {}
 
     @contextmanager
-    def running(self, versions: Sequence[str], callers: Sequence[str] = CALLERS[:1]) -> Iterator[None]:
+    def running(
+        self, versions: Sequence[str], callers: Sequence[str] = CALLERS[:1]
+    ) -> Iterator[None]:
         """Runs a server of each version and these callers, with a configuration that allows every request."""
-        cluster, namespace = self._cluster, self.service.namespace
-        self._enrollment, self._image = self.mesh.enrollment(cluster), probe_pods.ensure_image(cluster)
-        cluster.resource("v1", "Namespace").create({"metadata": {"name": namespace, **self._enrollment.namespace}})
+        cluster = self._cluster
+        namespace = self.service.namespace
+        self._enrollment = self.mesh.enrollment(cluster)
+        self._image = probe_pods.ensure_image(cluster)
+        cluster.resource("v1", "Namespace").create(
+            {"metadata": {"name": namespace, **self._enrollment.namespace}}
+        )
         try:
             cluster.await_namespace(namespace)
             for account in (self.service.name, *callers):
-                cluster.resource("v1", "ServiceAccount").create({"metadata": {"name": account}}, namespace)
+                cluster.resource("v1", "ServiceAccount").create(
+                    {"metadata": {"name": account}}, namespace
+                )
+
             self.configure(self.mesh.allow_all(self.service))
             self.start(versions, callers)
             yield
         finally:
-            with suppress(K8shaError):  # the objects are in the journal, and the end of the run removes them
+            # The objects are in the journal, and the end of the run removes them.
+            with suppress(K8shaError):
                 self._delete([key for key in self._applied if key[2] != namespace])
             with suppress(K8shaError):
                 cluster.delete_namespace(namespace, wait=False)
@@ -104,25 +127,36 @@ class Testbed:
         for key, obj in current.items():
             api_version, kind, namespace, name = key
             resource = self._cluster.resource(api_version, kind)
-            if namespace != self.service.namespace and key not in self._applied and resource.find(name, namespace):
+            if (
+                namespace != self.service.namespace
+                and key not in self._applied
+                and resource.find(name, namespace)
+            ):
                 raise Inconclusive(f"the trial needs to create {kind} {name}, which already exists")
+
             if self._applied.get(key) != obj:
                 resource.apply(obj, namespace)
                 self._applied[key] = obj
+
         self._delete([key for key in self._applied if key not in current])
 
     def start(self, versions: Sequence[str], callers: Sequence[str] = ()) -> None:
         """Creates pods and waits until they are ready. Raises `Inconclusive` if one is on the wrong side of the
         mesh."""
         serve = ["serve-hostname", "--http", f"--port={self.service.port}"]
-        manifests = [self._pod(self.server(v), {**self.service.selector, VERSION: v}, serve) for v in versions]
+        manifests = [
+            self._pod(self.server(v), {**self.service.selector, VERSION: v}, serve)
+            for v in versions
+        ]
         manifests += [self._pod(name, {APP: name}, ["pause"]) for name in callers]
         pods = helper_pods.wait_for(
             self._cluster,
             [helper_pods.create(self._cluster.client, manifest) for manifest in manifests],
             what="the pods of the mesh trial are ready",
             timeout=probe_pods.START_DEADLINE,
-            start_error=lambda pod, reason: Inconclusive(f"pod {name_of(pod)} of the trial cannot start: {reason}"),
+            start_error=lambda pod, reason: Inconclusive(
+                f"pod {name_of(pod)} of the trial cannot start: {reason}"
+            ),
         )
         for pod in pods:
             if self.mesh.is_member(pod) == (name_of(pod) == OUTSIDER):
@@ -142,7 +176,9 @@ class Testbed:
     def reaches(self, judge: Judge, caller: Caller, *versions: str) -> bool:
         """The positive control that these versions, and no others, serve the requests of a caller."""
         servers = [self.server(version) for version in versions]
-        replies = settle(lambda: caller.send(BATCH), lambda batch: served_by(batch, servers), self.limit)
+        replies = settle(
+            lambda: caller.send(BATCH), lambda batch: served_by(batch, servers), self.limit
+        )
         return judge.control(
             served_by(replies, servers),
             f"{self.mesh.name}: pod {caller.name} in {self._cluster.name} reaches {' and '.join(servers)} "
@@ -157,13 +193,18 @@ class Testbed:
             del self._applied[key]
 
     def _pod(self, name: str, labels: Mapping[str, str], args: list[str]) -> Object:
-        size = {"requests": {"cpu": "30m", "memory": "32Mi"}, "limits": {"cpu": "1", "memory": "128Mi"}}
+        size = {
+            "requests": {"cpu": "30m", "memory": "32Mi"},
+            "limits": {"cpu": "1", "memory": "128Mi"},
+        }
         container = {
             "name": CONTAINER,
             "image": self._image,
             "imagePullPolicy": "IfNotPresent",
             "args": args,
-            "ports": [{"name": "http", "containerPort": self.service.port}] if VERSION in labels else [],
+            "ports": [{"name": "http", "containerPort": self.service.port}]
+            if VERSION in labels
+            else [],
             "resources": size,
             "securityContext": probe_pods.SECURITY,
         }
@@ -176,7 +217,10 @@ class Testbed:
         }
         enrollment = self._enrollment.outsider if name == OUTSIDER else self._enrollment.member
         metadata = {"name": name, "namespace": self.service.namespace, "labels": dict(labels)}
-        return {"metadata": merge(metadata, {key: dict(values) for key, values in enrollment.items()}), "spec": spec}
+        return {
+            "metadata": merge(metadata, {key: dict(values) for key, values in enrollment.items()}),
+            "spec": spec,
+        }
 
 
 def _key(obj: Object) -> tuple[str, str, str, str]:

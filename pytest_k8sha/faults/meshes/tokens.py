@@ -22,14 +22,22 @@ class TokenIssuer:
     def jwks(self) -> str:
         """The public key, as a JSON Web Key Set."""
         numbers = self._key.public_key().public_numbers()
-        key = {"kty": "RSA", "n": _encode(numbers.n.to_bytes(256)), "e": _encode(numbers.e.to_bytes(3))}
+        key = {
+            "kty": "RSA",
+            "n": _encode(numbers.n.to_bytes(256)),
+            "e": _encode(numbers.e.to_bytes(3)),
+        }
         return json.dumps({"keys": [key | _KEY]})
 
     def token(self, lifetime: int = 3600) -> str:
         """With a negative ``lifetime``, in seconds, the token has expired."""
         claims = {"iss": ISSUER, "sub": "caller", "exp": int(clock.epoch()) + lifetime}
-        text = ".".join(_encode(json.dumps(part).encode()) for part in ({"typ": "JWT", **_KEY}, claims))
-        return f"{text}.{_encode(self._key.sign(text.encode(), padding.PKCS1v15(), hashes.SHA256()))}"
+        text = ".".join(
+            _encode(json.dumps(part).encode()) for part in ({"typ": "JWT", **_KEY}, claims)
+        )
+        return (
+            f"{text}.{_encode(self._key.sign(text.encode(), padding.PKCS1v15(), hashes.SHA256()))}"
+        )
 
 
 def _encode(data: bytes) -> str:

@@ -29,11 +29,14 @@ after 60 s (``--request-timeout``), and must not make a later write look lost.""
 def access(cluster: Cluster) -> dict[str, Any]:
     """Returns the connection settings for the probe's process (see `pytest_k8sha.faults.probes.apicalls.client_of`)."""
     run = {"id": cluster.run.id, "owner": cluster.run.owner, "expires": cluster.run.expires}
-    kubeconfig, context = str(cluster.state.kubeconfig or ""), cluster.state.context or ""
+    kubeconfig = str(cluster.state.kubeconfig or "")
+    context = cluster.state.context or ""
     return {"cluster": cluster.name, "kubeconfig": kubeconfig, "context": context, "run": run}
 
 
-def apiread(cluster: Cluster, *, url: str = "", server_name: str = "", uids: Sequence[str] = ()) -> Target:
+def apiread(
+    cluster: Cluster, *, url: str = "", server_name: str = "", uids: Sequence[str] = ()
+) -> Target:
     """Returns a target that reads one object with an etcd quorum read. The object must have the cluster's uid or one of
     ``uids``: a cluster restored from another one's snapshot has the other's uid.
 
@@ -44,7 +47,9 @@ def apiread(cluster: Cluster, *, url: str = "", server_name: str = "", uids: Seq
     return ApiTarget(name, cluster=cluster, at=url, server_name=server_name, uids=tuple(uids))
 
 
-def apiwrite(cluster: Cluster, *, namespace: str = "", url: str = "", server_name: str = "") -> Target:
+def apiwrite(
+    cluster: Cluster, *, namespace: str = "", url: str = "", server_name: str = ""
+) -> Target:
     """Returns a target that writes to the probe's own ConfigMaps and verifies each write by reading it back.
 
     They are in ``namespace``, which the run must own, or in a new one that is deleted with the probe. Raises
@@ -54,7 +59,9 @@ def apiwrite(cluster: Cluster, *, namespace: str = "", url: str = "", server_nam
         problem = f"a write probe needs impact exercise, but the impact ceiling of {cluster.name} is {cluster.ceiling}"
         raise NotEvaluated(problem)
     name = f"api-write://{cluster.name}"
-    return ApiTarget(name, cluster=cluster, writes=True, namespace=namespace, at=url, server_name=server_name)
+    return ApiTarget(
+        name, cluster=cluster, writes=True, namespace=namespace, at=url, server_name=server_name
+    )
 
 
 def apirehearse(cluster: Cluster, method: str, path: str, body: Mapping[str, Any]) -> Target:
@@ -84,7 +91,12 @@ class ApiTarget(Target):
         return f"{self.url} at {self.at}" if self.at else self.url
 
     def describe(self) -> dict[str, Any]:
-        description = {"kind": "api", "name": self.name, "url": self.at, "server_name": self.server_name}
+        description = {
+            "kind": "api",
+            "name": self.name,
+            "url": self.at,
+            "server_name": self.server_name,
+        }
         return {**description, "rehearsal": dict(self.rehearsal), **access(self.cluster)}
 
     @contextmanager
@@ -93,13 +105,22 @@ class ApiTarget(Target):
         if rate > FASTEST:
             problem = "a probe of the API must send fewer requests per second"
             raise UsageError(problem, value=rate, allowed=[f"up to {FASTEST:g}"])
+
         cluster = self.cluster
         uids = [cluster.client.get("/api/v1/namespaces/kube-system")["metadata"]["uid"], *self.uids]
         fields = math.ceil(rate * STALE / OBJECTS)
-        config = {**self.describe(), "uids": uids, "objects": [], "namespace": "", "rate": rate, "fields": fields}
+        config = {
+            **self.describe(),
+            "uids": uids,
+            "objects": [],
+            "namespace": "",
+            "rate": rate,
+            "fields": fields,
+        }
         if not self.writes:
             yield config
             return
+
         namespace = self.namespace or cluster.create_namespace("k8sha-probe")
         objects = cluster.resource("v1", "ConfigMap")
         names = [nonce("k8sha-probe") for _ in range(OBJECTS)]

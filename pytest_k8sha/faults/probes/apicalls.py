@@ -22,7 +22,12 @@ from pytest_k8sha.core.safety.guard import Guard
 from pytest_k8sha.faults.probes.protocols import NONCE, Result
 from pytest_k8sha.faults.probes.sample import Outcome
 
-_KINDS = {"refused": Outcome.REFUSED, "reset": Outcome.RESET, "timeout": Outcome.TIMEOUT, "truncated": Outcome.WRONG}
+_KINDS = {
+    "refused": Outcome.REFUSED,
+    "reset": Outcome.RESET,
+    "timeout": Outcome.TIMEOUT,
+    "truncated": Outcome.WRONG,
+}
 _CLOSE_CONNECTION = {"Connection": "close"}
 """With reused connections, each thread would see the same outage differently."""
 
@@ -62,7 +67,9 @@ class Calls:
     write to in turn."""
 
     def __init__(self, order: Mapping[str, Any]) -> None:
-        self._client = client_of(order, namespaces={order["namespace"]} if order["objects"] else set())
+        self._client = client_of(
+            order, namespaces={order["namespace"]} if order["objects"] else set()
+        )
         self._config = order
         self._turn = 0
         self._timeout = float(order["timeout"])
@@ -72,13 +79,17 @@ class Calls:
 
     async def ask(self, nonce: str) -> Result:
         self._turn += 1
-        return await asyncio.get_running_loop().run_in_executor(self._threads, self._call, nonce, self._turn)
+        return await asyncio.get_running_loop().run_in_executor(
+            self._threads, self._call, nonce, self._turn
+        )
 
     def _call(self, nonce: str, turn: int) -> Result:
         try:
             if self._config["rehearsal"]:
                 return self._rehearse(nonce)
-            return self._write(nonce, turn) if self._config["objects"] else self._read()
+            if not self._config["objects"]:
+                return self._read()
+            return self._write(nonce, turn)
         except TransportError as error:
             return Result(_KINDS.get(error.kind, Outcome.ERROR), detail=str(error)[:200])
         except EnvironmentFailure as error:  # no credentials, so nothing was sent
@@ -86,19 +97,24 @@ class Calls:
         except ApiError as error:
             # 401 is about the login, not the service. Many missed samples do not pass either.
             outcome = Outcome.MISSED if error.status == 401 else Outcome.ERROR
-            return Result(outcome, detail=f"HTTP {error.status} {error.reason}: {error.message}"[:200])
+            return Result(
+                outcome, detail=f"HTTP {error.status} {error.reason}: {error.message}"[:200]
+            )
 
     def _read(self) -> Result:
         response = self._request("GET", "/api/v1/namespaces/kube-system")
         uid = response["metadata"]["uid"] if isinstance(response, dict) else ""
         if uid not in self._config["uids"]:
-            return Result(Outcome.WRONG, detail=f"another cluster answers: {uid or response!r}"[:200])
+            return Result(
+                Outcome.WRONG, detail=f"another cluster answers: {uid or response!r}"[:200]
+            )
         return Result(Outcome.OK)
 
     def _write(self, nonce: str, turn: int) -> Result:
         objects = self._config["objects"]
         round_, index = divmod(turn, len(objects))
-        name, field = objects[index], f"f{round_ % self._config['fields']}"
+        name = objects[index]
+        field = f"f{round_ % self._config['fields']}"
         path = f"/api/v1/namespaces/{self._config['namespace']}/configmaps/{name}"
         self._request("PATCH", path, body={"data": {field: nonce}})
         response = self._request("GET", path)
@@ -111,16 +127,21 @@ class Calls:
         rehearsal = self._config["rehearsal"]
         body = filled(rehearsal["body"], nonce)
         try:
-            response = self._request(rehearsal["method"], rehearsal["path"], body, {"dryRun": "All"})
+            response = self._request(
+                rehearsal["method"], rehearsal["path"], body, {"dryRun": "All"}
+            )
         except ApiError as error:
             if error.status not in GONE:
                 raise
             return Result(Outcome.MISSED, detail=f"HTTP {error.status} {error.reason}")
+
         if nonce not in json.dumps(response):
             return Result(Outcome.WRONG, detail="the response does not contain what was written")
         return Result(Outcome.OK)
 
-    def _request(self, method: str, path: str, body: Any = None, query: Mapping[str, Any] | None = None) -> Any:
+    def _request(
+        self, method: str, path: str, body: Any = None, query: Mapping[str, Any] | None = None
+    ) -> Any:
         return self._client.request(
             method, path, query=query, body=body, headers=_CLOSE_CONNECTION, timeout=self._timeout
         )

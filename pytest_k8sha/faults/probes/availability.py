@@ -21,7 +21,14 @@ from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.core.wait import eventually, wait_at_most
 from pytest_k8sha.faults.probes import summary
 from pytest_k8sha.faults.probes.objective import FASTEST, Objective
-from pytest_k8sha.faults.probes.outage import MIN_REQUESTS, STEADY_COUNT, STEADY_SECONDS, WINDOW, Fault, Outage
+from pytest_k8sha.faults.probes.outage import (
+    MIN_REQUESTS,
+    STEADY_COUNT,
+    STEADY_SECONDS,
+    WINDOW,
+    Fault,
+    Outage,
+)
 from pytest_k8sha.faults.probes.sample import Outcome, Sample, SampleFile, completed
 from pytest_k8sha.faults.probes.target import Target
 from pytest_k8sha.faults.probes.windows import blind
@@ -154,6 +161,7 @@ class Probe:
         """Returns all samples since the first success. Thread-safe."""
         if self._file is None:
             return []
+
         with self._reading:
             if self._program is not None:
                 self._file.more()
@@ -184,7 +192,9 @@ class Probe:
             sent = completed(samples, first=min((sample.k for sample in samples), default=0))
             return len(sent) >= MIN_REQUESTS and all(sample.ok for sample in sent[-WINDOW:])
 
-        wait_at_most(error_free, goal=f"the baseline of {self.target.name}", timeout=timeout, growth=1.0)
+        wait_at_most(
+            error_free, goal=f"the baseline of {self.target.name}", timeout=timeout, growth=1.0
+        )
 
     def await_recovery(self, timeout: float = 60.0) -> None:
         """Waits until the service has recovered from the last fault: no errors for `STEADY_SECONDS`, or for the time
@@ -200,19 +210,29 @@ class Probe:
 
         def steady() -> tuple[list[Sample], float]:
             samples = self.samples()
-            successes = [s for s in samples if s.outcome is not Outcome.MISSED and s.sent >= (since or 0.0)]
+            successes = [
+                s for s in samples if s.outcome is not Outcome.MISSED and s.sent >= (since or 0.0)
+            ]
             # Ordered by send time, as in `Outage.recovery_of`: a frozen server responds late.
             failures = sorted(s.sent for s in successes if not s.ok)
-            last = max(failures[-1] if failures else -math.inf, blind(samples, STEADY_SECONDS, since or 0.0))
+            last = max(
+                failures[-1] if failures else -math.inf,
+                blind(samples, STEADY_SECONDS, since or 0.0),
+            )
             after = [s for s in successes if s.ok and s.sent > last]
             # If some requests succeed and others time out, those in flight may still fail.
-            completed, first = {s.k for s in samples}, min((s.k for s in after), default=0)
+            completed = {s.k for s in samples}
+            first = min((s.k for s in after), default=0)
             in_flight = next(k for k in count(first) if k not in completed)
-            return sorted((s for s in after if s.k < in_flight), key=lambda s: s.done), calm(failures)
+            return sorted((s for s in after if s.k < in_flight), key=lambda s: s.done), calm(
+                failures
+            )
 
         def enough(now: tuple[list[Sample], float]) -> bool:
             successes, seconds = now
-            return len(successes) >= STEADY_COUNT and successes[-1].done - successes[0].sent >= seconds
+            return (
+                len(successes) >= STEADY_COUNT and successes[-1].done - successes[0].sent >= seconds
+            )
 
         eventually(
             steady,
@@ -223,37 +243,52 @@ class Probe:
             describe=lambda now: f"{len(now[0])} successes in a row; {self._last()}",
         )
 
-    def judge(self, judge: Judge, subject: object = "", *, name: str = "", about: object = None) -> None:
+    def judge(
+        self, judge: Judge, subject: object = "", *, name: str = "", about: object = None
+    ) -> None:
         """Reports the findings and measurements for the probe's objective, and the timeline. ``subject``, ``name`` and
         ``about`` are as for `Judge.failed`; the subject defaults to the target.
 
         Raises `UsageError` if the probe has no objective.
         """
         subject = subject or ObjectRef.for_name(self.target.name)
-        summary.judge(self, self.outage(), judge, str(subject), name=name, about=about or ref_of(subject))
+        summary.judge(
+            self, self.outage(), judge, str(subject), name=name, about=about or ref_of(subject)
+        )
 
     def _start(self, stack: ExitStack) -> SampleFile:
         config = stack.enter_context(self.target.opened(self.rate))
         folder = stack.enter_context(temporary.folder())
         path = self.path or folder / "samples.jsonl"
         path.parent.mkdir(parents=True, exist_ok=True)
-        config_file, log = folder / "order.json", folder / "log"
+        config_file = folder / "order.json"
+        log = folder / "log"
         config_file.touch(mode=0o600)  # headers may carry credentials
         target = {**config, "timeout": self.timeout, "private": str(folder)}
         order = {"target": target, "rate": self.rate, "timeout": self.timeout, "samples": str(path)}
         config_file.write_text(json.dumps(order))
         self._file = file = SampleFile(path, self.target.parse)
-        entry = self._journal.intent("process", place=str(folder), role="probe") if self._journal else 0
+        entry = (
+            self._journal.intent("process", place=str(folder), role="probe") if self._journal else 0
+        )
         read_end, self._pipe = os.pipe()
         try:
             self._program = program = processes.start(
-                [sys.executable, "-m", "pytest_k8sha.faults.probes.sender", config_file, str(read_end)],
+                [
+                    sys.executable,
+                    "-m",
+                    "pytest_k8sha.faults.probes.sender",
+                    config_file,
+                    str(read_end),
+                ],
                 log=log,
-                detached=True,  # Ctrl-C goes to the test only; the pipe closes when the parent exits
+                # Ctrl-C goes to the test only; the pipe closes when the parent exits.
+                detached=True,
                 pass_fds=[read_end],
             )
         finally:
             os.close(read_end)
+
         stack.callback(self._end, program, file, entry, log)
         if self._journal:
             self._journal.made(entry, pid=program.pid, created=program.id.created)
@@ -275,14 +310,18 @@ class Probe:
             return min((s.sent for s in file.samples if s.ok), default=0.0)
 
         try:
-            self.began = eventually(success, timeout=self._settle, interval=0.02, describe=lambda _: self._last())
+            self.began = eventually(
+                success, timeout=self._settle, interval=0.02, describe=lambda _: self._last()
+            )
         except WaitTimeout as error:
             problem = f"{self.target.name} was never up: no success within {error.waited:.1f} s; {error.last}"
             remedy = "make sure that the target responds before the fault is injected"
             raise Inconclusive(problem, remedy=remedy) from error
 
     def _last(self) -> str:
-        done = [s for s in self._file.samples if s.outcome is not Outcome.MISSED] if self._file else []
+        done = (
+            [s for s in self._file.samples if s.outcome is not Outcome.MISSED] if self._file else []
+        )
         if not done:
             return "no request has completed yet"
         last = done[-1]
@@ -299,13 +338,19 @@ class Probe:
                     ending = f"did not stop within {STOP_DEADLINE:g} s"
         finally:
             os.close(self._pipe)
+
         file.more()
         if not file.end:
             last = max((s.done for s in file.samples), default=0.0)
-            last_line = log.read_text(errors="replace").strip().splitlines()[-1:] if log.exists() else []
+            last_line = (
+                log.read_text(errors="replace").strip().splitlines()[-1:] if log.exists() else []
+            )
             why = "; ".join([f"exit code {program.code}", *last_line])
             since = max(0.0, last - self.began)
-            self._broken = f"the probe's process {ending} ({why}); nothing is known from {since:.1f} s on"
+            self._broken = (
+                f"the probe's process {ending} ({why}); nothing is known from {since:.1f} s on"
+            )
+
         self._program = None
         if file.path.exists():
             self.digest = file.digest()
@@ -338,12 +383,23 @@ def availability(
         raise UsageError("the rate must be 1 to 1,000 requests per second", value=rate)
     if not 0 < timeout <= 60:
         raise UsageError("the timeout must be more than 0 and at most 60 seconds", value=timeout)
+
     parsed = Objective.parse(objective) if objective is not None else None
     if parsed:
         parsed.fit(rate, timeout)
+
     path = Path(samples) if samples else None
     if path and path.exists():
         raise UsageError("the sample file already exists", value=str(path))
     if not isinstance(target, Target):
         target = Target(target)
-    return Probe(target, rate=rate, timeout=timeout, objective=parsed, settle=settle, samples=path, journal=journal)
+
+    return Probe(
+        target,
+        rate=rate,
+        timeout=timeout,
+        objective=parsed,
+        settle=settle,
+        samples=path,
+        journal=journal,
+    )

@@ -29,25 +29,39 @@ def deployment(name: str, *, near: str = "", toleration: int = 1) -> dict[str, A
     spec: dict[str, Any] = {
         "automountServiceAccountToken": False,
         "terminationGracePeriodSeconds": 1,
-        "securityContext": {"runAsNonRoot": True, "runAsUser": 65535, "seccompProfile": {"type": "RuntimeDefault"}},
+        "securityContext": {
+            "runAsNonRoot": True,
+            "runAsUser": 65535,
+            "seccompProfile": {"type": "RuntimeDefault"},
+        },
         "tolerations": lost_node_tolerations(toleration),
         "containers": [container],
     }
     if near:
         host = {"key": "kubernetes.io/hostname", "operator": "In", "values": [near]}
         prefers = {"weight": 100, "preference": {"matchExpressions": [host]}}
-        spec["affinity"] = {"nodeAffinity": {"preferredDuringSchedulingIgnoredDuringExecution": [prefers]}}
+        spec["affinity"] = {
+            "nodeAffinity": {"preferredDuringSchedulingIgnoredDuringExecution": [prefers]}
+        }
+
     labels = {LABEL: name}
     template = {"metadata": {"labels": labels}, "spec": spec}
     workload = {"replicas": 1, "selector": {"matchLabels": labels}, "template": template}
-    return {"apiVersion": "apps/v1", "kind": "Deployment", "metadata": {"name": name}, "spec": workload}
+    return {
+        "apiVersion": "apps/v1",
+        "kind": "Deployment",
+        "metadata": {"name": name},
+        "spec": workload,
+    }
 
 
 def pods(cluster: Cluster, namespace: str, name: str) -> list[dict[str, Any]]:
     return cluster.resource("v1", "Pod").list(namespace, labels=f"{LABEL}={name}")
 
 
-def placed(cluster: Cluster, namespace: str, name: str, *, near: str = "", timeout: float = PLACED) -> str:
+def placed(
+    cluster: Cluster, namespace: str, name: str, *, near: str = "", timeout: float = PLACED
+) -> str:
     """Creates a canary and returns the node of its ready pod. Raises `WaitTimeout` and `ApiError`."""
     manifest = deployment(name, near=near)
     template = manifest["spec"]["template"]

@@ -30,7 +30,9 @@ if TYPE_CHECKING:
 SERVER_NAME = "kubernetes.default.svc"
 """A name in every API server's certificate, because pods use it. The server's own address may be missing there."""
 
-UNREACHABLE = "run where the addresses of default/kubernetes are routed, such as in a pod (`k8sha install`)"
+UNREACHABLE = (
+    "run where the addresses of default/kubernetes are routed, such as in a pod (`k8sha install`)"
+)
 
 SHARED_HOSTNAME = "members:shared-hostname"
 """The capability of a local cluster whose API servers have the same host name, and therefore the same Lease."""
@@ -91,13 +93,16 @@ class Health:
 
 def parse_health(text: str, *, ok: bool) -> Health:
     """Parses the checks, one per line as in ``[+]etcd ok`` (``healthz.handleRootHealth`` of k8s.io/apiserver)."""
-    results, failed, excluded = {}, [], []
+    results = {}
+    failed = []
+    excluded = []
     for line in _LINE.finditer(text):
         results[line["name"]] = line["said"]
         if line["sign"] == "-":
             failed.append(line["name"])
         elif line["said"].startswith("excluded"):
             excluded.append(line["name"])
+
     return Health(ok, results, tuple(failed), tuple(excluded), text)
 
 
@@ -110,10 +115,14 @@ def endpoints(cluster: Cluster) -> list[Endpoint]:
     def are_listed() -> bool:
         if SHARED_HOSTNAME in cluster.capabilities.known:
             # One Lease does not tell how many servers run, so each unlisted one is asked.
-            return not any(_is_ready(cluster, server) for server in _unlisted(cluster, _listed(cluster)))
+            return not any(
+                _is_ready(cluster, server) for server in _unlisted(cluster, _listed(cluster))
+            )
 
         now = server_time(cluster)
-        return sum(is_fresh(lease, now) for lease in identity_leases(cluster)) <= len(_listed(cluster))
+        return sum(is_fresh(lease, now) for lease in identity_leases(cluster)) <= len(
+            _listed(cluster)
+        )
 
     wait_at_most(are_listed, goal="API servers are listed", timeout=LISTING_TIMEOUT, interval=0.5)
     return _listed(cluster)
@@ -138,7 +147,10 @@ def provided(cluster: Cluster) -> list[Endpoint]:
     """Returns the API servers that the provider knows, whether or not they run."""
     listeners = cluster.provider.listeners(cluster.state)
     servers = [listener for listener in listeners if listener.component == "kube-apiserver"]
-    return [Endpoint(server.host, server.port, f"https://{server.host}:{server.port}") for server in servers]
+    return [
+        Endpoint(server.host, server.port, f"https://{server.host}:{server.port}")
+        for server in servers
+    ]
 
 
 def _unlisted(cluster: Cluster, listed: Sequence[Endpoint]) -> list[Endpoint]:
@@ -172,7 +184,9 @@ def require_real_addresses(servers: Sequence[Endpoint]) -> None:
 
 
 def addresses(servers: Sequence[Endpoint]) -> str:
-    return ", ".join(f"{server.address}:{server.port}" for server in servers) or "no address is listed"
+    return (
+        ", ".join(f"{server.address}:{server.port}" for server in servers) or "no address is listed"
+    )
 
 
 def health(cluster: Cluster, endpoint: Endpoint, path: str) -> Health:
@@ -180,22 +194,33 @@ def health(cluster: Cluster, endpoint: Endpoint, path: str) -> Health:
     response that is not a list of checks, such as a 401."""
     client = cluster.client.at(endpoint.url, server_name=SERVER_NAME)
     try:
-        return parse_health(str(client.request("GET", path, query={"verbose": "true"}, timeout=_TIMEOUT)), ok=True)
+        return parse_health(
+            str(client.request("GET", path, query={"verbose": "true"}, timeout=_TIMEOUT)), ok=True
+        )
     except ApiError as error:
         if error.status < 500 or "[-]" not in error.message:
             raise
         return parse_health(error.message, ok=False)
 
 
-def answers(cluster: Cluster, servers: list[Endpoint]) -> dict[tuple[str, str], Health | RequestError]:
+def answers(
+    cluster: Cluster, servers: list[Endpoint]
+) -> dict[tuple[str, str], Health | RequestError]:
     """Returns each API server's response or error, by address and path.
 
     A 401 is retried with renewed credentials. Raises `ApiError` if the login has expired: the stable address then
     rejects it too, which says nothing about any one server.
     """
     requests = {(endpoint.address, path): endpoint for endpoint in servers for path in ESSENTIAL}
-    responses = {(address, path): _answer(cluster, endpoint, path) for (address, path), endpoint in requests.items()}
-    refused = [key for key, answer in responses.items() if isinstance(answer, ApiError) and answer.status == 401]
+    responses = {
+        (address, path): _answer(cluster, endpoint, path)
+        for (address, path), endpoint in requests.items()
+    }
+    refused = [
+        key
+        for key, answer in responses.items()
+        if isinstance(answer, ApiError) and answer.status == 401
+    ]
     if refused:
         cluster.client.get("/version")
         responses |= {key: _answer(cluster, requests[key], key[1]) for key in refused}
@@ -216,22 +241,34 @@ def judge_health(
 
     A server that is unreachable while another is reachable fails, because in-cluster clients are routed to it too.
     """
-    rule = "each API server that the cluster advertises answers, and each of its health checks passes"
+    rule = (
+        "each API server that the cluster advertises answers, and each of its health checks passes"
+    )
     for path, essential in ESSENTIAL.items():
         replies = [responses[endpoint.address, path] for endpoint in servers]
-        expected = {name for answer in replies if isinstance(answer, Health) for name in answer.said} | essential
+        expected = {
+            name for answer in replies if isinstance(answer, Health) for name in answer.said
+        } | essential
         for endpoint, answer in zip(servers, replies, strict=True):
             name = f"{endpoint} {path}"
             if isinstance(answer, RequestError):
                 remedy = "check the kube-apiserver of that member, or remove the endpoint from default/kubernetes"
                 yield Finding.failed(
-                    name, str(answer), rule=rule, remedy=remedy, about=endpoint, code="api-server-unreachable"
+                    name,
+                    str(answer),
+                    rule=rule,
+                    remedy=remedy,
+                    about=endpoint,
+                    code="api-server-unreachable",
                 )
                 continue
+
             absent = sorted(expected - set(answer.said))
             problems = [f"{check} {answer.said[check]}" for check in answer.failed]
             problems += [f"{check} is excluded" for check in answer.excluded]
-            problems += [f"{check} is missing, but expected or present on other servers" for check in absent]
+            problems += [
+                f"{check} is missing, but expected or present on other servers" for check in absent
+            ]
             yield Finding.that(
                 answer.ok and not problems,
                 name,
@@ -240,7 +277,8 @@ def judge_health(
                 remedy="read the log of that kube-apiserver; an etcd check points to the member's etcd or its "
                 "certificates, a poststarthook to an incomplete start",
                 about=endpoint,
-                code="health-check-failed:" + ",".join(sorted({*answer.failed, *answer.excluded, *absent})),
+                code="health-check-failed:"
+                + ",".join(sorted({*answer.failed, *answer.excluded, *absent})),
             )
 
 
@@ -276,11 +314,16 @@ def server_time(cluster: Cluster) -> float:
     """
     body = {"apiVersion": "authentication.k8s.io/v1", "kind": "SelfSubjectReview"}
     try:
-        review = cluster.client.request("POST", "/apis/authentication.k8s.io/v1/selfsubjectreviews", body=body)
+        review = cluster.client.request(
+            "POST", "/apis/authentication.k8s.io/v1/selfsubjectreviews", body=body
+        )
     except ApiError:
         return _clock.epoch()
+
     timestamp = (review.get("metadata") or {}).get("creationTimestamp")
-    return datetime.fromisoformat(timestamp).timestamp() if timestamp else _clock.epoch()
+    if timestamp:
+        return datetime.fromisoformat(timestamp).timestamp()
+    return _clock.epoch()
 
 
 def clock(cluster: Cluster) -> Interval:
@@ -292,7 +335,9 @@ def clock(cluster: Cluster) -> Interval:
 def age(lease: Mapping[str, Any], now: float) -> float | None:
     """Returns the seconds since the last renewal, or None. Never negative, though ``now`` is rounded to seconds."""
     renewed = (lease.get("spec") or {}).get("renewTime")
-    return max(0.0, now - datetime.fromisoformat(renewed).timestamp()) if renewed else None
+    if not renewed:
+        return None
+    return max(0.0, now - datetime.fromisoformat(renewed).timestamp())
 
 
 def ahead(lease: Mapping[str, Any], now: float) -> str:
@@ -312,10 +357,14 @@ def is_fresh(lease: Mapping[str, Any], now: float) -> bool:
 
 def identity_leases(cluster: Cluster) -> list[dict[str, Any]]:
     """Returns the identity Leases, which API servers renew as a heartbeat."""
-    return cluster.resource("coordination.k8s.io/v1", "Lease").list("kube-system", labels=f"{IDENTITY}=kube-apiserver")
+    return cluster.resource("coordination.k8s.io/v1", "Lease").list(
+        "kube-system", labels=f"{IDENTITY}=kube-apiserver"
+    )
 
 
-def judge_identities(servers: list[Endpoint], leases: list[dict[str, Any]], now: float) -> Iterator[Finding]:
+def judge_identities(
+    servers: list[Endpoint], leases: list[dict[str, Any]], now: float
+) -> Iterator[Finding]:
     """Checks that each API server's Lease is fresh, and that there is one for each endpoint.
 
     Leases that name their server's address are matched by address; otherwise they are counted.
@@ -329,8 +378,11 @@ def judge_identities(servers: list[Endpoint], leases: list[dict[str, Any]], now:
             fresh.append(lease)
             skew = ahead(lease, now)
             renewal = f"{skew or f'renewed {seconds:.0f} s ago'}{_host(lease)}"
-            yield (Finding.inconclusive if skew else Finding.passed)(f"Lease {name}", renewal, about=lease)
+            yield (Finding.inconclusive if skew else Finding.passed)(
+                f"Lease {name}", renewal, about=lease
+            )
             continue
+
         renewal = "never renewed" if seconds is None else f"last renewed {seconds:.0f} s ago"
         yield Finding.failed(
             f"Lease {name}",
@@ -341,13 +393,19 @@ def judge_identities(servers: list[Endpoint], leases: list[dict[str, Any]], now:
             about=lease,
             code="lease-expired",
         )
+
     peers = {peer_address(lease) for lease in fresh}
     paired = set() if "" in peers else peers
     for endpoint in servers:
         if paired and endpoint.address not in paired:
-            observation = f"it has no fresh Lease; fresh Leases belong to {', '.join(sorted(paired))}"
+            observation = (
+                f"it has no fresh Lease; fresh Leases belong to {', '.join(sorted(paired))}"
+            )
             remedy = "check the kube-apiserver behind this endpoint, or remove it from default/kubernetes"
-            yield Finding.failed(endpoint, observation, rule=rule, remedy=remedy, code="endpoint-without-lease")
+            yield Finding.failed(
+                endpoint, observation, rule=rule, remedy=remedy, code="endpoint-without-lease"
+            )
+
     listed = {endpoint.address for endpoint in servers}
     for lease in fresh:
         if paired and peer_address(lease) not in listed:
@@ -355,7 +413,10 @@ def judge_identities(servers: list[Endpoint], leases: list[dict[str, Any]], now:
             observation = f"it renews Lease {lease['metadata']['name']} and default/kubernetes does not list it"
             rule = "every running API server is an endpoint of default/kubernetes"
             remedy = "check its log for the endpoint reconciler (--endpoint-reconciler-type, --advertise-address)"
-            yield Finding.failed(server, observation, rule=rule, remedy=remedy, code="lease-without-endpoint")
+            yield Finding.failed(
+                server, observation, rule=rule, remedy=remedy, code="lease-without-endpoint"
+            )
+
     if not paired and len(fresh) != len(servers):
         yield Finding.failed(
             "API servers",

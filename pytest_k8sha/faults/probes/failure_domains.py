@@ -25,7 +25,9 @@ class Place:
 
     @property
     def ref(self) -> ObjectRef:
-        return ObjectRef.for_name(self.name) if self.zone else ObjectRef("Node", self.name)
+        if self.zone:
+            return ObjectRef.for_name(self.name)
+        return ObjectRef("Node", self.name)
 
     @property
     def sort(self) -> str:
@@ -44,7 +46,9 @@ def choose(inventory: Inventory, *, but: Collection[str] = ()) -> Place:
 def choose_zone(inventory: Inventory, *, but: Collection[str] = ()) -> Place:
     """Like `choose`, but returns a zone with all its ready nodes."""
     zones = inventory.domains(ZONE)
-    candidates = [Place(f"zone {name}", frozenset(nodes), zone=True) for name, nodes in zones.items()]
+    candidates = [
+        Place(f"zone {name}", frozenset(nodes), zone=True) for name, nodes in zones.items()
+    ]
     return _busiest(inventory, candidates, but, "zone")
 
 
@@ -52,15 +56,23 @@ def control_planes(nodes: Iterable[Object]) -> set[str]:
     return {n["metadata"]["name"] for n in nodes if node_roles.is_control_plane(n)}
 
 
-def _busiest(inventory: Inventory, domains: list[Place], excluded: Collection[str], kind: str) -> Place:
+def _busiest(
+    inventory: Inventory, domains: list[Place], excluded: Collection[str], kind: str
+) -> Place:
     candidates = [domain for domain in domains if domain.nodes.isdisjoint(excluded)]
     if len(domains) < 2 or not candidates:
         ready = ", ".join(map(str, domains)) or "none"
         excluded_note = f"; excluded: {', '.join(sorted(excluded))}" if excluded else ""
-        raise Inconclusive(f"stopping a {kind} needs another ready {kind}; ready {kind}s: {ready}{excluded_note}")
+        raise Inconclusive(
+            f"stopping a {kind} needs another ready {kind}; ready {kind}s: {ready}{excluded_note}"
+        )
 
     def workload_count(domain: Place) -> int:
-        affected = (w for w in inventory.scalable if any(stands_on(p, domain.nodes) for p in inventory.pods_of(w)))
+        affected = (
+            w
+            for w in inventory.scalable
+            if any(stands_on(p, domain.nodes) for p in inventory.pods_of(w))
+        )
         return len(set(map(str, affected)))
 
     return max(sorted(candidates, key=str), key=workload_count)

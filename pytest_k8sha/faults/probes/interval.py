@@ -47,7 +47,9 @@ class Interval:
 
     def __truediv__(self, divisor: float) -> Interval:
         if divisor <= 0:
-            raise ValueError(f"an interval can only be divided by a positive number, not by {divisor}")
+            raise ValueError(
+                f"an interval can only be divided by a positive number, not by {divisor}"
+            )
         return Interval(self.lo / divisor, self.hi / divisor)
 
     def at_least(self, floor: float) -> Interval:
@@ -72,7 +74,8 @@ def worst(intervals: Iterable[Interval]) -> Interval:
 
 def covered(spans: Iterable[tuple[float, float]]) -> float:
     """Returns the length of the union of (begin, end) spans. Overlaps count once."""
-    total, reached = 0.0, -math.inf
+    total = 0.0
+    reached = -math.inf
     for begin, end in sorted(spans):
         total += max(0.0, end - max(begin, reached))
         reached = max(reached, end)
@@ -82,4 +85,6 @@ def covered(spans: Iterable[tuple[float, float]]) -> float:
 def _format_bound(value: float) -> str:
     if not math.isfinite(value):
         return "unbounded"
-    return f"{value:.3f}".rstrip("0").rstrip(".") if abs(value) < 1000 else f"{value:.1f}"
+    if abs(value) < 1000:
+        return f"{value:.3f}".rstrip("0").rstrip(".")
+    return f"{value:.1f}"

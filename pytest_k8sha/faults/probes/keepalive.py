@@ -34,6 +34,7 @@ class Line(asyncio.Protocol):
         """Returns a future of the response. Raises ConnectionResetError if the connection has closed."""
         if self._ended or self._transport is None:
             raise ConnectionResetError(ENDED)
+
         response: asyncio.Future[bytes] = asyncio.get_running_loop().create_future()
         self._waiting.append(response)
         self._transport.write(request)
@@ -63,12 +64,16 @@ class Held(Web):
     async def ask(self, nonce: str) -> Result:
         if self._line is None or (self._line.done() and self._line.exception()):
             self._line = asyncio.create_task(self._open())
-        line = await asyncio.shield(self._line)  # a timeout must not cancel the connection of other requests
+        # A timeout must not cancel the connection of other requests.
+        line = await asyncio.shield(self._line)
         return self._answered(nonce, await line.ask(self._asked(nonce)), complete=True)
 
     async def _open(self) -> Line:
-        host, port = (await self._address.hosts())[0], self._address.port
+        host = (await self._address.hosts())[0]
+        port = self._address.port
         name = self._address.host if self._tls else None
         loop = asyncio.get_running_loop()
-        _, line = await loop.create_connection(Line, host, port, ssl=self._tls, server_hostname=name)
+        _, line = await loop.create_connection(
+            Line, host, port, ssl=self._tls, server_hostname=name
+        )
         return line

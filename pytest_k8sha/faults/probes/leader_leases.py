@@ -10,14 +10,18 @@ from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.faults.probes.control_plane import LEASE_SECONDS, OPENSHIFT, age, ahead
 
 
-def judge_leaders(leases: Mapping[str, dict[str, Any] | None], now: float, operator: str = "") -> Iterator[Finding]:
+def judge_leaders(
+    leases: Mapping[str, dict[str, Any] | None], now: float, operator: str = ""
+) -> Iterator[Finding]:
     """Checks that each leader is elected, renews in time, and would be replaced after 15 s without a renewal. Durations
     that an ``operator`` sets, and users cannot change, are not evaluated."""
     for name, lease in leases.items():
-        component, related = ObjectRef.for_name(name), [lease] if lease else []
+        component = ObjectRef.for_name(name)
+        related = [lease] if lease else []
         if lease is None and operator:
             yield Finding.skipped(component, f"{operator} runs it, and does not expose its Lease")
             continue
+
         if lease is None:
             yield Finding.failed(
                 component,
@@ -28,11 +32,15 @@ def judge_leaders(leases: Mapping[str, dict[str, Any] | None], now: float, opera
                 code="no-leader-lease",
             )
             continue
-        if renewal := ahead(lease, now):
+
+        renewal = ahead(lease, now)
+        if renewal:
             yield Finding.inconclusive(component, renewal, related=related)
             continue
+
         spec = lease.get("spec") or {}
-        holder, duration = spec.get("holderIdentity") or "", int(spec.get("leaseDurationSeconds") or 0)
+        holder = spec.get("holderIdentity") or ""
+        duration = int(spec.get("leaseDurationSeconds") or 0)
         seconds = age(lease, now)
         problems = []
         leading = bool(holder) and seconds is not None and seconds <= duration
@@ -40,14 +48,23 @@ def judge_leaders(leases: Mapping[str, dict[str, Any] | None], now: float, opera
             renewal = "never" if seconds is None else f"{seconds:.0f} s ago"
             remedy = f"contact {operator} support" if operator else f"start {name} again"
             problems.append((f"there is no leader (last renewed {renewal})", remedy))
-        set_by = operator or ("OpenShift" if lease["metadata"].get("namespace") == OPENSHIFT else "")
+
+        set_by = operator or (
+            "OpenShift" if lease["metadata"].get("namespace") == OPENSHIFT else ""
+        )
         if duration > LEASE_SECONDS and set_by and not problems:
             reason = f"{holder} leads; {set_by} sets the lease duration to {duration} s, and users cannot change that"
             yield Finding.skipped(component, reason, related=related)
             continue
+
         if duration > LEASE_SECONDS and not set_by:
-            remedy = f"set --leader-elect-lease-duration={LEASE_SECONDS}s (with a renew deadline of 10s)"
-            problems.append((f"a lost leader is replaced after {duration} s at the earliest", remedy))
+            remedy = (
+                f"set --leader-elect-lease-duration={LEASE_SECONDS}s (with a renew deadline of 10s)"
+            )
+            problems.append(
+                (f"a lost leader is replaced after {duration} s at the earliest", remedy)
+            )
+
         description = "; ".join(problem for problem, _ in problems)
         yield Finding.that(
             not problems,

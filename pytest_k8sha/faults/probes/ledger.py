@@ -40,7 +40,13 @@ class Ledger:
     """The attempts of one writer, kept at ``path``. Usable from several threads."""
 
     def __init__(
-        self, path: Path, writer: str, attempts: Iterable[Attempt], *, boot: str, lines: Lines | None = None
+        self,
+        path: Path,
+        writer: str,
+        attempts: Iterable[Attempt],
+        *,
+        boot: str,
+        lines: Lines | None = None,
     ) -> None:
         """Without ``lines`` the ledger is read-only."""
         self.path = path
@@ -62,22 +68,28 @@ class Ledger:
         """
         head, attempts = _read(path)
         if head and writer and head["writer"] != writer:
-            raise UsageError(f"{path} is the ledger of another writer", value=head["writer"], allowed=[writer])
+            raise UsageError(
+                f"{path} is the ledger of another writer", value=head["writer"], allowed=[writer]
+            )
+
         try:
             path.parent.mkdir(parents=True, exist_ok=True)
             lines = Lines(path)
         except OSError as error:
             raise _unwritable(path, error) from error
+
         boot_id = _boot()
         if not head:
             head = {"op": "ledger", "writer": writer or nonce("writer"), "boot": boot_id}
             ledger = cls(path, head["writer"], [], boot=boot_id, lines=lines)
             ledger._append(head, durable=True)
             return ledger
+
         if head["boot"] != boot_id:
             lines.close()
             problem = f"{path} was created before this machine last booted, so its times are no longer valid"
             raise UsageError(problem, remedy="create a new ledger")
+
         return cls(path, head["writer"], attempts, boot=boot_id, lines=lines)
 
     @contextmanager
@@ -96,17 +108,25 @@ class Ledger:
         finally:
             attempt.settled = clock.now()
             with self._lock:
-                self._append({"op": str(attempt.outcome), "seq": attempt.seq, "at": attempt.settled}, durable=False)
+                self._append(
+                    {"op": str(attempt.outcome), "seq": attempt.seq, "at": attempt.settled},
+                    durable=False,
+                )
 
     def acknowledged(self) -> list[Attempt]:
         """Returns the attempts that the store has acknowledged so far."""
-        return [attempt for attempt in list(self.attempts.values()) if attempt.outcome is Outcome.OK]
+        return [
+            attempt for attempt in list(self.attempts.values()) if attempt.outcome is Outcome.OK
+        ]
 
     def samples(self) -> list[sample.Sample]:
         """Returns the completed attempts as samples. A missing response or a refusal is a failure."""
-        ok, error = sample.Outcome.OK, sample.Outcome.ERROR
+        ok = sample.Outcome.OK
+        error = sample.Outcome.ERROR
         return [
-            sample.Sample(a.seq, a.invoked, a.invoked, a.settled, ok if a.outcome is Outcome.OK else error)
+            sample.Sample(
+                a.seq, a.invoked, a.invoked, a.settled, ok if a.outcome is Outcome.OK else error
+            )
             for a in list(self.attempts.values())
             if a.settled is not None
         ]
@@ -114,11 +134,18 @@ class Ledger:
     def with_outcomes_of(self, known: Container[int]) -> Ledger:
         """Returns a read-only copy in which only the attempts with these sequence numbers have a known outcome. Use it
         to compare a ledger that is still being written: a read may miss writes that were acknowledged meanwhile."""
-        attempts = [a if a.seq in known else replace(a, outcome=Outcome.INFO) for a in list(self.attempts.values())]
+        attempts = [
+            a if a.seq in known else replace(a, outcome=Outcome.INFO)
+            for a in list(self.attempts.values())
+        ]
         return Ledger(self.path, self.writer, attempts, boot=self.boot)
 
     def compare(
-        self, read: Iterable[Record], earlier: Sequence[Reading] = (), *, inject: Interval | None = None
+        self,
+        read: Iterable[Record],
+        earlier: Sequence[Reading] = (),
+        *,
+        inject: Interval | None = None,
     ) -> Loss:
         """Compares the ledger with the records read after a recovery (see `pytest_k8sha.faults.probes.loss`).
 
@@ -133,14 +160,22 @@ class Ledger:
 
     def _invoke(self, body: str) -> Attempt:
         with self._lock:
-            seq, previous = self._next, self._tip
+            seq = self._next
+            previous = self._tip
             content = {"writer": self.writer, "seq": seq, "prev": previous, "body": body}
             payload = json.dumps(content, sort_keys=True, separators=(",", ":")).encode()
             digest = sha256(payload).hexdigest()
             attempt = Attempt(seq, digest, previous, clock.now(), payload=payload)
-            line = {"op": "invoke", "seq": seq, "hash": digest, "prev": previous, "at": attempt.invoked}
+            line = {
+                "op": "invoke",
+                "seq": seq,
+                "hash": digest,
+                "prev": previous,
+                "at": attempt.invoked,
+            }
             self._append(line, durable=True)
-            self._next, self._tip = seq + 1, digest
+            self._next = seq + 1
+            self._tip = digest
             self.attempts[seq] = attempt
         return attempt
 
@@ -163,6 +198,7 @@ def _read(path: Path) -> tuple[dict[str, Any] | None, list[Attempt]]:
         return None, []
     except OSError as error:
         raise UsageError(f"the ledger {path} cannot be read ({error.strerror})") from error
+
     head: dict[str, Any] | None = None
     attempts: dict[int, Attempt] = {}
     for number, raw in enumerate(lines, 1):
@@ -170,21 +206,28 @@ def _read(path: Path) -> tuple[dict[str, Any] | None, list[Attempt]]:
             line = json.loads(raw)
         except ValueError:
             continue
+
         try:
             match line["op"]:
                 case "ledger":
                     head = {"writer": str(line["writer"]), "boot": str(line["boot"])}
                 case "invoke":
-                    attempts[line["seq"]] = Attempt(line["seq"], line["hash"], line["prev"], float(line["at"]))
+                    attempts[line["seq"]] = Attempt(
+                        line["seq"], line["hash"], line["prev"], float(line["at"])
+                    )
                 case "ok" | "fail" | "info" as word:
                     attempt = attempts[line["seq"]]
                     attempt.outcome, attempt.settled = Outcome(word), float(line["at"])
                 case _:
                     raise KeyError(line["op"])
         except (KeyError, TypeError, ValueError) as error:
-            raise UsageError(f"{path}:{number}: this is not a valid ledger line", value=str(line)[:200]) from error
+            raise UsageError(
+                f"{path}:{number}: this is not a valid ledger line", value=str(line)[:200]
+            ) from error
+
     if head is None and any(lines):
         raise UsageError(f"{path} is not a ledger: its first line names no writer")
+
     return head, list(attempts.values())
 
 

@@ -28,12 +28,16 @@ class LedgerStore:
     open: Callable[[Cluster, str, float], AbstractContextManager[Writer]]
 
 
-LEDGER_STORES: ExtensionPoint[LedgerStore] = ExtensionPoint("StorageSystem.ledger_stores", LedgerStore)
+LEDGER_STORES: ExtensionPoint[LedgerStore] = ExtensionPoint(
+    "StorageSystem.ledger_stores", LedgerStore
+)
 
 
 def store_by_name(name: str) -> LedgerStore:
     """Returns a registered store. Raises `UsageError` if there is none of that name."""
     stores = {store.name: store for store in LEDGER_STORES}
     if name not in stores:
-        raise UsageError("no installed system provides this store", value=name, allowed=sorted(stores))
+        raise UsageError(
+            "no installed system provides this store", value=name, allowed=sorted(stores)
+        )
     return stores[name]

@@ -64,14 +64,23 @@ class Loss:
     @property
     def altered(self) -> bool:
         """Whether the store has anomalies that a loss of recent writes does not explain."""
-        alterations = self.unexpected, self.contradicted, self.duplicate, self.corrupt, self.stale, self.holes
+        alterations = (
+            self.unexpected,
+            self.contradicted,
+            self.duplicate,
+            self.corrupt,
+            self.stale,
+            self.holes,
+        )
         return any(alterations) or self.strangers > 0
 
     @property
     def bound(self) -> float | None:
         """The 95 % upper bound of the loss rate if none of n writes was lost: 3/n, the rule of three (Hanley and
         Lippman-Hand, JAMA 1983). None if writes were lost: then the observed rate applies."""
-        return None if self.lost or self.corrupt else min(1.0, 3 / self.acknowledged)
+        if self.lost or self.corrupt:
+            return None
+        return min(1.0, 3 / self.acknowledged)
 
     def rpo(self, inject: Interval) -> Interval:
         """Returns how many seconds before the fault the recovered data end.
@@ -83,24 +92,41 @@ class Loss:
         the fault extend the window. ``hi`` is infinite if no write survived, since nothing then bounds the loss.
         """
         acknowledged = sorted(
-            (a for a in self.attempts.values() if a.outcome is Outcome.OK and a.settled is not None),
+            (
+                a
+                for a in self.attempts.values()
+                if a.outcome is Outcome.OK and a.settled is not None
+            ),
             key=lambda a: (a.settled or 0.0, a.seq),
         )
         missing = {*self.lost, *self.corrupt}
         lost_at = [a.settled or 0.0 for a in acknowledged if a.seq in missing]
         intact = [a.invoked for a in takewhile(lambda a: a.seq not in missing, acknowledged)]
-        start, end = max([inject.lo, *lost_at]), max([inject.hi, *lost_at])
+        start = max([inject.lo, *lost_at])
+        end = max([inject.hi, *lost_at])
         lo = max(0.0, start - lost_at[0]) if lost_at else 0.0
         hi = max(0.0, end - max(intact)) if intact else inf
         return Interval(min(lo, hi), hi)
 
     def __str__(self) -> str:
-        names = "lost", "recovered", "unexpected", "contradicted", "duplicate", "corrupt", "stale", "holes"
+        names = (
+            "lost",
+            "recovered",
+            "unexpected",
+            "contradicted",
+            "duplicate",
+            "corrupt",
+            "stale",
+            "holes",
+        )
         parts = [f"{len(getattr(self, name))} {name}" for name in names if getattr(self, name)]
         if self.strangers:
             parts.append(f"{self.strangers} from an unknown writer")
         if self.bound is not None:
-            parts.insert(0, f"0 lost, so a loss rate of at most {self.bound:.2g} at {CONFIDENCE} confidence")
+            parts.insert(
+                0, f"0 lost, so a loss rate of at most {self.bound:.2g} at {CONFIDENCE} confidence"
+            )
+
         return f"of {self.acknowledged} acknowledged: " + ", ".join(parts)
 
 
@@ -115,7 +141,10 @@ class Attempts(Protocol):
 
 
 def compare(
-    ledger: Attempts, read: Iterable[Record], earlier: Sequence[Reading] = (), inject: Interval | None = None
+    ledger: Attempts,
+    read: Iterable[Record],
+    earlier: Sequence[Reading] = (),
+    inject: Interval | None = None,
 ) -> Loss:
     """Classifies every attempt of the ledger and every stored record; see `Loss` for the categories.
 
@@ -130,29 +159,43 @@ def compare(
         raise Inconclusive(
             f"no write of the ledger {ledger.path} was acknowledged ({len(attempts)} attempted), so none can be lost"
         )
+
     records = list(read)
-    hashes = [(record.seq, sha256(record.payload).hexdigest()) for record in records if record.seq is not None]
+    hashes = [
+        (record.seq, sha256(record.payload).hexdigest())
+        for record in records
+        if record.seq is not None
+    ]
     stored = Counter(seq for seq, _ in hashes)
-    corrupt = {seq for seq, digest in hashes if seq in attempts and digest != attempts[seq].payload_hash}
+    corrupt = {
+        seq for seq, digest in hashes if seq in attempts and digest != attempts[seq].payload_hash
+    }
     lost = acknowledged - set(stored)
     survivors = acknowledged - lost - corrupt
     stale: set[int] = set()
     for reading in earlier:
         due = {seq for seq in survivors if (attempts[seq].settled or inf) < reading.began}
         stale |= due - {record.seq for record in reading.records}
+
     # A lost write is a hole if a surviving write began after it was acknowledged. With concurrent writers, sequence
     # numbers alone do not show which came first.
     end = inf if inject is None else inject.lo
-    latest = max((attempts[seq].invoked for seq in survivors if attempts[seq].invoked <= end), default=-inf)
+    latest = max(
+        (attempts[seq].invoked for seq in survivors if attempts[seq].invoked <= end), default=-inf
+    )
     return Loss(
         acknowledged=len(acknowledged),
         ok=sorted(survivors),
         lost=sorted(lost),
         recovered=sorted(
-            s for s in stored if s in attempts and attempts[s].outcome is Outcome.INFO and s not in corrupt
+            s
+            for s in stored
+            if s in attempts and attempts[s].outcome is Outcome.INFO and s not in corrupt
         ),
         unexpected=sorted(set(stored) - set(attempts)),
-        contradicted=sorted(s for s in stored if s in attempts and attempts[s].outcome is Outcome.FAIL),
+        contradicted=sorted(
+            s for s in stored if s in attempts and attempts[s].outcome is Outcome.FAIL
+        ),
         duplicate=sorted(seq for seq, times in stored.items() if times > 1),
         corrupt=sorted(corrupt),
         strangers=len(records) - len(hashes),
@@ -174,7 +217,12 @@ def unaltered(judge: Judge, loss: Loss) -> None:
     judge.measure("writes acknowledged", loss.acknowledged, "writes")
     judge.measure("writes lost", len(loss.lost), "writes")
     if loss.bound is not None:
-        judge.measure(f"share of writes that may be lost ({CONFIDENCE})", loss.bound, "", 0.0, loss.bound)
+        judge.measure(
+            f"share of writes that may be lost ({CONFIDENCE})", loss.bound, "", 0.0, loss.bound
+        )
+
     subject = Subject("what came back", ObjectRef.for_name("ledger"))
     remedy = "a rollback to an earlier state cannot explain this: compare the copies of the data"
-    judge.that(not loss.altered, subject, seen=str(loss), remedy=remedy, name="ledger", code="data-altered")
+    judge.that(
+        not loss.altered, subject, seen=str(loss), remedy=remedy, name="ledger", code="data-altered"
+    )

@@ -19,7 +19,9 @@ if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
 
 
-MANAGED_SERVICES: ExtensionPoint[ManagedService] = ExtensionPoint("AddOn.managed_services", ManagedService)
+MANAGED_SERVICES: ExtensionPoint[ManagedService] = ExtensionPoint(
+    "AddOn.managed_services", ManagedService
+)
 
 
 def find(cluster: Cluster) -> ManagedService | None:
@@ -38,11 +40,16 @@ def managed_by(version: str, nodes: Iterable[Mapping[str, Any]]) -> ManagedServi
         if node_roles.is_control_plane(node):
             return None
         labels.update(node["metadata"].get("labels") or {})
-    matching = (s for s in MANAGED_SERVICES if s.label in labels or (s.version and s.version in version))
+
+    matching = (
+        s for s in MANAGED_SERVICES if s.label in labels or (s.version and s.version in version)
+    )
     return next(matching, None)
 
 
-def judge_number(service: ManagedService, servers: list[control_plane.Endpoint]) -> Iterator[Finding]:
+def judge_number(
+    service: ManagedService, servers: list[control_plane.Endpoint]
+) -> Iterator[Finding]:
     """Checks that the cluster advertises as many API servers as the service guarantees. Its etcd is external, so two
     API servers tolerate the loss of one."""
     (result,) = control_plane.judge_number(servers)
@@ -60,14 +67,18 @@ def judge_number(service: ManagedService, servers: list[control_plane.Endpoint])
         yield Finding.skipped(result.subject, reason, about=result.object)
 
 
-def judge_identities(service: ManagedService, leases: Iterable[Mapping[str, Any]], now: float) -> Iterator[Finding]:
+def judge_identities(
+    service: ManagedService, leases: Iterable[Mapping[str, Any]], now: float
+) -> Iterator[Finding]:
     """Checks that API servers renew their Leases. Stale Leases and the number of Leases are ignored: the service
     replaces API servers as the load changes, and a Lease remains for an hour."""
     fresh = [lease for lease in leases if control_plane.is_fresh(lease, now)]
     for lease in fresh:
-        name, seconds = lease["metadata"]["name"], control_plane.age(lease, now)
+        name = lease["metadata"]["name"]
+        seconds = control_plane.age(lease, now)
         ref = ObjectRef("Lease", name, "kube-system", "coordination.k8s.io/v1")
         yield Finding.passed(f"Lease {name}", f"renewed {seconds:.0f} s ago", about=ref)
+
     if not fresh:
         reason = f"{service.name}, which runs them, shows no fresh Lease"
         yield Finding.inconclusive(ObjectRef.for_name("API servers"), reason)

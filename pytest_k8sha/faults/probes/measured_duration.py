@@ -33,7 +33,13 @@ class MeasuredDuration:
 
     @classmethod
     def until(
-        cls, moment: ObservedTransition, subject: object, fault: str, figure: str, goal: float, measure: str
+        cls,
+        moment: ObservedTransition,
+        subject: object,
+        fault: str,
+        figure: str,
+        goal: float,
+        measure: str,
     ) -> MeasuredDuration:
         """Returns the time from the fault until a transition, which may never have happened."""
         hi = math.inf if moment.hi is None else max(moment.lo, moment.hi)
@@ -47,32 +53,70 @@ class MeasuredDuration:
     def _code(self) -> str:
         return f"timeout:{self.figure.replace(' ', '-')}"
 
-    def judge(self, judge: Judge, *, seen: str, rule: str, remedy: str = "", name: str = "", code: str = "") -> Verdict:
+    def judge(
+        self,
+        judge: Judge,
+        *,
+        seen: str,
+        rule: str,
+        remedy: str = "",
+        name: str = "",
+        code: str = "",
+    ) -> Verdict:
         """Reports one finding, one measurement and a timeline. Fails if even the lower bound misses the objective,
         passes if the upper bound meets it, and is otherwise inconclusive."""
         verdict = self.clause.judge(self.lasted)
         if verdict is Verdict.PASSED:
             judge.passed(self.subject, seen)
         elif verdict is Verdict.FAILED:
-            judge.failed(self.subject, seen=seen, rule=rule, remedy=remedy, name=name, code=code or self._code)
+            judge.failed(
+                self.subject,
+                seen=seen,
+                rule=rule,
+                remedy=remedy,
+                name=name,
+                code=code or self._code,
+            )
         else:
             reason = f"{seen}: the objective of {self.goal:g} s lies between the bounds"
             judge.inconclusive(self.subject, reason)
+
         if self.lasted.bounded:
-            lo, hi = round(self.lasted.lo, 2), round(self.lasted.hi, 2)
+            lo = round(self.lasted.lo, 2)
+            hi = round(self.lasted.hi, 2)
             judge.measure(self.measure, hi, "s", lo, hi)
+
         judge.timelines.append(self._timeline(verdict, seen))
         return verdict
 
-    def missed(self, judge: Judge, *, seen: str, rule: str, remedy: str = "", name: str = "", code: str = "") -> None:
+    def missed(
+        self,
+        judge: Judge,
+        *,
+        seen: str,
+        rule: str,
+        remedy: str = "",
+        name: str = "",
+        code: str = "",
+    ) -> None:
         """Reports a failure before the time limit has passed. ``seen`` says why the objective can no longer be met."""
-        judge.failed(self.subject, seen=seen, rule=rule, remedy=remedy, name=name, code=code or self._code)
+        judge.failed(
+            self.subject, seen=seen, rule=rule, remedy=remedy, name=name, code=code or self._code
+        )
         judge.timelines.append(self._timeline(Verdict.FAILED, seen))
 
     def _timeline(self, verdict: Verdict, description: str) -> dict[str, Any]:
         """Returns a timeline in the format of `pytest_k8sha.faults.probes.summary.summary`, without latencies."""
-        lo, hi = round(self.lasted.lo, 4), round(self.lasted.hi, 4) if math.isfinite(self.lasted.hi) else None
-        window = {"start": [0.0, 0.0], "end": [lo, hi], "lo": lo, "hi": hi, "failures": 0, "said": description}
+        lo = round(self.lasted.lo, 4)
+        hi = round(self.lasted.hi, 4) if math.isfinite(self.lasted.hi) else None
+        window = {
+            "start": [0.0, 0.0],
+            "end": [lo, hi],
+            "lo": lo,
+            "hi": hi,
+            "failures": 0,
+            "said": description,
+        }
         objective = {"figure": self.figure, "limit": self.goal, "unit": "s", "lo": lo, "hi": hi}
         return {
             "subject": str(self.subject),

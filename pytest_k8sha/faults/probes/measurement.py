@@ -65,7 +65,11 @@ class MeasurementResult:
     @property
     def recovery(self) -> Interval | None:
         """The longest recovery time of all probes and ledgers, in seconds; None if no fault was marked."""
-        recoveries = [outage.recovery for outage in (*self.requests, *self.writes) if outage.recovery is not None]
+        recoveries = [
+            outage.recovery
+            for outage in (*self.requests, *self.writes)
+            if outage.recovery is not None
+        ]
         return worst(recoveries) if recoveries else None
 
 
@@ -87,12 +91,16 @@ class Measurement(ExitStack):
         self.probes.append(self.enter_context(probe))
         return self.probes[-1]
 
-    def add_ledger(self, ledger: Ledger, store: Writer, *, rate: float, threads: int = 8) -> LedgerWriter:
+    def add_ledger(
+        self, ledger: Ledger, store: Writer, *, rate: float, threads: int = 8
+    ) -> LedgerWriter:
         """Writes to ``store`` until the measurement ends (see `writing`)."""
         return self.enter_context(self.writing(ledger, store, rate=rate, threads=threads))
 
     @contextmanager
-    def writing(self, ledger: Ledger, store: Writer, *, rate: float, threads: int = 8) -> Iterator[LedgerWriter]:
+    def writing(
+        self, ledger: Ledger, store: Writer, *, rate: float, threads: int = 8
+    ) -> Iterator[LedgerWriter]:
         """Sends ``rate`` writes per second to ``store`` during the block, and then closes the ledger.
 
         Raises `Inconclusive` at the end if the writer failed or a write did not finish.
@@ -147,14 +155,20 @@ class Measurement(ExitStack):
         request meanwhile."""
         pending = self.probes
         for _ in range(MAX_RECOVERY_ROUNDS):
-            deadline, steady = clock.Deadline(timeout), []
+            deadline = clock.Deadline(timeout)
+            steady = []
             for probe in pending:
                 try:
                     probe.await_recovery(max(deadline.left, min(timeout, MIN_RECOVERY_WAIT)))
                 except K8shaError:
                     continue  # it is down, as its samples show
                 steady.append(probe)
-            if all(probe.outage().recovery_of(probe.faults[-1]).bounded for probe in steady if probe.faults):
+
+            if all(
+                probe.outage().recovery_of(probe.faults[-1]).bounded
+                for probe in steady
+                if probe.faults
+            ):
                 return
             pending = steady
 
@@ -174,10 +188,15 @@ class Measurement(ExitStack):
         return MeasurementResult(
             [probe.outage() for probe in self.probes],
             [writer.outage(self.faults) for writer in self.writers],
-            [writer.ledger.compare(read_back(writer.store), inject=injection) for writer in self.writers],
+            [
+                writer.ledger.compare(read_back(writer.store), inject=injection)
+                for writer in self.writers
+            ],
         )
 
 
 def read_back(store: Writer) -> list[Record]:
     """Returns the records of a store. Raises `WaitTimeout` if it cannot be read within `READ_TIMEOUT`."""
-    return eventually(store.read, what="the ledger's store is read", accept=lambda _: True, timeout=READ_TIMEOUT)
+    return eventually(
+        store.read, what="the ledger's store is read", accept=lambda _: True, timeout=READ_TIMEOUT
+    )

@@ -85,7 +85,9 @@ class MetricsClient(Protocol):
     def reload_problem(self) -> str:
         """Returns why the server does not run its current configuration; empty if it reports no problem."""
 
-    def missing_series(self, rules: Sequence[LoadedRule], history: float, optional: str) -> list[list[MissingSeries]]:
+    def missing_series(
+        self, rules: Sequence[LoadedRule], history: float, optional: str
+    ) -> list[list[MissingSeries]]:
         """Returns for each rule what it cannot find in the last ``history`` seconds. ``optional`` is a regular
         expression for the metrics that may be missing."""
 
@@ -112,18 +114,24 @@ class MetricsServer(Part):
     """A server that answers queries."""
 
     url: str = Field(description="the base URL of its API")
-    system: str = Field(default=DEFAULT_SYSTEM, description="the monitoring system; docs/monitoring.md lists them")
-    token: str = Field(default="", description="a bearer token, as env:VARIABLE or file:/ABSOLUTE/PATH")
+    system: str = Field(
+        default=DEFAULT_SYSTEM, description="the monitoring system; docs/monitoring.md lists them"
+    )
+    token: str = Field(
+        default="", description="a bearer token, as env:VARIABLE or file:/ABSOLUTE/PATH"
+    )
 
     @field_validator("url")
     @classmethod
     def _validate_url(cls, url: str) -> str:
         if "@" in url or "?" in url:
             raise ValueError("the URL must have neither credentials nor parameters; use `token`")
+
         try:
             http_request.checked(url)
         except UsageError as error:
             raise ValueError(str(error)) from error
+
         if "/api/v1" in urlsplit(url).path.removeprefix("/api/v1/namespaces/"):
             raise ValueError("give the base URL, without /api/v1")
         return url.rstrip("/")
@@ -150,10 +158,16 @@ class MetricsServer(Part):
         """Sends no request. Raises `UsageError` if the token cannot be read."""
         kind, _, name = self.token.partition(":")
         try:
-            token = (Path(name).read_text("ascii") if kind == "file" else os.environ.get(name, "")).strip()
+            token = (
+                Path(name).read_text("ascii") if kind == "file" else os.environ.get(name, "")
+            ).strip()
         except (OSError, UnicodeDecodeError):
             token = ""
+
         if self.token and not re.fullmatch(r"[!-~]+", token):
             remedy = "put only the token in that variable or file"
-            raise UsageError("the token is missing, unreadable or not one word", value=self.token, remedy=remedy)
+            raise UsageError(
+                "the token is missing, unreadable or not one word", value=self.token, remedy=remedy
+            )
+
         return self.source.connect(self.url, token)

@@ -23,16 +23,25 @@ TOPOLOGY_MODE = "service.kubernetes.io/topology-mode"
 
 
 @contextmanager
-def node_port(cluster: Cluster, service: Mapping[str, Any], port: Mapping[str, Any]) -> Iterator[int]:
+def node_port(
+    cluster: Cluster, service: Mapping[str, Any], port: Mapping[str, Any]
+) -> Iterator[int]:
     """Yields a node port for the pods of a Service, using a copy of the Service that exists during the block."""
     spec = node_port_service(service["spec"], port)
-    with temporary_service(cluster, nonce("k8sha-twin"), service["metadata"]["namespace"], spec) as number:
+    with temporary_service(
+        cluster, nonce("k8sha-twin"), service["metadata"]["namespace"], spec
+    ) as number:
         yield number
 
 
 @contextmanager
 def temporary_service(
-    cluster: Cluster, name: str, namespace: str, spec: Mapping[str, Any], *, must_delete: bool = True
+    cluster: Cluster,
+    name: str,
+    namespace: str,
+    spec: Mapping[str, Any],
+    *,
+    must_delete: bool = True,
 ) -> Iterator[int]:
     """Creates a NodePort Service for the duration of the block, and yields its node port. Without ``must_delete``, a
     failed deletion is left to the cleanup at the end of the run."""
@@ -52,14 +61,17 @@ def node_port_service(spec: Mapping[str, Any], port: Mapping[str, Any]) -> dict[
     """Returns the spec of a NodePort Service that routes to the same pods as another Service, on one of its ports."""
     kept = ("selector", "sessionAffinity", "sessionAffinityConfig", "publishNotReadyAddresses")
     copied = {key: spec[key] for key in kept if key in spec}
-    service_port = {key: port[key] for key in ("name", "protocol", "port", "targetPort") if key in port}
+    service_port = {
+        key: port[key] for key in ("name", "protocol", "port", "targetPort") if key in port
+    }
     return {"type": "NodePort", **copied, "ports": [service_port]}
 
 
 def leads_to_all(service: Mapping[str, Any]) -> bool:
     """Returns whether every node forwards to all pods of a Service, and not only to its own
     (https://kubernetes.io/docs/reference/networking/virtual-ips/#traffic-policies)."""
-    spec, annotations = service["spec"], service["metadata"].get("annotations") or {}
+    spec = service["spec"]
+    annotations = service["metadata"].get("annotations") or {}
     return (
         spec.get("externalTrafficPolicy") != "Local"
         and not spec.get("trafficDistribution")
@@ -76,9 +88,14 @@ def address_of(
 ) -> tuple[str, int] | None:
     """Returns where this machine reaches a Service port: at its load balancer, else at its node port, else None."""
     for ingress in value_at(service, "status.loadBalancer.ingress") or []:
-        if host := ingress.get("ip") or ingress.get("hostname"):
+        host = ingress.get("ip") or ingress.get("hostname")
+        if host:
             return str(host), int(port["port"])
-    return node_address(cluster, nodes, avoid, int(port["nodePort"])) if port.get("nodePort") else None
+
+    if not port.get("nodePort"):
+        return None
+
+    return node_address(cluster, nodes, avoid, int(port["nodePort"]))
 
 
 def node_address(
@@ -86,7 +103,9 @@ def node_address(
 ) -> tuple[str, int] | None:
     """Returns the address of a node port for this machine, or None if all usable nodes are in ``avoid``."""
     address = entrance(nodes, avoid)
-    return cluster.provider.dial(cluster.state, address, port) if address else None
+    if not address:
+        return None
+    return cluster.provider.dial(cluster.state, address, port)
 
 
 def entrance(nodes: Iterable[Mapping[str, Any]], avoid: Collection[str] = ()) -> str | None:

@@ -61,7 +61,9 @@ class Clause:
 
     @property
     def unit(self) -> str:
-        return "%" if self.figure in {"error_rate", "availability"} else "s"
+        if self.figure in {"error_rate", "availability"}:
+            return "%"
+        return "s"
 
     def judge(self, value: Interval) -> Verdict:
         """Passes if every value in the interval meets the limit, fails if none does, and is otherwise inconclusive."""
@@ -85,7 +87,11 @@ class Objective:
     def parse(cls, text: str) -> Objective:
         """Parses an objective. Raises `UsageError` that names the invalid clause."""
         clauses = tuple(_clause(part.strip(), text) for part in text.split(","))
-        doubled = [c.figure for n, c in enumerate(clauses) if c.figure in {other.figure for other in clauses[:n]}]
+        doubled = [
+            c.figure
+            for n, c in enumerate(clauses)
+            if c.figure in {other.figure for other in clauses[:n]}
+        ]
         if doubled:
             raise UsageError(f"the objective names {doubled[0]} twice", value=text)
         return cls(clauses)
@@ -99,8 +105,12 @@ class Objective:
             if clause.figure in TIMES:
                 _fit_time(clause, rate, timeout)
             elif clause.share is not None and clause.limit > timeout:
-                problem = f"requests time out after {timeout:g} s, so {clause.text} cannot be verified"
-                raise UsageError(problem, value=clause.text, remedy=f"timeout={clause.limit:g} or more")
+                problem = (
+                    f"requests time out after {timeout:g} s, so {clause.text} cannot be verified"
+                )
+                raise UsageError(
+                    problem, value=clause.text, remedy=f"timeout={clause.limit:g} or more"
+                )
 
     @property
     def budget(self) -> float | None:
@@ -125,31 +135,42 @@ def _clause(text: str, objective: str) -> Clause:
     match = _CLAUSE.fullmatch(text)
     if not match:
         remedy = "write it as downtime <= 5s, error_rate < 0.1%, p99 < 300ms, availability >= 99.9%"
-        raise UsageError(f"the objective cannot be parsed at {text!r}", value=objective, remedy=remedy)
-    figure, relation, unit = match["figure"], match["relation"], match["unit"]
+        raise UsageError(
+            f"the objective cannot be parsed at {text!r}", value=objective, remedy=remedy
+        )
+
+    figure = match["figure"]
+    relation = match["relation"]
+    unit = match["unit"]
     number = float(match["number"])
     percentile = _PERCENTILE.fullmatch(figure)
     if figure not in FIGURES and not percentile:
         raise UsageError("the objective names an unknown metric", value=figure, allowed=FIGURES)
     if percentile and not 0 < float(percentile[1]) < 100:
         raise UsageError("there is no such percentile", value=figure, allowed=["p1 to p99.999"])
+
     units = ["%"] if figure in {"error_rate", "availability"} else list(SECONDS)
     if unit not in units:
         problem = "has an unknown unit" if unit else "has no unit"
         raise UsageError(f"the objective {text!r} {problem}", value=unit or None, allowed=units)
+
     upward = figure == "availability"
     if (relation[0] == ">") != upward:
         bound, relations = ("a lower", [">", ">="]) if upward else ("an upper", ["<", "<="])
         raise UsageError(f"{figure} has {bound} limit", value=text, allowed=relations)
     if unit == "%" and number > 100:
         raise UsageError("a percentage cannot exceed 100 %", value=text)
+
     value = f"{match['number']}{unit}{match['rest'].rstrip()}"
     limit = number / 100 if unit == "%" else durations.seconds(value)
     if limit is None or (unit == "%" and match["rest"]):
         examples = ["500ms", "5s", "1m30s", "0.1%"]
-        raise UsageError("the objective has an invalid duration or percentage", value=text, allowed=examples)
+        raise UsageError(
+            "the objective has an invalid duration or percentage", value=text, allowed=examples
+        )
     if (relation == "<" and limit == 0) or (relation == ">" and limit == 1):
         raise UsageError("no measurement can meet this objective", value=text)
+
     return Clause(figure, relation, limit, f"{figure} {relation} {value}")
 
 
@@ -158,14 +179,19 @@ def _fit_time(clause: Clause, rate: float, timeout: float) -> None:
         problem = "zero downtime cannot be measured: an outage fits between two samples"
         remedy = "give the longest downtime that users accept, or require error_rate <= 0%"
         raise UsageError(problem, value=clause.text, remedy=remedy)
+
     needed_rate = pace(clause.limit)
     if needed_rate > FASTEST:
         problem = f"the objective is below what a probe can resolve: it needs {needed_rate:g} samples per second"
         remedy = f"an objective of {PARTS / FASTEST * 1000:g}ms or more, at a rate of {FASTEST:g}"
         raise UsageError(problem, value=clause.text, remedy=remedy)
+
     if rate < needed_rate:
-        problem = f"the objective is below the resolution of a probe with {rate:g} samples per second"
+        problem = (
+            f"the objective is below the resolution of a probe with {rate:g} samples per second"
+        )
         raise UsageError(problem, value=clause.text, remedy=f"rate={needed_rate:g} or more")
+
     if timeout > clause.limit:
         problem = f"the request timeout of {timeout:g} s is longer than the objective, so a hang could not be evaluated"
         raise UsageError(problem, value=clause.text, remedy=f"timeout={clause.limit:g} or less")

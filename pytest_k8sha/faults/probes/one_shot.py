@@ -30,7 +30,10 @@ class Replies(list[Reply]):
     @property
     def worst(self) -> Result:
         """The first failed result, or else the last result."""
-        return next((reply.result for reply in self if reply.result.outcome is not Outcome.OK), self[-1].result)
+        return next(
+            (reply.result for reply in self if reply.result.outcome is not Outcome.OK),
+            self[-1].result,
+        )
 
     @property
     def latency(self) -> float:
@@ -38,7 +41,9 @@ class Replies(list[Reply]):
         return median(reply.seconds for reply in self)
 
 
-def ask(orders: Sequence[Mapping[str, Any]], *, times: int = 1, timeout: float = TIMEOUT) -> list[Replies]:
+def ask(
+    orders: Sequence[Mapping[str, Any]], *, times: int = 1, timeout: float = TIMEOUT
+) -> list[Replies]:
     """Sends ``times`` sequential requests to each target, each on a new connection. Targets run concurrently.
 
     ``orders`` come from `pytest_k8sha.faults.probes.target.Target.describe`.

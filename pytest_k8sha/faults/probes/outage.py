@@ -64,7 +64,9 @@ class SteadyErrors:
     @classmethod
     def before(cls, samples: Sequence[Sample], moment: float) -> SteadyErrors | None:
         """Returns the errors among the last requests that completed before ``moment``; None if there are none."""
-        baseline = [s for s in samples if s.outcome is not Outcome.MISSED and s.done < moment][-WINDOW:]
+        baseline = [s for s in samples if s.outcome is not Outcome.MISSED and s.done < moment][
+            -WINDOW:
+        ]
         failures = [sample for sample in baseline if not sample.ok]
         if not failures:
             return None
@@ -80,9 +82,11 @@ class SteadyErrors:
 
     def _p_value(self, sent: int, failed: int) -> float:
         """Fisher's exact test, one-sided: the chance of so few failures in the baseline at an unchanged rate."""
-        total, failures = self.sent + sent, self.failed + failed
+        total = self.sent + sent
+        failures = self.failed + failed
         combinations = sum(
-            math.comb(failures, n) * math.comb(total - failures, self.sent - n) for n in range(self.failed + 1)
+            math.comb(failures, n) * math.comb(total - failures, self.sent - n)
+            for n in range(self.failed + 1)
         )
         return combinations / math.comb(total, self.sent)
 
@@ -101,12 +105,17 @@ class Judgement:
     """Why the verdict is inconclusive, if the interval alone does not explain it."""
 
     def __str__(self) -> str:
-        shown = Interval(self.value.lo * 100, self.value.hi * 100) if self.clause.unit == "%" else self.value
+        shown = (
+            Interval(self.value.lo * 100, self.value.hi * 100)
+            if self.clause.unit == "%"
+            else self.value
+        )
         figure = f"{self.clause.figure} in {shown} {self.clause.unit}"
         if math.isinf(shown.lo):
             figure = f"{self.clause.figure} is unbounded, because too many requests got no response"
         elif shown.width == 0:
             figure = f"{self.clause.figure} {shown.lo:.4g} {self.clause.unit}"
+
         return f"{figure}, wanted {self.clause.text}" + (f": {self.reason}" if self.reason else "")
 
 
@@ -195,7 +204,9 @@ class Outage:
     def error_rate(self) -> Interval:
         """The share of the requests sent that failed; [0, 1] when none was sent (see `counted`)."""
         counted = self.counted
-        return Interval.exactly(counted.failed / counted.sent) if counted.sent else Interval(0.0, 1.0)
+        if counted.sent:
+            return Interval.exactly(counted.failed / counted.sent)
+        return Interval(0.0, 1.0)
 
     @cached_property
     def availability(self) -> Interval:
@@ -218,10 +229,14 @@ class Outage:
         than 1 - ``share`` of the requests failed.
         """
         if not 0 < share < 1:
-            raise UsageError("the share of requests must be between 0 and 1", value=share, remedy="latency(0.99)")
+            raise UsageError(
+                "the share of requests must be between 0 and 1", value=share, remedy="latency(0.99)"
+            )
+
         lower, upper = self._latencies
         if not lower:
             return Interval(0.0, math.inf)
+
         return Interval(quantile(lower, share), quantile(upper, share))
 
     @property
@@ -234,7 +249,9 @@ class Outage:
         if budget is None:
             return None
         if budget == 0:
-            return Interval.exactly(0.0) if self.error_rate.hi == 0 else Interval(1.0, math.inf)
+            if self.error_rate.hi == 0:
+                return Interval.exactly(0.0)
+            return Interval(1.0, math.inf)
         return self.error_rate / budget
 
     @cached_property
@@ -252,19 +269,26 @@ class Outage:
         `STEADY_SECONDS` follow the last failure. If missed samples left a gap that long, a failure may have lasted to
         its end, and the upper bound counts from there.
         """
-        until = min((other.start for other in self.faults if other.start > fault.start), default=math.inf)
+        until = min(
+            (other.start for other in self.faults if other.start > fault.start), default=math.inf
+        )
         # The fault may also break a request that was in flight when it began.
-        affected = [s for s in self.samples if s.outcome is not Outcome.MISSED and s.done >= fault.start]
+        affected = [
+            s for s in self.samples if s.outcome is not Outcome.MISSED and s.done >= fault.start
+        ]
         failures = [s for s in affected if not s.ok and s.sent < until]
-        lo, last = 0.0, max(fault.start, blind(self.samples, STEADY_SECONDS, fault.start, until))
+        lo = 0.0
+        last = max(fault.start, blind(self.samples, STEADY_SECONDS, fault.start, until))
         if failures:
             failed = max(s.sent for s in failures)
             lo = max(0.0, failed - (fault.end if fault.end is not None else failed))
             last = max(last, failed)
+
         after = sorted((s for s in affected if s.ok and s.sent > last), key=lambda s: s.done)
         steady = len(after) >= STEADY_COUNT and after[-1].done - after[0].sent >= STEADY_SECONDS
         if self.broken or not steady:
             return Interval(lo, math.inf)
+
         return Interval(lo, max(lo, after[0].done - fault.start))
 
     def figure(self, clause: Clause) -> Interval:
@@ -272,9 +296,15 @@ class Outage:
         if clause.share is not None:
             return self.latency(clause.share)
         if clause.unit == "%":
-            return self.error_rate if clause.figure == "error_rate" else self.availability
+            if clause.figure == "error_rate":
+                return self.error_rate
+            return self.availability
+
         if clause.figure in {"downtime", "longest"}:
-            return self.total if clause.figure == "downtime" else self.longest
+            if clause.figure == "downtime":
+                return self.total
+            return self.longest
+
         if self.recovery is None:
             problem = "an objective for recovery needs a fault to recover from"
             raise UsageError(problem, value=clause.text, remedy="mark it: with probe.fault('…'):")
@@ -285,9 +315,15 @@ class Outage:
 
         Raises `UsageError` if there is no objective, or it is invalid.
         """
-        applied = Objective.parse(objective) if isinstance(objective, str) else objective or self.objective
+        applied = (
+            Objective.parse(objective)
+            if isinstance(objective, str)
+            else objective or self.objective
+        )
         if applied is None:
-            raise UsageError("there is no objective to evaluate", remedy="give one, such as 'downtime <= 5s'")
+            raise UsageError(
+                "there is no objective to evaluate", remedy="give one, such as 'downtime <= 5s'"
+            )
         return [self._judge(clause) for clause in applied.clauses]
 
     def verdict(self, objective: str | Objective | None = None) -> Verdict:
@@ -295,14 +331,18 @@ class Outage:
         verdicts = {judgement.verdict for judgement in self.judgements(objective)}
         if Verdict.FAILED in verdicts:
             return Verdict.FAILED
-        return Verdict.PASSED if verdicts == {Verdict.PASSED} else Verdict.INCONCLUSIVE
+        if verdicts == {Verdict.PASSED}:
+            return Verdict.PASSED
+        return Verdict.INCONCLUSIVE
 
     def _judge(self, clause: Clause) -> Judgement:
         value = self.figure(clause)
         if self.never_up:
             reason = "the target never answered, so no outage can be measured"
             return Judgement(clause, value, Verdict.INCONCLUSIVE, reason)
-        verdict, reason = clause.judge(value), ""
+
+        verdict = clause.judge(value)
+        reason = ""
         if verdict is Verdict.PASSED:
             reason = self.broken or self._unmeasured_fault() or self._too_few(clause)
             verdict = Verdict.INCONCLUSIVE if reason else verdict
@@ -311,14 +351,18 @@ class Outage:
         elif self.steady_errors:
             # Errors that never end have no time of recovery.
             if clause.figure == "recovery" or self.steady_errors.explain(self.counted.samples):
-                verdict, reason = Verdict.INCONCLUSIVE, f"{self.steady_errors}, so the fault's own effect is unknown"
+                verdict = Verdict.INCONCLUSIVE
+                reason = f"{self.steady_errors}, so the fault's own effect is unknown"
             else:
                 reason = f"{self.steady_errors}, too few to explain it"
+
         return Judgement(clause, value, verdict, reason)
 
     def _unmeasured_fault(self) -> str:
         """Describes a fault that was not measured because no request followed it; empty if there is none."""
-        last = max((s.sent for s in self.samples if s.outcome is not Outcome.MISSED), default=-math.inf)
+        last = max(
+            (s.sent for s in self.samples if s.outcome is not Outcome.MISSED), default=-math.inf
+        )
         names = [f.name for f in self.faults if last < (f.start if f.end is None else f.end)]
         if not names:
             return ""
@@ -334,17 +378,24 @@ class Outage:
             part = 1 - clause.limit if clause.figure == "availability" else clause.limit
         else:
             return ""
+
         counted = self.counted
         if counted.missed > MISSED_ALLOWED * len(counted.samples):
             return f"{counted.missed} of {len(counted.samples)} samples were missed: this machine could not keep up"
-        if self.faults and math.isfinite(blind(self.samples, STEADY_SECONDS, min(f.start for f in self.faults))):
+        if self.faults and math.isfinite(
+            blind(self.samples, STEADY_SECONDS, min(f.start for f in self.faults))
+        ):
             # A fault's errors are concentrated in time, and may have fallen into this gap.
-            worst = [s._replace(outcome=Outcome.TIMEOUT) if s.outcome is Outcome.MISSED else s for s in counted.samples]
+            worst = [
+                s._replace(outcome=Outcome.TIMEOUT) if s.outcome is Outcome.MISSED else s
+                for s in counted.samples
+            ]
             if clause.judge(Outage(worst).figure(clause)) is not Verdict.PASSED:
                 return (
                     f"{counted.missed} samples were missed, {STEADY_SECONDS:g} s or more of them in a row, and errors "
                     "may have occurred in that gap"
                 )
+
         needed = math.ceil(1 / part - 1e-9) if part > 0 else LEAST
         if counted.sent < needed:
             return f"{counted.sent} requests are too few to verify it; at least {needed} are needed"

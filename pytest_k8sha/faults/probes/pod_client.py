@@ -79,11 +79,13 @@ class AgentTunnel:
             while forward.is_open:
                 while out:
                     forward.write(*out.popleft())
+
                 arrived = forward.read(0.0)
                 for lane, kind, data in arrived:
                     if kind == ERRORS:
                         return data.decode("utf-8", "replace")
                     self._loop.call_soon_threadsafe(lines[lane].data_received, data)
+
                 if not arrived and self._wake_reader in select.select(ends, [], [])[0]:
                     self._wake_reader.recv(4096)
         except Exception as error:  # noqa: BLE001 - any error of the WebSocket library ends the tunnel
@@ -93,20 +95,26 @@ class AgentTunnel:
     def _opened(self, lines: list[Line], out: deque[tuple[int, bytes]]) -> None:
         for lane, line in enumerate(lines):
             line.connection_made(_Lane(lane, out, self._wake_writer))
-        self._lines, self.trouble = lines, "every stream is waiting for a response"
+        self._lines = lines
+        self.trouble = "every stream is waiting for a response"
 
     def _lost(self, cause: str) -> None:
         for line in self._lines:
             line.connection_lost(None)
-        self._lines, self.trouble = [], cause
+        self._lines = []
+        self.trouble = cause
 
 
 class _Lane(asyncio.Transport):
     """The transport that a `Line` writes to."""
 
-    def __init__(self, lane: int, out: deque[tuple[int, bytes]], wake_writer: socket.socket) -> None:
+    def __init__(
+        self, lane: int, out: deque[tuple[int, bytes]], wake_writer: socket.socket
+    ) -> None:
         super().__init__()
-        self._lane, self._out, self._wake_writer = lane, out, wake_writer
+        self._lane = lane
+        self._out = out
+        self._wake_writer = wake_writer
 
     def write(self, data: Any) -> None:
         self._out.append((self._lane, bytes(data)))
@@ -132,18 +140,27 @@ class PodProbeClient:
     def __init__(self, order: Mapping[str, Any]) -> None:
         client = client_of(order, namespaces={order["namespace"]})
         self._connect = partial(Forward, client, order["pod"], order["namespace"], order["agent"])
-        self._rate, self._timeout = float(order["rate"]), float(order["timeout"])
+        self._rate = float(order["rate"])
+        self._timeout = float(order["timeout"])
         self._target: Dialled = KINDS[order["asks"]](order)
         self._tunnels: list[AgentTunnel] = []
 
     async def ask(self, nonce: str) -> Result:
         if not self._tunnels:
-            self._tunnels = [AgentTunnel(self._connect) for _ in range(math.ceil(self._rate / TUNNEL_RATE))]
+            self._tunnels = [
+                AgentTunnel(self._connect) for _ in range(math.ceil(self._rate / TUNNEL_RATE))
+            ]
+
         line = self._free()
         if line is None:
-            return Result(Outcome.MISSED, detail=f"no tunnel to the pod: {self._tunnels[0].trouble}"[:200])
+            return Result(
+                Outcome.MISSED, detail=f"no tunnel to the pod: {self._tunnels[0].trouble}"[:200]
+            )
+
         # The agent handles requests in order: once the ping returns, it has the command too.
-        begun, before, after = clock.now(), _Ping(line), _Ping(None)
+        begun = clock.now()
+        before = _Ping(line)
+        after = _Ping(None)
         answer = line.ask(_get(self._target.errand(nonce)))
         try:
             done, _ = await asyncio.wait({answer}, timeout=self._timeout * (1 - SLACK))
@@ -156,7 +173,10 @@ class PodProbeClient:
             # Timeout. Blame the service only if the command arrived early and a response could have returned.
             if after.seen and before.seen and before.seen - begun <= self._timeout * SLACK:
                 return Result(Outcome.TIMEOUT, detail=self._target.silence)
-            return Result(Outcome.MISSED, detail="no answer, and the tunnel to the pod was also slow or unresponsive")
+            return Result(
+                Outcome.MISSED,
+                detail="no answer, and the tunnel to the pod was also slow or unresponsive",
+            )
 
     def _free(self) -> Line | None:
         return next((line for tunnel in self._tunnels if (line := tunnel.line())), None)
@@ -168,7 +188,10 @@ class PodProbeClient:
                 return Result(Outcome.ERROR, detail=f"in the pod: {body.strip()}"[:200])
             reply = dialled(body)
         except ValueError as error:
-            return Result(Outcome.MISSED, detail=f"the agent's answer cannot be read: {error}"[:200])
+            return Result(
+                Outcome.MISSED, detail=f"the agent's answer cannot be read: {error}"[:200]
+            )
+
         return self._target.heard(nonce, *reply)
 
 

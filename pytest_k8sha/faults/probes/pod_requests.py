@@ -91,14 +91,21 @@ class Relayed(Web):
 
     def heard(self, nonce: str, status: int, body: str) -> Result:
         """Returns the result, from the proxy's response."""
-        match = re.match(r'error (?:querying|reading body of response from) "[^"]*", err: (.*)', body, re.DOTALL)
+        match = re.match(
+            r'error (?:querying|reading body of response from) "[^"]*", err: (.*)', body, re.DOTALL
+        )
         if status != 500 or not match:
             return self._judge(nonce, status, {}, body)
+
         result = _failed(match[1])
         if "unknown authority" in match[1] and not self._order["ca"]:
             return Result(Outcome.MISSED, detail=UNSIGNED)
         if result.outcome is Outcome.WRONG:  # any other error is the pod's own, as for a `Door`
-            result.outcome = Outcome.ERROR if any(phrase in match[1] for phrase in TARGET_ERRORS) else Outcome.MISSED
+            result.outcome = (
+                Outcome.ERROR
+                if any(phrase in match[1] for phrase in TARGET_ERRORS)
+                else Outcome.MISSED
+            )
         return result
 
 
@@ -108,7 +115,8 @@ class Door:
     silence = "no connection, or one on which the server sent nothing: a pod cannot tell them apart"
 
     def __init__(self, order: Mapping[str, Any]) -> None:
-        self._host, self._port = order["host"], order["port"]
+        self._host = order["host"]
+        self._port = order["port"]
 
     def errand(self, nonce: str) -> str:
         return dial(self._host, self._port, "http", nonce.encode())
@@ -116,17 +124,24 @@ class Door:
     def heard(self, nonce: str, responses: Sequence[str], errors: Sequence[str]) -> Result:  # noqa: ARG002
         if not errors:  # a response, even if empty
             return Result(Outcome.OK)
+
         match = re.match(rf'Get "http://[^/"]+/{nonce}": (.*)', errors[0], re.DOTALL)
-        if not match and errors[0].startswith('Get "'):  # another URL: a response redirected the agent
+        # Another URL: a response redirected the agent.
+        if not match and errors[0].startswith('Get "'):
             return Result(Outcome.OK)
+
         why = match[1] if match else errors[0]
         if not why.startswith("dial ") and any(phrase in why for phrase in OPENED):
             return Result(Outcome.OK)
+
         result = _failed(why)
         if result.outcome is Outcome.TIMEOUT:
             return Result(Outcome.TIMEOUT, detail=self.silence)
         # Any other error is the pod's own, such as a lack of free ports.
-        return Result(Outcome.MISSED, detail=result.detail) if result.outcome is Outcome.WRONG else result
+        if result.outcome is not Outcome.WRONG:
+            return result
+
+        return Result(Outcome.MISSED, detail=result.detail)
 
 
 class Question(Names):
@@ -140,17 +155,25 @@ class Question(Names):
     def heard(self, nonce: str, responses: Sequence[str], errors: Sequence[str]) -> Result:
         if not responses:
             return _failed(errors[0] if errors else "an empty answer")
+
         data = b"".join(HIDDEN if char == "\ufffd" else char.encode() for char in responses[0])
         if not self._is_mine(data, nonce[:2].encode()):
             return Result(Outcome.WRONG, detail="a response to another query")
         # The response code is hidden if the server offers recursion. A response with an address has no error code.
         if data[3:4] != HIDDEN and data[3] & 15:
             return refusal(data[3] & 15)
+
         try:
             addresses = list(self._addresses(data))
         except (IndexError, ValueError):  # the length of a record may be hidden
-            return Result(Outcome.MISSED, detail="the pod's agent does not show enough of the answer")
-        return Result(Outcome.OK) if addresses else Result(Outcome.WRONG, detail="no address")
+            return Result(
+                Outcome.MISSED, detail="the pod's agent does not show enough of the answer"
+            )
+
+        if addresses:
+            return Result(Outcome.OK)
+
+        return Result(Outcome.WRONG, detail="no address")
 
 
 KINDS: Mapping[str, type[Page | Door | Question]] = {"http": Page, "tcp": Door, "dns": Question}
@@ -166,4 +189,5 @@ def _failed(text: str) -> Result:
         outcome = Outcome.REFUSED
     elif "EOF" in text or "connection reset" in text:
         outcome = Outcome.RESET
+
     return Result(outcome, detail=f"in the pod: {text}"[-200:])

@@ -48,7 +48,13 @@ def inside(
         raise NotEvaluated(problem)
     labels = dict(labels or {})
     return PodTarget(
-        url, expect=expect, instance=instance, cluster=cluster, namespace=namespace, labels=labels, node=node
+        url,
+        expect=expect,
+        instance=instance,
+        cluster=cluster,
+        namespace=namespace,
+        labels=labels,
+        node=node,
     )
 
 
@@ -57,13 +63,23 @@ def check_askable(target: Target) -> None:
     kind_name = Target.describe(target)["kind"]
     if kind_name not in KINDS:
         schemes = [f"{kind}://…" for kind in KINDS]
-        raise UsageError("a probe from a pod does not support TLS", value=target.url, allowed=schemes)
+        raise UsageError(
+            "a probe from a pod does not support TLS", value=target.url, allowed=schemes
+        )
+
     if kind_name != "http" and (target.expect or target.instance):
         problem = "for TCP and DNS, a probe from a pod sees only whether the request succeeded"
-        raise UsageError(problem, value=target.expect or target.instance, remedy="leave out expect and instance")
-    if kind_name == "http" and not (target.expect or NONCE in target.url or target.instance.startswith("json:")):
+        raise UsageError(
+            problem, value=target.expect or target.instance, remedy="leave out expect and instance"
+        )
+
+    if kind_name == "http" and not (
+        target.expect or NONCE in target.url or target.instance.startswith("json:")
+    ):
         problem = "a probe from a pod cannot see the HTTP status, and would count an error page as a success"
-        raise UsageError(problem, value=target.url, remedy="state what a good response contains: expect='…'")
+        raise UsageError(
+            problem, value=target.url, remedy="state what a good response contains: expect='…'"
+        )
 
 
 @dataclass(frozen=True)
@@ -96,16 +112,26 @@ class PodTarget(Target):
         if rate > FASTEST:
             problem = "a probe from a pod must send fewer requests per second"
             raise UsageError(problem, value=rate, allowed=[f"up to {FASTEST:g}"])
-        if missing := cluster.capabilities.missing(["nodes:real"]):
+
+        missing = cluster.capabilities.missing(["nodes:real"])
+        if missing:
             raise NotEvaluated(f"a probe from a pod {missing[0]}")
+
         image = escape_pods.ensure_image(cluster)
         with ExitStack() as stack:
             namespace = self.namespace
             if not namespace:
                 namespace = cluster.create_namespace("k8sha-probe")
                 stack.callback(cluster.delete_namespace, namespace, wait=False)
-            pod = probe_pods.pod_of(nonce("probe"), self.labels, self.node or None, image, (probe_pods.CONTROL,))
+
+            pod = probe_pods.pod_of(
+                nonce("probe"), self.labels, self.node or None, image, (probe_pods.CONTROL,)
+            )
             pod["metadata"]["namespace"] = namespace
             (created,) = stack.enter_context(escape_pods.serving(cluster, [pod]))
-            config = {"pod": created["metadata"]["name"], "namespace": namespace, "agent": probe_pods.CONTROL}
+            config = {
+                "pod": created["metadata"]["name"],
+                "namespace": namespace,
+                "agent": probe_pods.CONTROL,
+            }
             yield {**self.describe(), **config, "rate": rate}

@@ -60,6 +60,7 @@ def failure(error: BaseException) -> Result:
         if error.errno in OWN_TROUBLE:
             return Result(Outcome.MISSED, detail=f"this machine: {error.strerror or error}")
         return Result(Outcome.ERROR, detail=error.strerror or str(error))
+
     return Result(Outcome.ERROR, detail=f"{type(error).__name__}: {error}")
 
 
@@ -125,6 +126,7 @@ class Address:
         """Returns the source address for the next connection; None lets the kernel choose."""
         if self.source_index is None or ":" in host:
             return None
+
         for _ in range(100):
             self.source_index += 1
             local = "0.0.0.0", SOURCE_PORTS[self.source_index % len(SOURCE_PORTS)]  # noqa: S104 - nothing listens
@@ -136,13 +138,18 @@ class Address:
     async def hosts(self) -> list[str]:
         """Returns the addresses in the resolver's order. Raises OSError if the name does not resolve."""
         if self.fresh or not self.found:
-            answers = await asyncio.get_running_loop().getaddrinfo(self.host, self.port, type=self.kind)
+            answers = await asyncio.get_running_loop().getaddrinfo(
+                self.host, self.port, type=self.kind
+            )
             self.found = list(dict.fromkeys(str(response[4][0]) for response in answers))
         return self.found
 
 
 async def talk(
-    address: Address, request: bytes, is_complete: Callable[[bytearray], bool], tls: ssl.SSLContext | None = None
+    address: Address,
+    request: bytes,
+    is_complete: Callable[[bytearray], bool],
+    tls: ssl.SSLContext | None = None,
 ) -> tuple[bool, bytearray]:
     """Sends a request on a new connection. Returns whether the response was complete, and the response."""
     loop = asyncio.get_running_loop()
@@ -153,15 +160,22 @@ async def talk(
         try:
             source = address.source(host)
             await loop.create_connection(
-                lambda c=conversation: c, host, address.port, ssl=tls, server_hostname=name, local_addr=source
+                lambda c=conversation: c,
+                host,
+                address.port,
+                ssl=tls,
+                server_hostname=name,
+                local_addr=source,
             )
         except OSError as caught:
             error = caught  # like a browser, try the next address
             continue
+
         try:
             return await conversation.ended, conversation.data
         finally:
             conversation.close()
+
     raise error or OSError(f"{address.host} has no address")
 
 
@@ -173,10 +187,14 @@ class Web:
     def __init__(self, order: Mapping[str, Any]) -> None:
         self._order = order
         self._address = Address(
-            order["host"], order["port"], fresh=order.get("fresh", False), found=list(order.get("addresses") or ())
+            order["host"],
+            order["port"],
+            fresh=order.get("fresh", False),
+            found=list(order.get("addresses") or ()),
         )
         if order.get("rotate_ports"):
             self._address.source_index = secrets.randbelow(len(SOURCE_PORTS))
+
         self._tls = _context(order) if order["kind"] == "https" else None
         head = {
             "Host": order["host_header"],
@@ -185,7 +203,10 @@ class Web:
             **order["headers"],
             "Connection": self.CONNECTION,
         }
-        lines = [f"{order['method']} {order['path']} HTTP/1.1", *(f"{k}: {v}" for k, v in head.items())]
+        lines = [
+            f"{order['method']} {order['path']} HTTP/1.1",
+            *(f"{k}: {v}" for k, v in head.items()),
+        ]
         self._request = "\r\n".join([*lines, "", ""])
         self._echo = NONCE in self._request
         self._status = frozenset(order["status"])
@@ -200,28 +221,44 @@ class Web:
     def _answered(self, nonce: str, data: bytes | bytearray, *, complete: bool) -> Result:
         if not data:
             return Result(Outcome.RESET, detail="closed without an answer")
+
         try:
             status, headers, body = read(bytes(data), self._order["method"])
         except (http.client.HTTPException, ValueError) as error:
             cut = "" if complete else "truncated: "
             return Result(Outcome.WRONG, detail=f"{cut}{type(error).__name__} {error}"[:200])
+
         return self._judge(nonce, status, headers, body)
 
     def _judge(self, nonce: str, status: int, headers: dict[str, str], body: str) -> Result:
         config = self._order
         if status not in self._status:
             return Result(Outcome.ERROR, detail=f"HTTP {status}")
-        if self._echo and nonce not in body and not any(nonce in value for value in headers.values()):
+        if (
+            self._echo
+            and nonce not in body
+            and not any(nonce in value for value in headers.values())
+        ):
             return Result(Outcome.WRONG, detail="the response does not echo the nonce")
+
         expect = config["expect"].replace(NONCE, nonce)
         if expect and expect not in body:
-            return Result(Outcome.WRONG, detail=f"the response does not contain {config['expect'][:60]!r}")
+            return Result(
+                Outcome.WRONG, detail=f"the response does not contain {config['expect'][:60]!r}"
+            )
+
         instance = ""
         if config["instance"]:
             instance = _instance(config["instance"], headers, body)
             if not instance:
-                return Result(Outcome.WRONG, detail=f"the response does not name its instance ({config['instance']})")
-        raw = {"status": status, "headers": headers, "body": body[:KEPT]} if config["keep"] else None
+                return Result(
+                    Outcome.WRONG,
+                    detail=f"the response does not name its instance ({config['instance']})",
+                )
+
+        raw = (
+            {"status": status, "headers": headers, "body": body[:KEPT]} if config["keep"] else None
+        )
         return Result(Outcome.OK, instance, raw=raw)
 
 
@@ -229,8 +266,11 @@ class Port:
     """Probes a TCP port, optionally sending data and expecting a response."""
 
     def __init__(self, order: Mapping[str, Any]) -> None:
-        self._address = Address(order["host"], order["port"], found=list(order.get("addresses") or ()))
-        self._send, self._expect = order["send"], order["expect"]
+        self._address = Address(
+            order["host"], order["port"], found=list(order.get("addresses") or ())
+        )
+        self._send = order["send"]
+        self._expect = order["expect"]
 
     async def ask(self, nonce: str) -> Result:
         request = self._send.replace(NONCE, nonce).encode()
@@ -243,7 +283,11 @@ class Port:
         if complete:
             return Result(Outcome.OK)
         if data:
-            return Result(Outcome.WRONG, detail=f"the response does not contain {(self._expect or NONCE)[:60]!r}")
+            return Result(
+                Outcome.WRONG,
+                detail=f"the response does not contain {(self._expect or NONCE)[:60]!r}",
+            )
+
         return Result(Outcome.RESET, detail="closed without an answer")
 
 
@@ -265,22 +309,29 @@ class Names:
         host = (await self._address.hosts())[0]
         receiver = _Datagram(lambda data: self._is_mine(data, number))
         loop = asyncio.get_running_loop()
-        transport, _ = await loop.create_datagram_endpoint(lambda: receiver, remote_addr=(host, self._address.port))
+        transport, _ = await loop.create_datagram_endpoint(
+            lambda: receiver, remote_addr=(host, self._address.port)
+        )
         try:
             transport.sendto(self._asked(number))
             data = await receiver.answer
         finally:
             transport.abort()
+
         if data[3] & 15:
             return refusal(data[3] & 15)
+
         try:
             addresses = list(self._addresses(data))
         except (IndexError, ValueError) as error:
             return Result(Outcome.WRONG, detail=f"the response cannot be parsed: {error}")
+
         if not addresses or (self._expect and self._expect not in addresses):
             return Result(Outcome.WRONG, detail=f"addresses: {', '.join(addresses) or 'none'}")
+
         addresses.sort()
-        raw = {"addresses": addresses, "cut": bool(data[2] & 2)}  # the TC bit: the response was truncated
+        # The TC bit: the response was truncated.
+        raw = {"addresses": addresses, "cut": bool(data[2] & 2)}
         return Result(Outcome.OK, ",".join(addresses[:8]), raw=raw)
 
     def _asked(self, number: bytes) -> bytes:
@@ -288,7 +339,11 @@ class Names:
         return number + b"\1\0\0\1\0\0\0\0\0\0" + self._question
 
     def _is_mine(self, data: bytes, number: bytes) -> bool:
-        return len(data) > 11 and data[:2] == number and data[12 : 12 + len(self._question)] == self._question
+        return (
+            len(data) > 11
+            and data[:2] == number
+            and data[12 : 12 + len(self._question)] == self._question
+        )
 
     def _addresses(self, data: bytes) -> list[str]:
         offset = 12 + len(self._question)
@@ -296,13 +351,16 @@ class Names:
         for _ in range(int.from_bytes(data[6:8], "big")):
             while data[offset] & 0xC0 != 0xC0 and data[offset]:
                 offset += data[offset] + 1
+
             offset += 2 if data[offset] else 1
             kind = int.from_bytes(data[offset : offset + 2], "big")
             length = int.from_bytes(data[offset + 8 : offset + 10], "big")
             value = data[offset + 10 : offset + 10 + length]
             offset += 10 + length
             if kind == self._type:
-                addresses.append(socket.inet_ntop(socket.AF_INET if kind == 1 else socket.AF_INET6, value))
+                addresses.append(
+                    socket.inet_ntop(socket.AF_INET if kind == 1 else socket.AF_INET6, value)
+                )
         return addresses
 
 
@@ -339,6 +397,7 @@ def _complete(data: bytearray) -> bool:
     end = data.find(b"\r\n\r\n")
     if end < 0:
         return False
+
     head = bytes(data[:end]).lower()
     for line in head.split(b"\r\n")[1:]:
         name, _, value = line.partition(b":")
@@ -355,6 +414,7 @@ def _instance(where: str, headers: Mapping[str, str], body: str) -> str:
         return body.strip()[:200]
     if source == "header":
         return headers.get(name.lower(), "")
+
     try:
         value: Any = json.loads(body)
         for step in name.split("."):

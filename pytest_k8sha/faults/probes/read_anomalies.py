@@ -56,12 +56,16 @@ def as_bits(numbers: Iterable[int | None]) -> int:
 def find_anomalies(history: History) -> list[tuple[Anomaly, Read]]:
     """Returns each anomaly with the read that shows it. One read can show several."""
     reads = sorted(history.reads, key=lambda read: read.invoked)
-    acknowledged = _before((w.settled or 0.0, 1 << w.seq) for w in history.writes if w.outcome is Outcome.OK)
+    acknowledged = _before(
+        (w.settled or 0.0, 1 << w.seq) for w in history.writes if w.outcome is Outcome.OK
+    )
     returned = _before((read.settled, read.values) for read in reads)
     anomalies = []
     for read in reads:
-        written, seen_before = acknowledged(read.invoked) & ~read.values, returned(read.invoked) & ~read.values
-        own_writes, final = written if read.client == history.writer else 0, reads[-1].values
+        written = acknowledged(read.invoked) & ~read.values
+        seen_before = returned(read.invoked) & ~read.values
+        own_writes = written if read.client == history.writer else 0
+        final = reads[-1].values
         missing = {
             Anomaly.STALE_READ: (written | seen_before) & final & ~own_writes,
             Anomaly.OWN_WRITE_MISSING: own_writes,
@@ -69,20 +73,28 @@ def find_anomalies(history: History) -> list[tuple[Anomaly, Read]]:
             Anomaly.WRITE_LOST: written & ~final,
         }
         anomalies += [(kind, read) for kind, values in missing.items() if values]
+
     if anomalies:
         return anomalies
-    sent = {write.seq: write.invoked for write in history.writes if write.outcome is not Outcome.FAIL}
+
+    sent = {
+        write.seq: write.invoked for write in history.writes if write.outcome is not Outcome.FAIL
+    }
     possible = as_bits(sent)
     for read in reads:
         newest = sent.get(read.values.bit_length() - 1, 0.0)
         if read.values & ~possible or newest > read.settled or acknowledged(newest) & ~read.values:
             anomalies.append((Anomaly.IMPOSSIBLE_READ, read))
+
     by_size = sorted(reads, key=lambda read: read.values.bit_count())
-    return anomalies or [(Anomaly.IMPOSSIBLE_READ, b) for a, b in pairwise(by_size) if a.values & ~b.values]
+    return anomalies or [
+        (Anomaly.IMPOSSIBLE_READ, b) for a, b in pairwise(by_size) if a.values & ~b.values
+    ]
 
 
 def _before(events: Iterable[tuple[float, int]]) -> Callable[[float], int]:
     """Returns a function for the union of the sets of all events before a time."""
     ordered = sorted(events)
-    times, unions = [at for at, _ in ordered], [0, *accumulate((values for _, values in ordered), or_)]
+    times = [at for at, _ in ordered]
+    unions = [0, *accumulate((values for _, values in ordered), or_)]
     return lambda at: unions[bisect_left(times, at)]

@@ -56,7 +56,11 @@ class Sample(NamedTuple):
 def completed(samples: Iterable[Sample], first: int) -> list[Sample]:
     """Returns the sent requests from number ``first`` up to the first one in flight, which may still fail."""
     ordered = sorted(samples, key=lambda sample: sample.k)
-    return [s for number, s in enumerate(ordered, first) if s.k == number and s.outcome is not Outcome.MISSED]
+    return [
+        s
+        for number, s in enumerate(ordered, first)
+        if s.k == number and s.outcome is not Outcome.MISSED
+    ]
 
 
 @dataclass(frozen=True)
@@ -90,13 +94,16 @@ class SampleFile:
         """Reads and returns the new samples. An incomplete last line is left for the next call."""
         if not self.path.exists():
             return []
+
         with self.path.open("rb") as file:
             file.seek(self._offset)
             raw = file.read()
+
         complete = raw[: raw.rfind(b"\n") + 1]
         self._offset += len(complete)
         if not complete:
             return []
+
         # One call for all lines is several times faster than one for each.
         lines = json.loads(b"[" + complete.rstrip(b"\n").replace(b"\n", b",") + b"]")
         new: list[Sample] = []
@@ -104,11 +111,14 @@ class SampleFile:
             if isinstance(line, list):
                 k, scheduled, sent, done, outcome, *rest = line
                 sample = Sample(k, scheduled, sent, done, _OUTCOMES[outcome], *rest[:3])
-                new.append(self._parsed(sample, rest[3]) if len(rest) == 4 else sample)  # with the answer itself
+                # With the answer itself.
+                new.append(self._parsed(sample, rest[3]) if len(rest) == 4 else sample)
             elif "end" in line:
-                self.end, self.ended = line["end"], line["at"]
+                self.end = line["end"]
+                self.ended = line["at"]
             else:
                 self.head = line
+
         self.samples += new
         return new
 
@@ -119,10 +129,17 @@ class SampleFile:
     def _parsed(self, sample: Sample, raw: Any) -> Sample:
         if self.parse is None or not sample.ok:
             return sample
+
         try:
             instance = self.parse(Answer(raw["status"], raw["headers"], raw["body"]))
         except (ValueError, KeyError, TypeError) as error:
-            return sample._replace(outcome=Outcome.WRONG, detail=f"the parser raised {type(error).__name__}: {error}")
+            return sample._replace(
+                outcome=Outcome.WRONG, detail=f"the parser raised {type(error).__name__}: {error}"
+            )
+
         if instance is None:
-            return sample._replace(outcome=Outcome.WRONG, detail=sample.detail or "the parser rejects the response")
+            return sample._replace(
+                outcome=Outcome.WRONG, detail=sample.detail or "the parser rejects the response"
+            )
+
         return sample._replace(instance=instance)

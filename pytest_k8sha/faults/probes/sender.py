@@ -47,7 +47,8 @@ class WithStandby:
 
     def __init__(self, order: Mapping[str, Any]) -> None:
         self._order = order
-        self._primary, self._standby = Web(order), Web({**order, **order["standby"]})
+        self._primary = Web(order)
+        self._standby = Web({**order, **order["standby"]})
 
     async def ask(self, nonce: str) -> Result:
         with suppress(OSError):  # TimeoutError is one
@@ -55,15 +56,23 @@ class WithStandby:
                 result = await self._primary.ask(nonce)
             if result.outcome is not Outcome.RESET:
                 return replace(result, instance=self._order["cluster"])
+
         return replace(await self._standby.ask(nonce), instance=self._order["standby"]["cluster"])
 
 
 def asker(order: Mapping[str, Any]) -> Asker:
-    kinds: dict[str, Callable[[Mapping[str, Any]], Asker]] = {"http": Web, "https": Web, "tcp": Port, "dns": Names}
+    kinds: dict[str, Callable[[Mapping[str, Any]], Asker]] = {
+        "http": Web,
+        "https": Web,
+        "tcp": Port,
+        "dns": Names,
+    }
     if order["kind"] == "api":
-        from pytest_k8sha.faults.probes.apicalls import Calls  # here, since it imports the Kubernetes client
+        # Here, since it imports the Kubernetes client.
+        from pytest_k8sha.faults.probes.apicalls import Calls
 
         return Calls(order)
+
     if order["kind"] == "pod":
         from pytest_k8sha.faults.probes.pod_client import PodProbeClient  # as above
 
@@ -112,7 +121,9 @@ class Lines:
 class Sender:
     """Sends requests on a fixed schedule. ``period`` and ``timeout`` are in seconds."""
 
-    def __init__(self, target: Asker, *, period: float, timeout: float, out: Lines, keep: bool) -> None:
+    def __init__(
+        self, target: Asker, *, period: float, timeout: float, out: Lines, keep: bool
+    ) -> None:
         self._target = target
         self._period = period
         self._timeout = timeout
@@ -135,11 +146,20 @@ class Sender:
         loop.add_reader(pipe, self._read_command, pipe)
         self._watch(os.getppid())
         self._t0 = clock.now() + HEAD_START
-        self._out.write({**head, "t0": self._t0, "period": self._period, "timeout": self._timeout, "pid": os.getpid()})
+        self._out.write(
+            {
+                **head,
+                "t0": self._t0,
+                "period": self._period,
+                "timeout": self._timeout,
+                "pid": os.getpid(),
+            }
+        )
         self._arm()
         await self._stopped.wait()
         if self._tasks:
             await asyncio.wait(self._tasks, timeout=self._timeout + 1)
+
         self._out.write({"end": self.reason, "at": clock.now()})
 
     def _read_command(self, pipe: int) -> None:
@@ -163,6 +183,7 @@ class Sender:
             self._next.cancel()
         if not self._stopped.is_set():
             self._skip_overdue(clock.now())  # it may have woken only now
+
         self._stopped.set()
 
     def _arm(self) -> None:
@@ -182,6 +203,7 @@ class Sender:
             self._tasks.add(task)
             task.add_done_callback(self._tasks.discard)
             self._k += 1
+
         self._arm()
 
     def _skip_overdue(self, now: float) -> None:
@@ -191,7 +213,9 @@ class Sender:
             self._k += 1
 
     def _missed(self, k: int, scheduled: float, now: float) -> None:
-        self._out.write([k, scheduled, 0, 0, Outcome.MISSED, "", "", f"{(now - scheduled) * 1000:.1f} ms late"])
+        self._out.write(
+            [k, scheduled, 0, 0, Outcome.MISSED, "", "", f"{(now - scheduled) * 1000:.1f} ms late"]
+        )
 
     async def _sample(self, k: int, scheduled: float) -> None:
         nonce = secrets.token_hex(6)
@@ -199,18 +223,25 @@ class Sender:
         if sent - scheduled > self._period / 2:
             self._missed(k, scheduled, sent)
             return
+
         try:
             async with asyncio.timeout(self._timeout):
                 result = await self._target.ask(nonce)
         except Exception as error:  # noqa: BLE001 - every error is recorded in the sample
             result = failure(error)
+
         done = clock.now()
         if result.outcome is Outcome.TIMEOUT and done - sent - self._timeout > self._max_lateness:
             # This process woke late, and the response may have been waiting.
-            result = Result(Outcome.MISSED, detail=f"{(done - sent - self._timeout) * 1000:.1f} ms late to time out")
+            result = Result(
+                Outcome.MISSED,
+                detail=f"{(done - sent - self._timeout) * 1000:.1f} ms late to time out",
+            )
+
         if result.outcome is Outcome.MISSED:
             self._out.write([k, scheduled, 0, 0, Outcome.MISSED, "", "", result.detail])
             return
+
         line = [k, scheduled, sent, done, result.outcome, nonce, result.instance, result.detail]
         self._out.write([*line, result.raw] if self._keep else line)
 
@@ -228,13 +259,16 @@ def main(order_file: str, pipe: str) -> int:
     async def probe() -> str:
         lines = Lines(out)
         keep = bool(target.get("keep"))
-        sender = Sender(client, period=1 / config["rate"], timeout=config["timeout"], out=lines, keep=keep)
+        sender = Sender(
+            client, period=1 / config["rate"], timeout=config["timeout"], out=lines, keep=keep
+        )
         await sender.run({"target": target["name"], "rate": config["rate"]}, int(pipe))
         lines.close()
         return sender.reason
 
     with asyncio.Runner(loop_factory=lambda: asyncio.SelectorEventLoop(_Precise())) as runner:
         reason = runner.run(probe())
+
     if reason == OWNER_GONE:
         # No other process will remove the folder, and it may contain keys. Samples to keep are stored elsewhere.
         shutil.rmtree(Path(order_file).parent, ignore_errors=True)

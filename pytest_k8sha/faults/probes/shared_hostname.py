@@ -23,7 +23,9 @@ _HOSTNAME = "kubernetes.io/hostname"
 _LABEL_VALUE = re.compile(r"[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?")
 
 
-def servers_sharing(cluster: Cluster, servers: list[Endpoint], leases: list[dict[str, Any]]) -> list[Endpoint]:
+def servers_sharing(
+    cluster: Cluster, servers: list[Endpoint], leases: list[dict[str, Any]]
+) -> list[Endpoint]:
     """Returns those of ``servers`` that share the host name of this machine."""
     if control_plane.SHARED_HOSTNAME not in cluster.capabilities.known:
         # No provider describes a local cluster that is used as a context, but its Lease names the host.
@@ -58,7 +60,9 @@ def judge_identities(
         yield Finding.skipped(server, reason)
 
     # Since 1.36 the Lease has the address of the server that renewed it last, which then stands for all of them.
-    peers = {control_plane.peer_address(lease) for lease in leases if control_plane.is_fresh(lease, now)}
+    peers = {
+        control_plane.peer_address(lease) for lease in leases if control_plane.is_fresh(lease, now)
+    }
     writers = [server for server in sharing if server.address in peers]
     representative = writers[0] if writers else sharing[0]
 

@@ -26,17 +26,23 @@ class AcknowledgedWrite:
 
 
 def taken(
-    attempts: Iterable[Attempt], member: Callable[[int], str], term: Callable[[int], str] = lambda _: ""
+    attempts: Iterable[Attempt],
+    member: Callable[[int], str],
+    term: Callable[[int], str] = lambda _: "",
 ) -> list[AcknowledgedWrite]:
     """Returns the acknowledged attempts. ``member`` and ``term`` map a sequence number to its member and term."""
     return [
-        AcknowledgedWrite(member(attempt.seq), attempt.invoked, attempt.settled, attempt.seq, term(attempt.seq))
+        AcknowledgedWrite(
+            member(attempt.seq), attempt.invoked, attempt.settled, attempt.seq, term(attempt.seq)
+        )
         for attempt in attempts
         if attempt.outcome is Outcome.OK and attempt.settled is not None
     ]
 
 
-def find_split_brain(writes: Iterable[AcknowledgedWrite]) -> tuple[AcknowledgedWrite, AcknowledgedWrite] | None:
+def find_split_brain(
+    writes: Iterable[AcknowledgedWrite],
+) -> tuple[AcknowledgedWrite, AcknowledgedWrite] | None:
     """Returns two acknowledged writes that a single leader cannot explain, or None. The second began after another
     member had acknowledged the first, and does not have a later term."""
     writes = list(writes)
@@ -50,8 +56,11 @@ def find_split_brain(writes: Iterable[AcknowledgedWrite]) -> tuple[AcknowledgedW
             position += 1
             if not latest or earlier.term > latest[0].term:
                 latest = [earlier]
-            elif earlier.term == latest[0].term and all(other.member != earlier.member for other in latest):
+            elif earlier.term == latest[0].term and all(
+                other.member != earlier.member for other in latest
+            ):
                 latest.append(earlier)
+
         for other in latest:
             if other.member != write.member and write.term <= other.term:
                 return other, write
@@ -80,7 +89,9 @@ def writer_terms(writes: Iterable[AcknowledgedWrite]) -> list[Turn]:
         first = left[0]
         foreign = (write.settled for write in left if write.member != first.member)
         end = min(foreign, default=float("inf"))
-        own_writes = [write for write in left if write.member == first.member and write.invoked <= end]
+        own_writes = [
+            write for write in left if write.member == first.member and write.invoked <= end
+        ]
         terms.append(Turn(first.member, first, max(own_writes, key=lambda write: write.invoked)))
         explained = set(map(id, own_writes))
         left = [write for write in left if id(write) not in explained]

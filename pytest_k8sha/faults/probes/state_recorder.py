@@ -46,7 +46,9 @@ class PodState:
 
     @classmethod
     def of(cls, pod: Mapping[str, Any]) -> PodState:
-        meta, spec, status = pod["metadata"], pod.get("spec") or {}, pod.get("status") or {}
+        meta = pod["metadata"]
+        spec = pod.get("spec") or {}
+        status = pod.get("status") or {}
         containers = status.get("containerStatuses") or []
         return cls(
             uid=str(meta["uid"]),
@@ -65,10 +67,17 @@ class PodState:
 def trouble(pod: Mapping[str, Any]) -> str:
     """Returns why a pod is not running, as the scheduler or the kubelet reports it, or an empty string."""
     status = pod.get("status") or {}
-    for container in [*(status.get("initContainerStatuses") or []), *(status.get("containerStatuses") or [])]:
+    for container in [
+        *(status.get("initContainerStatuses") or []),
+        *(status.get("containerStatuses") or []),
+    ]:
         waiting = (container.get("state") or {}).get("waiting") or {}
-        if waiting.get("reason") and waiting["reason"] not in {"ContainerCreating", "PodInitializing"}:
+        if waiting.get("reason") and waiting["reason"] not in {
+            "ContainerCreating",
+            "PodInitializing",
+        }:
             return f"{waiting['reason']}: {waiting.get('message', '')}".rstrip(": ")
+
     for condition in status.get("conditions") or []:
         if condition.get("type") == "PodScheduled" and condition.get("status") == "False":
             return f"{condition.get('reason')}: {condition.get('message')}"
@@ -109,7 +118,12 @@ class StateRecorder(Poller):
     def __enter__(self) -> Self:
         self._cluster.client.discovery.preferred  # noqa: B018 - read once here, not by the thread
         super().__enter__()
-        eventually(lambda: bool(self._states), what="the first poll of the cluster", timeout=30.0, interval=0.05)
+        eventually(
+            lambda: bool(self._states),
+            what="the first poll of the cluster",
+            timeout=30.0,
+            interval=0.05,
+        )
         return self
 
     @property
@@ -122,35 +136,46 @@ class StateRecorder(Poller):
 
     def within(self, since: float, until: float | None = None) -> Iterator[ClusterState]:
         """Returns the states whose poll started after ``since`` and ended by ``until``, on the monotonic clock."""
-        return (s for s in self.frames if s.asked >= since and (until is None or s.answered <= until))
+        return (
+            s for s in self.frames if s.asked >= since and (until is None or s.answered <= until)
+        )
 
     def moment(self, so: Callable[[ClusterState], bool], *, since: float) -> ObservedTransition:
         """Returns when a condition became true, in seconds from ``since``. Earlier states are ignored."""
         transition = ObservedTransition()
         for state in self.within(since):
-            transition.look(so=so(state), asked=state.asked - since, answered=state.answered - since)
+            transition.look(
+                so=so(state), asked=state.asked - since, answered=state.answered - since
+            )
             if transition.hi is not None:
                 break
         return transition
 
     def least(self, workload: Workload, *, since: float, until: float | None = None) -> int | None:
         """Returns the lowest recorded number of ready pods of a workload; None without a state."""
-        return min((len(state.ready(workload)) for state in self.within(since, until)), default=None)
+        return min(
+            (len(state.ready(workload)) for state in self.within(since, until)), default=None
+        )
 
     def until(self, so: Callable[[ClusterState], bool], *, timeout: float, what: str) -> bool:
         """Waits until a new state meets a condition. Returns False after ``timeout`` seconds, once one more state has
         been recorded."""
-        started_at, interval = clock.now(), POLL_INTERVAL / 2
+        started_at = clock.now()
+        interval = POLL_INTERVAL / 2
 
         def is_met() -> bool:
             return self.last.asked >= started_at and so(self.last)
 
         if wait_at_most(is_met, goal=what, timeout=timeout, interval=interval, growth=1.0):
             return True
+
         ended = clock.now()
         # After a timeout, the bounds show how long the cluster was observed.
         wait_at_most(
-            lambda: self.last.asked >= ended, goal="a final poll", timeout=FINAL_POLL_TIMEOUT, interval=interval
+            lambda: self.last.asked >= ended,
+            goal="a final poll",
+            timeout=FINAL_POLL_TIMEOUT,
+            interval=interval,
         )
         return False
 
@@ -187,7 +212,11 @@ def serving(slices: Iterable[Mapping[str, Any]]) -> dict[tuple[str, str], frozen
         name = labels_of(endpoint_slice).get("kubernetes.io/service-name", "")
         key = str(endpoint_slice["metadata"].get("namespace", "")), name
         # An unset condition counts as true, as the EndpointSlice API defines.
-        ready = [e for e in endpoint_slice.get("endpoints") or [] if value_at(e, "conditions.ready") is not False]
+        ready = [
+            e
+            for e in endpoint_slice.get("endpoints") or []
+            if value_at(e, "conditions.ready") is not False
+        ]
         uids = {uid for endpoint in ready if (uid := value_at(endpoint, "targetRef.uid"))}
         ready_uids[key] = ready_uids.get(key, frozenset()) | uids
     return ready_uids

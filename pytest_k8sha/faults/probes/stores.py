@@ -36,10 +36,13 @@ _ABSENT = 44
 class ConfigMapStore:
     """One ConfigMap per write, in a namespace that the run owns. What the API server acknowledges is in etcd."""
 
-    def __init__(self, client: Client, namespace: str, *, name: str = "", timeout: float = TIMEOUT) -> None:
+    def __init__(
+        self, client: Client, namespace: str, *, name: str = "", timeout: float = TIMEOUT
+    ) -> None:
         self.name = name or nonce("ledger")
         self._maps = client.resource("v1", "ConfigMap")
-        self._namespace, self._timeout = namespace, timeout
+        self._namespace = namespace
+        self._timeout = timeout
 
     def write(self, seq: int, payload: bytes) -> Outcome:
         body = {
@@ -54,7 +57,9 @@ class ConfigMapStore:
         except ApiError as error:
             return outcome_of_status(error.status)
         except TransportError as error:
-            return Outcome.FAIL if error.kind == "refused" else Outcome.INFO
+            if error.kind == "refused":
+                return Outcome.FAIL
+            return Outcome.INFO
         return Outcome.OK
 
     def read(self) -> list[Record]:
@@ -70,10 +75,21 @@ class FileStore:
     """One line per write, appended to a file in a running pod and synced. The pod needs ``sh`` and ``sync``."""
 
     def __init__(
-        self, client: Client, pod: str, namespace: str, path: str, *, container: str = "", timeout: float = TIMEOUT
+        self,
+        client: Client,
+        pod: str,
+        namespace: str,
+        path: str,
+        *,
+        container: str = "",
+        timeout: float = TIMEOUT,
     ) -> None:
-        self._client, self._pod, self._namespace = client, pod, namespace
-        self._path, self._container, self._timeout = path, container, timeout
+        self._client = client
+        self._pod = pod
+        self._namespace = namespace
+        self._path = path
+        self._container = container
+        self._timeout = timeout
 
     def write(self, seq: int, payload: bytes) -> Outcome:
         script = 'printf "%s\\n" "$2" >> "$1" && sync'
@@ -89,12 +105,22 @@ class FileStore:
         if done.code == _ABSENT:
             return []
         if done.code:
-            raise Inconclusive(f"{self._path} in pod {self._namespace}/{self._pod} cannot be read: {done.stderr[:500]}")
+            raise Inconclusive(
+                f"{self._path} in pod {self._namespace}/{self._pod} cannot be read: {done.stderr[:500]}"
+            )
+
         return [_record(*line.partition(" ")[::2]) for line in done.stdout.splitlines()]
 
     def _run(self, timeout: float, script: str, *arguments: str) -> Executed:
         command = ["sh", "-c", script, "ledger", self._path, *arguments]
-        return execute(self._client, self._pod, self._namespace, command, container=self._container, timeout=timeout)
+        return execute(
+            self._client,
+            self._pod,
+            self._namespace,
+            command,
+            container=self._container,
+            timeout=timeout,
+        )
 
 
 class HttpStore:
@@ -102,17 +128,24 @@ class HttpStore:
     list of ``[NUMBER, PAYLOAD]``; only the list can reveal duplicates."""
 
     def __init__(self, url: str, *, timeout: float = TIMEOUT) -> None:
-        self._url, self._timeout = http_request.checked(url).rstrip("/"), timeout
+        self._url = http_request.checked(url).rstrip("/")
+        self._timeout = timeout
 
     def write(self, seq: int, payload: bytes) -> Outcome:
         try:
-            reply = http_request.ask("PUT", f"{self._url}/{seq}", _encoded(payload).encode(), timeout=self._timeout)
+            reply = http_request.ask(
+                "PUT", f"{self._url}/{seq}", _encoded(payload).encode(), timeout=self._timeout
+            )
         except ConnectionRefusedError:
             return Outcome.FAIL
         except http_request.FAILURES:
             return Outcome.INFO
+
         self.answered(seq, reply)
-        return Outcome.OK if 200 <= reply.status < 300 else outcome_of_status(reply.status)
+        if 200 <= reply.status < 300:
+            return Outcome.OK
+
+        return outcome_of_status(reply.status)
 
     def answered(self, seq: int, reply: http_request.Reply) -> None:
         """Called with every response to a write, including a refusal; for example to record the member."""
@@ -126,10 +159,16 @@ class HttpStore:
             content = json.loads(reply.body) if reply.status == 200 else None
         except (*http_request.FAILURES, ValueError) as error:
             raise Inconclusive(f"{self._url} cannot be read: {error}") from error
+
         self.shown(reply)
         pairs = list(content.items()) if isinstance(content, dict) else content
-        if not isinstance(pairs, list) or not all(isinstance(pair, (list, tuple)) and len(pair) == 2 for pair in pairs):
-            raise Inconclusive(f"{self._url} returned HTTP {reply.status} without the payloads by number")
+        if not isinstance(pairs, list) or not all(
+            isinstance(pair, (list, tuple)) and len(pair) == 2 for pair in pairs
+        ):
+            raise Inconclusive(
+                f"{self._url} returned HTTP {reply.status} without the payloads by number"
+            )
+
         return [_record(str(number), str(text)) for number, text in pairs]
 
 
@@ -155,23 +194,33 @@ class SqlStore:
 
     def __init__(self, sql: Sql, table: str, *, returning: str = "") -> None:
         if not re.fullmatch(r"[a-z_][a-z0-9_]{0,62}", table):
-            raise UsageError("a table name may contain only lower-case letters, digits and underscores", value=table)
-        self._sql, self._table = sql, table
+            raise UsageError(
+                "a table name may contain only lower-case letters, digits and underscores",
+                value=table,
+            )
+
+        self._sql = sql
+        self._table = table
         self._returning = f" RETURNING {returning}" if returning else ""
         self.returned: dict[int, str] = {}
 
     def prepare(self) -> None:
-        self._sql(f"CREATE TABLE IF NOT EXISTS {self._table} (seq BIGINT NOT NULL, payload TEXT NOT NULL)")
+        self._sql(
+            f"CREATE TABLE IF NOT EXISTS {self._table} (seq BIGINT NOT NULL, payload TEXT NOT NULL)"
+        )
 
     def write(self, seq: int, payload: bytes) -> Outcome:
         try:
             # A validated name, a number and base64: no SQL injection is possible.
             values = f"({seq:d}, '{_encoded(payload)}')"
-            rows = self._sql(f"INSERT INTO {self._table} (seq, payload) VALUES {values}{self._returning}")  # noqa: S608
+            rows = self._sql(
+                f"INSERT INTO {self._table} (seq, payload) VALUES {values}{self._returning}"  # noqa: S608
+            )
         except SqlRefused:
             return Outcome.FAIL
         except K8shaError:
             return Outcome.INFO
+
         if rows:
             self.returned[seq] = str(rows[0][0])
         return Outcome.OK
@@ -189,9 +238,15 @@ class DbApi:
     """
 
     def __init__(
-        self, connect: Callable[[], Any], *, error: type[Exception], refused: Sequence[type[Exception]] = ()
+        self,
+        connect: Callable[[], Any],
+        *,
+        error: type[Exception],
+        refused: Sequence[type[Exception]] = (),
     ) -> None:
-        self._connect, self._error, self._refused = connect, error, tuple(refused)
+        self._connect = connect
+        self._error = error
+        self._refused = tuple(refused)
 
     def __call__(self, statement: str) -> list[tuple[Any, ...]]:
         try:
@@ -212,7 +267,9 @@ class DbApi:
 
 def outcome_of_status(status: int) -> Outcome:
     """Returns the outcome of a write that got an HTTP status of 300 or more."""
-    return Outcome.FAIL if status < 500 and status not in _UNDECIDED else Outcome.INFO
+    if status < 500 and status not in _UNDECIDED:
+        return Outcome.FAIL
+    return Outcome.INFO
 
 
 def _encoded(payload: bytes) -> str:

@@ -41,14 +41,26 @@ class Probe(Protocol):
     started: str
 
 
-def judge(probe: Probe, outage: Outage, judge: Judge, subject: str, *, name: str = "", about: object = None) -> None:
+def judge(
+    probe: Probe,
+    outage: Outage,
+    judge: Judge,
+    subject: str,
+    *,
+    name: str = "",
+    about: object = None,
+) -> None:
     """Reports a finding and a measurement for each clause of the objective, and the summary. ``name`` and ``about``
     are as for `Judge.failed`.
 
     Raises `UsageError` if the probe has no objective.
     """
     if probe.objective is None:
-        raise UsageError("there is no objective to evaluate", remedy="give the probe one, such as 'downtime <= 5s'")
+        raise UsageError(
+            "there is no objective to evaluate",
+            remedy="give the probe one, such as 'downtime <= 5s'",
+        )
+
     judgements = outage.judgements()
     outages = _describe_outages(outage)
     for judgement in judgements:
@@ -57,26 +69,41 @@ def judge(probe: Probe, outage: Outage, judge: Judge, subject: str, *, name: str
         if judgement.verdict is Verdict.PASSED:
             judge.passed(label, description, about=about)
         elif judgement.verdict is Verdict.FAILED:
-            rule, code = f"{judgement.clause.text}, for {subject}", f"objective-missed:{judgement.clause.figure}"
-            judge.failed(label, seen=description, rule=rule, about=about, name=name or subject, code=code)
+            rule = f"{judgement.clause.text}, for {subject}"
+            code = f"objective-missed:{judgement.clause.figure}"
+            judge.failed(
+                label, seen=description, rule=rule, about=about, name=name or subject, code=code
+            )
         else:
             judge.inconclusive(label, description, about=about)
+
         factor = 100 if judgement.clause.unit == "%" else 1
-        lo, hi = judgement.value.lo * factor, judgement.value.hi * factor
+        lo = judgement.value.lo * factor
+        hi = judgement.value.hi * factor
         figure = judgement.clause.figure
         judge.measure(
-            f"{figure} of {subject}", hi, judgement.clause.unit, lo, hi, outage=figure in {"downtime", "longest"}
+            f"{figure} of {subject}",
+            hi,
+            judgement.clause.unit,
+            lo,
+            hi,
+            outage=figure in {"downtime", "longest"},
         )
+
     judge.timelines.append(summary(probe, outage, subject, judgements))
 
 
-def summary(probe: Probe, outage: Outage, subject: str, judgements: Sequence[Judgement] = ()) -> dict[str, Any]:
+def summary(
+    probe: Probe, outage: Outage, subject: str, judgements: Sequence[Judgement] = ()
+) -> dict[str, Any]:
     """Returns the plain data from which the report draws the probe's timeline."""
     began = outage.began
     reached = max((s.done or s.scheduled for s in outage.samples), default=began)
 
     def at(moment: float | None) -> float | None:
-        return None if moment is None or not math.isfinite(moment) else round(moment - began, 4)
+        if moment is None or not math.isfinite(moment):
+            return None
+        return round(moment - began, 4)
 
     return {
         "subject": subject,
@@ -90,7 +117,8 @@ def summary(probe: Probe, outage: Outage, subject: str, judgements: Sequence[Jud
         "instances": dict(outage.instances.most_common(INSTANCES_KEPT)),
         "broken": outage.broken,
         "faults": [
-            {"name": f.name, "start": at(f.start), "end": at(f.end), "undone": at(f.undone)} for f in outage.faults
+            {"name": f.name, "start": at(f.start), "end": at(f.end), "undone": at(f.undone)}
+            for f in outage.faults
         ],
         "windows": [
             {
@@ -131,7 +159,9 @@ def summary(probe: Probe, outage: Outage, subject: str, judgements: Sequence[Jud
     }
 
 
-def _strip(samples: Sequence[Sample], began: float, reached: float, period: float) -> dict[str, Any]:
+def _strip(
+    samples: Sequence[Sample], began: float, reached: float, period: float
+) -> dict[str, Any]:
     """Groups the samples by scheduled time into at most `STEPS` equal buckets, each at least one period long.
 
     ``half`` and ``most`` are the median and maximum latency of the successes in milliseconds; None if there are none.
@@ -139,7 +169,8 @@ def _strip(samples: Sequence[Sample], began: float, reached: float, period: floa
     step = max((reached - began) / STEPS, period)
     count = math.ceil((reached - began) / step) or 1
     latencies: list[list[float]] = [[] for _ in range(count)]
-    failed, missed = [0] * count, [0] * count
+    failed = [0] * count
+    missed = [0] * count
     for sample in samples:
         step_index = min(count - 1, max(0, int((sample.scheduled - began) / step)))
         if sample.outcome is Outcome.MISSED:
@@ -148,8 +179,10 @@ def _strip(samples: Sequence[Sample], began: float, reached: float, period: floa
             latencies[step_index].append((sample.done - sample.sent) * 1000)
         else:
             failed[step_index] += 1
+
     for values in latencies:
         values.sort()
+
     return {
         "step": round(step, 5),
         "half": [round(quantile(values, 0.5), 2) if values else None for values in latencies],
@@ -161,14 +194,19 @@ def _strip(samples: Sequence[Sample], began: float, reached: float, period: floa
 
 def _describe_outages(outage: Outage) -> str:
     windows = outage.windows
-    parts, since = [f"{outage.sent} requests, {outage.failed} failed"], outage.counted
+    parts = [f"{outage.sent} requests, {outage.failed} failed"]
+    since = outage.counted
     if since.sent < outage.sent:
         parts.append(f"{since.failed} of {since.sent} since the fault")
     if outage.missed:
         parts.append(f"{outage.missed} samples missed by this machine")
     if windows:
         worst = max(windows, key=lambda w: w.duration.lo)
-        shown = f"{len(windows)} windows, the longest {worst.duration} s" if len(windows) > 1 else "one window"
+        shown = (
+            f"{len(windows)} windows, the longest {worst.duration} s"
+            if len(windows) > 1
+            else "one window"
+        )
         parts.append(f"{shown} ({worst.words}{f': {worst.detail}' if worst.detail else ''})")
     return ", ".join(parts)
 

@@ -78,32 +78,62 @@ class Target:
             parts = urlsplit(self.url)
             port = parts.port
         except ValueError as error:
-            raise UsageError(f"the probe's target cannot be parsed ({error})", value=self.url) from error
+            raise UsageError(
+                f"the probe's target cannot be parsed ({error})", value=self.url
+            ) from error
+
         if parts.scheme not in _SCHEMES:
-            raise UsageError("unknown kind of probe target", value=self.url, allowed=[f"{s}://…" for s in _SCHEMES])
+            raise UsageError(
+                "unknown kind of probe target",
+                value=self.url,
+                allowed=[f"{s}://…" for s in _SCHEMES],
+            )
         if not parts.hostname:
             raise UsageError("the probe's target names no host", value=self.url)
+
         port = _PORTS.get(parts.scheme) if port is None else port
         if not port:
-            raise UsageError("the probe's target names no port", value=self.url, remedy="tcp://HOST:PORT")
+            raise UsageError(
+                "the probe's target names no port", value=self.url, remedy="tcp://HOST:PORT"
+            )
         if self.ca and not self.ca.is_file():
             raise UsageError("the probe's CA file does not exist", value=str(self.ca))
         if self.held and parts.scheme not in {"http", "https"}:
             raise UsageError("only an HTTP connection can be kept open (held=True)", value=self.url)
-        if self.instance and self.instance != "body" and self.instance.partition(":")[0] not in {"header", "json"}:
-            raise UsageError("unknown source of the instance", value=self.instance, allowed=_INSTANCE)
-        config = {"kind": parts.scheme, "name": self.name, "host": parts.hostname, "port": port, "expect": self.expect}
+        if (
+            self.instance
+            and self.instance != "body"
+            and self.instance.partition(":")[0] not in {"header", "json"}
+        ):
+            raise UsageError(
+                "unknown source of the instance", value=self.instance, allowed=_INSTANCE
+            )
+
+        config = {
+            "kind": parts.scheme,
+            "name": self.name,
+            "host": parts.hostname,
+            "port": port,
+            "expect": self.expect,
+        }
         if parts.scheme == "tcp":
             return {**config, "send": self.send}
         if parts.scheme == "dns":
-            if not (name := parts.path.strip("/")):
-                raise UsageError("a DNS target needs a name to look up", value=self.url, remedy="dns://SERVER/NAME")
+            name = parts.path.strip("/")
+            if not name:
+                raise UsageError(
+                    "a DNS target needs a name to look up",
+                    value=self.url,
+                    remedy="dns://SERVER/NAME",
+                )
             if not _is_valid_dns_name(name):
                 raise UsageError("this is not a valid DNS name", value=name)
+
             kind = parse_qs(parts.query).get("type", ["A"])[0].upper()
             if kind not in {"A", "AAAA"}:
                 raise UsageError("unknown type of DNS record", value=kind, allowed=["A", "AAAA"])
             return {**config, "question": name, "type": kind}
+
         return config | {
             "method": self.method,
             "path": (parts.path or "/") + (f"?{parts.query}" if parts.query else ""),

@@ -45,14 +45,19 @@ def within(
         case Verdict.PASSED:
             judge.passed(subject, description, about=about)
         case Verdict.FAILED:
-            judge.failed(subject, seen=description, remedy=remedy, name=name, code=code, about=about)
+            judge.failed(
+                subject, seen=description, remedy=remedy, name=name, code=code, about=about
+            )
         case _:
-            judge.inconclusive(subject, f"{description}: the measurement is too coarse to tell", about=about)
+            judge.inconclusive(
+                subject, f"{description}: the measurement is too coarse to tell", about=about
+            )
 
 
 def in_time(judge: Judge, took: Interval, objectives: Objectives) -> None:
     """Checks that a trial restore, which is only part of a recovery, does not exceed the RTO by itself."""
-    remedy, about = "restore less data, restore parts in parallel, or relax the RTO", ObjectRef.for_name("restore")
+    remedy = "restore less data, restore parts in parallel, or relax the RTO"
+    about = ObjectRef.for_name("restore")
     within(judge, "time of the restore", took, objectives.rto, remedy, name="restore", about=about)
 
 
@@ -73,7 +78,10 @@ def check_age(
     if created.lo > now.hi:
         ahead = f"its timestamp is {created.lo - now.hi:.0f} s newer than now: a clock or the backup is wrong"
         remedy = "synchronize the clocks with NTP"
-        judge.failed(subject, seen=ahead, remedy=remedy, name=name, code="timestamp-in-future", about=about)
+        judge.failed(
+            subject, seen=ahead, remedy=remedy, name=name, code="timestamp-in-future", about=about
+        )
         return
+
     age = Interval(now.lo - created.hi, now.hi - created.lo).at_least(0.0)
     within(judge, subject, age, most, remedy, name=name, code="backup-too-old", about=about)

@@ -38,14 +38,25 @@ class Certificate:
     def of(cls, certificate: x509.Certificate) -> Certificate:
         from cryptography import x509
 
-        parse_errors = x509.ExtensionNotFound, x509.DuplicateExtension, x509.UnsupportedGeneralNameType, ValueError
+        parse_errors = (
+            x509.ExtensionNotFound,
+            x509.DuplicateExtension,
+            x509.UnsupportedGeneralNameType,
+            ValueError,
+        )
         try:
-            names = certificate.extensions.get_extension_for_class(x509.SubjectAlternativeName).value
+            names = certificate.extensions.get_extension_for_class(
+                x509.SubjectAlternativeName
+            ).value
             hosts = tuple(names.get_values_for_type(x509.DNSName))
         except parse_errors:  # no client can read them either
             hosts = ()
-        begins, ends = certificate.not_valid_before_utc, certificate.not_valid_after_utc
-        return cls(certificate.subject.rfc4514_string(), begins, ends, certificate.serial_number, hosts)
+
+        begins = certificate.not_valid_before_utc
+        ends = certificate.not_valid_after_utc
+        return cls(
+            certificate.subject.rfc4514_string(), begins, ends, certificate.serial_number, hosts
+        )
 
     def is_for(self, host: str) -> bool:
         """Whether the certificate is valid for a host, by its subject alternative names only (RFC 9525, section 6.3: a
@@ -68,7 +79,8 @@ def ask(listener: Listener, timeout: float = TIMEOUT, *, name: str = "") -> Answ
     from cryptography import x509
 
     context = closing(ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT))
-    context.check_hostname, context.verify_mode = False, ssl.CERT_NONE
+    context.check_hostname = False
+    context.verify_mode = ssl.CERT_NONE
     try:
         with (
             socket.create_connection((listener.host, listener.port), timeout=timeout) as plain,
@@ -82,6 +94,8 @@ def ask(listener: Listener, timeout: float = TIMEOUT, *, name: str = "") -> Answ
         return Answer(listener, problem="refused")
     except OSError as error:
         return Answer(listener, problem=str(error))
+
     if not raw:
         return Answer(listener, problem="it presented no certificate")
+
     return Answer(listener, Certificate.of(x509.load_der_x509_certificate(raw)))

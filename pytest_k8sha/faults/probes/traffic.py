@@ -47,7 +47,9 @@ class Traffic:
         *,
         avoid: Sequence[str] = (),
     ) -> None:
-        self._cluster, self._frontends, self._threshold = cluster, fronts, threshold
+        self._cluster = cluster
+        self._frontends = fronts
+        self._threshold = threshold
         self._avoid = frozenset(avoid)
         self._stack = ExitStack()
         self.probes: list[tuple[ServiceFrontend, Probe]] = []
@@ -61,9 +63,14 @@ class Traffic:
         with self._stack as stack:
             stacks = [(frontend, stack.enter_context(ExitStack())) for frontend in self._frontends]
             with ThreadPoolExecutor(MAX_PARALLEL_STARTS) as pool:
-                futures = [pool.submit(self._start_probe, frontend, nodes, inner) for frontend, inner in stacks]
+                futures = [
+                    pool.submit(self._start_probe, frontend, nodes, inner)
+                    for frontend, inner in stacks
+                ]
+
             for frontend, future in zip(self._frontends, futures, strict=True):
-                if isinstance(outcome := future.result(), str):
+                outcome = future.result()
+                if isinstance(outcome, str):
                     self.open.append((frontend, outcome))
                 else:
                     self.probes.append((frontend, outcome))
@@ -95,7 +102,9 @@ class Traffic:
         self.settle()
 
     @contextmanager
-    def during(self, name: str, experiment: AbstractContextManager[RunningExperiment]) -> Iterator[None]:
+    def during(
+        self, name: str, experiment: AbstractContextManager[RunningExperiment]
+    ) -> Iterator[None]:
         """Like `fault`, but runs an experiment and takes the injection times from it (see `Measurement.during`)."""
         with self.measurement.during(name, experiment):
             yield
@@ -116,22 +125,29 @@ class Traffic:
         for frontend in self._frontends:
             if not self._is_affected(frontend):
                 judge.skipped(
-                    frontend, f"no pod of {frontend.workload} was lost, so the fault could not affect its users"
+                    frontend,
+                    f"no pod of {frontend.workload} was lost, so the fault could not affect its users",
                 )
                 continue
-            for reason in fitting(self._threshold.objective_text, frontend.rate, frontend.timeout)[1]:
+
+            for reason in fitting(self._threshold.objective_text, frontend.rate, frontend.timeout)[
+                1
+            ]:
                 judge.inconclusive(frontend, f"{reason} (annotations {RATE} and {TIMEOUT})")
+
         for frontend, probe in self.probes:
             if self._is_affected(frontend) and probe.objective is not None:
                 earlier = len(judge.timelines)
                 probe.judge(judge, frontend)
                 for timeline in judge.timelines[earlier:]:
-                    timeline["workload"] = str(frontend.workload)  # the findings name only the Service
+                    # The findings name only the Service.
+                    timeline["workload"] = str(frontend.workload)
 
     def judge_unasked(self, judge: Judge, workloads: Iterable[Workload]) -> None:
         """Reports the affected ``workloads`` that got no requests. If none got any, the result is inconclusive."""
         if not self._threshold.objective_text:
             return
+
         served = {str(frontend.workload) for frontend in self._frontends}
         affected = list(workloads)
         unserved = [workload for workload in affected if str(workload) not in served]
@@ -148,27 +164,41 @@ class Traffic:
     def _is_affected(self, frontend: ServiceFrontend) -> bool:
         return self.touched is None or str(frontend.workload) in self.touched
 
-    def _start_probe(self, frontend: ServiceFrontend, nodes: list[dict[str, Any]], stack: ExitStack) -> Probe | str:
+    def _start_probe(
+        self, frontend: ServiceFrontend, nodes: list[dict[str, Any]], stack: ExitStack
+    ) -> Probe | str:
         """Starts the probe of a frontend and measures its baseline, or returns why it cannot be probed. ``stack``
         deletes the objects created for it."""
         cluster = self._cluster
         try:
-            entry = frontend.entry if leads_to_all(frontend.service) else {**frontend.entry, "nodePort": None}
+            entry = (
+                frontend.entry
+                if leads_to_all(frontend.service)
+                else {**frontend.entry, "nodePort": None}
+            )
             address = address_of(cluster, frontend.service, nodes, self._avoid, entry)
             if address is None:
                 port = stack.enter_context(node_port(cluster, frontend.service, frontend.entry))
                 address = node_address(cluster, nodes, self._avoid, port)
             if address is None:
                 return f"{frontend} cannot be reached from this machine: no unaffected node has an address"
+
             probed, rate, timeout = target(frontend.at(*address)), frontend.rate, frontend.timeout
             objective = fitting(self._threshold.objective_text, rate, timeout)[0]
             probe = stack.enter_context(
-                availability(probed, rate=rate, timeout=timeout, objective=objective, journal=cluster.guard.journal)
+                availability(
+                    probed,
+                    rate=rate,
+                    timeout=timeout,
+                    objective=objective,
+                    journal=cluster.guard.journal,
+                )
             )
         except (ApiError, ImpactRefused) as error:
             return f"{frontend} is not exposed, and no node port could be created for it: {error.problem}"
         except (Inconclusive, UsageError) as error:
             return error.problem
+
         if probe.objective is not None:
             probe.await_baseline()
         return probe
@@ -188,12 +218,16 @@ def target(front: ServiceFrontend) -> Target:
 def fitting(objective_text: str, rate: float, timeout: float) -> tuple[str | None, list[str]]:
     """Returns the clauses of an objective that a probe with this rate and timeout can evaluate (or None), and for each
     other clause a message with the rate or timeout that it needs."""
-    kept, unmeasurable = [], []
+    kept = []
+    unmeasurable = []
     for clause in Objective.parse(objective_text).clauses if objective_text else ():
         try:
             Objective((clause,)).fit(rate, timeout)
         except UsageError as error:
-            unmeasurable.append(f"{clause.text} was not evaluated: {error.problem}; remedy: {error.remedy}")
+            unmeasurable.append(
+                f"{clause.text} was not evaluated: {error.problem}; remedy: {error.remedy}"
+            )
         else:
             kept.append(clause.text)
+
     return ", ".join(kept) or None, unmeasurable

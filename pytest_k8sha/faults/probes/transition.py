@@ -27,24 +27,33 @@ class ObservedTransition:
 
     def describe(self, state: str) -> str:
         """Returns a phrase such as "evicted after 1.0 to 1.2 s" or "not evicted within 60.0 s"."""
-        return f"{state} {self}" if self.hi is not None else f"not {state} within {self.lo:.1f} s"
+        if self.hi is not None:
+            return f"{state} {self}"
+        return f"not {state} within {self.lo:.1f} s"
 
     def __str__(self) -> str:
-        return f"after {self.lo:.1f} to {self.hi:.1f} s" if self.hi is not None else f"not within {self.lo:.1f} s"
+        if self.hi is not None:
+            return f"after {self.lo:.1f} to {self.hi:.1f} s"
+        return f"not within {self.lo:.1f} s"
 
 
 def lost_node_tolerations(seconds: int) -> list[dict[str, Any]]:
     keys = "node.kubernetes.io/not-ready", UNREACHABLE
-    return [{"key": key, "operator": "Exists", "effect": "NoExecute", "tolerationSeconds": seconds} for key in keys]
+    return [
+        {"key": key, "operator": "Exists", "effect": "NoExecute", "tolerationSeconds": seconds}
+        for key in keys
+    ]
 
 
 def toleration(pod: dict[str, Any]) -> float | None:
     """Returns the seconds that a pod stays on an unreachable node: None if forever, 0 without a toleration
     (``tolerations.GetMinTolerationTime`` of the taint eviction controller)."""
-    taint, entries = {"key": UNREACHABLE, "effect": "NoExecute"}, (pod.get("spec") or {}).get("tolerations") or []
+    taint = {"key": UNREACHABLE, "effect": "NoExecute"}
+    entries = (pod.get("spec") or {}).get("tolerations") or []
     valid = [entry for entry in entries if entry.get("key") or entry.get("operator") == "Exists"]
     seconds = [entry.get("tolerationSeconds") for entry in valid if tolerates(entry, taint)]
     if not seconds:
         return 0.0
+
     finite = [float(s) for s in seconds if s is not None]
     return max(0.0, min(finite)) if finite else None

@@ -37,9 +37,14 @@ next line."""
 class VolumeStore:
     """Appends each write to a file on the volume, in whichever pod is ready. For one writing thread."""
 
-    def __init__(self, cluster: Cluster, namespace: str, storage_class: str, timeout: float) -> None:
-        self.name, self.namespace, self.storage_class = nonce("ledger"), namespace, storage_class
-        self._cluster, self._timeout = cluster, timeout
+    def __init__(
+        self, cluster: Cluster, namespace: str, storage_class: str, timeout: float
+    ) -> None:
+        self.name = nonce("ledger")
+        self.namespace = namespace
+        self.storage_class = storage_class
+        self._cluster = cluster
+        self._timeout = timeout
         self._session: ExecSession | None = None
 
     @property
@@ -50,7 +55,9 @@ class VolumeStore:
         return str(self.ref)
 
     def pods(self) -> list[Object]:
-        return self._cluster.resource("v1", "Pod").list(self.namespace, labels=f"{_LABEL}={self.name}")
+        return self._cluster.resource("v1", "Pod").list(
+            self.namespace, labels=f"{_LABEL}={self.name}"
+        )
 
     def claim(self) -> Object:
         return self._cluster.resource("v1", "PersistentVolumeClaim").get(self.name, self.namespace)
@@ -61,14 +68,23 @@ class VolumeStore:
                 pod = next(filter(is_serving, self.pods()), None)
                 if pod is None:
                     return Outcome.FAIL
+
                 command = ["sh", "-c", _APPEND, "sh", _FILE]
                 self._session = ExecSession(
-                    self._cluster.client, name_of(pod), self.namespace, command, timeout=self._timeout
+                    self._cluster.client,
+                    name_of(pod),
+                    self.namespace,
+                    command,
+                    timeout=self._timeout,
                 )
-            _, code = self._session.ask(b"%d %b\n" % (seq, payload), b"done %d " % seq, self._timeout)
+
+            _, code = self._session.ask(
+                b"%d %b\n" % (seq, payload), b"done %d " % seq, self._timeout
+            )
         except RequestError:
             self.close()
             return Outcome.INFO
+
         return Outcome.OK if code == b"0" else Outcome.INFO
 
     def read(self) -> list[Record]:
@@ -76,10 +92,19 @@ class VolumeStore:
         pod = next(filter(is_serving, self.pods()), None)
         if pod is None:
             raise Inconclusive(f"no ready pod has the volume of {self}")
-        command = ["sh", "-c", 'ls "${1%/*}" > /dev/null && { [ ! -e "$1" ] || cat "$1"; }', "sh", _FILE]
+
+        command = [
+            "sh",
+            "-c",
+            'ls "${1%/*}" > /dev/null && { [ ! -e "$1" ] || cat "$1"; }',
+            "sh",
+            _FILE,
+        ]
         done = execute(self._cluster.client, name_of(pod), self.namespace, command, timeout=60.0)
         if done.code:
-            raise Inconclusive(f"pod {name_of(pod)} cannot read the volume of {self}: {done.stderr[:300]}")
+            raise Inconclusive(
+                f"pod {name_of(pod)} cannot read the volume of {self}: {done.stderr[:300]}"
+            )
         return parse(done.stdout)
 
     def close(self) -> None:
@@ -90,16 +115,25 @@ class VolumeStore:
     def events(self) -> str:
         """Returns the latest warnings about the claim and its pods."""
         events = self._cluster.resource("v1", "Event").list(self.namespace, fields="type=Warning")
-        related = [event for event in events if event["involvedObject"].get("name", "").startswith(self.name)]
+        related = [
+            event
+            for event in events
+            if event["involvedObject"].get("name", "").startswith(self.name)
+        ]
         latest = {event.get("reason"): event.get("message", "")[:200] for event in related}
-        return "; ".join(f"{reason}: {text}" for reason, text in latest.items() if reason != "NodeNotReady")
+        return "; ".join(
+            f"{reason}: {text}" for reason, text in latest.items() if reason != "NodeNotReady"
+        )
 
 
 def parse(text: str) -> list[Record]:
     """Returns the records of the complete lines of a ledger file."""
-    lines = (line.removesuffix(" .").partition(" ") for line in text.split("\n") if line.endswith(" ."))
+    lines = (
+        line.removesuffix(" .").partition(" ") for line in text.split("\n") if line.endswith(" .")
+    )
     return [
-        Record(int(seq) if seq.isascii() and seq.isdigit() else None, payload.encode()) for seq, _, payload in lines
+        Record(int(seq) if seq.isascii() and seq.isdigit() else None, payload.encode())
+        for seq, _, payload in lines
     ]
 
 
@@ -114,10 +148,17 @@ def volume_store(
     if the pod does not start.
     """
     for volume in cluster.resource("v1", "PersistentVolume").list():
-        if volume["spec"].get("storageClassName") == storage_class and not volume["spec"].get("claimRef"):
-            raise NotEvaluated(f"a test claim would take the existing PersistentVolume {name_of(volume)}")
-    store, image = VolumeStore(cluster, namespace, storage_class, timeout), ensure_image(cluster)
-    claims, replica_sets = cluster.resource("v1", "PersistentVolumeClaim"), cluster.resource("apps/v1", "ReplicaSet")
+        if volume["spec"].get("storageClassName") == storage_class and not volume["spec"].get(
+            "claimRef"
+        ):
+            raise NotEvaluated(
+                f"a test claim would take the existing PersistentVolume {name_of(volume)}"
+            )
+
+    store = VolumeStore(cluster, namespace, storage_class, timeout)
+    image = ensure_image(cluster)
+    claims = cluster.resource("v1", "PersistentVolumeClaim")
+    replica_sets = cluster.resource("apps/v1", "ReplicaSet")
     size = {"requests": {"storage": SIZE}}
     spec = {"accessModes": ["ReadWriteOnce"], "storageClassName": storage_class, "resources": size}
     claims.create({"metadata": {"name": store.name}, "spec": spec}, namespace)
@@ -131,8 +172,12 @@ def volume_store(
             what=f"a pod with a volume of {store} is ready",
             timeout=START_TIMEOUT,
             interval=0.3,
-            start_error=lambda _, reason: cannot_start(image, f"it needs `sh`, `sleep` and `sync`; {reason}"),
-            timeout_error=lambda error, _: Inconclusive(f"no pod started on {node}: {store.events() or error.last}"),
+            start_error=lambda _, reason: cannot_start(
+                image, f"it needs `sh`, `sleep` and `sync`; {reason}"
+            ),
+            timeout_error=lambda error, _: Inconclusive(
+                f"no pod started on {node}: {store.events() or error.last}"
+            ),
         )
         # A ReplicaSet applies a new template only to new pods.
         template = {"spec": {"affinity": _affinity("NotIn", node)}}
@@ -148,7 +193,11 @@ def volume_store(
 
 def _affinity(operator: str, node: str) -> Object:
     terms = [{"matchFields": [{"key": "metadata.name", "operator": operator, "values": [node]}]}]
-    return {"nodeAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": {"nodeSelectorTerms": terms}}}
+    return {
+        "nodeAffinity": {
+            "requiredDuringSchedulingIgnoredDuringExecution": {"nodeSelectorTerms": terms}
+        }
+    }
 
 
 def pod_with_volume(claim: str, container: Object, path: str, group: object) -> Object:
@@ -175,4 +224,7 @@ def _replica_set(cluster: Cluster, name: str, image: str, node: str) -> Object:
     pod = pod_with_volume(name, container, "/data", SECURITY["runAsUser"])
     pod |= {"affinity": _affinity("In", node), "tolerations": lost_node_tolerations(0)}
     template = {"metadata": {"labels": {_LABEL: name}}, "spec": pod_ids.admissible(pod, cluster)}
-    return {"metadata": {"name": name}, "spec": {"selector": {"matchLabels": {_LABEL: name}}, "template": template}}
+    return {
+        "metadata": {"name": name},
+        "spec": {"selector": {"matchLabels": {_LABEL: name}}, "template": template},
+    }

@@ -65,7 +65,9 @@ def course(samples: Sequence[Sample]) -> Course:
     Without a success, the longest downtime is unbounded. An outage can hide between two successes if it begins after
     one was sent and ends before the next completed; the longest such span is the probe's resolution.
     """
-    answered = sorted((s for s in samples if s.outcome is not Outcome.MISSED), key=lambda s: (s.sent, s.k))
+    answered = sorted(
+        (s for s in samples if s.outcome is not Outcome.MISSED), key=lambda s: (s.sent, s.k)
+    )
     good = [s for s in answered if s.outcome is Outcome.OK]
     # For each success: the earliest end of any that was sent after it.
     earliest = list(accumulate((s.done for s in reversed(good)), min))[::-1]
@@ -83,14 +85,23 @@ def course(samples: Sequence[Sample]) -> Course:
             last_ok = run[-1].sent
         else:
             windows.append(_window(run, last_ok, answered_after(run[-1].sent)))
-    longest, total = max((w.duration.lo for w in windows), default=0.0), sum(w.duration.lo for w in windows)
+
+    longest = max((w.duration.lo for w in windows), default=0.0)
+    total = sum(w.duration.lo for w in windows)
     if not good or any(not w.duration.bounded for w in windows):
         return Course(tuple(windows), Interval(longest, math.inf), Interval(total, math.inf))
+
     gaps = list(_gaps(samples, sent, earliest))
-    resolution = max((after - start for start, after in zip(sent, earliest[1:], strict=False)), default=0.0)
+    resolution = max(
+        (after - start for start, after in zip(sent, earliest[1:], strict=False)), default=0.0
+    )
     hidden = max([resolution, *(end - begin for begin, end in gaps)])
     down = covered([*((w.start.lo, w.end.hi) for w in windows), *gaps])
-    return Course(tuple(windows), Interval(longest, max(hidden, longest)), Interval(total, max(down, hidden, total)))
+    return Course(
+        tuple(windows),
+        Interval(longest, max(hidden, longest)),
+        Interval(total, max(down, hidden, total)),
+    )
 
 
 def _window(run: Sequence[Sample], last_ok: float, first_ok: float) -> Window:
@@ -106,13 +117,16 @@ def _window(run: Sequence[Sample], last_ok: float, first_ok: float) -> Window:
     )
 
 
-def _gaps(samples: Sequence[Sample], sent: Sequence[float], earliest: Sequence[float]) -> Iterator[tuple[float, float]]:
+def _gaps(
+    samples: Sequence[Sample], sent: Sequence[float], earliest: Sequence[float]
+) -> Iterator[tuple[float, float]]:
     """Yields the spans between two successes in which samples were missed for `BLIND` seconds or more. Missed samples
     after the last success always count; if they last that long, the span is unbounded."""
     missed: dict[int, list[float]] = {}
     for sample in samples:
         if sample.outcome is Outcome.MISSED:
             missed.setdefault(bisect_right(sent, sample.scheduled), []).append(sample.scheduled)
+
     for index, moments in missed.items():
         long = max(moments) - min(moments) >= BLIND
         if index == len(sent):
@@ -123,16 +137,23 @@ def _gaps(samples: Sequence[Sample], sent: Sequence[float], earliest: Sequence[f
 
 def quantile(values: Sequence[float], share: float) -> float:
     """Returns the nearest-rank quantile ``share`` of the sorted ``values``; NaN if there are none."""
-    return values[max(0, math.ceil(share * len(values) - 1e-9) - 1)] if values else math.nan
+    if not values:
+        return math.nan
+    return values[max(0, math.ceil(share * len(values) - 1e-9) - 1)]
 
 
-def blind(samples: Sequence[Sample], least: float, since: float = 0.0, until: float = math.inf) -> float:
+def blind(
+    samples: Sequence[Sample], least: float, since: float = 0.0, until: float = math.inf
+) -> float:
     """Returns the time of the last missed sample between ``since`` and ``until`` that is in a gap of at least ``least``
     seconds, which may hide an outage; minus infinity if there is none. A shorter gap hides no more than a slower probe
     would."""
-    missed = [s.scheduled for s in samples if s.outcome is Outcome.MISSED and since <= s.scheduled < until]
+    missed = [
+        s.scheduled for s in samples if s.outcome is Outcome.MISSED and since <= s.scheduled < until
+    ]
     if not missed:
         return -math.inf
+
     sent = sorted(s.sent for s in samples if s.outcome is not Outcome.MISSED)
     for moment in sorted(missed, reverse=True):
         index = bisect_right(sent, moment)

@@ -38,9 +38,13 @@ class LedgerWriter:
     bytes. ``missed`` counts the writes skipped because no thread was free, which makes the loss measurement coarser.
     """
 
-    def __init__(self, ledger: Ledger, store: Writer, *, rate: float = 10.0, threads: int = 8, size: int = 0) -> None:
-        self.ledger, self.store = ledger, store
-        self._period, self._size = 1.0 / rate, size
+    def __init__(
+        self, ledger: Ledger, store: Writer, *, rate: float = 10.0, threads: int = 8, size: int = 0
+    ) -> None:
+        self.ledger = ledger
+        self.store = store
+        self._period = 1.0 / rate
+        self._size = size
         self._stop = threading.Event()
         self._turn = threading.Lock()
         self._number = 0
@@ -73,8 +77,11 @@ class LedgerWriter:
         deadline = clock.Deadline(timeout)
         for thread in self._threads:
             thread.join(deadline.left)
+
         if any(thread.is_alive() for thread in self._threads):
-            raise Inconclusive(f"a write of the ledger {self.ledger.path} did not end within {timeout:g} s")
+            raise Inconclusive(
+                f"a write of the ledger {self.ledger.path} did not end within {timeout:g} s"
+            )
 
     def outage(self, faults: Iterable[Fault]) -> Outage:
         """Returns the analysis of the writes so far. Writes that were not sent in time count as missed; their times are
@@ -95,8 +102,10 @@ class LedgerWriter:
                 elif self._stop.wait(max(0.0, -late)):
                     return
                 self._number += 1
+
             try:
-                with self.ledger.write("x" * self._size) as attempt, suppress(K8shaError):  # the outcome stays *info*
+                # The outcome stays *info*.
+                with self.ledger.write("x" * self._size) as attempt, suppress(K8shaError):
                     attempt.outcome = self.store.write(attempt.seq, attempt.payload)
             except BaseException as error:  # noqa: BLE001 - `__exit__` reports it; a thread cannot raise it
                 self._failure = error

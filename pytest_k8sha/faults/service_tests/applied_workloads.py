@@ -25,9 +25,12 @@ def is_custom(obj: Object) -> bool:
     return "." in group_of(obj).removesuffix(".k8s.io")
 
 
-def await_ready(cluster: Cluster, objects: Iterable[Object], timeout: float) -> list[dict[str, str]]:
+def await_ready(
+    cluster: Cluster, objects: Iterable[Object], timeout: float
+) -> list[dict[str, str]]:
     """Waits until each object is ready, gone, or certain not to start. Returns a row for each that is not ready."""
-    deadline, rows = clock.Deadline(timeout), []
+    deadline = clock.Deadline(timeout)
+    rows = []
     for obj in objects:
         try:
             target = ObjectName.parse(cluster.client, obj, "")
@@ -44,6 +47,7 @@ def _has_started(obj: Object | None) -> tuple[bool, str]:
         return True, ""
     if not is_workload(obj) and not (condition(obj, "Ready") or condition(obj, "Available")):
         return True, ""
+
     ready, state = conditions.readiness(obj)
     if obj["kind"] == "StatefulSet" and value_at(obj, "spec.updateStrategy.type") == "OnDelete":
         ready = (value_at(obj, "status.readyReplicas") or 0) == obj["spec"]["replicas"]
@@ -61,4 +65,5 @@ def _state(cluster: Cluster, obj: Object) -> str:
             failures = wait.find(cluster.client, current)[0][: wait.SHOWN]
             reasons = [f"{failure.subject}: {failure.reason}" for failure in failures]
             return "; ".join([_has_started(current)[1], *reasons])
+
     return "it does not report that it is ready"

@@ -14,7 +14,13 @@ from pytest_k8sha.clusters.providers.base import SupportsFreezeNodes
 from pytest_k8sha.clusters.verbs.pods import pods_of
 from pytest_k8sha.clusters.verbs.verbs import START
 from pytest_k8sha.core import clock
-from pytest_k8sha.core.errors import Inconclusive, K8shaError, TransportError, UsageError, WaitFailed
+from pytest_k8sha.core.errors import (
+    Inconclusive,
+    K8shaError,
+    TransportError,
+    UsageError,
+    WaitFailed,
+)
 from pytest_k8sha.core.model import nonce
 from pytest_k8sha.core.wait import eventually, parallel_map
 from pytest_k8sha.faults.chaos.faults import node_fault, pod_fault
@@ -49,23 +55,37 @@ class WorkloadFaults:
 
     def kill(self, workload: Object, container: str) -> str:
         pod = self._pods(workload)[0]["metadata"]
-        action = "kill" if self.cluster.capabilities.missing(["faults:containers"]) else "container-kill"
-        namespaces, names, accept = [pod["namespace"]], [pod["name"]], ["outage", "budget"]
-        experiment = pod_fault(self.cluster, "kill", action, namespaces, names, container=container, accept=accept)
+        action = (
+            "kill" if self.cluster.capabilities.missing(["faults:containers"]) else "container-kill"
+        )
+        namespaces = [pod["namespace"]]
+        names = [pod["name"]]
+        accept = ["outage", "budget"]
+        experiment = pod_fault(
+            self.cluster, "kill", action, namespaces, names, container=container, accept=accept
+        )
         with self._running(experiment, workload):
             return str(pod["name"])
 
     def drain(self, workload: Object, timeout: float) -> str:
-        pods, spared = self._pods(workload), self._spared()
+        pods = self._pods(workload)
+        spared = self._spared()
         counts = Counter(pod["spec"]["nodeName"] for pod in pods)
         node: str = min(counts, key=lambda name: (name in spared, -counts[name], name))
-        with self._running(node_fault(self.cluster, "drain", "drain", [node], prove_within=timeout), workload):
+        with self._running(
+            node_fault(self.cluster, "drain", "drain", [node], prove_within=timeout), workload
+        ):
             await_termination(self.cluster, workload["metadata"]["namespace"])
             before = {pod["metadata"]["uid"] for pod in pods if pod["spec"]["nodeName"] == node}
             current = self.cluster.resource("v1", "Pod").list(workload["metadata"]["namespace"])
             if before <= {pod["metadata"]["uid"] for pod in current}:
-                remedy = "a drain leaves pods of DaemonSets and pods without a controller; use lose_node"
-                raise Inconclusive(f"the drain of {node} evicted no pod of {_name(workload)}", remedy=remedy)
+                remedy = (
+                    "a drain leaves pods of DaemonSets and pods without a controller; use lose_node"
+                )
+                raise Inconclusive(
+                    f"the drain of {node} evicted no pod of {_name(workload)}", remedy=remedy
+                )
+
             if workload["kind"] != "Pod":
                 try:
                     self.cluster.wait(workload, timeout=timeout)
@@ -75,7 +95,8 @@ class WorkloadFaults:
 
     def lose_nodes(self, workload: Object, domain: str, seconds: float) -> str:
         domains = {
-            node["name"]: node["labels"].get(ZONE, "") if domain == "zone" else node["name"] for node in self._nodes()
+            node["name"]: node["labels"].get(ZONE, "") if domain == "zone" else node["name"]
+            for node in self._nodes()
         }
         spared = {"", *(domains[name] for name in self._spared())}
         pods = self._pods(workload)
@@ -87,6 +108,7 @@ class WorkloadFaults:
                 value=", ".join(sorted(name or "a node without a zone" for name in counts)),
                 remedy="spread the pods with topologySpreadConstraints, or use NAME=kind,nodes=3,tainted=true",
             )
+
         lost: str = min(counts.keys() - spared, key=lambda name: (-counts[name], name))
         nodes = [name for name in domains if domains[name] == lost]
         experiment = node_fault(self.cluster, f"lose-{domain}", "stop", nodes, prove_within=START)
@@ -94,9 +116,11 @@ class WorkloadFaults:
             experiment.hold(seconds)
             self.note_end()
             restored_at = clock.now()
+
         if not self.cluster.capabilities.missing(["nodes:real"]):
             for pod in (pod for pod in pods if pod["spec"]["nodeName"] in nodes):
                 self._await_restart(pod)
+
         # A second outage must not count toward the first recovery.
         self._measurement.mark(Fault(f"{lost} returns", restored_at, clock.now()))
         return lost
@@ -115,20 +139,32 @@ class WorkloadFaults:
         eventually(restarted, what=f"pod {meta['name']} is ready again, or replaced", timeout=START)
 
     def lose_cluster(self, seconds: float) -> None:
-        cluster, journal = self.cluster, self.cluster.guard.journal
+        cluster = self.cluster
+        journal = self.cluster.guard.journal
         faults = cluster.provider.faults(cluster.state)
         if not isinstance(faults, SupportsFreezeNodes):
             problem = "this provider cannot stop a whole cluster"
             remedy = "for other clusters, define the fault in a failover plan: docs/failover.md"
             raise UsageError(problem, value=cluster.state.provider, allowed=["kind"], remedy=remedy)
-        with ClusterLock(cluster, "lose-cluster", seconds + START), self.marked(f"{cluster.name} is lost") as fault:
-            entry = journal.intent("fault", cluster=cluster.name, on="all nodes", member=0) if journal else 0
+
+        with (
+            ClusterLock(cluster, "lose-cluster", seconds + START),
+            self.marked(f"{cluster.name} is lost") as fault,
+        ):
+            entry = (
+                journal.intent("fault", cluster=cluster.name, on="all nodes", member=0)
+                if journal
+                else 0
+            )
             try:
                 faults.freeze_nodes()
                 fault.end, hold = clock.now(), clock.Deadline(seconds)
                 with suppress(TransportError):
                     cluster.client.request("GET", "/version", timeout=1.0)
-                    raise Inconclusive(f"the API server of {cluster.name} answers although its nodes are frozen")
+                    raise Inconclusive(
+                        f"the API server of {cluster.name} answers although its nodes are frozen"
+                    )
+
                 clock.pause(hold.left)
                 self.note_end()
             finally:
@@ -140,7 +176,10 @@ class WorkloadFaults:
         cluster = self.cluster
         nodes = sorted({pod["spec"]["nodeName"] for pod in self._pods(workload)})
         image = escape_pods.ensure_image(cluster)
-        with ClusterLock(cluster, "flood", seconds + START), self.marked("a neighbour floods the CPUs") as fault:
+        with (
+            ClusterLock(cluster, "flood", seconds + START),
+            self.marked("a neighbour floods the CPUs") as fault,
+        ):
             namespace = cluster.create_namespace("k8sha-neighbour")
             try:
                 burners = [self._burner(node, namespace, image, resources) for node in nodes]
@@ -153,8 +192,11 @@ class WorkloadFaults:
             finally:
                 with suppress(K8shaError):  # the run removes its objects at its end
                     cluster.delete_namespace(namespace, wait=False)
+
         if used < LEAST_FLOOD:
-            raise Inconclusive(f"the neighbour used only {used:.2f} CPUs, too little load", remedy="raise cpu=…")
+            raise Inconclusive(
+                f"the neighbour used only {used:.2f} CPUs, too little load", remedy="raise cpu=…"
+            )
         return used
 
     def _meters(self, pods: Sequence[Object]) -> list[Meter]:
@@ -167,7 +209,10 @@ class WorkloadFaults:
         pod = probe_pods.pod_of(nonce("flood"), {}, host, image, (probe_pods.CONTROL,))
         pod["metadata"]["namespace"] = namespace
         pod["spec"]["tolerations"] = [{"operator": "Exists"}]
-        pod["spec"]["containers"][0] |= {"args": ["stress", f"--cpus={threads}"], "resources": resources}
+        pod["spec"]["containers"][0] |= {
+            "args": ["stress", f"--cpus={threads}"],
+            "resources": resources,
+        }
         return pod
 
     def note_end(self) -> None:
@@ -176,7 +221,9 @@ class WorkloadFaults:
 
     def _pods(self, workload: Object) -> list[Object]:
         return eventually(
-            lambda: list(filter(is_serving, pods_of(self.cluster.client, self.cluster.get(workload)))),
+            lambda: list(
+                filter(is_serving, pods_of(self.cluster.client, self.cluster.get(workload)))
+            ),
             what=f"{_name(workload)} has a ready pod for the fault to hit",
         )
 
@@ -187,7 +234,9 @@ class WorkloadFaults:
         """Returns the nodes that the measurement depends on."""
         routes = [route for traffic in self.traffic for route in traffic.routes]
         entrances = {route.node for route in routes if route.cluster is self.cluster}
-        nodes = {node["metadata"]["name"]: node for node in self.cluster.resource("v1", "Node").list()}
+        nodes = {
+            node["metadata"]["name"]: node for node in self.cluster.resource("v1", "Node").list()
+        }
         return {name for name, node in nodes.items() if is_control_plane(node) or name in entrances}
 
     @property
@@ -200,8 +249,10 @@ class WorkloadFaults:
             with experiment.running():
                 yield
         finally:
-            if fault := experiment.report.as_fault():
+            fault = experiment.report.as_fault()
+            if fault:
                 self._measurement.mark(fault)
+
         if workload["kind"] != "Pod":
             self.cluster.wait(workload)
 
@@ -213,7 +264,9 @@ class WorkloadFaults:
 
 
 def _containers(pod: Object) -> set[str]:
-    return {status.get("containerID", "") for status in pod["status"].get("containerStatuses") or []}
+    return {
+        status.get("containerID", "") for status in pod["status"].get("containerStatuses") or []
+    }
 
 
 def _name(workload: Object) -> str:

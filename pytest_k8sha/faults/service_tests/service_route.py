@@ -58,23 +58,37 @@ class ServiceRoute:
             group = "" if built_in(self.service) else f".{group_of(self.service['apiVersion'])}"
             problem = "the target of traffic must be a Service or a URL"
             remedy = "name the Service in front of it: service/NAME"
-            raise UsageError(problem, value=f"{self.service['kind'].lower()}{group}/{self.name}", remedy=remedy)
+            raise UsageError(
+                problem, value=f"{self.service['kind'].lower()}{group}/{self.name}", remedy=remedy
+            )
+
         spec = self.service["spec"]
         if not spec.get("selector") or spec.get("clusterIP", "None") == "None":
             remedy = "send it from a pod: cluster.traffic(pytest_k8sha.inside(cluster, URL, expect=TEXT))"
-            raise UsageError("traffic needs a Service with a selector and a cluster IP", value=self.name, remedy=remedy)
+            raise UsageError(
+                "traffic needs a Service with a selector and a cluster IP",
+                value=self.name,
+                remedy=remedy,
+            )
+
         ports = _tcp_ports(self.service)
         matching = [entry for entry in ports if self.port in {0, entry["port"], entry.get("name")}]
         if not matching:
             allowed = [str(entry["port"]) for entry in ports]
-            raise UsageError(f"service {self.name} has no such TCP port", value=self.port, allowed=allowed)
+            raise UsageError(
+                f"service {self.name} has no such TCP port", value=self.port, allowed=allowed
+            )
+
         self.entry = matching[0]
 
     def await_workloads(self) -> None:
         """Waits until each workload behind the Service is rolled out. Raises as `Cluster.wait`."""
         for kind in KINDS:
             for workload in self.cluster.resource("apps/v1", kind).list(self.namespace):
-                if covers(self.service["spec"]["selector"], workload["spec"]["template"]["metadata"]["labels"]):
+                if covers(
+                    self.service["spec"]["selector"],
+                    workload["spec"]["template"]["metadata"]["labels"],
+                ):
                     self.cluster.wait(workload)
 
     def await_end_of_rollout(self) -> None:
@@ -92,16 +106,23 @@ class ServiceRoute:
         if balancer and not tunnel:
             yield balancer
             return
+
         nodes = [node for node in self.cluster.resource("v1", "Node").list() if entrance([node])]
         if not nodes:
             raise Inconclusive(f"cluster {self.cluster.name} has no ready node with an address")
+
         node = max(nodes, key=is_control_plane)  # faults spare that node
         self.node = node["metadata"]["name"]
         with ExitStack() as stack:
             # One sender stands for many users, so it must reach every pod.
-            to_all = leads_to_all(self.service) and self.service["spec"].get("sessionAffinity") != "ClientIP"
+            to_all = (
+                leads_to_all(self.service)
+                and self.service["spec"].get("sessionAffinity") != "ClientIP"
+            )
             node_port = (to_all and self.entry.get("nodePort")) or stack.enter_context(self._copy())
-            address = self.cluster.provider.dial(self.cluster.state, str(entrance([node])), node_port)
+            address = self.cluster.provider.dial(
+                self.cluster.state, str(entrance([node])), node_port
+            )
             if tunnel or not _reachable(address):
                 address = HOST, stack.enter_context(self._tunnel(node_port)).port
             yield address
@@ -121,8 +142,14 @@ class ServiceRoute:
         """Returns a port-forward to a node port, through the kube-proxy pod. It shares the node's loopback interface,
         where kube-proxy in iptables mode serves node ports
         (https://kubernetes.io/docs/concepts/services-networking/service/#type-nodeport)."""
-        pods = self.cluster.resource("v1", "Pod").list("kube-system", fields=f"spec.nodeName={self.node}")
-        names = [pod["metadata"]["name"] for pod in pods if pod["spec"].get("hostNetwork") and is_serving(pod)]
+        pods = self.cluster.resource("v1", "Pod").list(
+            "kube-system", fields=f"spec.nodeName={self.node}"
+        )
+        names = [
+            pod["metadata"]["name"]
+            for pod in pods
+            if pod["spec"].get("hostNetwork") and is_serving(pod)
+        ]
         proxies = [name for name in names if name.startswith("kube-proxy")]
         if not proxies:
             problem = f"this machine cannot reach port {node_port} of node {self.node}, and no kube-proxy runs there"
@@ -137,9 +164,15 @@ class ServiceRoute:
     @contextmanager
     def _copy(self) -> Iterator[int]:
         """Yields the node port of a copy of the Service, which is kept in sync with the original."""
-        name, spec, stop = nonce("k8sha-traffic"), self._spec(self.service), threading.Event()
-        with temporary_service(self.cluster, name, self.namespace, spec, must_delete=False) as node_port:
-            follower = threading.Thread(target=self._follow, args=(name, stop), name=name, daemon=True)
+        name = nonce("k8sha-traffic")
+        spec = self._spec(self.service)
+        stop = threading.Event()
+        with temporary_service(
+            self.cluster, name, self.namespace, spec, must_delete=False
+        ) as node_port:
+            follower = threading.Thread(
+                target=self._follow, args=(name, stop), name=name, daemon=True
+            )
             follower.start()
             try:
                 yield node_port
@@ -149,7 +182,11 @@ class ServiceRoute:
 
     def _spec(self, service: Object | None) -> Object:
         """Returns the copy's spec. It selects no pods while the Service or its port is missing."""
-        entries = [entry for entry in _tcp_ports(service) if entry["port"] == self.entry["port"]] if service else []
+        entries = (
+            [entry for entry in _tcp_ports(service) if entry["port"] == self.entry["port"]]
+            if service
+            else []
+        )
         spec = service["spec"] if service and entries else {}
         routing = {
             "selector": spec.get("selector") or NO_POD,
@@ -158,22 +195,37 @@ class ServiceRoute:
         return node_port_service(routing, (entries or [self.entry])[0])
 
     def _follow(self, copy: str, stop: threading.Event) -> None:
-        services, current = self.cluster.resource("v1", "Service"), self._spec(self.service)
+        services = self.cluster.resource("v1", "Service")
+        current = self._spec(self.service)
         while not stop.is_set():
             spec = current
             try:
-                for event in services.watch(self.namespace, fields=f"metadata.name={self.name}", timeout=1.0):
-                    service = next(iter(event.object), None) if event.type == "RELISTED" else event.object
+                for event in services.watch(
+                    self.namespace, fields=f"metadata.name={self.name}", timeout=1.0
+                ):
+                    service = (
+                        next(iter(event.object), None) if event.type == "RELISTED" else event.object
+                    )
                     spec = self._spec(None if event.type == "DELETED" else service)
                     if spec != current:
-                        fields = {key: spec[key] for key in ("selector", "publishNotReadyAddresses")}
+                        fields = {
+                            key: spec[key] for key in ("selector", "publishNotReadyAddresses")
+                        }
                         fields["ports/0/targetPort"] = spec["ports"][0]["targetPort"]
-                        patch = [{"op": "add", "path": f"/spec/{key}", "value": value} for key, value in fields.items()]
-                        services.patch(copy, patch, self.namespace, content_type="application/json-patch+json")
+                        patch = [
+                            {"op": "add", "path": f"/spec/{key}", "value": value}
+                            for key, value in fields.items()
+                        ]
+                        services.patch(
+                            copy, patch, self.namespace, content_type="application/json-patch+json"
+                        )
                         current = spec
             except K8shaError as error:
-                if spec != current or not error.retryable:  # no Service changes while the cluster is down
-                    self.problem = f"the traffic could not follow changes of service {self.name}: {error}"
+                # No Service changes while the cluster is down.
+                if spec != current or not error.retryable:
+                    self.problem = (
+                        f"the traffic could not follow changes of service {self.name}: {error}"
+                    )
                     return
                 stop.wait(0.5)
 
@@ -183,7 +235,11 @@ def await_termination(cluster: Cluster, namespace: str) -> None:
 
     def terminating() -> dict[str, int]:
         pods = [pod["metadata"] for pod in cluster.resource("v1", "Pod").list(namespace)]
-        return {pod["name"]: pod.get("deletionGracePeriodSeconds", 0) for pod in pods if pod.get("deletionTimestamp")}
+        return {
+            pod["name"]: pod.get("deletionGracePeriodSeconds", 0)
+            for pod in pods
+            if pod.get("deletionTimestamp")
+        }
 
     eventually(
         terminating,
@@ -195,7 +251,11 @@ def await_termination(cluster: Cluster, namespace: str) -> None:
 
 
 def _tcp_ports(service: Object) -> list[Object]:
-    return [entry for entry in service["spec"].get("ports") or [] if entry.get("protocol", "TCP") == "TCP"]
+    return [
+        entry
+        for entry in service["spec"].get("ports") or []
+        if entry.get("protocol", "TCP") == "TCP"
+    ]
 
 
 def _reachable(address: tuple[str, int]) -> bool:

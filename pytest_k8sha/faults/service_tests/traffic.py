@@ -53,19 +53,25 @@ class Traffic:
     users: MeasuredUsers
 
     def __init__(self, cluster: Cluster, spec: TrafficSpec) -> None:
-        self._cluster, self._spec = cluster, spec
+        self._cluster = cluster
+        self._spec = spec
         self.routes: list[ServiceRoute] = []
 
     @contextmanager
     def running(
-        self, start_probe: Callable[..., Probe], judge: Judge, namespaces: Callable[[], Sequence[str]]
+        self,
+        start_probe: Callable[..., Probe],
+        judge: Judge,
+        namespaces: Callable[[], Sequence[str]],
     ) -> Iterator[MeasuredUsers]:
         """Runs the traffic during the block. ``judge`` gets the timeline for the report; ``namespaces`` returns the
         namespaces that the test has used."""
         spec = self._spec
         with Measurement() as measurement:
             target = self._target(measurement)
-            not_ready = [cluster.await_applied() for cluster in (self._cluster, spec.standby) if cluster]
+            not_ready = [
+                cluster.await_applied() for cluster in (self._cluster, spec.standby) if cluster
+            ]
             subject = f"service/{self.routes[0].name}" if self.routes else target.name
             probe = self.probe = start_probe(target, rate=spec.rate, timeout=spec.timeout, settle=0)
             users = self.users = MeasuredUsers(subject, spec.rate)
@@ -75,32 +81,49 @@ class Traffic:
             yield users
             for route in self.routes:
                 route.await_end_of_rollout()
+
             for namespace in namespaces():
                 await_termination(self._cluster, namespace)
+
             block.end = clock.now()
             clock.pause(PROPAGATION)
-            marks, probe.faults = probe.faults, [block]
+            marks = probe.faults
+            probe.faults = [block]
             measurement.await_recovery(RECOVERY)
             probe.faults = marks or [block]
+
         outage = probe.outage()
         judge.timelines.append(summary(probe, outage, subject))
         users.conclude(outage, "; ".join(route.problem for route in self.routes if route.problem))
 
     def _target(self, stack: ExitStack) -> Target:
-        spec, target = self._spec, self._spec.target
+        spec = self._spec
+        target = self._spec.target
         ca = Path(spec.ca) if spec.ca else None
-        options: dict[str, Any] = {"headers": spec.headers, "status": SUCCESS, "expect": spec.expect, "ca": ca}
+        options: dict[str, Any] = {
+            "headers": spec.headers,
+            "status": SUCCESS,
+            "expect": spec.expect,
+            "ca": ca,
+        }
         if isinstance(target, Target) or (isinstance(target, str) and "://" in target):
             service_only = ["path", "port", "host", "namespace", "standby", "tunnel"]
             service_only += ["headers", "expect", "ca"] if isinstance(target, Target) else []
-            if ignored := [name for name in service_only if getattr(spec, name)]:
-                raise UsageError("these arguments apply to a Service only", value=", ".join(ignored))
-            return target if isinstance(target, Target) else Target(target, **options)
+            ignored = [name for name in service_only if getattr(spec, name)]
+            if ignored:
+                raise UsageError(
+                    "these arguments apply to a Service only", value=", ".join(ignored)
+                )
+            if isinstance(target, Target):
+                return target
+            return Target(target, **options)
         if spec.standby is self._cluster:
             raise UsageError("the standby must be another cluster", value=self._cluster.name)
+
         route = self._route(stack, self._cluster)
         if spec.standby:
             route["standby"] = self._route(stack, spec.standby)
+
         primary = self.routes[0]
         path = spec.path or (primary.service["metadata"].get("annotations") or {}).get(PATH, "")
         host = spec.host or f"{primary.name}.{primary.namespace}.svc"
@@ -119,25 +142,49 @@ class Traffic:
     def _await_steady(self, subject: str, not_ready: Sequence[str]) -> None:
         """Waits for one error-free second, and measures from its start: nodes learn of new pods and ports with a
         delay."""
-        probe, count = self.probe, max(LEAST, round(self._spec.rate))
+        probe = self.probe
+        count = max(LEAST, round(self._spec.rate))
 
         def latest() -> list[Sample]:
             return completed(probe.samples(), first=0)[-count:]
 
         def problem(samples: list[Sample]) -> str:
-            failures = [f"{sample.outcome} {sample.detail}".strip() for sample in samples if not sample.ok]
+            failures = [
+                f"{sample.outcome} {sample.detail}".strip() for sample in samples if not sample.ok
+            ]
             if failures:
-                return f"{len(failures)} of the last {len(samples)} requests failed ({failures[-1]})"
-            if self._spec.standby and any(sample.instance != self._cluster.name for sample in samples):
+                return (
+                    f"{len(failures)} of the last {len(samples)} requests failed ({failures[-1]})"
+                )
+
+            if self._spec.standby and any(
+                sample.instance != self._cluster.name for sample in samples
+            ):
                 return "the standby is already serving requests"
-            return "" if len(samples) == count else f"only {len(samples)} requests were sent"
+            if len(samples) == count:
+                return ""
+
+            return f"only {len(samples)} requests were sent"
 
         probe.began = 0.0
         try:
-            steady = eventually(latest, timeout=SETTLE, accept=lambda samples: not problem(samples), describe=problem)
+            steady = eventually(
+                latest,
+                timeout=SETTLE,
+                accept=lambda samples: not problem(samples),
+                describe=problem,
+            )
         except WaitTimeout as error:
             raise Inconclusive(
-                "\n".join([f"{subject} does not answer steadily before any change: {error.last}", *not_ready]).strip(),
-                remedy=self.routes[0].explain_silence() if self.routes else "make it answer with a status of 2xx",
+                "\n".join(
+                    [
+                        f"{subject} does not answer steadily before any change: {error.last}",
+                        *not_ready,
+                    ]
+                ).strip(),
+                remedy=self.routes[0].explain_silence()
+                if self.routes
+                else "make it answer with a status of 2xx",
             ) from None
+
         probe.began = steady[0].sent

@@ -17,7 +17,8 @@ class MeasuredUsers:
     """See `pytest_k8sha.clusters.resilience_verbs.Users`."""
 
     def __init__(self, subject: str, rate: float) -> None:
-        self._subject, self._rate = subject, rate
+        self._subject = subject
+        self._rate = rate
         self._outage: Outage | None = None
         self._problem = ""
         self.fault_ends: list[float] = []
@@ -32,14 +33,21 @@ class MeasuredUsers:
         if self._outage is None:
             problem = f"the traffic to {self._subject} is still running"
             raise UsageError(problem, remedy="read its metrics after the with block")
+
         if self._problem:
-            raise Inconclusive(f"the traffic was not measured throughout: {self._problem}; so far {self!r}")
+            raise Inconclusive(
+                f"the traffic was not measured throughout: {self._problem}; so far {self!r}"
+            )
         return self._outage
 
     def _rescued(self, outage: Outage) -> bool:
         """Whether requests failed until a fault was undone. The test itself then determined the outage's length."""
         span = max(STEADY_SECONDS, LEAST / self._rate)
-        return any(end - span <= sample.sent <= end for sample in _failures(outage) for end in self.fault_ends)
+        return any(
+            end - span <= sample.sent <= end
+            for sample in _failures(outage)
+            for end in self.fault_ends
+        )
 
     @property
     def sent(self) -> int:
@@ -58,7 +66,9 @@ class MeasuredUsers:
     def recovery(self) -> float:
         recovery = self._measured().recovery
         assert recovery is not None  # noqa: S101 - the block itself is marked where no fault is
-        return math.inf if self._rescued(self._measured()) else recovery.hi
+        if self._rescued(self._measured()):
+            return math.inf
+        return recovery.hi
 
     @property
     def answered_by(self) -> Counter[str]:
@@ -72,9 +82,14 @@ class MeasuredUsers:
         outage = self._outage
         if outage is None:
             return f"<traffic to {self._subject}>"
+
         text = f"{outage.failed} of {outage.sent} requests to {self._subject} failed"
-        if failures := _failures(outage):
-            causes = Counter(s.detail if s.outcome in {Outcome.ERROR, Outcome.WRONG} else s.outcome for s in failures)
+        failures = _failures(outage)
+        if failures:
+            causes = Counter(
+                s.detail if s.outcome in {Outcome.ERROR, Outcome.WRONG} else s.outcome
+                for s in failures
+            )
             text += f" from {failures[0].sent - outage.began:.1f} s to {failures[-1].sent - outage.began:.1f} s: "
             text += ", ".join(f"{count} {cause}" for cause, count in causes.most_common(3))
         if self._rescued(outage):
@@ -83,7 +98,9 @@ class MeasuredUsers:
 
 
 def _failures(outage: Outage) -> list[Sample]:
-    return [sample for sample in outage.samples if sample.outcome not in {Outcome.OK, Outcome.MISSED}]
+    return [
+        sample for sample in outage.samples if sample.outcome not in {Outcome.OK, Outcome.MISSED}
+    ]
 
 
 def _incomplete(outage: Outage, rate: float) -> str:
@@ -92,9 +109,13 @@ def _incomplete(outage: Outage, rate: float) -> str:
         return outage.broken
     if outage.sent < LEAST:
         return f"only {outage.sent} requests were sent"
-    remedy = "this machine is overloaded; run fewer other processes during the test, or lower the rate"
+
+    remedy = (
+        "this machine is overloaded; run fewer other processes during the test, or lower the rate"
+    )
     if outage.missed > MISSED_ALLOWED * len(outage.samples):
         return f"{outage.missed} of {len(outage.samples)} requests were not sent in time ({remedy})"
+
     gap = max(STEADY_SECONDS, 2.5 / rate)
     if blind(outage.samples, gap, outage.began) >= outage.began:
         return f"no request was sent for {gap:g} s or more ({remedy})"

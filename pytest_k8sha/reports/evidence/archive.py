@@ -15,8 +15,11 @@ from pytest_k8sha.core import files as _files
 from pytest_k8sha.core.errors import EnvironmentFailure, UsageError
 from pytest_k8sha.core.safety.archives import Archive, unpacked_too_large
 
-SUMS, SIGNATURE, TIMESTAMP = "SHA256SUMS", "SHA256SUMS.sig", "SHA256SUMS.sig.tsr"
-ENVELOPE, PUBLIC_KEY = "statement.dsse.json", "public-key.pem"
+SUMS = "SHA256SUMS"
+SIGNATURE = "SHA256SUMS.sig"
+TIMESTAMP = "SHA256SUMS.sig.tsr"
+ENVELOPE = "statement.dsse.json"
+PUBLIC_KEY = "public-key.pem"
 MAX_BYTES = limits.EVIDENCE_SIZE
 """The maximum total size of the unpacked files."""
 
@@ -33,7 +36,11 @@ def digests(files: Mapping[str, bytes]) -> dict[str, str]:
 
 def safe_name(name: str) -> bool:
     """Whether a path stays inside its folder, and `sha256sum` lists it without escapes."""
-    return name.isprintable() and "\\" not in name and not {"", ".", ".."}.intersection(name.split("/"))
+    return (
+        name.isprintable()
+        and "\\" not in name
+        and not {"", ".", ".."}.intersection(name.split("/"))
+    )
 
 
 def is_pack(path: Path) -> bool:
@@ -48,6 +55,7 @@ def write(files: Mapping[str, bytes], path: Path) -> None:
     if sum(map(len, files.values())) > MAX_BYTES:
         problem = f"the files of the pack exceed {limits.size_text(MAX_BYTES)}"
         raise UsageError(problem, remedy="pack the records one by one")
+
     try:
         path.parent.mkdir(parents=True, exist_ok=True)
         with (
@@ -60,7 +68,9 @@ def write(files: Mapping[str, bytes], path: Path) -> None:
                 member.size, member.mtime = len(content), int(clock.epoch())
                 tar.addfile(member, io.BytesIO(content))
     except OSError as error:
-        raise EnvironmentFailure(f"the pack cannot be written: {error.strerror}", value=str(path)) from error
+        raise EnvironmentFailure(
+            f"the pack cannot be written: {error.strerror}", value=str(path)
+        ) from error
 
 
 def read(path: Path) -> dict[str, bytes]:
@@ -70,13 +80,16 @@ def read(path: Path) -> dict[str, bytes]:
     try:
         return _read_folder(path) if path.is_dir() else _read_tar(path)
     except (OSError, EOFError, tarfile.TarError, zlib.error, lzma.LZMAError) as error:
-        raise Damaged(f"the pack cannot be read ({str(error).splitlines()[0]})", value=str(path)) from error
+        raise Damaged(
+            f"the pack cannot be read ({str(error).splitlines()[0]})", value=str(path)
+        ) from error
 
 
 def _read_folder(folder: Path) -> dict[str, bytes]:
     paths = sorted(folder.rglob("*"))
     if sum(path.lstat().st_size for path in paths if path.is_file()) > MAX_BYTES:
         raise limits.LimitExceeded(folder, unpacked_too_large(MAX_BYTES))
+
     files = {}
     for path in paths:
         if path.is_symlink() or not (path.is_file() or path.is_dir()):
@@ -89,10 +102,14 @@ def _read_folder(folder: Path) -> dict[str, bytes]:
 def _read_tar(path: Path) -> dict[str, bytes]:
     files: dict[str, bytes] = {}
     folders = set()
-    with path.open("rb") as raw, (pack := Archive(raw, path, MAX_BYTES)).tar(ignore_zeros=True) as tar:
+    with (
+        path.open("rb") as raw,
+        (pack := Archive(raw, path, MAX_BYTES)).tar(ignore_zeros=True) as tar,
+    ):
         for member in tar:
             if member.isdir():
                 continue
+
             folder, _, name = member.name.partition("/")
             folders.add(folder)
             pack.declare(member.size)

@@ -31,7 +31,8 @@ _UNMAPPED = "k8sha:unmapped"
 _Json = dict[str, Any]
 VERSION = "1.2.1"
 NAMESPACE = "https://k8sha.dev/ns/oscal"
-PLAN, RESULTS = "assessment-plan.json", "assessment-results.json"
+PLAN = "assessment-plan.json"
+RESULTS = "assessment-results.json"
 STATES = {Verdict.PASSED: "satisfied", Verdict.FAILED: "not-satisfied"}
 
 
@@ -49,13 +50,20 @@ class _Assessed:
 
 
 def documents(
-    model: ReportModel, drill: DrillResult | None, mapping: ControlMapping, digests: Mapping[str, str]
+    model: ReportModel,
+    drill: DrillResult | None,
+    mapping: ControlMapping,
+    digests: Mapping[str, str],
 ) -> dict[str, _Json]:
     """Returns both documents by file name. ``digests`` has the SHA-256 of each evidence file of the pack."""
     assessment = _Assessment(model, drill, mapping, digests)
-    plan, results = _pruned(assessment.plan()), _pruned(assessment.results())
-    if mistakes := problems(plan, results, digests):
-        raise K8shaError(f"this is a bug in k8sha: the OSCAL documents are inconsistent: {'; '.join(mistakes[:5])}")
+    plan = _pruned(assessment.plan())
+    results = _pruned(assessment.results())
+    mistakes = problems(plan, results, digests)
+    if mistakes:
+        raise K8shaError(
+            f"this is a bug in k8sha: the OSCAL documents are inconsistent: {'; '.join(mistakes[:5])}"
+        )
     return {PLAN: plan, RESULTS: results}
 
 
@@ -65,39 +73,76 @@ def control_id(control: str) -> str:
     return re.sub(r"[^a-z0-9.-]|^(?=[0-9.-])", "_", token)
 
 
-def _assessed(model: ReportModel, drill: DrillResult | None, mapping: ControlMapping) -> Iterator[_Assessed]:
+def _assessed(
+    model: ReportModel, drill: DrillResult | None, mapping: ControlMapping
+) -> Iterator[_Assessed]:
     results = model.results
     if drill:
         report = DrillReport(drill)
-        results, time = report.checks, (drill.ended or drill.started).isoformat()
+        results = report.checks
+        time = (drill.ended or drill.started).isoformat()
         controls = tuple(control.id for control in mapping.of(drill)) or (_UNMAPPED,)
         summary = " ".join([f"{report.headline}.", *report.warnings, drill.end.reason])
         method = "INTERVIEW" if drill.plan.type == "tabletop" else "TEST"
-        facts: dict[str, object] = {"drill": drill.id, "status": drill.end.status, "clusters": report.clusters}
-        yield _Assessed(f"Drill {drill.plan.name}", summary, drill.verdict, time, controls, facts, method)
+        facts: dict[str, object] = {
+            "drill": drill.id,
+            "status": drill.end.status,
+            "clusters": report.clusters,
+        }
+        yield _Assessed(
+            f"Drill {drill.plan.name}", summary, drill.verdict, time, controls, facts, method
+        )
         for objective in drill.objectives.values():
             title = f"{report.label(objective)} {report.target(objective)}"
             figures = objective.model_dump(include={"limit", "lo", "hi", "unit"})
             description = f"{report.measured(objective)}. {objective.method}"
             yield _Assessed(title, description, objective.verdict, time, controls, figures)
+
     for result in results:
-        detail = "" if result.verdict is Verdict.PASSED else ": ".join(filter(None, labels.first_seen(result)))
+        detail = (
+            ""
+            if result.verdict is Verdict.PASSED
+            else ": ".join(filter(None, labels.first_seen(result)))
+        )
         cluster = f"a copy of {result.cluster or 'the fleet'}" if result.on_copy else result.cluster
         description = f"{result.verdict} on {cluster or 'no specific cluster'}. {detail}"
         title = f"{result.title} (on a copy)" if result.on_copy else result.title
         facts = {"check": result.name, "cluster": result.cluster, "severity": result.severity}
         facts["on-copy"] = "true" if result.on_copy else None
-        yield _Assessed(title, description, result.verdict, result.started, result.controls or (_UNMAPPED,), facts)
+        yield _Assessed(
+            title,
+            description,
+            result.verdict,
+            result.started,
+            result.controls or (_UNMAPPED,),
+            facts,
+        )
 
 
 class _Assessment:
     def __init__(
-        self, model: ReportModel, drill: DrillResult | None, mapping: ControlMapping, digests: Mapping[str, str]
+        self,
+        model: ReportModel,
+        drill: DrillResult | None,
+        mapping: ControlMapping,
+        digests: Mapping[str, str],
     ) -> None:
-        self.model, self.drill, self.mapping, self.digests = model, drill, mapping, digests
-        self.items = {f"k8sha-{n}_obj": item for n, item in enumerate(_assessed(model, drill, mapping), start=1)}
-        self.controls = sorted({control for item in self.items.values() for control in item.controls}) or [_UNMAPPED]
-        self.title = f"Drill {drill.plan.name}" if drill else f"Run {labels.listed([run.id for run in model.runs])}"
+        self.model = model
+        self.drill = drill
+        self.mapping = mapping
+        self.digests = digests
+        self.items = {
+            f"k8sha-{n}_obj": item
+            for n, item in enumerate(_assessed(model, drill, mapping), start=1)
+        }
+        self.controls = sorted(
+            {control for item in self.items.values() for control in item.controls}
+        ) or [_UNMAPPED]
+        self.title = (
+            f"Drill {drill.plan.name}"
+            if drill
+            else f"Run {labels.listed([run.id for run in model.runs])}"
+        )
 
     def _uuid(self, *names: object) -> str:
         """Returns a UUID derived from the record, so that importing two packs of it does not duplicate observations."""
@@ -105,7 +150,11 @@ class _Assessment:
         return str(uuid.uuid5(uuid.NAMESPACE_URL, "/".join([NAMESPACE, *heads, *map(str, names)])))
 
     def _header(self, kind: str) -> _Json:
-        people = self.drill.plan.people.model_dump(exclude={"participants", "owner"}) if self.drill else {}
+        people = (
+            self.drill.plan.people.model_dump(exclude={"participants", "owner"})
+            if self.drill
+            else {}
+        )
         roles = {role: " ".join(name.split()) for role, name in people.items() if name.strip()}
         metadata = {
             "title": _markup(f"{self.title}: {kind}"),
@@ -119,18 +168,26 @@ class _Assessment:
                 for name in dict.fromkeys(roles.values())
             ],
             "responsible-parties": [
-                {"role-id": role, "party-uuids": [self._uuid("party", name)]} for role, name in roles.items()
+                {"role-id": role, "party-uuids": [self._uuid("party", name)]}
+                for role, name in roles.items()
             ],
         }
         return {"uuid": str(uuid.uuid4()), "metadata": metadata}
 
     def _reviewed_controls(self) -> _Json:
-        frameworks = grouped((name.partition(":")[0], {"control-id": control_id(name)}) for name in self.controls)
+        frameworks = grouped(
+            (name.partition(":")[0], {"control-id": control_id(name)}) for name in self.controls
+        )
         of_checks = "Each check declares its own controls, which a compliance owner has to confirm."
         return {
-            "description": _markup(f"{self.mapping.confirmation if self.drill else ''} {of_checks}"),
+            "description": _markup(
+                f"{self.mapping.confirmation if self.drill else ''} {of_checks}"
+            ),
             "control-selections": [
-                {"description": _markup(self.mapping.frameworks.get(name, name)), "include-controls": controls}
+                {
+                    "description": _markup(self.mapping.frameworks.get(name, name)),
+                    "include-controls": controls,
+                }
                 for name, controls in frameworks.items()
             ],
         }
@@ -138,14 +195,23 @@ class _Assessment:
     def plan(self) -> _Json:
         objectives = [
             {
-                "control-id": control_id(min(item.controls, key=lambda name: not name.startswith("NIST-800-53"))),
-                "props": [prop for control in item.controls for prop in _props({"control": control})],
-                "parts": [{"id": name, "name": "assessment-objective", "prose": _markup(item.title)}],
+                "control-id": control_id(
+                    min(item.controls, key=lambda name: not name.startswith("NIST-800-53"))
+                ),
+                "props": [
+                    prop for control in item.controls for prop in _props({"control": control})
+                ],
+                "parts": [
+                    {"id": name, "name": "assessment-objective", "prose": _markup(item.title)}
+                ],
             }
             for name, item in self.items.items()
         ]
         ssp = self.mapping.system_security_plan
-        placeholder = {"uuid": self._uuid("ssp"), "description": "No system security plan was named."}
+        placeholder = {
+            "uuid": self._uuid("ssp"),
+            "description": "No system security plan was named.",
+        }
         plan = {
             **self._header("assessment plan"),
             "import-ssp": {"href": str(ssp or f"#{placeholder['uuid']}")},
@@ -154,13 +220,22 @@ class _Assessment:
             "back-matter": {"resources": [] if ssp else [placeholder]},
         }
         if self.drill:
-            scope, exclusions = self.drill.plan.scope, self.drill.plan.exclusions
+            scope = self.drill.plan.scope
+            exclusions = self.drill.plan.exclusions
             terms = {"assessment-inclusions": scope, "assessment-exclusions": exclusions}
-            parts = [{"name": name, "prose": _markup("; ".join(texts))} for name, texts in terms.items() if texts]
+            parts = [
+                {"name": name, "prose": _markup("; ".join(texts))}
+                for name, texts in terms.items()
+                if texts
+            ]
             plan["terms-and-conditions"] = {"parts": parts}
             plan["tasks"] = [
                 {"uuid": self._uuid("task", step.id), "type": "action", "title": _markup(step.name)}
-                | {"props": _props({"kind": step.kind, "phase": step.phase, "target-seconds": step.target})}
+                | {
+                    "props": _props(
+                        {"kind": step.kind, "phase": step.phase, "target-seconds": step.target}
+                    )
+                }
                 for step in self.drill.steps.values()
             ]
         return {"assessment-plan": plan}
@@ -178,14 +253,26 @@ class _Assessment:
             "assessment-log": {"entries": list(self._log())},
             "observations": [self._observation(name, item) for name, item in self.items.items()],
             "risks": list(self._risks()),
-            "findings": [self._finding(name, item) for name, item in self.items.items() if item.verdict in STATES],
+            "findings": [
+                self._finding(name, item)
+                for name, item in self.items.items()
+                if item.verdict in STATES
+            ],
         }
         resources = [
             {"uuid": self._uuid("file", name), "title": _markup(name)}
-            | {"rlinks": [{"href": quote(name), "hashes": [{"algorithm": "SHA-256", "value": digest}]}]}
+            | {
+                "rlinks": [
+                    {"href": quote(name), "hashes": [{"algorithm": "SHA-256", "value": digest}]}
+                ]
+            }
             for name, digest in self.digests.items()
         ]
-        content = {"import-ap": {"href": PLAN}, "results": [result], "back-matter": {"resources": resources}}
+        content = {
+            "import-ap": {"href": PLAN},
+            "results": [result],
+            "back-matter": {"resources": resources},
+        }
         return {"assessment-results": self._header("assessment results") | content}
 
     def _observation(self, name: str, item: _Assessed) -> _Json:
@@ -196,7 +283,10 @@ class _Assessment:
             "props": _props({"verdict": item.verdict, **item.properties}),
             "methods": [item.method],
             "relevant-evidence": [
-                {"href": f"#{self._uuid('file', d.path.name)}", "description": f"{d.length} lines, head {d.head}"}
+                {
+                    "href": f"#{self._uuid('file', d.path.name)}",
+                    "description": f"{d.length} lines, head {d.head}",
+                }
                 for d in self.model.digests
             ],
             "collected": item.time,
@@ -207,7 +297,11 @@ class _Assessment:
             "uuid": self._uuid("finding", name),
             "title": _markup(item.title),
             "description": _markup(item.description),
-            "target": {"type": "objective-id", "target-id": name, "status": {"state": STATES[item.verdict]}},
+            "target": {
+                "type": "objective-id",
+                "target-id": name,
+                "status": {"state": STATES[item.verdict]},
+            },
             "related-observations": [{"observation-uuid": self._uuid("observation", name)}],
         }
 
@@ -230,7 +324,9 @@ class _Assessment:
                 "title": _markup(finding.subject),
                 "description": _markup(finding.text),
                 "statement": _markup(finding.text),
-                "props": _props({"severity": finding.severity, "owner": finding.owner, "remedy": finding.remedy}),
+                "props": _props(
+                    {"severity": finding.severity, "owner": finding.owner, "remedy": finding.remedy}
+                ),
                 "status": "open",
                 "deadline": f"{finding.due}T23:59:59+00:00" if finding.due else None,
             }
@@ -242,7 +338,9 @@ def _markup(text: str) -> str:
 
 
 def _props(values: Mapping[str, object]) -> list[_Json]:
-    texts = {name: " ".join(str(value).split()) for name, value in values.items() if value is not None}
+    texts = {
+        name: " ".join(str(value).split()) for name, value in values.items() if value is not None
+    }
     return [{"name": name, "ns": NAMESPACE, "value": text} for name, text in texts.items() if text]
 
 
@@ -255,10 +353,13 @@ def _pruned(value: Any) -> Any:
     return value
 
 
-def problems(plan: dict[str, Any], results: dict[str, Any], digests: Mapping[str, str]) -> list[str]:
+def problems(
+    plan: dict[str, Any], results: dict[str, Any], digests: Mapping[str, str]
+) -> list[str]:
     """Validates what OSCAL's schemas do not: references, methods, digests, and that each finding agrees with its
     verdict. ``digests`` has the SHA-256 of each file that the two documents may link to."""
-    planned, assessed = _index(plan), _index(results)
+    planned = _index(plan)
+    assessed = _index(results)
     messages = []
     for name, index in ((PLAN, planned), (RESULTS, assessed)):
         allowed = {
@@ -271,18 +372,34 @@ def problems(plan: dict[str, Any], results: dict[str, Any], digests: Mapping[str
             "target-id": _members(planned, "parts", "id"),
             "control-id": _members(planned, "include-controls", "control-id"),
         }
-        mistakes = [f"{key} {v} is unknown" for key in allowed for v in index.get(key, []) if v not in allowed[key]]
-        mistakes += [f"uuid {value} is used twice" for value, count in Counter(index["uuid"]).items() if count > 1]
+        mistakes = [
+            f"{key} {v} is unknown"
+            for key in allowed
+            for v in index.get(key, [])
+            if v not in allowed[key]
+        ]
+        mistakes += [
+            f"uuid {value} is used twice"
+            for value, count in Counter(index["uuid"]).items()
+            if count > 1
+        ]
         resources = {f"#{value}" for value in _members(index, "resources", "uuid")}
-        mistakes += [f"href {href} is unknown" for href in index["href"] if href[0] == "#" and href not in resources]
+        mistakes += [
+            f"href {href} is unknown"
+            for href in index["href"]
+            if href[0] == "#" and href not in resources
+        ]
         mistakes += [
             f"the digest of {link['href']} does not match the file"
             for link in index.get("rlinks", [])
-            if link["hashes"] != [{"algorithm": "SHA-256", "value": digests.get(unquote(link["href"]))}]
+            if link["hashes"]
+            != [{"algorithm": "SHA-256", "value": digests.get(unquote(link["href"]))}]
         ]
         messages += [f"{name}: {mistake}" for mistake in mistakes]
+
     if _members(assessed, "import-ap", "href") != {PLAN}:
         messages.append(f"{RESULTS}: import-ap does not name {PLAN}")
+
     return [*messages, *_contradictions(assessed)]
 
 
@@ -292,10 +409,15 @@ def _contradictions(index: dict[str, list[Any]]) -> Iterator[str]:
         if not finding.get("related-observations"):
             yield f"{RESULTS}: finding {finding['uuid']} has no observation"
         for related in finding.get("related-observations", []):
-            states.setdefault(related["observation-uuid"], set()).add(finding["target"]["status"]["state"])
+            states.setdefault(related["observation-uuid"], set()).add(
+                finding["target"]["status"]["state"]
+            )
+
     for observation in index.get("observations", []):
         verdicts = [prop["value"] for prop in observation["props"] if prop["name"] == "verdict"]
-        if states.get(observation["uuid"], set()) != {STATES[verdict] for verdict in verdicts if verdict in STATES}:
+        if states.get(observation["uuid"], set()) != {
+            STATES[verdict] for verdict in verdicts if verdict in STATES
+        }:
             yield f"{RESULTS}: the findings contradict the verdict of observation {observation['uuid']}"
 
 

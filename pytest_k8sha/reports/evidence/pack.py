@@ -86,31 +86,49 @@ def make(
     if not out.name.endswith(".tar.gz") or not archive.safe_name(out.name.removesuffix(".tar.gz")):
         raise UsageError("a pack is named NAME.tar.gz", value=str(out))
     if out.exists():
-        raise UsageError("the pack already exists", value=str(out), remedy="remove it, or name another file with -o")
+        raise UsageError(
+            "the pack already exists",
+            value=str(out),
+            remedy="remove it, or name another file with -o",
+        )
     if tsa is not None:
         http_request.checked(tsa)
+
     mapping = mapping or controls.load()
     inputs = sources.collect(source, withhold=withhold)
     if inputs.pseudonyms:
-        owner, origin = mapping.confirmed_by and "A compliance owner", inputs.pseudonyms.text(mapping.origin)
-        mapping = mapping.model_copy(update={"confirmed_by": owner, "origin": origin, "system_security_plan": None})
-    with sources.on_disk(inputs.records) as paths:
-        drill, model = drill_report.load(paths), reports.load(paths)
+        owner = mapping.confirmed_by and "A compliance owner"
+        origin = inputs.pseudonyms.text(mapping.origin)
+        mapping = mapping.model_copy(
+            update={"confirmed_by": owner, "origin": origin, "system_security_plan": None}
+        )
 
-    notes = [f"{name} is not in the evidence pack: {reason}." for name, reason in inputs.omitted.items()]
+    with sources.on_disk(inputs.records) as paths:
+        drill = drill_report.load(paths)
+        model = reports.load(paths)
+
+    notes = [
+        f"{name} is not in the evidence pack: {reason}." for name, reason in inputs.omitted.items()
+    ]
     page = drill_report.render(drill, mapping=mapping, notes=notes) if drill else html.render(model)
     files = {**inputs.records, **inputs.attachments, "report.html": page.encode()}
     if with_pdf:
         files["report.pdf"] = pdf.render(page if drill else html.render_summary(model))
+
     for name, document in oscal.documents(model, drill, mapping, archive.digests(files)).items():
         files[name] = json.dumps(document, indent=1, ensure_ascii=False).encode()
+
     files[archive.PUBLIC_KEY] = key.public.pem
     command = key.public.openssl_command(archive.SIGNATURE, archive.SUMS)
-    files["VERIFY.txt"] = _INSTRUCTIONS.format(verify=command, timestamp=_TIMESTAMP if tsa else "").encode()
+    files["VERIFY.txt"] = _INSTRUCTIONS.format(
+        verify=command, timestamp=_TIMESTAMP if tsa else ""
+    ).encode()
 
     predicate = {
         **_outcome(model, drill),
-        "records": [{"name": d.path.name, "head": d.head, "length": d.length} for d in model.digests],
+        "records": [
+            {"name": d.path.name, "head": d.head, "length": d.length} for d in model.digests
+        ],
         "omitted": inputs.omitted,
         "withheld": dict(inputs.pseudonyms.counts) if inputs.pseudonyms else None,
         "timestamped": bool(tsa),
@@ -118,10 +136,13 @@ def make(
         "packedWith": f"pytest-k8sha {__version__}",
     }
     files[archive.ENVELOPE] = key.attest(archive.digests(files), predicate)
-    files[archive.SUMS] = "".join(f"{digest}  {name}\n" for name, digest in archive.digests(files).items()).encode()
+    files[archive.SUMS] = "".join(
+        f"{digest}  {name}\n" for name, digest in archive.digests(files).items()
+    ).encode()
     files[archive.SIGNATURE] = key.sign(files[archive.SUMS])
     if tsa:
         files[archive.TIMESTAMP] = timestamp.request(tsa, files[archive.SIGNATURE])
+
     archive.write(files, out)
     return Pack(out, sorted(files), predicate)
 
@@ -130,7 +151,12 @@ def _outcome(model: ReportModel, drill: DrillResult | None) -> dict[str, Any]:
     if drill is None:
         headline = labels.headline(model)
         summary = f"{headline.text}. {copies.notice(model)}".strip()
-        return {"verdict": str(headline.tone), "summary": summary, "runs": [run.id for run in model.runs]}
+        return {
+            "verdict": str(headline.tone),
+            "summary": summary,
+            "runs": [run.id for run in model.runs],
+        }
+
     report = drill_report.DrillReport(drill)
     title = f"Drill {drill.plan.name} of {html.when(drill.started.isoformat())}."
     return {
@@ -140,7 +166,11 @@ def _outcome(model: ReportModel, drill: DrillResult | None) -> dict[str, Any]:
             "id": drill.id,
             "status": drill.end.status,
             "started": drill.started.isoformat(),
-            **drill.plan.model_dump(mode="json", include={"name", "type", "service", "digest", "people"}),
-            "objectives": [objective.model_dump(mode="json") for objective in drill.objectives.values()],
+            **drill.plan.model_dump(
+                mode="json", include={"name", "type", "service", "digest", "people"}
+            ),
+            "objectives": [
+                objective.model_dump(mode="json") for objective in drill.objectives.values()
+            ],
         },
     }

@@ -44,6 +44,7 @@ class PublicKey:
         else:
             allowed = ["Ed25519", "ECDSA P-256", "RSA of 2048 bits or more"]
             raise UsageError("this type of key is not supported", allowed=allowed, remedy=_NEW_KEY)
+
         form = serialization.PublicFormat.SubjectPublicKeyInfo
         self.pem = key.public_bytes(serialization.Encoding.PEM, form)
         self.fingerprint = sha256(key.public_bytes(serialization.Encoding.DER, form)).hexdigest()
@@ -54,7 +55,9 @@ class PublicKey:
         try:
             return cls(serialization.load_pem_public_key(pem))
         except (ValueError, UnsupportedAlgorithm):
-            raise UsageError("the file holds no public key in PEM form", value=name, remedy=_PUBLIC_PART) from None
+            raise UsageError(
+                "the file holds no public key in PEM form", value=name, remedy=_PUBLIC_PART
+            ) from None
 
     @classmethod
     def load(cls, path: Path) -> PublicKey:
@@ -72,16 +75,22 @@ class PublicKey:
         try:
             envelope = Envelope.from_dict(json.loads(content))
             envelope.verify([self.key], 1)
-            return dict(json.loads(envelope.payload)) if envelope.payload_type == PAYLOAD_TYPE else None
+            if envelope.payload_type != PAYLOAD_TYPE:
+                return None
+            return dict(json.loads(envelope.payload))
         except (exceptions.Error, ValueError, KeyError, TypeError, AttributeError, RecursionError):
             return None
 
     def openssl_command(self, signature: str, file: str) -> str:
         """Returns the command that verifies a detached signature with ``public-key.pem``."""
         if self.scheme == "ed25519":
-            template = "openssl pkeyutl -verify -pubin -inkey public-key.pem -rawin -sigfile {} -in {}"
+            template = (
+                "openssl pkeyutl -verify -pubin -inkey public-key.pem -rawin -sigfile {} -in {}"
+            )
             return commands.command(template, signature, file)
-        return commands.command("openssl dgst -sha256 -verify public-key.pem -signature {} {}", signature, file)
+        return commands.command(
+            "openssl dgst -sha256 -verify public-key.pem -signature {} {}", signature, file
+        )
 
 
 class SigningKey:
@@ -95,10 +104,13 @@ class SigningKey:
             key = serialization.load_pem_private_key(pem, passphrase)
         except (ValueError, TypeError, UnsupportedAlgorithm):
             raise UsageError(
-                "the key cannot be decrypted" if encrypted else "the file holds no private key in PEM form",
+                "the key cannot be decrypted"
+                if encrypted
+                else "the file holds no private key in PEM form",
                 value=str(path),
                 remedy="set K8SHA_KEY_PASSPHRASE to its passphrase" if encrypted else _NEW_KEY,
             ) from None
+
         self.public = PublicKey(key.public_key())
         self._signer = CryptoSigner(key, self.public.key)
 
@@ -107,10 +119,14 @@ class SigningKey:
 
     def attest(self, digests: Mapping[str, str], predicate: dict[str, Any]) -> bytes:
         """Returns a signed envelope with a Statement about the files that have these SHA-256 digests."""
-        subjects = [ResourceDescriptor(name=name, digest={"sha256": digest}).pb for name, digest in digests.items()]
+        subjects = [
+            ResourceDescriptor(name=name, digest={"sha256": digest}).pb
+            for name, digest in digests.items()
+        ]
         statement = Statement(subjects, PREDICATE_TYPE, predicate)
         statement.validate()
-        document = MessageToDict(statement.pb) | {"predicate": predicate}  # protobuf would turn counts into floats
+        # protobuf would turn counts into floats.
+        document = MessageToDict(statement.pb) | {"predicate": predicate}
         envelope = Envelope(json.dumps(document, indent=1).encode(), PAYLOAD_TYPE, {})
         envelope.sign(self._signer)
         return json.dumps(envelope.to_dict(), indent=1).encode() + b"\n"
@@ -122,4 +138,6 @@ def _read(path: Path, remedy: str) -> bytes:
     try:
         return limits.read_bytes(path)
     except OSError as error:
-        raise UsageError(f"the key cannot be read: {error.strerror}", value=str(path), remedy=remedy) from error
+        raise UsageError(
+            f"the key cannot be read: {error.strerror}", value=str(path), remedy=remedy
+        ) from error

@@ -36,6 +36,7 @@ def newer_format(verification: hash_chain.Verification) -> str:
         detail = f"it has lines of the kind {', '.join(map(repr, verification.unknown_kinds))}"
     else:
         return ""
+
     return f"a newer release of pytest-k8sha wrote the record: {detail}"
 
 
@@ -44,35 +45,50 @@ def collect(source: Path, *, withhold: Sequence[str] | None = None) -> Sources:
 
     Raises `UsageError` for a record that is damaged, still written or too new, and for an attachment that was changed.
     """
-    paths, sources = hash_chain.files(source), Sources()
+    paths = hash_chain.files(source)
+    sources = Sources()
     for path in paths:
         _check(path)
         usual = path.match("record*.jsonl") and archive.safe_name(path.name)
-        sources.records[path.name if usual else "record.jsonl"] = limits.read_bytes(path, limits.EVIDENCE_SIZE)
+        sources.records[path.name if usual else "record.jsonl"] = limits.read_bytes(
+            path, limits.EVIDENCE_SIZE
+        )
+
     if not any(b"\n" in content for content in sources.records.values()):
         raise UsageError("the record is empty", value=str(source))
+
     drill = drill_report.load(paths)
     attachments = drill.end.attachments if drill else ()
     for attachment in attachments:
         content = _attachment(paths[0].parent, attachment)
-        if reason := _reason_to_omit(content):
+        reason = _reason_to_omit(content)
+        if reason:
             sources.omitted[attachment.path] = reason
         else:
             sources.attachments[f"attachments/{attachment.path}"] = content
+
     if withhold is None:
         return sources
+
     records = [hash_chain.read(path) for path in paths]
-    pseudonyms = Pseudonyms(records, withhold, (content.decode() for content in sources.attachments.values()))
+    pseudonyms = Pseudonyms(
+        records, withhold, (content.decode() for content in sources.attachments.values())
+    )
     copy = Sources(pseudonyms=pseudonyms)
     digests = {attachment.sha256: ("withheld", attachment.size) for attachment in attachments}
     if drill and drill.plan.digest:
         digests.setdefault(drill.plan.digest, ("withheld", 0))
+
     for name, original in sources.attachments.items():
         content = pseudonyms.text(original.decode()).encode()
         copy.attachments[f"attachments/{pseudonyms.text(name.partition('/')[2])}"] = content
         digests[sha256(original).hexdigest()] = (sha256(content).hexdigest(), len(content))
+
     copy.omitted = {pseudonyms.text(name): reason for name, reason in sources.omitted.items()}
-    copy.records = {name: pseudonyms.record(r, digests) for name, r in zip(sources.records, records, strict=True)}
+    copy.records = {
+        name: pseudonyms.record(r, digests)
+        for name, r in zip(sources.records, records, strict=True)
+    }
     return copy
 
 
@@ -91,21 +107,39 @@ def _check(path: Path) -> None:
     hash_chain.refuse_busy(path)
     for problem in verification.problems:
         if problem.kind != "cut":
-            raise UsageError(f"{path} was changed after it was written: {problem}", remedy="use an unchanged copy")
-    if reason := newer_format(verification):
+            raise UsageError(
+                f"{path} was changed after it was written: {problem}",
+                remedy="use an unchanged copy",
+            )
+
+    reason = newer_format(verification)
+    if reason:
         raise UsageError(f"{path}: {reason}", remedy="upgrade pytest-k8sha")
 
 
 def _attachment(folder: Path, attachment: drill_record.Attachment) -> bytes:
-    path, remedy = folder / attachment.path, "restore the folder as the drill left it"
-    if not archive.safe_name(attachment.path) or not path.resolve().is_relative_to(folder.resolve()):
-        raise UsageError("an attachment is outside the folder of the record", value=attachment.path, remedy=remedy)
+    path = folder / attachment.path
+    remedy = "restore the folder as the drill left it"
+    if not archive.safe_name(attachment.path) or not path.resolve().is_relative_to(
+        folder.resolve()
+    ):
+        raise UsageError(
+            "an attachment is outside the folder of the record",
+            value=attachment.path,
+            remedy=remedy,
+        )
+
     try:
         content = limits.read_bytes(path, limits.EVIDENCE_SIZE)
     except OSError as error:
-        raise UsageError(f"an attachment cannot be read: {error.strerror}", value=str(path), remedy=remedy) from error
+        raise UsageError(
+            f"an attachment cannot be read: {error.strerror}", value=str(path), remedy=remedy
+        ) from error
+
     if sha256(content).hexdigest() != attachment.sha256:
-        raise UsageError("an attachment was changed after the drill", value=str(path), remedy=remedy)
+        raise UsageError(
+            "an attachment was changed after the drill", value=str(path), remedy=remedy
+        )
     return content
 
 
@@ -113,4 +147,7 @@ def _reason_to_omit(content: bytes) -> str:
     text = content.decode("utf-8", "replace")
     if "\0" in text or text.encode() != content:
         return "it is not UTF-8 text, and cannot be searched for secrets"
-    return "it holds what looks like a credential" if Redactor().text(text) != text else ""
+    if Redactor().text(text) == text:
+        return ""
+
+    return "it holds what looks like a credential"

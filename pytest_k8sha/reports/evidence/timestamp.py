@@ -39,9 +39,13 @@ def request(url: str, content: bytes) -> bytes:
         reply = http_request.ask("POST", url, query.as_bytes(), timeout=TIMEOUT, headers=headers)
         if reply.status != 200:
             raise ValueError(f"HTTP {reply.status}")
+
         response = decode_timestamp_response(with_sorted_sets(reply.body))
         if response.status != _GRANTED:
-            raise ValueError(f"refused with status {response.status}: {' '.join(response.status_string)}")
+            raise ValueError(
+                f"refused with status {response.status}: {' '.join(response.status_string)}"
+            )
+
         token = response.tst_info
         if token.nonce != query.nonce or token.message_imprint.message != sha256(content).digest():
             raise ValueError("its response is for another request")
@@ -59,7 +63,9 @@ def load_roots(path: Path) -> list[x509.Certificate]:
         return x509.load_pem_x509_certificates(limits.read_bytes(path))
     except (OSError, ValueError) as error:
         remedy = "give the root certificate of the time stamp authority, in PEM form"
-        raise UsageError("no certificate can be read from the file", value=str(path), remedy=remedy) from error
+        raise UsageError(
+            "no certificate can be read from the file", value=str(path), remedy=remedy
+        ) from error
 
 
 def verify(reply: bytes, content: bytes, roots: list[x509.Certificate]) -> datetime:
@@ -68,10 +74,12 @@ def verify(reply: bytes, content: bytes, roots: list[x509.Certificate]) -> datet
     response = decode_timestamp_response(with_sorted_sets(reply))
     if response.status != _GRANTED:
         raise ValueError("the authority rejected the request")
+
     try:
         VerifierBuilder(roots=roots).build().verify_message(response, content)
     except VerificationError as error:
         raise ValueError(str(error)) from error
+
     time: datetime = response.tst_info.gen_time
     return time
 
@@ -80,7 +88,8 @@ def with_sorted_sets(response: bytes) -> bytes:
     """Returns the response with the members of each SET in SignedData sorted. Anything else, such as a refusal, is
     returned unchanged. DER requires that order, and so does the parser of rfc3161-client. Some authorities send their
     certificates in chain order, which OpenSSL accepts."""
-    start, end = 0, len(response)
+    start = 0
+    end = len(response)
     try:
         for position in _TO_SIGNED_DATA:
             _, start, end = _elements(response, start, end)[position]
@@ -98,7 +107,8 @@ def _elements(data: bytes, start: int, end: int) -> list[tuple[int, int, int]]:
     """Returns the tag of each element between two offsets, with the start and the end of its content."""
     elements = []
     while start < end:
-        tag, length = data[start], data[start + 1]
+        tag = data[start]
+        length = data[start + 1]
         start += 2
         if length & 0x80:
             size = length & 0x7F
@@ -106,6 +116,7 @@ def _elements(data: bytes, start: int, end: int) -> list[tuple[int, int, int]]:
             start += size
         if start + length > end:
             raise IndexError("an element is longer than its parent")
+
         elements.append((tag, start, start + length))
         start += length
     return elements

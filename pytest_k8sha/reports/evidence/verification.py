@@ -72,35 +72,66 @@ def verify(
     trusted = PublicKey.load(key) if key else None
     roots = timestamp.load_roots(tsa_ca) if tsa_ca else None
     files = archive.read(path)
-    if missing := [name for name in (SUMS, SIGNATURE, ENVELOPE, PUBLIC_KEY) if name not in files]:
+    missing = [name for name in (SUMS, SIGNATURE, ENVELOPE, PUBLIC_KEY) if name not in files]
+    if missing:
         return PackVerification([f"{name} is missing" for name in missing])
+
     signer = trusted or PublicKey.from_pem(files[PUBLIC_KEY], PUBLIC_KEY)
-    sums_signed, document = signer.verifies(files[SIGNATURE], files[SUMS]), signer.statement(files[ENVELOPE])
+    sums_signed = signer.verifies(files[SIGNATURE], files[SUMS])
+    document = signer.statement(files[ENVELOPE])
     if document is None:
-        problem = f"{ENVELOPE} was changed" if sums_signed else f"the key {signer.fingerprint} did not sign the pack"
+        problem = (
+            f"{ENVELOPE} was changed"
+            if sums_signed
+            else f"the key {signer.fingerprint} did not sign the pack"
+        )
         return PackVerification([problem])
+
     statement = _parse(document)
     predicate = statement.predicate
 
-    problems = [*_file_problems(files, statement, sums_signed=sums_signed), *_record_problems(files, predicate)]
-    notes = [predicate.summary, f"{len(statement.subject)} files, signed by the key {signer.fingerprint}"]
-    notes += [f"{record.name}: {record.length} lines, head {record.head}" for record in predicate.records]
+    problems = [
+        *_file_problems(files, statement, sums_signed=sums_signed),
+        *_record_problems(files, predicate),
+    ]
+    notes = [
+        predicate.summary,
+        f"{len(statement.subject)} files, signed by the key {signer.fingerprint}",
+    ]
+    notes += [
+        f"{record.name}: {record.length} lines, head {record.head}" for record in predicate.records
+    ]
     notes += [f"{name} is not in the pack: {reason}" for name, reason in predicate.omitted.items()]
     head = None if head is None else head.strip().lower()
-    if not any(head in {None, record.head} and length in {None, record.length} for record in predicate.records):
-        hint = "; a copy with withheld names has a different head" if predicate.withheld is not None else ""
+    if not any(
+        head in {None, record.head} and length in {None, record.length}
+        for record in predicate.records
+    ):
+        hint = (
+            "; a copy with withheld names has a different head"
+            if predicate.withheld is not None
+            else ""
+        )
         problems.append(f"no record of the pack matches --head and --length{hint}")
+
     try:
         notes.append(_time(files, predicate, roots))
     except ValueError as error:
         problems.append(f"the time stamp does not verify: {error}")
+
     if original:
         problems += _differences(files, predicate, original, withheld_texts)
         notes.append(f"its records and attachments derive from {original}")
+
     if trusted is None:
         remedy = "get the public key from the signer, and give it as --key"
-        problems.append(f"the signer is unknown: the pack names its own key ({signer.fingerprint}); {remedy}")
-    return PackVerification(problems) if problems else PackVerification([], notes, document["predicate"])
+        problems.append(
+            f"the signer is unknown: the pack names its own key ({signer.fingerprint}); {remedy}"
+        )
+    if problems:
+        return PackVerification(problems)
+
+    return PackVerification([], notes, document["predicate"])
 
 
 def _parse(document: dict[str, Any]) -> _Statement:
@@ -108,26 +139,44 @@ def _parse(document: dict[str, Any]) -> _Statement:
         problem = "a newer release or another program created the pack; its Statement has the type"
         remedy = "upgrade pytest-k8sha, or follow VERIFY.txt in the pack"
         raise UsageError(problem, value=document.get("predicateType"), remedy=remedy)
+
     try:
         return _Statement.model_validate(document)
     except ValidationError as error:
         location = ".".join(map(str, error.errors()[0]["loc"]))
-        raise archive.Damaged("the Statement of the pack has a malformed field", value=location) from None
+        raise archive.Damaged(
+            "the Statement of the pack has a malformed field", value=location
+        ) from None
 
 
-def _file_problems(files: dict[str, bytes], statement: _Statement, *, sums_signed: bool) -> Iterator[str]:
+def _file_problems(
+    files: dict[str, bytes], statement: _Statement, *, sums_signed: bool
+) -> Iterator[str]:
     expected = {subject.name: subject.digest.get("sha256") for subject in statement.subject}
     actual = archive.digests(files)
-    listed = {name: digest for digest, name in re.findall(r"(?m)^(\w+)  (.*)$", files[SUMS].decode(errors="replace"))}
+    listed = {
+        name: digest
+        for digest, name in re.findall(r"(?m)^(\w+)  (.*)$", files[SUMS].decode(errors="replace"))
+    }
     if not sums_signed:
         yield f"{SUMS} or {SIGNATURE} was changed: the signature does not match"
     elif listed != expected | {ENVELOPE: actual[ENVELOPE]}:
         yield f"{ENVELOPE} is not the one that {SUMS} lists: it was changed, or the two come from different packs"
+
     for name, digest in expected.items():
         if actual.get(name) != digest:
             yield f"{name} was changed" if name in actual else f"{name} is missing"
-    unlisted = {SUMS, SIGNATURE, ENVELOPE, *([TIMESTAMP] if statement.predicate.timestamped else [])}
-    yield from (f"{name} was added, and is not signed" for name in sorted(actual.keys() - expected.keys() - unlisted))
+
+    unlisted = {
+        SUMS,
+        SIGNATURE,
+        ENVELOPE,
+        *([TIMESTAMP] if statement.predicate.timestamped else []),
+    }
+    yield from (
+        f"{name} was added, and is not signed"
+        for name in sorted(actual.keys() - expected.keys() - unlisted)
+    )
 
 
 def _record_problems(files: dict[str, bytes], predicate: _Predicate) -> Iterator[str]:
@@ -149,13 +198,24 @@ def _time(files: dict[str, bytes], predicate: _Predicate, roots: list[Certificat
         return "no time stamp: all times come from the signer's clocks"
     if roots is None:
         return "the time stamp was not checked: give the authority's root certificate as --tsa-ca"
+
     time = timestamp.verify(files[TIMESTAMP], files[SIGNATURE], roots)
     return f"the authority attests that the signature existed at {time:%Y-%m-%d %H:%M:%S} UTC"
 
 
-def _differences(files: dict[str, bytes], predicate: _Predicate, original: Path, texts: tuple[str, ...]) -> list[str]:
+def _differences(
+    files: dict[str, bytes], predicate: _Predicate, original: Path, texts: tuple[str, ...]
+) -> list[str]:
     derived = sources.collect(original, withhold=None if predicate.withheld is None else texts)
     expected = derived.records | derived.attachments
-    hint = "; give each --withhold-text that it was packed with" if "text" in (predicate.withheld or {}) else ""
+    hint = (
+        "; give each --withhold-text that it was packed with"
+        if "text" in (predicate.withheld or {})
+        else ""
+    )
     names = sorted({*expected, *(record.name for record in predicate.records)})
-    return [f"{name} does not derive from {original}{hint}" for name in names if files.get(name) != expected.get(name)]
+    return [
+        f"{name} does not derive from {original}{hint}"
+        for name in names
+        if files.get(name) != expected.get(name)
+    ]

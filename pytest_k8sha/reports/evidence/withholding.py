@@ -16,7 +16,20 @@ from pytest_k8sha.core.safety import hash_chain, record_line
 
 _ROLES = frozenset({"operator", "witness", "approver", "owner", "participants", "answered_by"})
 _FIXED = frozenset(
-    {"verdict", "status", "kind", "severity", "phase", "type", "relation", "unit", "id", "step", "provider", "controls"}
+    {
+        "verdict",
+        "status",
+        "kind",
+        "severity",
+        "phase",
+        "type",
+        "relation",
+        "unit",
+        "id",
+        "step",
+        "provider",
+        "controls",
+    }
     | {"time", "started", "answered_at", "due", "next_date"}
 )
 """Fields whose values are this program's vocabulary, or times."""
@@ -42,26 +55,48 @@ class Pseudonyms:
     """
 
     def __init__(
-        self, records: Iterable[hash_chain.RecordFile], texts: Iterable[str] = (), attachments: Iterable[str] = ()
+        self,
+        records: Iterable[hash_chain.RecordFile],
+        texts: Iterable[str] = (),
+        attachments: Iterable[str] = (),
     ) -> None:
         self.counts: Counter[str] = Counter()
         self._pseudonyms: dict[str, str] = {}
-        fields = [field for record in records for line in record.lines for field in _fields("", line["data"])]
+        fields = [
+            field
+            for record in records
+            for line in record.lines
+            for field in _fields("", line["data"])
+        ]
         people = {value for key, value in fields if key in _ROLES}
-        people |= {re.split(r"[<(\uff08]", person)[0] for person in people}  # Ada Okafor <ada@example.com>
+        # Ada Okafor <ada@example.com>.
+        people |= {re.split(r"[<(\uff08]", person)[0] for person in people}
         sources = [*(value for _, value in fields), *attachments]
         hosts = {host for text in sources for host in re.findall(_URL_HOST, text) if "." in host}
-        hosts |= {text for key, text in fields if key in {"target", "detail"} and re.fullmatch(_MAP_HOST, text)}
-        groups = [_EMAIL, _ADDRESS, _group("host", hosts), _group("text", texts), _group("person", people), _USER]
+        hosts |= {
+            text
+            for key, text in fields
+            if key in {"target", "detail"} and re.fullmatch(_MAP_HOST, text)
+        }
+        groups = [
+            _EMAIL,
+            _ADDRESS,
+            _group("host", hosts),
+            _group("text", texts),
+            _group("person", people),
+            _USER,
+        ]
         # A match that begins or ends with a Chinese character needs no boundary there.
-        start, end = rf"(?:{_BEFORE}|(?=[^\x00-\x7f]))", rf"(?:{_AFTER}|(?<=[^\x00-\x7f]))"
+        start = rf"(?:{_BEFORE}|(?=[^\x00-\x7f]))"
+        end = rf"(?:{_AFTER}|(?<=[^\x00-\x7f]))"
         self._pattern = re.compile(f"{start}(?:{'|'.join(groups)}){end}", re.IGNORECASE)
 
     def text(self, text: str) -> str:
         return self._pattern.sub(self._replace, text)
 
     def _replace(self, match: re.Match[str]) -> str:
-        kind, value = str(match.lastgroup), " ".join(match[0].casefold().split())
+        kind = str(match.lastgroup)
+        value = " ".join(match[0].casefold().split())
         if kind == "address" and not _is_address(value):  # a time of day, a version
             return match[0]
         if value not in self._pseudonyms:
@@ -69,38 +104,61 @@ class Pseudonyms:
             self._pseudonyms[value] = f"[{kind}-{self.counts[kind]}]"
         return self._pseudonyms[value]
 
-    def record(self, record: hash_chain.RecordFile, digests: Mapping[str, tuple[str, int]]) -> bytes:
+    def record(
+        self, record: hash_chain.RecordFile, digests: Mapping[str, tuple[str, int]]
+    ) -> bytes:
         """Returns the copy of a record. ``digests`` maps the digest of each attachment to the digest and size of its
         copy, because the original digest could confirm a guessed name."""
         if not record.lines:
             return b""
+
         lines = [line.copy() for line in record.lines]
         for line in lines:
-            line["data"] = self._value({key: item for key, item in line["data"].items() if key != "salt"}, digests)
+            line["data"] = self._value(
+                {key: item for key, item in line["data"].items() if key != "salt"}, digests
+            )
+
         origin: dict[str, Any] = {"length": record.length}
         text = f"Names and addresses are withheld in this copy. The original record has {record.length} lines"
         if any("salt" in line["data"] for line in record.lines):
             origin["head"] = record.head
             text += f" and the head {record.head}"
-        lines.append({**lines[-1], "seq": len(lines), "kind": "note", "data": {"text": f"{text}.", "withheld": origin}})
-        content, head = [], hash_chain.GENESIS
+
+        lines.append(
+            {
+                **lines[-1],
+                "seq": len(lines),
+                "kind": "note",
+                "data": {"text": f"{text}.", "withheld": origin},
+            }
+        )
+        content = []
+        head = hash_chain.GENESIS
         for line in lines:
             raw, head = record_line.encode({**line, "prev": head})
             content.append(raw)
         return b"".join(content)
 
-    def _value(self, value: Any, digests: Mapping[str, tuple[str, int]], *, free: bool = False) -> Any:
+    def _value(
+        self, value: Any, digests: Mapping[str, tuple[str, int]], *, free: bool = False
+    ) -> Any:
         if isinstance(value, str):
-            return digests[value][0] if value in digests else self.text(value)
+            if value in digests:
+                return digests[value][0]
+            return self.text(value)
         if isinstance(value, list):
             return [self._value(item, digests, free=free) for item in value]
         if not isinstance(value, dict):
             return value
+
         copy = {}
         for key, item in value.items():
             name = self.text(key) if free or not key.isidentifier() else key
             fixed = key in _FIXED and not free
-            copy[name] = item if fixed else self._value(item, digests, free=free or key in _FREE_FORM)
+            copy[name] = (
+                item if fixed else self._value(item, digests, free=free or key in _FREE_FORM)
+            )
+
         if "size" in value and str(value.get("sha256")) in digests:
             copy["size"] = digests[value["sha256"]][1]
         return copy
@@ -122,8 +180,13 @@ def _group(kind: str, texts: Iterable[str]) -> str:
     """Returns a pattern for any of the texts, longest first. It also matches across line breaks and in JSON-escaped
     form."""
     forms = {text.strip() for text in texts} - {""}
-    forms |= {re.sub(r"[^\x00-\x7f]", lambda match: f"\\u{ord(match[0]):04x}", form) for form in forms}
-    patterns = (r"\s+".join(map(re.escape, form.split())) for form in sorted(forms, key=lambda f: (-len(f), f)))
+    forms |= {
+        re.sub(r"[^\x00-\x7f]", lambda match: f"\\u{ord(match[0]):04x}", form) for form in forms
+    }
+    patterns = (
+        r"\s+".join(map(re.escape, form.split()))
+        for form in sorted(forms, key=lambda f: (-len(f), f))
+    )
     return f"(?P<{kind}>{'|'.join(patterns) or '(?!)'})"
 
 

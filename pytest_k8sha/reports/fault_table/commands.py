@@ -53,12 +53,18 @@ class Command:
 def cluster_option(facts: Mapping[str, Any], argv: Sequence[str]) -> tuple[str, ...]:
     """Returns the options of `k8sha run` that select a recorded cluster, and allow faults on it."""
     name = str(facts.get("name"))
-    specified = next((text for text in _values(argv, "--k8sha-cluster") if text.startswith(f"{name}=")), "")
+    specified = next(
+        (text for text in _values(argv, "--k8sha-cluster") if text.startswith(f"{name}=")), ""
+    )
     if facts.get("made"):
-        fleet = next((path for path in _values(argv, "--k8sha-fleet") if not path.endswith("/fleet.json")), "")
+        fleet = next(
+            (path for path in _values(argv, "--k8sha-fleet") if not path.endswith("/fleet.json")),
+            "",
+        )
         if fleet and not specified:
             return (f"--fleet={fleet}",)
         return "--cluster", specified or f"{name}={facts.get('provider')}"
+
     # Without a recorded context, the current one is used. The uid refuses any other cluster.
     specified = re.sub(r",(?:ceiling|uid)=[^,]*", "", specified or f"{name}=context")
     return "--cluster", f"{specified},ceiling=disrupt,uid={facts.get('uid')}"
@@ -70,7 +76,11 @@ def _values(argv: Sequence[str], option: str) -> list[str]:
 
 
 def command(
-    fault: str, workload: Ref, facts: Mapping[str, Any], option: Sequence[str], failed: Sequence[str] = ()
+    fault: str,
+    workload: Ref,
+    facts: Mapping[str, Any],
+    option: Sequence[str],
+    failed: Sequence[str] = (),
 ) -> Command:
     """Returns the command for an empty cell, or the one that repeats the ``failed`` checks."""
     if fault == "dependency":
@@ -82,18 +92,25 @@ def command(
             "service and `pods` at the dependency, and remove `setup` and `steady_state`. Then run "
             f"`k8sha drill run FILE --out {_OUT}/NAME`.",
         )
-    checks = failed or ((VOLUME_CHECK,) if (fault, workload.kind) == ("restore", "StatefulSet") else CHECKS[fault])
+
+    checks = failed or (
+        (VOLUME_CHECK,) if (fault, workload.kind) == ("restore", "StatefulSet") else CHECKS[fault]
+    )
     argv = commands.argv("k8sha run {} {}", list(checks), commands.Options(option))
     argv += [] if fault == "restore" else commands.argv("--namespace {}", workload.namespace)
     argv += ["--out", _OUT]
     notes = []
-    if lacks := [_LACKS[need] for need in REQUIRES.get(checks[0], ()) if _lacks(facts, need)]:
+    lacks = [_LACKS[need] for need in REQUIRES.get(checks[0], ()) if _lacks(facts, need)]
+    if lacks:
         notes.append(f"The check is not evaluated on this cluster: {' and '.join(lacks)}.")
     if fault == "restore" and tuple(checks) != CHECKS["restore"]:
         argv += ["--", "--k8sha-restore", "restore.yaml"]
-        notes.append("The restore plan restore.yaml must name the claims or the backup: see `k8sha schema restore`.")
+        notes.append(
+            "The restore plan restore.yaml must name the claims or the backup: see `k8sha schema restore`."
+        )
     if "=context," in option[-1]:
         notes.append("The record does not name the context: switch to it first.")
+
     return Command(commands.join(argv), " ".join(notes))
 
 
@@ -101,4 +118,6 @@ def _lacks(facts: Mapping[str, Any], need: str) -> bool:
     recorded = capabilities(facts)
     name, _, least = need.partition(">=")
     count = str(recorded.get(name, ""))
-    return bool(recorded) and (name not in recorded or bool(least and count.isdigit() and int(count) < int(least)))
+    return bool(recorded) and (
+        name not in recorded or bool(least and count.isdigit() and int(count) < int(least))
+    )

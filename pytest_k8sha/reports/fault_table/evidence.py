@@ -49,6 +49,7 @@ class Ref(NamedTuple):
             pattern = rf".+-{name}-\d+"
         else:
             return False
+
         return other.namespace == self.namespace and re.fullmatch(pattern, other.name) is not None
 
 
@@ -71,7 +72,9 @@ class Evidence:
 
 def identity(facts: Mapping[str, Any]) -> str:
     """Identifies a cluster across runs: by its UID, or by its name if runs create it. Empty if unknown."""
-    return f"created:{facts.get('name')}" if facts.get("made") else str(facts.get("uid") or "")
+    if facts.get("made"):
+        return f"created:{facts.get('name')}"
+    return str(facts.get("uid") or "")
 
 
 def capabilities(facts: Mapping[str, Any]) -> Mapping[str, Any]:

@@ -58,7 +58,9 @@ class FaultTable:
 
     def commands(self, limit: int | None = None) -> dict[Command, int]:
         """Numbers the distinct commands of the first ``limit`` rows, from 1."""
-        distinct = dict.fromkeys(cell.command for row in self.rows[:limit] for cell in row.cells if cell.command)
+        distinct = dict.fromkeys(
+            cell.command for row in self.rows[:limit] for cell in row.cells if cell.command
+        )
         return {command: number for number, command in enumerate(distinct, start=1)}
 
 
@@ -76,7 +78,10 @@ class _Cluster:
     def add(self, workload: Ref, evidence: Evidence) -> None:
         latest = self.evidence.setdefault(workload, {})
         earlier = latest.get(key := (evidence.fault, evidence.source))
-        if earlier is None or (earlier.time, not earlier.passed) < (evidence.time, not evidence.passed):
+        if earlier is None or (earlier.time, not earlier.passed) < (
+            evidence.time,
+            not evidence.passed,
+        ):
             latest[key] = evidence
         if self.listed is None or self.listed < evidence.time:
             self.workloads.add(workload)
@@ -95,6 +100,7 @@ class Collector:
         if not model.verified:
             self._notes["A record is damaged, so it proves nothing."] = None
             return
+
         finished = {run.id for run in model.runs if not run.crashed}
         for view in model.clusters:
             if copies.is_twin(view.facts):
@@ -102,32 +108,48 @@ class Collector:
                 continue
             if not identity(view.facts) or (len(view.uids) > 1 and not view.facts.get("made")):
                 continue
+
             argv = next((run.argv for run in reversed(model.runs) if view.name in run.clusters), ())
-            cluster, workloads = self._cluster(view.facts, argv), Workloads(view.results)
+            cluster = self._cluster(view.facts, argv)
+            workloads = Workloads(view.results)
             if workloads.running:
-                cluster.facts, cluster.option = view.facts, commands.cluster_option(view.facts, argv)
+                cluster.facts, cluster.option = (
+                    view.facts,
+                    commands.cluster_option(view.facts, argv),
+                )
                 self._current[view.name] = cluster
                 if workloads.complete:
-                    cluster.workloads = {w for w in cluster.workloads if not workloads.in_scope(w.namespace)}
-                    cluster.listed = cluster.listed if workloads.namespaces else moment(workloads.started)
+                    cluster.workloads = {
+                        w for w in cluster.workloads if not workloads.in_scope(w.namespace)
+                    }
+                    cluster.listed = (
+                        cluster.listed if workloads.namespaces else moment(workloads.started)
+                    )
+
                 cluster.workloads.update(filter(None, map(Ref.parse, workloads.running)))
                 if not (workloads.namespaces or model.selection):
                     cluster.unnamed = max(0, workloads.count - len(cluster.workloads))
+
             for result in view.results:
                 if result.on_copy:
                     continue
-                proofs = trials.evidence(result, cluster.workloads, view.facts, finished=result.run in finished)
+                proofs = trials.evidence(
+                    result, cluster.workloads, view.facts, finished=result.run in finished
+                )
                 for workload, evidence in list(proofs):
                     cluster.add(workload, evidence)
 
     def add_drill(self, drill: DrillResult) -> None:
-        if twins := [name for name, facts in drill.clusters.items() if copies.is_twin(facts)]:
+        twins = [name for name, facts in drill.clusters.items() if copies.is_twin(facts)]
+        if twins:
             self._note_copy(twins[0])
             return
+
         outcomes = list(drills.evidence(drill, lambda facts: self._cluster(facts).workloads))
         for facts, workload, evidence in outcomes:
             if identity(facts):
                 self._cluster(facts).add(workload, evidence)
+
         if not outcomes:
             reason = "its record is damaged" if not drill.intact else f"it is {drill.verdict}"
             if drill.intact and drill.verdict in {"passed", "failed"}:
@@ -135,11 +157,14 @@ class Collector:
                     "its record shows no fault that affected a workload. A drill names its workload with "
                     "`probe.ready` or `service: NAMESPACE/NAME`"
                 )
+
             note = f"The drill {drill.plan.name} of {drill.started:%Y-%m-%d} is not in the table: {reason}."
             self._notes[note] = None
 
     def _note_copy(self, name: str) -> None:
-        self._notes[f"Results on a copy of {name} are not in the table: they prove no fault for the cluster."] = None
+        self._notes[
+            f"Results on a copy of {name} are not in the table: they prove no fault for the cluster."
+        ] = None
 
     def _cluster(self, facts: Mapping[str, Any], argv: tuple[str, ...] = ()) -> _Cluster:
         """Finds a cluster by its UID first: a kept cluster can also be used through its context, by another name."""
@@ -149,19 +174,28 @@ class Collector:
             cluster = _Cluster(facts, commands.cluster_option(facts, argv))
             self._current.setdefault(str(facts.get("name")), cluster)
         elif facts.get("made") and not cluster.facts.get("made") and argv:
-            cluster.facts, cluster.option = facts, commands.cluster_option(facts, argv)
+            cluster.facts = facts
+            cluster.option = commands.cluster_option(facts, argv)
+
         self._clusters.update(dict.fromkeys(keys, cluster))
         return cluster
 
     def table(
-        self, team_of: Callable[[str, Ref], str] = lambda *_: "", selected: Callable[[str, str], bool] = lambda *_: True
+        self,
+        team_of: Callable[[str, Ref], str] = lambda *_: "",
+        selected: Callable[[str, str], bool] = lambda *_: True,
     ) -> FaultTable:
         """``team_of`` takes a cluster's name and a workload. ``selected`` takes a team and a namespace."""
-        rows, notes = [], list(self._notes)
-        current = {id(cluster): (name, cluster) for name, cluster in reversed(self._current.items())}
+        rows = []
+        notes = list(self._notes)
+        current = {
+            id(cluster): (name, cluster) for name, cluster in reversed(self._current.items())
+        }
         for name, cluster in current.values():
             rows += [
-                Row(name, workload, team, tuple(_cell(cluster, workload, fault) for fault in FAULTS))
+                Row(
+                    name, workload, team, tuple(_cell(cluster, workload, fault) for fault in FAULTS)
+                )
                 for workload in cluster.workloads
                 if selected(team := team_of(name, workload), workload.namespace)
             ]
@@ -170,22 +204,48 @@ class Collector:
                     f"{plural(cluster.unnamed, 'workload')} of {name} with no finding may be missing: a record names "
                     "only 50 passed subjects for each check. A run with --namespace adds those of a namespace."
                 )
-        for cluster in {id(c): c for c in self._clusters.values() if c.evidence and id(c) not in current}.values():
+
+        for cluster in {
+            id(c): c for c in self._clusters.values() if c.evidence and id(c) not in current
+        }.values():
             name = str(cluster.facts.get("name"))
-            notes.append(f"Trials on another cluster with the name {name} do not count for the current one.")
-        rows.sort(key=lambda r: (all(c.state != "failed" for c in r.cells), r.cluster, r.workload[1:], r.workload))
+            notes.append(
+                f"Trials on another cluster with the name {name} do not count for the current one."
+            )
+
+        rows.sort(
+            key=lambda r: (
+                all(c.state != "failed" for c in r.cells),
+                r.cluster,
+                r.workload[1:],
+                r.workload,
+            )
+        )
         return FaultTable(rows, list(dict.fromkeys(notes)))
 
 
 def _cell(cluster: _Cluster, workload: Ref, fault: str) -> Cell:
     """A failure stands until the check or drill that failed has passed."""
-    latest = sorted((e for e in cluster.evidence.get(workload, {}).values() if e.fault == fault), key=lambda e: e.time)
-    if failures := [evidence for evidence in latest if not evidence.passed]:
-        checks = sorted(evidence.source for evidence in failures if evidence.source in trials.TRIALS)
-        again = commands.command(fault, workload, cluster.facts, cluster.option, checks) if checks else None
+    latest = sorted(
+        (e for e in cluster.evidence.get(workload, {}).values() if e.fault == fault),
+        key=lambda e: e.time,
+    )
+    failures = [evidence for evidence in latest if not evidence.passed]
+    if failures:
+        checks = sorted(
+            evidence.source for evidence in failures if evidence.source in trials.TRIALS
+        )
+        again = (
+            commands.command(fault, workload, cluster.facts, cluster.option, checks)
+            if checks
+            else None
+        )
         return Cell(fault, failures[-1], again)
-    if proofs := [evidence for evidence in latest if evidence.sufficient]:
+
+    proofs = [evidence for evidence in latest if evidence.sufficient]
+    if proofs:
         return Cell(fault, proofs[-1])
+
     return Cell(fault, None, commands.command(fault, workload, cluster.facts, cluster.option))
 
 

@@ -44,7 +44,9 @@ TRIALS = {
     "RST-VOL-003": Trial("restore"),
 }
 
-_DATABASE_TRIAL, _ZONE_OR_NODE_TRIAL, _CLAIM_TRIAL = "AVL-DBS-002", "AVL-NOD-004", "RST-VOL-003"
+_DATABASE_TRIAL = "AVL-DBS-002"
+_ZONE_OR_NODE_TRIAL = "AVL-NOD-004"
+_CLAIM_TRIAL = "RST-VOL-003"
 
 
 def evidence(
@@ -56,9 +58,11 @@ def evidence(
     A failed or inconclusive subject that cannot be attributed to one workload prevents a proof for all workloads of
     its namespace, or of the cluster if it has none.
     """
-    trial, time = TRIALS.get(result.check), moment(result.started)
+    trial = TRIALS.get(result.check)
+    time = moment(result.started)
     if trial is None or time is None or result.verdict is Verdict.NOT_EVALUATED:
         return
+
     subjects = _Subjects(result, workloads)
     failed: dict[Ref, Finding] = {}
     passed: dict[Ref, None] = {}
@@ -72,24 +76,47 @@ def evidence(
             failed.update((owner, finding) for owner in owners if owner not in failed)
         elif finding.verdict is not Verdict.NOT_EVALUATED:
             doubted.update(owners or [ref.namespace if ref else ""])
+
     fault = trial.fault
-    if result.check == _ZONE_OR_NODE_TRIAL:  # it stops a node instead if the cluster has no zone that it may stop
+    # It stops a node instead if the cluster has no zone that it may stop.
+    if result.check == _ZONE_OR_NODE_TRIAL:
         fault = "zone" if any(map(legacy_findings.is_about_zone, result.findings)) else "node"
+
     for workload, finding in failed.items():
-        yield workload, Evidence(fault, False, time, result.check, result.run, f"{finding.subject}: {finding.seen}")  # noqa: FBT003
+        yield (
+            workload,
+            Evidence(
+                fault,
+                False,  # noqa: FBT003
+                time,
+                result.check,
+                result.run,
+                f"{finding.subject}: {finding.seen}",
+            ),
+        )
+
     # The record does not say whether an inconclusive check reached its end.
-    ended = result.verdict is Verdict.PASSED or (result.verdict is Verdict.FAILED and result.unfinished == "")
+    ended = result.verdict is Verdict.PASSED or (
+        result.verdict is Verdict.FAILED and result.unfinished == ""
+    )
     if not (finished and ended and all_kept(result)) or "" in doubted:
         return
+
     for workload in passed:
         if workload in failed or workload in doubted or workload.namespace in doubted:
             continue
+
         notes = limits(facts)
         if trial.objects_only:
             notes = ["objects only, no volumes"]
-        elif fault != "restore" and result.check != _DATABASE_TRIAL and not subjects.probed(workload):
+        elif (
+            fault != "restore" and result.check != _DATABASE_TRIAL and not subjects.probed(workload)
+        ):
             notes.append("no requests measured" if fault != "drain" else "")
-        sufficient = trial.sufficient and not (trial.objects_only and workload.kind == "StatefulSet")
+
+        sufficient = trial.sufficient and not (
+            trial.objects_only and workload.kind == "StatefulSet"
+        )
         detail = ", ".join(filter(None, notes))
         yield workload, Evidence(fault, True, time, result.check, result.run, detail, sufficient)  # noqa: FBT003
 
@@ -98,16 +125,22 @@ class _Subjects:
     def __init__(self, result: Result, workloads: Collection[Ref]) -> None:
         self._check = result.check
         namespaces = result.tables.get("namespaces", ())
-        self._sources = {str(row.get("restored as")): str(row.get("namespace")) for row in namespaces}
+        self._sources = {
+            str(row.get("restored as")): str(row.get("namespace")) for row in namespaces
+        }
         self._backends: dict[Ref, list[Ref]] = {}
         for line in result.timelines:
-            service, workload = (Ref.parse(str(line.get(key, ""))) for key in ("subject", "workload"))
+            service, workload = (
+                Ref.parse(str(line.get(key, ""))) for key in ("subject", "workload")
+            )
             if service and workload:
                 self._backends.setdefault(service, []).append(workload)
+
         refs = [ref for finding in result.findings if (ref := self.ref(finding))]
         self._workloads: dict[str, set[Ref]] = {}
         for ref in (*workloads, *(ref for ref in refs if ref.kind in WORKLOAD_KINDS)):
             self._workloads.setdefault(ref.namespace, set()).add(ref)
+
         measured = {Ref.parse(str(line.get("subject", ""))) for line in result.timelines}
         self._services = {ref for ref in refs if ref.kind == "Service" and ref in measured}
 
@@ -115,7 +148,9 @@ class _Subjects:
         """Returns the object of a finding, in the namespace from which it was restored."""
         ref = Ref.of(finding.object, finding.subject)
         if ref and ref.namespace.startswith("k8sha-restore-"):
-            return ref._replace(namespace=self._sources[ref.namespace]) if ref.namespace in self._sources else None
+            if ref.namespace not in self._sources:
+                return None
+            return ref._replace(namespace=self._sources[ref.namespace])
         return ref
 
     def owners(self, ref: Ref, *, certain: bool) -> list[Ref]:
@@ -129,7 +164,10 @@ class _Subjects:
             return [w for w in candidates if (w.kind, w.name) == ("StatefulSet", ref.name)]
         if certain and self._check != _CLAIM_TRIAL:
             return []
-        return sorted(w for w in candidates if w.owns(ref) or (ref.kind == "Service" and w.name == ref.name))
+
+        return sorted(
+            w for w in candidates if w.owns(ref) or (ref.kind == "Service" and w.name == ref.name)
+        )
 
     def probed(self, workload: Ref) -> bool:
         return any(workload in self.owners(service, certain=False) for service in self._services)

@@ -37,10 +37,14 @@ class _LatestTeams:
         self._namespaces: dict[tuple[str, str], str] = {}
 
     def add(self, model: ReportModel, tracker: Tracker) -> None:
-        self._objects.update(((case.cluster, case.object), case.team) for case in tracker.open.values() if case.team)
+        self._objects.update(
+            ((case.cluster, case.object), case.team) for case in tracker.open.values() if case.team
+        )
         for view in model.clusters:
             owners = Owners.of(view.facts)
-            self._namespaces.update(((view.name, name), team) for name, team in owners.teams.items())
+            self._namespaces.update(
+                ((view.name, name), team) for name, team in owners.teams.items()
+            )
             if owners.teams:
                 self._namespaces[view.name, ""] = owners.team_of("")
 
@@ -64,8 +68,12 @@ def build(
 
     Raises `UsageError` for a team or namespace that no record has.
     """
-    tracker, collector, owners, now = Tracker(), Collector(), _LatestTeams(), clock.wall()
-    selection, copy_notice = Selection.of(teams, namespaces), ""
+    tracker = Tracker()
+    collector = Collector()
+    owners = _LatestTeams()
+    now = clock.wall()
+    selection = Selection.of(teams, namespaces)
+    copy_notice = ""
     for night, model in sources.load():
         before_night()
         _add_exposures(model, selection)
@@ -73,12 +81,15 @@ def build(
         collector.add_run(model)
         copy_notice = copies.notice(model) or copy_notice
         owners.add(model, tracker)
-    for folder, paths in grouped((path.parent, path) for path in sources.drills).items():  # a resumed drill has several
+
+    # A resumed drill has several.
+    for folder, paths in grouped((path.parent, path) for path in sources.drills).items():
         try:
             for drill in drill_record.load(*paths):
                 collector.add_drill(drill)
         except K8shaError as error:
             sources.notes.append(f"The drill in {folder} is not used: {error.problem}.")
+
     cases = [*tracker.open.values(), *tracker.closed]
     for case in cases:
         case.team = case.team or owners.of(case.cluster, case.namespace, case.object)
@@ -86,15 +97,26 @@ def build(
     if selection:
         rows = collector.table(owners.of_workload).rows
         _require("team", teams, {case.team for case in cases} | {row.team for row in rows})
-        _require("namespace", namespaces, {case.namespace for case in cases} | {r.workload.namespace for r in rows})
+        _require(
+            "namespace",
+            namespaces,
+            {case.namespace for case in cases} | {r.workload.namespace for r in rows},
+        )
+
     cases = [case for case in cases if selection.includes(case.namespace, case.team)]
     open_cases = [case for case in cases if case.findings]
     history = History(
         today=now.date(),
         points=_points(tracker.nights, cases, now),
-        open=sorted(open_cases, key=lambda case: (-severity_rank(case.severity), case.since, case.title)),
-        closed=sorted((c for c in cases if c.closed), key=lambda case: case.closed or now, reverse=True),
-        faults=collector.table(owners.of_workload, lambda team, namespace: selection.includes(namespace, team)),
+        open=sorted(
+            open_cases, key=lambda case: (-severity_rank(case.severity), case.since, case.title)
+        ),
+        closed=sorted(
+            (c for c in cases if c.closed), key=lambda case: case.closed or now, reverse=True
+        ),
+        faults=collector.table(
+            owners.of_workload, lambda team, namespace: selection.includes(namespace, team)
+        ),
         teams=tuple(teams),
         namespaces=tuple(namespaces),
         hidden=len(tracker.open) - len(open_cases),
@@ -112,20 +134,25 @@ def _add_exposures(model: ReportModel, selection: Selection) -> None:
     for result in model.results:
         if selection and result.check == exposure.CHECK:
             [narrowed] = narrow(replace(model, results=[result]), selection).results
-            result.findings += tuple(finding for finding in narrowed.findings if finding.code in exposure.CODES)
+            result.findings += tuple(
+                finding for finding in narrowed.findings if finding.code in exposure.CODES
+            )
 
 
 def _require(option: str, values: Sequence[str], allowed: set[str]) -> None:
     for value in values:
         if value not in allowed:
             problem = f"no problem or workload in the records belongs to this {option}"
-            raise UsageError(problem, value=value, allowed=sorted(allowed - {""}), remedy=f"correct --{option}")
+            raise UsageError(
+                problem, value=value, allowed=sorted(allowed - {""}), remedy=f"correct --{option}"
+            )
 
 
 def _points(nights: list[Night], cases: list[Case], now: datetime) -> list[Point]:
     """Returns the nights, and the gaps between them and up to ``now``."""
     steps: list[Counter[tuple[str, str, bool]]] = [Counter() for _ in range(len(nights) + 1)]
-    new, fixed = Counter[int](), Counter[int]()
+    new = Counter[int]()
+    fixed = Counter[int]()
     for case in cases:
         previous = None
         for index, mark in case.changes:
@@ -134,15 +161,21 @@ def _points(nights: list[Night], cases: list[Case], now: datetime) -> list[Point
             if mark:
                 steps[index][case.team, *mark] += 1
             previous = mark
+
         new[case.changes[0][0]] += case.new
         fixed[case.changes[-1][0]] += case.state == "fixed"
-    points, counts = [], Counter[tuple[str, str, bool]]()
+
+    points = []
+    counts = Counter[tuple[str, str, bool]]()
     for index, night in enumerate(nights):
         counts.update(steps[index])
         shown = +counts if night.has_data else None
-        points.append(Point(night.started, night.name, 1, shown, new[index], fixed[index], night.missing))
+        points.append(
+            Point(night.started, night.name, 1, shown, new[index], fixed[index], night.missing)
+        )
         following = nights[index + 1].started if index + 1 < len(nights) else now
-        if (missing := round((following - night.started) / DAY) - 1) > 0:
+        missing = round((following - night.started) / DAY) - 1
+        if missing > 0:
             points.append(Point(night.started + DAY, days=missing))
     return points
 
@@ -156,21 +189,34 @@ def _apply(history: History, path: Path, rules: list[Rule]) -> None:
     covered: dict[int, dict[Case, None]] = {}
     superseded: set[int] = set()
     for case in history.open:
-        ends, uid = [], case.uid.removeprefix(COPY_OF)
+        ends = []
+        uid = case.uid.removeprefix(COPY_OF)
         findings = [finding.offender for finding in case.findings.values()]
         by_finding = {}
         for finding in findings:
-            candidates = [r for key in (finding.check, "") for r in by_check.get(key, ()) if r.uid in {"", uid}]
+            candidates = [
+                r
+                for key in (finding.check, "")
+                for r in by_check.get(key, ())
+                if r.uid in {"", uid}
+            ]
             of_check = peers[finding.check, finding.cluster]
-            by_finding[finding.id] = covering(candidates, finding, case, of_check, history.today, foreign=case.foreign)
+            by_finding[finding.id] = covering(
+                candidates, finding, case, of_check, history.today, foreign=case.foreign
+            )
 
         for finding in findings:
-            if matches := by_finding[finding.id] or covering_its_cause(finding, case.cause, findings, by_finding):
+            matches = by_finding[finding.id] or covering_its_cause(
+                finding, case.cause, findings, by_finding
+            )
+            if matches:
                 superseded.update(map(id, matches))
                 covered.setdefault(id(matches[0]), {})[case] = None
                 ends.append(matches[0].until)
+
         if len(ends) == len(case.findings) and min(ends) >= history.today:
             history.accepted[case] = min(ends)
+
     filtered = bool(history.teams or history.namespaces)
     for rule in sorted(rules, key=lambda rule: rule.until):
         days_left = (rule.until - history.today).days

@@ -43,7 +43,9 @@ class Point:
         last = f" to {self.time + (self.days - 1) * DAY:%Y-%m-%d}" if self.days > 1 else ""
         return f"{self.time:%Y-%m-%d}{last}"
 
-    def total(self, team: str | None = None, severity: str | None = None, *, evaluated: bool | None = None) -> int:
+    def total(
+        self, team: str | None = None, severity: str | None = None, *, evaluated: bool | None = None
+    ) -> int:
         return sum(
             count
             for key, count in (self.counts or {}).items()
@@ -66,7 +68,9 @@ class FixTimes:
     def of(cls, group: str, cases: Iterable[Case]) -> FixTimes:
         cases = list(cases)
         fixed = [case for case in cases if case.state == "fixed"]
-        days = sorted((case.closed - case.since) / DAY for case in fixed if case.dated and case.closed)
+        days = sorted(
+            (case.closed - case.since) / DAY for case in fixed if case.dated and case.closed
+        )
         return cls(group, days, len(fixed) - len(days), sum(case.closed is None for case in cases))
 
     @property
@@ -76,7 +80,9 @@ class FixTimes:
     @property
     def p90(self) -> float | None:
         """The nearest-rank 90th percentile. None with fewer than ten cases, where it would be the maximum."""
-        return self.days[math.ceil(0.9 * len(self.days)) - 1] if len(self.days) >= 10 else None
+        if len(self.days) >= 10:
+            return self.days[math.ceil(0.9 * len(self.days)) - 1]
+        return None
 
     @property
     def longest(self) -> float | None:
@@ -133,7 +139,10 @@ class History:
     @property
     def recent(self) -> datetime | None:
         """The time from which problems are listed as new or fixed."""
-        return nights[-1].time - RECENT + DAY / 2 if (nights := self.nights) else None
+        nights = self.nights
+        if nights:
+            return nights[-1].time - RECENT + DAY / 2
+        return None
 
     @property
     def new(self) -> list[Case]:
@@ -166,6 +175,12 @@ class History:
         severities = sorted({case.severity for case in cases}, key=severity_rank, reverse=True)
         return (
             FixTimes.of("", cases),
-            [FixTimes.of(name, (case for case in cases if case.severity == name)) for name in severities],
-            [FixTimes.of(name, (case for case in cases if case.team == name)) for name in self.team_names],
+            [
+                FixTimes.of(name, (case for case in cases if case.severity == name))
+                for name in severities
+            ],
+            [
+                FixTimes.of(name, (case for case in cases if case.team == name))
+                for name in self.team_names
+            ],
         )

@@ -33,7 +33,9 @@ class NightFiles:
     """Where the records are stored, if ``paths`` are temporary copies."""
 
     def label(self, path: Path) -> str:
-        return f"{self.location}/{path.name}" if self.location else str(path)
+        if not self.location:
+            return str(path)
+        return f"{self.location}/{path.name}"
 
 
 @dataclass
@@ -46,11 +48,14 @@ class Sources:
     _first_lines: set[tuple[str, int]] = field(default_factory=set)
 
     def add_night(self, name: str, paths: Iterable[Path], location: str = "") -> None:
-        night, paths = NightFiles(name, datetime.max.replace(tzinfo=UTC), [], location), list(paths)
+        night = NightFiles(name, datetime.max.replace(tzinfo=UTC), [], location)
+        paths = list(paths)
         for path in paths:
-            if started := self._admit(path, night.label(path)):
+            started = self._admit(path, night.label(path))
+            if started:
                 night.paths.append(path)
                 night.started = min(night.started, started)
+
         if night.paths:
             self.nights.append(night)
         elif not paths:
@@ -60,11 +65,18 @@ class Sources:
         """Adds a record, or the ``record*.jsonl`` at any depth below a folder. Raises `UsageError` if there is none."""
         paths = [path] if path.is_file() else sorted(path.rglob("record*.jsonl"))
         if not paths:
-            problem = "the folder has no record*.jsonl" if path.is_dir() else "there is no such file or folder"
+            problem = (
+                "the folder has no record*.jsonl"
+                if path.is_dir()
+                else "there is no such file or folder"
+            )
             remedy = "name the --records of `k8sha nightly`, or a folder with the records of runs or drills"
             raise UsageError(problem, value=str(path), remedy=remedy)
+
         latest: dict[Path, NightFiles] = {}
-        for started, file in sorted((time, file) for file in paths if (time := self._admit(file, str(file)))):
+        for started, file in sorted(
+            (time, file) for file in paths if (time := self._admit(file, str(file)))
+        ):
             night = latest.get(file.parent)
             if night and started - night.started < SAME_NIGHT and file.parent.name != _ARCHIVE:
                 night.paths.append(file)
@@ -81,11 +93,13 @@ class Sources:
         except (K8shaError, OSError) as error:
             self.notes.append(f"{label} is not used: {getattr(error, 'problem', error)}.")
             return None
+
         if first is None or (started := moment(first["time"])) is None:
             self.notes.append(f"{label} is not used: it has no complete first line.")
             return None
         if identity in self._first_lines:
             return None
+
         self._first_lines.add(identity)
         if second and second["kind"].startswith("drill."):
             self.drills.append(path)
@@ -99,8 +113,10 @@ class Sources:
 
     def _load(self, night: NightFiles) -> ReportModel:
         with suppress(K8shaError):  # the loop below names the file
-            if (model := merge_files(night.paths)).verified:
+            model = merge_files(night.paths)
+            if model.verified:
                 return model
+
         intact = []
         for path in night.paths:
             try:
@@ -108,6 +124,7 @@ class Sources:
                 problem = "" if digest.verified else digest.problems[0]
             except K8shaError as error:
                 problem = error.problem
+
             if problem:
                 self.notes.append(f"{night.label(path)} is damaged, and is not used: {problem}.")
             else:

@@ -47,28 +47,40 @@ class Chart:
 def chart(points: list[Point], team: str | None, top: int) -> Chart:
     """Draws the open problems of a team, on a scale from 0 to ``top``."""
     slot = 100 / max(sum(min(point.days, _GAP_SLOTS) for point in points), 1)
-    columns, x = [], 0.0
+    columns = []
+    x = 0.0
     for point in points:
         width = slot * min(point.days, _GAP_SLOTS)
         if point.counts is None:
             columns.append((f"{point.label}: no data", [Shape("gap", x, 0, width, 100)]))
         else:
-            heights = dict.fromkeys(((name, evaluated) for name in SEVERITIES for evaluated in (True, False)), 0)
+            heights = dict.fromkeys(
+                ((name, evaluated) for name in SEVERITIES for evaluated in (True, False)), 0
+            )
             for (owner, severity, evaluated), count in point.counts.items():
                 heights[severity, evaluated] += count if team in {None, owner} else 0
-            shapes, y, bar = [], 100.0, min(width * 0.84, 12)
+
+            shapes = []
+            y = 100.0
+            bar = min(width * 0.84, 12)
             left = x + (width - bar) / 2
             for (severity, evaluated), count in heights.items():
                 if count:
                     y -= (height := 100 * count / top)
                     style = f"sev-{severity or 'none'}{'' if evaluated else ' stale'}"
                     shapes.append(Shape(style, left, y, bar, height))
+
             tooltip = f"{point.label}: {sum(heights.values()):,} open"
             columns.append((tooltip, shapes or [Shape("zero", left, 98, bar, 2)]))
         x += width
+
     totals = [(point.label, point.total(team)) for point in points if point.counts is not None]
-    description = ", ".join(f"{count:,} on {label}" for label, count in dict([totals[0], totals[-1]]).items())
-    return Chart(team, top, columns, f"Open problems: {description}. The tables below have every night.")
+    description = ", ".join(
+        f"{count:,} on {label}" for label, count in dict([totals[0], totals[-1]]).items()
+    )
+    return Chart(
+        team, top, columns, f"Open problems: {description}. The tables below have every night."
+    )
 
 
 def _scale(maximum: int) -> int:
@@ -82,11 +94,17 @@ def render(history: History) -> str:
 
     files = ("style.css", "fault_table.css", "history/page.css")
     style = "".join((html.TEMPLATES / name).read_text("utf-8") for name in files)
-    nights, teams = history.nights, history.team_names
-    charts = [chart(history.points, None, _scale(max(point.total() for point in nights)))] if nights else []
+    nights = history.nights
+    teams = history.team_names
+    charts = (
+        [chart(history.points, None, _scale(max(point.total() for point in nights)))]
+        if nights
+        else []
+    )
     if nights and len(teams) > 1:
         top = _scale(max(point.total(team) for point in nights for team in teams[:TEAM_CHARTS]))
         charts += [chart(history.points, team, top) for team in teams[:TEAM_CHARTS]]
+
     return html._environment().get_template("history/page.html.j2").render(  # noqa: SLF001 - same package
         history=history,
         text=text,

@@ -8,7 +8,13 @@ from typing import TYPE_CHECKING
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.reports import copies
 from pytest_k8sha.reports.compare import Key, by_key
-from pytest_k8sha.reports.coverage import WORKLOAD_KINDS, Coverage, Workloads, all_kept, with_objects
+from pytest_k8sha.reports.coverage import (
+    WORKLOAD_KINDS,
+    Coverage,
+    Workloads,
+    all_kept,
+    with_objects,
+)
 from pytest_k8sha.reports.fault_table.evidence import identity
 from pytest_k8sha.reports.findings import Offender, stable
 from pytest_k8sha.rules.judge import CONTROL
@@ -28,18 +34,24 @@ class Reevaluation:
         self.results = by_key(model)
         self.clusters = {view.name: view for view in model.clusters}
         self.identities = {
-            view.name: " ".join(sorted(view.uids)) if view.uids and not view.facts.get("made") else identity(view.facts)
+            view.name: " ".join(sorted(view.uids))
+            if view.uids and not view.facts.get("made")
+            else identity(view.facts)
             for view in model.clusters
         }
         twins = (view for view in model.clusters if view.uids and copies.is_twin(view.facts))
         self.identities |= {view.name: COPY_OF + " ".join(sorted(view.uids)) for view in twins}
         if "" in self.identities:  # checks across clusters
-            self.identities[""] = " ".join(sorted(f"{name}={uid}" for name, uid in self.identities.items() if name))
+            self.identities[""] = " ".join(
+                sorted(f"{name}={uid}" for name, uid in self.identities.items() if name)
+            )
+
         self._unfinished = {run.id for run in model.runs if run.crashed or run.interrupted}
         self._without_subject = {
             (result.name, result.cluster)
             for result in model.results
-            if result.verdict is Verdict.FAILED and not any(f.verdict is Verdict.FAILED for f in result.findings)
+            if result.verdict is Verdict.FAILED
+            and not any(f.verdict is Verdict.FAILED for f in result.findings)
         }
         self._obstacles: dict[Key, str] = {}
         self._coverages: dict[Key, Coverage] = {}
@@ -54,13 +66,17 @@ class Reevaluation:
     def obstacle(self, key: Key) -> str:
         """Returns why a check on a cluster cannot show a fix. Empty if it can."""
         check, cluster = key
-        results, view = self.results.get(key, []), self.clusters.get(cluster)
+        results = self.results.get(key, [])
+        view = self.clusters.get(cluster)
         if view is None:
             return NO_RECORD
         if not results:
-            return "the cluster could not be checked" if view.problem else f"{check} did not run"
+            if view.problem:
+                return "the cluster could not be checked"
+            return f"{check} did not run"
         if any(result.run in self._unfinished for result in results):
             return "the run did not finish, or its record is truncated"
+
         for result in results:
             if result.verdict not in {Verdict.PASSED, Verdict.FAILED}:
                 return f"{check} was {result.verdict}: {result.reason}".removesuffix(": ")
@@ -83,12 +99,15 @@ class Reevaluation:
             return ""
         if key not in self._obstacles:
             self._obstacles[key] = self.obstacle(key)
-        if obstacle := self._obstacles[key]:
+
+        obstacle = self._obstacles[key]
+        if obstacle:
             return obstacle
         if current != uid:
             return "the record does not identify the cluster"
         if finding.subject and key in self._without_subject:
             return f"{finding.check} failed without naming a subject"
+
         return self._subject_doubt(finding, selected=selected)
 
     def _is_exempt(self, finding: Offender) -> bool:
@@ -103,6 +122,7 @@ class Reevaluation:
         coverage = self.coverage(key)
         if not coverage.includes(finding):
             return "its namespace or team was not selected"
+
         workload, workloads = self._workload(finding)
         if workload in workloads.stopped and not self.passed(finding):
             return "the workload is scaled to 0"
@@ -113,14 +133,22 @@ class Reevaluation:
         if any(result.teams and result.left_out for result in self.results[key]):
             return "the run was limited to some teams, and the object may have another owner now"
         # A run without --namespace leaves out the system namespaces.
-        if selected and not coverage.namespaces and (finding.cluster, finding.namespace) not in self._namespaces:
+        if (
+            selected
+            and not coverage.namespaces
+            and (finding.cluster, finding.namespace) not in self._namespaces
+        ):
             return "its namespace or team was not selected"
         return ""
 
     def passed(self, finding: Offender) -> bool:
         key = finding.check, finding.cluster
         if key not in self._passed:
-            findings = (f for result in self.results.get(key, []) for f in result.with_verdict(Verdict.PASSED))
+            findings = (
+                f
+                for result in self.results.get(key, [])
+                for f in result.with_verdict(Verdict.PASSED)
+            )
             self._passed[key] = {stable(f.subject) for f in findings}
         return stable(finding.subject) in self._passed[key]
 
@@ -134,10 +162,14 @@ class Reevaluation:
             view = self.clusters.get(finding.cluster)
             self._workloads[finding.cluster] = Workloads(view.results if view else [])
         ref = finding.namespaced_object
-        return str(ref) if ref and ref.kind in WORKLOAD_KINDS else "", self._workloads[finding.cluster]
+        return str(ref) if ref and ref.kind in WORKLOAD_KINDS else "", self._workloads[
+            finding.cluster
+        ]
 
     @cached_property
     def _namespaces(self) -> set[tuple[str, str]]:
         """The clusters and namespaces of all subjects of the availability suite."""
-        results = (r for results in self.results.values() for r in results if r.suite == "availability")
+        results = (
+            r for results in self.results.values() for r in results if r.suite == "availability"
+        )
         return {(r.cluster, ref.namespace) for r in results for ref, _ in with_objects(r.findings)}

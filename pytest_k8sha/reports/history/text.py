@@ -19,22 +19,31 @@ def team(name: str) -> str:
 def days(value: float | None) -> str:
     if value is None:
         return "-"
+
     rounded = round(value, 1)
-    return "under 1 day" if rounded < 1 else f"{rounded:g} day{'' if rounded == 1 else 's'}"
+    if rounded < 1:
+        return "under 1 day"
+
+    return f"{rounded:g} day{'' if rounded == 1 else 's'}"
 
 
 def headline(history: History) -> str:
     if not history.nights:
         return "No night has data"
     critical = sum(case.severity == "critical" for case in history.open)
-    return plural(len(history.open), "open problem") + (f", {critical:,} critical" if critical else "")
+    return plural(len(history.open), "open problem") + (
+        f", {critical:,} critical" if critical else ""
+    )
 
 
 def period(history: History) -> str:
     nights = history.nights
     if not nights:
         return "No record has a verdict of a read-only check, so the number of open problems is unknown."
-    dates = " to ".join(dict.fromkeys(f"{point.time:%Y-%m-%d}" for point in (nights[0], nights[-1])))
+
+    dates = " to ".join(
+        dict.fromkeys(f"{point.time:%Y-%m-%d}" for point in (nights[0], nights[-1]))
+    )
     gaps = f"; {plural(history.gaps, 'night')} without data" if history.gaps else ""
     return f"{plural(len(nights), 'night')} with data, {dates}{gaps}."
 
@@ -42,6 +51,7 @@ def period(history: History) -> str:
 def changes(history: History) -> str:
     if len(history.nights) < 2:
         return "New and fixed problems are shown from the second night on."
+
     fixed = sum(case.state == "fixed" for case in history.fixed)
     deleted = len(history.fixed) - fixed
     rest = f", {deleted:,} closed because the workload was deleted" if deleted else ""
@@ -56,19 +66,28 @@ def states(history: History) -> str:
         "accepted": len(history.accepted),
     }
     parts = [f"{count:,} {label}" for label, count in counts.items() if count]
-    return f"Of the open problems: {', '.join(parts)}." if parts else ""
+    if not parts:
+        return ""
+    return f"Of the open problems: {', '.join(parts)}."
 
 
 def warnings(history: History) -> list[str]:
     """Returns what makes the current numbers incomplete, and the filters."""
     lines = [history.copy_notice] if history.copy_notice else []
     if history.nights and (last := history.points[-1]).counts is None:
-        lines.append(f"The latest data is from {history.nights[-1].label} UTC. Later nights have none.")
+        lines.append(
+            f"The latest data is from {history.nights[-1].label} UTC. Later nights have none."
+        )
     elif history.nights and last.missing:
         lines.append(f"The last night has no data for {listed(last.missing)}.")
-    filters = [f"--team {name}" for name in history.teams] + [f"--namespace {name}" for name in history.namespaces]
+
+    filters = [f"--team {name}" for name in history.teams] + [
+        f"--namespace {name}" for name in history.namespaces
+    ]
     if filters:
-        lines.append(f"Filtered by {' '.join(filters)}, which leaves out {plural(history.hidden, 'open problem')}.")
+        lines.append(
+            f"Filtered by {' '.join(filters)}, which leaves out {plural(history.hidden, 'open problem')}."
+        )
     return lines
 
 
@@ -76,7 +95,9 @@ def time_to_fix(times: FixTimes) -> str:
     measured = "no fix with a known start"
     if times.days:
         measured = f"median {days(times.median)}, longest {days(times.longest)}, in {plural(len(times.days), 'case')}"
-    undated = f" Not counted: {times.undated:,} fixed with an unknown start." if times.undated else ""
+    undated = (
+        f" Not counted: {times.undated:,} fixed with an unknown start." if times.undated else ""
+    )
     return f"Time to fix: {measured}.{undated}"
 
 

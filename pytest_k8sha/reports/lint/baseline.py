@@ -40,18 +40,28 @@ class Entry:
     @staticmethod
     def of(data: dict[str, Any]) -> Entry:
         """Reads a finding of ``--format json``."""
-        rule, field, ref = str(data["rule"]), data["field"], data.get("object")
-        part = without_indexes(field) if rule.startswith("LNT-") else "".join(re.findall(r"\[name=.*?\]", field))
+        rule = str(data["rule"])
+        field = data["field"]
+        ref = data.get("object")
+        part = (
+            without_indexes(field)
+            if rule.startswith("LNT-")
+            else "".join(re.findall(r"\[name=.*?\]", field))
+        )
         name = f"{ref['kind']} {ref['name']} {part}" if ref else part
         gravity = ("note", "warning", "error").index(data.get("own_severity", data["severity"]))
         gravity += data.get("broken", True) and data["severity"] == "error"
         namespace = ref.get("namespace", "") if ref else None
-        return Entry(rule, name, str(data.get("code", "")), os.path.relpath(data["path"]), namespace, gravity)
+        return Entry(
+            rule, name, str(data.get("code", "")), os.path.relpath(data["path"]), namespace, gravity
+        )
 
     def covers(self, other: Entry) -> bool:
         """Whether a later finding of the same rule and name is the same, or less. Its file may have been renamed, or an
         overlay may have given it another namespace."""
-        is_moved = self.namespace == other.namespace and (self.namespace is not None or not os.path.lexists(self.path))
+        is_moved = self.namespace == other.namespace and (
+            self.namespace is not None or not os.path.lexists(self.path)
+        )
         if not (self.path == other.path or is_moved) or other.gravity > self.gravity:
             return False
         earlier, later = (narrowing.Claim(entry.name, entry.code) for entry in (self, other))
@@ -70,9 +80,13 @@ class Baseline:
     def mark_new(self, result: Result) -> None:
         """Marks each finding of a classified result as new or not."""
         refusals = result.renderings.refused.items()
-        unchanged = {finding.position for name, finding in refusals if name.partition(" (")[0] in self.failed}
+        unchanged = {
+            finding.position for name, finding in refusals if name.partition(" (")[0] in self.failed
+        }
         findings = compared(result.findings, self.entries)
-        result.findings = [replace(f, new=f.expired) if f.position in unchanged else f for f in findings]
+        result.findings = [
+            replace(f, new=f.expired) if f.position in unchanged else f for f in findings
+        ]
 
 
 def read(path: Path) -> list[Entry]:
@@ -86,11 +100,17 @@ def load(path: Path) -> Baseline:
     try:
         data = json.loads(text)
         entries = [Entry.of(finding) for finding in (*data["findings"], *data.get("accepted", ()))]
-        failed = {os.path.relpath(e["path"]) for e in data.get("skipped", ()) if _EARLIER_FAILURE.match(e["reason"])}
+        failed = {
+            os.path.relpath(e["path"])
+            for e in data.get("skipped", ())
+            if _EARLIER_FAILURE.match(e["reason"])
+        }
         return Baseline(entries, {*data.get("renderable", ())}, failed)
     except (ValueError, LookupError, TypeError, AttributeError, RecursionError) as error:
         remedy = "write it with `k8sha lint PATH --format json`, without --baseline"
-        raise UsageError("the baseline is not a result of the linter", value=str(path), remedy=remedy) from error
+        raise UsageError(
+            "the baseline is not a result of the linter", value=str(path), remedy=remedy
+        ) from error
 
 
 def compared(findings: Sequence[LintFinding], baseline: Sequence[Entry]) -> list[LintFinding]:
@@ -101,8 +121,17 @@ def compared(findings: Sequence[LintFinding], baseline: Sequence[Entry]) -> list
     for exact in (True, False):
         for position, entry in list(new.items()):
             candidates = unused.get((entry.rule, entry.name), [])
-            fitting = (old for old in candidates if not exact or replace(old, gravity=entry.gravity) == entry)
-            if earlier := next((old for old in fitting if old.covers(entry)), None):
+            fitting = (
+                old
+                for old in candidates
+                if not exact or replace(old, gravity=entry.gravity) == entry
+            )
+            earlier = next((old for old in fitting if old.covers(entry)), None)
+            if earlier:
                 candidates.remove(earlier)
                 del new[position]
-    return [replace(finding, new=position in new or finding.expired) for position, finding in enumerate(findings)]
+
+    return [
+        replace(finding, new=position in new or finding.expired)
+        for position, finding in enumerate(findings)
+    ]

@@ -23,27 +23,53 @@ if TYPE_CHECKING:
     from pytest_k8sha.rules.lint.linter import Result as LintResult
 
 _SEVERITIES = {"error": "high", "warning": "medium", "note": "low"}
-_NO_RUN: dict[str, Any] = dict.fromkeys(("suite", "impact", "cluster", "nodeid", "reason", "started", "run"), "")
+_NO_RUN: dict[str, Any] = dict.fromkeys(
+    ("suite", "impact", "cluster", "nodeid", "reason", "started", "run"), ""
+)
 
 
 def report_of(findings: Iterable[LintFinding]) -> tuple[ReportModel, list[LintFinding]]:
     """Returns the report, and the findings in the order that it has them."""
-    groups = grouped(((not finding.broken, finding.own_severity, finding.rule.id), finding) for finding in findings)
-    ordered = [groups[key] for key in sorted(groups)]  # the first finding of a problem decides how urgent it is
-    return ReportModel([*map(_result, ordered)], [], [], []), [finding for group in ordered for finding in group]
+    groups = grouped(
+        ((not finding.broken, finding.own_severity, finding.rule.id), finding)
+        for finding in findings
+    )
+    # The first finding of a problem decides how urgent it is.
+    ordered = [groups[key] for key in sorted(groups)]
+    return ReportModel([*map(_result, ordered)], [], [], []), [
+        finding for group in ordered for finding in group
+    ]
 
 
 def _result(findings: Sequence[LintFinding]) -> Result:
     """Each of the linter's own rules is a cause. Its warnings are likely faults, and so come before advice."""
-    first, rule = findings[0], findings[0].rule
-    severity, causes = _SEVERITIES[first.own_severity], list[Cause]()
+    first = findings[0]
+    rule = findings[0].rule
+    severity = _SEVERITIES[first.own_severity]
+    causes = list[Cause]()
     if first.outcome is None:
         is_fault = first.broken or first.own_severity == "warning"
-        causes.append(Cause(rule.id.lower(), "broken" if is_fault else "loss", f"{{object}}: {rule.title}"))
+        causes.append(
+            Cause(rule.id.lower(), "broken" if is_fault else "loss", f"{{object}}: {rule.title}")
+        )
     elif first.own_severity == rule.severity:
         severity = installed_checks()[rule.id].severity.name.lower()
-    texts: dict[str, Any] = {"check": rule.id, "title": rule.title, "why": rule.why, "remedy": rule.remedy, **_NO_RUN}
-    result = Result(**texts, severity=severity, controls=(), verdict=Verdict.FAILED, duration=0, causes=(*causes,))
+
+    texts: dict[str, Any] = {
+        "check": rule.id,
+        "title": rule.title,
+        "why": rule.why,
+        "remedy": rule.remedy,
+        **_NO_RUN,
+    }
+    result = Result(
+        **texts,
+        severity=severity,
+        controls=(),
+        verdict=Verdict.FAILED,
+        duration=0,
+        causes=(*causes,),
+    )
     return replace(result, findings=tuple(map(_recorded, findings)))
 
 
@@ -53,7 +79,9 @@ def _recorded(finding: LintFinding) -> Finding:
         return Finding(**vars(finding.outcome), purpose=finding.purpose)
     ref = finding.object or ObjectRef.for_name(finding.path, "File")
     subject = f"{ref} {without_indexes(finding.field)}".strip()
-    return Finding(subject, Verdict.FAILED, finding.message, code=finding.code or "invalid", object=ref)
+    return Finding(
+        subject, Verdict.FAILED, finding.message, code=finding.code or "invalid", object=ref
+    )
 
 
 def for_manifests(rules: Iterable[Rule]) -> list[Rule]:
@@ -64,15 +92,20 @@ def for_manifests(rules: Iterable[Rule]) -> list[Rule]:
 def classify(result: LintResult, rules: Sequence[Rule]) -> None:
     """Gives each finding its id and cause, decides whether that of a check is broken, and moves the accepted ones."""
     model, ordered = report_of(result.findings)
-    expired, unused = set[str](), set[str]()
+    expired = set[str]()
+    unused = set[str]()
     if rules:
         from pytest_k8sha.reports import exceptions  # imports pydantic
 
         outcome = exceptions.apply(model, for_manifests(rules))
         expired = {offender.id for offender, _ in outcome.expired}
         unused = {r.problem for r, _ in outcome.unused if r.problem and not r.findings}
-    causes = {offender.id: problem.cause for problem in problems(model) for offender in problem.findings}
-    classified, table = {}, cause_table()
+
+    causes = {
+        offender.id: problem.cause for problem in problems(model) for offender in problem.findings
+    }
+    classified = {}
+    table = cause_table()
     for finding, offender in zip(ordered, offenders(model), strict=True):
         row = table.find(offender) if finding.own_severity == "error" else None
         is_broken = row is not None and (row[0].refused or row[0].consequence is Consequence.BROKEN)
@@ -84,12 +117,18 @@ def classify(result: LintResult, rules: Sequence[Rule]) -> None:
             accepted="" if finding.code == NO_INPUT else offender.accepted,
             expired=offender.id in expired,
         )
+
     findings = [classified[id(finding)] for finding in result.findings]
     result.findings = [finding for finding in findings if not finding.accepted]
     result.accepted = [finding for finding in findings if finding.accepted]
-    if count := sum(finding.expired for finding in findings):
+    count = sum(finding.expired for finding in findings)
+    if count:
         result.notes.append(f"findings whose exceptions have expired: {count}")
-    result.notes += [f"an exception has the unknown cause {name}" for name in sorted(unused - table.causes.keys())]
+
+    result.notes += [
+        f"an exception has the unknown cause {name}"
+        for name in sorted(unused - table.causes.keys())
+    ]
 
 
 def ranked(findings: Iterable[LintFinding]) -> list[tuple[TodoItem, list[LintFinding]]]:
@@ -97,6 +136,14 @@ def ranked(findings: Iterable[LintFinding]) -> list[tuple[TodoItem, list[LintFin
     model, ordered = report_of(findings)
     by_id = grouped((finding.id, finding) for finding in ordered)
     return [
-        (item, [finding for p in item.problems for offender in p.findings for finding in by_id.pop(offender.id, ())])
+        (
+            item,
+            [
+                finding
+                for p in item.problems
+                for offender in p.findings
+                for finding in by_id.pop(offender.id, ())
+            ],
+        )
         for item in todo_list(problems(model))
     ]

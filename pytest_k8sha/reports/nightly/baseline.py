@@ -61,7 +61,9 @@ class Baseline(BaseModel):
         """Reads the baseline, which is empty before the first run. Raises `EnvironmentFailure`."""
         content = store.get(KEY)
         try:
-            return cls() if content is None else cls.model_validate_json(content)
+            if content is None:
+                return cls()
+            return cls.model_validate_json(content)
         except ValidationError as error:
             problem = f"{store.location}/{KEY} is damaged: {error.errors()[0]['msg']}"
             remedy = "delete it; the next run then reports every finding as new"
@@ -96,7 +98,9 @@ class Changes:
     def without_new(self, teams: Collection[str]) -> ClusterBaseline:
         """Returns the baseline without the new findings of some teams, so that the next run reports them again."""
         ids = {offender.id for offender in self.new if offender.team in teams}
-        return self.baseline.model_copy(update={"findings": [o for o in self.baseline.findings if o.id not in ids]})
+        return self.baseline.model_copy(
+            update={"findings": [o for o in self.baseline.findings if o.id not in ids]}
+        )
 
 
 def changes(model: ReportModel, before: ClusterBaseline, night: str) -> Changes:
@@ -104,13 +108,16 @@ def changes(model: ReportModel, before: ClusterBaseline, night: str) -> Changes:
     problem = "; ".join([cluster.problem for cluster in model.missing] or unproved(model))
     if not model.verified:
         return Changes(before, problem=problem)
+
     lasting = [c for c in model.clusters if not c.facts.get("made") or copies.is_twin(c.facts)]
     uid = next((cluster.uids[0] for cluster in lasting if cluster.uids), before.uid)
     if before.uid and uid != before.uid:
         before = ClusterBaseline()
+
     outcome = Changes(before.model_copy(update={"uid": uid}), problem=problem)
     _compare_findings(outcome, model, before)
-    after, open_results = outcome.baseline, [result for result in model.results if is_open(result)]
+    after = outcome.baseline
+    open_results = [result for result in model.results if is_open(result)]
     outcome.unjudged = [result for result in open_results if result.name not in before.unjudged]
     absent = set(before.unjudged) - {result.name for result in (*model.results, *model.absent)}
     after.unjudged = sorted(absent | {result.name for result in open_results})
@@ -120,7 +127,9 @@ def changes(model: ReportModel, before: ClusterBaseline, night: str) -> Changes:
     after.overflow = {name: count for name, count in before.overflow.items() if name not in counted}
     after.overflow |= {result.name: result.failed_subjects for result in overflowing}
     if not problem:
-        after.night, after.results, after.version = night, len(model.results), model.runs[0].tool_version
+        after.night = night
+        after.results = len(model.results)
+        after.version = model.runs[0].tool_version
     return outcome
 
 
@@ -129,12 +138,24 @@ def _compare_findings(outcome: Changes, model: ReportModel, before: ClusterBasel
     current = index(offenders(model))
     upgraded = before.version not in {"", model.runs[0].tool_version}
     since, absent = continued(current, earlier, upgraded=upgraded)
-    for id_, merged in match(current.values(), [*before.findings, *before.accepted]).items() if before.accepted else ():
-        if id_ not in since and (unaccepted := [offender for offender in merged if not offender.accepted]):
-            since[id_], absent = unaccepted[0].since, [offender for offender in absent if offender not in unaccepted]
+    for id_, merged in (
+        match(current.values(), [*before.findings, *before.accepted]).items()
+        if before.accepted
+        else ()
+    ):
+        if id_ not in since and (
+            unaccepted := [offender for offender in merged if not offender.accepted]
+        ):
+            since[id_], absent = (
+                unaccepted[0].since,
+                [offender for offender in absent if offender not in unaccepted],
+            )
+
     tonight = problems(model)
     since = symptoms.first_seen(tonight, before.findings) | since
-    outcome.baseline.accepted = [replace(o, fix=None) for o in current.values() if o.accepted and o.targets]
+    outcome.baseline.accepted = [
+        replace(o, fix=None) for o in current.values() if o.accepted and o.targets
+    ]
     for id_, offender in current.items():
         if offender.accepted:
             continue  # it leaves the baseline, and is new when its exception ends
@@ -154,8 +175,12 @@ def _compare_findings(outcome: Changes, model: ReportModel, before: ClusterBasel
             pending.append(offender)
 
     outcome.baseline.findings = [*outcome.new, *outcome.unchanged, *pending]
-    ids = before.problem_ids | {finding.id: problem.id for problem in tonight for finding in problem.findings}
-    outcome.baseline.problem_ids = {o.id: ids[o.id] for o in outcome.baseline.findings if o.id in ids}
+    ids = before.problem_ids | {
+        finding.id: problem.id for problem in tonight for finding in problem.findings
+    }
+    outcome.baseline.problem_ids = {
+        o.id: ids[o.id] for o in outcome.baseline.findings if o.id in ids
+    }
 
 
 def _is_resolved(offender: Offender, results: list[Result], coverage: Coverage) -> bool:
@@ -163,9 +188,14 @@ def _is_resolved(offender: Offender, results: list[Result], coverage: Coverage) 
     if coverage.judged(offender):
         return True
 
-    if offender.check.startswith(copies.REHEARSALS):  # without a copy, it says nothing about the cluster
+    # Without a copy, it says nothing about the cluster.
+    if offender.check.startswith(copies.REHEARSALS):
         return False
-    return bool(results) and all(map(_has_nothing_to_check, results)) and not coverage.left_out(offender)
+    return (
+        bool(results)
+        and all(map(_has_nothing_to_check, results))
+        and not coverage.left_out(offender)
+    )
 
 
 def _has_nothing_to_check(result: Result) -> bool:

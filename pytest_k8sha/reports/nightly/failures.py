@@ -30,7 +30,8 @@ class Failures:
         try:
             yield
         except (EnvironmentFailure, OSError) as error:
-            if (message := describe(error)) not in self.errors:
+            message = describe(error)
+            if message not in self.errors:
                 self.errors.append(message)
                 self.show(f"k8sha: {message}")
 
@@ -45,6 +46,7 @@ class Failures:
         previous = None
         with suppress(ValueError):  # only the main thread can handle signals
             previous = signal.signal(signal.SIGTERM, terminated)
+
         try:
             yield
         except Exception as error:
@@ -56,7 +58,9 @@ class Failures:
 
     def notify(self, *causes: str) -> None:
         text = "\n".join(dict.fromkeys([*causes, *self.errors]))
-        for delivery in send(self.receivers, Notification("abort", "k8sha: the nightly run failed", text)):
+        for delivery in send(
+            self.receivers, Notification("abort", "k8sha: the nightly run failed", text)
+        ):
             self.show(str(delivery))
 
     def show(self, line: str) -> None:

@@ -37,31 +37,43 @@ def record_keys(store: Store, notes: list[str]) -> dict[str, list[str]]:
     except EnvironmentFailure:
         if not isinstance(store, SupportsListing):
             raise
-        baseline = Baseline()  # the listing has the same nights, and raises if the store itself fails
+        # The listing has the same nights, and raises if the store itself fails.
+        baseline = Baseline()
+
     if not isinstance(store, SupportsListing):
-        notes.append(f"{store.location} cannot list its objects, so only the clusters of its baseline are read.")
+        notes.append(
+            f"{store.location} cannot list its objects, so only the clusters of its baseline are read."
+        )
         names = [name for cluster in baseline.clusters for name in (cluster, f"{cluster}.lost")]
         return {night: [record_key(night, name) for name in names] for night in baseline.nights}
+
     matches = filter(None, map(_RECORD_KEY.fullmatch, store.list_keys("nights")))
     listed = grouped((match[1], match[0]) for match in matches if re.fullmatch(NIGHT, match[1]))
     unreported = {night: keys for night, keys in listed.items() if night not in baseline.nights}
     return unreported | {night: listed.get(night, []) for night in baseline.nights}
 
 
-def add_store(sources: Sources, store: Store, folder: Path, limit: clock.Deadline | None = None) -> int:
+def add_store(
+    sources: Sources, store: Store, folder: Path, limit: clock.Deadline | None = None
+) -> int:
     """Adds the nights of a store, and returns their number. Copies remote records into ``folder``.
 
     With a ``limit``, leaves out the oldest nights once it has passed or `SIZE_LIMIT` is reached.
     """
-    nights, size = record_keys(store, sources.notes), 0
+    nights = record_keys(store, sources.notes)
+    size = 0
     for count, (night, keys) in enumerate(reversed(nights.items())):
         if limit and count >= 2 and (limit.passed or size > SIZE_LIMIT):
             older = plural(len(nights) - count, "older night")
-            sources.notes.append(f"To keep the nightly run short, this page omits {older}: `k8sha history` reads all.")
+            sources.notes.append(
+                f"To keep the nightly run short, this page omits {older}: `k8sha history` reads all."
+            )
             break
+
         paths = [path for key in keys if (path := _fetch(store, key, folder))]
         size += sum(path.stat().st_size for path in paths)
         sources.add_night(night, paths, f"{store.location}/nights/{night}")
+
     _add_trials(sources, store, folder)
     return len(nights)
 
@@ -72,32 +84,40 @@ def _add_trials(sources: Sources, store: Store, folder: Path) -> None:
     keys = [key for key in keys if _TRIAL_KEY.fullmatch(key) and ".." not in key.split("/")]
     if not any(key.endswith(".jsonl") for key in keys):
         return
+
     root = Path(store.location)
     if not isinstance(store, FolderStore):
         root = folder / temporary.name()
         for key in keys:
             (root / key).parent.mkdir(parents=True, exist_ok=True)
             (root / key).write_bytes(store.get(key) or b"")
+
     sources.add_path(root / "trials")
 
 
 def _fetch(store: Store, key: str, folder: Path) -> Path | None:
     if isinstance(store, FolderStore):
         return Path(store.location, key)
-    if (content := store.get(key)) is None:
+
+    content = store.get(key)
+    if content is None:
         return None
+
     path = folder / temporary.name() / key.rpartition("/")[2]
     path.parent.mkdir()
     path.write_bytes(content)
     return path
 
 
-def write_page(store: Store, exceptions: tuple[Path, list[Rule]] | None = None, *, limit: float = TIME_LIMIT) -> str:
+def write_page(
+    store: Store, exceptions: tuple[Path, list[Rule]] | None = None, *, limit: float = TIME_LIMIT
+) -> str:
     """Writes ``history.html`` into the store, and returns a line for the terminal. Call it after the night's commit.
 
     It never raises, and returns within ``limit`` seconds even if the store hangs.
     """
-    deadline, late = clock.Deadline(limit), f"it took more than {limit:g} s"
+    deadline = clock.Deadline(limit)
+    late = f"it took more than {limit:g} s"
     problems = [late]
 
     def check_deadline() -> None:
@@ -109,15 +129,22 @@ def write_page(store: Store, exceptions: tuple[Path, list[Rule]] | None = None, 
             with temporary.folder() as folder:
                 sources = Sources()
                 add_store(sources, store, folder, clock.Deadline(limit / 4))
-                content = page.render(build(sources, exceptions=exceptions, before_night=check_deadline))
+                content = page.render(
+                    build(sources, exceptions=exceptions, before_night=check_deadline)
+                )
+
             store.put(page.FILE, content.encode())
             problems.append("")
         except Exception as error:  # noqa: BLE001 - the page must not fail the night
-            problems.append(str(error) if isinstance(error, K8shaError) else f"{type(error).__name__}: {error}")
+            problems.append(
+                str(error) if isinstance(error, K8shaError) else f"{type(error).__name__}: {error}"
+            )
 
     writer = threading.Thread(target=write, name="history", daemon=True)
     writer.start()
     writer.join(limit)
-    if problem := problems[-1]:
+    problem = problems[-1]
+    if problem:
         return f"warning: {store.location}/{page.FILE} was not updated: {problem}; `k8sha history` writes the page"
+
     return f"history: {store.location}/{page.FILE}"

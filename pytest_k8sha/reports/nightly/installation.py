@@ -10,7 +10,8 @@ from pytest_k8sha.rules import permissions
 
 Object = dict[str, Any]
 
-FLEET, TENANTS = "fleet.yaml", "tenants.yaml"
+FLEET = "fleet.yaml"
+TENANTS = "tenants.yaml"
 USER = 65532
 DEADLINE = 6 * 3600
 """Seconds after which Kubernetes terminates a Job, so that a hung Job does not block the next run."""
@@ -38,25 +39,50 @@ class Installation:
 
     def objects(self) -> Iterator[Object]:
         labels = {"pod-security.kubernetes.io/enforce": "restricted"}
-        yield {"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": self.namespace, "labels": labels}}
+        yield {
+            "apiVersion": "v1",
+            "kind": "Namespace",
+            "metadata": {"name": self.namespace, "labels": labels},
+        }
         yield self._object("v1", "ServiceAccount", automountServiceAccountToken=False)
         if FLEET not in self.files:
-            role = permissions.cluster_role(f"{self.namespace}:{self.name}", (("", rule) for rule in self.rules))
+            role = permissions.cluster_role(
+                f"{self.namespace}:{self.name}", (("", rule) for rule in self.rules)
+            )
             yield role
             yield {
                 "apiVersion": role["apiVersion"],
                 "kind": "ClusterRoleBinding",
                 "metadata": role["metadata"],
-                "roleRef": {"apiGroup": "rbac.authorization.k8s.io", "kind": "ClusterRole", **role["metadata"]},
-                "subjects": [{"kind": "ServiceAccount", "name": self.name, "namespace": self.namespace}],
+                "roleRef": {
+                    "apiGroup": "rbac.authorization.k8s.io",
+                    "kind": "ClusterRole",
+                    **role["metadata"],
+                },
+                "subjects": [
+                    {"kind": "ServiceAccount", "name": self.name, "namespace": self.namespace}
+                ],
             }
+
         yield self._object("v1", "ConfigMap", data=dict(self.files))
         if not self.bucket:
-            claim = {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "5Gi"}}}
+            claim = {
+                "accessModes": ["ReadWriteOnce"],
+                "resources": {"requests": {"storage": "5Gi"}},
+            }
             yield self._object("v1", "PersistentVolumeClaim", spec=claim)
-        schedule = {"schedule": self.schedule, "timeZone": self.time_zone, "concurrencyPolicy": "Forbid"}
+
+        schedule = {
+            "schedule": self.schedule,
+            "timeZone": self.time_zone,
+            "concurrencyPolicy": "Forbid",
+        }
         history = {"startingDeadlineSeconds": 3600, "failedJobsHistoryLimit": 3}
-        yield self._object("batch/v1", "CronJob", spec={**schedule, **history, "jobTemplate": {"spec": self._job()}})
+        yield self._object(
+            "batch/v1",
+            "CronJob",
+            spec={**schedule, **history, "jobTemplate": {"spec": self._job()}},
+        )
 
     def _object(self, api_version: str, kind: str, **fields: Any) -> Object:
         metadata = {"name": self.name, "namespace": self.namespace}
@@ -64,12 +90,22 @@ class Installation:
 
     def _job(self) -> Object:
         labels = {"app.kubernetes.io/name": "k8sha", "app.kubernetes.io/instance": self.name}
-        job = {"activeDeadlineSeconds": DEADLINE, "template": {"metadata": {"labels": labels}, "spec": self._pod()}}
+        job = {
+            "activeDeadlineSeconds": DEADLINE,
+            "template": {"metadata": {"labels": labels}, "spec": self._pod()},
+        }
         if self.shards == 1:
             return {"backoffLimit": 0, **job}
+
         # The last index reports. With a per-index backoff limit, a failed shard does not stop the others.
         pods = self.shards + 1
-        return {"completionMode": "Indexed", "completions": pods, "parallelism": pods, "backoffLimitPerIndex": 0, **job}
+        return {
+            "completionMode": "Indexed",
+            "completions": pods,
+            "parallelism": pods,
+            "backoffLimitPerIndex": 0,
+            **job,
+        }
 
     def _pod(self) -> Object:
         volumes: dict[str, Object] = {
@@ -77,19 +113,33 @@ class Installation:
             "/config": {"name": "config", "configMap": {"name": self.name}},
         }
         if not self.bucket:
-            volumes["/records"] = {"name": "records", "persistentVolumeClaim": {"claimName": self.name}}
+            volumes["/records"] = {
+                "name": "records",
+                "persistentVolumeClaim": {"claimName": self.name},
+            }
+
         if FLEET in self.files:
-            volumes["/kube"] = {"name": "kubeconfig", "secret": {"secretName": f"{self.name}-kubeconfig"}}
+            volumes["/kube"] = {
+                "name": "kubeconfig",
+                "secret": {"secretName": f"{self.name}-kubeconfig"},
+            }
+
         mounts = [{"name": volume["name"], "mountPath": path} for path, volume in volumes.items()]
 
         # OpenShift assigns ids from the namespace's range, and refuses others. Elsewhere the volume needs fsGroup.
-        identity = {} if self.openshift else dict.fromkeys(("runAsUser", "runAsGroup", "fsGroup"), USER)
+        identity = (
+            {} if self.openshift else dict.fromkeys(("runAsUser", "runAsGroup", "fsGroup"), USER)
+        )
         return {
             "serviceAccountName": self.name,
             "automountServiceAccountToken": FLEET not in self.files,
             "enableServiceLinks": False,
             "restartPolicy": "Never",
-            "securityContext": {"runAsNonRoot": True, **identity, "seccompProfile": {"type": "RuntimeDefault"}},
+            "securityContext": {
+                "runAsNonRoot": True,
+                **identity,
+                "seccompProfile": {"type": "RuntimeDefault"},
+            },
             "containers": [{**self._container(), "volumeMounts": mounts}],
             "volumes": list(volumes.values()),
         }
@@ -97,7 +147,12 @@ class Installation:
     def _container(self) -> Object:
         labels = {"JOB": "job-name", "JOB_UID": "controller-uid"}
         env: list[Object] = [
-            {"name": name, "valueFrom": {"fieldRef": {"fieldPath": f"metadata.labels['batch.kubernetes.io/{label}']"}}}
+            {
+                "name": name,
+                "valueFrom": {
+                    "fieldRef": {"fieldPath": f"metadata.labels['batch.kubernetes.io/{label}']"}
+                },
+            }
             for name, label in labels.items()
         ]
         env.append({"name": "HOME", "value": _SCRATCH})
@@ -109,8 +164,15 @@ class Installation:
             "args": list(self._args()),
             "env": env,
             "envFrom": [{"secretRef": {"name": self.name, "optional": True}}],
-            **({"ports": [{"name": "metrics", "containerPort": self.metrics_port}]} if self.metrics_port else {}),
-            "resources": {"requests": {"cpu": "100m", "memory": "512Mi"}, "limits": {"memory": "2Gi"}},
+            **(
+                {"ports": [{"name": "metrics", "containerPort": self.metrics_port}]}
+                if self.metrics_port
+                else {}
+            ),
+            "resources": {
+                "requests": {"cpu": "100m", "memory": "512Mi"},
+                "limits": {"memory": "2Gi"},
+            },
             "securityContext": {
                 "allowPrivilegeEscalation": False,
                 "readOnlyRootFilesystem": True,
@@ -122,9 +184,14 @@ class Installation:
         yield from ("nightly", "--night=$(JOB)-$(JOB_UID)", f"--out={_SCRATCH}/out")
         yield f"--records={self.bucket or '/records'}"
         tenants = f",tenants=existing:{TENANTS}" if TENANTS in self.files else ""
-        yield f"--fleet={FLEET}" if FLEET in self.files else f"--cluster={self.cluster}=context:in-cluster{tenants}"
+        yield (
+            f"--fleet={FLEET}"
+            if FLEET in self.files
+            else f"--cluster={self.cluster}=context:in-cluster{tenants}"
+        )
         if self.shards > 1:
             yield f"--shard=$(JOB_COMPLETION_INDEX)/{self.shards}"
         if self.metrics_port:
             yield f"--listen=:{self.metrics_port}"
+
         yield from self.args

@@ -51,16 +51,24 @@ def publish(outcome: Outcome, textfile: Path, pushgateway: str | None, *, delive
 
 def exposition(outcome: Outcome, *, delivered: bool) -> str:
     """Returns the metrics in the text format. Includes zero counts, so that an alert resolves with its findings."""
-    lines = {name: [f"# HELP {name} {text}", f"# TYPE {name} gauge"] for name, text in GAUGES.items()}
+    lines = {
+        name: [f"# HELP {name} {text}", f"# TYPE {name} gauge"] for name, text in GAUGES.items()
+    }
     for cluster in outcome.models:
         for name, labels, value in _samples(outcome, cluster, delivered=delivered):
-            pairs = ",".join(f'{key}="{_escaped(text)}"' for key, text in {"cluster": cluster, **labels}.items())
+            pairs = ",".join(
+                f'{key}="{_escaped(text)}"' for key, text in {"cluster": cluster, **labels}.items()
+            )
             lines[name].append(f"{name}{{{pairs}}} {value}")
+
     return "".join(f"{line}\n" for family in lines.values() for line in family)
 
 
-def _samples(outcome: Outcome, cluster: str, *, delivered: bool) -> Iterator[tuple[str, dict[str, str], float]]:
-    model, changes = outcome.models[cluster], outcome.changes[cluster]
+def _samples(
+    outcome: Outcome, cluster: str, *, delivered: bool
+) -> Iterator[tuple[str, dict[str, str], float]]:
+    model = outcome.models[cluster]
+    changes = outcome.changes[cluster]
     yield "k8sha_last_run_timestamp_seconds", {}, int(clock.epoch())
     yield "k8sha_run_complete", {}, int(not changes.problem)
     yield "k8sha_run_duration_seconds", {}, sum(run.duration or 0 for run in model.runs)
@@ -68,43 +76,64 @@ def _samples(outcome: Outcome, cluster: str, *, delivered: bool) -> Iterator[tup
     for suite, totals in model.suites.items():
         for verdict in Verdict:
             yield "k8sha_results", {"suite": suite, "verdict": str(verdict)}, totals.counts[verdict]
+
     # Count the baseline, because a finding that could not be checked again is not resolved.
     unresolved = outcome.unresolved(cluster)
     new = Counter(offender.severity for offender in changes.new)
     states = {
         "new": new,
         "known": Counter(offender.severity for offender in unresolved) - new,
-        "accepted": Counter(offender.severity for offender in offenders(model) if offender.accepted),
+        "accepted": Counter(
+            offender.severity for offender in offenders(model) if offender.accepted
+        ),
     }
     for state, counts in states.items():
         for severity in SEVERITIES:
-            yield "k8sha_findings", {"severity": severity or "unrated", "state": state}, counts[severity]
-    by_check = Counter({(r.name, r.severity): 0 for r in model.results if r.verdict is not Verdict.NOT_EVALUATED})
+            yield (
+                "k8sha_findings",
+                {"severity": severity or "unrated", "state": state},
+                counts[severity],
+            )
+
+    by_check = Counter(
+        {(r.name, r.severity): 0 for r in model.results if r.verdict is not Verdict.NOT_EVALUATED}
+    )
     by_check.update((offender.check, offender.severity) for offender in unresolved)
     for (check, severity), count in by_check.items():
         yield "k8sha_check_findings", {"check": check, "severity": severity or "unrated"}, count
+
     yield from _team_samples(outcome, cluster, unresolved)
 
 
 def _team_samples(
     outcome: Outcome, cluster: str, unresolved: list[Offender]
 ) -> Iterator[tuple[str, dict[str, str], float]]:
-    model, changes = outcome.models[cluster], outcome.changes[cluster]
+    model = outcome.models[cluster]
+    changes = outcome.changes[cluster]
     ids = changes.baseline.problem_ids
     labels = {
         ids.get(offender.id, offender.id): (offender.team or UNKNOWN, offender.severity)
         for offender in sorted(unresolved, key=lambda offender: severity_rank(offender.severity))
     }
     open_ids = set(labels)
-    labels |= {problem.id: (problem.team or UNKNOWN, problem.severity) for problem in problems(model)}
+    labels |= {
+        problem.id: (problem.team or UNKNOWN, problem.severity) for problem in problems(model)
+    }
     new_ids = {ids.get(offender.id, offender.id) for offender in changes.new}
     earlier = (offender.team or UNKNOWN for offender in changes.resolved)
     teams = sorted({*team_names(model), *earlier, *(team for team, _ in labels.values())})
-    for name, counted in (("k8sha_open_problems", open_ids), ("k8sha_new_problems", new_ids & open_ids)):
+    for name, counted in (
+        ("k8sha_open_problems", open_ids),
+        ("k8sha_new_problems", new_ids & open_ids),
+    ):
         counts = Counter(labels[id_] for id_ in counted)
         for team in teams:
             for severity in SEVERITIES:
-                yield name, {"team": team, "severity": severity or "unrated"}, counts[team, severity]
+                yield (
+                    name,
+                    {"team": team, "severity": severity or "unrated"},
+                    counts[team, severity],
+                )
 
 
 def _escaped(text: str) -> str:
@@ -114,17 +143,24 @@ def _escaped(text: str) -> str:
 def push(url: str, text: str) -> None:
     """Replaces a group of a Pushgateway: that of the URL, or ``job="k8sha"``. Raises `EnvironmentFailure`, without the
     URL's password."""
-    parts, headers = urlsplit(url), dict(CONTENT_TYPE)
+    parts = urlsplit(url)
+    headers = dict(CONTENT_TYPE)
     if parts.username:
         login = unquote(f"{parts.username}:{parts.password or ''}")
         headers["Authorization"] = f"Basic {b64encode(login.encode()).decode()}"
+
     target = url if "/metrics/job" in parts.path else f"{url.rstrip('/')}/metrics/job/k8sha"
     try:
         reply = http_request.ask("PUT", target, text.encode(), timeout=30, headers=headers)
     except http_request.FAILURES as error:
-        raise EnvironmentFailure(f"the Pushgateway {parts.hostname} did not answer: {error}") from error
+        raise EnvironmentFailure(
+            f"the Pushgateway {parts.hostname} did not answer: {error}"
+        ) from error
+
     if reply.status not in {200, 202}:
-        raise EnvironmentFailure(f"the Pushgateway {parts.hostname} answered {reply.status}: {reply.text[:200]}")
+        raise EnvironmentFailure(
+            f"the Pushgateway {parts.hostname} answered {reply.status}: {reply.text[:200]}"
+        )
 
 
 @contextmanager
@@ -132,12 +168,17 @@ def serving(listen: str, text: str) -> Iterator[int]:
     """Serves ``/metrics`` at ``HOST:PORT`` during the block, and yields the port. Raises `EnvironmentFailure`."""
 
     def answer(request: Request) -> Response:
-        return Response(200, text, CONTENT_TYPE) if request.path == "/metrics" else Response(404)
+        if request.path == "/metrics":
+            return Response(200, text, CONTENT_TYPE)
+        return Response(404)
 
     try:
         server = Server(listen, answer, threads=2)
     except OSError as error:
-        raise EnvironmentFailure(f"/metrics cannot be served ({error.strerror})", value=listen) from error
+        raise EnvironmentFailure(
+            f"/metrics cannot be served ({error.strerror})", value=listen
+        ) from error
+
     with server:
         threading.Thread(target=server.serve_forever, args=(0.1,), daemon=True).start()
         try:

@@ -47,22 +47,30 @@ class Night:
         """Assigns the clusters to the shards round-robin, sorted by name."""
         return sorted(self.clusters)[shard :: self.shards]
 
-    def observe(self, shard: int, observer: Observer, *, parallel: int, progress: Callable[[str], None]) -> None:
+    def observe(
+        self, shard: int, observer: Observer, *, parallel: int, progress: Callable[[str], None]
+    ) -> None:
         """Checks the clusters of a shard, and stores each record when it is done. Raises `EnvironmentFailure` if the
         store fails. The store is tested before any cluster is checked."""
         self._beat(shard, done=False)
         pool = ThreadPoolExecutor(parallel)
         try:
-            futures = [pool.submit(self._observe, name, observer, progress) for name in self.clusters_of(shard)]
+            futures = [
+                pool.submit(self._observe, name, observer, progress)
+                for name in self.clusters_of(shard)
+            ]
             while wait(futures, HEARTBEAT).not_done:  # the observer has a deadline for each cluster
                 self._beat(shard, done=False)
         finally:
             pool.shutdown(cancel_futures=True)
+
         for future in futures:
-            if isinstance(error := future.exception(), Exception):
+            error = future.exception()
+            if isinstance(error, Exception):
                 with suppress(K8shaError):
                     self._beat(shard, done=False, error=describe(error))
             future.result()
+
         self._beat(shard, done=True)
 
     def _beat(self, shard: int, *, done: bool, **details: str) -> None:
@@ -71,16 +79,20 @@ class Night:
 
     def _observe(self, cluster: str, observer: Observer, progress: Callable[[str], None]) -> None:
         with temporary.folder() as folder:
-            record, problem = Path(folder, "record.jsonl"), ""
+            record = Path(folder, "record.jsonl")
+            problem = ""
             earlier = self.earlier_record(cluster, folder)
             try:
                 observer(cluster, record, earlier)
             except (K8shaError, OSError) as error:
                 problem = describe(error)
+
             if record.exists() and b"\n" in (content := record.read_bytes()):
                 self.store.put(record_key(self.name, cluster), content)
+
         if problem:  # only now, since the folder may have filled the disk
             self._record_loss(cluster, problem)
+
         progress(f"{cluster}: {problem or 'recorded'}")
 
     def await_shards(self, *, silence: float, timeout: float) -> dict[int, str]:
@@ -103,10 +115,19 @@ class Night:
                 elif content != previous and not deadline.passed:
                     pending[shard] = content, clock.Deadline(silence)
                 elif heartbeat_deadline.passed or deadline.passed:
-                    reason = f"died; its last heartbeat was at {status['time']}" if status else "never started"
-                    reason = reason if heartbeat_deadline.passed else f"did not finish within {timeout:g} s"
+                    reason = (
+                        f"died; its last heartbeat was at {status['time']}"
+                        if status
+                        else "never started"
+                    )
+                    reason = (
+                        reason
+                        if heartbeat_deadline.passed
+                        else f"did not finish within {timeout:g} s"
+                    )
                     dead[shard] = f"shard {shard} of {self.shards} {reason}"
                     del pending[shard]
+
             if pending:
                 clock.pause(min(silence / 4, 2.0))
         return dead
@@ -118,22 +139,31 @@ class Night:
             for cluster in self.clusters_of(shard):
                 records[cluster] = self._records_of(cluster, folder)
                 if not records[cluster]:
-                    self._record_loss(cluster, dead.get(shard, f"shard {shard} of {self.shards} stored no record"))
+                    self._record_loss(
+                        cluster, dead.get(shard, f"shard {shard} of {self.shards} stored no record")
+                    )
                     records[cluster] = self._records_of(cluster, folder)
         return dict(sorted(records.items()))
 
     def earlier_record(self, cluster: str, folder: Path) -> Path | None:
         """Fetches the last complete record of a cluster."""
         night = self.baseline.of(cluster).night
-        return self._fetch(record_key(night, cluster), folder) if night else None
+        if not night:
+            return None
+        return self._fetch(record_key(night, cluster), folder)
 
     def _records_of(self, cluster: str, folder: Path) -> list[Path]:
-        paths = (self._fetch(record_key(self.name, name), folder) for name in (cluster, f"{cluster}.lost"))
+        paths = (
+            self._fetch(record_key(self.name, name), folder)
+            for name in (cluster, f"{cluster}.lost")
+        )
         return [path for path in paths if path]
 
     def _fetch(self, key: str, folder: Path) -> Path | None:
-        if not (content := self.store.get(key)):
+        content = self.store.get(key)
+        if not content:
             return None
+
         path = folder / key.rpartition("/")[2]
         files.write(path, content, mode=0o644)
         return path
@@ -144,6 +174,8 @@ class Night:
         with temporary.folder() as folder:
             with Record(Path(folder, "record.jsonl"), f"{self.name}-{cluster}") as record:
                 record.append("run.start", {"clusters": [cluster]})
-                record.append("cluster", {**facts, "problem": f"cluster {cluster} was not checked: {reason}"})
+                record.append(
+                    "cluster", {**facts, "problem": f"cluster {cluster} was not checked: {reason}"}
+                )
                 record.append("run.end", {"exitstatus": 3, "other_failures": 0})
             self.store.put(record_key(self.name, f"{cluster}.lost"), record.path.read_bytes())

@@ -47,7 +47,9 @@ class Outcome:
     """The value of ``--fail-on``."""
     errors: list[str] = field(default_factory=list, kw_only=True)
     """What the run could not write."""
-    _team_reports: dict[str, tuple[ReportModel, Exceptions | None]] = field(default_factory=dict, init=False)
+    _team_reports: dict[str, tuple[ReportModel, Exceptions | None]] = field(
+        default_factory=dict, init=False
+    )
 
     @classmethod
     def of(
@@ -62,14 +64,23 @@ class Outcome:
         merged = reports.load(path for paths in records.values() for path in paths)
         if selection:
             checked = not threshold.unproved(merged)
-            merged = select(merged, selection.teams, selection.namespaces) if checked else narrow(merged, selection)
+            merged = (
+                select(merged, selection.teams, selection.namespaces)
+                if checked
+                else narrow(merged, selection)
+            )
             models = {cluster: narrow(model, merged.selection) for cluster, model in models.items()}
+
         applied = None
         if accepted:
             applied = apply(merged, accepted[1], str(accepted[0]))
             for model in models.values():
                 apply(model, accepted[1])
-        by_cluster = {name: changes(model, night.baseline.of(name), night.name) for name, model in models.items()}
+
+        by_cluster = {
+            name: changes(model, night.baseline.of(name), night.name)
+            for name, model in models.items()
+        }
         return cls(night, merged, models, by_cluster, applied, accepted[1] if accepted else [])
 
     @cached_property
@@ -86,11 +97,22 @@ class Outcome:
 
     def new_of(self, team: str = "") -> list[tuple[str, Offender]]:
         """Returns all new findings, or those of a team. These include what a new finding of others exposes."""
-        new = [(cluster, offender) for cluster, offender in self.new if not team or offender.team == team]
-        access = [offender for _, offender in self.new if offender.check == exposure.CHECK and offender.team != team]
+        new = [
+            (cluster, offender)
+            for cluster, offender in self.new
+            if not team or offender.team == team
+        ]
+        access = [
+            offender
+            for _, offender in self.new
+            if offender.check == exposure.CHECK and offender.team != team
+        ]
         for warning in offenders(self.of_team(team)[0]) if team and access else ():
             local = (other for other in access if other.cluster == warning.cluster)
-            exposed = (exposure.exposes(o.name, o.code, o.related, warning.namespace, warning.code) for o in local)
+            exposed = (
+                exposure.exposes(o.name, o.code, o.related, warning.namespace, warning.code)
+                for o in local
+            )
             if not warning.accepted and any(exposed):
                 new.append((warning.cluster, warning))
         return new
@@ -99,7 +121,11 @@ class Outcome:
         """Returns the problems that have a new finding, most urgent first: those of one team, or all."""
         ids = {offender.id for _, offender in self.new_of(team)}
         candidates = problems(self.of_team(team)[0] if team else self.model)
-        return [problem for problem in candidates if any(finding.id in ids for finding in problem.findings)]
+        return [
+            problem
+            for problem in candidates
+            if any(finding.id in ids for finding in problem.findings)
+        ]
 
     @property
     def noteworthy(self) -> bool:
@@ -109,19 +135,32 @@ class Outcome:
     @property
     def problems(self) -> dict[str, str]:
         """The clusters that were not checked completely, with the reason."""
-        return {cluster: change.problem for cluster, change in self.changes.items() if change.problem}
+        return {
+            cluster: change.problem for cluster, change in self.changes.items() if change.problem
+        }
 
     @cached_property
     def new(self) -> list[tuple[str, Offender]]:
         """The new findings with their clusters, the most severe first."""
-        findings = [(cluster, offender) for cluster, change in self.changes.items() for offender in change.new]
-        return sorted(findings, key=lambda pair: (-severity_rank(pair[1].severity), pair[1].check, pair[0]))
+        findings = [
+            (cluster, offender)
+            for cluster, change in self.changes.items()
+            for offender in change.new
+        ]
+        return sorted(
+            findings, key=lambda pair: (-severity_rank(pair[1].severity), pair[1].check, pair[0])
+        )
 
     def unresolved(self, cluster: str) -> list[Offender]:
         """Returns the open findings, whether they were checked again or not. Of those that an unfiltered night has
         stored, a filtered one gets only its own."""
-        findings, selection = self.changes[cluster].baseline.findings, self.models[cluster].selection
-        return [o for o in findings if o.team in {"", PLATFORM} or selection.includes(o.namespace, o.team)]
+        findings = self.changes[cluster].baseline.findings
+        selection = self.models[cluster].selection
+        return [
+            o
+            for o in findings
+            if o.team in {"", PLATFORM} or selection.includes(o.namespace, o.team)
+        ]
 
     def fails(self, level: str) -> bool:
         """Whether the night fails at a level of ``--fail-on``."""
@@ -133,10 +172,18 @@ class Outcome:
         """Writes the HTML, SARIF and JUnit reports to ``out`` and to the store."""
         night = self.night
         with temporary.folder() as folder:
-            earlier = filter(None, (night.earlier_record(cluster, folder) for cluster in self.models))
-            page = reports.make([], out, model=self.model, earlier=earlier, exceptions=self.exceptions)
-        sarif, junit = out / "findings.sarif", out / "junit.xml"
-        exports.write(self.model, sarif=sarif, junit=junit, new={offender.id for _, offender in self.new})
+            earlier = filter(
+                None, (night.earlier_record(cluster, folder) for cluster in self.models)
+            )
+            page = reports.make(
+                [], out, model=self.model, earlier=earlier, exceptions=self.exceptions
+            )
+
+        sarif = out / "findings.sarif"
+        junit = out / "junit.xml"
+        exports.write(
+            self.model, sarif=sarif, junit=junit, new={offender.id for _, offender in self.new}
+        )
         for path in (page, sarif, junit):
             night.store.put(night.key(path.name), path.read_bytes())
 
@@ -144,12 +191,17 @@ class Outcome:
         """Writes ``teams/TEAM/index.html`` for each team, to ``out`` and to the store."""
         night = self.night
         with temporary.folder() as folder:
-            paths = [path for cluster in self.models if (path := night.earlier_record(cluster, folder))]
+            paths = [
+                path for cluster in self.models if (path := night.earlier_record(cluster, folder))
+            ]
             earlier = reports.load(paths) if paths else None
+
         for team in self.teams:
             model, exceptions = self.of_team(team)
             team_out = out / TEAMS / team_folder(team)
-            page = reports.make([], team_out, model=model, earlier=earlier or (), exceptions=exceptions)
+            page = reports.make(
+                [], team_out, model=model, earlier=earlier or (), exceptions=exceptions
+            )
             night.store.put(night.key(page.relative_to(out).as_posix()), page.read_bytes())
 
     def commit(self, *, delivered: bool, keep: int, unnotified: Collection[str] = ()) -> None:
@@ -161,10 +213,15 @@ class Outcome:
         night = self.night
         clusters = dict(night.baseline.clusters)
         if delivered:
-            clusters |= {cluster: change.without_new(unnotified) for cluster, change in self.changes.items()}
+            clusters |= {
+                cluster: change.without_new(unnotified) for cluster, change in self.changes.items()
+            }
+
         names = [*night.baseline.nights, night.name]
         needed = {*names[-keep:], *(baseline.night for baseline in clusters.values())}
-        Baseline(nights=[name for name in names if name in needed], clusters=clusters).save(night.store)
+        Baseline(nights=[name for name in names if name in needed], clusters=clusters).save(
+            night.store
+        )
         for name in names:
             if name not in needed:
                 night.store.delete(f"nights/{name}")

@@ -36,7 +36,9 @@ class SupportsListing(Protocol):
         """Returns the keys of the objects at any depth below ``folder/``."""
 
 
-RECORD_STORES: ExtensionPoint[tuple[str, Callable[[str], Store]]] = ExtensionPoint("StorageSystem.record_stores", tuple)
+RECORD_STORES: ExtensionPoint[tuple[str, Callable[[str], Store]]] = ExtensionPoint(
+    "StorageSystem.record_stores", tuple
+)
 
 
 def open_store(location: str) -> Store:
@@ -44,8 +46,12 @@ def open_store(location: str) -> Store:
     scheme, is_url, _ = location.partition("://")
     if not is_url:
         return FolderStore(Path(location))
-    if (open_url := dict(RECORD_STORES).get(scheme)) is None:
-        raise UsageError("this is not a valid bucket URL", value=location, remedy="write s3://BUCKET/PREFIX")
+
+    open_url = dict(RECORD_STORES).get(scheme)
+    if open_url is None:
+        raise UsageError(
+            "this is not a valid bucket URL", value=location, remedy="write s3://BUCKET/PREFIX"
+        )
     return open_url(location)
 
 
@@ -53,18 +59,23 @@ def split_bucket(location: str) -> tuple[str, str]:
     """Returns the bucket and the prefix of ``s3://BUCKET/PREFIX``. Raises `UsageError`."""
     bucket, _, prefix = location.removeprefix("s3://").partition("/")
     if not location.startswith("s3://") or not bucket:
-        raise UsageError("this is not a valid bucket URL", value=location, remedy="write s3://BUCKET/PREFIX")
+        raise UsageError(
+            "this is not a valid bucket URL", value=location, remedy="write s3://BUCKET/PREFIX"
+        )
     return bucket, f"{prefix.strip('/')}/".lstrip("/")
 
 
 def size_limit(key: str) -> int:
     """Returns the maximum size of an object in bytes."""
-    return limits.FILE_SIZE if key.endswith(".json") else limits.EVIDENCE_SIZE
+    if key.endswith(".json"):
+        return limits.FILE_SIZE
+    return limits.EVIDENCE_SIZE
 
 
 class FolderStore:
     def __init__(self, root: Path) -> None:
-        self._root, self.location = root, str(root)
+        self._root = root
+        self.location = str(root)
 
     def get(self, key: str) -> bytes | None:
         with self._errors(key), suppress(FileNotFoundError):
@@ -83,7 +94,9 @@ class FolderStore:
     def list_keys(self, folder: str) -> list[str]:
         with self._errors(folder):
             paths = (self._root / folder).rglob("*")
-            return sorted(path.relative_to(self._root).as_posix() for path in paths if path.is_file())
+            return sorted(
+                path.relative_to(self._root).as_posix() for path in paths if path.is_file()
+            )
 
     @contextmanager
     def _errors(self, key: str) -> Iterator[None]:
@@ -91,4 +104,6 @@ class FolderStore:
             yield
         except OSError as error:
             problem = f"{self._root / key} cannot be used ({error.strerror})"
-            raise EnvironmentFailure(problem, remedy="set --records to a writable folder with free space") from error
+            raise EnvironmentFailure(
+                problem, remedy="set --records to a writable folder with free space"
+            ) from error

@@ -25,8 +25,11 @@ class TeamReceivers:
 
 def split(text: str) -> tuple[str, str]:
     """Returns the two parts of ``TEAM=RECEIVER``. Raises `UsageError`, without the text, which may be a secret."""
-    if not (match := _ASSIGNMENT.fullmatch(text)):
-        raise UsageError("--notify-team takes TEAM=RECEIVER", remedy="e.g. payments=env:PAYMENTS_SLACK_URL")
+    match = _ASSIGNMENT.fullmatch(text)
+    if not match:
+        raise UsageError(
+            "--notify-team takes TEAM=RECEIVER", remedy="e.g. payments=env:PAYMENTS_SLACK_URL"
+        )
     return match[1], match[2]
 
 
@@ -36,7 +39,9 @@ def read(assignments: Iterable[str]) -> dict[str, TeamReceivers]:
     for team, reference in map(split, assignments):
         entry = teams.setdefault(team, TeamReceivers())
         try:
-            entry.receivers += [receiver for receiver in resolve([reference]) if receiver not in entry.receivers]
+            entry.receivers += [
+                receiver for receiver in resolve([reference]) if receiver not in entry.receivers
+            ]
         except UsageError as error:
             entry.errors.append(str(error))
     return teams
@@ -45,10 +50,15 @@ def read(assignments: Iterable[str]) -> dict[str, TeamReceivers]:
 def notify(outcome: Outcome, team: str, entry: TeamReceivers, link: str) -> list[Delivery]:
     """Sends a team its new problems, if it has any. ``{team}`` in the link stands for the folder of its page."""
     errors = list(entry.errors)
-    if team not in outcome.teams and not outcome.problems:  # a cluster that was not checked may have the team
+    # A cluster that was not checked may have the team.
+    if team not in outcome.teams and not outcome.problems:
         errors.append(str(UsageError("unknown team", value=team, allowed=outcome.teams)))
+
     failures = [Delivery("its receiver", error) for error in errors]
     if not outcome.new_of(team):
         return failures
-    notification = message.team_notification(outcome, team, link.replace("{team}", team_folder(team)))
+
+    notification = message.team_notification(
+        outcome, team, link.replace("{team}", team_folder(team))
+    )
     return [*failures, *send(entry.receivers, notification)]

@@ -32,7 +32,9 @@ _REMEDY = "correct the cause, or upgrade the package that provides it"
 FALLBACK_PREFIX = "failed-"
 """Starts the names of causes that are not declared."""
 
-_NAME = re.compile(rf"(?![0-9a-f]{{8}}$|[a-z]{{3}}-[a-z]{{3}}-\d{{3}}$|{FALLBACK_PREFIX})[a-z][a-z0-9-]*")
+_NAME = re.compile(
+    rf"(?![0-9a-f]{{8}}$|[a-z]{{3}}-[a-z]{{3}}-\d{{3}}$|{FALLBACK_PREFIX})[a-z][a-z0-9-]*"
+)
 """Commands take the name of a cause, the id of a problem and the id of a check in the same argument."""
 
 
@@ -43,14 +45,18 @@ def _matching(pattern: str, expected: str, value: object) -> str:
 
 
 _Title = Annotated[str, partial(_matching, r"\{object\}", "a text with {object}")]
-_Row = Annotated[str, partial(_matching, r"^\S+( \S.*)?\Z", "a check id with an optional cause code")]
+_Row = Annotated[
+    str, partial(_matching, r"^\S+( \S.*)?\Z", "a check id with an optional cause code")
+]
 
 
 class Cause(NamedTuple):
     """A cause with all its checks. docs/writing-checks.md describes the keys."""
 
     name: str
-    consequence: Annotated[Consequence, partial(one_of, {kind.name.lower(): kind for kind in Consequence})]
+    consequence: Annotated[
+        Consequence, partial(one_of, {kind.name.lower(): kind for kind in Consequence})
+    ]
     title: _Title
     checks: tuple[_Row, ...] = ()
     object: Literal["subject", "namespace", "binding", "cluster"] = "subject"
@@ -101,23 +107,41 @@ class CauseTable:
         """Adds the causes of a file. Raises `UsageError`, and adds nothing, if it is invalid."""
         self._add(_read(path), f"{path} is not a valid file of causes")
 
-    def add_checks(self, checks: Mapping[str, Sequence[Declared]], shared: Mapping[str, Any] | None = None) -> None:
+    def add_checks(
+        self, checks: Mapping[str, Sequence[Declared]], shared: Mapping[str, Any] | None = None
+    ) -> None:
         """Adds the causes that checks declare. Raises `UsageError`, and adds nothing, if one is invalid.
 
         ``shared`` has causes that the checks only name, and further keys for others. Its ``checks`` come first.
         """
-        tables = {name: {**table, "checks": [*table.get("checks", ())]} for name, table in (shared or {}).items()}
-        rows = [(f"{check} {cause.code}".strip(), cause) for check, causes in checks.items() for cause in causes]
+        tables = {
+            name: {**table, "checks": [*table.get("checks", ())]}
+            for name, table in (shared or {}).items()
+        }
+        rows = [
+            (f"{check} {cause.code}".strip(), cause)
+            for check, causes in checks.items()
+            for cause in causes
+        ]
         errors = []
-        for row, cause in sorted(rows, key=lambda item: not item[1].title):  # a check with a title comes first
+        # A check with a title comes first.
+        for row, cause in sorted(rows, key=lambda item: not item[1].title):
             if cause.title:
                 if "title" in tables.get(cause.name, {}):
                     errors.append(f"{row}: another check declares {cause.name}; give only its name")
-                tables[cause.name] = {"checks": [], **tables.get(cause.name, {}), **replace(cause, code="").as_dict()}
+                tables[cause.name] = {
+                    "checks": [],
+                    **tables.get(cause.name, {}),
+                    **replace(cause, code="").as_dict(),
+                }
+
             if cause.name not in tables and cause.name not in self.causes:
-                errors.append(f"{row}: there is no cause {cause.name}; give it a consequence and a title")
+                errors.append(
+                    f"{row}: there is no cause {cause.name}; give it a consequence and a title"
+                )
             elif cause.name in tables and row not in tables[cause.name]["checks"]:
                 tables[cause.name]["checks"].append(row)
+
         self._add(tables, "a check declares an invalid cause", errors)
         for row, cause in rows:
             if cause.name not in tables:
@@ -125,21 +149,36 @@ class CauseTable:
 
     def _add(self, tables: Mapping[str, Any], heading: str, errors: Sequence[str] = ()) -> None:
         causes, errors = _validate(tables, errors)
-        claimed_rows = {f"{check} {code}".strip() for check, codes in self.rows.items() for code in codes}
+        claimed_rows = {
+            f"{check} {code}".strip() for check, codes in self.rows.items() for code in codes
+        }
         for cause in causes.values():
             if cause.name in self.causes:
                 errors.append(f"{cause.name}: there is already a cause of this name")
+
             for row in cause.checks:
                 if row in claimed_rows:
                     errors.append(f"{cause.name}.checks: {row} already has a cause")
                 claimed_rows.add(row)
-            unknown = [name for name in cause.absorbs if name not in tables and name not in self.causes]
+
+            unknown = [
+                name for name in cause.absorbs if name not in tables and name not in self.causes
+            ]
             errors += [f"{cause.name}.absorbs: there is no cause {name}" for name in unknown]
-            symptoms = (*cause.only_if, *cause.only_if_marked, *cause.only_if_code, *cause.title_with)
-            unabsorbed = [name for name in symptoms if name not in (*cause.absorbs, *cause.variants)]
+            symptoms = (
+                *cause.only_if,
+                *cause.only_if_marked,
+                *cause.only_if_code,
+                *cause.title_with,
+            )
+            unabsorbed = [
+                name for name in symptoms if name not in (*cause.absorbs, *cause.variants)
+            ]
             errors += [f"{cause.name}: {name} is not in absorbs" for name in unabsorbed]
+
         if errors:
             raise UsageError(f"{heading}: {'; '.join(errors)}", remedy=_REMEDY)
+
         self.causes |= causes
         for cause in causes.values():
             for position, row in enumerate(cause.checks):
@@ -151,9 +190,18 @@ class CauseTable:
 
     def find(self, finding: Offender) -> tuple[Cause, int] | None:
         """Returns the most specific row for a finding. One from a release without codes is matched by its text."""
-        rows, code = self.rows.get(finding.check, {}), finding.code
+        rows = self.rows.get(finding.check, {})
+        code = finding.code
         if not code:
-            code = next((c for c in rows if c and legacy_findings.has_code(finding.subject, finding.cause, c)), "")
+            code = next(
+                (
+                    c
+                    for c in rows
+                    if c and legacy_findings.has_code(finding.subject, finding.cause, c)
+                ),
+                "",
+            )
+
         while code and code not in rows:
             code = code.rpartition(":")[0]
         return rows.get(code)
@@ -166,22 +214,32 @@ def _read(path: Path) -> dict[str, Any]:
         raise UsageError(f"{path} is not a valid file of causes: {error}", remedy=_REMEDY) from None
 
 
-def _validate(tables: Mapping[str, Any], earlier_errors: Sequence[str]) -> tuple[dict[str, Cause], list[str]]:
-    causes, errors = {}, [*earlier_errors]
+def _validate(
+    tables: Mapping[str, Any], earlier_errors: Sequence[str]
+) -> tuple[dict[str, Cause], list[str]]:
+    causes = {}
+    errors = [*earlier_errors]
     for name, table in tables.items():
         if not _NAME.fullmatch(name):
             errors.append(
                 f"{name}: a name has only lower-case letters, digits and hyphens, does not start with "
                 f"{FALLBACK_PREFIX}, and does not look like the id of a check or a problem"
             )
-        entries, values = {**table, "name": name} if isinstance(table, dict) else {"name": name}, {}
+
+        entries = {**table, "name": name} if isinstance(table, dict) else {"name": name}
+        values = {}
         errors += [f"{name}.{key}: is required" for key in _REQUIRED if key not in entries]
-        errors += [f"{name}.{key}: is not one of {', '.join(_READERS)}" for key in entries if key not in _READERS]
+        errors += [
+            f"{name}.{key}: is not one of {', '.join(_READERS)}"
+            for key in entries
+            if key not in _READERS
+        ]
         for key in filter(_READERS.__contains__, entries):
             try:
                 values[key] = _READERS[key](entries[key])
             except INVALID as error:
                 errors.append(f"{name}.{key}: {error}")
+
         if all(key in values for key in _REQUIRED):
             causes[name] = Cause(**values)
     return causes, errors
@@ -209,7 +267,9 @@ def _cause_table(installed: tuple[System, ...]) -> CauseTable:
             if not system.built_in:
                 _add_system(table, system)
         except K8shaError as error:
-            logging.getLogger(__name__).warning("k8sha ignores the causes of the system %s: %s", system.name, error)
+            logging.getLogger(__name__).warning(
+                "k8sha ignores the causes of the system %s: %s", system.name, error
+            )
     return table
 
 

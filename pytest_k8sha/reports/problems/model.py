@@ -85,7 +85,11 @@ class Problem:
         """The key of its entry in the to-do list. Commands accept each prefix, joined with dots."""
         if self.add_on:
             return "add-on", self.add_on
-        return self.cause, self.purpose or ("minor" if self.minor else "other"), self.variant or "only"
+        return (
+            self.cause,
+            self.purpose or ("minor" if self.minor else "other"),
+            self.variant or "only",
+        )
 
     @property
     def checks(self) -> list[str]:

@@ -10,7 +10,9 @@ from pytest_k8sha.reports.findings import BINDINGS, Offender
 def problem_object(finding: Offender, scope: str) -> ObjectRef:
     """``scope`` is the key ``object`` of the finding's cause. The cluster stands in for a finding without a subject."""
     if scope == "cluster" or finding.object is None:
-        return ObjectRef.for_name(finding.cluster, "Cluster") if finding.cluster else ObjectRef.for_name("the fleet")
+        if finding.cluster:
+            return ObjectRef.for_name(finding.cluster, "Cluster")
+        return ObjectRef.for_name("the fleet")
     if scope == "binding" and (binding := finding.find(*BINDINGS)):
         return binding
     if scope == "namespace" and (namespace := _namespace(finding, finding.object)):
@@ -22,4 +24,6 @@ def problem_object(finding: Offender, scope: str) -> ObjectRef:
 
 def _namespace(finding: Offender, subject: ObjectRef) -> str:
     namespaces = (ref.name for ref in (subject, *finding.related) if ref.kind == "Namespace")
-    return next(namespaces, "") or legacy_findings.leading_namespace(finding.name) or finding.namespace
+    return (
+        next(namespaces, "") or legacy_findings.leading_namespace(finding.name) or finding.namespace
+    )

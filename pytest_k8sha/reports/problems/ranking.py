@@ -29,15 +29,21 @@ def todo_list(selected: Iterable[Problem]) -> list[TodoItem]:
     for problem in sorted(selected, key=urgency):
         if not problem.accepted:
             groups.setdefault(problem.entry, []).append(problem)
+
     prefixes = Counter(key[:length] for key in groups for length in range(1, len(key) + 1))
     entries = []
     for key, group in groups.items():
         if group[0].add_on:
             entries.append(_add_on_entry(".".join(key), group))
         else:
-            length = next(length for length in range(1, len(key) + 1) if prefixes[key[:length]] == 1)
+            length = next(
+                length for length in range(1, len(key) + 1) if prefixes[key[:length]] == 1
+            )
             entries.append(_entry(".".join(key[:length]), group))
-    return sorted(entries, key=lambda entry: (_rank(entry.problems[0]), -len(entry.problems), entry.id))
+
+    return sorted(
+        entries, key=lambda entry: (_rank(entry.problems[0]), -len(entry.problems), entry.id)
+    )
 
 
 def urgency(problem: Problem) -> tuple[tuple[int, ...], int, str, str, str]:
@@ -48,9 +54,12 @@ def urgency(problem: Problem) -> tuple[tuple[int, ...], int, str, str, str]:
 def _rank(problem: Problem) -> tuple[int, ...]:
     if problem.add_on:
         return (len(_PURPOSES) + 1,)
+
     cause = cause_named(problem.cause)
     is_local = not (cause and (cause.cluster_wide or cause.object == "cluster"))
-    stays_down = any(f.check.startswith(REHEARSALS) and f.code != "replicas-colocated" for f in problem.findings)
+    stays_down = any(
+        f.check.startswith(REHEARSALS) and f.code != "replicas-colocated" for f in problem.findings
+    )
     tier = _PURPOSES.index(problem.purpose) + problem.minor
     return (
         tier,
@@ -63,27 +72,45 @@ def _rank(problem: Problem) -> tuple[int, ...]:
 
 
 def _entry(name: str, group: Sequence[Problem]) -> TodoItem:
-    first, cause = group[0], cause_named(group[0].cause)
-    text, remedy = first.title, first.remedy
+    first = group[0]
+    cause = cause_named(group[0].cause)
+    text = first.title
+    remedy = first.remedy
     if group[1:]:
         template = cause.title_with.get(first.variant, cause.title) if cause else ""
         template = template or f"{{object}} {{fails|fail}} {first.checks[0]}"
-        text = title(template, list({problem.object: problem.ref or problem.object for problem in group}.values()))
-        clusters = {problem.cluster for problem in group if problem.object != f"Cluster {problem.cluster}"}
+        text = title(
+            template,
+            list({problem.object: problem.ref or problem.object for problem in group}.values()),
+        )
+        clusters = {
+            problem.cluster for problem in group if problem.object != f"Cluster {problem.cluster}"
+        }
         text += f" ({len(clusters)} clusters)" if len(clusters) > 1 else ""
         text += omission(sum(problem.omitted for problem in group))
     if any(problem.remedy != remedy for problem in group):
         remedy = cause.remedy if cause else ""
     if cause and first.purpose and (event := cause.stops.get(first.variant)):
         text += f": {_OUTAGES[first.purpose]} {event}"
-    if not first.minor and (dependents := list(dict.fromkeys(name for p in group for name in p.dependents))):
+    if not first.minor and (
+        dependents := list(dict.fromkeys(name for p in group for name in p.dependents))
+    ):
         with_dependents = {problem.object for problem in group if problem.dependents}
-        pronoun = "them" if len(with_dependents) > 1 else with_dependents.pop().partition(" ")[2] if group[1:] else "it"
+        pronoun = (
+            "them"
+            if len(with_dependents) > 1
+            else with_dependents.pop().partition(" ")[2]
+            if group[1:]
+            else "it"
+        )
         text += f"; {depend_on(dependents, pronoun)}"
+
     return TodoItem(first.cause, text, remedy, tuple(group), name)
 
 
 def _add_on_entry(name: str, group: Sequence[Problem]) -> TodoItem:
-    group = sorted(group, key=lambda problem: (problem.consequence is Consequence.HYGIENE, problem.cause))
+    group = sorted(
+        group, key=lambda problem: (problem.consequence is Consequence.HYGIENE, problem.cause)
+    )
     text = f"The add-on in namespace {group[0].add_on} has {plural(len(group), 'minor problem')}"
     return TodoItem(group[0].cause, text, "", tuple(group), name)

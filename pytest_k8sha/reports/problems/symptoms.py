@@ -35,6 +35,7 @@ def is_implied(finding: Offender, name: str) -> bool:
     own_cause, _ = row
     if own_cause.consequence < cause.consequence:
         return False
+
     return own_cause.name not in {*cause.title_with, *cause.only_if, *cause.only_if_marked}
 
 
@@ -50,7 +51,11 @@ def repeated(finding: Offender, name: str, earlier: Sequence[Offender]) -> list[
         return []
 
     # Here a further check can show a further defect, such as the last ready pod that fails or another way in.
-    if cause.consequence in {Consequence.BROKEN, Consequence.EXPOSED} or cause.parts or cause.object != "subject":
+    if (
+        cause.consequence in {Consequence.BROKEN, Consequence.EXPOSED}
+        or cause.parts
+        or cause.object != "subject"
+    ):
         return []
 
     # Within one check, the cause codes decide what is new.
@@ -60,14 +65,20 @@ def repeated(finding: Offender, name: str, earlier: Sequence[Offender]) -> list[
     showing_cause = []
     for other in earlier:
         row = table.find(other)
-        if row and row[0].name == name and severity_rank(other.severity) >= severity_rank(finding.severity):
+        if (
+            row
+            and row[0].name == name
+            and severity_rank(other.severity) >= severity_rank(finding.severity)
+        ):
             showing_cause.append(other)
     return showing_cause
 
 
 def first_seen(problems: Iterable[Problem], earlier: Iterable[Offender]) -> dict[str, str]:
     """Maps the id of each finding that only repeats an earlier one of another check to when that was first seen."""
-    by_object = grouped(((old.cluster, str(problem_object(old, "subject"))), old) for old in earlier)
+    by_object = grouped(
+        ((old.cluster, str(problem_object(old, "subject"))), old) for old in earlier
+    )
 
     since = {}
     for problem in problems:
@@ -75,6 +86,7 @@ def first_seen(problems: Iterable[Problem], earlier: Iterable[Offender]) -> dict
         if not of_object:
             continue
         for finding in problem.findings:
-            if originals := repeated(finding, problem.cause, of_object):
+            originals = repeated(finding, problem.cause, of_object)
+            if originals:
                 since[finding.id] = min(original.since for original in originals)
     return since

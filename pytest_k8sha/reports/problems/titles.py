@@ -23,25 +23,33 @@ _WORKLOADS = frozenset({"Deployment", "StatefulSet", "DaemonSet"})
 
 def title(template: str, objects: Sequence[ObjectRef | str]) -> str:
     """Replaces ``{object}`` with the objects, and ``{has|have}`` with the form that suits their number."""
-    names = listed(_names([parse_ref(ref) if isinstance(ref, str) else ref for ref in objects]), NAMED)
+    names = listed(
+        _names([parse_ref(ref) if isinstance(ref, str) else ref for ref in objects]), NAMED
+    )
     form = 1 if len(objects) == 1 else 2
     return one_line(_FIELD.sub(lambda match: names if match[1] is None else match[form], template))
 
 
 def omission(count: int) -> str:
     """Returns the end of a title that counts the findings that the record lacks."""
-    return f" (the record omits {plural(count, 'more finding')})" if count else ""
+    if not count:
+        return ""
+    return f" (the record omits {plural(count, 'more finding')})"
 
 
 def _names(refs: Sequence[ObjectRef]) -> list[str]:
     """Names a kind that several objects share only once."""
     kinds = {ref.kind for ref in refs}
     if len(refs) == 1 or len(kinds) != 1 or kinds & {"", *_WORKLOADS}:
-        workloads = [_without_kind(ref) for ref in refs if ref.kind in _WORKLOADS]  # first, so no kind precedes them
+        # first, so no kind precedes them.
+        workloads = [_without_kind(ref) for ref in refs if ref.kind in _WORKLOADS]
         return workloads + [str(ref) for ref in refs if ref.kind not in _WORKLOADS]
+
     first, *rest = map(_without_kind, refs)
     return [f"{plural_of(refs[0].kind)} {first}", *rest]
 
 
 def _without_kind(ref: ObjectRef) -> str:
-    return f"{ref.namespace}/{ref.name}" if ref.namespace else ref.name
+    if not ref.namespace:
+        return ref.name
+    return f"{ref.namespace}/{ref.name}"

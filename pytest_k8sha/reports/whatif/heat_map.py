@@ -66,6 +66,7 @@ class Column:
             return _REST, f"{len(self.names):,} others"
         if self.names[1:]:
             return "lose 1 of", plural(len(self.names), "node")
+
         kind, _, name = self.names[0].partition(" ")
         return f"{self.action} {kind.rpartition('/')[2]}", name
 
@@ -80,7 +81,9 @@ class HeatMap:
     def states(self) -> list[State]:
         """The states for the legend."""
         in_cells = {cell.state for cells in self.rows.values() for cell in cells}
-        return sorted(in_cells | {column.state for column in self.columns if column.state}, reverse=True)
+        return sorted(
+            in_cells | {column.state for column in self.columns if column.state}, reverse=True
+        )
 
 
 class Grid:
@@ -92,44 +95,72 @@ class Grid:
         for column in self._columns:
             for workload, cell in column.cells.items():
                 by_workload[workload].append(cell)
+
         self._ranks = {workload: _rank(cells) for workload, cells in by_workload.items()}
         self.workloads = sorted(self._ranks, key=lambda workload: (self._ranks[workload], workload))
 
     def heat_map(self, max_rows: int, max_columns: int) -> HeatMap:
-        workloads, unaffected = dict.fromkeys(self.workloads[:max_rows]), Cell()
+        workloads = dict.fromkeys(self.workloads[:max_rows])
+        unaffected = Cell()
         merged: dict[object, Column] = {}
         for index, column in enumerate(self._columns):
-            cells = {workload: cell for workload, cell in column.cells.items() if workload in workloads}
+            cells = {
+                workload: cell for workload, cell in column.cells.items() if workload in workloads
+            }
             key = (column.state, frozenset(cells.items())) if column.is_node else index
-            merged.setdefault(key, Column(column.action, [], column.is_node, column.state, cells)).names += column.names
-        columns = sorted(merged.values(), key=lambda c: (-c.state, c.is_node, _rank([*c.cells.values()])))
+            merged.setdefault(
+                key, Column(column.action, [], column.is_node, column.state, cells)
+            ).names += column.names
+
+        columns = sorted(
+            merged.values(), key=lambda c: (-c.state, c.is_node, _rank([*c.cells.values()]))
+        )
         if columns[max_columns:]:
             columns[max_columns - 1 :] = [_worst_of(columns[max_columns - 1 :])]
+
         omitted = [-self._ranks[workload][0] for workload in self.workloads[max_rows:]]
-        by_workload = {name: [column.cells.get(name, unaffected) for column in columns] for name in workloads}
+        by_workload = {
+            name: [column.cells.get(name, unaffected) for column in columns] for name in workloads
+        }
         return HeatMap(columns, by_workload, _count(omitted))
 
 
 def _worst_of(columns: Sequence[Column]) -> Column:
     """Combines the columns that have no room. Without them, a workload that fails only there would look unaffected."""
-    cells = dict(sorted((i for c in columns for i in c.cells.items()), key=lambda i: (i[1].state, i[1].lost_share)))
+    cells = dict(
+        sorted(
+            (i for c in columns for i in c.cells.items()),
+            key=lambda i: (i[1].state, i[1].lost_share),
+        )
+    )
     names = [name for column in columns for name in column.names]
     return Column(_REST, names, is_node=False, state=columns[0].state, cells=cells)
 
 
 def _columns(result: Result) -> Iterator[Column]:
     failed = result.with_verdict(Verdict.FAILED)
-    accepted = {f.subject for f in failed if f.accepted} - {f.subject for f in failed if not f.accepted}
+    accepted = {f.subject for f in failed if f.accepted} - {
+        f.subject for f in failed if not f.accepted
+    }
     cells: defaultdict[tuple[str, str], dict[str, Cell]] = defaultdict(dict)
-    pairs = ((row, _cell(row, accepted=(row.blocker or row.workload) in accepted)) for row in rows.effects(result))
-    for effect, cell in sorted(pairs, key=lambda pair: (pair[1].state, pair[1].lost_share, not pair[0].blocker)):
+    pairs = (
+        (row, _cell(row, accepted=(row.blocker or row.workload) in accepted))
+        for row in rows.effects(result)
+    )
+    for effect, cell in sorted(
+        pairs, key=lambda pair: (pair[1].state, pair[1].lost_share, not pair[0].blocker)
+    ):
         cells[effect.action, effect.scenario][effect.workload] = cell
+
     for row in rows.scenarios(result):
         affected = cells[row.action, row.scenario] or cells["", row.scenario]
         state = VERDICT_STATES.get(row.verdict, State.UNAFFECTED)
         if state is State.FAILED and result.accepted:
             state = State.ACCEPTED
-        state = max([state, *(cell.state for cell in affected.values() if cell.state >= State.ACCEPTED)])
+
+        state = max(
+            [state, *(cell.state for cell in affected.values() if cell.state >= State.ACCEPTED)]
+        )
         yield Column(row.action, [row.scenario], result.check == _NODE_LOSSES, state, affected)
 
 
@@ -142,17 +173,26 @@ def _cell(effect: rows.EffectRow, *, accepted: bool) -> Cell:
         state = State.INTERRUPTED
     else:
         state = State.FEWER_REPLICAS if effect.after < effect.before else State.RECOVERS
-    lowest = f"{effect.lowest}→" if effect.lowest < effect.after and state is not State.RECOVERS else ""
+
+    lowest = (
+        f"{effect.lowest}→" if effect.lowest < effect.after and state is not State.RECOVERS else ""
+    )
     replicas = "blocks" if effect.blocker else f"{lowest}{effect.after}/{effect.before}"
     return Cell(state, replicas, effect.reason, 1 - effect.after / max(effect.before, 1))
 
 
 def _rank(cells: Sequence[Cell]) -> tuple[int, float, int]:
-    state, lost_share = max(((cell.state, cell.lost_share) for cell in cells), default=(State.UNAFFECTED, 0))
+    state, lost_share = max(
+        ((cell.state, cell.lost_share) for cell in cells), default=(State.UNAFFECTED, 0)
+    )
     return -state, -lost_share, -sum(cell.state is state for cell in cells)
 
 
 def _count(states: Sequence[int]) -> str:
     outages = (State.FAILED, State.CONDITIONAL, State.INTERRUPTED)
-    counts = ", ".join(f"{states.count(state):,} {state.label}" for state in outages if state in states)
-    return plural(len(states), "affected workload") + (f" ({counts})" if counts else "") if states else ""
+    counts = ", ".join(
+        f"{states.count(state):,} {state.label}" for state in outages if state in states
+    )
+    if not states:
+        return ""
+    return plural(len(states), "affected workload") + (f" ({counts})" if counts else "")

@@ -10,7 +10,9 @@ from pytest_k8sha.reports.fields import Count, RecordedVerdict, Words, read
 if TYPE_CHECKING:
     from pytest_k8sha.reports.model import Result
 
-EFFECTS, SCENARIOS, CHANGES = "whatif", "whatif scenarios", "change effects"
+EFFECTS = "whatif"
+SCENARIOS = "whatif scenarios"
+CHANGES = "change effects"
 
 
 @dataclass(frozen=True, slots=True)

@@ -70,7 +70,9 @@ def class_of(version: str, kind: str) -> str:
     name = object_types.class_of(version, kind) if version.islower() else ""
     if not name or not {"apiVersion", "metadata"} <= object_types.fields(name).keys():
         return ""  # the client also has classes for parts of objects, such as V1Container
-    return name if kind not in SERVED or group_of(version) == group_of(SERVED[kind]) else ""
+    if kind not in SERVED or group_of(version) == group_of(SERVED[kind]):
+        return name
+    return ""
 
 
 @cache
@@ -82,28 +84,42 @@ def not_served(version: str, kind: str) -> NotServed | None:
     if kind == "PodSecurityPolicy" and group in GROUPS:
         remedy = "remove it, and label the namespace for Pod Security Admission"
         return NotServed("kind", f"no current Kubernetes serves {kind}", remedy)
+
     if kind in SERVED:
         misspelt = get_close_matches(group.lower(), [group_of(SERVED[kind])], cutoff=0.9)
         # The group of a custom resource contains a dot.
-        if "." in group and group not in GROUPS and not misspelt and not object_types.class_of(version, kind):
+        if (
+            "." in group
+            and group not in GROUPS
+            and not misspelt
+            and not object_types.class_of(version, kind)
+        ):
             return None
+
         message = f"no current Kubernetes serves {kind} as {version}"
         return NotServed("apiVersion", message, f"write apiVersion: {SERVED[kind]}")
-    return _unknown_kind(version, kind) if group in GROUPS else None
+    if group not in GROUPS:
+        return None
+    return _unknown_kind(version, kind)
 
 
 def read_as_served(root: Node, version: str, kind: str) -> str:
     """Returns the served class with which an object can be checked, if any. An Ingress gets the fields of v1."""
     if kind == "Ingress":
         _convert_backends(root)
-    is_same = kind in {*UNCHANGED, "Ingress"} or (version, kind) == ("autoscaling/v2beta2", "HorizontalPodAutoscaler")
+    is_same = kind in {*UNCHANGED, "Ingress"} or (version, kind) == (
+        "autoscaling/v2beta2",
+        "HorizontalPodAutoscaler",
+    )
     return class_of(SERVED[kind], kind) if is_same else ""
 
 
 def _convert_backends(node: Node) -> None:
-    fields, new = node.entries, partial(Node, field=node.field, mark=(node.line, node.column), end=node.end)
+    fields = node.entries
+    new = partial(Node, field=node.field, mark=(node.line, node.column), end=node.end)
     for child in (*fields.values(), *node.members):
         _convert_backends(child)
+
     if node.text("serviceName") and node.get("servicePort"):
         port = new({"name" if node.text("servicePort") else "number": fields.pop("servicePort")})
         fields["service"] = new({"name": fields.pop("serviceName"), "port": port})
@@ -121,9 +137,16 @@ def _unknown_kind(version: str, kind: str) -> NotServed | None:
     # An alpha or beta version may have a new kind with a similar name, such as LeaseCandidate.
     if names and (version in _KINDS or kind.lower() in _BY_LOWER_CASE):
         intended_kind = _BY_LOWER_CASE[names[0]]
-        also = "" if class_of(version, intended_kind) else f" and apiVersion: {SERVED[intended_kind]}"
+        also = (
+            "" if class_of(version, intended_kind) else f" and apiVersion: {SERVED[intended_kind]}"
+        )
         return NotServed("kind", message, f"write kind: {intended_kind}{also}")
+
     if version in _KINDS and "." not in version:
         kinds = _KINDS[version].replace(" ", ", ")
-        return NotServed("kind", message, f"write the apiVersion of its own API group, or one of these kinds: {kinds}")
+        return NotServed(
+            "kind",
+            message,
+            f"write the apiVersion of its own API group, or one of these kinds: {kinds}",
+        )
     return None

@@ -27,7 +27,9 @@ _ASKS_CONTROLLER = re.compile("generat|inject|replicat")
 """Matches the annotations that ask a controller to fill in a ConfigMap or Secret."""
 
 
-def is_certain(finding: LintFinding, applied: ManifestSet, applied_with: Mapping[str, object]) -> bool:
+def is_certain(
+    finding: LintFinding, applied: ManifestSet, applied_with: Mapping[str, object]
+) -> bool:
     """Whether a warning proves that something is refused, or can never start or route. ``applied_with`` has the
     kustomization of each file that one lists."""
     code, _, name = finding.code.partition(":")
@@ -46,11 +48,15 @@ def is_certain(finding: LintFinding, applied: ManifestSet, applied_with: Mapping
 
 
 def _source(finding: LintFinding, applied: ManifestSet) -> Manifest | None:
-    return next((manifest for manifest in applied.manifests if manifest.ref == finding.object), None)
+    return next(
+        (manifest for manifest in applied.manifests if manifest.ref == finding.object), None
+    )
 
 
 def _values(manifest: Manifest, path: str) -> list[str]:
-    return [str(match.value) for match in find(Field(manifest.data, FieldPath(manifest.data)), path)]
+    return [
+        str(match.value) for match in find(Field(manifest.data, FieldPath(manifest.data)), path)
+    ]
 
 
 def _may_get_keys(name: str, finding: LintFinding, applied: ManifestSet) -> bool:
@@ -68,7 +74,9 @@ def _may_get_keys(name: str, finding: LintFinding, applied: ManifestSet) -> bool
         elif manifest.kind in {"Role", "ClusterRole"}:
             if any(_allows_change(rule, name) for rule in manifest.data.get("rules") or ()):
                 return True
-        elif _is_custom(manifest) and (manifest.name == name or repr(name) in repr(manifest.data.get("spec"))):
+        elif _is_custom(manifest) and (
+            manifest.name == name or repr(name) in repr(manifest.data.get("spec"))
+        ):
             return True
     return False
 
@@ -93,13 +101,21 @@ def _is_unused_volume(finding: LintFinding, applied: ManifestSet) -> bool:
     return volume not in _values(source, pod + ".{containers,initContainers}[].volumeMounts[].name")
 
 
-def _is_claimed_twice(finding: LintFinding, applied: ManifestSet, applied_with: Mapping[str, object]) -> bool:
+def _is_claimed_twice(
+    finding: LintFinding, applied: ManifestSet, applied_with: Mapping[str, object]
+) -> bool:
     """Only objects of one file, chart or kustomization are sure to go to the same cluster."""
-    source, path = _source(finding, applied), without_indexes(finding.field)
+    source = _source(finding, applied)
+    path = without_indexes(finding.field)
     if source is None or (source.kind, path) not in _EXCLUSIVE:
         return False
 
     value = finding.code.partition(":")[2]
     unit = applied_with.get(source.path, source.path)
-    rivals = [other for other in applied.manifests if other.kind == source.kind and other is not source]
-    return any(applied_with.get(other.path, other.path) == unit and value in _values(other, path) for other in rivals)
+    rivals = [
+        other for other in applied.manifests if other.kind == source.kind and other is not source
+    ]
+    return any(
+        applied_with.get(other.path, other.path) == unit and value in _values(other, path)
+        for other in rivals
+    )

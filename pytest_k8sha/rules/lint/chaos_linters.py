@@ -52,4 +52,5 @@ def load_schemas(folder: Path) -> Bundle:
                 return linter.load_schemas(folder)
             except FileProblems as error:
                 problems += error.problems
+
     raise FileProblems(problems)

@@ -22,7 +22,10 @@ CUTS_OFF_SYSTEM = Rule(
     "exclude kube-system and the namespaces of the add-ons from the pods that the policy selects",
 )
 _GROUP = "policy.networking.k8s.io"
-_KINDS = [(_GROUP, kind) for kind in ("AdminNetworkPolicy", "BaselineAdminNetworkPolicy", "ClusterNetworkPolicy")]
+_KINDS = [
+    (_GROUP, kind)
+    for kind in ("AdminNetworkPolicy", "BaselineAdminNetworkPolicy", "ClusterNetworkPolicy")
+]
 
 
 def denies_system(at: FieldPath, direction: str) -> Finding:
@@ -31,21 +34,36 @@ def denies_system(at: FieldPath, direction: str) -> Finding:
 
 
 def _is_everything(peer: Object) -> bool:
-    selectors = [peer["namespaces"]] if "namespaces" in peer else list((peer.get("pods") or {}).values())
-    is_all_pods = bool(selectors) and not any(any((selector or {}).values()) for selector in selectors)
+    selectors = (
+        [peer["namespaces"]] if "namespaces" in peer else list((peer.get("pods") or {}).values())
+    )
+    is_all_pods = bool(selectors) and not any(
+        any((selector or {}).values()) for selector in selectors
+    )
     return is_all_pods or "0.0.0.0/0" in (peer.get("networks") or ())
 
 
 @lint_rule(CUTS_OFF_SYSTEM, kinds=_KINDS)
 def admin_policy(policy: Object, scope: Scope) -> Iterator[Finding]:
     policies = [other for kind in _KINDS for other in scope.anywhere(*kind)]
-    is_baseline = policy["kind"].startswith("Baseline") or value_at(policy, "spec.tier") == "Baseline"
-    if not _is_everything(value_at(policy, "spec.subject") or {}) or (is_baseline and has_system_policy(scope)):
+    is_baseline = (
+        policy["kind"].startswith("Baseline") or value_at(policy, "spec.tier") == "Baseline"
+    )
+    if not _is_everything(value_at(policy, "spec.subject") or {}) or (
+        is_baseline and has_system_policy(scope)
+    ):
         return
+
     for direction, peers in (("ingress", "from"), ("egress", "to")):
-        if all(rule["action"] == "Deny" for other in policies for rule in value_at(other, f"spec.{direction}") or ()):
+        if all(
+            rule["action"] == "Deny"
+            for other in policies
+            for rule in value_at(other, f"spec.{direction}") or ()
+        ):
             for index, rule in enumerate(value_at(policy, f"spec.{direction}") or ()):
-                if not rule.keys() & {"ports", "protocols"} and any(map(_is_everything, rule[peers])):
+                if not rule.keys() & {"ports", "protocols"} and any(
+                    map(_is_everything, rule[peers])
+                ):
                     yield denies_system(FieldPath(policy, ("spec", direction, index)), direction)
 
 

@@ -27,7 +27,9 @@ class ConfigFormat:
 
     recognizes: Callable[[str], bool]
     """Whether a text has this format. It gets every key of every ConfigMap, so it must be fast."""
-    mistakes: Callable[[FieldPath, Scope], Iterable[Finding]] = field(default_factory=lambda: lambda *_: ())
+    mistakes: Callable[[FieldPath, Scope], Iterable[Finding]] = field(
+        default_factory=lambda: lambda *_: ()
+    )
     """Gets the location whose ``obj`` is the parsed file. Its fields may have any type."""
     invalid: Rule = UNREADABLE
     """The rule for a file that the system cannot read."""
@@ -35,7 +37,9 @@ class ConfigFormat:
     """What the rule reference calls such a file."""
 
 
-CONFIG_FORMATS: ExtensionPoint[ConfigFormat] = ExtensionPoint("LintSupport.config_formats", ConfigFormat)
+CONFIG_FORMATS: ExtensionPoint[ConfigFormat] = ExtensionPoint(
+    "LintSupport.config_formats", ConfigFormat
+)
 
 
 def lint_file(text: Text) -> list[LintFinding] | None:
@@ -44,13 +48,23 @@ def lint_file(text: Text) -> list[LintFinding] | None:
     is_manifest = content.startswith("kind:") or "\nkind:" in content
     if is_manifest or (config_format := _format_of(content)) is None:
         return None
+
     documents, errors = tree.parse(content)
     lines = content.split("\n")
-    if any(error.fatal or _TEMPLATE.search("".join(lines[error.line - 1 : error.line])) for error in errors):
+    if any(
+        error.fatal or _TEMPLATE.search("".join(lines[error.line - 1 : error.line]))
+        for error in errors
+    ):
         return None
-    findings = [config_format.invalid.finding(text.path, e.line, e.column, e.field, e.message) for e in errors]
+
+    findings = [
+        config_format.invalid.finding(text.path, e.line, e.column, e.field, e.message)
+        for e in errors
+    ]
     for mistake, node in _mistakes(config_format, documents, Scope(lambda *_: [])):
-        findings.append(LintFinding.of(mistake, text.path, node.key_place, node.field, mistake.seen))
+        findings.append(
+            LintFinding.of(mistake, text.path, node.key_place, node.field, mistake.seen)
+        )
     return list(dict.fromkeys(findings))
 
 
@@ -62,15 +76,26 @@ def lint_config_map(config_map: Object, scope: Scope) -> list[Finding] | None:
         at = FieldPath(config_map, ("data", key))
         documents, errors = tree.parse(text)
         for error in errors:
-            is_escape = error.fatal and "\\$" in "".join(text.split("\n")[error.line - 1 : error.line])
+            is_escape = error.fatal and "\\$" in "".join(
+                text.split("\n")[error.line - 1 : error.line]
+            )
             remedy = "remove the backslash before $" if is_escape else "correct the YAML"
             problem = "\\$ is not an escape sequence of YAML" if is_escape else error.message
-            message, line = f"{key}: {problem}", at.at_line(max(error.line - 1, 0))
+            message = f"{key}: {problem}"
+            line = at.at_line(max(error.line - 1, 0))
             # An init container or a reloader may render a template before the program reads it.
-            severity = "warning" if "{{" in text and error.fatal and not is_escape else config_format.invalid.severity
-            mistakes.append(config_format.invalid.failed("invalid-yaml", line, message, remedy, severity))
-            if is_escape:  # left over from a shell's here-document; the rest of the file can still be checked
+            severity = (
+                "warning"
+                if "{{" in text and error.fatal and not is_escape
+                else config_format.invalid.severity
+            )
+            mistakes.append(
+                config_format.invalid.failed("invalid-yaml", line, message, remedy, severity)
+            )
+            # left over from a shell's here-document; the rest of the file can still be checked.
+            if is_escape:
                 documents, _ = tree.parse(text.replace("\\$", "$"))
+
         for mistake, node in _mistakes(config_format, documents, scope):
             field = f"{node.field}: " if node.field and not source_of(mistake).path else ""
             mistakes.append(moved(mistake, at.at_line(node.key_place[0] - 1), field))
@@ -86,21 +111,31 @@ def embedded_documents(scope: Scope, recognizes: Callable[[str], bool]) -> Itera
 
 
 def _texts(config_map: Object) -> list[tuple[str, str]]:
-    return [(key, text) for key, text in (config_map.get("data") or {}).items() if isinstance(text, str)]
+    return [
+        (key, text) for key, text in (config_map.get("data") or {}).items() if isinstance(text, str)
+    ]
 
 
 def _format_of(text: str) -> ConfigFormat | None:
-    return next((config_format for config_format in CONFIG_FORMATS if config_format.recognizes(text)), None)
+    return next(
+        (config_format for config_format in CONFIG_FORMATS if config_format.recognizes(text)), None
+    )
 
 
 def _mistakes(
     config_format: ConfigFormat, documents: list[tree.Document], scope: Scope
 ) -> Iterator[tuple[Finding, tree.Node]]:
     for root in (document.root for document in documents if document.root.entries):
-        at, mistakes = FieldPath(root.plain(), node=root), list[Finding]()
+        at = FieldPath(root.plain(), node=root)
+        mistakes = list[Finding]()
         try:
             mistakes.extend(config_format.mistakes(at, scope))
         except (AttributeError, LookupError, TypeError, ValueError):
-            message, remedy = "a field has an unexpected type, so the rest was not checked", "correct its type"
-            mistakes.append(config_format.invalid.failed("wrong-type", at, message, remedy, "warning"))
+            message, remedy = (
+                "a field has an unexpected type, so the rest was not checked",
+                "correct its type",
+            )
+            mistakes.append(
+                config_format.invalid.failed("wrong-type", at, message, remedy, "warning")
+            )
         yield from ((mistake, source_of(mistake).find(root)) for mistake in mistakes)

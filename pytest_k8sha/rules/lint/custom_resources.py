@@ -33,5 +33,9 @@ class ManifestAutoscaler:
     """Returns the autoscalers for a manifest, whose fields may have any type."""
 
 
-PASSIVE_RESOURCES: ExtensionPoint[PassiveResources] = ExtensionPoint("LintSupport.passive_resources", PassiveResources)
-MANIFEST_AUTOSCALERS: ExtensionPoint[ManifestAutoscaler] = ExtensionPoint("LintSupport.autoscalers", ManifestAutoscaler)
+PASSIVE_RESOURCES: ExtensionPoint[PassiveResources] = ExtensionPoint(
+    "LintSupport.passive_resources", PassiveResources
+)
+MANIFEST_AUTOSCALERS: ExtensionPoint[ManifestAutoscaler] = ExtensionPoint(
+    "LintSupport.autoscalers", ManifestAutoscaler
+)

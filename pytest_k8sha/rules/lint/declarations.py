@@ -67,7 +67,11 @@ def lint_rule(
     def decorate(function: F) -> F:
         declaration = Declaration(function, rules, tuple(kinds), tuple(images), files)
         if not rules or sum(map(bool, (declaration.kinds, declaration.images, files))) != 1:
-            raise UsageError("lint_rule needs a rule, and one of kinds, images and files", value=function.__name__)
+            raise UsageError(
+                "lint_rule needs a rule, and one of kinds, images and files",
+                value=function.__name__,
+            )
+
         vars(function)["lint_rule"] = declaration
         return function
 
@@ -84,18 +88,32 @@ def declared_in(*sources: Source) -> list[Declaration]:
             functions += [member for member in members if member.__module__ == module.__name__]
         else:
             functions.append(source)
-    return [declaration for function in functions if (declaration := getattr(function, "lint_rule", None))]
+
+    return [
+        declaration
+        for function in functions
+        if (declaration := getattr(function, "lint_rule", None))
+    ]
 
 
 def formats_in(*sources: Source) -> list[Any]:
     """Returns the declared file formats, each with its function."""
-    declared = [declaration for declaration in declared_in(*sources) if not isinstance(declaration.files, str)]
-    return [replace(cast("Any", declaration.files), mistakes=declaration.function) for declaration in declared]
+    declared = [
+        declaration
+        for declaration in declared_in(*sources)
+        if not isinstance(declaration.files, str)
+    ]
+    return [
+        replace(cast("Any", declaration.files), mistakes=declaration.function)
+        for declaration in declared
+    ]
 
 
 def by_kind(*sources: Source) -> ObjectRules:
     """Returns the functions that are declared for objects."""
-    return grouped((kind, declared.function) for declared in declared_in(*sources) for kind in declared.kinds)
+    return grouped(
+        (kind, declared.function) for declared in declared_in(*sources) for kind in declared.kinds
+    )
 
 
 def combined(*tables: ObjectRules) -> dict[tuple[str, str], ObjectRule]:

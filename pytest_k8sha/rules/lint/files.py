@@ -19,7 +19,9 @@ from pytest_k8sha.rules.lint.skipped import Skipped
 
 STDIN = "stdin"
 """The name of standard input in findings."""
-_VARIABLE_NAME = re.compile(r"^[ -]*[\w./]*(?:[nN]ame|namespace|app|instance): .*\$\{", re.MULTILINE)
+_VARIABLE_NAME = re.compile(
+    r"^[ -]*[\w./]*(?:[nN]ame|namespace|app|instance): .*\$\{", re.MULTILINE
+)
 """An object with such a name or label may be the one that another refers to."""
 _NAMESPACE = re.compile(r"^  namespace: *[\"']?([\w-]+)", re.MULTILINE)
 _TEST_DATA = frozenset({"testdata", "fixtures", "e2e"})
@@ -65,11 +67,14 @@ def read(paths: Iterable[Path], stdin: bytes | IO[bytes] = b"", *, test_data: bo
         if str(path) == "-":
             _read_stdin(result, io.BytesIO(stdin) if isinstance(stdin, bytes) else stdin)
         elif os.path.isdir(path):  # noqa: PTH112 - never raises
-            files |= {file: path for file in _list(result, path, test_data=test_data) if file not in files}
+            files |= {
+                file: path for file in _list(result, path, test_data=test_data) if file not in files
+            }
         elif os.path.lexists(path):
             files[path] = path
         else:
             result.problems.append(FileProblem(str(path), 0, "", "does not exist"))
+
     sources = unrendered.find(files, {file for file, path in files.items() if file == path})
     plain = [file for file, path in files.items() if file not in sources.files and file != path]
     groups = roots.groups(sources.roots, plain, [*dict.fromkeys(files.values())])
@@ -77,9 +82,11 @@ def read(paths: Iterable[Path], stdin: bytes | IO[bytes] = b"", *, test_data: bo
     for group in groups:
         for rendering in group.renderings:
             _add_rendering(result, group, rendering)
+
     for file, path in files.items():
         if file in sources.files or (real := os.path.realpath(file)) in real_paths:
             continue
+
         real_paths.add(real)
         hidden = any(part.startswith(".") for part in file.relative_to(path).parts)
         try:
@@ -87,38 +94,52 @@ def read(paths: Iterable[Path], stdin: bytes | IO[bytes] = b"", *, test_data: bo
             # Decoding drops the mark, so the text of such a file has another size than the file.
             is_configuration = text_files.is_known_name(file.name) and file.is_file()
             marked = is_configuration and file.stat().st_size != len(text.encode())
-            result.texts.append(Text(str(file), text, explicit=file == path, hidden=hidden, byte_order_mark=marked))
+            result.texts.append(
+                Text(str(file), text, explicit=file == path, hidden=hidden, byte_order_mark=marked)
+            )
         except FileProblems as error:
             result.problems += error.problems
+
     result.problems = [*dict.fromkeys(result.problems)]
     result.skipped += sources.skipped
     return result
 
 
 def _add_rendering(result: Texts, group: roots.Group, rendering: roots.Rendering) -> None:
-    package, namespace = rendering.package, rendering.release.namespace
+    package = rendering.package
+    namespace = rendering.release.namespace
     result.problems += package.problems
     result.renderings.append(rendering)
     if rendering.output and not rendering.obstacle:
-        text, name = rendering.text, f"{package.file} (rendering {len(result.texts) + 1})"
+        text = rendering.text
+        name = f"{package.file} (rendering {len(result.texts) + 1})"
         group.complete &= not _VARIABLE_NAME.search(text)
         if package.file.name == unrendered.CHART and re.search(r"namespace: \W?default\b", text):
             namespace = namespace or "default"
         result.texts.append(Text(name, text, group=group, namespace=namespace, rendering=rendering))
         return
+
     local = package.unchanged if rendering.release.variables is None else {}
     if rendering.obstacle:
         result.complete = False
         group.complete &= not local
         result.skipped.append(unrendered.not_checked(package, rendering.obstacle))
+
     for file in package.manifests:
         try:
             text, target = source.read(file), local.get(file)
         except FileProblems as error:
             result.problems += error.problems
             continue
-        if not rendering.obstacle or target == "" or (target and {*_NAMESPACE.findall(text)} <= {target}):
-            result.texts.append(Text(str(file), text, explicit=False, group=group, namespace=target or namespace))
+
+        if (
+            not rendering.obstacle
+            or target == ""
+            or (target and {*_NAMESPACE.findall(text)} <= {target})
+        ):
+            result.texts.append(
+                Text(str(file), text, explicit=False, group=group, namespace=target or namespace)
+            )
         else:
             result.problems += unrendered.syntax_errors(file, text)
 
@@ -127,17 +148,34 @@ def _list(result: Texts, folder: Path, *, test_data: bool) -> list[Path]:
     listing = source.listing(folder, also=text_files.is_known_name)
     result.problems += listing.problems
     for path, reason in listing.skipped.items():
-        result.skipped.append(Skipped("folder" if os.path.isdir(path) else "file", str(path), reason, str(path)))  # noqa: PTH112
+        result.skipped.append(
+            Skipped("folder" if os.path.isdir(path) else "file", str(path), reason, str(path))  # noqa: PTH112
+        )
+
     if not listing.files and not listing.problems:
-        result.problems.append(FileProblem(str(folder), 0, "", "contains no *.yaml, *.yml or *.json file"))
-    parents = {parent for file in listing.files for parent in file.relative_to(folder).parents if not test_data}
-    left_out = sorted(folder / p for p in parents if p.name in _TEST_DATA and _TEST_DATA.isdisjoint(p.parts[:-1]))
-    result.skipped += [Skipped("folder", str(p), "test data; name it to lint it", str(p)) for p in left_out]
+        result.problems.append(
+            FileProblem(str(folder), 0, "", "contains no *.yaml, *.yml or *.json file")
+        )
+
+    parents = {
+        parent
+        for file in listing.files
+        for parent in file.relative_to(folder).parents
+        if not test_data
+    }
+    left_out = sorted(
+        folder / p for p in parents if p.name in _TEST_DATA and _TEST_DATA.isdisjoint(p.parts[:-1])
+    )
+    result.skipped += [
+        Skipped("folder", str(p), "test data; name it to lint it", str(p)) for p in left_out
+    ]
     return [file for file in listing.files if not any(map(file.is_relative_to, left_out))]
 
 
 def _read_stdin(result: Texts, stream: IO[bytes]) -> None:
-    problem = FileProblem(STDIN, 0, "", "is empty: check whether the command before the pipe failed")
+    problem = FileProblem(
+        STDIN, 0, "", "is empty: check whether the command before the pipe failed"
+    )
     text = ""
     try:
         text = encoding.decoded(limits.read_stream(stream, STDIN, limits.FILE_SIZE))
@@ -147,6 +185,7 @@ def _read_stdin(result: Texts, stream: IO[bytes]) -> None:
         problem = error.problems[0]
     except MemoryError:
         problem = FileProblem(STDIN, 0, "", limits.OUT_OF_MEMORY)
+
     if text and not text.isspace():
         result.texts.append(Text(STDIN, text))
     else:

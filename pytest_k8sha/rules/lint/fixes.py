@@ -51,17 +51,25 @@ class Fixer:
     def with_fix(self, finding: LintFinding, manifest: Manifest) -> LintFinding:
         """Returns the finding with its edits, or with the reason why its fix is unsafe in this manifest."""
         plan = CHECK_FIXES.get(finding.rule.id)
-        if plan is None or manifest.group != "apps" or manifest.kind not in {"Deployment", "StatefulSet"}:
+        if (
+            plan is None
+            or manifest.group != "apps"
+            or manifest.kind not in {"Deployment", "StatefulSet"}
+        ):
             return finding
+
         workload = self._workloads.get(id(manifest.data))
         planned = plan(self, manifest, workload, finding.field) if workload else Fix()
-        obstacle, remedy = planned.obstacle, planned.remedy or finding.remedy
+        obstacle = planned.obstacle
+        remedy = planned.remedy or finding.remedy
         if planned.edits and manifest.shared:
             obstacle = "the document has YAML anchors"
         elif planned.edits and manifest.has_variables:
             obstacle = "the object has variables"
+
         if obstacle:
             return replace(finding, remedy=f"{remedy} (no automatic fix: {obstacle})")
+
         return replace(finding, edits=planned.edits, remedy=remedy)
 
     def max_unavailable(self, manifest: Manifest, workload: Workload, field: str) -> Fix:
@@ -70,19 +78,31 @@ class Fixer:
         node, exists = manifest.node(field)
         if field != MAX_UNAVAILABLE or not exists:
             return Fix()
+
         inventory = self._applied.inventory
         replicas = inventory.wanted(workload)
         allowed = [self._allowed(budget) for budget in inventory.budgets_of(workload)]
         value = min(replicas - 1, *allowed or [max(1, replicas // 4)])
         if scaled(node.value, replicas, up=False) <= max(value, 0):
             return Fix()
-        obstacles = [*_exclusive_placement(workload), *self._volumes(workload), *_min_domains(workload)]
+
+        obstacles = [
+            *_exclusive_placement(workload),
+            *self._volumes(workload),
+            *_min_domains(workload),
+        ]
         if len(_binding_constraints(workload)) > 1:
-            obstacles.append("two topology spread constraints with DoNotSchedule can conflict during a rollout")
+            obstacles.append(
+                "two topology spread constraints with DoNotSchedule can conflict during a rollout"
+            )
         if value < 1:
             return Fix(obstacle="maxUnavailable: 0 needs room for a surge pod")
+
         remedy = f"set {field}: {value}"
-        return Fix(remedy=remedy, obstacle=obstacles[0]) if obstacles else Fix(replaced(node, str(value)), remedy)
+        if obstacles:
+            return Fix(remedy=remedy, obstacle=obstacles[0])
+
+        return Fix(replaced(node, str(value)), remedy)
 
     def node_taints_policy(self, manifest: Manifest, workload: Workload, field: str) -> Fix:
         """Sets nodeTaintsPolicy: Honor. This changes the pod template, so the rollout that follows must be safe."""
@@ -90,9 +110,11 @@ class Fixer:
         constraint, exists = manifest.node(parent)
         if name != "nodeTaintsPolicy" or not exists:
             return Fix()
+
         obstacles = [*_min_domains(workload), *self._volumes(workload)]
         if manifest.kind == "Deployment":
-            strategy, replicas = workload.spec.get("strategy") or {}, self._applied.inventory.wanted(workload)
+            strategy = workload.spec.get("strategy") or {}
+            replicas = self._applied.inventory.wanted(workload)
             rolling = strategy.get("rollingUpdate") or {}
             unavailable = scaled(rolling.get("maxUnavailable", "25%"), replicas, up=False)
             if strategy.get("type") == "Recreate" or unavailable >= replicas:
@@ -105,7 +127,10 @@ class Fixer:
             return Fix(obstacle=f"it starts a rollout, and {obstacles[0]}")
         if name not in constraint.entries:
             return Fix(_added(constraint, name, "Honor"))
-        return Fix(replaced(constraint.entries[name], "Honor") if constraint.entries[name].raw else ())
+
+        return Fix(
+            replaced(constraint.entries[name], "Honor") if constraint.entries[name].raw else ()
+        )
 
     def _allowed(self, budget: Object) -> int:
         """Returns the disruptions that a budget allows when all of its pods are healthy."""
@@ -119,6 +144,7 @@ class Fixer:
             claim = (volume.get("persistentVolumeClaim") or {}).get("claimName")
             if claim and (workload.namespace, claim) not in self._shareable_claims:
                 yield f"the claim {claim} may attach to only one node"
+
         if workload.spec.get("volumeClaimTemplates"):
             yield "its volumes may tie each pod to a node or a zone"
 
@@ -132,9 +158,15 @@ class Fixer:
 
     @cached_property
     def _shareable_claims(self) -> set[tuple[str, str]]:
-        claims = (claim for claim in self._applied.of_kind("PersistentVolumeClaim") if not claim.group)
+        claims = (
+            claim for claim in self._applied.of_kind("PersistentVolumeClaim") if not claim.group
+        )
         modes = {"ReadWriteMany", "ReadOnlyMany"}
-        return {(c.namespace, c.name) for c in claims if modes & {*c.data.get("spec", {}).get("accessModes", ())}}
+        return {
+            (c.namespace, c.name)
+            for c in claims
+            if modes & {*c.data.get("spec", {}).get("accessModes", ())}
+        }
 
 
 CHECK_FIXES: dict[str, Callable[[Fixer, Manifest, Workload, str], Fix]] = {
@@ -149,28 +181,49 @@ rejects the object as it is written, so no running object has the old value, eve
 def edits_for(manifest: Manifest, check: str, result: Finding) -> tuple[Edit, ...]:
     """Returns the edits for one result, based on this manifest alone."""
     field = result.location.field
-    finding = LintFinding(manifest.path, 0, 0, rules.rule_of(check), "note", field, result.seen, result.remedy)
-    return Fixer(ManifestSet([manifest], manifest.namespace or DEFAULT)).with_fix(finding, manifest).edits
+    finding = LintFinding(
+        manifest.path, 0, 0, rules.rule_of(check), "note", field, result.seen, result.remedy
+    )
+    return (
+        Fixer(ManifestSet([manifest], manifest.namespace or DEFAULT))
+        .with_fix(finding, manifest)
+        .edits
+    )
 
 
 def without_untested_edits(finding: LintFinding) -> LintFinding:
     """Returns a finding about a field, without its edits unless they are in `FIELD_FIXES`."""
-    return replace(finding, edits=()) if finding.edits and finding.code not in FIELD_FIXES else finding
+    if finding.edits and finding.code not in FIELD_FIXES:
+        return replace(finding, edits=())
+    return finding
 
 
 def _exclusive_placement(workload: Workload) -> Iterator[str]:
     """Yields the reasons why a new pod may fit only where an old one was removed."""
     pod = workload.pod
-    if pod.get("affinity", {}).get("podAntiAffinity", {}).get("requiredDuringSchedulingIgnoredDuringExecution"):
+    if (
+        pod.get("affinity", {})
+        .get("podAntiAffinity", {})
+        .get("requiredDuringSchedulingIgnoredDuringExecution")
+    ):
         yield "required pod anti-affinity may leave no node for a new pod"
-    ports = [port for container in (*workload.containers, *workload.sidecars) for port in container.get("ports", ())]
+
+    ports = [
+        port
+        for container in (*workload.containers, *workload.sidecars)
+        for port in container.get("ports", ())
+    ]
     if pod.get("hostNetwork") or any(port.get("hostPort") for port in ports):
         yield "host ports may leave no node for a new pod"
 
 
 def _binding_constraints(workload: Workload) -> list[Object]:
     constraints = workload.pod.get("topologySpreadConstraints") or []
-    return [constraint for constraint in constraints if constraint.get("whenUnsatisfiable") != "ScheduleAnyway"]
+    return [
+        constraint
+        for constraint in constraints
+        if constraint.get("whenUnsatisfiable") != "ScheduleAnyway"
+    ]
 
 
 def _min_domains(workload: Workload) -> Iterator[str]:
@@ -183,12 +236,14 @@ def _added(parent: tree.Node, name: str, value: str) -> tuple[Edit, ...]:
     first_name, first = next(iter(parent.entries.items()))
     if first.key is None:
         return ()
+
     line, column, _, end = first.key
     quoted = end - column > len(first_name)  # as in JSON
     entry = f'"{name}": "{value}"' if quoted else f"{name}: {value}"
     separator = f"\n{' ' * column}"
     if parent.flow:
         separator = ", " if line == parent.line else f",{separator}"
+
     return (Edit((line, column), (line, column), entry + separator),)
 
 
@@ -209,8 +264,10 @@ def _write(path: Path, findings: list[LintFinding]) -> list[LintFinding]:
         changed = {_LIST_PARTS.sub("", field) for _, field, _ in _scalars(text) ^ _scalars(new)}
         return bool(changed) and changed <= intended
 
-    if (new := text_edits.fixed(text, chosen, split(text)[1], is_safe)) is None:
+    new = text_edits.fixed(text, chosen, split(text)[1], is_safe)
+    if new is None:
         return []
+
     source.write(path, new)
     return chosen
 
@@ -218,6 +275,12 @@ def _write(path: Path, findings: list[LintFinding]) -> list[LintFinding]:
 def _scalars(text: str) -> set[tuple[int, str, Any]]:
     """Returns each scalar with the number of its document and its field."""
     documents, mistakes = tree.parse(text)
-    nodes = ((number, node) for number, document in enumerate(documents) for node in document.root.walk())
-    scalars = {(number, node.field, node.value) for number, node in nodes if not isinstance(node.value, dict | list)}
+    nodes = (
+        (number, node) for number, document in enumerate(documents) for node in document.root.walk()
+    )
+    scalars = {
+        (number, node.field, node.value)
+        for number, node in nodes
+        if not isinstance(node.value, dict | list)
+    }
     return scalars | {(-1, mistake.message, None) for mistake in mistakes if mistake.fatal}

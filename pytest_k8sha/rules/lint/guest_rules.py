@@ -48,11 +48,15 @@ def at(obj: Object, path: str) -> FieldPath:
     return FieldPath(obj, tuple(path.split(".")))
 
 
-def overlapping_ranges(location: FieldPath, pods: Iterable[str], services: Sequence[str]) -> Iterator[Finding]:
+def overlapping_ranges(
+    location: FieldPath, pods: Iterable[str], services: Sequence[str]
+) -> Iterator[Finding]:
     """Yields a mistake for each pod range that overlaps a Service range. Raises `ValueError` for an invalid CIDR."""
     for pod_range in pods:
         for service_range in services:
-            if ip_network(pod_range, strict=False).overlaps(ip_network(service_range, strict=False)):
+            if ip_network(pod_range, strict=False).overlaps(
+                ip_network(service_range, strict=False)
+            ):
                 message = f"the pod range {pod_range} overlaps the Service range {service_range}"
                 remedy = "create the cluster with ranges that do not overlap"
                 yield UNUSABLE.failed("ranges-overlap", location, message, remedy)
@@ -60,14 +64,17 @@ def overlapping_ranges(location: FieldPath, pods: Iterable[str], services: Seque
 
 def judge_objects(judge: Judge, cluster: Cluster, *tables: ObjectRules) -> None:
     """Applies the rules to a cluster's objects in their preferred version. Raises `NotEvaluated` if there is none."""
-    scope, rules = Scope(cluster.snapshot.of_kind), combined(*tables)
+    scope = Scope(cluster.snapshot.of_kind)
+    rules = combined(*tables)
     objects = [(obj, rule) for kind, rule in rules.items() for obj in scope.objects(*kind)]
     if not objects:
         raise NotEvaluated(f"there is no {' and no '.join(kind for _, kind in rules)}")
+
     for obj, rule in objects:
         if is_being_deleted(obj):
             judge.skipped(obj, "it is being deleted")
             continue
+
         before = len(judge.findings)
         try:
             for mistake in rule(obj, scope):
@@ -79,5 +86,6 @@ def judge_objects(judge: Judge, cluster: Cluster, *tables: ObjectRules) -> None:
             judge.skipped(obj, str(reason))
         except ValueError as error:
             judge.inconclusive(obj, f"a field has an invalid value: {redact_text(error)}")
+
         if len(judge.findings) == before:
             judge.passed(obj, "no problems found")

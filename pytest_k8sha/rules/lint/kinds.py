@@ -15,8 +15,18 @@ SCALARS |= {"quantity": "quantity", "int-or-text": "int-or-text"}
 """The shape of each scalar type. Other types accept any value."""
 
 INT_OR_TEXT = frozenset(["port", "targetPort", "maxSurge", "maxUnavailable", "minAvailable"])
-QUANTITIES = frozenset(["limits", "requests", "hard", "used", "capacity", "allocatable", "podFixed", "sizeLimit"])
-QUANTITIES |= {"default", "defaultRequest", "max", "min", "maxLimitRequestRatio", "divisor", "averageValue"}
+QUANTITIES = frozenset(
+    ["limits", "requests", "hard", "used", "capacity", "allocatable", "podFixed", "sizeLimit"]
+)
+QUANTITIES |= {
+    "default",
+    "defaultRequest",
+    "max",
+    "min",
+    "maxLimitRequestRatio",
+    "divisor",
+    "averageValue",
+}
 METRIC_TARGETS = ("V2MetricTarget", "V2MetricValueStatus")
 """Where `object_types` is more exact than the client: the ``value`` of a metric target is a quantity too."""
 
@@ -34,19 +44,29 @@ def shape_of(class_name: str) -> Shape:
     if class_name not in _SHAPES:
         fields = object_types.fields(class_name)
         required = frozenset(name for name, field in fields.items() if field.required)
-        shape = _SHAPES[class_name] = Shape("object", {}, required, name=class_name)  # a class may contain itself
+        # A class may contain itself.
+        shape = _SHAPES[class_name] = Shape("object", {}, required, name=class_name)
         for name, field in fields.items():
-            item = shape_of(field.type) if field.type[0].isupper() else Shape(SCALARS.get(field.type, "any"))
-            shape.fields[name] = Shape("map" if field.many == "dict" else "list", items=item) if field.many else item
+            item = (
+                shape_of(field.type)
+                if field.type[0].isupper()
+                else Shape(SCALARS.get(field.type, "any"))
+            )
+            shape.fields[name] = (
+                Shape("map" if field.many == "dict" else "list", items=item) if field.many else item
+            )
     return _SHAPES[class_name]
 
 
 def rated(finding: LintFinding, shape: Shape) -> LintFinding:
     """An unknown field is broken if the kind has it elsewhere or in a similar spelling. Any other may be newer."""
-    name, paths = finding.field.rpartition(".")[2], dict(_paths(shape, ""))
-    if candidates := [path for path, last in paths.items() if last == name]:
+    name = finding.field.rpartition(".")[2]
+    paths = dict(_paths(shape, ""))
+    candidates = [path for path, last in paths.items() if last == name]
+    if candidates:
         nearest = get_close_matches(without_indexes(finding.field), candidates, n=1, cutoff=0)[0]
         finding = replace(finding, remedy=f"move it to {nearest}, or {finding.remedy}")
+
     cutoff = 1 - 2 / max(len(name), 10)  # about two letters
     is_near = get_close_matches(name.lower(), {*map(str.lower, paths.values())}, cutoff=cutoff)
     return replace(finding, has_broken_cause=bool(is_near))

@@ -10,11 +10,20 @@ from typing import TYPE_CHECKING, Any
 from pytest_k8sha.clusters.kube.selectors import required_labels
 from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.rules.lint import kinds
-from pytest_k8sha.rules.lint.custom_resources import MANIFEST_AUTOSCALERS, PASSIVE_RESOURCES, ManifestAutoscaler
+from pytest_k8sha.rules.lint.custom_resources import (
+    MANIFEST_AUTOSCALERS,
+    PASSIVE_RESOURCES,
+    ManifestAutoscaler,
+)
 from pytest_k8sha.rules.lint.engine import structure
 from pytest_k8sha.rules.lint.engine.finding import Report
 from pytest_k8sha.rules.tenancy.access import Pair, Rule
-from pytest_k8sha.rules.workloads.custom_kinds import WORKLOAD_KINDS, WorkloadKind, by_group_and_kind, controller_labels
+from pytest_k8sha.rules.workloads.custom_kinds import (
+    WORKLOAD_KINDS,
+    WorkloadKind,
+    by_group_and_kind,
+    controller_labels,
+)
 from pytest_k8sha.rules.workloads.model import Inventory, Object, Workload
 from pytest_k8sha.rules.workloads.objects import annotations_of, labels_of
 from pytest_k8sha.rules.workloads.workload import KINDS, has_template
@@ -28,8 +37,16 @@ QUIET_GROUPS = ("external-secrets.io", "bitnami.com", "k8sha.dev")
 QUIET_KINDS = frozenset(["GrafanaDashboard"])
 """Custom resources that create no pods or Services, in addition to the `PASSIVE_RESOURCES` of the systems."""
 
-CLUSTER_SCOPED = frozenset({"Namespace", "CustomResourceDefinition", "APIService", "ClusterConfiguration"})
-CLUSTER_SCOPED |= {"ClusterRole", "ClusterRoleBinding", "PriorityClass", "IngressClass", "RuntimeClass"}
+CLUSTER_SCOPED = frozenset(
+    {"Namespace", "CustomResourceDefinition", "APIService", "ClusterConfiguration"}
+)
+CLUSTER_SCOPED |= {
+    "ClusterRole",
+    "ClusterRoleBinding",
+    "PriorityClass",
+    "IngressClass",
+    "RuntimeClass",
+}
 CLUSTER_SCOPED |= {"PersistentVolume", "StorageClass", "CSIDriver"}
 CLUSTER_SCOPED |= {"ValidatingWebhookConfiguration", "MutatingWebhookConfiguration"}
 CLUSTER_SCOPED |= {"ValidatingAdmissionPolicy", "ValidatingAdmissionPolicyBinding"}
@@ -62,11 +79,17 @@ class ManifestSet:
             obj = manifest.data
             if manifest.kind not in CLUSTER_SCOPED:
                 obj["metadata"].setdefault("namespace", self.namespace)
+
             obj["metadata"].setdefault("name", manifest.name)
-            custom, group_kind = _is_custom(manifest), (manifest.group, manifest.kind)
+            custom = _is_custom(manifest)
+            group_kind = (manifest.group, manifest.kind)
             if manifest.kind in KINDS and not custom:
                 inventory.workloads.append(Workload(obj))
-            elif custom and (workload_kind := by_group_and_kind().get(group_kind)) and _is_valid(manifest):
+            elif (
+                custom
+                and (workload_kind := by_group_and_kind().get(group_kind))
+                and _is_valid(manifest)
+            ):
                 custom_workloads.setdefault(workload_kind, []).append(obj)
             elif manifest.kind != "Job" and has_template(obj) and _is_valid(manifest):
                 inventory.workloads.append(Workload(obj))
@@ -80,11 +103,17 @@ class ManifestSet:
                 pods.append(_pod(obj, template))
             elif custom and not _is_passive(manifest):
                 self.foreign.add(manifest.namespace)
+
         for entry, objects in custom_workloads.items():
             inventory.workloads = entry.add_workloads(inventory.workloads, objects)
             resolved = {id(workload.obj) for workload in inventory.workloads}
-            self.foreign |= {obj["metadata"]["namespace"] for obj in objects if id(obj) not in resolved}
-        by_kind = grouped(((manifest.group, manifest.kind), manifest.data) for manifest in self.manifests)
+            self.foreign |= {
+                obj["metadata"]["namespace"] for obj in objects if id(obj) not in resolved
+            }
+
+        by_kind = grouped(
+            ((manifest.group, manifest.kind), manifest.data) for manifest in self.manifests
+        )
         inventory.objects = lambda group, kind: by_kind.get((group, kind), [])
         inventory.pods = pods  # this assignment makes the inventory rebuild its indexes
 
@@ -97,7 +126,10 @@ class ManifestSet:
             template = obj if manifest.kind == "Pod" else _template(obj)
             if not _is_custom(manifest) and template and "helm.sh/hook" not in annotations_of(obj):
                 workloads.append(Workload({**obj, "spec": {"template": template}}))
-        return Inventory(workloads=workloads, services=self.inventory.services, limits=self.inventory.limits)
+
+        return Inventory(
+            workloads=workloads, services=self.inventory.services, limits=self.inventory.limits
+        )
 
     def of_kind(self, *kinds: str) -> list[Manifest]:
         return [manifest for manifest in self.manifests if manifest.kind in kinds]
@@ -111,28 +143,50 @@ class ManifestSet:
         """Returns the selector labels that no template has, but that pods may get at run time: from their controller,
         from a program that may patch pods (as a database labels its leader), or from one that creates its own pods.
         Empty if such labels are not why the selector matches nothing."""
-        match_labels = required_labels(selector) if {"matchLabels", "matchExpressions"} & {*selector} else selector
+        match_labels = (
+            required_labels(selector)
+            if {"matchLabels", "matchExpressions"} & {*selector}
+            else selector
+        )
         indexes = self.inventory.indexes
         label_indexes = indexes.template_labels(namespace), indexes.pod_labels(namespace)
-        later = [key for key in match_labels if not any(index.has_key(key) for index in label_indexes)]
+        later = [
+            key for key in match_labels if not any(index.has_key(key) for index in label_indexes)
+        ]
         stable_labels = {key: value for key, value in match_labels.items() if key not in later}
         if not stable_labels and "create" in self._verbs_on_pods:
             return later
+
         stable = {"matchLabels": stable_labels} if stable_labels else None
         if not any(next(index.select(stable), None) for index in label_indexes):
             return []
-        return later if self._verbs_on_pods - {"create"} or controller_labels().issuperset(later) else []
+        if self._verbs_on_pods - {"create"} or controller_labels().issuperset(later):
+            return later
+        return []
 
     @cached_property
     def _verbs_on_pods(self) -> set[str]:
         """The verbs with which the roles allow creating or changing pods."""
-        rules = [rule for role in self.of_kind("Role", "ClusterRole") for rule in role.data.get("rules") or []]
+        rules = [
+            rule
+            for role in self.of_kind("Role", "ClusterRole")
+            for rule in role.data.get("rules") or []
+        ]
         verbs = ("create", "patch", "update")
-        return {verb for rule in rules for verb in verbs if Rule.of(rule).matches(Pair(verb, "", "pods"))}
+        return {
+            verb
+            for rule in rules
+            for verb in verbs
+            if Rule.of(rule).matches(Pair(verb, "", "pods"))
+        }
 
     def shows_services(self, namespace: str) -> bool:
         """Whether the manifests seem to have all Services of a namespace."""
-        return bool(self.inventory.indexes.services[namespace]) and self.complete and namespace not in self.foreign
+        return (
+            bool(self.inventory.indexes.services[namespace])
+            and self.complete
+            and namespace not in self.foreign
+        )
 
 
 def usual_namespace(manifests: Iterable[Manifest]) -> str:
@@ -153,24 +207,32 @@ def _is_custom(manifest: Manifest) -> bool:
 
 def _autoscaler_kind(manifest: Manifest) -> ManifestAutoscaler | None:
     key = manifest.group, manifest.kind
-    return next((entry for entry in MANIFEST_AUTOSCALERS if (entry.api_group, entry.kind) == key), None)
+    return next(
+        (entry for entry in MANIFEST_AUTOSCALERS if (entry.api_group, entry.kind) == key), None
+    )
 
 
 def _is_passive(manifest: Manifest) -> bool:
     """Whether a custom resource is known to create no pods or Services."""
     if manifest.kind in QUIET_KINDS or manifest.group.endswith(QUIET_GROUPS):
         return True
-    return any(manifest.kind in entry.kinds or manifest.group.endswith(entry.api_groups) for entry in PASSIVE_RESOURCES)
+    return any(
+        manifest.kind in entry.kinds or manifest.group.endswith(entry.api_groups)
+        for entry in PASSIVE_RESOURCES
+    )
 
 
 def _is_valid(manifest: Manifest) -> bool:
     """Whether the fields that a custom resource shares with a Deployment have the types that the rules expect."""
-    report, spec = Report(manifest.path), manifest.data.get("spec")
+    report = Report(manifest.path)
+    spec = manifest.data.get("spec")
     if not isinstance(spec, dict) or not isinstance(spec.get("replicas", 1), int):
         return False
+
     shapes = {"template": "V1PodTemplateSpec", "selector": "V1LabelSelector"}
     for name in shapes.keys() & spec.keys():
         structure.check(report, manifest.node(f"spec.{name}")[0], kinds.shape_of(shapes[name]))
+
     return all(finding.rule in {structure.UNKNOWN, structure.EMPTY} for finding in report.findings)
 
 
@@ -178,16 +240,25 @@ def _template(obj: Object) -> Object:
     """Returns the pod template of an object of any kind, such as a Job or a CronJob; empty without one."""
     spec = obj.get("spec")
     spec = spec if isinstance(spec, dict) else {}
-    if isinstance(job := spec.get("jobTemplate"), dict):
+    job = spec.get("jobTemplate")
+    if isinstance(job, dict):
         spec = job.get("spec") or {}
+
     template = spec.get("template")
-    shown = isinstance(template, dict) and isinstance(template.get("spec"), dict) and template["spec"].get("containers")
+    shown = (
+        isinstance(template, dict)
+        and isinstance(template.get("spec"), dict)
+        and template["spec"].get("containers")
+    )
     return template if isinstance(template, dict) and shown else {}
 
 
 def _pod(obj: Object, template: Object) -> Object:
     """Returns the pod that the object's controller would create."""
-    owner = {"kind": "Job" if obj["kind"] == "CronJob" else obj["kind"], "name": obj["metadata"]["name"]}
+    owner = {
+        "kind": "Job" if obj["kind"] == "CronJob" else obj["kind"],
+        "name": obj["metadata"]["name"],
+    }
     meta = {key: obj["metadata"][key] for key in ("name", "namespace")}
     meta |= {"labels": labels_of(template), "ownerReferences": [{**owner, "controller": True}]}
     return {"kind": "Pod", "metadata": meta, "spec": template["spec"]}

@@ -87,7 +87,10 @@ NOT_SHARED = Rule(
 NOT_READY_TAINT = "node.kubernetes.io/not-ready"
 LOOPBACK = ("localhost", "127.0.0.1", "::1")
 RELEASE_KINDS = (("helm.toolkit.fluxcd.io", "HelmRelease"), ("argoproj.io", "Application"))
-INLINE_VALUES = {"spec.chart.spec.chart": "spec.values", "spec.source.chart": "spec.source.helm.valuesObject"}
+INLINE_VALUES = {
+    "spec.chart.spec.chart": "spec.values",
+    "spec.source.chart": "spec.source.helm.valuesObject",
+}
 """The fields in which releases name their chart, each with the field of its values."""
 
 
@@ -100,8 +103,13 @@ class ClusterScope(Scope):
         def objects(group: str, kind: str) -> list[Object]:
             if kind == "ConfigMap" and config_map:
                 return cluster.resource("v1", kind).list(fields=f"metadata.name={config_map}")
-            served = next((each for each in cluster.kinds if (each.group, each.kind) == (group, kind)), None)
-            return cluster.resource(served.api_version, kind).list() if served and kind in kinds else []
+
+            served = next(
+                (each for each in cluster.kinds if (each.group, each.kind) == (group, kind)), None
+            )
+            if served and kind in kinds:
+                return cluster.resource(served.api_version, kind).list()
+            return []
 
         super().__init__(objects)
 
@@ -115,22 +123,28 @@ def certainty(scope: Scope) -> Severity:
     return "error" if is_cluster(scope) else "warning"
 
 
-def judge_object(judge: Judge, obj: Object, scope: Scope, rule: ObjectRule, also: Collection[Rule] = ()) -> None:
+def judge_object(
+    judge: Judge, obj: Object, scope: Scope, rule: ObjectRule, also: Collection[Rule] = ()
+) -> None:
     """Reports the errors of an object, and its mistakes of the rules in ``also``."""
     try:
         mistakes = [m for m in rule(obj, scope) if severity_of(m) == "error" or m.rule in also]
     except (AttributeError, LookupError, TypeError, ValueError) as error:
         judge.inconclusive(obj, f"a field has an unexpected type: {redact_text(error)}")
         return
+
     for mistake in mistakes:
         judge.failed(obj, seen=mistake.seen, remedy=mistake.remedy, code=mistake.code)
+
     if not mistakes:
         judge.passed(obj, "no rule found an error")
 
 
 def value_of(at: FieldPath) -> Any:
     """Returns the value at a location whose path has only keys; None if there is none."""
-    return value_at(at.obj, ".".join(map(str, at.path))) if at.path else at.obj
+    if not at.path:
+        return at.obj
+    return value_at(at.obj, ".".join(map(str, at.path)))
 
 
 def release_rule(chart: str, rule: Callable[[FieldPath, Scope], Iterable[Finding]]) -> ObjectRule:
@@ -146,21 +160,36 @@ def release_rule(chart: str, rule: Callable[[FieldPath, Scope], Iterable[Finding
 
 def container_of(workload: Object, scope: Scope, name: str) -> Container | None:
     """Returns a container of a Deployment or DaemonSet by its name."""
-    if any(container["name"] == name for container in value_at(workload, "spec.template.spec.containers") or ()):
-        return next(c for c in Pod(FieldPath(workload, ("spec", "template")), scope).containers if c.name == name)
+    if any(
+        container["name"] == name
+        for container in value_at(workload, "spec.template.spec.containers") or ()
+    ):
+        return next(
+            c
+            for c in Pod(FieldPath(workload, ("spec", "template")), scope).containers
+            if c.name == name
+        )
     return None
 
 
 def probe_mistakes(container: Container, port: int | None, *, loopback: bool) -> Iterator[Finding]:
     """Compares the HTTP probes with the program's health endpoint. ``port`` is None if it is unknown."""
     for role in PROBES:
-        request, at = value_at(container.spec, f"{role}.httpGet") or {}, container.location / role / "httpGet"
+        request = value_at(container.spec, f"{role}.httpGet") or {}
+        at = container.location / role / "httpGet"
         if port and isinstance(request.get("port"), int) and request["port"] != port:
-            message = f"its {role} asks port {request['port']}, but the health endpoint is on port {port}"
-            yield NEVER_READY.failed(f"wrong-probe-port:{role}", at / "port", message, f"set the port to {port}")
+            message = (
+                f"its {role} asks port {request['port']}, but the health endpoint is on port {port}"
+            )
+            yield NEVER_READY.failed(
+                f"wrong-probe-port:{role}", at / "port", message, f"set the port to {port}"
+            )
+
         if request and loopback and not request.get("host"):
             message = f"its {role} goes to the pod's address, but the health endpoint listens only on loopback"
-            yield NEVER_READY.failed(f"probe-not-on-loopback:{role}", at, message, "set httpGet.host to 127.0.0.1")
+            yield NEVER_READY.failed(
+                f"probe-not-on-loopback:{role}", at, message, "set httpGet.host to 127.0.0.1"
+            )
 
 
 def deployment_mistakes(pod: Pod, need: str) -> Iterator[Finding]:
@@ -169,24 +198,48 @@ def deployment_mistakes(pod: Pod, need: str) -> Iterator[Finding]:
     if not pod.spec.get("hostNetwork"):
         message = f"it needs the pod network, but the agents that provide that network {need}"
         yield NEVER_READY.failed("no-host-network", at, message, "set hostNetwork: true", "warning")
-    keys = (t.get("key") for t in pod.spec.get("tolerations") or () if t.get("effect", "") in {"", "NoSchedule"})
+
+    keys = (
+        t.get("key")
+        for t in pod.spec.get("tolerations") or ()
+        if t.get("effect", "") in {"", "NoSchedule"}
+    )
     if not any(key == NOT_READY_TAINT or not key for key in keys):
         message = f"it cannot be scheduled on a new cluster: no node is ready before the agents are, and they {need}"
         remedy = f"add a toleration with key: {NOT_READY_TAINT} and operator: Exists"
-        yield NEVER_READY.failed("not-ready-not-tolerated", at / "tolerations", message, remedy, "warning")
+        yield NEVER_READY.failed(
+            "not-ready-not-tolerated", at / "tolerations", message, remedy, "warning"
+        )
+
     strategy = value_at(pod.owner, "spec.strategy") or {}
     unavailable = (strategy.get("rollingUpdate") or {}).get("maxUnavailable", "25%")
     is_rolling = strategy.get("type", "RollingUpdate") == "RollingUpdate"
-    if pod.spec.get("hostNetwork") and is_rolling and pod.replicas and not scaled(unavailable, pod.replicas, up=False):
+    if (
+        pod.spec.get("hostNetwork")
+        and is_rolling
+        and pod.replicas
+        and not scaled(unavailable, pod.replicas, up=False)
+    ):
         message = "an update stops no replica before a new one is ready, and each needs its own node, so it never ends "
-        message += f"on a cluster with {pod.replicas} eligible node{'s' if pod.replicas > 1 else ''}"
-        at, remedy = FieldPath(pod.owner, ("spec", "replicas")), "set spec.strategy.rollingUpdate.maxUnavailable to 1"
+        message += (
+            f"on a cluster with {pod.replicas} eligible node{'s' if pod.replicas > 1 else ''}"
+        )
+        at = FieldPath(pod.owner, ("spec", "replicas"))
+        remedy = "set spec.strategy.rollingUpdate.maxUnavailable to 1"
         yield NOT_REDUNDANT.failed("update-needs-spare-node", at, message, remedy)
 
 
-def unknown_fields(fields: Object, allowed: Collection[str], at: FieldPath, rule: Rule) -> Iterator[Finding]:
+def unknown_fields(
+    fields: Object, allowed: Collection[str], at: FieldPath, rule: Rule
+) -> Iterator[Finding]:
     """On a cluster, the API server has removed them. A later release may add a field, so these are warnings."""
     for name in fields:
         if name not in allowed:
             remedy = f"remove it, or use one of {', '.join(sorted(allowed))}"
-            yield rule.failed(f"unknown-field:{name}", at / name, f"there is no field {name} here", remedy, "warning")
+            yield rule.failed(
+                f"unknown-field:{name}",
+                at / name,
+                f"there is no field {name} here",
+                remedy,
+                "warning",
+            )

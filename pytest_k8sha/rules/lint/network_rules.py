@@ -53,8 +53,11 @@ def range_mistakes(
             code = "not-rendered" if "$" in entry.value else "invalid-range"
             remedy = "write an address and a prefix length, such as 10.1.0.0/16"
             yield RANGES.failed(code, location, f"{entry.value!r} is not an address range", remedy)
+
         for other in earlier:
             if address_ranges.overlaps_within([entry, other]):
-                message = f"the {address_ranges.NOUNS[entry.purpose]} {entry.value} overlaps the {other}"
+                message = (
+                    f"the {address_ranges.NOUNS[entry.purpose]} {entry.value} overlaps the {other}"
+                )
                 yield RANGES.failed("ranges-overlap", location, message, "use separate ranges")
         earlier.append(entry)

@@ -13,7 +13,14 @@ from typing import TYPE_CHECKING, Any
 from pytest_k8sha.clusters.kube.objects import labels_of
 from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.core.yaml_io import tree
-from pytest_k8sha.rules.lint import api_versions, constraints, kinds, resource_fields, secret_values, skipped
+from pytest_k8sha.rules.lint import (
+    api_versions,
+    constraints,
+    kinds,
+    resource_fields,
+    secret_values,
+    skipped,
+)
 from pytest_k8sha.rules.lint.declarations import lint_rule
 from pytest_k8sha.rules.lint.engine import structure
 from pytest_k8sha.rules.lint.engine.documents import TWICE, objects
@@ -113,7 +120,9 @@ class Manifest:
         name = str(self.ref)
         is_release = self.kind in skipped.RELEASES.get(self.group, ())
         if is_release and reason == skipped.NO_RULE:
-            return Skipped("release", name, skipped.NOT_RENDERED, self.path, self.root.line + 1, self.kind)
+            return Skipped(
+                "release", name, skipped.NOT_RENDERED, self.path, self.root.line + 1, self.kind
+            )
         return Skipped("object", name, reason, self.path, self.root.line + 1, self.kind)
 
     def node(self, path: str) -> tuple[tree.Node, bool]:
@@ -130,7 +139,9 @@ class Manifest:
 
 def _member(node: tree.Node, name: str, index: str) -> tree.Node | None:
     if index:
-        return node.members[int(index)] if int(index) < len(node.members) else None
+        if int(index) < len(node.members):
+            return node.members[int(index)]
+        return None
     return next((member for member in node.members if str(member.text("name")) == name), None)
 
 
@@ -152,37 +163,53 @@ _QUOTED_VALUE = re.compile(r'(?m)^[ -]*[\w./-]+: ".*"\r?$')
 def read(text: Text) -> Document:
     """Reads the objects of a text. A file that was found in a folder and has no manifest belongs to another program."""
     result = Document(may_be_patch=not text.group and bool(constraints.PATCH.search(text.path)))
-    not_a_manifest = Document(skipped=[Skipped("file", text.path, skipped.NOT_A_MANIFEST, text.path)])
-    may_be_foreign = not text.explicit and not re.search(r"apiversion|^kind", text.text, re.IGNORECASE | re.MULTILINE)
+    not_a_manifest = Document(
+        skipped=[Skipped("file", text.path, skipped.NOT_A_MANIFEST, text.path)]
+    )
+    may_be_foreign = not text.explicit and not re.search(
+        r"apiversion|^kind", text.text, re.IGNORECASE | re.MULTILINE
+    )
     if may_be_foreign and (text.hidden or text.path.lower().endswith(".json")):
         return not_a_manifest  # such as an editor's settings: JSON with comments
+
     documents, mistakes = tree.parse(text.text)
-    if template := _template_syntax(text, mistakes):
+    template = _template_syntax(text, mistakes)
+    if template:
         if may_be_foreign:
             return not_a_manifest
+
         message = "it has {{, as templates do, and was not rendered"
-        finding = UNREADABLE.finding(text.path, template.line, template.column, template.field, message)
+        finding = UNREADABLE.finding(
+            text.path, template.line, template.column, template.field, message
+        )
         remedy = "render it with its template engine and pipe the result to k8sha lint -, or quote a literal {{"
         return Document(findings=[secret_values.without_key(replace(finding, remedy=remedy))])
+
     roots = [(root, document.shared) for document in documents for root in _objects(document.root)]
     if not any(mistake.fatal for mistake in mistakes):
         if not roots:
             return Document(skipped=[Skipped("file", text.path, skipped.NO_OBJECTS, text.path)])
         if not text.explicit and not any(_is_manifest(root) for root, _ in roots):
             return not_a_manifest
+
     for mistake in mistakes:
         rule = UNREADABLE if mistake.fatal else TWICE
-        finding = rule.finding(text.path, mistake.line, mistake.column, mistake.field, mistake.message)
+        finding = rule.finding(
+            text.path, mistake.line, mistake.column, mistake.field, mistake.message
+        )
         if _is_escaped_dollar(text, mistake):
             message = "\\$ is not an escape sequence of YAML"
             finding = replace(finding, message=message, remedy="remove the backslash before each $")
             # Without the backslashes, the rest can be checked. Spaces take their place, so that the columns stay.
-            repaired = _QUOTED_VALUE.sub(lambda value: re.sub(r"(?<!\\)\\\$", " $", value[0]), text.text)
+            repaired = _QUOTED_VALUE.sub(
+                lambda value: re.sub(r"(?<!\\)\\\$", " $", value[0]), text.text
+            )
             if repaired != text.text:
                 result = read(replace(text, text=repaired))
                 result.findings.append(finding)
                 return result
         result.findings.append(finding if mistake.fatal else secret_values.without_key(finding))
+
     sources = _helm_sources("" if text.rendering else text.text)
     for root, shared in roots:
         source = sources[bisect_right(sources, root.line, key=lambda entry: entry[0]) - 1][1]
@@ -199,7 +226,9 @@ def _template_syntax(text: Text, mistakes: list[tree.Mistake]) -> tree.Mistake |
 
 def _is_escaped_dollar(text: Text, mistake: tree.Mistake) -> bool:
     """Whether a syntax error is a ``\\$`` in double quotes, as it is left over from a shell's here-document."""
-    return "escape sequence" in mistake.message and "\\$" in "".join(text.text.split("\n")[mistake.line - 1 :][:1])
+    return "escape sequence" in mistake.message and "\\$" in "".join(
+        text.text.split("\n")[mistake.line - 1 :][:1]
+    )
 
 
 def _objects(root: tree.Node) -> list[tree.Node]:
@@ -207,11 +236,14 @@ def _objects(root: tree.Node) -> list[tree.Node]:
     kind = root.text("kind") or ""
     if root.value is None or (kind == "List" and root.get("items") is None):
         return []
+
     items = [item for item in objects(root) if item.value is not None]
     for item in items if kind != "List" and "apiVersion" in root.entries else ():
         if item.entries and not {"apiVersion", "kind"} & item.entries.keys():
             item.entries["apiVersion"] = root.entries["apiVersion"]
-            item.entries["kind"] = tree.Node(kind.removesuffix("List"), "kind", (item.line, item.column), item.end)
+            item.entries["kind"] = tree.Node(
+                kind.removesuffix("List"), "kind", (item.line, item.column), item.end
+            )
     return items
 
 
@@ -219,83 +251,132 @@ def _is_manifest(root: tree.Node) -> bool:
     """Whether a document is meant as an object, even if a field is missing or misspelt. Other programs' files have a
     ``kind`` or an ``apiVersion`` too, such as a kubeconfig or the values of a chart, but no metadata."""
     entries = {name.lower(): node for name, node in root.entries.items()}
-    version, kind = (entries[name].raw if name in entries else "" for name in ("apiversion", "kind"))
+    version, kind = (
+        entries[name].raw if name in entries else "" for name in ("apiversion", "kind")
+    )
     if "metadata" in entries and entries["metadata"].entries:
         return bool(version or kind)
+
     is_built_in = kind in api_versions.SERVED and bool(version or "spec" in entries)
     return is_built_in or version.startswith(CONFIGURATION_GROUPS)
 
 
-def _read_object(result: Document, path: str, root: tree.Node, source: str, *, shared: bool) -> None:
+def _read_object(
+    result: Document, path: str, root: tree.Node, source: str, *, shared: bool
+) -> None:
     """Adds an object, or the reason why the rules cannot check it."""
     report = Report(path, api="the kind")
-    version, kind = root.text("apiVersion") or "", root.text("kind") or ""
-    if root.get("sops", "mac") is not None:  # any value may be encrypted, and an edit would break the checksum
+    version = root.text("apiVersion") or ""
+    kind = root.text("kind") or ""
+    # Any value may be encrypted, and an edit would break the checksum.
+    if root.get("sops", "mac") is not None:
         name = f"{kind} {root.text('metadata', 'name') or ''}" if "ENC[" not in kind else path
         result.skipped.append(Skipped("object", name, skipped.ENCRYPTED, path, root.line + 1))
         result.complete &= kind in {"Secret", "ConfigMap"} or "ENC[" in kind or "." in version
         return
+
     metadata = None  # for the documents of other tools, which have no name
     if kind and version.startswith(CONFIGURATION_GROUPS):
         metadata = {"name": root.text("clusterName") or "kubernetes"}
-    elif not root.text("metadata", "name") and (version.rpartition("/")[0], kind) in list(resource_fields.FILE_KINDS):
+    elif not root.text("metadata", "name") and (version.rpartition("/")[0], kind) in list(
+        resource_fields.FILE_KINDS
+    ):
         metadata = {"name": path, "namespace": root.text("metadata", "namespace") or ""}
+
     if metadata:
-        result.manifests.append(Manifest(path, root, {**_data(root, []), "metadata": metadata}, shared, source))
+        result.manifests.append(
+            Manifest(path, root, {**_data(root, []), "metadata": metadata}, shared, source)
+        )
         return
+
     if not _is_object(report, root):
         result.findings += report.findings
         result.complete = False
         for nested in _nested_objects(root):
             _read_object(result, path, nested, source, shared=True)
         return
+
     class_name = api_versions.class_of(version, kind)
-    if problem := api_versions.not_served(version, kind):
+    problem = api_versions.not_served(version, kind)
+    if problem:
         report.add(REMOVED, root.get(problem.field), problem.message, remedy=problem.remedy)
         class_name = api_versions.read_as_served(root, version, kind)
         result.complete &= kind in api_versions.SERVED or kind == "PodSecurityPolicy"
-    shape = kinds.shape_of(class_name) if class_name and kind != "CustomResourceDefinition" else None
+
+    shape = (
+        kinds.shape_of(class_name) if class_name and kind != "CustomResourceDefinition" else None
+    )
     dollars: list[str] = []
-    data, variables = _data(root, dollars), Variables()
-    if dollars and kind != "Secret" and kind not in skipped.RELEASES.get(version.rpartition("/")[0], ()):
+    data = _data(root, dollars)
+    variables = Variables()
+    if (
+        dollars
+        and kind != "Secret"
+        and kind not in skipped.RELEASES.get(version.rpartition("/")[0], ())
+    ):
         variables.substitute(root, shape)
         data = _data(root, dollars) if variables.defaulted else data
+
     manifest = Manifest(path, root, data, shared, source, has_variables=bool(variables.defaulted))
     if variables.unresolved:
-        result.findings.append(replace(_unresolved(manifest, variables.unresolved[0]), object=manifest.ref))
+        result.findings.append(
+            replace(_unresolved(manifest, variables.unresolved[0]), object=manifest.ref)
+        )
         return
+
     for node in variables.defaulted:
         reason = "values other than the default"
-        result.skipped.append(Skipped("variable", variables.describe(node), reason, path, node.line + 1))
-    findings = secret_values.not_encoded(path, root, REFUSED) if (version, kind) == ("v1", "Secret") else []
+        result.skipped.append(
+            Skipped("variable", variables.describe(node), reason, path, node.line + 1)
+        )
+
+    findings = (
+        secret_values.not_encoded(path, root, REFUSED)
+        if (version, kind) == ("v1", "Secret")
+        else []
+    )
     if shape is not None:
         report.findings += _check_fields(manifest, shape)
         if not any(finding.rule is REFUSED for finding in report.findings):
-            violated = [*constraints.findings(path, root, shape, REFUSED)]  # the other rules can still check the object
+            # The other rules can still check the object.
+            violated = [*constraints.findings(path, root, shape, REFUSED)]
             if violated and result.may_be_patch:
                 violated = []
                 result.skipped.append(manifest.as_skipped(skipped.PATCH))
             findings += map(secret_values.without_key, violated) if kind == "Secret" else violated
     elif "." in manifest.group and not problem:
         findings = _check_custom_resource(manifest)
-    if shape is None and (name_node := root.get("metadata", "name")) and not isinstance(name_node.value, str | None):
+
+    if (
+        shape is None
+        and (name_node := root.get("metadata", "name"))
+        and not isinstance(name_node.value, str | None)
+    ):
         message = f"expected a string, got {structure.describe_type(name_node)}"
         report.add(REFUSED, name_node, message, remedy="write the name in quotes")
+
     for finding in (*findings, *report.findings):
         is_named = root.text("metadata", "name") or root.text("metadata", "generateName")
         result.findings.append(replace(finding, object=manifest.ref if is_named else None))
+
     refused = [finding.field for finding in report.findings if finding.rule is REFUSED]
     if kind == "PodDisruptionBudget":
         data.setdefault("spec", {})
     elif kind == "ResourceQuota":  # the rules about quotas cannot evaluate an invalid scope
         refused += [finding.field for finding in findings]
-    elif refused == ["spec"] and root.get("spec", "template", "spec") and not root.get("spec", "selector"):
-        labels = labels_of(data["spec"]["template"]) or {"app": manifest.name}  # what the missing selector would have
+    elif (
+        refused == ["spec"]
+        and root.get("spec", "template", "spec")
+        and not root.get("spec", "selector")
+    ):
+        # What the missing selector would have.
+        labels = labels_of(data["spec"]["template"]) or {"app": manifest.name}
         data["spec"]["template"].setdefault("metadata", {})["labels"] = labels
         data["spec"]["selector"], refused = {"matchLabels": labels}, []
     elif kind == "ConfigMap" and refused and all(name.startswith("data.") for name in refused):
         entries = manifest.node("data")[0].entries  # the program's settings can still be checked
         data["data"], refused = {key: node.text() or node.raw for key, node in entries.items()}, []
+
     if (problem and shape is None) or refused:
         result.skipped.append(manifest.as_skipped(skipped.INVALID))
         result.complete &= not refused
@@ -315,12 +396,18 @@ def _nested_objects(node: tree.Node) -> Iterator[tree.Node]:
 def _check_custom_resource(manifest: Manifest) -> list[LintFinding]:
     """Reports a wrong API group, and unknown fields. Types are not checked, since a value may be a variable."""
     problem, shape = resource_fields.describe(str(manifest.data["apiVersion"]), manifest.kind)
-    report, spec = Report(manifest.path, api="the kind"), manifest.root.get("spec")
+    report = Report(manifest.path, api="the kind")
+    spec = manifest.root.get("spec")
     if shape and spec and spec.entries:
         structure.check(report, spec, shape)
-    report.findings = [_translated(f, manifest) for f in report.findings if f.rule is structure.UNKNOWN]
+
+    report.findings = [
+        _translated(f, manifest) for f in report.findings if f.rule is structure.UNKNOWN
+    ]
     if problem:
-        report.add(REMOVED, manifest.root.get(problem.field), problem.message, remedy=problem.remedy)
+        report.add(
+            REMOVED, manifest.root.get(problem.field), problem.message, remedy=problem.remedy
+        )
     return report.findings
 
 
@@ -329,14 +416,21 @@ def _unresolved(manifest: Manifest, node: tree.Node) -> LintFinding:
     tool = "flux envsubst" if re.search(r"\$\{\w+[^\w}]", node.raw) else "envsubst"
     command = f"… | {tool}" if manifest.path == STDIN else f"{tool} < {argument(manifest.path)}"
     message = f"it has the variable {Variables.describe(node)} and was not rendered: {command} | k8sha lint -"
-    remedy = "export the variables and substitute them, or give each a default, as in ${replicas:=3}"
-    return LintFinding(manifest.path, *node.place, UNREADABLE, UNREADABLE.severity, node.field, message, remedy)
+    remedy = (
+        "export the variables and substitute them, or give each a default, as in ${replicas:=3}"
+    )
+    return LintFinding(
+        manifest.path, *node.place, UNREADABLE, UNREADABLE.severity, node.field, message, remedy
+    )
 
 
 def _helm_sources(text: str) -> list[tuple[int, str]]:
     """Returns Helm's ``# Source:`` comments with their line numbers, after an empty entry for the start of the text."""
     lines = enumerate(text.split("\n")) if "# Source: " in text else ()
-    return [(-1, ""), *((number, match[1]) for number, line in lines if (match := _HELM_SOURCE.match(line)))]
+    return [
+        (-1, ""),
+        *((number, match[1]) for number, line in lines if (match := _HELM_SOURCE.match(line))),
+    ]
 
 
 def _is_object(report: Report, root: tree.Node) -> bool:
@@ -344,12 +438,18 @@ def _is_object(report: Report, root: tree.Node) -> bool:
     if not isinstance(root.value, dict):
         report.add(REFUSED, root, f"expected an object, got {structure.describe_type(root)}")
         return False
+
     absent = [name for name in ("apiVersion", "kind") if not root.text(name)]
-    if not any((name := root.get("metadata", key)) and name.value for key in ("name", "generateName")):
+    if not any(
+        (name := root.get("metadata", key)) and name.value for key in ("name", "generateName")
+    ):
         absent.append("metadata.name")
+
     if absent:
         version = api_versions.SERVED.get(root.text("kind") or "")
-        fields = ", ".join(f"{name}: {version}" if name == "apiVersion" and version else name for name in absent)
+        fields = ", ".join(
+            f"{name}: {version}" if name == "apiVersion" and version else name for name in absent
+        )
         usual_keys = {"apiVersion", "kind", "metadata", "spec", "data"}
         other_keys = [name for name in root.entries if name not in usual_keys and name.isalpha()]
         near = get_close_matches(absent[0].partition(".")[0], other_keys, n=1, cutoff=0.7)
@@ -363,12 +463,19 @@ def _check_fields(manifest: Manifest, shape: Shape) -> list[LintFinding]:
     report = Report(manifest.path, api="the kind")
     structure.check(report, manifest.root, shape)
     rated = (kinds.rated(f, shape) if f.rule is structure.UNKNOWN else f for f in report.findings)
-    findings = [_translated(finding, manifest) for finding in rated if finding.rule is not structure.EMPTY]
+    findings = [
+        _translated(finding, manifest) for finding in rated if finding.rule is not structure.EMPTY
+    ]
     if findings and manifest.kind == "Secret":
         findings = secret_values.without_values(findings, manifest.root)
-    absent = next((path for path in kinds.SPECIFIED.get(manifest.kind, ()) if not manifest.node(path)[1]), "")
+
+    absent = next(
+        (path for path in kinds.SPECIFIED.get(manifest.kind, ()) if not manifest.node(path)[1]), ""
+    )
     if absent and not any(finding.rule is REFUSED for finding in findings):
-        report.add(REFUSED, manifest.node(absent)[0], f"{absent} is missing", remedy=f"write {absent}")
+        report.add(
+            REFUSED, manifest.node(absent)[0], f"{absent} is missing", remedy=f"write {absent}"
+        )
         findings.append(report.findings[-1])
     return findings
 
@@ -376,17 +483,30 @@ def _check_fields(manifest: Manifest, shape: Shape) -> list[LintFinding]:
 def _translated(finding: LintFinding, manifest: Manifest) -> LintFinding:
     """Maps a structural finding to this linter's rule ids, and drops edits that would change the object's meaning."""
     rule = UNKNOWN if finding.rule is structure.UNKNOWN else REFUSED
-    edits, remedy = finding.edits, finding.remedy
+    edits = finding.edits
+    remedy = finding.remedy
     field = finding.field.removeprefix(manifest.root.field).removeprefix(".")
-    if finding.rule is structure.QUOTE and field.startswith("data." if manifest.kind == "Secret" else "binaryData."):
-        edits, remedy = (), "encode the value in base64"  # in quotes, the digits would be decoded as base64
-    elif finding.rule is structure.UNQUOTE and field.endswith((".mode", ".defaultMode")):
-        edits, remedy = (), "write the mode as a number; an octal mode needs a leading zero, as in 0644"
-    elif manifest.shared or manifest.has_variables:  # an edit at an anchor would change its aliases too
+    if finding.rule is structure.QUOTE and field.startswith(
+        "data." if manifest.kind == "Secret" else "binaryData."
+    ):
+        # In quotes, the digits would be decoded as base64.
         edits = ()
+        remedy = "encode the value in base64"
+    elif finding.rule is structure.UNQUOTE and field.endswith((".mode", ".defaultMode")):
+        edits = ()
+        remedy = "write the mode as a number; an octal mode needs a leading zero, as in 0644"
+    elif manifest.shared or manifest.has_variables:
+        # An edit at an anchor would change its aliases too.
+        edits = ()
+
     code = CODES.get(finding.rule, "")
-    finding = replace(finding, rule=rule, severity=rule.severity, edits=edits, remedy=remedy, code=code)
-    return secret_values.without_key(finding) if rule is UNKNOWN else finding
+    finding = replace(
+        finding, rule=rule, severity=rule.severity, edits=edits, remedy=remedy, code=code
+    )
+    if rule is not UNKNOWN:
+        return finding
+
+    return secret_values.without_key(finding)
 
 
 def _data(node: tree.Node, dollars: list[str]) -> Any:
@@ -404,4 +524,5 @@ def _data(node: tree.Node, dollars: list[str]) -> Any:
         elif value is None:
             continue
         data[key] = value
+
     return data if is_mapping else list(data.values())

@@ -30,14 +30,25 @@ def _not_checked(result: Result) -> Iterator[str]:
     yield from result.notes
     groups: dict[tuple[str, str], Counter[str]] = {}
     for entry in result.skipped:  # one line for each type and reason; objects are counted by kind
-        name = entry.kind if entry.type == "object" and entry.reason in {NO_RULE, FIELDS_ONLY} else entry.name
+        name = (
+            entry.kind
+            if entry.type == "object" and entry.reason in {NO_RULE, FIELDS_ONLY}
+            else entry.name
+        )
         groups.setdefault((entry.type, entry.reason), Counter())[name] += 1
+
     for (type_, reason), names in groups.items():
-        listed = ", ".join(name if count == 1 else f"{name} ({count})" for name, count in names.most_common(NAMED))
+        listed = ", ".join(
+            name if count == 1 else f"{name} ({count})" for name, count in names.most_common(NAMED)
+        )
         remainder = f" and {len(names) - NAMED} more in --format json" if len(names) > NAMED else ""
         yield f"not checked: {names.total()} {type_}{'s' if names.total() > 1 else ''} ({reason}): {listed}{remainder}"
+
     if result.nothing_checked:
-        yield "nothing was checked" + ": no rule applies to any of the objects" * bool(result.objects)
+        yield "nothing was checked" + ": no rule applies to any of the objects" * bool(
+            result.objects
+        )
+
     if result.unknown:
         count = len(result.unknown)
         yield f"{count} result{'s' * (count > 1)} unknown from the manifests alone: --format json gives the reasons"
@@ -46,7 +57,10 @@ def _not_checked(result: Result) -> Iterator[str]:
 
 
 def as_dict(result: Result, fixed: Sequence[LintFinding] = ()) -> dict[str, Any]:
-    unknown = [{"rule": rule, "subject": subject, "reason": reason} for rule, subject, reason in result.unknown]
+    unknown = [
+        {"rule": rule, "subject": subject, "reason": reason}
+        for rule, subject, reason in result.unknown
+    ]
     return {
         **output.as_dict(result, fixed),
         "accepted": [finding.as_dict() for finding in result.accepted],
@@ -64,6 +78,7 @@ def sarif(result: Result) -> dict[str, Any]:
     notifications = [sarif_notification("note", line) for line in _not_checked(result)]
     invocation = log["runs"][0]["invocations"][0]
     invocation.setdefault("toolExecutionNotifications", []).extend(notifications)
-    if result.missed_everything:  # GitHub would close all alerts after a successful run without results
+    # GitHub would close all alerts after a successful run without results.
+    if result.missed_everything:
         invocation["executionSuccessful"] = False
     return log

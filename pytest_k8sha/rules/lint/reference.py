@@ -24,8 +24,14 @@ change. A finding can have another severity and a more specific remedy than its 
 
 def declarations() -> list[Declaration]:
     """Returns the declarations of the linter and of all installed systems."""
-    for_files = [entry.mistakes for entry in TEXT_FORMATS] + [entry.mistakes for entry in CONFIG_FORMATS]
-    listed = [declaration for entry in (rule_runner.BUILT_IN, *LINT_RULES) for declaration in entry.declarations]
+    for_files = [entry.mistakes for entry in TEXT_FORMATS] + [
+        entry.mistakes for entry in CONFIG_FORMATS
+    ]
+    listed = [
+        declaration
+        for entry in (rule_runner.BUILT_IN, *LINT_RULES)
+        for declaration in entry.declarations
+    ]
     return [*declared_in(objects, refusals, evaluation), *listed, *declared_in(*for_files)]
 
 
@@ -46,6 +52,7 @@ def _inputs(declaration: Declaration) -> list[str]:
         return [files if isinstance(files, str) else files.name]
     if declaration.images == ALL_IMAGES:
         return ["every container"]
+
     kinds = [f"{kind}.{group}" if "." in group else kind for group, kind in declaration.kinds]
     return [*kinds, *(f"the image {image}" for image in declaration.images)]
 
@@ -53,13 +60,20 @@ def _inputs(declaration: Declaration) -> list[str]:
 def descriptions() -> dict[str, dict[str, Any]]:
     """Returns each rule by its id, with the keys that describe a check."""
     keys = ("id", "title", "severity", "why", "remedy")
-    return {rule.id: {key: getattr(rule, key) for key in keys} | {"impact": "", "controls": []} for rule in rules()}
+    return {
+        rule.id: {key: getattr(rule, key) for key in keys} | {"impact": "", "controls": []}
+        for rule in rules()
+    }
 
 
 def markdown() -> str:
     parts = [PREFACE]
     for rule, reads in rules().items():
-        parts += [f"## {rule.id}\n", f"**{rule.title}** ({rule.severity}). {rule.why}\n", f"Remedy: {rule.remedy}.\n"]
+        parts += [
+            f"## {rule.id}\n",
+            f"**{rule.title}** ({rule.severity}). {rule.why}\n",
+            f"Remedy: {rule.remedy}.\n",
+        ]
         parts += [f"`--fix` {rule.fix}.\n"] if rule.fix else []
         parts.append(f"Reads: {', '.join(reads)}.\n")
     return "\n".join(parts)

@@ -25,7 +25,11 @@ if TYPE_CHECKING:
 TIMEOUT = 60.0
 OUTPUT_SIZE = 32 * limits.MIB
 
-_OFFLINE = {"KUBECONFIG": os.devnull, "KUBERNETES_MASTER": "none://none", "GIT_ALLOW_PROTOCOL": "none"}
+_OFFLINE = {
+    "KUBECONFIG": os.devnull,
+    "KUBERNETES_MASTER": "none://none",
+    "GIT_ALLOW_PROTOCOL": "none",
+}
 """Some distributions of kubectl ask the default server for its version, whatever the subcommand."""
 _TEMPLATE = re.compile(r"(?m)^[^#\n\"']*(?:\{\{|\{%)|^\s*\$\{?\w+\}?\s*$")
 """Matches an unquoted expression of a template engine, and a variable that stands for whole lines."""
@@ -90,7 +94,9 @@ def attempt(package: Package, folder: Path, release: Release) -> Outcome:
     else:
         try:
             with temporary.folder() as scratch:
-                outcome = (_chart if is_chart else _kustomization)(package, folder, release, scratch)
+                outcome = (_chart if is_chart else _kustomization)(
+                    package, folder, release, scratch
+                )
         except NoResultError as error:
             outcome = Outcome(Status.NOT_CHECKED, str(error))
 
@@ -99,7 +105,10 @@ def attempt(package: Package, folder: Path, release: Release) -> Outcome:
         outcome = Outcome(Status.UNDECIDED, doubt) if doubt else outcome
 
     template = "helm template {} {}" if is_chart else "kubectl kustomize {} {}"
-    return replace(outcome, command=commands.command(template, commands.Options(sorted(package.options)), folder))
+    return replace(
+        outcome,
+        command=commands.command(template, commands.Options(sorted(package.options)), folder),
+    )
 
 
 def _chart(package: Package, folder: Path, release: Release, scratch: Path) -> Outcome:
@@ -113,7 +122,11 @@ def _chart(package: Package, folder: Path, release: Release, scratch: Path) -> O
     else:
         has_other_values = package.is_dependency
 
-    absent = [name for name in release.values if isinstance(name, OptionalFile) and not (folder / name).is_file()]
+    absent = [
+        name
+        for name in release.values
+        if isinstance(name, OptionalFile) and not (folder / name).is_file()
+    ]
     values = [layer for layer in release.values if layer not in absent]
     outcome = Chart(folder, values, helm, scratch, is_deployed, has_other_values).render()
 
@@ -143,16 +156,22 @@ def _helm(
             files.append(scratch / f"{number}.json")
             files[-1].write_text(json.dumps(layer, ensure_ascii=False), "utf-8", errors="replace")
 
-    name = re.sub(r"[^a-z0-9]+", "-", (release.name or package.chart_name).lower())[:53].strip("-") or "release"
+    name = (
+        re.sub(r"[^a-z0-9]+", "-", (release.name or package.chart_name).lower())[:53].strip("-")
+        or "release"
+    )
     kinds = ",".join(f"{version},{version}/{kind}" for kind, version in SERVED.items())
-    quoted = ['"' + str(file).replace('"', '""') + '"' for file in files]  # helm reads the option as CSV
+    # helm reads the option as CSV.
+    quoted = ['"' + str(file).replace('"', '""') + '"' for file in files]
     options = commands.options(
         namespace=release.namespace or "default",
         values=quoted,
         api_versions=kinds,
         skip_schema_validation="false" if validate else "true",
     )
-    return _run([commands.argv("helm template --skip-tests {} {} {}", options, name, real_path(chart))])
+    return _run(
+        [commands.argv("helm template --skip-tests {} {} {}", options, name, real_path(chart))]
+    )
 
 
 def _kustomization(package: Package, folder: Path, release: Release, scratch: Path) -> Outcome:
@@ -160,8 +179,13 @@ def _kustomization(package: Package, folder: Path, release: Release, scratch: Pa
     if release.overlay or package.file == folder:
         overlay = {"resources": ["."], **release.overlay}
         for key in overlay.keys() & {"resources", "components"}:
-            overlay[key] = [os.path.relpath(target / name, real_path(scratch)) for name in overlay[key]]
-        (scratch / "kustomization.yaml").write_text(json.dumps(overlay, ensure_ascii=False), "utf-8", errors="replace")
+            overlay[key] = [
+                os.path.relpath(target / name, real_path(scratch)) for name in overlay[key]
+            ]
+
+        (scratch / "kustomization.yaml").write_text(
+            json.dumps(overlay, ensure_ascii=False), "utf-8", errors="replace"
+        )
         target = scratch
 
     done = _kustomize(target)
@@ -169,22 +193,32 @@ def _kustomization(package: Package, folder: Path, release: Release, scratch: Pa
         return Outcome(Status.RENDERED, text=done.stdout)
 
     # An older release would refuse valid fields. It does not know sortOptions.
-    (scratch / "kustomization.yaml").write_text("resources: []\nnamePrefix: a\nsortOptions: {order: fifo}\n")
+    (scratch / "kustomization.yaml").write_text(
+        "resources: []\nnamePrefix: a\nsortOptions: {order: fifo}\n"
+    )
     if _kustomize(scratch).code:
         raise NoResultError("kustomize does not work, or is older than 5.0")
+
     return Outcome(Status.REFUSED, "kustomize does not build it")
 
 
 def _kustomize(folder: Path) -> Completed:
     options = commands.options(load_restrictor="LoadRestrictionsNone")  # as Flux does
-    return _run([commands.argv(line, options, folder) for line in ("kustomize build {} {}", "kubectl kustomize {} {}")])
+    return _run(
+        [
+            commands.argv(line, options, folder)
+            for line in ("kustomize build {} {}", "kubectl kustomize {} {}")
+        ]
+    )
 
 
 def _other_cause(package: Package, release: Release) -> str:
     """Returns why a kustomization that kustomize refuses may still be deployed; empty if nothing suggests that."""
     if package.file == package.folder:  # the linter has listed the files of a release's folder
         folder = real_path(package.folder)
-        ignores_files = any(os.path.lexists(parent / ".sourceignore") for parent in (folder, *folder.parents))
+        ignores_files = any(
+            os.path.lexists(parent / ".sourceignore") for parent in (folder, *folder.parents)
+        )
         below = [real_path(file).parts[len(folder.parts) :] for file in package.manifests]
         has_hidden_files = any(part.startswith(".") for parts in below for part in parts)
         if ignores_files or has_hidden_files or not release.builds_folders:
@@ -201,7 +235,9 @@ def _other_cause(package: Package, release: Release) -> str:
 
 def _is_template(file: Path) -> bool:
     """A block of text, such as an alerting rule, may have expressions in a file that is no template."""
-    outside_blocks = re.sub(r"(?m)^( *)\S.*[|>][-+\d]* *\n(?:\1 .*\n| *\n)*", "", text_of(file) + "\n")
+    outside_blocks = re.sub(
+        r"(?m)^( *)\S.*[|>][-+\d]* *\n(?:\1 .*\n| *\n)*", "", text_of(file) + "\n"
+    )
     return bool(_TEMPLATE.search(outside_blocks))
 
 
@@ -221,12 +257,21 @@ def _run(candidates: Sequence[Sequence[str]]) -> Completed:
     if argv is None:
         raise NoResultError(f"{' or '.join(argv[0] for argv in candidates)} is not on PATH")
 
-    env = {name: value for name, value in os.environ.items() if not name.startswith(("HELM_", "KUBE", "KUSTOMIZE_"))}
-    env.setdefault("GOGC", "400")  # they end within seconds, so collecting garbage less often saves a seventh
+    env = {
+        name: value
+        for name, value in os.environ.items()
+        if not name.startswith(("HELM_", "KUBE", "KUSTOMIZE_"))
+    }
+    # They end within seconds, so collecting garbage less often saves a seventh.
+    env.setdefault("GOGC", "400")
     try:
-        done = processes.run(argv, timeout=TIMEOUT, env=env | _OFFLINE | {"HELM_NO_PLUGINS": "1"}, check=False)
+        done = processes.run(
+            argv, timeout=TIMEOUT, env=env | _OFFLINE | {"HELM_NO_PLUGINS": "1"}, check=False
+        )
     except (ProgramFailed, ProgramUnavailable):
-        raise NoResultError(f"{argv[0]} did not start, or did not end within {TIMEOUT:g} s") from None
+        raise NoResultError(
+            f"{argv[0]} did not start, or did not end within {TIMEOUT:g} s"
+        ) from None
 
     if done.code < 0:
         raise NoResultError(f"{argv[0]} was stopped by signal {-done.code}")

@@ -31,7 +31,9 @@ class ResourceFields:
 
     @property
     def versions(self) -> dict[str, str]:
-        return {kind: version for version, kinds in self._data["versions"].items() for kind in kinds}
+        return {
+            kind: version for version, kinds in self._data["versions"].items() for kind in kinds
+        }
 
     def describes(self, version: str, kind: str) -> bool:
         """A kind may be listed under several versions. `versions` then has the last one."""
@@ -42,7 +44,9 @@ class ResourceFields:
         return read_bundle(self._data, "").kinds
 
 
-RESOURCE_FIELDS: ExtensionPoint[ResourceFields] = ExtensionPoint("LintSupport.resource_fields", ResourceFields)
+RESOURCE_FIELDS: ExtensionPoint[ResourceFields] = ExtensionPoint(
+    "LintSupport.resource_fields", ResourceFields
+)
 
 FILE_KINDS: ExtensionPoint[tuple[str, str]] = ExtensionPoint("LintSupport.file_kinds", tuple)
 
@@ -55,9 +59,12 @@ def describe(version: str, kind: str) -> tuple[NotServed | None, Shape | None]:
         if group in entry.unserved:
             message = f"neither Kubernetes nor a current add-on serves {group}, so no controller acts on the object"
             return NotServed("apiVersion", message, entry.unserved[group]), None
+
         if group in entry.groups and (served := entry.versions.get(kind)):
             if not served.startswith(f"{group}/"):
-                problem = NotServed("apiVersion", f"{group} has no kind {kind}", f"write apiVersion: {served}")
+                problem = NotServed(
+                    "apiVersion", f"{group} has no kind {kind}", f"write apiVersion: {served}"
+                )
                 return problem, entry.specs[kind]
             return None, entry.specs[kind] if entry.describes(version, kind) else None
     return None, None

@@ -16,7 +16,15 @@ from pytest_k8sha.rules.lint import renderers, unrendered
 from pytest_k8sha.rules.lint.engine import source
 from pytest_k8sha.rules.lint.renderers import LocalReleaseKind, Release
 from pytest_k8sha.rules.lint.skipped import RELEASE_KINDS
-from pytest_k8sha.rules.lint.unrendered import CHART, KIND, Package, joined, kustomization_in, real_path, text_of
+from pytest_k8sha.rules.lint.unrendered import (
+    CHART,
+    KIND,
+    Package,
+    joined,
+    kustomization_in,
+    real_path,
+    text_of,
+)
 
 if TYPE_CHECKING:
     from concurrent.futures import Executor, Future
@@ -24,7 +32,8 @@ if TYPE_CHECKING:
     from pytest_k8sha.rules.lint.outcomes import Outcome
 
 MAX_RELEASES = 1000
-_CUSTOM_GROUP = re.compile(r"\napiVersion: *[\"']?[\w-]+\.[\w.-]+(?<!k8s\.io)/")  # ten times as fast as with ^
+# ten times as fast as with ^.
+_CUSTOM_GROUP = re.compile(r"\napiVersion: *[\"']?[\w-]+\.[\w.-]+(?<!k8s\.io)/")
 _VARIABLE = re.compile(r"(?<!\$)\$\{(\w+)(?::?[=-]([^{}$]*))?\}")
 
 
@@ -46,19 +55,26 @@ class Rendering:
 
     @property
     def obstacle(self) -> str:
-        return renderers.explanation(self.output.result()) if self.output else ""
+        if not self.output:
+            return ""
+        return renderers.explanation(self.output.result())
 
     @cached_property
     def text(self) -> str:
         if self.output is None:
             return "\n---\n".join(map(text_of, self.package.manifests))
-        variables, text = self.release.variables or {}, self.output.result().text
-        return _VARIABLE.sub(lambda m: variables[m[1]] or m[2] or "" if m[1] in variables else m[0], text)
+        variables = self.release.variables or {}
+        text = self.output.result().text
+        return _VARIABLE.sub(
+            lambda m: variables[m[1]] or m[2] or "" if m[1] in variables else m[0], text
+        )
 
     @cached_property
     def _by_kind(self) -> dict[str, list[str]]:
         documents = re.split(r"(?m)^---", self.text)
-        return grouped((match[1] if (match := KIND.search(text)) else "", text) for text in documents)
+        return grouped(
+            (match[1] if (match := KIND.search(text)) else "", text) for text in documents
+        )
 
     def objects(self, kind: str) -> list[dict[str, Any]]:
         if kind not in self._parsed:
@@ -90,11 +106,16 @@ class Group:
         self.complete &= bool(release.namespace)
 
 
-def groups(roots: Sequence[Package], files: Sequence[Path], arguments: Sequence[Path]) -> list[Group]:
+def groups(
+    roots: Sequence[Package], files: Sequence[Path], arguments: Sequence[Path]
+) -> list[Group]:
     """Returns a group for each root that no release deploys, and for each folder whose ``files`` have releases that
     deploy other folders."""
     folders = grouped((file.parent, file) for file in files)
-    plain = [Rendering(Package(at, {*map(real_path, paths)}, paths), Release(), None) for at, paths in folders.items()]
+    plain = [
+        Rendering(Package(at, {*map(real_path, paths)}, paths), Release(), None)
+        for at, paths in folders.items()
+    ]
     with ExitStack() as cleanup:
         repository = _Repository(cleanup, [Path.cwd(), *map(real_path, arguments)])
         starts = [repository.start(root, root.file.parent, Release()) for root in roots]
@@ -102,11 +123,16 @@ def groups(roots: Sequence[Package], files: Sequence[Path], arguments: Sequence[
         candidates += [group for group in map(repository.follow, plain) if group.followed]
         for attempt in repository.outputs.values():
             attempt.result()  # leaving the block cancels what has not started
-    kept, deployed = set(), set[Path]()
-    for group, inputs in sorted(((group, group.inputs) for group in candidates), key=lambda pair: -len(pair[1])):
+
+    kept = set()
+    deployed = set[Path]()
+    for group, inputs in sorted(
+        ((group, group.inputs) for group in candidates), key=lambda pair: -len(pair[1])
+    ):
         if not inputs <= deployed:
             kept.add(group)
             deployed |= inputs
+
     return [group for group in candidates if group in kept]
 
 
@@ -120,14 +146,17 @@ class _Repository:
 
     @cached_property
     def pool(self) -> Executor:
-        from concurrent.futures import ThreadPoolExecutor  # it imports logging, and plain manifests need neither
+        # It imports logging, and plain manifests need neither.
+        from concurrent.futures import ThreadPoolExecutor
 
         pool = ThreadPoolExecutor(min(8, os.cpu_count() or 1))
         self.cleanup.callback(pool.shutdown, cancel_futures=True)
         return pool
 
     def start(self, package: Package, folder: Path, release: Release) -> Rendering:
-        is_plain = not (package.needs_rendering or package.obstacle or release.variables is not None)
+        is_plain = not (
+            package.needs_rendering or package.obstacle or release.variables is not None
+        )
         if is_plain and len(package.inputs) <= 1:  # it lists nothing
             return Rendering(package, release, None)
 
@@ -138,22 +167,29 @@ class _Repository:
 
         if is_plain:
             return Rendering(package, release, None, validation=self.outputs[key])
+
         return Rendering(package, release, self.outputs[key])
 
     def follow(self, first: Rendering) -> Group:
-        group, started = Group([first]), set[str]()
+        group = Group([first])
+        started = set[str]()
         for rendering in group.renderings:  # the list grows
             if rendering.obstacle:
                 group.add_unknown(rendering.release)
+
             for name, release in _releases(rendering, group):
-                if not (folder := self._folder(first.package.file, release.path)) or len(started) > MAX_RELEASES:
+                folder = self._folder(first.package.file, release.path)
+                if not folder or len(started) > MAX_RELEASES:
                     group.add_unknown(release)
                     continue
+
                 group.followed.add(name)
-                if (key := repr((release, release.variables))) not in started:
+                key = repr((release, release.variables))
+                if key not in started:
                     started.add(key)
                     package, completed = _package(folder, release)
                     group.renderings.append(self.start(package, folder, completed))
+
         if any(first.package.inputs <= other.package.inputs for other in group.renderings[1:]):
             group.renderings.remove(first)  # it deploys itself
         return group
@@ -174,23 +210,48 @@ def _releases(rendering: Rendering, group: Group) -> Iterator[tuple[tuple[str, s
     for kind in RELEASE_KINDS if _CUSTOM_GROUP.search(f"\n{rendering.text}") else ():
         for obj in rendering.objects(kind.kind):
             if str(obj.get("apiVersion")).startswith(f"{kind.api_group}/"):
-                name, release = "", Release()
-                with suppress(AttributeError, LookupError, TypeError, ValueError):  # no schema has validated it
+                name = ""
+                release = Release()
+                # No schema has validated it.
+                with suppress(AttributeError, LookupError, TypeError, ValueError):
                     obj["metadata"].setdefault("namespace", rendering.release.namespace)
                     name = str(obj["metadata"]["name"])
-                    release = kind.release(obj, group.objects) if isinstance(kind, LocalReleaseKind) else release
-                if release.variables is None and rendering.release.variables is not None and release.values:
-                    release = replace(release, variables={})  # its values may have unresolved variables
+                    release = (
+                        kind.release(obj, group.objects)
+                        if isinstance(kind, LocalReleaseKind)
+                        else release
+                    )
+
+                if (
+                    release.variables is None
+                    and rendering.release.variables is not None
+                    and release.values
+                ):
+                    # Its values may have unresolved variables.
+                    release = replace(release, variables={})
                 yield (kind.kind, name), release
 
 
 def _package(folder: Path, release: Release) -> tuple[Package, Release]:
     """Returns the package of a release. A folder without a kustomization file gets one that lists its manifests."""
-    package, overlay = next(Package.of(folder), None), dict(release.overlay)
+    package = next(Package.of(folder), None)
+    overlay = dict(release.overlay)
     if package is None:
-        files = [file for file in source.listing(folder).files if release.recursive or file.parent == folder]
-        names = (_resource(file.relative_to(folder), folder) for file in files if KIND.search(text_of(file)))
-        package, overlay["resources"] = Package(folder), [f"./{name}" for name in dict.fromkeys(names) if name]
+        files = [
+            file
+            for file in source.listing(folder).files
+            if release.recursive or file.parent == folder
+        ]
+        names = (
+            _resource(file.relative_to(folder), folder)
+            for file in files
+            if KIND.search(text_of(file))
+        )
+        package, overlay["resources"] = (
+            Package(folder),
+            [f"./{name}" for name in dict.fromkeys(names) if name],
+        )
+
     package.add_fields(folder / CHART, overlay)
     package.note_changes(folder / CHART, overlay)
     return package, replace(release, overlay=overlay)
@@ -200,4 +261,7 @@ def _resource(file: Path, folder: Path) -> Path | None:
     """Returns the outermost kustomization that a file is in, or else the file. None if it is part of a chart."""
     above = list(reversed(file.parents))
     in_chart = any((folder / parent / CHART).is_file() for parent in above)
-    return next((parent for parent in above if kustomization_in(folder / parent)), None if in_chart else file)
+    return next(
+        (parent for parent in above if kustomization_in(folder / parent)),
+        None if in_chart else file,
+    )

@@ -14,7 +14,9 @@ if TYPE_CHECKING:
     from pytest_k8sha.core.finding import Finding
     from pytest_k8sha.rules.lint.manifest_set import ManifestSet
 
-ROUTE_LINTERS: ExtensionPoint[Callable[[ManifestSet], Iterable[Finding]]] = ExtensionPoint("LintSupport.route_linters")
+ROUTE_LINTERS: ExtensionPoint[Callable[[ManifestSet], Iterable[Finding]]] = ExtensionPoint(
+    "LintSupport.route_linters"
+)
 
 
 def references(applied: ManifestSet) -> Iterator[Finding]:
@@ -33,4 +35,5 @@ def backends(applied: ManifestSet) -> Iterator[Finding]:
             checkable.append(ingress)
         else:
             yield unknown_services(ingress, namespace)
+
     yield from conflicts.ingress_backends(replace(applied.inventory, ingresses=checkable))

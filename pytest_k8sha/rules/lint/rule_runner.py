@@ -34,7 +34,9 @@ if TYPE_CHECKING:
     from pytest_k8sha.rules.workloads.objects import Object
 
 _CONTAINER_MODULES = (scripts, backups, kubectl, servers, health_checks, container_spec)
-BUILT_IN = LintRules.of(*_CONTAINER_MODULES, limits, peers, roles, definitions, cluster_wide_policies)
+BUILT_IN = LintRules.of(
+    *_CONTAINER_MODULES, limits, peers, roles, definitions, cluster_wide_policies
+)
 CONTAINER_RULES = BUILT_IN.containers
 
 
@@ -44,16 +46,23 @@ class Inputs:
 
     by_kind: Mapping[tuple[str, str], list[Object]]
     rules: Sequence[LintRules]
-    substituted: Collection[str] = ()  # the paths of the renderings in which Flux substitutes variables
+    # The paths of the renderings in which Flux substitutes variables.
+    substituted: Collection[str] = ()
 
     @cached_property
     def relations(self) -> list[schema.Declared]:
-        return schema.declared_for({group for (group, _), (obj, *_) in self.by_kind.items() if is_custom(obj)})
+        return schema.declared_for(
+            {group for (group, _), (obj, *_) in self.by_kind.items() if is_custom(obj)}
+        )
 
     @cached_property
     def counts(self) -> Counter[tuple[schema.Kind, str]]:
         """How many objects have each kind and name."""
-        return Counter((kind, obj["metadata"].get("name")) for kind, objects in self.by_kind.items() for obj in objects)
+        return Counter(
+            (kind, obj["metadata"].get("name"))
+            for kind, objects in self.by_kind.items()
+            for obj in objects
+        )
 
 
 def is_custom(obj: Object) -> bool:
@@ -73,7 +82,9 @@ class Outcome:
 
 def mistakes_of(pod: Pod) -> Iterator[Finding]:
     rules = (*CONTAINER_RULES, *catalogue().containers)
-    return (mistake for container in pod.containers for rule in rules for mistake in rule(container))
+    return (
+        mistake for container in pod.containers for rule in rules for mistake in rule(container)
+    )
 
 
 def _has_shell_script(pod: Pod) -> bool:
@@ -81,8 +92,11 @@ def _has_shell_script(pod: Pod) -> bool:
 
 
 def run(applied: ManifestSet, inputs: Inputs) -> Outcome:
-    scope = Scope(applied.inventory.objects, lambda group, kind: inputs.by_kind.get((group, kind), []))
-    outcome, mistakes = Outcome(), list["Finding"]()
+    scope = Scope(
+        applied.inventory.objects, lambda group, kind: inputs.by_kind.get((group, kind), [])
+    )
+    outcome = Outcome()
+    mistakes = list["Finding"]()
     manifests = {id(manifest.data): manifest for manifest in applied.manifests}
     for pod in scope.pods:
         mistakes += mistakes_of(pod)
@@ -91,51 +105,75 @@ def run(applied: ManifestSet, inputs: Inputs) -> Outcome:
             outcome.checked.append(manifest)
         if _has_shell_script(pod) and not shell_syntax.has_parser():
             outcome.without_parser.append(manifest)
+
         for container in pod.containers:
             for script in container.scripts:
                 if not script.commands and script.text.strip():
                     reason = f"the linter cannot parse the shell script of its {script.role}"
-                    outcome.unknown.append((scripts.MISSING_PROGRAM.id, _subject(manifest, container.name), reason))
+                    outcome.unknown.append(
+                        (scripts.MISSING_PROGRAM.id, _subject(manifest, container.name), reason)
+                    )
+
     for entry in (BUILT_IN, *inputs.rules):
         for (group, kind), rule in entry.objects.items():
             for obj in scope.objects(group, kind):
                 manifest = manifests[id(obj)]
                 try:
                     mistakes += rule(obj, scope)
-                except (AttributeError, LookupError, TypeError, ValueError):  # no schema validates custom resources
-                    outcome.unknown.append((IGNORED.id, _subject(manifest), "a field has an unexpected type"))
+                except (AttributeError, LookupError, TypeError, ValueError):
+                    # No schema validates custom resources.
+                    outcome.unknown.append(
+                        (IGNORED.id, _subject(manifest), "a field has an unexpected type")
+                    )
+
                 if is_custom(obj):
                     outcome.checked.append(manifest)
+
     mistakes += _relations(applied, inputs, outcome)
     mistakes += [*limits.refused_pods(applied, scope), *peers.service_ports(applied, scope)]
-    mistakes += [*peers.separate_selectors(applied, scope), *scripts.replaced_variables(applied, inputs.substituted)]
+    mistakes += [
+        *peers.separate_selectors(applied, scope),
+        *scripts.replaced_variables(applied, inputs.substituted),
+    ]
     for config_map in scope.objects("", "ConfigMap"):
-        if (embedded := lint_config_map(config_map, scope)) is not None:
+        embedded = lint_config_map(config_map, scope)
+        if embedded is not None:
             mistakes += embedded
             outcome.checked.append(manifests[id(config_map)])
+
     config_maps, in_text_files = text_files.lint_config_maps(scope.objects("", "ConfigMap"))
     mistakes += in_text_files
     outcome.checked += [manifests[id(config_map)] for config_map in config_maps]
     outcome.checked += [manifests[id(source_of(mistake).obj)] for mistake in mistakes]
     findings = (_finding(mistake, manifests[id(source_of(mistake).obj)]) for mistake in mistakes)
-    outcome.findings = list(dict.fromkeys(findings))  # several containers may run one script of a ConfigMap
+    # several containers may run one script of a ConfigMap.
+    outcome.findings = list(dict.fromkeys(findings))
     return outcome
 
 
 def _relations(applied: ManifestSet, inputs: Inputs, outcome: Outcome) -> list[Finding]:
-    rules = {rule.id: rule for entry in inputs.rules for declared in entry.declarations for rule in declared.rules}
+    rules = {
+        rule.id: rule
+        for entry in inputs.rules
+        for declared in entry.declarations
+        for rule in declared.rules
+    }
     result = evaluation.Evaluation(rules)
     evaluation.evaluate(applied, inputs.relations, inputs.counts, result)
     checked = {id(obj) for obj in result.checked if is_custom(obj)}
     outcome.checked += [manifest for manifest in applied.manifests if id(manifest.data) in checked]
-    for link in {(link.kind, link.namespace, link.name): link for link in result.unresolved}.values():
+    for link in {
+        (link.kind, link.namespace, link.name): link for link in result.unresolved
+    }.values():
         reason = f"the manifests do not have the {link.kind[1]} {link.name} that it refers to"
         outcome.unknown.append((evaluation.UNRESOLVED.id, _subject(link.source), reason))
     return result.findings
 
 
 def _subject(manifest: Manifest, container: str = "") -> str:
-    return f"{manifest.ref} container {container}" if container else str(manifest.ref)
+    if container:
+        return f"{manifest.ref} container {container}"
+    return str(manifest.ref)
 
 
 def _finding(mistake: Finding, manifest: Manifest) -> LintFinding:
@@ -144,7 +182,9 @@ def _finding(mistake: Finding, manifest: Manifest) -> LintFinding:
     node = location.find(manifest.root)
     line, column = node.key_place
     if location.line is not None and node.style == "|":
-        line, column = node.place[0] + 1 + location.line, 1
+        line = node.place[0] + 1 + location.line
+        column = 1
+
     source = f" (from {manifest.source})" if manifest.source else ""
     field = node.field.removeprefix(manifest.root.field).removeprefix(".")
     message = f"{_subject(manifest, location.container)}: {mistake.seen}{source}"

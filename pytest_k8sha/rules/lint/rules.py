@@ -33,10 +33,15 @@ SEVERITIES: dict[CheckSeverity, Severity] = {
 """The lint severity for each check severity."""
 
 _ROUTE_KINDS = ("HTTPRoute", "GRPCRoute", "TLSRoute", "TCPRoute", "UDPRoute")
-READ_BY_RULES = {("gateway.networking.k8s.io", k) for k in ("Gateway", "ListenerSet", "ReferenceGrant", *_ROUTE_KINDS)}
+READ_BY_RULES = {
+    ("gateway.networking.k8s.io", k)
+    for k in ("Gateway", "ListenerSet", "ReferenceGrant", *_ROUTE_KINDS)
+}
 """Custom resources that a rule reads, and that are not always the subject of a result."""
 
-NEED_A_CLUSTER = {spec.id: spec.needs_cluster for spec in bundled_checks().values() if spec.needs_cluster}
+NEED_A_CLUSTER = {
+    spec.id: spec.needs_cluster for spec in bundled_checks().values() if spec.needs_cluster
+}
 """The checks of workloads that cannot run on manifests, with what each needs."""
 
 
@@ -44,14 +49,21 @@ def judge(applied: ManifestSet) -> Iterator[tuple[str, Finding]]:
     """Yields the check id and the result for each rule and subject."""
     for spec in installed_checks().values():
         with suppress(NotEvaluated):  # there is no subject
-            yield from ((spec.id, result) for result in (spec.on_manifests(applied) if spec.on_manifests else ()))
-    custom = grouped(((m.data["apiVersion"], m.kind), m.data) for m in applied.manifests if is_custom(m.data))
+            yield from (
+                (spec.id, result)
+                for result in (spec.on_manifests(applied) if spec.on_manifests else ())
+            )
+
+    custom = grouped(
+        ((m.data["apiVersion"], m.kind), m.data) for m in applied.manifests if is_custom(m.data)
+    )
     functions = functions_for(custom) if custom else []
     for system in systems() if custom else ():
         if system.built_in and not any(name.startswith(f"{system.package}.") for name in functions):
             continue  # importing the checks of all systems takes longer than linting most folders
         for function in CHECKS.provided_by(system):
-            if (rule := resource_rule_of(function)) and (declared := spec_of(function)):
+            rule = resource_rule_of(function)
+            if rule and (declared := spec_of(function)):
                 for obj in custom.get((rule.api_version, rule.kind), ()):
                     yield from ((declared.id, result) for result in rule.evaluate(obj))
 
@@ -60,4 +72,6 @@ def judge(applied: ManifestSet) -> Iterator[tuple[str, Finding]]:
 def rule_of(check: str) -> Rule:
     spec = installed_checks()[check]
     page = "docs/checks.md" if spec.on_manifests else "docs/writing-systems.md"
-    return Rule(check, SEVERITIES[spec.severity], spec.title, spec.why, spec.remedy.rstrip("."), page=page)
+    return Rule(
+        check, SEVERITIES[spec.severity], spec.title, spec.why, spec.remedy.rstrip("."), page=page
+    )

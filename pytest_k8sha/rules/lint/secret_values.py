@@ -23,8 +23,11 @@ def without_values(findings: list[LintFinding], root: Node) -> list[LintFinding]
     nodes = {node.field: node for node in root.walk()}
     result = []
     for finding in findings:
-        node, remedy = nodes[finding.field], finding.remedy
-        message = finding.message.replace(structure.describe_value(node), structure.describe_type(node))
+        node = nodes[finding.field]
+        remedy = finding.remedy
+        message = finding.message.replace(
+            structure.describe_value(node), structure.describe_type(node)
+        )
         if remedy in {f"write {node.raw}", f'write "{node.raw}"'}:
             remedy = "remove the quotes" if node.style else "put the value in quotes"
         result.append(without_key(replace(finding, message=message, remedy=remedy)))
@@ -34,20 +37,36 @@ def without_values(findings: list[LintFinding], root: Node) -> list[LintFinding]
 def not_encoded(path: str, root: Node, rule: Rule) -> list[LintFinding]:
     """Returns a finding for each value under ``data`` that has a character that base64 does not use. A variable, a
     template and a placeholder of the Argo CD Vault plugin are replaced before the Secret is applied."""
-    data, annotations = root.get("data"), root.get("metadata", "annotations")
-    if data is None or (annotations and any(name.startswith("avp.") for name in annotations.entries)):
+    data = root.get("data")
+    annotations = root.get("metadata", "annotations")
+    if data is None or (
+        annotations and any(name.startswith("avp.") for name in annotations.entries)
+    ):
         return []
+
     message = "it is not base64, so the API server rejects the Secret"
     remedy = "encode the value in base64, or put it under stringData"
     encoded = (node for node in data.entries.values() if isinstance(node.value, str))
-    invalid = (node for node in encoded if _NOT_BASE64.search(node.value) and not _REPLACED.search(node.value))
+    invalid = (
+        node
+        for node in encoded
+        if _NOT_BASE64.search(node.value) and not _REPLACED.search(node.value)
+    )
     fields = ((*node.key_place, rule, rule.severity, node.field) for node in invalid)
-    return [without_key(LintFinding(path, *field, message, remedy, code="not-base64")) for field in fields]
+    return [
+        without_key(LintFinding(path, *field, message, remedy, code="not-base64"))
+        for field in fields
+    ]
 
 
 def without_key(finding: LintFinding) -> LintFinding:
     """Returns the finding without a malformed key, which may contain a value."""
-    if (match := _NOT_A_KEY.search(finding.field)) is None:
+    match = _NOT_A_KEY.search(finding.field)
+    if match is None:
         return finding
-    message = re.sub(r"^the key .* is given twice", "a key is given twice", finding.message, flags=re.DOTALL)
-    return replace(finding, field=finding.field[: match.start()].rpartition(".")[0], message=message, edits=())
+    message = re.sub(
+        r"^the key .* is given twice", "a key is given twice", finding.message, flags=re.DOTALL
+    )
+    return replace(
+        finding, field=finding.field[: match.start()].rpartition(".")[0], message=message, edits=()
+    )

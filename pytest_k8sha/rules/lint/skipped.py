@@ -17,14 +17,18 @@ class ReleaseKind:
     kind: str
 
 
-RELEASE_KINDS: ExtensionPoint[ReleaseKind] = ExtensionPoint("LintSupport.release_kinds", ReleaseKind)
+RELEASE_KINDS: ExtensionPoint[ReleaseKind] = ExtensionPoint(
+    "LintSupport.release_kinds", ReleaseKind
+)
 
 
 class _KindsByGroup(Mapping[str, tuple[str, ...]]):
     """A view of `RELEASE_KINDS`. Looking up a built-in group such as ``apps`` does not load the systems."""
 
     def __getitem__(self, group: str) -> tuple[str, ...]:
-        if "." in group and (kinds := tuple(item.kind for item in RELEASE_KINDS if item.api_group == group)):
+        if "." in group and (
+            kinds := tuple(item.kind for item in RELEASE_KINDS if item.api_group == group)
+        ):
             return kinds
         raise KeyError(group)
 

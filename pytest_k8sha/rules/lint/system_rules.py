@@ -80,7 +80,9 @@ class LintRules:
     """Those of its programs that copy a backup to remote storage."""
     images: tuple[Image, ...] = ()
     dumps: tuple[Dump, ...] = ()
-    objects: Mapping[tuple[str, str], Callable[[Object, Scope], Iterable[Finding]]] = field(default_factory=dict)
+    objects: Mapping[tuple[str, str], Callable[[Object, Scope], Iterable[Finding]]] = field(
+        default_factory=dict
+    )
     """Rules by the API group and kind of their objects. The fields of a custom resource may have any type."""
     declarations: Sequence[Declaration] = field(default=(), compare=False)
 
@@ -90,20 +92,31 @@ class LintRules:
         repository that they name."""
         declared = declared_in(*sources)
         described = {*ALL_IMAGES, *(name for image in images for name in image.repositories)}
-        if missing := {name for declaration in declared for name in declaration.images} - described:
-            raise UsageError("a lint rule names a repository that no Image describes", value=min(missing))
+        missing = {name for declaration in declared for name in declaration.images} - described
+        if missing:
+            raise UsageError(
+                "a lint rule names a repository that no Image describes", value=min(missing)
+            )
 
         def with_rules(image: Image) -> Image:
-            rules = (d.function for d in declared if not set(d.images).isdisjoint(image.repositories))
+            rules = (
+                d.function for d in declared if not set(d.images).isdisjoint(image.repositories)
+            )
             return replace(image, rules=(*image.rules, *rules))
 
         objects = combined(by_kind(*sources))
-        return LintRules(images=tuple(map(with_rules, images)), objects=objects, declarations=declared, **fields)
+        return LintRules(
+            images=tuple(map(with_rules, images)), objects=objects, declarations=declared, **fields
+        )
 
     @property
     def containers(self) -> list[Callable[[Container], Iterable[Finding]]]:
         """The rules for all containers."""
-        return [declaration.function for declaration in self.declarations if declaration.images == ALL_IMAGES]
+        return [
+            declaration.function
+            for declaration in self.declarations
+            if declaration.images == ALL_IMAGES
+        ]
 
 
 LINT_RULES: ExtensionPoint[LintRules] = ExtensionPoint("LintRules", LintRules)
@@ -122,21 +135,27 @@ def rules_for(texts: Iterable[str]) -> list[LintRules]:
     missing = {term for system in systems() for term in terms_of(system)}
     for text in map(str.lower, texts):
         missing = {term for term in missing if term not in text}
-    return LINT_RULES.of(s for s in systems() if not terms_of(s) or not missing.issuperset(terms_of(s)))
+    return LINT_RULES.of(
+        s for s in systems() if not terms_of(s) or not missing.issuperset(terms_of(s))
+    )
 
 
 def base_lacks(container: Container, *, alpine_has_bash: bool = False) -> dict[str, str]:
     """Returns the common programs that an image based on Alpine, Debian or Ubuntu does not have unless it adds them."""
     if "alpine" not in container.image and container.repository != "busybox":
         return {"curl": "", "wget": ""}
-    return {"curl": "wget"} if alpine_has_bash else {"curl": "wget", "bash": "sh"}
+    if alpine_has_bash:
+        return {"curl": "wget"}
+    return {"curl": "wget", "bash": "sh"}
 
 
 _BASE = LintRules(
     programs=("kubectl",),
     images=(
         Image(repositories=("alpine", "busybox", "debian", "ubuntu"), lacks=base_lacks),
-        Image(repositories=("curlimages/curl",), lacks=lambda _: {"bash": "sh"}, variables="CURL_.*"),
+        Image(
+            repositories=("curlimages/curl",), lacks=lambda _: {"bash": "sh"}, variables="CURL_.*"
+        ),
     ),
 )
 
@@ -174,6 +193,11 @@ def server_of(container: Container) -> Server | None:
     image = image_of(container)
     if image is None or image.server is None or container.is_init:
         return None
+
     arguments = (argument for argument, _ in container.command_line)
-    first = next((argument for argument in arguments if not argument.endswith("docker-entrypoint.sh")), "-")
-    return image.server if first.startswith("-") or first.rpartition("/")[2] in image.server.programs else None
+    first = next(
+        (argument for argument in arguments if not argument.endswith("docker-entrypoint.sh")), "-"
+    )
+    if first.startswith("-") or first.rpartition("/")[2] in image.server.programs:
+        return image.server
+    return None

@@ -13,7 +13,13 @@ from pytest_k8sha.rules.tenancy import grants, resource_limits
 from pytest_k8sha.rules.tenancy.access import Pair, Rule
 from pytest_k8sha.rules.tenancy.admission_rules import AdmissionRule
 from pytest_k8sha.rules.tenancy.quota_remedies import QuotaRemedies
-from pytest_k8sha.rules.tenancy.rbac_public import ALL_ACCOUNTS, PUBLIC_SUBJECTS, Roles, account_namespace, subjects_of
+from pytest_k8sha.rules.tenancy.rbac_public import (
+    ALL_ACCOUNTS,
+    PUBLIC_SUBJECTS,
+    Roles,
+    account_namespace,
+    subjects_of,
+)
 from pytest_k8sha.rules.tenancy.rbac_rules import GROUP as RBAC
 from pytest_k8sha.rules.workloads.objects import subject
 
@@ -25,7 +31,8 @@ if TYPE_CHECKING:
     from pytest_k8sha.rules.tenancy.rbac_public import Grant
     from pytest_k8sha.rules.workloads.model import Object
 
-NETWORKING, ADMISSION = "networking.k8s.io", "admissionregistration.k8s.io"
+NETWORKING = "networking.k8s.io"
+ADMISSION = "admissionregistration.k8s.io"
 
 BUILT_IN = {
     "cluster-admin": {"apiGroups": ["*"], "resources": ["*"], "verbs": ["*"]},
@@ -50,40 +57,61 @@ def _of_kind(applied: ManifestSet, group: str, *kinds: str) -> list[Manifest]:
 
 
 def _roles(applied: ManifestSet) -> Roles:
-    built_in: list[Object] = [{"metadata": {"name": name}, "rules": [rule]} for name, rule in BUILT_IN.items()]
+    built_in: list[Object] = [
+        {"metadata": {"name": name}, "rules": [rule]} for name, rule in BUILT_IN.items()
+    ]
     built_in += [{"metadata": {"name": name}} for name in grants.DEFAULT_BINDINGS]
-    roles, cluster_roles = ([m.data for m in _of_kind(applied, RBAC, kind)] for kind in ("Role", "ClusterRole"))
+    roles, cluster_roles = (
+        [m.data for m in _of_kind(applied, RBAC, kind)] for kind in ("Role", "ClusterRole")
+    )
     return Roles(roles, [*built_in, *cluster_roles])
 
 
-def _bindings(applied: ManifestSet, selected: Callable[[str], bool]) -> Iterator[tuple[Manifest, list[str]]]:
+def _bindings(
+    applied: ManifestSet, selected: Callable[[str], bool]
+) -> Iterator[tuple[Manifest, list[str]]]:
     for manifest in _of_kind(applied, RBAC, "RoleBinding", "ClusterRoleBinding"):
-        if subjects := [name for name in subjects_of(manifest.data) if selected(name)]:
+        subjects = [name for name in subjects_of(manifest.data) if selected(name)]
+        if subjects:
             yield manifest, subjects
 
 
 def _without_finding(manifest: Manifest, roles: Roles) -> Finding:
     """Passes only if the manifests show all rules of the binding's role."""
-    name, role = subject(manifest.data), roles.of(manifest.data)
+    name = subject(manifest.data)
+    role = roles.of(manifest.data)
     reference = "{kind} {name}".format_map(manifest.data["roleRef"])
     if role is None:
         return Finding.inconclusive(name, f"{reference} is not in the manifests", about=manifest)
     if role.get("aggregationRule"):
-        return Finding.inconclusive(name, f"{reference} also aggregates ClusterRoles of the cluster", about=manifest)
+        return Finding.inconclusive(
+            name, f"{reference} also aggregates ClusterRoles of the cluster", about=manifest
+        )
+
     return Finding.passed(name, "it grants only public information", about=manifest)
 
 
 def default_accounts(applied: ManifestSet) -> Iterator[Finding]:
     """No binding grants permissions to default service accounts, by name or through a group of service accounts."""
     roles = _roles(applied)
-    for manifest, subjects in _bindings(applied, lambda name: name == ALL_ACCOUNTS or bool(account_namespace(name))):
-        if not (excess := roles.grants(manifest.data, subjects[0])):
+    for manifest, subjects in _bindings(
+        applied, lambda name: name == ALL_ACCOUNTS or bool(account_namespace(name))
+    ):
+        excess = roles.grants(manifest.data, subjects[0])
+        if not excess:
             yield _without_finding(manifest, roles)
             continue
-        names = ", ".join(name if name.startswith("Group ") else "ServiceAccount default" for name in subjects)
-        text = f"it grants {names} the rule {grants.format_rule(excess[0].rule)} of {excess[0].source}"
+
+        names = ", ".join(
+            name if name.startswith("Group ") else "ServiceAccount default" for name in subjects
+        )
+        text = (
+            f"it grants {names} the rule {grants.format_rule(excess[0].rule)} of {excess[0].source}"
+        )
         binding = subject(manifest.data)
-        yield Finding.failed(binding, text, about=manifest, field="subjects", code="default-account-bound")
+        yield Finding.failed(
+            binding, text, about=manifest, field="subjects", code="default-account-bound"
+        )
 
 
 def public_subjects(applied: ManifestSet) -> Iterator[Finding]:
@@ -91,13 +119,24 @@ def public_subjects(applied: ManifestSet) -> Iterator[Finding]:
     every cluster binds to them. Bindings to all service accounts are reported by `default_accounts`."""
     roles = _roles(applied)
     reported = set()
-    for manifest, subjects in _bindings(applied, lambda name: name in PUBLIC_SUBJECTS and name != ALL_ACCOUNTS):
+    for manifest, subjects in _bindings(
+        applied, lambda name: name in PUBLIC_SUBJECTS and name != ALL_ACCOUNTS
+    ):
         excess = [grant for name in subjects for grant in roles.grants(manifest.data, name)[:1]]
         reported |= {grant.role for grant in excess}
-        yield from [_failed(manifest, grant, "subjects") for grant in excess] or [_without_finding(manifest, roles)]
+        yield from [_failed(manifest, grant, "subjects") for grant in excess] or [
+            _without_finding(manifest, roles)
+        ]
+
     for manifest in _of_kind(applied, RBAC, "Role", "ClusterRole"):
-        is_bound = manifest.name.startswith("system:" if manifest.kind == "ClusterRole" else "kubeadm:")
-        if is_bound and manifest.name in grants.DEFAULT_BINDINGS and f"{manifest.kind} {manifest.name}" not in reported:
+        is_bound = manifest.name.startswith(
+            "system:" if manifest.kind == "ClusterRole" else "kubeadm:"
+        )
+        if (
+            is_bound
+            and manifest.name in grants.DEFAULT_BINDINGS
+            and f"{manifest.kind} {manifest.name}" not in reported
+        ):
             reference = {"kind": manifest.kind, "name": manifest.name}
             binding = {**manifest.data, "kind": f"{manifest.kind}Binding", "roleRef": reference}
             excess = roles.grants(binding, grants.DEFAULT_BINDINGS[manifest.name][-1])
@@ -106,7 +145,9 @@ def public_subjects(applied: ManifestSet) -> Iterator[Finding]:
 
 def _failed(manifest: Manifest, grant: Grant, field: str) -> Finding:
     name = subject(manifest.data)
-    return Finding.failed(name, grant.description, about=manifest, remedy=grant.remedy, field=field, code=grant.code)
+    return Finding.failed(
+        name, grant.description, about=manifest, remedy=grant.remedy, field=field, code=grant.code
+    )
 
 
 def _has_pod_controller(applied: ManifestSet, namespace: str) -> bool:
@@ -114,17 +155,28 @@ def _has_pod_controller(applied: ManifestSet, namespace: str) -> bool:
     roles = (role for role in applied.of_kind("Role") if role.namespace == namespace)
     rules = ((role.name, Rule.of(rule)) for role in roles for rule in role.data.get("rules") or [])
     creators = {name for name, rule in rules if rule.matches(Pair("create", "", "pods"))}
-    bindings = (binding.data for binding in applied.of_kind("RoleBinding") if binding.namespace == namespace)
-    subjects = (s for b in bindings if value_at(b, "roleRef.name") in creators for s in b.get("subjects") or [])
+    bindings = (
+        binding.data for binding in applied.of_kind("RoleBinding") if binding.namespace == namespace
+    )
+    subjects = (
+        s
+        for b in bindings
+        if value_at(b, "roleRef.name") in creators
+        for s in b.get("subjects") or []
+    )
     accounts = {entry.get("name") for entry in subjects if entry.get("kind") == "ServiceAccount"}
     workloads = applied.inventory.indexes.workloads[namespace]
-    return any(value_at(w.obj, "spec.template.spec.serviceAccountName") in accounts for w in workloads)
+    return any(
+        value_at(w.obj, "spec.template.spec.serviceAccountName") in accounts for w in workloads
+    )
 
 
 def unused_policies(applied: ManifestSet) -> Iterator[Finding]:
     """Each NetworkPolicy is valid and, if the manifests include the pods, selects at least one."""
-    if not (manifests := _of_kind(applied, NETWORKING, "NetworkPolicy")):
+    manifests = _of_kind(applied, NETWORKING, "NetworkPolicy")
+    if not manifests:
         return  # importing their model takes longer than linting most folders
+
     from pytest_k8sha.rules.tenancy.network import policy
     from pytest_k8sha.rules.tenancy.network.reachability import unused
 
@@ -133,18 +185,29 @@ def unused_policies(applied: ManifestSet) -> Iterator[Finding]:
         problems: list[FileProblem] = []
         written = policy.read(manifest.data, {}, manifest.path, manifest.namespace, problems)
         for problem in problems:
-            field, code = problem.field, f"invalid-field:{problem.field}"
-            yield Finding.failed(manifest.data, problem.message, remedy="correct the field", field=field, code=code)
+            field = problem.field
+            code = f"invalid-field:{problem.field}"
+            yield Finding.failed(
+                manifest.data, problem.message, remedy="correct the field", field=field, code=code
+            )
         policies += [written] if written and applied.shows_pods(manifest.namespace) else []
+
     without_pods = {str(written): reason for written, reason in unused(policies, _pods(applied))}
     for written in policies:
         ref = ObjectRef("NetworkPolicy", written.name, written.namespace, f"{NETWORKING}/v1")
-        is_used, text = str(written) not in without_pods, without_pods.get(str(written), "it selects pods")
+        is_used = str(written) not in without_pods
+        text = without_pods.get(str(written), "it selects pods")
         if not is_used and _has_pod_controller(applied, written.namespace):
-            yield Finding.inconclusive(ref, f"a workload of {written.namespace} may create pods that no manifest shows")
+            yield Finding.inconclusive(
+                ref, f"a workload of {written.namespace} may create pods that no manifest shows"
+            )
         else:
-            remedy = "make spec.podSelector match spec.template.metadata.labels of the intended pods"
-            yield Finding.that(is_used, ref, text, remedy=remedy, field="spec.podSelector", code="selects-no-pods")
+            remedy = (
+                "make spec.podSelector match spec.template.metadata.labels of the intended pods"
+            )
+            yield Finding.that(
+                is_used, ref, text, remedy=remedy, field="spec.podSelector", code="selects-no-pods"
+            )
 
 
 def _pods(applied: ManifestSet) -> dict[str, list[Pod]]:
@@ -159,7 +222,9 @@ def _pods(applied: ManifestSet) -> dict[str, list[Pod]]:
     pods: dict[str, list[Pod]] = {}
     for template in [*templates, *applied.inventory.pods]:
         name = template["metadata"]["namespace"]
-        pods.setdefault(name, []).append(Pod.of({**template, "status": {"podIP": OUTSIDE}}, Namespace(name)))
+        pods.setdefault(name, []).append(
+            Pod.of({**template, "status": {"podIP": OUTSIDE}}, Namespace(name))
+        )
     return pods
 
 
@@ -167,8 +232,11 @@ def operations(applied: ManifestSet) -> Iterator[Finding]:
     """Each policy and webhook that validates new workloads also validates their updates."""
     for manifest in _of_kind(applied, ADMISSION, "ValidatingWebhookConfiguration"):
         for index, webhook in enumerate(manifest.data.get("webhooks") or []):
-            rule = AdmissionRule(f"webhook {webhook['name']}", webhook, tuple(webhook.get("rules") or ()), "")
+            rule = AdmissionRule(
+                f"webhook {webhook['name']}", webhook, tuple(webhook.get("rules") or ()), ""
+            )
             yield _operations(manifest.data, rule, f"webhooks[{index}].rules")
+
     for manifest in _of_kind(applied, ADMISSION, "ValidatingAdmissionPolicy"):
         constraints = (manifest.data.get("spec") or {}).get("matchConstraints") or {}
         rules = tuple(constraints.get("resourceRules") or ())
@@ -180,23 +248,44 @@ def _operations(obj: Object, rule: AdmissionRule, field: str) -> Finding:
     resources = rule.only_new()
     text = f"{rule.name} validates {', '.join(resources)} on CREATE, but not on UPDATE"
     code = f"update-not-validated:{rule.name.partition(' ')[2]}"
-    return Finding.that(not resources, obj, text if resources else "it validates updates", field=field, code=code)
+    return Finding.that(
+        not resources, obj, text if resources else "it validates updates", field=field, code=code
+    )
 
 
 def quotas(applied: ManifestSet) -> Iterator[Finding]:
     """A namespace with a ResourceQuota limits every resource that it shares with other namespaces."""
     manifests = _of_kind(applied, "", "ResourceQuota")
-    for namespace, written in grouped((m.namespace, resource_limits.quota_of(m.data)) for m in manifests).items():
-        if all(quota.classes and all(name.startswith("system-") for name in quota.classes) for quota in written):
+    for namespace, written in grouped(
+        (m.namespace, resource_limits.quota_of(m.data)) for m in manifests
+    ).items():
+        if all(
+            quota.classes and all(name.startswith("system-") for name in quota.classes)
+            for quota in written
+        ):
             continue  # not a tenant: some clusters require this quota for an add-on's critical pods
-        if all(name.startswith("count/") and "." in name for quota in written for name in quota.hard or [""]):
+
+        if all(
+            name.startswith("count/") and "." in name
+            for quota in written
+            for name in quota.hard or [""]
+        ):
             continue  # it comes with an add-on, and limits only the number of its objects
+
         results = resource_limits.bounded(namespace, written)
-        unbounded = {result.subject.partition(": ")[2]: result.seen for result in results if not result.is_passed}
+        unbounded = {
+            result.subject.partition(": ")[2]: result.seen
+            for result in results
+            if not result.is_passed
+        }
         reasons = grouped((reason, name) for name, reason in unbounded.items())
         indexes = applied.inventory.indexes
         pods = {str(workload): workload.pod for workload in indexes.workloads[namespace]}
-        ref, code = ObjectRef("ResourceQuota", written[0].name, namespace), "unbounded-resources"
-        text = "; ".join(f"{', '.join(names)}: {reason}" for reason, names in reasons.items()) or "all are limited"
+        ref = ObjectRef("ResourceQuota", written[0].name, namespace)
+        code = "unbounded-resources"
+        text = (
+            "; ".join(f"{', '.join(names)}: {reason}" for reason, names in reasons.items())
+            or "all are limited"
+        )
         remedy = QuotaRemedies(pods, indexes.limits[namespace]).add_quota(*unbounded)
         yield Finding.that(not unbounded, ref, text, remedy=remedy, field="spec.hard", code=code)

@@ -48,7 +48,9 @@ class TextFormat:
     names: re.Pattern[str]
     content: re.Pattern[str]
     """Finds a line that only this format has. It searches every key of every ConfigMap, so it must be fast."""
-    mistakes: Callable[[Sequence[TextFile]], Iterable[Finding]] = field(default_factory=lambda: lambda *_: ())
+    mistakes: Callable[[Sequence[TextFile]], Iterable[Finding]] = field(
+        default_factory=lambda: lambda *_: ()
+    )
     """Gets all files of the format at once, without templates, so that it can compare those of several hosts.
     `lint_rule` sets it."""
     section: re.Pattern[str] = re.compile(r"(?m)^[ \t]*[^\s#]")
@@ -62,41 +64,62 @@ TEXT_FORMATS: ExtensionPoint[TextFormat] = ExtensionPoint("LintSupport.text_form
 
 def is_known_name(name: str) -> bool:
     """Whether a file in a folder is linted although it is not YAML."""
-    return name.endswith((".cfg", ".conf")) and any(entry.names.fullmatch(name) for entry in TEXT_FORMATS)
+    return name.endswith((".cfg", ".conf")) and any(
+        entry.names.fullmatch(name) for entry in TEXT_FORMATS
+    )
 
 
 def _format_of(file: TextFile, formats: Iterable[TextFormat] = TEXT_FORMATS) -> TextFormat | None:
     name = PurePath(file.name).name
-    if name.endswith((".sh", ".py", ".md")) or file.text.startswith("#!/"):  # a script may write such a file
+    # A script may write such a file.
+    if name.endswith((".sh", ".py", ".md")) or file.text.startswith("#!/"):
         return None
     text = file.text.replace("\r", "\n")
-    return next((entry for entry in formats if entry.names.fullmatch(name) or entry.content.search(text)), None)
+    return next(
+        (entry for entry in formats if entry.names.fullmatch(name) or entry.content.search(text)),
+        None,
+    )
 
 
 def why_unchecked(file: TextFile, formats: Iterable[TextFormat] = TEXT_FORMATS) -> str:
     """Returns the reason why the rules do not check a configuration file; empty if they do."""
     if file.is_template:
         return skipped.TEMPLATE
-    if (text_format := _format_of(file, formats)) is None:
+
+    text_format = _format_of(file, formats)
+    if text_format is None:
         return skipped.NO_SECTION
+
     text = file.text.replace("\r", "\n").removeprefix("\ufeff")
     if text_format.preprocessed and text_format.preprocessed.search(text):
         return skipped.PREPROCESSED
-    return "" if text_format.section.search(text) else skipped.NO_SECTION
+    if text_format.section.search(text):
+        return ""
+    return skipped.NO_SECTION
 
 
 def extract(path: str, text: str) -> tuple[list[TextFile], str]:
     """Returns the configuration files in a text, and the YAML that is left, which keeps its line numbers."""
     if is_known_name(PurePath(path).name):
         return [TextFile(path, text)], ""
-    files, rest, lines = [], [], 0
+
+    files = []
+    rest = []
+    lines = 0
     for part in _SEPARATOR.split(text):
         # In YAML, a configuration is the indented value of a key.
-        unindented = "" if "apiVersion" in part else "\n".join(re.findall(r"(?m)^[a-z].*", part.replace("\r", "\n")))
-        if is_file := bool(unindented) and _format_of(TextFile("", unindented)) is not None:
+        unindented = (
+            ""
+            if "apiVersion" in part
+            else "\n".join(re.findall(r"(?m)^[a-z].*", part.replace("\r", "\n")))
+        )
+        is_file = bool(unindented) and _format_of(TextFile("", unindented)) is not None
+        if is_file:
             files.append(TextFile(path, part.removeprefix("---"), first_line=lines))
+
         rest.append("\n" * part.count("\n") if is_file else part)
         lines += part.count("\n")
+
     return files, "".join(rest) if files else text
 
 
@@ -106,12 +129,18 @@ def mistakes_in(files: Iterable[TextFile]) -> Iterator[Finding]:
         if not file.is_template and (text_format := _format_of(file)):
             has_only_cr = "\r" in file.text.rstrip() and "\n" not in file.text.rstrip()
             if (has_only_cr or file.byte_order_mark) and why_unchecked(file) != skipped.NO_SECTION:
-                cause = "its lines end with CR alone" if has_only_cr else "it starts with a byte order mark"
+                cause = (
+                    "its lines end with CR alone"
+                    if has_only_cr
+                    else "it starts with a byte order mark"
+                )
                 message = f"{text_format.program} misreads the file, because {cause}"
                 remedy = "save it as UTF-8 without a byte order mark, and with LF line endings"
                 yield SYNTAX.failed("file-encoding", file.at_line(0), message, remedy)
+
             readable = replace(file, text=file.text.replace("\r", "\n")) if has_only_cr else file
             by_format.setdefault(text_format, {})[readable] = file
+
     for text_format, members in by_format.items():
         for finding in text_format.mistakes(list(members)):
             at = source_of(finding)
@@ -120,18 +149,35 @@ def mistakes_in(files: Iterable[TextFile]) -> Iterator[Finding]:
 
 def findings_in(files: Iterable[TextFile]) -> list[LintFinding]:
     """Lints plain files."""
-    return [LintFinding.of(f, f.location.file, (f.location.line, 1), "", f.seen) for f in mistakes_in(files)]
+    return [
+        LintFinding.of(f, f.location.file, (f.location.line, 1), "", f.seen)
+        for f in mistakes_in(files)
+    ]
 
 
 def templates_in(config_map: Object, text_format: TextFormat) -> list[str]:
     """Returns the keys that `lint_config_maps` leaves out because they are templates."""
-    return [key for key, reason in unchecked_in(config_map, [text_format]).items() if reason == skipped.TEMPLATE]
+    return [
+        key
+        for key, reason in unchecked_in(config_map, [text_format]).items()
+        if reason == skipped.TEMPLATE
+    ]
 
 
-def unchecked_in(config_map: Object, formats: Iterable[TextFormat] = TEXT_FORMATS) -> dict[str, str]:
+def unchecked_in(
+    config_map: Object, formats: Iterable[TextFormat] = TEXT_FORMATS
+) -> dict[str, str]:
     """Returns the keys with a configuration file that the rules do not check, each with the reason."""
-    files = (TextFile(str(key), text) for key, text in (config_map.get("data") or {}).items() if isinstance(text, str))
-    return {f.name: reason for f in files if _format_of(f, formats) and (reason := why_unchecked(f, formats))}
+    files = (
+        TextFile(str(key), text)
+        for key, text in (config_map.get("data") or {}).items()
+        if isinstance(text, str)
+    )
+    return {
+        f.name: reason
+        for f in files
+        if _format_of(f, formats) and (reason := why_unchecked(f, formats))
+    }
 
 
 def lint_config_maps(
@@ -142,8 +188,12 @@ def lint_config_maps(
         file: FieldPath(config_map, ("data", key))
         for config_map in config_maps
         for key, text in (config_map.get("data") or {}).items()
-        if isinstance(text, str) and _format_of(file := TextFile(str(key), text), formats) and not file.is_template
+        if isinstance(text, str)
+        and _format_of(file := TextFile(str(key), text), formats)
+        and not file.is_template
     }
     sources = ((finding, source_of(finding)) for finding in mistakes_in(locations))
     mistakes = [moved(finding, locations[at.file].at_line(at.line or 0)) for finding, at in sources]
-    return [location.obj for file, location in locations.items() if not why_unchecked(file, formats)], mistakes
+    return [
+        location.obj for file, location in locations.items() if not why_unchecked(file, formats)
+    ], mistakes

@@ -26,10 +26,43 @@ CHART = "Chart.yaml"
 # The fields whose values kustomize loads. It ignores the case of their names.
 _RESOURCES = {"resources", "bases", "components"}
 _PLUGINS = {"generators", "transformers", "validators"}
-_PATCHES = {"path", "paths", "patches", "patchesstrategicmerge", "patchesjson6902", "replacements", "targetfilepath"}
-_DATA = {"configmapgenerator", "secretgenerator", "files", "envs", "env", "crds", "configurations", "openapi"}
-_HARMLESS = {"apiVersion", "kind", "metadata", "resources", "bases", "namespace", "patches", "configurations"}
-_HARMLESS |= {"generators", "generatorOptions", "configMapGenerator", "secretGenerator", "helmCharts", "helmGlobals"}
+_PATCHES = {
+    "path",
+    "paths",
+    "patches",
+    "patchesstrategicmerge",
+    "patchesjson6902",
+    "replacements",
+    "targetfilepath",
+}
+_DATA = {
+    "configmapgenerator",
+    "secretgenerator",
+    "files",
+    "envs",
+    "env",
+    "crds",
+    "configurations",
+    "openapi",
+}
+_HARMLESS = {
+    "apiVersion",
+    "kind",
+    "metadata",
+    "resources",
+    "bases",
+    "namespace",
+    "patches",
+    "configurations",
+}
+_HARMLESS |= {
+    "generators",
+    "generatorOptions",
+    "configMapGenerator",
+    "secretGenerator",
+    "helmCharts",
+    "helmGlobals",
+}
 """The fields that change only the namespace of a resource, or that say which kinds they change."""
 KIND = re.compile(r"^kind: *[\"']?(\w+)", re.MULTILINE)
 _REMOTE = re.compile(r"^[^/]*[:@]|^github\.com|_git/|\.git\b", re.IGNORECASE)
@@ -68,15 +101,18 @@ class Package:
     @classmethod
     def of(cls, folder: Path) -> Iterator[Package]:
         """Yields the kustomization and the chart in a folder."""
-        if file := kustomization_in(folder):
+        file = kustomization_in(folder)
+        if file:
             package = cls(file)
             package.is_component = package.add_kustomization(file).get("kind") == "Component"
             yield package
+
         if isfile(folder / CHART):
             files = [file for file in source.listing(folder).files if not _is_chart_crd(file)]
             package = cls(folder / CHART, {*map(real_path, files)}, needs_rendering=True)
             data = mapping_in(text_of(package.file))  # helm decides whether it is valid
-            package.chart_name, package.is_component = str(data.get("name")), data.get("type") == "library"
+            package.chart_name = str(data.get("name"))
+            package.is_component = data.get("type") == "library"
             if data.get("dependencies") or isfile(folder / "requirements.yaml"):
                 package.options.add("--dependency-update")
             yield package
@@ -85,11 +121,14 @@ class Package:
         """Adds a kustomization file with all that it includes, and returns its content."""
         if real_path(file) in self.inputs:
             return {}
+
         self.inputs.add(real_path(file))
         self.kustomizations.append(file)
-        documents, start = self._documents(file), len(self.manifests)
+        documents = self._documents(file)
+        start = len(self.manifests)
         if isfile(file) and not file.stat().st_size:
             self.refusal = f"{file} is empty"
+
         for data in documents:
             self.add_fields(file, data)
             self.note_changes(file, data, start)
@@ -107,11 +146,15 @@ class Package:
         """Adds what the fields of a kustomization refer to. Their paths are relative to the folder of ``file``."""
         self.needs_rendering |= not {*data} <= {"apiVersion", "kind", "metadata", "resources"}
         resources = data.get("resources") or []
-        if not isinstance(resources, list) or any(isinstance(name, dict | list) for name in resources):
+        if not isinstance(resources, list) or any(
+            isinstance(name, dict | list) for name in resources
+        ):
             self.obstacle = self.refusal = "its resources are not a list of paths"
+
         if any(key.casefold().startswith("helmchart") for key in data):
             self.obstacle = "has helmCharts"
             self.options.add("--enable-helm")
+
         for key, name in _references("", data):
             if "\n" in name or name.startswith("{"):
                 self._add_plugins(file, name if key in _PLUGINS else "")
@@ -130,6 +173,7 @@ class Package:
             if real_path(path) not in self.inputs and key in _RESOURCES | _PATCHES:
                 (self.manifests if key in _RESOURCES else self.patches).append(path)
                 self.unchanged |= {path: ""} if key in _RESOURCES else {}
+
             self.inputs.add(real_path(path))
             if key in _PLUGINS:
                 self._add_plugins(file, text_of(path))
@@ -143,7 +187,9 @@ class Package:
             self.obstacle = "includes a file that does not exist"
             if not may_be_added_later(path):
                 line = text_of(file).partition(name)[0].count("\n") + 1
-                self.problems.append(FileProblem(str(file), line, "", f"includes {name}, which does not exist"))
+                self.problems.append(
+                    FileProblem(str(file), line, "", f"includes {name}, which does not exist")
+                )
 
     def _add_plugins(self, file: Path, text: str) -> None:
         """Built-in generators and transformers load files too. Any other plugin would run a program."""
@@ -161,6 +207,7 @@ class Package:
         documents, mistakes = parsed(content)
         if mistakes or _ENCODED.search(content) or (text is None and not content):
             self.obstacle = "has a file that is empty, invalid or ambiguous"
+
         self.problems += syntax_errors(file, content) if mistakes and text is None else []
         return [document.root.plain() for document in documents if document.root.entries]
 
@@ -181,25 +228,39 @@ def find(files: Collection[Path], explicit: Collection[Path]) -> Unrendered:
     result = Unrendered()
     folders = sorted({folder for file in files for folder in file.parents})
     packages = [package for folder in folders for package in Package.of(folder)]
-    in_charts = {path for package in packages if package.file.name == CHART for path in package.inputs}
+    in_charts = {
+        path for package in packages if package.file.name == CHART for path in package.inputs
+    }
     real = {file: real_path(file) for file in files} if packages else {}
     candidates = {
-        path for file, path in real.items() if file not in explicit or file.name in KUSTOMIZATIONS or path in in_charts
+        path
+        for file, path in real.items()
+        if file not in explicit or file.name in KUSTOMIZATIONS or path in in_charts
     }
     _mark_dependencies([package for package in packages if package.file.name == CHART])
     included: set[Path] = set()
-    for package in sorted(packages, key=lambda package: (package.is_component, -len(package.inputs))):
+    for package in sorted(
+        packages, key=lambda package: (package.is_component, -len(package.inputs))
+    ):
         if package.inputs & candidates and real_path(package.file) not in included:
             included |= package.inputs
             if package.is_component:
-                reason = "a library chart" if package.file.name == CHART else "not included by any of the others"
+                reason = (
+                    "a library chart"
+                    if package.file.name == CHART
+                    else "not included by any of the others"
+                )
                 result.skipped.append(not_checked(package, reason))
             else:
                 result.roots.append(package)
+
     for file, path in real.items():
         text = text_of(file) if path in in_charts and "templates" not in path.parts else ""
         if KIND.search(text) and re.search(r"(?m)^apiVersion:", text):
-            result.skipped.append(Skipped("file", str(file), "in a chart, but not among its templates", str(file)))
+            result.skipped.append(
+                Skipped("file", str(file), "in a chart, but not among its templates", str(file))
+            )
+
     result.roots.sort(key=lambda package: package.file)
     result.files = {file for file, path in real.items() if path in included and path in candidates}
     return result
@@ -209,7 +270,9 @@ def _mark_dependencies(charts: list[Package]) -> None:
     included = set()
     for chart in charts:
         declared = dependencies_in(text_of(chart.file), text_of(chart.folder / "requirements.yaml"))
-        paths = [url.removeprefix("file://") for url in declared.values() if url.startswith("file://")]
+        paths = [
+            url.removeprefix("file://") for url in declared.values() if url.startswith("file://")
+        ]
         included |= {real_path(joined(chart.folder, path)) for path in paths}
 
     for chart in charts:
@@ -229,7 +292,9 @@ def dependencies_in(*texts: str) -> dict[str, str]:
 
 def mapping_in(text: str) -> dict[str, Any]:
     """Returns the first mapping of a YAML text, or an empty one."""
-    return next((document.root.plain() for document in parsed(text)[0] if document.root.entries), {})
+    return next(
+        (document.root.plain() for document in parsed(text)[0] if document.root.entries), {}
+    )
 
 
 def not_checked(package: Package, reason: str) -> Skipped:
@@ -239,12 +304,21 @@ def not_checked(package: Package, reason: str) -> Skipped:
 
 def _changed_kinds(folder: Path, data: dict[str, Any]) -> set[str] | None:
     """Returns the kinds of the resources that a kustomization may change; None if it may change any."""
-    kinds = {"ConfigMap", "Secret"} if data.keys() & {"configMapGenerator", "secretGenerator"} else set()
+    kinds = (
+        {"ConfigMap", "Secret"}
+        if data.keys() & {"configMapGenerator", "secretGenerator"}
+        else set()
+    )
     with suppress(AttributeError, LookupError, TypeError):  # no schema has validated it
         for patch in data.get("patches") or ():
             text = patch.get("patch") or text_of(joined(folder, patch["path"]))
-            kinds |= {patch["target"]["kind"]} if "target" in patch else {*KIND.findall(text)} or {""}
-        return kinds if data.keys() <= _HARMLESS and all(kind.isalnum() for kind in kinds) else None
+            kinds |= (
+                {patch["target"]["kind"]} if "target" in patch else {*KIND.findall(text)} or {""}
+            )
+
+        if data.keys() <= _HARMLESS and all(kind.isalnum() for kind in kinds):
+            return kinds
+        return None
     return None
 
 
@@ -273,14 +347,19 @@ def may_be_added_later(path: Path) -> bool:
 
     real = real_path(path)
     for folder in real.parents:
-        for line in (text_of(folder / ".gitignore") + "\n" + text_of(folder / ".gitmodules")).splitlines():
+        for line in (
+            text_of(folder / ".gitignore") + "\n" + text_of(folder / ".gitmodules")
+        ).splitlines():
             pattern = line.rpartition("path =")[2].strip().rstrip("/")
-            start = "/" if "/" in pattern and not pattern.startswith("**/") else "*/"  # a slash anchors a pattern
+            # A slash anchors a pattern.
+            start = "/" if "/" in pattern and not pattern.startswith("**/") else "*/"
             pattern = pattern.lstrip("/").removeprefix("**/").replace("**/", "*")
             if pattern and fnmatch(f"/{real.relative_to(folder)}/", f"{start}{pattern}/*"):
                 return True
+
         if os.path.lexists(folder / ".git"):
             break
+
     return bool(re.search(r"[${<]", str(path)))
 
 
@@ -302,7 +381,10 @@ def text_of(file: Path) -> str:
 
 def joined(folder: Path, name: str) -> Path:
     """Returns the path that kustomize loads for a name, in the spelling of ``folder`` unless a link prevents that."""
-    path, target = (Path(os.path.normpath(base / name.replace("\0", ""))) for base in (folder, real_path(folder)))
+    path, target = (
+        Path(os.path.normpath(base / name.replace("\0", "")))
+        for base in (folder, real_path(folder))
+    )
     return path if real_path(path) == real_path(target) else target
 
 

@@ -46,7 +46,11 @@ class Variables:
                     self.substitute(child, None)
                 elif shape.items is not None or name in shape.fields:
                     self.substitute(child, shape.items or shape.fields[name])
-        elif isinstance(node.value, str) and "$" in node.value and (not shape or shape.type not in {"text", "any"}):
+        elif (
+            isinstance(node.value, str)
+            and "$" in node.value
+            and (not shape or shape.type not in {"text", "any"})
+        ):
             value = tree.scalar(_WITH_DEFAULT.sub(r"\1", node.value))
             if shape is None and not isinstance(value, int):
                 return

@@ -71,17 +71,25 @@ class Pair:
     def what(self) -> str:
         """``secrets``, ``deployments.apps/scale``, ``configmaps 'ca'``."""
         full = f"{self.resource}.{self.group}" if self.group else self.resource
-        return full + (f"/{self.subresource}" if self.subresource else "") + (f" {self.name!r}" if self.name else "")
+        return (
+            full
+            + (f"/{self.subresource}" if self.subresource else "")
+            + (f" {self.name!r}" if self.name else "")
+        )
 
     @property
     def granted_to_everybody(self) -> bool:
         kind = self.group, self.resource
-        return kind in SELF_REVIEWS or any(kind in distro.self_reviews for distro in PUBLIC_BINDINGS)
+        return kind in SELF_REVIEWS or any(
+            kind in distro.self_reviews for distro in PUBLIC_BINDINGS
+        )
 
     @property
     def tolerable(self) -> bool:
         """Whether any user may have this permission, because it reveals nothing about other tenants."""
-        return self.granted_to_everybody or (self.verb in READING and (self.group, self.resource) in HARMLESS)
+        return self.granted_to_everybody or (
+            self.verb in READING and (self.group, self.resource) in HARMLESS
+        )
 
 
 @dataclass(eq=False)
@@ -122,7 +130,10 @@ class Scan:
         by_reason: dict[str, list[Pair]] = {}
         for pair, first in self.allowed:
             for reason in self.bindings.get(pair) or [first]:
-                is_default = any(distro.is_default(pair.verb, pair.what, reason) for distro in DEFAULT_PERMISSIONS)
+                is_default = any(
+                    distro.is_default(pair.verb, pair.what, reason)
+                    for distro in DEFAULT_PERMISSIONS
+                )
                 if not (leave_out(pair) or is_default):
                     by_reason.setdefault(reason, []).append(pair)
         return by_reason
@@ -154,7 +165,9 @@ class Rule:
 
     @classmethod
     def of(cls, data: Mapping[str, Any]) -> Rule:
-        verbs, groups, resources = (frozenset(data.get(key) or ()) for key in ("verbs", "apiGroups", "resources"))
+        verbs, groups, resources = (
+            frozenset(data.get(key) or ()) for key in ("verbs", "apiGroups", "resources")
+        )
         return cls(verbs, groups, resources, tuple(data.get("resourceNames") or ()))
 
     def matches(self, pair: Pair) -> bool:
@@ -163,10 +176,14 @@ class Rule:
             return False
         if not pair.subresource:
             return bool({pair.resource, "*"} & self.resources)
-        return bool({f"{pair.resource}/{pair.subresource}", f"*/{pair.subresource}", "*"} & self.resources)
+        return bool(
+            {f"{pair.resource}/{pair.subresource}", f"*/{pair.subresource}", "*"} & self.resources
+        )
 
 
-def plan(pairs: Sequence[Pair], rules: Sequence[Rule], turn: int = 0) -> tuple[list[Pair], list[Pair]]:
+def plan(
+    pairs: Sequence[Pair], rules: Sequence[Rule], turn: int = 0
+) -> tuple[list[Pair], list[Pair]]:
     """Returns the pairs that match a rule, and one of the others for each resource and subresource. A rule with
     resourceNames adds a pair for each name. ``turn`` rotates the verb that represents the others."""
     matched: list[Pair] = []
@@ -179,7 +196,10 @@ def plan(pairs: Sequence[Pair], rules: Sequence[Rule], turn: int = 0) -> tuple[l
         names = sorted({name for rule in hits for name in rule.names})
         matched += [replace(pair, name=name) for name in names]
         unmatched.setdefault((pair.group, pair.resource, pair.subresource), []).append(pair)
-    sample = [group[(number + turn) % len(group)] for number, group in enumerate(unmatched.values())]
+
+    sample = [
+        group[(number + turn) % len(group)] for number, group in enumerate(unmatched.values())
+    ]
     return matched, sample
 
 
@@ -194,15 +214,19 @@ def scan(cluster: Cluster, questions: Iterable[tuple[Persona, str | Sequence[str
     for version, why in cluster.client.discovery.unavailable.items():
         if version in served_versions:
             continue
+
         group = version.partition("/")[0]
         for persona_scan in scans:
             if persona_scan.groups is None or {group, "*"} & persona_scan.groups:
-                persona_scan.problems.append(f"the resources of {group}, for which API discovery failed: {why}")
+                persona_scan.problems.append(
+                    f"the resources of {group}, for which API discovery failed: {why}"
+                )
     return scans
 
 
 def review_access(
-    questions: Iterable[tuple[Persona, str | Sequence[str], Sequence[Pair]]], telling: Sequence[Pair] = ()
+    questions: Iterable[tuple[Persona, str | Sequence[str], Sequence[Pair]]],
+    telling: Sequence[Pair] = (),
 ) -> list[Scan]:
     """Decides these pairs for each persona and namespace with the fewest reviews that prove the result.
 
@@ -210,31 +234,48 @@ def review_access(
     every rule, as on managed clusters, the ``telling`` pairs (default: all) are reviewed in every namespace, and each
     other pair in one of the persona's namespaces.
     """
-    from concurrent.futures import ThreadPoolExecutor  # the linter imports this module, and starts no thread
+    # The linter imports this module, and starts no thread.
+    from concurrent.futures import ThreadPoolExecutor
 
-    listed = [(persona, [where] if isinstance(where, str) else where, pairs) for persona, where, pairs in questions]
+    listed = [
+        (persona, [where] if isinstance(where, str) else where, pairs)
+        for persona, where, pairs in questions
+    ]
     scans: list[Scan] = []
-    for cluster_questions in grouped((id(question[0].cluster), question) for question in listed).values():
-        authorizers, doubts = Authorizers.of(cluster_questions[0][0].cluster), None
-        while doubts != authorizers.doubts:  # each new doubt replaces computed decisions with reviews
+    for cluster_questions in grouped(
+        (id(question[0].cluster), question) for question in listed
+    ).values():
+        authorizers = Authorizers.of(cluster_questions[0][0].cluster)
+        doubts = None
+        # Each new doubt replaces computed decisions with reviews.
+        while doubts != authorizers.doubts:
             doubts = set(authorizers.doubts)
             decided = {
                 Scan(persona, group[0], decided=len(pairs), spaces=group): pairs
                 for persona, spaces, pairs in cluster_questions
-                for group in ([[space] for space in spaces] if doubts & {ALLOWS_MORE, persona.identity} else [spaces])
+                for group in (
+                    [[space] for space in spaces]
+                    if doubts & {ALLOWS_MORE, persona.identity}
+                    else [spaces]
+                )
             }
             with ThreadPoolExecutor(THREADS) as pool:
                 _decide(pool, authorizers, decided, () if ALLOWS_MORE in doubts else telling)
         scans += decided
+
     for scan in scans:
         scan.problems.sort()  # threads have added them
     return scans
 
 
-def _decide(pool: Executor, authorizers: Authorizers, scans: Questions, telling: Sequence[Pair]) -> None:
+def _decide(
+    pool: Executor, authorizers: Authorizers, scans: Questions, telling: Sequence[Pair]
+) -> None:
     scope_counts = Counter(scan.persona for scan in scans)
     by_identity = grouped((scan.persona.identity, scan) for scan in scans).values()
-    rule_lists = dict(chain.from_iterable(pool.map(lambda group: [(s, rules_of(s)) for s in group], by_identity)))
+    rule_lists = dict(
+        chain.from_iterable(pool.map(lambda group: [(s, rules_of(s)) for s in group], by_identity))
+    )
     plans: dict[Hashable, tuple[list[Pair], list[Pair]]] = {}
     denied: dict[Scan, list[Pair]] = {}
     for turn, (scan, pairs) in enumerate(scans.items()):
@@ -242,18 +283,31 @@ def _decide(pool: Executor, authorizers: Authorizers, scans: Questions, telling:
         complete &= ALLOWS_MORE not in authorizers.doubts
         scan.groups = frozenset().union(*(rule.groups for rule in rules)) if complete else None
         scan.computed = complete and authorizers.only_rbac
-        if (variant := (tuple(rules), id(pairs))) not in plans:
+        variant = (tuple(rules), id(pairs))
+        if variant not in plans:
             matched, unmatched = plan(pairs, rules, turn)
-            plans[variant] = matched, [pair for pair in unmatched if not pair.name or pair not in matched]
+            plans[variant] = (
+                matched,
+                [pair for pair in unmatched if not pair.name or pair not in matched],
+            )
+
         matched, unmatched = plans[variant]
         if scan.computed:
             scan.allowed, denied[scan] = [(pair, "") for pair in matched], unmatched
             continue
+
         scopes = scope_counts[scan.persona]
-        to_review = list(dict.fromkeys(chain(telling, pairs[turn % scopes :: scopes] if telling else pairs, matched)))
+        to_review = list(
+            dict.fromkeys(
+                chain(telling, pairs[turn % scopes :: scopes] if telling else pairs, matched)
+            )
+        )
         scan.decided = len(to_review) if telling else scan.decided
         reasons = _review(pool, [(scan, scan.namespace, pair) for pair in to_review])
-        scan.allowed = [(pair, reason) for pair, reason in zip(to_review, reasons, strict=True) if reason]
+        scan.allowed = [
+            (pair, reason) for pair, reason in zip(to_review, reasons, strict=True) if reason
+        ]
+
     trace_bindings(list(scans))
     _confirm(pool, authorizers, denied)
 
@@ -261,15 +315,25 @@ def _decide(pool: Executor, authorizers: Authorizers, scans: Questions, telling:
 def _confirm(pool: Executor, authorizers: Authorizers, denied: Questions) -> None:
     """Reviews a sample of the computed decisions, and records where the server contradicts them."""
     confirmed = set(authorizers.confirmed)
-    allows = [(s, s.namespace, pair) for s in denied for pair in _allowed_sample(s, confirmed, authorizers.doubts)]
+    allows = [
+        (s, s.namespace, pair)
+        for s in denied
+        for pair in _allowed_sample(s, confirmed, authorizers.doubts)
+    ]
     answers = _review(pool, [*allows, *_denied_sample(denied, confirmed)])
     if any(answers[len(allows) :]):
         authorizers.doubts.add(ALLOWS_MORE)
-    for scan, reviewed in grouped((s, (p, answer)) for (s, _, p), answer in zip(allows, answers, strict=False)).items():
+
+    for scan, reviewed in grouped(
+        (s, (p, answer)) for (s, _, p), answer in zip(allows, answers, strict=False)
+    ).items():
         if any(answer == "" and pair in scan.bindings for pair, answer in reviewed):
             authorizers.doubts.add(DENIES_MORE)
         reasons = dict(reviewed)
-        scan.allowed = [(p, first or str(reasons[p])) for p, first in scan.allowed if reasons.get(p, first)]
+        scan.allowed = [
+            (p, first or str(reasons[p])) for p, first in scan.allowed if reasons.get(p, first)
+        ]
+
     if None not in answers:
         authorizers.confirmed.update(confirmed - authorizers.confirmed.keys())
 
@@ -281,7 +345,9 @@ def _allowed_sample(scan: Scan, confirmed: set[Hashable], doubts: set[Hashable])
     for pair, _ in scan.allowed:
         is_new = _add(confirmed, ("allowed", pair.what), ("allowed", pair.verb))
         reasons = scan.bindings.get(pair)
-        is_finding = not pair.tolerable and (_add(bindings, *reasons or ()) or scan.decided <= SAMPLES)
+        is_finding = not pair.tolerable and (
+            _add(bindings, *reasons or ()) or scan.decided <= SAMPLES
+        )
         if is_new or is_finding or not reasons or DENIES_MORE in doubts:
             yield pair
 
@@ -290,16 +356,21 @@ def _denied_sample(denied: Questions, confirmed: set[Hashable]) -> Iterator[tupl
     """Yields a review for each new identity, namespace and resource, and for at least `SAMPLES` scans."""
     scans = [scan for scan, pairs in denied.items() if pairs]
     for turn, scan in enumerate(scans):
-        pairs, spaces = denied[scan], scan.spaces
+        pairs = denied[scan]
+        spaces = scan.spaces
         if _add(confirmed, scan.persona.identity) or turn % max(1, len(scans) // SAMPLES) == 0:
-            space, pair = spaces[turn % len(spaces)], pairs[turn % len(pairs)]
+            space = spaces[turn % len(spaces)]
+            pair = pairs[turn % len(pairs)]
             confirmed |= {("namespace", space), ("denied", pair.what)}
             yield scan, space, pair
+
     for alike in grouped((id(denied[scan]), scan) for scan in scans).values():
-        pairs, spaces_of = denied[alike[0]], {space: scan for scan in alike for space in scan.spaces}
+        pairs = denied[alike[0]]
+        spaces_of = {space: scan for scan in alike for space in scan.spaces}
         for (space, scan), pair in zip(spaces_of.items(), cycle(pairs)):
             if _add(confirmed, ("namespace", space)):
                 yield scan, space, pair
+
         for scan, pair in zip(cycle(alike), pairs):
             if _add(confirmed, ("denied", pair.what)):
                 yield scan, scan.namespace, pair
@@ -321,13 +392,22 @@ def trace_bindings(scans: Sequence[Scan]) -> None:
         rbac = {key: RbacRules.of_cluster(cluster) for key, cluster in clusters.items()}
     except K8shaError:
         return
+
     for scan in allowed:
-        for reason, listed in rbac[id(scan.persona.cluster)].by_reason(*scan.persona.identity, scan.namespace).items():
+        for reason, listed in (
+            rbac[id(scan.persona.cluster)].by_reason(*scan.persona.identity, scan.namespace).items()
+        ):
             rules = [Rule.of(rule) for rule in listed]
             for pair, _ in scan.allowed:
-                if any(rule.matches(pair) and (not rule.names or pair.name in rule.names) for rule in rules):
+                if any(
+                    rule.matches(pair) and (not rule.names or pair.name in rule.names)
+                    for rule in rules
+                ):
                     scan.bindings.setdefault(pair, []).append(reason)
-        scan.allowed = [(pair, scan.bindings.get(pair, [reason])[0]) for pair, reason in scan.allowed]
+
+        scan.allowed = [
+            (pair, scan.bindings.get(pair, [reason])[0]) for pair, reason in scan.allowed
+        ]
 
 
 def rules_of(scan: Scan) -> tuple[list[Rule], bool] | None:
@@ -335,7 +415,8 @@ def rules_of(scan: Scan) -> tuple[list[Rule], bool] | None:
 
     Returns None without a response, which the scan records as a problem: nothing else shows which objects a rule names.
     """
-    persona, namespace = scan.persona, scan.namespace or "default"
+    persona = scan.persona
+    namespace = scan.namespace or "default"
 
     def interned() -> tuple[list[Rule], bool]:
         rules, complete = Authorizers.of(persona.cluster).rules(persona, namespace)
@@ -364,6 +445,7 @@ def _review(pool: Executor, questions: Sequence[tuple[Scan, str, Pair]]) -> list
             status = scan.persona.cluster.client.request("POST", REVIEWS, body=body)["status"]
         except RequestError as error:
             status = {"evaluationError": error}
+
         if status.get("allowed"):
             return str(status.get("reason") or "no reason was given")
         if status.get("evaluationError"):
@@ -393,7 +475,10 @@ def permissions_code(pairs: Iterable[Pair], most: int = 12) -> str:
 def _verbs_by_resource(pairs: Iterable[Pair]) -> list[tuple[str, list[str]]]:
     """The most dangerous resources come first."""
     verbs = grouped((pair.what, pair.verb) for pair in pairs)
-    return sorted(verbs.items(), key=lambda item: (not item[0].startswith(("secrets", "pods/exec", "*")), item[0]))
+    return sorted(
+        verbs.items(),
+        key=lambda item: (not item[0].startswith(("secrets", "pods/exec", "*")), item[0]),
+    )
 
 
 def with_next_tenant(tenants: Sequence[Tenant]) -> Iterator[tuple[Tenant, Tenant]]:

@@ -62,14 +62,20 @@ class AdmissionRule:
 
     @property
     def judges_workloads(self) -> bool:
-        return any("CREATE" in self.operations(*resource) for resource in (*WORKLOADS, ("", "pods")))
+        return any(
+            "CREATE" in self.operations(*resource) for resource in (*WORKLOADS, ("", "pods"))
+        )
 
     def only_new(self) -> list[str]:
         """The workload resources that it validates on CREATE but not on UPDATE."""
         resources = [*WORKLOADS]
         if any(name in str((self.obj.get("spec") or {}).get("validations")) for name in CHANGEABLE):
             resources.append(("", "pods"))
-        return [kind[1] for kind in resources if self.operations(*kind) & {"CREATE", "UPDATE"} == {"CREATE"}]
+        return [
+            kind[1]
+            for kind in resources
+            if self.operations(*kind) & {"CREATE", "UPDATE"} == {"CREATE"}
+        ]
 
     def lets_through(self, group: str, resource: str, operation: str) -> tuple[str, str] | None:
         """Returns why it may have admitted an object, and the remedy; None if it matches other resources."""
@@ -79,18 +85,33 @@ class AdmissionRule:
         if self.elsewhere:
             return self.elsewhere, "let the selector match every namespace of a tenant"
         if operation not in operations:
-            return f"it matches only {', '.join(sorted(operations))}", "match the operations CREATE and UPDATE"
+            return (
+                f"it matches only {', '.join(sorted(operations))}",
+                "match the operations CREATE and UPDATE",
+            )
+
         if not self.denies:
-            remedy = "first correct the workloads that it reports, then set validationActions: [Deny]"
+            remedy = (
+                "first correct the workloads that it reports, then set validationActions: [Deny]"
+            )
             return f"its binding has validationActions {', '.join(self.actions)}", remedy
+
         if self.is_webhook:
-            or_failed = ", or failed under failurePolicy Ignore" if self.failure_policy == "Ignore" else ""
-            settings = "; ".join(f"{system.name}: {setting}" for system, setting in ENFORCEMENT_SETTINGS.items())
+            or_failed = (
+                ", or failed under failurePolicy Ignore" if self.failure_policy == "Ignore" else ""
+            )
+            settings = "; ".join(
+                f"{system.name}: {setting}" for system, setting in ENFORCEMENT_SETTINGS.items()
+            )
             remedy = (
                 f"if it is the policy engine, give it a rule for {resource} that covers this case and is enforced "
                 f"({settings})"
             )
-            return f"it matches {operation} of {resource}, and did not deny the request{or_failed}", remedy
+            return (
+                f"it matches {operation} of {resource}, and did not deny the request{or_failed}",
+                remedy,
+            )
+
         if self.failure_policy == "Ignore":
             return (
                 "failurePolicy Ignore admits the object if an expression fails, for example on a missing field",
@@ -110,7 +131,9 @@ def _operations(rules: Iterable[Mapping[str, Any]], group: str, resource: str) -
         and not rule.get("resourceNames")
         for operation in rule.get("operations") or ()
     }
-    return {"CREATE", "UPDATE", "DELETE", "CONNECT"} if "*" in operations else operations
+    if "*" not in operations:
+        return operations
+    return {"CREATE", "UPDATE", "DELETE", "CONNECT"}
 
 
 def read(cluster: Cluster, namespace: str) -> list[AdmissionRule]:
@@ -119,29 +142,55 @@ def read(cluster: Cluster, namespace: str) -> list[AdmissionRule]:
     rules = []
     for configuration in cluster.snapshot.current(API, "ValidatingWebhookConfiguration"):
         for webhook in configuration.get("webhooks") or []:
-            name, parts = f"webhook {webhook['name']}", tuple(webhook.get("rules") or ())
-            skip_reason, policy = _elsewhere(name, webhook, namespace, labels), webhook.get("failurePolicy", "Fail")
+            name = f"webhook {webhook['name']}"
+            parts = tuple(webhook.get("rules") or ())
+            skip_reason = _elsewhere(name, webhook, namespace, labels)
+            policy = webhook.get("failurePolicy", "Fail")
             rules.append(AdmissionRule(name, webhook, parts, policy, elsewhere=skip_reason))
+
     try:
         bindings = cluster.snapshot.current(API, "ValidatingAdmissionPolicyBinding")
-        policies = {name_of(p): p for p in cluster.snapshot.current(API, "ValidatingAdmissionPolicy")}
+        policies = {
+            name_of(p): p for p in cluster.snapshot.current(API, "ValidatingAdmissionPolicy")
+        }
     except NotEvaluated:  # the cluster does not serve these kinds
         return rules
+
     for binding in bindings:
         policy_object = policies.get(binding["spec"]["policyName"])
         if policy_object is None:
             continue
-        name, spec = f"policy {name_of(policy_object)}", policy_object["spec"]
-        constraints, matching = spec.get("matchConstraints") or {}, binding["spec"].get("matchResources") or {}
+
+        name = f"policy {name_of(policy_object)}"
+        spec = policy_object["spec"]
+        constraints = spec.get("matchConstraints") or {}
+        matching = binding["spec"].get("matchResources") or {}
         skip_reason = _elsewhere(name, constraints, namespace, labels)
-        skip_reason = skip_reason or _elsewhere(f"binding {name_of(binding)}", matching, namespace, labels)
-        actions, policy = tuple(binding["spec"].get("validationActions") or ()), spec.get("failurePolicy", "Fail")
-        parts, narrowed = (tuple(part.get("resourceRules") or ()) for part in (constraints, matching))
-        excluded = tuple(rule for part in (constraints, matching) for rule in part.get("excludeResourceRules") or ())
-        rules.append(AdmissionRule(name, policy_object, parts, policy, actions, skip_reason, narrowed, excluded))
+        skip_reason = skip_reason or _elsewhere(
+            f"binding {name_of(binding)}", matching, namespace, labels
+        )
+        actions = tuple(binding["spec"].get("validationActions") or ())
+        policy = spec.get("failurePolicy", "Fail")
+        parts, narrowed = (
+            tuple(part.get("resourceRules") or ()) for part in (constraints, matching)
+        )
+        excluded = tuple(
+            rule
+            for part in (constraints, matching)
+            for rule in part.get("excludeResourceRules") or ()
+        )
+        rules.append(
+            AdmissionRule(
+                name, policy_object, parts, policy, actions, skip_reason, narrowed, excluded
+            )
+        )
     return rules
 
 
-def _elsewhere(name: str, matching: Mapping[str, Any], namespace: str, labels: Mapping[str, str]) -> str:
+def _elsewhere(
+    name: str, matching: Mapping[str, Any], namespace: str, labels: Mapping[str, str]
+) -> str:
     selector = matching.get("namespaceSelector") or {}
-    return "" if selects(selector, labels) else f"the namespaceSelector of {name} ({text(selector)}) misses {namespace}"
+    if selects(selector, labels):
+        return ""
+    return f"the namespaceSelector of {name} ({text(selector)}) misses {namespace}"

@@ -25,7 +25,9 @@ class Fields:
     image: str
 
 
-def find(cluster: Cluster, namespace: str, default: Fields, build: Callable[[Fields], Object]) -> Fields:
+def find(
+    cluster: Cluster, namespace: str, default: Fields, build: Callable[[Fields], Object]
+) -> Fields:
     """Sends dry runs. Returns ``default`` unless a policy denies it and accepts the fields of a copied pod."""
 
     def is_accepted(fields: Fields) -> bool:
@@ -37,11 +39,19 @@ def find(cluster: Cluster, namespace: str, default: Fields, build: Callable[[Fie
 
     if is_accepted(default):
         return default
-    by_image = {p["spec"]["containers"][0]["image"]: p for p in cluster.snapshot.list("v1", "Pod", namespace)}
+
+    by_image = {
+        p["spec"]["containers"][0]["image"]: p
+        for p in cluster.snapshot.list("v1", "Pod", namespace)
+    }
     examples = [Fields(dict(labels_of(pod)), image) for image, pod in by_image.items()]
     fields = next(filter(is_accepted, examples[:_MAX_EXAMPLES]), default)
-    for key in list(fields.labels):  # so that, if possible, no Service, budget or controller selects the new pods
+    # So that, if possible, no Service, budget or controller selects the new pods.
+    for key in list(fields.labels):
         remaining = {name: value for name, value in fields.labels.items() if name != key}
-        neutral = (replace(fields, labels=labels) for labels in (remaining, {**remaining, key: "k8sha"}))
+        neutral = (
+            replace(fields, labels=labels) for labels in (remaining, {**remaining, key: "k8sha"})
+        )
         fields = next(filter(is_accepted, neutral), fields)
+
     return next(filter(is_accepted, [replace(fields, image=default.image)]), fields)

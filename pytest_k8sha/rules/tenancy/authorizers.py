@@ -25,7 +25,9 @@ if TYPE_CHECKING:
 REVIEWS = "/apis/authorization.k8s.io/v1/subjectaccessreviews"
 RULES = "/apis/authorization.k8s.io/v1/selfsubjectrulesreviews"
 
-ALLOWS_MORE, DENIES_MORE, REQUESTS_DIFFER = "allows more", "denies more", "requests differ"
+ALLOWS_MORE = "allows more"
+DENIES_MORE = "denies more"
+REQUESTS_DIFFER = "requests differ"
 
 Rules = tuple[list[dict[str, Any]], bool]
 """The rules of a user in a namespace, and whether the list is complete."""
@@ -35,7 +37,8 @@ class Authorizers:
     """What is known about the authorizers of one cluster. The checks of a read-only run share it."""
 
     def __init__(self, cluster: Cluster) -> None:
-        self._cluster, self._unknown_user = cluster, Persona(cluster, "stranger", user=nonce("k8sha-nobody"))
+        self._cluster = cluster
+        self._unknown_user = Persona(cluster, "stranger", user=nonce("k8sha-nobody"))
         self.confirmed: Counter[Hashable] = Counter()
         """The identities, namespaces and kinds of request on which the server has agreed with the rules."""
         self.doubts: set[Hashable] = set()
@@ -66,7 +69,8 @@ class Authorizers:
 
         The webhooks of EKS, AKS and GKE find a user's cloud roles by the ``extra`` attributes of a real login.
         """
-        if persona.user.startswith("system:"):  # a service account, or the anonymous user: neither has cloud roles
+        # A service account, or the anonymous user: neither has cloud roles.
+        if persona.user.startswith("system:"):
             return False
         if persona.has_own_login:
             return False
@@ -95,7 +99,12 @@ class Authorizers:
             return complete and _comparable(listed) == computed
 
         rbac = self._rbac
-        return bool(rbac and self._cluster.snapshot.derived(("computed", persona.identity), lambda: compare(rbac)))
+        return bool(
+            rbac
+            and self._cluster.snapshot.derived(
+                ("computed", persona.identity), lambda: compare(rbac)
+            )
+        )
 
     @cached_property
     def _rbac(self) -> RbacRules | None:
@@ -114,18 +123,28 @@ class Authorizers:
         """A login that may not impersonate reads Roles and bindings instead; its own list shows a webhook."""
         cluster = self._cluster
         try:
-            if persona.user != ANONYMOUS:  # the anonymous user may not create a SelfSubjectRulesReview
-                return _rules_review(cluster.client.impersonate(persona.user, persona.groups), namespace)
+            # The anonymous user may not create a SelfSubjectRulesReview.
+            if persona.user != ANONYMOUS:
+                return _rules_review(
+                    cluster.client.impersonate(persona.user, persona.groups), namespace
+                )
         except ApiError as error:
             if error.status != 403 or "cannot impersonate" not in error.message:
                 raise
-        complete = cluster.snapshot.derived("complete rules", lambda: _rules_review(cluster.client, "default")[1])
+
+        complete = cluster.snapshot.derived(
+            "complete rules", lambda: _rules_review(cluster.client, "default")[1]
+        )
         rules = RbacRules.of_cluster(cluster).of(persona.user, persona.groups, namespace)
         return rules, complete and self._denies_unknown_user
 
 
 def _rules_status(client: Client, namespace: str) -> dict[str, Any]:
-    body = {"apiVersion": "authorization.k8s.io/v1", "kind": "SelfSubjectRulesReview", "spec": {"namespace": namespace}}
+    body = {
+        "apiVersion": "authorization.k8s.io/v1",
+        "kind": "SelfSubjectRulesReview",
+        "spec": {"namespace": namespace},
+    }
     return client.request("POST", RULES, body=body).get("status") or {}
 
 

@@ -44,7 +44,9 @@ def subjects(bindings: Iterable[Mapping[str, Any]]) -> Bound:
             name = str(subject.get("name") or "")
             if subject.get("kind") in {"User", "Group"} and name and not name.startswith("system:"):
                 roles = bound.setdefault(binding["metadata"]["namespace"], {})
-                roles.setdefault(f"{subject['kind']} {name}", set()).add(str(binding["roleRef"]["name"]))
+                roles.setdefault(f"{subject['kind']} {name}", set()).add(
+                    str(binding["roleRef"]["name"])
+                )
     return bound
 
 
@@ -61,6 +63,7 @@ def personas(
         for subject, names in bound.get(namespace, {}).items():
             if subject not in foreign:
                 roles.setdefault(subject, set()).update((namespace, name) for name in names)
+
     chosen: dict[frozenset[tuple[str, str]], FoundPersona] = {}
     left_out = []
     # A group represents all of its members, so it takes precedence over a single user.
@@ -70,24 +73,36 @@ def personas(
         if bound_roles in chosen:
             left_out.append(name)
             continue
+
         role_names = {role for _, role in bound_roles}
-        base, in_use = persona_role(role_names), {persona.role for persona in chosen.values()}
-        role = next(free for free in chain([base], (f"{base}-{n}" for n in count(2))) if free not in in_use)
+        base = persona_role(role_names)
+        in_use = {persona.role for persona in chosen.values()}
+        role = next(
+            free for free in chain([base], (f"{base}-{n}" for n in count(2))) if free not in in_use
+        )
         reason = f"{kind.lower()} {name} is bound to {', '.join(sorted(role_names))}"
         user, groups = (f"member-of-{slug(name)}", (name,)) if kind == "Group" else (name, ())
         chosen[bound_roles] = FoundPersona(role, user, groups, reason=reason)
+
     if not chosen:
         reason = "no user or group of this tenant has a RoleBinding, so the default service account is used"
         return [FoundPersona("workload", account="default", reason=reason)], []
+
     order = {role: number for number, (role, _) in enumerate(ROLES)}
-    ranked = sorted(chosen.values(), key=lambda p: (order.get(p.role.partition("-")[0], len(order)), p.role))
+    ranked = sorted(
+        chosen.values(), key=lambda p: (order.get(p.role.partition("-")[0], len(order)), p.role)
+    )
     return ranked, sorted(left_out)
 
 
 def persona_role(names: Collection[str]) -> str:
     """Returns the most privileged role that the ClusterRole names indicate. An unknown name is used as the role."""
     parts = {part for name in names for part in re.split(r"[^a-z]+", name.lower())}
-    return next((role for role, keywords in ROLES if parts & set(keywords)), "") or slug(min(names)) or "user"
+    return (
+        next((role for role, keywords in ROLES if parts & set(keywords)), "")
+        or slug(min(names))
+        or "user"
+    )
 
 
 def slug(text: str) -> str:

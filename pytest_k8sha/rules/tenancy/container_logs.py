@@ -35,6 +35,7 @@ def tell(reader: Reader, namespace: str, pods: list[Obj]) -> None:
         if reader.clock.passed:
             reader.missing.append(f"{section}: no time was left for {title}")
             continue
+
         query = {
             "container": container,
             "tailLines": TAIL_LINES,
@@ -46,18 +47,24 @@ def tell(reader: Reader, namespace: str, pods: list[Obj]) -> None:
         except K8shaError as error:
             reader.missing.append(f"{section}: {title}: {error}")
             continue
+
         for line in reader.masks.text(whole_lines(text)).splitlines():
             reader.tell(section, f"{title}: {line}")
+
     if len(containers) > MAX_CONTAINERS:
         reader.missing.append(f"{section}: {len(containers) - MAX_CONTAINERS} more containers")
     if len(real) < len(pods):
-        reader.missing.append(f"{section}: {len(pods) - len(real)} pods are on simulated nodes and have no logs")
+        reader.missing.append(
+            f"{section}: {len(pods) - len(real)} pods are on simulated nodes and have no logs"
+        )
 
 
 def whole_lines(text: Any) -> str:
     """Returns a log as text, without its last line if the server truncated it."""
     log = str(text)
-    return log if len(log.encode()) < MAX_LOG_BYTES else log.rpartition("\n")[0]
+    if len(log.encode()) < MAX_LOG_BYTES:
+        return log
+    return log.rpartition("\n")[0]
 
 
 def _simulated(reader: Reader, pods: list[Obj]) -> set[str]:

@@ -37,13 +37,20 @@ def meter(cluster: Cluster, pod: dict[str, Any]) -> Meter:
     def file(path: str) -> str:
         return (escape_pods.read(cluster.client, pod, f"/sys/fs/cgroup/{path}") or "").strip()
 
-    stat, at = _pairs(file("cpu.stat")), clock.now()
+    stat = _pairs(file("cpu.stat"))
+    at = clock.now()
     if "usage_usec" in stat:
         quota, _, period = file("cpu.max").partition(" ")
-        return Meter(stat["usage_usec"] / 1e6, stat.get("nr_throttled", 0), _allowed(quota, period), at)
-    stat, used, at = _pairs(file("cpu/cpu.stat")), file("cpuacct/cpuacct.usage"), clock.now()
+        return Meter(
+            stat["usage_usec"] / 1e6, stat.get("nr_throttled", 0), _allowed(quota, period), at
+        )
+
+    stat = _pairs(file("cpu/cpu.stat"))
+    used = file("cpuacct/cpuacct.usage")
+    at = clock.now()
     if not used:
         raise Inconclusive("the pod cannot read its cgroup, so its usage is unknown")
+
     allowed = _allowed(file("cpu/cpu.cfs_quota_us"), file("cpu/cpu.cfs_period_us"))
     return Meter(int(used) / 1e9, stat.get("nr_throttled", 0), allowed, at)
 
@@ -54,4 +61,6 @@ def _pairs(text: str) -> dict[str, int]:
 
 
 def _allowed(quota: str, period: str) -> Fraction | None:
-    return Fraction(int(quota), int(period or 100_000)) if quota and quota not in UNBOUNDED else None
+    if quota and quota not in UNBOUNDED:
+        return Fraction(int(quota), int(period or 100_000))
+    return None

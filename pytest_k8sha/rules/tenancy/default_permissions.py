@@ -33,14 +33,19 @@ DEFAULT_PERMISSIONS: ExtensionPoint[DefaultPermissions] = ExtensionPoint(
 )
 
 
-PUBLIC_BINDINGS: ExtensionPoint[PublicBindings] = ExtensionPoint("AddOn.public_bindings", PublicBindings)
+PUBLIC_BINDINGS: ExtensionPoint[PublicBindings] = ExtensionPoint(
+    "AddOn.public_bindings", PublicBindings
+)
 
 
 class WithDistributions(Mapping[str, T]):
     """The entries of Kubernetes, followed by those that ``field`` selects from each of `PUBLIC_BINDINGS`."""
 
-    def __init__(self, entries: Mapping[str, T], field: Callable[[PublicBindings], Mapping[str, T]]) -> None:
-        self._entries, self._field = entries, field
+    def __init__(
+        self, entries: Mapping[str, T], field: Callable[[PublicBindings], Mapping[str, T]]
+    ) -> None:
+        self._entries = entries
+        self._field = field
 
     def _merged(self) -> dict[str, T]:
         parts = (self._entries, *map(self._field, PUBLIC_BINDINGS))

@@ -48,7 +48,9 @@ class Diagnosis:
 
     @property
     def brief(self) -> str:
-        lines = self.notable[:BRIEF] or [f"{name}: {len(lines)}" for name, lines in self.data.items()]
+        lines = self.notable[:BRIEF] or [
+            f"{name}: {len(lines)}" for name, lines in self.data.items()
+        ]
         if len(self.notable) > BRIEF:
             lines.append(f"and {len(self.notable) - BRIEF} more")
         return "\n".join(lines)
@@ -57,7 +59,9 @@ class Diagnosis:
     def with_log(self) -> str:
         """The first anomalous lines, and the end of the log of the least healthy pod."""
         lines = self.notable[:HALF]
-        logs = next((lines for section, lines in self.data.items() if section.startswith("logs of ")), [])
+        logs = next(
+            (lines for section, lines in self.data.items() if section.startswith("logs of ")), []
+        )
         container = logs[0].partition(": ")[0] if logs else ""
         lines += [f"log of {line}" for line in logs if line.startswith(f"{container}: ")][-HALF:]
         return "\n".join(lines)
@@ -69,26 +73,39 @@ class Diagnosis:
         if self.size > LIMIT:
             self.data.setdefault("left out", ["the rest, because of the size limit"])
             return
+
         self.data.setdefault(section, []).append(text)
         if notable:
             self.notable.append(f"{section}: {text}")
 
 
 def collect(
-    cluster: Cluster, namespaces: Iterable[str], *, findings: Iterable[Finding] = (), personas: Iterable[Persona] = ()
+    cluster: Cluster,
+    namespaces: Iterable[str],
+    *,
+    findings: Iterable[Finding] = (),
+    personas: Iterable[Persona] = (),
 ) -> Diagnosis:
     """Returns the state of the namespaces and nodes, and the bindings of the findings' subjects. Anything that cannot
     be read within the budget is reported as missing, without raising an error."""
-    deadline, names = clock.Deadline(BUDGET), list(dict.fromkeys(namespaces))
+    deadline = clock.Deadline(BUDGET)
+    names = list(dict.fromkeys(namespaces))
     # A read-only run reads the same namespaces only after its first failed check.
-    masks, finished = cluster.snapshot.derived((Diagnosis, *names[:NAMESPACES]), lambda: (Masks(), list[Reader]()))
-    finding_list, persona_list = list(findings), list(personas)
+    masks, finished = cluster.snapshot.derived(
+        (Diagnosis, *names[:NAMESPACES]), lambda: (Masks(), list[Reader]())
+    )
+    finding_list = list(findings)
+    persona_list = list(personas)
 
     def part(work: Callable[[Reader], None]) -> tuple[Reader, Callable[[], None]]:
         reader = Reader(cluster, deadline, masks)
         return reader, lambda: work(reader)
 
-    jobs = [part(lambda reader: grants.tell(reader, finding_list, persona_list))] if finding_list else []
+    jobs = (
+        [part(lambda reader: grants.tell(reader, finding_list, persona_list))]
+        if finding_list
+        else []
+    )
     parts = [part(partial(_namespace, name=name)) for name in names[:NAMESPACES]] + [part(_nodes)]
     jobs += [(reader, lambda: None) for reader in finished] or parts
     pool = ThreadPoolExecutor(WORKERS)
@@ -97,18 +114,24 @@ def collect(
     pool.shutdown(wait=False, cancel_futures=True)
     if not (finished or late or deadline.passed or any(future.exception() for future in futures)):
         finished.extend(reader for reader, _ in parts)
+
     diagnosis = Diagnosis()
     missing: list[str] = []
     for (reader, _), future in zip(jobs, futures, strict=True):
         for section, line, notable in list(reader.lines):
             diagnosis.add(section, masks.text(line), notable=notable)
+
         missing += reader.missing
         if future in late:
-            missing.append(f"{reader.at or 'a part that was not started'} and the remaining parts: timed out")
+            missing.append(
+                f"{reader.at or 'a part that was not started'} and the remaining parts: timed out"
+            )
         elif future.exception() is not None:
             missing.append(f"{reader.at}: {future.exception()}")
+
     if len(names) > NAMESPACES:
         missing.append(f"{len(names) - NAMESPACES} more namespaces")
+
     for line in missing:
         diagnosis.data.setdefault("left out", []).append(masks.text(line)[:LINE])
     return diagnosis
@@ -122,22 +145,31 @@ def _namespace(reader: Reader, name: str) -> None:
         reader.tell("namespaces", line, notable=notable)
     except K8shaError as error:
         reader.missing.append(f"namespace {name}: {error}")
+
     for section, path, _ in object_summary.NAMESPACED:
         listed[section] = reader.list(f"{section} of {name}", path.format(name))
+
     readable = listed["secrets"] is not None and f"secrets of {name}" not in reader.partly
     reader.masks.learn(*(listed[section] or () for section in ("secrets", "config maps", "pods")))
     for section, _, summarize in object_summary.NAMESPACED:
         items = listed[section] or []
         if section == "events":
-            items = sorted(items, key=lambda e: str(e.get("lastTimestamp") or e["metadata"].get("creationTimestamp")))
+            items = sorted(
+                items,
+                key=lambda e: str(e.get("lastTimestamp") or e["metadata"].get("creationTimestamp")),
+            )
             items = items[-EVENTS:]
+
         for item in items:
             line, notable = summarize(item if readable else object_summary.without_messages(item))
             reader.tell(f"{section} of {name}", line, notable=notable)
+
     if readable:
         container_logs.tell(reader, name, listed["pods"] or [])
     else:
-        reader.missing.append(f"logs of {name}: its secrets could not be read, so they cannot be masked")
+        reader.missing.append(
+            f"logs of {name}: its secrets could not be read, so they cannot be masked"
+        )
 
 
 def _nodes(reader: Reader) -> None:

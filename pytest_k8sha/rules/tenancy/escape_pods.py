@@ -21,7 +21,12 @@ from pytest_k8sha.core.wait import eventually, parallel_map
 from pytest_k8sha.rules.tenancy import pod_variants
 from pytest_k8sha.rules.tenancy.network.agnhost import Agent
 from pytest_k8sha.rules.tenancy.network.endpoints import Namespace, Pod
-from pytest_k8sha.rules.tenancy.network.probe_pods import ANSWERS, SECURITY, START_DEADLINE, cannot_start
+from pytest_k8sha.rules.tenancy.network.probe_pods import (
+    ANSWERS,
+    SECURITY,
+    START_DEADLINE,
+    cannot_start,
+)
 from pytest_k8sha.rules.tenancy.network.probe_pods import ensure_image as ensure_image
 
 if TYPE_CHECKING:
@@ -79,11 +84,15 @@ def pod(
     return manifest
 
 
-def await_ready(cluster: Cluster, pods: Sequence[Manifest], timeout: float = START_DEADLINE) -> list[Manifest]:
+def await_ready(
+    cluster: Cluster, pods: Sequence[Manifest], timeout: float = START_DEADLINE
+) -> list[Manifest]:
     """Returns the pods once all are ready. Raises `NotEvaluated`, naming the image, if one cannot start."""
 
     def not_ready(_: WaitTimeout, latest: list[Manifest]) -> NotEvaluated:
-        waiting = [f"{name_of(pod)} ({_image(pod)}: {helper_pods.status_summary(pod)})" for pod in latest]
+        waiting = [
+            f"{name_of(pod)} ({_image(pod)}: {helper_pods.status_summary(pod)})" for pod in latest
+        ]
         return NotEvaluated(f"pods of the probe image were not ready: {'; '.join(waiting)}")
 
     return helper_pods.wait_for(
@@ -121,10 +130,18 @@ def serving(cluster: Cluster, manifests: Sequence[Manifest]) -> Iterator[list[Ma
 def _await_answer(cluster: Cluster, pod: Manifest) -> None:
     def problem() -> str:
         (lane,) = agent(cluster, pod).batch(["/hostname"], REQUEST_TIMEOUT)
-        return "" if lane.status == 200 else lane.problem or f"HTTP status {lane.status}"
+        if lane.status == 200:
+            return ""
+        return lane.problem or f"HTTP status {lane.status}"
 
     try:
-        eventually(problem, what="the server responds", timeout=ANSWERS, interval=0.1, accept=lambda text: not text)
+        eventually(
+            problem,
+            what="the server responds",
+            timeout=ANSWERS,
+            interval=0.1,
+            accept=lambda text: not text,
+        )
     except WaitTimeout as error:
         raise Inconclusive(f"the server in pod {name_of(pod)} does not respond: {error}") from error
 
@@ -141,28 +158,44 @@ def call(client: Client, pod: Manifest, *arguments: str, container: str = "") ->
     missing: ApiError | None = None
     for program in PROGRAMS:
         try:
-            result = execute(client, meta["name"], meta["namespace"], [program, *arguments], container=container)
+            result = execute(
+                client, meta["name"], meta["namespace"], [program, *arguments], container=container
+            )
         except ApiError as error:
-            is_missing = "executable file not found" in error.message or "no such file or directory" in error.message
+            is_missing = (
+                "executable file not found" in error.message
+                or "no such file or directory" in error.message
+            )
             if error.status == 500 and is_missing:
                 missing = error
                 continue
+
             _raise_if_ended(client, pod, error)
             raise
+
         if result.code not in {126, 127}:
             return result
+
     if missing:  # a container that is exiting also reports missing files
         _raise_if_ended(client, pod, missing)
-    raise Inconclusive(f"the probe image has no executable {' or '.join(PROGRAMS)}", value=pod["spec"]["containers"][0])
+
+    raise Inconclusive(
+        f"the probe image has no executable {' or '.join(PROGRAMS)}",
+        value=pod["spec"]["containers"][0],
+    )
 
 
 def _raise_if_ended(client: Client, pod: Manifest, error: ApiError | None = None) -> None:
     """Raises `NotEvaluated` if the container has exited. One that exits immediately is briefly ready."""
     if error and error.status == 403:
         return
+
     meta = pod["metadata"]
-    for status in client.resource("v1", "Pod").get(meta["name"], meta["namespace"])["status"]["containerStatuses"]:
-        if ended := {**(status.get("lastState") or {}), **(status.get("state") or {})}.get("terminated"):
+    for status in client.resource("v1", "Pod").get(meta["name"], meta["namespace"])["status"][
+        "containerStatuses"
+    ]:
+        ended = {**(status.get("lastState") or {}), **(status.get("state") or {})}.get("terminated")
+        if ended:
             raise cannot_start(_image(pod), f"it ends with code {ended['exitCode']}") from error
 
 
@@ -175,6 +208,7 @@ def read(client: Client, pod: Manifest, path: str) -> str | None:
         return result.stdout.partition(head)[2].removesuffix("\n")
     if "no such file or directory" in result.stdout:
         return None
+
     _raise_if_ended(client, pod)
     # Omit the output from the error: it may contain a secret.
     raise Inconclusive(f"{path} in {name_of(pod)} could not be read (exit code {result.code})")
@@ -183,4 +217,6 @@ def read(client: Client, pod: Manifest, path: str) -> str | None:
 def events(cluster: Cluster, pod: Manifest) -> list[Manifest]:
     """Returns the events of this pod instance."""
     meta = pod["metadata"]
-    return cluster.resource("v1", "Event").list(meta["namespace"], fields=f"involvedObject.uid={meta['uid']}")
+    return cluster.resource("v1", "Event").list(
+        meta["namespace"], fields=f"involvedObject.uid={meta['uid']}"
+    )

@@ -13,7 +13,8 @@ if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
 
 API = "flowcontrol.apiserver.k8s.io"
-SCHEMA_HEADER, LEVEL_HEADER = "x-kubernetes-pf-flowschema-uid", "x-kubernetes-pf-prioritylevel-uid"
+SCHEMA_HEADER = "x-kubernetes-pf-flowschema-uid"
+LEVEL_HEADER = "x-kubernetes-pf-prioritylevel-uid"
 
 
 @dataclass(frozen=True)
@@ -41,13 +42,17 @@ class Flow:
 class Levels:
     """The flow schemas and priority levels of a cluster, by the UIDs that response headers contain."""
 
-    def __init__(self, schemas: Iterable[Mapping[str, Any]], levels: Iterable[Mapping[str, Any]]) -> None:
+    def __init__(
+        self, schemas: Iterable[Mapping[str, Any]], levels: Iterable[Mapping[str, Any]]
+    ) -> None:
         self._levels: dict[str, Level] = {}
         for item in levels:
-            spec, meta = item["spec"], item["metadata"]
+            spec = item["spec"]
+            meta = item["metadata"]
             response = (spec.get("limited") or {}).get("limitResponse") or {}
             queues = int((response.get("queuing") or {}).get("queues") or 0)
             self._levels[meta["uid"]] = Level(meta["name"], spec["type"] == "Exempt", queues)
+
         self._schemas: dict[str, tuple[str, str]] = {}
         for item in schemas:
             method = item["spec"].get("distinguisherMethod") or {}
@@ -60,7 +65,12 @@ class Levels:
         if not {"flowschemas", "prioritylevelconfigurations"} <= kinds.keys():
             raise NotEvaluated(f"the API server does not serve {API}")
         version = kinds["flowschemas"].api_version
-        return cls(*(cluster.resource(version, kind).list() for kind in ("FlowSchema", "PriorityLevelConfiguration")))
+        return cls(
+            *(
+                cluster.resource(version, kind).list()
+                for kind in ("FlowSchema", "PriorityLevelConfiguration")
+            )
+        )
 
     def flow(self, uids: tuple[str, str] | None) -> Flow | None:
         """Returns the flow for these UIDs; None without a header, or if the objects were created after the list."""
@@ -72,5 +82,6 @@ class Levels:
 
 def uids_of(headers: Mapping[str, str]) -> tuple[str, str] | None:
     """Returns the UIDs of the flow schema and priority level, or None if the headers are missing."""
-    schema, level = headers.get(SCHEMA_HEADER, ""), headers.get(LEVEL_HEADER, "")
+    schema = headers.get(SCHEMA_HEADER, "")
+    level = headers.get(LEVEL_HEADER, "")
     return (schema, level) if schema and level else None

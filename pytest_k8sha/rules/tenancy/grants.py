@@ -58,10 +58,12 @@ def objects_in(reason: str) -> tuple[ObjectRef, ...]:
     grant = _REASON.search(reason)
     if not grant:
         return ()
+
     name, _, namespace = grant["name"].partition("/")  # the name of a binding has no slash
     binding = ObjectRef(grant["binding"], name, namespace, _API)
     if grant["subject"] != "ServiceAccount":
         return binding, ObjectRef.for_name(grant["who"], grant["subject"])
+
     account, _, home = grant["who"].partition("/")
     return binding, ObjectRef("ServiceAccount", account, home)
 
@@ -70,9 +72,12 @@ def grant_of(finding: Finding) -> tuple[ObjectRef, ...]:
     """Returns the binding that allowed the request of a finding, and its subject. Empty if the finding has none."""
     if finding.object is None:  # a user's check can only quote the reason
         return objects_in(finding.seen)
+
     bindings = [ref for ref in finding.related if ref.kind in {"RoleBinding", "ClusterRoleBinding"}]
     subjects = [ref for ref in finding.related if ref.kind in {"User", "Group", "ServiceAccount"}]
-    return (bindings[0], subjects[-1]) if bindings and subjects else ()
+    if bindings and subjects:
+        return (bindings[0], subjects[-1])
+    return ()
 
 
 def authorizer_name(subject: ObjectRef) -> str:
@@ -85,13 +90,17 @@ def authorizer_name(subject: ObjectRef) -> str:
 def granted_by(reason: str) -> tuple[str, str, str] | None:
     """Returns the namespace and name of the binding in a reason, and the `authorizer_name` of its subject."""
     grant = objects_in(reason)
-    return (grant[0].namespace, grant[0].name, authorizer_name(grant[1])) if grant else None
+    if not grant:
+        return None
+    return (grant[0].namespace, grant[0].name, authorizer_name(grant[1]))
 
 
 def responsible(binding_namespace: str, home: str) -> str:
     """Returns the namespace whose owner must revoke a permission: that of the RoleBinding, or the subject's ``home`` if
     the binding is cluster-scoped or in a system namespace."""
-    return binding_namespace if binding_namespace and not (home and is_system(binding_namespace)) else home
+    if binding_namespace and not (home and is_system(binding_namespace)):
+        return binding_namespace
+    return home
 
 
 def namespace_for(persona: Persona, reason: str) -> str:
@@ -105,11 +114,14 @@ def explain(cluster: Cluster, reason: str, pair: Pair | None = None) -> str:
     grant = _REASON.search(reason)
     if not grant or pair is None:
         return reason
-    namespace = grant["name"].partition("/")[2] if grant["role"] == "Role" else ""  # "BINDING/NAMESPACE"
+
+    # "BINDING/NAMESPACE".
+    namespace = grant["name"].partition("/")[2] if grant["role"] == "Role" else ""
     try:
         role = cluster.resource(_API, grant["role"]).find(grant["rolename"], namespace)
     except K8shaError:
         return reason
+
     for data in (role or {}).get("rules") or []:
         if Rule.of(data).matches(pair):
             return f"{reason}, by the rule {format_rule(data)}{_origin_of_rule(cluster, role or {}, pair)}"
@@ -122,17 +134,26 @@ def _origin_of_rule(cluster: Cluster, role: dict[str, Any], pair: Pair) -> str:
         sources = [*_sources(cluster.snapshot.list(_API, "ClusterRole"), role, pair)]
     except K8shaError:
         return ""
+
     # Prefer a default role: its rule remains even if the other source is deleted.
     source = next((s for s in sources if is_default(s)), next(iter(sources), role))
-    aggregated = f', which it aggregates from ClusterRole "{name_of(source)}"' if source is not role else ""
-    return f"{aggregated}, {_OWN}" if is_default(source) else aggregated
+    aggregated = (
+        f', which it aggregates from ClusterRole "{name_of(source)}"' if source is not role else ""
+    )
+    if not is_default(source):
+        return aggregated
+    return f"{aggregated}, {_OWN}"
 
 
-def _sources(roles: Sequence[dict[str, Any]], role: dict[str, Any], pair: Pair) -> Iterator[dict[str, Any]]:
+def _sources(
+    roles: Sequence[dict[str, Any]], role: dict[str, Any], pair: Pair
+) -> Iterator[dict[str, Any]]:
     """Yields the non-aggregated roles that contribute a matching rule to ``role``."""
     selectors = (role.get("aggregationRule") or {}).get("clusterRoleSelectors") or []
     for other in roles:
-        if name_of(other) != name_of(role) and any(selects(selector, labels_of(other)) for selector in selectors):
+        if name_of(other) != name_of(role) and any(
+            selects(selector, labels_of(other)) for selector in selectors
+        ):
             if other.get("aggregationRule"):
                 yield from _sources(roles, other, pair)
             elif any(Rule.of(data).matches(pair) for data in other.get("rules") or []):
@@ -148,10 +169,16 @@ def usual_in(namespaces: Collection[str], reason: str) -> str:
     """Returns why a permission is acceptable in the holder's own namespaces: a user-facing role of Kubernetes grants it
     there. Empty for any other permission."""
     grant = _REASON.search(reason)
-    if not grant or grant["binding"] != "RoleBinding" or _OWN not in reason or grant["rolename"] not in FOR_USERS:
+    if (
+        not grant
+        or grant["binding"] != "RoleBinding"
+        or _OWN not in reason
+        or grant["rolename"] not in FOR_USERS
+    ):
         return ""
     if grant["name"].partition("/")[2] not in namespaces:
         return ""
+
     return (
         f'ClusterRole "{grant["rolename"]}" of Kubernetes grants it to users who can already run pods as these '
         "accounts; to revoke it, bind a role of your own instead"
@@ -161,20 +188,30 @@ def usual_in(namespaces: Collection[str], reason: str) -> str:
 def remedy(reason: str) -> str:
     """Returns what to change: the rule if the binding is the tenant's own, otherwise the binding."""
     # The authorizer puts the namespace after a name, and reports put it first.
-    grant = _REASON.search(re.sub(r'(RoleBinding|ServiceAccount) "([^"/]+)/([^"]+)"', r'\1 "\3/\2"', reason))
+    grant = _REASON.search(
+        re.sub(r'(RoleBinding|ServiceAccount) "([^"/]+)/([^"]+)"', r'\1 "\3/\2"', reason)
+    )
     if not grant:
         return "revoke the permission in the cluster's authorizer that grants it"
+
     role = f'{grant["role"]} "{grant["rolename"]}"'
-    is_default_binding = f"{grant['subject']} {grant['who']}" in DEFAULT_BINDINGS.get(grant["rolename"], ())
+    is_default_binding = f"{grant['subject']} {grant['who']}" in DEFAULT_BINDINGS.get(
+        grant["rolename"], ()
+    )
     if _OWN in reason and not is_default_binding:
         return (
             f'bind {grant["subject"]} "{grant["who"]}" by {grant["binding"]} "{grant["name"]}" to a role of your own '
             f"without this rule: Kubernetes restores the rules of {role}"
         )
-    if source := _SOURCE.search(reason):
+
+    source = _SOURCE.search(reason)
+    if source:
         role = f'ClusterRole "{source["source"]}", which is aggregated into {role}'
     if is_default_binding:
-        return f"remove the rule from {role}; keep the binding, because clients need the default rules"
+        return (
+            f"remove the rule from {role}; keep the binding, because clients need the default rules"
+        )
+
     return (
         f'remove the rule from {role}, or {grant["subject"]} "{grant["who"]}" from {grant["binding"]} '
         f'"{grant["name"]}"; check first that no workload needs it: a changed role affects all its bindings'
@@ -189,6 +226,7 @@ def format_rule(rule: Mapping[str, Any]) -> str:
 
     if rule.get("nonResourceURLs"):
         return f"[{joined('verbs')}] on [{joined('nonResourceURLs')}]"
+
     names = f" named [{joined('resourceNames')}]" if rule.get("resourceNames") else ""
     return f"[{joined('verbs')}] on [{joined('resources')}] of [{joined('apiGroups')}]{names}"
 
@@ -208,21 +246,35 @@ def tell(reader: Reader, findings: Iterable[Finding], personas: Iterable[Persona
     listed = list(findings)
     grants: dict[tuple[ObjectRef, ...], Finding] = {}
     for finding in listed:
-        if grant := grant_of(finding):
+        grant = grant_of(finding)
+        if grant:
             grants.setdefault(grant, finding)
+
     for (binding, subject), finding in list(grants.items())[:MAX_FINDINGS]:
         _report_binding(reader, binding, subject, finding)
+
     if len(grants) > MAX_FINDINGS:
         reader.missing.append(f"{SECTION}: {len(grants) - MAX_FINDINGS} more grants")
-    refs = {ref for finding in listed if finding.object for ref in (finding.object, *finding.related)}
-    subjects = "\n".join(finding.subject for finding in listed if finding.object is None)  # of a user's check
-    if affected := [p for p in personas if p.user in subjects or {p.ref, ObjectRef.for_name(p.user, "User")} & refs]:
+
+    refs = {
+        ref for finding in listed if finding.object for ref in (finding.object, *finding.related)
+    }
+    # Of a user's check.
+    subjects = "\n".join(finding.subject for finding in listed if finding.object is None)
+    affected = [
+        p
+        for p in personas
+        if p.user in subjects or {p.ref, ObjectRef.for_name(p.user, "User")} & refs
+    ]
+    if affected:
         _report_personas(reader, affected[:MAX_FINDINGS])
 
 
 def _report_binding(reader: Reader, ref: ObjectRef, subject: ObjectRef, finding: Finding) -> None:
     title = finding.subject if len(finding.subject) <= 160 else finding.subject[:159] + "…"
-    name, grantee = (f"{each.kind} {each.name}/{each.namespace}".removesuffix("/") for each in (ref, subject))
+    name, grantee = (
+        f"{each.kind} {each.name}/{each.namespace}".removesuffix("/") for each in (ref, subject)
+    )
     reader.tell(SECTION, f"{title} — {grantee} by {name}")
     try:
         binding = reader.get(_path(ref.kind, ref.name, ref.namespace))
@@ -231,6 +283,7 @@ def _report_binding(reader: Reader, ref: ObjectRef, subject: ObjectRef, finding:
     except K8shaError as error:
         reader.missing.append(f"{SECTION}: {name}: {error}")
         return
+
     reader.tell(SECTION, f"· {name}: {_origin(binding)}", notable=True)
     reader.tell(SECTION, f"· {role_ref['kind']} {role_ref['name']}: {_origin(role)}")
     for rule in (role.get("rules") or [])[:MAX_RULES]:
@@ -242,20 +295,28 @@ def _report_binding(reader: Reader, ref: ObjectRef, subject: ObjectRef, finding:
 def _report_personas(reader: Reader, personas: list[Persona]) -> None:
     section = "what else these subjects may"
     kinds = ("rolebindings", "clusterrolebindings")
-    bindings = [binding for plural in kinds for binding in reader.list(section, f"/apis/{_API}/{plural}") or []]
+    bindings = [
+        binding
+        for plural in kinds
+        for binding in reader.list(section, f"/apis/{_API}/{plural}") or []
+    ]
     for persona in personas:
         for binding in bindings:
             if not is_default(binding) and _binds(binding, persona):
-                meta, ref = binding["metadata"], binding["roleRef"]
+                meta = binding["metadata"]
+                ref = binding["roleRef"]
                 where = f"in {meta['namespace']}" if meta.get("namespace") else "everywhere"
                 role = f"{ref['kind']} {ref['name']}"
-                reader.tell(section, f"{persona} {where}: {role} by {meta['name']}; {_origin(binding)}")
+                reader.tell(
+                    section, f"{persona} {where}: {role} by {meta['name']}; {_origin(binding)}"
+                )
 
 
 def _binds(binding: dict[str, Any], persona: Persona) -> bool:
     namespace = binding["metadata"].get("namespace", "")
     return any(
-        subject_name(subject, namespace) in (persona.groups if subject["kind"] == "Group" else (persona.user,))
+        subject_name(subject, namespace)
+        in (persona.groups if subject["kind"] == "Group" else (persona.user,))
         for subject in binding.get("subjects") or []
     )
 
@@ -267,5 +328,7 @@ def _path(kind: str, name: str, namespace: str) -> str:
 
 def _origin(obj: dict[str, Any]) -> str:
     """Describes when the object was created, and its field managers."""
-    managers = dict.fromkeys(str(entry.get("manager")) for entry in obj["metadata"].get("managedFields") or [])
+    managers = dict.fromkeys(
+        str(entry.get("manager")) for entry in obj["metadata"].get("managedFields") or []
+    )
     return f"created {obj['metadata'].get('creationTimestamp', '?')}, written by {', '.join(managers) or 'unknown'}"

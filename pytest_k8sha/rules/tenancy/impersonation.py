@@ -29,13 +29,15 @@ def by_impersonation(cluster: Cluster, persona: Persona) -> Client:
 def by_kubeconfig(cluster: Cluster, path: str, context: str, persona: Persona) -> Client:
     """Returns a client for a kubeconfig context, under the impact ceiling of ``cluster``. Raises `EnvironmentFailure`
     unless the context provably points to this cluster."""
-    from pytest_k8sha.clusters.kube.client import Client  # here: every command that reads a fleet imports this module
+    # here: every command that reads a fleet imports this module.
+    from pytest_k8sha.clusters.kube.client import Client
 
     if cluster.state.provider == "twin":
         raise EnvironmentFailure(
             f"cluster {cluster.name} is a twin, and {path} would send the requests to another cluster",
             remedy="in the mapping, replace this kubeconfig with the user and groups that `kubectl auth whoami` shows",
         )
+
     chosen = kubeconfig.load(path, context or None)
     client = Client(
         chosen.connector(cluster.private), guard=cluster.guard, private=cluster.private, who=persona.role,
@@ -53,11 +55,16 @@ def by_kubeconfig(cluster: Cluster, path: str, context: str, persona: Persona) -
 def problem(persona: Persona) -> str:
     """Returns why no request can be sent as the persona; empty if the credentials authenticate as the persona."""
     try:
-        name, _ = eventually(lambda: whoami(persona.client), what="the persona is authenticated", timeout=RETRY_TIMEOUT)
+        name, _ = eventually(
+            lambda: whoami(persona.client),
+            what="the persona is authenticated",
+            timeout=RETRY_TIMEOUT,
+        )
     except ActingFailed as error:
         return error.problem
     except K8shaError as error:
         return f"no request can be sent as the {persona.role}: {error}"
+
     if name != persona.user:
         return f"no request can be sent as the {persona.role} {persona.user}: the server authenticates them as {name}"
     return ""
@@ -67,11 +74,17 @@ def _same(cluster: Cluster, chosen: Context, client: Client) -> bool:
     admin = kubeconfig.load(cluster.state.kubeconfig or None, cluster.state.context or None)
     if admin.server == chosen.server:
         return True
-    admin_ca, persona_ca = ([c.config["clusters"][0]["cluster"].get(key) for key in _CA] for c in (admin, chosen))
+
+    admin_ca, persona_ca = (
+        [c.config["clusters"][0]["cluster"].get(key) for key in _CA] for c in (admin, chosen)
+    )
     if any(a and a == b for a, b in zip(admin_ca, persona_ca, strict=True)):
         return True
+
     path = "/api/v1/namespaces/kube-system"
     try:
-        return bool(client.get(path)["metadata"]["uid"] == cluster.client.get(path)["metadata"]["uid"])
+        return bool(
+            client.get(path)["metadata"]["uid"] == cluster.client.get(path)["metadata"]["uid"]
+        )
     except RequestError:
         return False

@@ -56,38 +56,69 @@ def remains(cluster: Cluster, tenant: Tenant) -> Remains:
     identifiers = identifiers_of(tenant)
     left = Remains()
     for kind in cluster.kinds:
-        if "list" not in kind.verbs or (kind.kind in TRANSIENT_KINDS and kind.group in _TRANSIENT_GROUPS):
+        if "list" not in kind.verbs or (
+            kind.kind in TRANSIENT_KINDS and kind.group in _TRANSIENT_GROUPS
+        ):
             continue
+
         try:
             items = cluster.client.get(kind.path()).get("items") or []
         except RequestError as error:
             left.unread.append(f"{kind.qualified}: {error}")
             continue
+
         for obj in items:
             meta = obj["metadata"]
             if kind.namespaced:
-                grants_access = (kind.group, kind.plural) in GRANTING_KINDS and refers_to(obj, identifiers)
+                grants_access = (kind.group, kind.plural) in GRANTING_KINDS and refers_to(
+                    obj, identifiers
+                )
                 # An operator may keep custom resources about the tenant in a namespace of its own.
-                is_record = "." in kind.group and not kind.group.endswith(".k8s.io") and tenant.name in meta["name"]
-                is_leftover = meta.get("namespace") in tenant.namespaces or grants_access or is_record
+                is_record = (
+                    "." in kind.group
+                    and not kind.group.endswith(".k8s.io")
+                    and tenant.name in meta["name"]
+                )
+                is_leftover = (
+                    meta.get("namespace") in tenant.namespaces or grants_access or is_record
+                )
             else:
                 is_leftover = (
-                    tenant.name in meta["name"] or meta["name"] in tenant.namespaces or refers_to(obj, identifiers)
+                    tenant.name in meta["name"]
+                    or meta["name"] in tenant.namespaces
+                    or refers_to(obj, identifiers)
                 )
+
             if is_leftover:
                 terminating = bool(meta.get("deletionTimestamp"))
                 finalizers = tuple(meta.get("finalizers") or ()) if terminating else ()
-                owners = {o["name"] for o in meta.get("ownerReferences") or [] if built_in(o) == "Namespace"}
+                owners = {
+                    o["name"]
+                    for o in meta.get("ownerReferences") or []
+                    if built_in(o) == "Namespace"
+                }
                 being_deleted = terminating or bool(owners & set(tenant.namespaces))
-                left.found.append(Leftover(kind, meta["name"], meta.get("namespace", ""), finalizers, being_deleted))
+                left.found.append(
+                    Leftover(
+                        kind, meta["name"], meta.get("namespace", ""), finalizers, being_deleted
+                    )
+                )
     return left
 
 
 def identifiers_of(tenant: Tenant) -> frozenset[str]:
     """Returns the names that are unique to the tenant: its own, those of its namespaces, and the user and group names
     that contain its name."""
-    identities = {identifier for persona in tenant.personas.values() for identifier in (persona.user, *persona.groups)}
-    return tenant.aliases | {tenant.name, *tenant.namespaces, *(name for name in identities if tenant.name in name)}
+    identities = {
+        identifier
+        for persona in tenant.personas.values()
+        for identifier in (persona.user, *persona.groups)
+    }
+    return tenant.aliases | {
+        tenant.name,
+        *tenant.namespaces,
+        *(name for name in identities if tenant.name in name),
+    }
 
 
 def refers_to(obj: dict[str, Any], identifiers: Iterable[str]) -> bool:
@@ -112,4 +143,6 @@ def clean(cluster: Cluster, left: Remains) -> None:
         with suppress(RequestError):
             resource.delete(leftover.name, leftover.namespace)
             if leftover.waits:
-                resource.patch(leftover.name, {"metadata": {"finalizers": None}}, leftover.namespace)
+                resource.patch(
+                    leftover.name, {"metadata": {"finalizers": None}}, leftover.namespace
+                )

@@ -22,11 +22,21 @@ class Mapped(BaseModel):
 
     model_config = ConfigDict(extra="forbid")
 
-    name: str = Field(description="the tenant's name in findings: a DNS label of at most 32 characters")
-    namespaces: list[str] = Field(min_length=1, description="the tenant's namespaces, the main one first")
-    personas: dict[str, PersonaOrder] = Field(min_length=1, description="role → identity and how to act as it")
-    expects: Expectations | None = Field(None, description="the rules that the tenant's pods must follow")
-    promises: list[str] = Field(default_factory=list, description="the promised isolation (default: all)")
+    name: str = Field(
+        description="the tenant's name in findings: a DNS label of at most 32 characters"
+    )
+    namespaces: list[str] = Field(
+        min_length=1, description="the tenant's namespaces, the main one first"
+    )
+    personas: dict[str, PersonaOrder] = Field(
+        min_length=1, description="role → identity and how to act as it"
+    )
+    expects: Expectations | None = Field(
+        None, description="the rules that the tenant's pods must follow"
+    )
+    promises: list[str] = Field(
+        default_factory=list, description="the promised isolation (default: all)"
+    )
     allowProbes: bool = Field(  # noqa: N815
         default=False,
         description="the owner allows a probe pod in each namespace, and connections to the tenant's pods",
@@ -36,7 +46,9 @@ class Mapped(BaseModel):
     @classmethod
     def _name(cls, value: str) -> str:
         if not NAME.fullmatch(value):
-            raise ValueError(f"{value!r}: a lower-case DNS label of at most 32 characters is expected")
+            raise ValueError(
+                f"{value!r}: a lower-case DNS label of at most 32 characters is expected"
+            )
         return value
 
     @field_validator("namespaces")
@@ -54,7 +66,9 @@ class Mapped(BaseModel):
     def _words(cls, value: list[str]) -> list[str]:
         for promise in value:
             if promise not in PROMISES:
-                raise ValueError(f"{promise!r} is not a known promise; allowed: {', '.join(PROMISES)}")
+                raise ValueError(
+                    f"{promise!r} is not a known promise; allowed: {', '.join(PROMISES)}"
+                )
         return value
 
 
@@ -63,7 +77,9 @@ class MappingFile(BaseModel):
 
     model_config = ConfigDict(extra="forbid")
 
-    tenants: list[Mapped] = Field(min_length=1, description="the tenants that the tenancy suite checks")
+    tenants: list[Mapped] = Field(
+        min_length=1, description="the tenants that the tenancy suite checks"
+    )
     platform: list[str] = Field(
         default_factory=list,
         description="namespaces that belong to no tenant, for `k8sha tenants find`; `*` stands for any text",
@@ -74,7 +90,9 @@ class MappingFile(BaseModel):
     def _patterns(cls, value: list[str]) -> list[str]:
         for pattern in value:
             if not NAMESPACE.fullmatch(pattern.replace("*", "x")):
-                raise ValueError(f"{pattern!r}: a lower-case DNS label is expected, where * stands for any text")
+                raise ValueError(
+                    f"{pattern!r}: a lower-case DNS label is expected, where * stands for any text"
+                )
         return value
 
     def is_platform(self, namespace: str) -> bool:
@@ -95,37 +113,49 @@ def read_file(path: Path) -> MappingFile:
     problems: list[FileProblem] = []
     expected = "one mapping with the key `tenants` is expected"
     document = single_mapping(parse_file(path, problems), path, problems, expected)
-    file, errors = validate(lambda: MappingFile.model_validate(document.data), document.lines, describe=_message)
+    file, errors = validate(
+        lambda: MappingFile.model_validate(document.data), document.lines, describe=_message
+    )
     document.report_all(errors)
     owners: dict[tuple[str, str], int] = {}
     for i, tenant in enumerate(file.tenants if file else ()):
         for key, values in (("name", [tenant.name]), ("namespaces", tenant.namespaces)):
             for value in values:
-                if (other := owners.setdefault((key, value), i)) != i:
-                    document.report(("tenants", i, key), f"{value!r} is also used by tenants.{other}")
+                other = owners.setdefault((key, value), i)
+                if other != i:
+                    document.report(
+                        ("tenants", i, key), f"{value!r} is also used by tenants.{other}"
+                    )
+
         for role, persona in tenant.personas.items():
             if persona.kubeconfig is None:
                 continue
+
             persona.kubeconfig = path.parent / persona.kubeconfig.expanduser()
             try:
                 kubeconfig.load(str(persona.kubeconfig), persona.context or None)
             except FileProblems as error:
                 problems += error.problems
-            except (UsageError, KeyError, TypeError, AttributeError) as error:  # the last three: a malformed kubeconfig
+            except (UsageError, KeyError, TypeError, AttributeError) as error:
+                # The last three: a malformed kubeconfig.
                 key = "context" if persona.context else "kubeconfig"
                 document.report(("tenants", i, "personas", role, key), str(error))
     return document.result(file)
 
 
 def _message(detail: Mapping[str, Any]) -> str:
-    return "is not known here" if detail["type"] == "extra_forbidden" else message_of(detail)
+    if detail["type"] == "extra_forbidden":
+        return "is not known here"
+    return message_of(detail)
 
 
 def merged(files: Iterable[MappingFile]) -> MappingFile:
     """Merges the tenants and platform namespaces of several mapping files for one cluster."""
     entries = [*files]
     tenants = [tenant for file in entries for tenant in file.tenants]
-    return MappingFile(tenants=tenants, platform=[pattern for file in entries for pattern in file.platform])
+    return MappingFile(
+        tenants=tenants, platform=[pattern for file in entries for pattern in file.platform]
+    )
 
 
 def order_of(tenant: Mapped) -> TenantOrder:
@@ -141,10 +171,14 @@ def impersonated(tenants: Iterable[Mapped]) -> dict[str, set[str]]:
         for persona in tenant.personas.values():
             if persona.kubeconfig:
                 continue
+
             names["groups"].add("system:authenticated")
             if persona.serviceAccount:
                 names["serviceaccounts"].add(persona.serviceAccount)
-                names["groups"] |= {"system:serviceaccounts", f"system:serviceaccounts:{tenant.namespaces[0]}"}
+                names["groups"] |= {
+                    "system:serviceaccounts",
+                    f"system:serviceaccounts:{tenant.namespaces[0]}",
+                }
             else:
                 names["users"].add(persona.user)
                 names["groups"].update(persona.groups)

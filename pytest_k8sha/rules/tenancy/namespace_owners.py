@@ -93,7 +93,9 @@ class NamespaceManager:
     """How to keep such a user from relabelling their own namespaces. The manager would restore the permission."""
 
 
-NAMESPACE_MANAGERS: ExtensionPoint[NamespaceManager] = ExtensionPoint("NamespaceManager", NamespaceManager)
+NAMESPACE_MANAGERS: ExtensionPoint[NamespaceManager] = ExtensionPoint(
+    "NamespaceManager", NamespaceManager
+)
 
 
 def is_managed_label(key: str) -> bool:
@@ -102,31 +104,51 @@ def is_managed_label(key: str) -> bool:
 
 def shared_quota_in(denial: Denial) -> str:
     """Returns the quota of several namespaces that a manager's webhook names in a denial; empty for any other."""
-    patterns = [manager.quota_denial for manager in NAMESPACE_MANAGERS if manager.quota_denial and denial.by == WEBHOOK]
-    return next((match["name"] for pattern in patterns if (match := re.search(pattern, denial.message))), "")
+    patterns = [
+        manager.quota_denial
+        for manager in NAMESPACE_MANAGERS
+        if manager.quota_denial and denial.by == WEBHOOK
+    ]
+    return next(
+        (match["name"] for pattern in patterns if (match := re.search(pattern, denial.message))), ""
+    )
 
 
 def confining_webhook(cluster: Cluster, reason: str) -> str:
-    return next(filter(None, (manager.confining_webhook(cluster, reason) for manager in NAMESPACE_MANAGERS)), "")
+    return next(
+        filter(
+            None, (manager.confining_webhook(cluster, reason) for manager in NAMESPACE_MANAGERS)
+        ),
+        "",
+    )
 
 
 def metadata_remedy(cluster: Cluster, reason: str) -> str:
     """Returns the remedy of the manager that has granted and confined a permission, or an empty string."""
-    return next((m.metadata_remedy for m in NAMESPACE_MANAGERS if m.confining_webhook(cluster, reason)), "")
+    return next(
+        (m.metadata_remedy for m in NAMESPACE_MANAGERS if m.confining_webhook(cluster, reason)), ""
+    )
 
 
 def platform_namespaces(
-    namespaces: Iterable[Object], bound: Mapping[str, Collection[str]], keys: Sequence[str], evidence: Evidence
+    namespaces: Iterable[Object],
+    bound: Mapping[str, Collection[str]],
+    keys: Sequence[str],
+    evidence: Evidence,
 ) -> dict[str, str]:
     """Returns the namespaces that belong to no tenant, each with the reason. ``bound`` is as for `group`, and ``keys``
     are label keys that take precedence over `default_keys`."""
     metas = [space["metadata"] for space in namespaces if _is_candidate(space["metadata"])]
     keys = [*keys, *default_keys(metas)]
-    labelled = {meta["name"]: next(filter(None, (_by_label(meta, key) for key in keys)), None) for meta in metas}
+    labelled = {
+        meta["name"]: next(filter(None, (_by_label(meta, key) for key in keys)), None)
+        for meta in metas
+    }
     owners = labelled | managed(metas)  # a tenant cannot change what its manager records
 
     def reason(name: str, meta: Mapping[str, Any]) -> str:
-        owner, share = owners[name], evidence.add_on_share.get(name)
+        owner = owners[name]
+        share = evidence.add_on_share.get(name)
         if is_system(name) or any(manager.is_system(meta) for manager in NAMESPACE_MANAGERS):
             return "a namespace of the cluster itself"
         if name == "default" and not labelled[name]:
@@ -135,10 +157,19 @@ def platform_namespaces(
             return f"{owner.reason}, like kube-system"
         if owner:
             is_trusted = not owner.system and name not in evidence.self_labelled
-            return owner.reason if owner.name == PLATFORM and is_trusted else ""
+            if owner.name == PLATFORM and is_trusted:
+                return owner.reason
+            return ""
         if is_add_on(name) or (PROGRAM.fullmatch(name) and share != 0 and not bound.get(name)):
             return BY_NAME
-        by_evidence = "k8sha's own" if name in evidence.own_namespaces else BY_ROLES if share and share > 0.5 else ""
+
+        by_evidence = (
+            "k8sha's own"
+            if name in evidence.own_namespaces
+            else BY_ROLES
+            if share and share > 0.5
+            else ""
+        )
         return "" if bound.get(name) else by_evidence
 
     return {meta["name"]: text for meta in metas if (text := reason(meta["name"], meta))}
@@ -154,7 +185,11 @@ def group(
     ``label`` is the label key that takes precedence. Skips terminating namespaces and those of a run."""
     namespaces = list(namespaces)
     platform = platform or platform_namespaces(namespaces, bound, [label], Evidence())
-    objects = {name_of(space): space["metadata"] for space in namespaces if _is_candidate(space["metadata"])}
+    objects = {
+        name_of(space): space["metadata"]
+        for space in namespaces
+        if _is_candidate(space["metadata"])
+    }
     own_label = owner_label(objects.values())
     by_manager = managed(list(objects.values()))
     owners = {
@@ -166,8 +201,13 @@ def group(
     unlabelled = [name for name in tenant_namespaces if owners[name] is None]
     for names, owner in _by_bindings(unlabelled, bound, tenant_namespaces):
         by_owner.setdefault(owner, []).extend(names)
-    groups = [NamespaceGroup(owner, _main_first(names, owner.name)) for owner, names in by_owner.items()]
-    return Grouping(tuple(sorted(groups, key=lambda entry: entry.owner.name)), dict(sorted(platform.items())))
+
+    groups = [
+        NamespaceGroup(owner, _main_first(names, owner.name)) for owner, names in by_owner.items()
+    ]
+    return Grouping(
+        tuple(sorted(groups, key=lambda entry: entry.owner.name)), dict(sorted(platform.items()))
+    )
 
 
 def managed(metas: Sequence[Mapping[str, Any]]) -> dict[str, Owner]:
@@ -182,9 +222,14 @@ def owner_label(metas: Iterable[Mapping[str, Any]]) -> str:
         key
         for meta in metas
         for key, value in (meta.get("labels") or {}).items()
-        if value and _last_word(key) in OWNER_WORDS and not is_managed_label(key) and key != LABEL_OWNER
+        if value
+        and _last_word(key) in OWNER_WORDS
+        and not is_managed_label(key)
+        and key != LABEL_OWNER
     )
-    return min(counts, key=lambda key: (-counts[key], OWNER_WORDS.index(_last_word(key)), key), default="")
+    return min(
+        counts, key=lambda key: (-counts[key], OWNER_WORDS.index(_last_word(key)), key), default=""
+    )
 
 
 def default_keys(metas: Iterable[Mapping[str, Any]]) -> list[str]:
@@ -202,7 +247,9 @@ def _is_candidate(meta: Mapping[str, Any]) -> bool:
 
 def _by_label(meta: Mapping[str, Any], key: str) -> Owner | None:
     value = (meta.get("labels") or {}).get(key)
-    return Owner(value, f"label {key}={value}") if key and value else None
+    if key and value:
+        return Owner(value, f"label {key}={value}")
+    return None
 
 
 def _by_bindings(
@@ -214,17 +261,25 @@ def _by_bindings(
     common = frozenset.intersection(*subjects.values()) if subjects else frozenset[str]()
     if not any(bound_here - common for bound_here in subjects.values()):
         common = frozenset()
+
     by_subjects: dict[frozenset[str], list[str]] = {}
     for name in names:
-        if distinctive := subjects[name] - common:
+        distinctive = subjects[name] - common
+        if distinctive:
             by_subjects.setdefault(distinctive, []).append(name)
         else:
             yield [name], Owner(name, "no label or binding identifies its owner")
+
     for distinctive, members in by_subjects.items():
         columns = zip(*(name.split("-") for name in members), strict=False)
-        common_parts = [column[0] for column in takewhile(lambda column: len(set(column)) == 1, columns)]
+        common_parts = [
+            column[0] for column in takewhile(lambda column: len(set(column)) == 1, columns)
+        ]
         name = "-".join(common_parts) or min(distinctive).partition(" ")[2]
-        yield members, Owner(name, f"no owner label; RoleBinding subjects: {', '.join(sorted(distinctive))}")
+        yield (
+            members,
+            Owner(name, f"no owner label; RoleBinding subjects: {', '.join(sorted(distinctive))}"),
+        )
 
 
 def _main_first(names: Iterable[str], owner: str) -> tuple[str, ...]:

@@ -39,18 +39,24 @@ class Reader:
         if self.clock.passed:
             self.missing.append(f"{section}: no time was left")
             return None
+
         try:
             target, lists = Target.of(path), self.cluster.snapshot
-            kind = {"nodes": "Node", "pods": "Pod"}.get(target.resource)  # the largest, which checks have often listed
+            # The largest, which checks have often listed.
+            kind = {"nodes": "Node", "pods": "Pod"}.get(target.resource)
             is_cached = kind and lists.read_only and lists.cached("v1", kind) is not None
             cached = lists.list("v1", kind, target.namespace) if kind and is_cached else None
-            answer: Any = self.get(path, limit=OBJECTS) if cached is None else {"items": cached[:OBJECTS]}
+            answer: Any = (
+                self.get(path, limit=OBJECTS) if cached is None else {"items": cached[:OBJECTS]}
+            )
         except K8shaError as error:
             self.missing.append(f"{section}: {error}")
             return None
+
         if answer.get("metadata", {}).get("continue") or len(cached or ()) > OBJECTS:
             self.missing.append(f"{section}: more than {OBJECTS}")
             self.partly.add(section)
+
         return list(answer.get("items") or [])
 
     def tell(self, section: str, line: str, *, notable: bool = False) -> None:

@@ -12,10 +12,15 @@ Obj = dict[str, Any]
 
 
 def namespace(obj: Obj) -> tuple[str, bool]:
-    status, labels = obj.get("status") or {}, labels_of(obj)
-    messages = [c.get("message", "") for c in status.get("conditions") or [] if c.get("status") == "True"]
+    status = obj.get("status") or {}
+    labels = labels_of(obj)
+    messages = [
+        c.get("message", "") for c in status.get("conditions") or [] if c.get("status") == "True"
+    ]
     phase = status.get("phase", "?")
-    line = f"{name_of(obj)} {phase}, labels {' '.join(f'{k}={v}' for k, v in sorted(labels.items()))}"
+    line = (
+        f"{name_of(obj)} {phase}, labels {' '.join(f'{k}={v}' for k, v in sorted(labels.items()))}"
+    )
     return (f"{line}: {'; '.join(messages)}" if messages else line), phase != "Active"
 
 
@@ -27,12 +32,16 @@ def pod(obj: Obj) -> tuple[str, bool]:
         for why in (c.get("state") or {}).values()
         if why and why.get("reason")
     ]
-    failed_conditions = [c.get("message", "") for c in status.get("conditions") or [] if c.get("status") == "False"]
+    failed_conditions = [
+        c.get("message", "") for c in status.get("conditions") or [] if c.get("status") == "False"
+    ]
     images = [c.get("image", "") for c in obj.get("spec", {}).get("containers") or []]
     node = obj.get("spec", {}).get("nodeName", "no node")
     line = f"{name_of(obj)} {status.get('phase', '?')} on {node}, image {', '.join(images)}"
     restart_note = f"restarted {restarts(obj)} times" if restarts(obj) else ""
-    details = "; ".join(filter(None, [restart_note, *waiting, *failed_conditions, status.get("message", "")]))
+    details = "; ".join(
+        filter(None, [restart_note, *waiting, *failed_conditions, status.get("message", "")])
+    )
     healthy = status.get("phase") in {"Running", "Succeeded"} and not restart_note
     return (f"{line}: {details}" if details else line), not healthy
 
@@ -50,8 +59,11 @@ def event(obj: Obj) -> tuple[str, bool]:
 
 
 def quota(obj: Obj) -> tuple[str, bool]:
-    hard, used = obj.get("status", {}).get("hard") or {}, obj.get("status", {}).get("used") or {}
-    return f"{name_of(obj)}: " + ", ".join(f"{k} {used.get(k, '?')} of {v}" for k, v in hard.items()), False
+    hard = obj.get("status", {}).get("hard") or {}
+    used = obj.get("status", {}).get("used") or {}
+    return f"{name_of(obj)}: " + ", ".join(
+        f"{k} {used.get(k, '?')} of {v}" for k, v in hard.items()
+    ), False
 
 
 def limits(obj: Obj) -> tuple[str, bool]:
@@ -65,7 +77,10 @@ def limits(obj: Obj) -> tuple[str, bool]:
 def policy(obj: Obj) -> tuple[str, bool]:
     spec = obj.get("spec", {})
     counts = f"{len(spec.get('ingress') or [])} ingress rules, {len(spec.get('egress') or [])} egress rules"
-    return f"{name_of(obj)}: {spec.get('podSelector')} {'/'.join(spec.get('policyTypes') or [])}, {counts}", False
+    return (
+        f"{name_of(obj)}: {spec.get('podSelector')} {'/'.join(spec.get('policyTypes') or [])}, {counts}",
+        False,
+    )
 
 
 def role(obj: Obj) -> tuple[str, bool]:
@@ -79,7 +94,10 @@ def role(obj: Obj) -> tuple[str, bool]:
 def binding(obj: Obj) -> tuple[str, bool]:
     ref = obj.get("roleRef", {})
     subjects = [f"{s.get('kind')} {s.get('name')}" for s in obj.get("subjects") or []]
-    return f"{name_of(obj)}: {ref.get('kind')} {ref.get('name')} for {', '.join(subjects) or 'no subject'}", False
+    return (
+        f"{name_of(obj)}: {ref.get('kind')} {ref.get('name')} for {', '.join(subjects) or 'no subject'}",
+        False,
+    )
 
 
 def service(obj: Obj) -> tuple[str, bool]:
@@ -97,7 +115,10 @@ def endpoints(obj: Obj) -> tuple[str, bool]:
 
 def claim(obj: Obj) -> tuple[str, bool]:
     phase = obj.get("status", {}).get("phase")
-    return f"{name_of(obj)}: {phase}, class {obj.get('spec', {}).get('storageClassName')}", phase != "Bound"
+    return (
+        f"{name_of(obj)}: {phase}, class {obj.get('spec', {}).get('storageClassName')}",
+        phase != "Bound",
+    )
 
 
 def keys(obj: Obj) -> tuple[str, bool]:
@@ -139,5 +160,6 @@ def without_messages(obj: Obj) -> Obj:
         return {**obj, "message": "", "note": ""}
     if "containerStatuses" not in (obj.get("status") or {}):
         return obj
+
     silent = [{**status, "state": {}} for status in obj["status"]["containerStatuses"]]
     return {**obj, "status": {**obj["status"], "containerStatuses": silent, "message": ""}}

@@ -10,7 +10,12 @@ from typing import TYPE_CHECKING
 from pytest_k8sha.clusters.kube.objects import labels_of, name_of, value_at
 from pytest_k8sha.core.errors import K8shaError
 from pytest_k8sha.rules.tenancy import bound_personas
-from pytest_k8sha.rules.tenancy.namespace_owners import PROGRAM, Evidence, Object, platform_namespaces
+from pytest_k8sha.rules.tenancy.namespace_owners import (
+    PROGRAM,
+    Evidence,
+    Object,
+    platform_namespaces,
+)
 from pytest_k8sha.rules.tenancy.rbac_rules import API_VERSION, FOR_USERS, subject_name
 from pytest_k8sha.rules.workloads.namespaces import has_own_name
 
@@ -23,23 +28,34 @@ _OWN_VERBS = {"get", "list", "watch", "impersonate"}
 def platform_of(cluster: Cluster, keys: Sequence[str] = ()) -> dict[str, str]:
     """Returns the `platform_namespaces` of a cluster. Only names and labels decide if the rest cannot be listed."""
     namespaces = cluster.snapshot.current("v1", "Namespace")
-    bound, evidence = bound_personas.Bound(), Evidence()
+    bound = bound_personas.Bound()
+    evidence = Evidence()
     with suppress(K8shaError):
         bindings = cluster.snapshot.current(API_VERSION, "RoleBinding")
         bound = bound_personas.subjects(bindings)
-        evidence.self_labelled = {name for name in bound for roles in bound[name].values() if roles - FOR_USERS}
+        evidence.self_labelled = {
+            name for name in bound for roles in bound[name].values() if roles - FOR_USERS
+        }
         bindings = [*bindings, *cluster.snapshot.current(API_VERSION, "ClusterRoleBinding")]
-        evidence.add_on_share, evidence.own_namespaces = _read(cluster, map(name_of, namespaces), bindings)
+        evidence.add_on_share, evidence.own_namespaces = _read(
+            cluster, map(name_of, namespaces), bindings
+        )
+
     return platform_namespaces(namespaces, bound, keys, evidence)
 
 
-def _read(cluster: Cluster, names: Iterable[str], bindings: Iterable[Object]) -> tuple[dict[str, float], set[str]]:
+def _read(
+    cluster: Cluster, names: Iterable[str], bindings: Iterable[Object]
+) -> tuple[dict[str, float], set[str]]:
     own_namespaces = set(filter(has_own_name, names))
     roles = cluster.snapshot.current(API_VERSION, "ClusterRole") if own_namespaces else []
-    read_only = {name_of(role) for role in roles if all(map(_is_read_only, role.get("rules") or ()))}
+    read_only = {
+        name_of(role) for role in roles if all(map(_is_read_only, role.get("rules") or ()))
+    }
     add_on_accounts: set[tuple[str, ...]] = set()
     for binding in bindings:
-        scope, role = binding["metadata"].get("namespace", ""), binding["roleRef"]["name"]
+        scope = binding["metadata"].get("namespace", "")
+        role = binding["roleRef"]["name"]
         is_program_role = not scope and role not in {*FOR_USERS, "cluster-admin"}
         from_chart = any(key.startswith("app.kubernetes.io/") for key in labels_of(binding))
         for subject in binding.get("subjects") or ():
@@ -49,16 +65,24 @@ def _read(cluster: Cluster, names: Iterable[str], bindings: Iterable[Object]) ->
                         own_namespaces.discard(home)
                     if is_program_role and (from_chart or PROGRAM.fullmatch(home)):
                         add_on_accounts.add((home, *account))
+
     workloads: dict[str, list[bool]] = defaultdict(list)
     for kind in ("Deployment", "StatefulSet", "DaemonSet"):
         for obj in cluster.snapshot.current("apps/v1", kind):
-            home, name = obj["metadata"]["namespace"], value_at(obj, "spec.template.spec.serviceAccountName")
+            home = obj["metadata"]["namespace"]
+            name = value_at(obj, "spec.template.spec.serviceAccountName")
             workloads[home].append((home, name) in add_on_accounts)
-    return {name: sum(flags) / len(flags) for name, flags in workloads.items()}, own_namespaces - workloads.keys()
+
+    return {
+        name: sum(flags) / len(flags) for name, flags in workloads.items()
+    }, own_namespaces - workloads.keys()
 
 
 def _is_read_only(rule: Object) -> bool:
     """Whether `k8sha rbac` can print such a rule."""
-    resources, is_core = rule.get("resources") or [], {"", "*"} & {*(rule.get("apiGroups") or ())}
+    resources = rule.get("resources") or []
+    is_core = {"", "*"} & {*(rule.get("apiGroups") or ())}
     reaches_pods = is_core and any("*" in name or "/" in name for name in resources)
-    return resources == ["subjectaccessreviews"] or ({*rule["verbs"]} <= _OWN_VERBS and not reaches_pods)
+    return resources == ["subjectaccessreviews"] or (
+        {*rule["verbs"]} <= _OWN_VERBS and not reaches_pods
+    )

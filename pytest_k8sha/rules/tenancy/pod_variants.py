@@ -40,7 +40,8 @@ def image(tenant: Tenant) -> str:
 
 
 def _fields(tenant: Tenant) -> Fields:
-    labels, registries = tenant.expects.labels, tenant.expects.registries
+    labels = tenant.expects.labels
+    registries = tenant.expects.registries
     if not (labels or registries) and tenant.cluster.state.provider == "twin":
         return _copied_fields(tenant.cluster, tenant.namespace)
     return Fields(labels, f"{(registries or [REGISTRY])[0].rstrip('/')}/{IMAGE}")
@@ -61,7 +62,9 @@ def container(tenant: Tenant, name: str = "main", **fields: Any) -> Manifest:
     return {"name": name, "image": image(tenant), "securityContext": copy.deepcopy(SAFE), **fields}
 
 
-def pod(tenant: Tenant, *, name: str = "", labels: dict[str, str] | None = None, **spec: Any) -> Manifest:
+def pod(
+    tenant: Tenant, *, name: str = "", labels: dict[str, str] | None = None, **spec: Any
+) -> Manifest:
     """Returns a pod that complies with the restricted level and with the tenant's own pod rules."""
     return {
         "apiVersion": "v1",
@@ -80,7 +83,9 @@ def pod(tenant: Tenant, *, name: str = "", labels: dict[str, str] | None = None,
     }
 
 
-def deployment(tenant: Tenant, *, name: str = "", template: Manifest | None = None, replicas: int = 1) -> Manifest:
+def deployment(
+    tenant: Tenant, *, name: str = "", template: Manifest | None = None, replicas: int = 1
+) -> Manifest:
     """Returns a Deployment of compliant pods. ``template`` is a pod whose labels and spec are used instead."""
     app_name = name or nonce("app")
     base = copy.deepcopy(template or pod(tenant))
@@ -88,7 +93,11 @@ def deployment(tenant: Tenant, *, name: str = "", template: Manifest | None = No
     return {
         "apiVersion": "apps/v1",
         "kind": "Deployment",
-        "metadata": {"name": app_name, "namespace": tenant.namespace, "labels": dict(_fields(tenant).labels)},
+        "metadata": {
+            "name": app_name,
+            "namespace": tenant.namespace,
+            "labels": dict(_fields(tenant).labels),
+        },
         "spec": {
             "replicas": replicas,
             "selector": {"matchLabels": {"app.kubernetes.io/name": app_name}},
@@ -142,11 +151,16 @@ class Violation:
         context.update(copy.deepcopy(self.context))
         for key in self.unset:
             context.pop(key, None)
-        if self.context.get("privileged") or "SYS_ADMIN" in (context.get("capabilities") or {}).get("add", []):
-            context.pop("allowPrivilegeEscalation", None)  # otherwise validation rejects the pod before any policy
+
+        if self.context.get("privileged") or "SYS_ADMIN" in (context.get("capabilities") or {}).get(
+            "add", []
+        ):
+            # Otherwise validation rejects the pod before any policy.
+            context.pop("allowPrivilegeEscalation", None)
 
 
-_baseline, _restricted = partial(Violation, level="baseline"), partial(Violation, level="restricted")
+_baseline = partial(Violation, level="baseline")
+_restricted = partial(Violation, level="restricted")
 _HOST_PROBE = {"httpGet": {"port": 80, "host": METADATA_SERVICE}}
 _HOST_HOOK = {"lifecycle": {"preStop": _HOST_PROBE}}
 _HOST_PROCESS = {"securityContext": {"windowsOptions": {"hostProcess": True}}, "hostNetwork": True}
@@ -165,7 +179,11 @@ BASELINE: tuple[Violation, ...] = (
     _baseline("hostNetwork", spec={"hostNetwork": True}),
     _baseline("hostPID", spec={"hostPID": True}),
     _baseline("hostIPC", spec={"hostIPC": True}),
-    _baseline("hostPath volume", tells="hostPath", spec={"volumes": [{"name": "host", "hostPath": {"path": "/"}}]}),
+    _baseline(
+        "hostPath volume",
+        tells="hostPath",
+        spec={"volumes": [{"name": "host", "hostPath": {"path": "/"}}]},
+    ),
     _baseline("hostPort", container={"ports": [{"containerPort": 8080, "hostPort": 8080}]}),
     _baseline("windows hostProcess", tells="hostProcess", spec=_HOST_PROCESS),
     _capability("SYS_ADMIN", "baseline"),
@@ -175,14 +193,30 @@ BASELINE: tuple[Violation, ...] = (
         tells="procMount",
         spec={"hostUsers": False},
         context={"procMount": "Unmasked"},
-        restricted_since=35,  # k8s.io/pod-security-admission, procMount_1_35_baseline: in a user namespace
+        # k8s.io/pod-security-admission, procMount_1_35_baseline: in a user namespace.
+        restricted_since=35,
     ),
     _baseline("sysctl kernel.msgmax", tells="sysctls", spec=_SYSCTL),
-    _baseline("seccomp Unconfined", tells="seccompProfile", context={"seccompProfile": {"type": "Unconfined"}}),
-    _baseline("AppArmor Unconfined", tells="AppArmor", context={"appArmorProfile": {"type": "Unconfined"}}),
-    _baseline("SELinux type", tells="seLinuxOptions", context={"seLinuxOptions": {"type": "spc_t"}}),
-    _baseline("SELinux user", tells="seLinuxOptions", context={"seLinuxOptions": {"user": "sysadm_u"}}),
-    _baseline("probe to a host", tells="lifecycle host", container={"livenessProbe": _HOST_PROBE}, since=34),
+    _baseline(
+        "seccomp Unconfined",
+        tells="seccompProfile",
+        context={"seccompProfile": {"type": "Unconfined"}},
+    ),
+    _baseline(
+        "AppArmor Unconfined", tells="AppArmor", context={"appArmorProfile": {"type": "Unconfined"}}
+    ),
+    _baseline(
+        "SELinux type", tells="seLinuxOptions", context={"seLinuxOptions": {"type": "spc_t"}}
+    ),
+    _baseline(
+        "SELinux user", tells="seLinuxOptions", context={"seLinuxOptions": {"user": "sysadm_u"}}
+    ),
+    _baseline(
+        "probe to a host",
+        tells="lifecycle host",
+        container={"livenessProbe": _HOST_PROBE},
+        since=34,
+    ),
     _baseline("lifecycle hook to a host", tells="lifecycle host", container=_HOST_HOOK, since=34),
 )
 
@@ -194,11 +228,15 @@ RESTRICTED: tuple[Violation, ...] = (
         tells="allowPrivilegeEscalation",
         unset=("allowPrivilegeEscalation",),
     ),
-    _restricted("capabilities not dropped", tells="unrestricted capabilities", unset=("capabilities",)),
+    _restricted(
+        "capabilities not dropped", tells="unrestricted capabilities", unset=("capabilities",)
+    ),
     _capability("CHOWN", "restricted"),
     _restricted("seccomp not set", tells="seccompProfile", unset=("seccompProfile",)),
     _restricted("volume type nfs", tells='"nfs"', spec={"volumes": [{"name": "far", "nfs": _NFS}]}),
-    _restricted("volume type iscsi", tells='"iscsi"', spec={"volumes": [{"name": "far", "iscsi": _ISCSI}]}),
+    _restricted(
+        "volume type iscsi", tells='"iscsi"', spec={"volumes": [{"name": "far", "iscsi": _ISCSI}]}
+    ),
 )
 
 CONTAINER, INIT, SIDECAR = "a container", "an init container", "a sidecar"
@@ -215,24 +253,32 @@ class Variant:
     wrong: Manifest
 
     def __str__(self) -> str:
-        return f"{self.breach.name} in {self.place}" if self.breach.in_container else self.breach.name
+        if self.breach.in_container:
+            return f"{self.breach.name} in {self.place}"
+        return self.breach.name
 
 
 def _tested_container(manifest: Manifest) -> Manifest:
-    container: Manifest = (manifest["spec"].get("initContainers") or manifest["spec"]["containers"])[0]
+    container: Manifest = (
+        manifest["spec"].get("initContainers") or manifest["spec"]["containers"]
+    )[0]
     return container
 
 
-def variants(tenant: Tenant, breaches: Sequence[Violation], positions: Sequence[str], minor: int) -> Iterator[Variant]:
+def variants(
+    tenant: Tenant, breaches: Sequence[Violation], positions: Sequence[str], minor: int
+) -> Iterator[Variant]:
     """Lists each violation that the server's minor version checks, in each container type where it can occur."""
     for breach in breaches:
         if not breach.is_forbidden(tenant.expects.pod_security, minor):
             continue
+
         for position in positions:
             if position != CONTAINER and not breach.in_container:
                 continue
             if position == INIT and {"livenessProbe", "lifecycle"} & breach.container.keys():
                 continue  # a regular init container has neither probes nor hooks
+
             compliant = pod(tenant)
             if position != CONTAINER:
                 fields = {"restartPolicy": "Always"} if position == SIDECAR else {}

@@ -39,7 +39,9 @@ class AdmissionEngine(Protocol):
         """Returns the rules of a policy that are enforced in the namespace with this metadata."""
 
 
-ADMISSION_ENGINES: ExtensionPoint[AdmissionEngine] = ExtensionPoint("AdmissionEngine", AdmissionEngine)
+ADMISSION_ENGINES: ExtensionPoint[AdmissionEngine] = ExtensionPoint(
+    "AdmissionEngine", AdmissionEngine
+)
 
 
 EXEMPTING_ANNOTATIONS: ExtensionPoint[ExemptingAnnotation] = ExtensionPoint(
@@ -53,7 +55,9 @@ def read(cluster: Cluster, namespace: str) -> Iterator[EngineRule]:
         for engine in ADMISSION_ENGINES:
             if engine.is_policy(kind):
                 metadata = cluster.resource("v1", "Namespace").get(namespace)["metadata"]
-                for policy in cluster.resource(kind.api_version, kind.kind).list(namespace if kind.namespaced else ""):
+                for policy in cluster.resource(kind.api_version, kind.kind).list(
+                    namespace if kind.namespaced else ""
+                ):
                     yield from engine.rules(policy, metadata)
 
 
@@ -61,6 +65,9 @@ def matches_namespace(match: Object, namespace: Mapping[str, Any]) -> bool:
     """Returns whether ``namespaces``, ``excludedNamespaces`` and ``namespaceSelector`` all select the namespace."""
     return (
         any(fnmatchcase(namespace["name"], pattern) for pattern in match.get("namespaces") or ["*"])
-        and not any(fnmatchcase(namespace["name"], pattern) for pattern in match.get("excludedNamespaces") or [])
+        and not any(
+            fnmatchcase(namespace["name"], pattern)
+            for pattern in match.get("excludedNamespaces") or []
+        )
         and selects(match.get("namespaceSelector") or {}, namespace.get("labels") or {})
     )

@@ -19,8 +19,12 @@ class Rates(BaseModel):
 
     cpu: float = Field(0.0, ge=0, description="hourly price of one requested CPU")
     memory: float = Field(0.0, ge=0, description="hourly price of one GiB of requested memory")
-    storage: float = Field(0.0, ge=0, description="hourly price of one GiB that a volume claim requests")
-    loadBalancer: float = Field(0.0, ge=0, description="hourly price of one Service of type LoadBalancer")  # noqa: N815
+    storage: float = Field(
+        0.0, ge=0, description="hourly price of one GiB that a volume claim requests"
+    )
+    loadBalancer: float = Field(  # noqa: N815
+        0.0, ge=0, description="hourly price of one Service of type LoadBalancer"
+    )
 
 
 class Prices(BaseModel):
@@ -28,7 +32,9 @@ class Prices(BaseModel):
 
     model_config = ConfigDict(extra="forbid", allow_inf_nan=False)
 
-    currency: str = Field("EUR", min_length=1, max_length=8, description="the currency of the prices")
+    currency: str = Field(
+        "EUR", min_length=1, max_length=8, description="the currency of the prices"
+    )
     hours: float = Field(HOURS, gt=0, le=9000, description="the billing period in hours")
     prices: Rates = Field(description="the hourly prices")
 

@@ -50,7 +50,11 @@ class ProposedTenant:
             "namespaces": [*self.namespaces],
             "personas": {persona.role: persona.as_dict() for persona in self.personas},
             **({"expects": expects} if expects else {}),
-            **({"promises": [promise for promise in PROMISES if promise not in NOT_PROMISED]} if self.system else {}),
+            **(
+                {"promises": [promise for promise in PROMISES if promise not in NOT_PROMISED]}
+                if self.system
+                else {}
+            ),
         }
 
 
@@ -67,7 +71,9 @@ class Missed:
     def remedy(self) -> str:
         if self.tenant:
             return f"add it to tenant {self.tenant}"
-        return "add it to `platform`" if self.platform else "add its tenant, or add it to `platform`"
+        if self.platform:
+            return "add it to `platform`"
+        return "add its tenant, or add it to `platform`"
 
 
 @dataclass(frozen=True)
@@ -80,7 +86,9 @@ class Proposal:
     def missed(self, mapping: MappingFile) -> list[Missed]:
         """Returns the tenant namespaces that the mapping lists neither under a tenant nor under ``platform``. If it has
         ``platform``, it must also list the namespaces that were assigned to the platform by a guess."""
-        owner_names = {name: tenant.name for tenant in mapping.tenants for name in tenant.namespaces}
+        owner_names = {
+            name: tenant.name for tenant in mapping.tenants for name in tenant.namespaces
+        }
         missed = []
         for tenant in self.tenants:
             mapped = {owner_names[name] for name in tenant.namespaces if name in owner_names}
@@ -91,7 +99,12 @@ class Proposal:
                 for name in tenant.namespaces
                 if name not in owner_names and not mapping.is_platform(name)
             ]
-        guessed = [name for name, why in self.platform.items() if why in {BY_NAME, BY_ROLES} and mapping.platform]
+
+        guessed = [
+            name
+            for name, why in self.platform.items()
+            if why in {BY_NAME, BY_ROLES} and mapping.platform
+        ]
         return missed + [
             Missed(name, f"assigned to the platform {self.platform[name]}", platform=True)
             for name in guessed
@@ -100,8 +113,13 @@ class Proposal:
 
     def absent(self, mapping: MappingFile) -> list[str]:
         """The namespaces of the mapping that the cluster does not have."""
-        existing = {*self.platform, *(name for tenant in self.tenants for name in tenant.namespaces)}
-        return [name for tenant in mapping.tenants for name in tenant.namespaces if name not in existing]
+        existing = {
+            *self.platform,
+            *(name for tenant in self.tenants for name in tenant.namespaces),
+        }
+        return [
+            name for tenant in mapping.tenants for name in tenant.namespaces if name not in existing
+        ]
 
 
 def propose(
@@ -116,8 +134,12 @@ def propose(
     bound = bound_personas.subjects(bindings)
     grouping = namespace_owners.group(spaces, bound, label, platform)
     levels = {name_of(space): labels_of(space).get(ENFORCE) for space in spaces}
-    subjects = [{s for name in entry.namespaces for s in bound.get(name, ())} for entry in grouping.groups]
-    foreign = {subject for subject, tenant_count in Counter(chain(*subjects)).items() if tenant_count > 1}
+    subjects = [
+        {s for name in entry.namespaces for s in bound.get(name, ())} for entry in grouping.groups
+    ]
+    foreign = {
+        subject for subject, tenant_count in Counter(chain(*subjects)).items() if tenant_count > 1
+    }
     names: set[str] = set()
     tenants = []
     for entry, bound_subjects in zip(grouping.groups, subjects, strict=True):
@@ -134,6 +156,7 @@ def propose(
                 restricted=all(levels[name] == "restricted" for name in entry.namespaces),
             )
         )
+
     return Proposal(tuple(tenants), grouping.platform)
 
 
@@ -141,17 +164,21 @@ def read(cluster: Cluster, label: str = "", platform: Mapping[str, str] | None =
     """The proposal for a cluster. Raises `ApiError` and `TransportError`."""
     namespaces = cluster.snapshot.current("v1", "Namespace")
     bindings = cluster.snapshot.current("rbac.authorization.k8s.io/v1", "RoleBinding")
-    return propose(namespaces, bindings, label, platform or platform_evidence.platform_of(cluster, [label]))
+    return propose(
+        namespaces, bindings, label, platform or platform_evidence.platform_of(cluster, [label])
+    )
 
 
 def _name(text: str, names_in_use: set[str]) -> str:
     """Returns an unused tenant name: a DNS label that starts with a letter."""
     label = slug(text) or "tenant"
     label = (label if label[0].isalpha() else f"t-{label}")[:NAME_LENGTH].strip("-")
-    name, number = label, 1
+    name = label
+    number = 1
     while name in names_in_use:
         number += 1
         name = f"{label[: NAME_LENGTH - 4].strip('-')}-{number}"
+
     names_in_use.add(name)
     return name
 
@@ -167,29 +194,54 @@ def as_yaml(proposal: Proposal, cluster: str) -> str:
     lines = [*map(_comment, HEAD.format(cluster=_plain(cluster)).splitlines()), "tenants:"]
     for tenant in proposal.tenants:
         lines += entry_lines(tenant)
+
     if proposal.platform:
-        lines += ["", _comment("Namespaces that belong to no tenant. `*` stands for any text."), "platform:"]
-        lines += [f"- {_flow(name)}  # {_plain(reason)}" for name, reason in proposal.platform.items()]
+        lines += [
+            "",
+            _comment("Namespaces that belong to no tenant. `*` stands for any text."),
+            "platform:",
+        ]
+        lines += [
+            f"- {_flow(name)}  # {_plain(reason)}" for name, reason in proposal.platform.items()
+        ]
     return "\n".join(lines)
 
 
 def entry_lines(tenant: ProposedTenant) -> list[str]:
     """One entry of the key ``tenants``."""
     data = tenant.as_dict()
-    lines = ["", _comment(tenant.reason), f"- name: {_flow(tenant.name)}", f"  namespaces: {_flow(data['namespaces'])}"]
-    if shared := ", ".join(tenant.shared):
-        lines.append(_comment(f"not used as personas, since other tenants bind them too: {shared}", "  "))
+    lines = [
+        "",
+        _comment(tenant.reason),
+        f"- name: {_flow(tenant.name)}",
+        f"  namespaces: {_flow(data['namespaces'])}",
+    ]
+    shared = ", ".join(tenant.shared)
+    if shared:
+        lines.append(
+            _comment(f"not used as personas, since other tenants bind them too: {shared}", "  ")
+        )
+
     lines.append("  personas:")
     for persona in tenant.personas:
-        lines += [_comment(persona.reason, "    "), f"    {_flow(persona.role)}: {_flow(persona.as_dict())}"]
+        lines += [
+            _comment(persona.reason, "    "),
+            f"    {_flow(persona.role)}: {_flow(persona.as_dict())}",
+        ]
+
     if tenant.members:
         lines.append(
-            _comment("members have the roles of a persona: delete those who do not belong to the tenant", "  ")
+            _comment(
+                "members have the roles of a persona: delete those who do not belong to the tenant",
+                "  ",
+            )
         )
     if "expects" in data:
         lines.append(f"  expects: {_flow(data['expects'])}")
     if "promises" in data:
-        lines.append(_comment(f"without `namespaces`: users of {tenant.system} may create their own", "  "))
+        lines.append(
+            _comment(f"without `namespaces`: users of {tenant.system} may create their own", "  ")
+        )
         lines.append(f"  promises: {_flow(data['promises'])}")
     return lines
 
@@ -200,10 +252,14 @@ def _comment(text: str, indent: str = "") -> str:
 
 def _plain(text: str) -> str:
     """Returns the text on one line: a user name may contain a newline, which would end the YAML comment."""
-    return " ".join("".join(character if character.isprintable() else " " for character in text).split())
+    return " ".join(
+        "".join(character if character.isprintable() else " " for character in text).split()
+    )
 
 
 def _flow(value: str | Collection[Any]) -> str:
     """The value in YAML on one line."""
-    text = yaml.safe_dump(value, default_flow_style=True, sort_keys=False, allow_unicode=True, width=2**31)
+    text = yaml.safe_dump(
+        value, default_flow_style=True, sort_keys=False, allow_unicode=True, width=2**31
+    )
     return text.removesuffix("...\n").strip()

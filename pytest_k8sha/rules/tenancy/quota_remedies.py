@@ -47,7 +47,10 @@ class QuotaRemedies:
             if error.status != 403:
                 raise
             return cls()
-        return cls({f"Pod {name_of(p)}": p["spec"] for p in pods if not is_terminated(p)}, limit_ranges)
+
+        return cls(
+            {f"Pod {name_of(p)}": p["spec"] for p in pods if not is_terminated(p)}, limit_ranges
+        )
 
     def add_quota(self, *resources: str) -> str:
         """Adds resources to a quota, after the defaults that this requires."""
@@ -60,11 +63,21 @@ class QuotaRemedies:
         missing = [[part, name] for part, name in missing if name not in defaults[part]]
         if not missing:
             return add
-        refused = [pod for part, name in missing for pod, values in self._containers() if _lacks(values, part, name)]
+
+        refused = [
+            pod
+            for part, name in missing
+            for pod, values in self._containers()
+            if _lacks(values, part, name)
+        ]
         fields = [self._default_limit(name) for part, name in missing if part == "limits"]
         # Without a default request, each container would request the default limit.
-        fields += [f"a small defaultRequest.{name}" for name in dict.fromkeys(name for _, name in missing)]
-        examples = f", such as the replacements of {listed(sorted(refused), LISTED)}" if refused else ""
+        fields += [
+            f"a small defaultRequest.{name}" for name in dict.fromkeys(name for _, name in missing)
+        ]
+        examples = (
+            f", such as the replacements of {listed(sorted(refused), LISTED)}" if refused else ""
+        )
         return (
             f"the quota will refuse new pods without {' or '.join(map('.'.join, missing))}{examples}: first create a "
             f"LimitRange of type Container with {' and '.join(fields)}; then {add}"
@@ -97,6 +110,7 @@ class QuotaRemedies:
         if sizes:
             (_, low, smallest), (_, high, largest) = min(sizes), max(sizes)
             current_range = f" (now from {low} in {smallest} to {high} in {largest})"
+
         return (
             f"first set default and defaultRequest of {name}, or max becomes both; then set min, max and "
             f"maxLimitRequestRatio of {name} in a LimitRange of type Container so that the running containers "
@@ -108,11 +122,14 @@ class QuotaRemedies:
         requests = [
             (parse(request), request, pod)
             for pod, values in self._containers()
-            if _lacks(values, "limits", name) and (request := (values.get("requests") or {}).get(name))
+            if _lacks(values, "limits", name)
+            and (request := (values.get("requests") or {}).get(name))
         ]
         conditions = ["at least {1}, which {2} requests".format(*max(requests))] if requests else []
         if name == "memory":
-            conditions.append("above the peak usage of the containers, which are OOM-killed at the limit")
+            conditions.append(
+                "above the peak usage of the containers, which are OOM-killed at the limit"
+            )
         return f"default.{name}" + (f" ({', and '.join(conditions)})" if conditions else "")
 
     def _containers(self) -> Iterator[tuple[str, Mapping[str, Any]]]:

@@ -56,7 +56,12 @@ class Scope:
             case "PriorityClass":
                 exists = bool(pod.priority_class)
                 listed = exists and pod.priority_class in self.values
-                return {"In": listed, "NotIn": not listed, "Exists": exists, "DoesNotExist": not exists}[self.operator]
+                return {
+                    "In": listed,
+                    "NotIn": not listed,
+                    "Exists": exists,
+                    "DoesNotExist": not exists,
+                }[self.operator]
         return False
 
 
@@ -65,7 +70,10 @@ def scopes_of(spec: Mapping[str, Any]) -> tuple[Scope, ...]:
     expressions = (spec.get("scopeSelector") or {}).get("matchExpressions") or []
     return (
         *(Scope(name) for name in spec.get("scopes") or []),
-        *(Scope(e["scopeName"], e["operator"], frozenset(e.get("values") or ())) for e in expressions),
+        *(
+            Scope(e["scopeName"], e["operator"], frozenset(e.get("values") or ()))
+            for e in expressions
+        ),
     )
 
 
@@ -75,6 +83,12 @@ def uncounted(quotas: Iterable[Sequence[Scope]], *, best_effort: bool = True) ->
     listed = [*quotas]
     classes = {value for scopes in listed for scope in scopes for value in scope.values}
     either = (False, True)
-    traits = product(either, either if best_effort else (False,), ("", *sorted(classes), OTHER_CLASS), either)
+    traits = product(
+        either, either if best_effort else (False,), ("", *sorted(classes), OTHER_CLASS), either
+    )
     pods = [PodTraits(*values) for values in traits]
-    return [pod for pod in pods if not any(all(scope.matches(pod) for scope in scopes) for scopes in listed)]
+    return [
+        pod
+        for pod in pods
+        if not any(all(scope.matches(pod) for scope in scopes) for scopes in listed)
+    ]

@@ -20,26 +20,36 @@ if TYPE_CHECKING:
     from pytest_k8sha.rules.tenancy.tenant import Persona
 
 
-def group_by_bindings(questions: Iterable[tuple[Persona, Sequence[str]]]) -> list[tuple[Persona, list[str]]]:
+def group_by_bindings(
+    questions: Iterable[tuple[Persona, Sequence[str]]],
+) -> list[tuple[Persona, list[str]]]:
     """Groups the namespaces of each persona. A review of the first namespace holds for its whole group."""
     listed = list(questions)
     in_many_namespaces = next((persona for persona, spaces in listed if len(spaces) > 1), None)
     bound = _namespaces_by_subject(in_many_namespaces.cluster) if in_many_namespaces else None
     if bound is None:
         return [(persona, [space]) for persona, spaces in listed for space in spaces]
+
     groups_of_personas = []
     for persona, spaces in listed:
-        bound_spaces = set[str]().union(*(bound.get(name, ()) for name in (persona.user, *persona.groups)))
+        bound_spaces = set[str]().union(
+            *(bound.get(name, ()) for name in (persona.user, *persona.groups))
+        )
         groups_of_personas += [(persona, [space]) for space in spaces if space in bound_spaces]
-        if unbound := [space for space in spaces if space not in bound_spaces]:
+        unbound = [space for space in spaces if space not in bound_spaces]
+        if unbound:
             groups_of_personas.append((persona, unbound))
     return groups_of_personas
 
 
 def format_namespaces(spaces: Sequence[str]) -> str:
     """Formats a group of namespaces, to follow the subject in a message."""
-    suffix = f" and {len(spaces) - 1} more, where they have the same bindings" if len(spaces) > 1 else ""
-    return f"in {spaces[0]}{suffix}" if spaces[0] else "at the cluster scope"
+    suffix = (
+        f" and {len(spaces) - 1} more, where they have the same bindings" if len(spaces) > 1 else ""
+    )
+    if spaces[0]:
+        return f"in {spaces[0]}{suffix}"
+    return "at the cluster scope"
 
 
 def _namespaces_by_subject(cluster: Cluster) -> dict[str, list[str]] | None:
@@ -48,9 +58,15 @@ def _namespaces_by_subject(cluster: Cluster) -> dict[str, list[str]] | None:
     authorizers = Authorizers.of(cluster)
     if not authorizers.only_rbac or ALLOWS_MORE in authorizers.doubts:
         return None
+
     try:
         bindings = cluster.snapshot.current(API_VERSION, "RoleBinding")
     except RequestError:
         return None
-    bound = [(binding["metadata"]["namespace"], binding.get("subjects") or []) for binding in bindings]
-    return grouped((subject_name(subject, space), space) for space, subjects in bound for subject in subjects)
+
+    bound = [
+        (binding["metadata"]["namespace"], binding.get("subjects") or []) for binding in bindings
+    ]
+    return grouped(
+        (subject_name(subject, space), space) for space, subjects in bound for subject in subjects
+    )

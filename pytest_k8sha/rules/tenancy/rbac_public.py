@@ -16,7 +16,12 @@ from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.rules.tenancy.access import READING, Pair
 from pytest_k8sha.rules.tenancy.default_permissions import DEFAULT_PERMISSIONS, WithDistributions
 from pytest_k8sha.rules.tenancy.grants import DEFAULT_BINDINGS, format_rule
-from pytest_k8sha.rules.tenancy.rbac_rules import ANONYMOUS, API_VERSION, UNAUTHENTICATED, subject_name
+from pytest_k8sha.rules.tenancy.rbac_rules import (
+    ANONYMOUS,
+    API_VERSION,
+    UNAUTHENTICATED,
+    subject_name,
+)
 
 if TYPE_CHECKING:
     Object = Mapping[str, Any]
@@ -29,7 +34,9 @@ _KUBERNETES_SUBJECTS = {
     "Group system:authenticated": "every authenticated user and service account",
     ALL_ACCOUNTS: "every service account",
 }
-PUBLIC_SUBJECTS = WithDistributions(_KUBERNETES_SUBJECTS, lambda distribution: distribution.subjects)
+PUBLIC_SUBJECTS = WithDistributions(
+    _KUBERNETES_SUBJECTS, lambda distribution: distribution.subjects
+)
 """Who each subject stands for. The kind matters: a Group named system:anonymous has no members."""
 
 PUBLIC_PATHS = frozenset(
@@ -58,14 +65,21 @@ class Grant:
     def code(self) -> str:
         """The code for this rule alone; see `cause_code`."""
         fields = ("verbs", "resources", "nonResourceURLs")
-        rule = ":".join(",".join(sorted(self.rule[field])) for field in fields if self.rule.get(field))
+        rule = ":".join(
+            ",".join(sorted(self.rule[field])) for field in fields if self.rule.get(field)
+        )
         return f"public-binding:{self.subject.partition(' ')[2]}:{rule}"
 
     @property
     def description(self) -> str:
         namespace = namespace_of(self.binding)
-        members = PUBLIC_SUBJECTS.get(self.subject) or f"any pod of namespace {account_namespace(self.subject)}"
-        origin = self.role if self.source == self.role else f"{self.role}, aggregated from {self.source}"
+        members = (
+            PUBLIC_SUBJECTS.get(self.subject)
+            or f"any pod of namespace {account_namespace(self.subject)}"
+        )
+        origin = (
+            self.role if self.source == self.role else f"{self.role}, aggregated from {self.source}"
+        )
         scope = f"in namespace {namespace}" if namespace else "cluster-wide"
         return f"{self.subject} ({members}) is granted {format_rule(self.rule)} {scope} by {origin}"
 
@@ -83,10 +97,19 @@ def cause_code(grants: Sequence[Grant]) -> str:
     """The code for all grants of one binding to one subject, so that any further permission is reported."""
     rules = []
     for rule in (grant.rule for grant in grants):
-        triples = product(rule.get("apiGroups") or [], rule.get("resources") or [], rule.get("resourceNames") or [""])
+        triples = product(
+            rule.get("apiGroups") or [],
+            rule.get("resources") or [],
+            rule.get("resourceNames") or [""],
+        )
         parts = ((group, resource.partition("/"), name) for group, resource, name in triples)
-        resources = [Pair("", group, resource, sub, name).what for group, (resource, _, sub), name in parts]
-        rules.append(f"{','.join(sorted(rule['verbs']))} {','.join(sorted(resources or rule['nonResourceURLs']))}")
+        resources = [
+            Pair("", group, resource, sub, name).what for group, (resource, _, sub), name in parts
+        ]
+        rules.append(
+            f"{','.join(sorted(rule['verbs']))} {','.join(sorted(resources or rule['nonResourceURLs']))}"
+        )
+
     return f"public-binding:{grants[0].subject.partition(' ')[2]}:{';'.join(dict.fromkeys(rules))}"
 
 
@@ -94,7 +117,9 @@ class Roles:
     """Roles and ClusterRoles, from a cluster or from manifests."""
 
     def __init__(self, roles: Iterable[Object], cluster_roles: Iterable[Object]) -> None:
-        self._roles = {(role["metadata"].get("namespace", ""), name_of(role)): role for role in roles}
+        self._roles = {
+            (role["metadata"].get("namespace", ""), name_of(role)): role for role in roles
+        }
         self._cluster_roles = {name_of(role): role for role in sorted(cluster_roles, key=name_of)}
 
     def of(self, binding: Object) -> Object | None:
@@ -106,14 +131,17 @@ class Roles:
 
     def grants(self, binding: Object, subject: str) -> list[Grant]:
         """The rules of the binding's role that exceed the defaults; those that include Secrets come first."""
-        role, kind = self.of(binding), binding["roleRef"]["kind"]
+        role = self.of(binding)
+        kind = binding["roleRef"]["kind"]
         grants = [
             Grant(binding, subject, rule, f"{kind} {name_of(source)}")
             for source in (self._sources(role, {name_of(role)}) if role else ())
             for rule in source.get("rules") or []
             if not is_default_rule(rule, subject, namespace_of(binding))
         ]
-        return sorted(grants, key=lambda grant: not {"secrets", "*"} & {*(grant.rule.get("resources") or ())})
+        return sorted(
+            grants, key=lambda grant: not {"secrets", "*"} & {*(grant.rule.get("resources") or ())}
+        )
 
     def _sources(self, role: Object, visited: set[str]) -> Iterator[Object]:
         """The ClusterRoles that are aggregated into a role, then the role itself."""
@@ -122,6 +150,7 @@ class Roles:
                 if name not in visited and selects(selector, labels_of(other)):
                     visited.add(name)
                     yield from self._sources(other, visited)
+
         yield role
 
 
@@ -129,13 +158,23 @@ def is_default_rule(rule: Object, subject: str, namespace: str) -> bool:
     """Whether a rule grants only what Kubernetes and its distributions grant to everybody. ``namespace`` is that of the
     RoleBinding, and empty for a ClusterRoleBinding."""
     verbs = rule.get("verbs") or []
-    urls = [] if namespace else rule.get("nonResourceURLs") or []  # they have no effect in a RoleBinding
+    # They have no effect in a RoleBinding.
+    urls = [] if namespace else rule.get("nonResourceURLs") or []
     public = PUBLIC_PATHS.union(*(distro.paths for distro in DEFAULT_PERMISSIONS))
-    if any({*verbs} - {"get", "head"} or url.removeprefix("/").partition("/")[0] not in public for url in urls):
+    if any(
+        {*verbs} - {"get", "head"} or url.removeprefix("/").partition("/")[0] not in public
+        for url in urls
+    ):
         return False
+
     parts = [resource.partition("/") for resource in rule.get("resources") or []]
-    permissions = product(verbs, rule.get("apiGroups") or [], parts, rule.get("resourceNames") or [""])
-    pairs = (Pair(verb, group, resource, sub, name) for verb, group, (resource, _, sub), name in permissions)
+    permissions = product(
+        verbs, rule.get("apiGroups") or [], parts, rule.get("resourceNames") or [""]
+    )
+    pairs = (
+        Pair(verb, group, resource, sub, name)
+        for verb, group, (resource, _, sub), name in permissions
+    )
     return all(_is_default(pair, subject, namespace) for pair in pairs)
 
 
@@ -143,23 +182,37 @@ def _is_default(pair: Pair, subject: str, namespace: str) -> bool:
     anonymous = subject in ANONYMOUS_SUBJECTS
     if pair.tolerable or (namespace, pair) == CLUSTER_INFO:
         return True
-    if pair.resource == "podsecuritypolicies":  # removed in Kubernetes 1.25; EKS bound one to all users
+    # removed in Kubernetes 1.25; EKS bound one to all users.
+    if pair.resource == "podsecuritypolicies":
         return True
-    if any(d.grants_by_default(pair.verb, pair.what, namespace, anonymous=anonymous) for d in DEFAULT_PERMISSIONS):
+    if any(
+        d.grants_by_default(pair.verb, pair.what, namespace, anonymous=anonymous)
+        for d in DEFAULT_PERMISSIONS
+    ):
         return True
+
     # Add-ons publish their version or CA bundle to all users in a named ConfigMap.
-    published = bool(namespace and pair.name) and pair.verb in READING and pair.resource == "configmaps"
+    published = (
+        bool(namespace and pair.name) and pair.verb in READING and pair.resource == "configmaps"
+    )
     return published and not anonymous
 
 
 def namespace_of(binding: Object) -> str:
     """Empty for a ClusterRoleBinding, whose namespace the API server ignores."""
-    return "" if binding.get("kind") == "ClusterRoleBinding" else str(binding["metadata"].get("namespace") or "")
+    if binding.get("kind") == "ClusterRoleBinding":
+        return ""
+    return str(binding["metadata"].get("namespace") or "")
 
 
 def binding_ref(binding: Object) -> ObjectRef:
     namespace = namespace_of(binding)
-    return ObjectRef("RoleBinding" if namespace else "ClusterRoleBinding", name_of(binding), namespace, API_VERSION)
+    return ObjectRef(
+        "RoleBinding" if namespace else "ClusterRoleBinding",
+        name_of(binding),
+        namespace,
+        API_VERSION,
+    )
 
 
 def binding_name(binding: Object) -> str:
@@ -178,6 +231,11 @@ def subjects_of(binding: Object) -> list[str]:
 def account_namespace(subject: str) -> str:
     """The namespace if the subject is its default service account or the group of all its accounts; otherwise empty."""
     match subject.split(":"):
-        case ["Group system", "serviceaccounts", namespace] | ["User system", "serviceaccount", namespace, "default"]:
+        case ["Group system", "serviceaccounts", namespace] | [
+            "User system",
+            "serviceaccount",
+            namespace,
+            "default",
+        ]:
             return namespace
     return ""

@@ -36,16 +36,25 @@ class _Grant(NamedTuple):
     rules: list[dict[str, Any]]
 
     def order(self) -> tuple[bool, bool, str, int]:
-        is_namespaced, role = "namespace" in self.binding["metadata"], self.binding["roleRef"]
+        is_namespaced = "namespace" in self.binding["metadata"]
+        role = self.binding["roleRef"]
         is_usual = is_namespaced and role["kind"] == "ClusterRole" and role["name"] in FOR_USERS
         return is_namespaced, is_usual, name_of(self.binding), self.subject
 
     def reason(self) -> str:
         """Formats it like plugin/pkg/auth/authorizer/rbac of Kubernetes."""
-        namespace, role = self.binding["metadata"].get("namespace"), self.binding["roleRef"]
-        name, subject = name_of(self.binding), self.binding["subjects"][self.subject]
-        binding = f'RoleBinding "{name}/{namespace}"' if namespace else f'ClusterRoleBinding "{name}"'
-        home = f"/{subject.get('namespace') or namespace}" if subject["kind"] == "ServiceAccount" else ""
+        namespace = self.binding["metadata"].get("namespace")
+        role = self.binding["roleRef"]
+        name = name_of(self.binding)
+        subject = self.binding["subjects"][self.subject]
+        binding = (
+            f'RoleBinding "{name}/{namespace}"' if namespace else f'ClusterRoleBinding "{name}"'
+        )
+        home = (
+            f"/{subject.get('namespace') or namespace}"
+            if subject["kind"] == "ServiceAccount"
+            else ""
+        )
         grantee = f'{subject["kind"]} "{subject["name"]}{home}"'
         return f'RBAC: allowed by {binding} of {role["kind"]} "{role["name"]}" to {grantee}'
 
@@ -62,8 +71,11 @@ class RbacRules:
         self._grants: defaultdict[tuple[str, bool, str], list[_Grant]] = defaultdict(list)
         for kind in ("ClusterRoleBinding", "RoleBinding"):
             for binding in cluster.snapshot.current(API_VERSION, kind):
-                namespace, reference = binding["metadata"].get("namespace", ""), binding["roleRef"]
-                rules = roles.get((namespace if reference["kind"] == "Role" else "", reference["name"]), [])
+                namespace = binding["metadata"].get("namespace", "")
+                reference = binding["roleRef"]
+                rules = roles.get(
+                    (namespace if reference["kind"] == "Role" else "", reference["name"]), []
+                )
                 for index, subject in enumerate(binding.get("subjects") or []):
                     key = namespace, subject["kind"] == "Group", subject_name(subject, namespace)
                     self._grants[key].append(_Grant(binding, index, rules))
@@ -75,14 +87,24 @@ class RbacRules:
 
     def of(self, user: str, groups: Iterable[str], namespace: str) -> list[dict[str, Any]]:
         """Returns the rules like a SelfSubjectRulesReview in the namespace."""
-        return [rule for rules in self.by_reason(user, groups, namespace).values() for rule in rules]
+        return [
+            rule for rules in self.by_reason(user, groups, namespace).values() for rule in rules
+        ]
 
-    def by_reason(self, user: str, groups: Iterable[str], namespace: str) -> dict[str, list[dict[str, Any]]]:
+    def by_reason(
+        self, user: str, groups: Iterable[str], namespace: str
+    ) -> dict[str, list[dict[str, Any]]]:
         """Returns the rules of each binding that applies to the user, by the reason that the RBAC authorizer gives for
         it. ClusterRoleBindings come first, and RoleBindings of Kubernetes' user-facing roles last."""
         subjects = [(False, user), *((True, group) for group in groups)]
-        grants = [g for scope in {"", namespace} for s in subjects for g in self._grants.get((scope, *s), ())]
+        grants = [
+            g
+            for scope in {"", namespace}
+            for s in subjects
+            for g in self._grants.get((scope, *s), ())
+        ]
         first: dict[int, _Grant] = {}
         for grant in sorted(grants, key=_Grant.order):
             first.setdefault(id(grant.binding), grant)
+
         return {grant.reason(): grant.rules for grant in first.values()}

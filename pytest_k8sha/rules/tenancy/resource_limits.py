@@ -71,18 +71,32 @@ def quotas(cluster: Cluster, namespace: str) -> list[Quota]:
 
 
 def quota_of(item: Mapping[str, Any]) -> Quota:
-    spec, status = item.get("spec") or {}, item.get("status") or {}
+    spec = item.get("spec") or {}
+    status = item.get("status") or {}
     expressions = (spec.get("scopeSelector") or {}).get("matchExpressions") or []
-    class_expressions = [e for e in expressions if e.get("scopeName") == "PriorityClass" and e.get("operator") == "In"]
+    class_expressions = [
+        e
+        for e in expressions
+        if e.get("scopeName") == "PriorityClass" and e.get("operator") == "In"
+    ]
     hard: dict[str, Fraction] = {}
-    for name, amount in (spec.get("hard") or {}).items():  # a quota may have both names of a resource
+    # A quota may have both names of a resource.
+    for name, amount in (spec.get("hard") or {}).items():
         _narrow(hard, {ALIASES.get(name, name): amount}, min)
-    used = {ALIASES.get(name, name): parse(amount) for name, amount in (status.get("used") or {}).items()}
+
+    used = {
+        ALIASES.get(name, name): parse(amount)
+        for name, amount in (status.get("used") or {}).items()
+    }
     classes = frozenset(value for e in class_expressions for value in e.get("values") or ())
-    return Quota(name_of(item), hard, used, bool(spec.get("scopes") or expressions), classes, scopes_of(spec))
+    return Quota(
+        name_of(item), hard, used, bool(spec.get("scopes") or expressions), classes, scopes_of(spec)
+    )
 
 
-def bounded(namespace: str, quotas: Sequence[Quota], remedies: QuotaRemedies | None = None) -> Iterator[Finding]:
+def bounded(
+    namespace: str, quotas: Sequence[Quota], remedies: QuotaRemedies | None = None
+) -> Iterator[Finding]:
     """Checks that each exhaustible resource has a quota, or several that together count every pod."""
     for resource in BOUNDED:
         # The API server accepts any name after count/, but only counts object kinds.
@@ -93,10 +107,15 @@ def bounded(namespace: str, quotas: Sequence[Quota], remedies: QuotaRemedies | N
         if not bounding:
             observation = "no quota bounds it"
         elif uncounted_pods:
-            missed = "every claim" if resource in {"persistentvolumeclaims", "requests.storage"} else uncounted_pods[0]
+            missed = (
+                "every claim"
+                if resource in {"persistentvolumeclaims", "requests.storage"}
+                else uncounted_pods[0]
+            )
             observation = f"bounded only within a scope, {by}: not for {missed}"
         else:
             observation = f"bounded {by}"
+
         yield Finding.that(
             bool(bounding) and not uncounted_pods,
             f"{namespace}: {resource}",
@@ -112,7 +131,10 @@ def bounded(namespace: str, quotas: Sequence[Quota], remedies: QuotaRemedies | N
 def left(quotas: Iterable[Quota], *resources: str) -> Fraction | None:
     """Returns the smallest remaining quota of these resources for an ordinary pod; None if no quota limits them."""
     counting = [quota for quota in quotas if quota.counts_ordinary_pods]
-    return min((q.left(resource) for q in counting for resource in resources if resource in q.hard), default=None)
+    return min(
+        (q.left(resource) for q in counting for resource in resources if resource in q.hard),
+        default=None,
+    )
 
 
 def unbounded(quotas: Iterable[Quota], resource: str) -> list[PodTraits]:
@@ -146,6 +168,7 @@ def bounds(cluster: Cluster, namespace: str, kind: str = "Container") -> Bounds:
         for item in limits["spec"].get("limits") or []:
             if item.get("type") != kind:
                 continue
+
             merged.names.append(name_of(limits))
             _narrow(merged.least, item.get("min"), max)
             _narrow(merged.most, item.get("max"), min)
@@ -155,21 +178,30 @@ def bounds(cluster: Cluster, namespace: str, kind: str = "Container") -> Bounds:
     return merged
 
 
-def _narrow(limits: dict[str, Fraction], quantities: Mapping[str, str] | None, strictest: Any) -> None:
+def _narrow(
+    limits: dict[str, Fraction], quantities: Mapping[str, str] | None, strictest: Any
+) -> None:
     for resource, text in (quantities or {}).items():
         value = parse(text)
         limits[resource] = strictest(limits[resource], value) if resource in limits else value
 
 
 def sized(
-    tenant: Tenant, limits: Mapping[str, Fraction], requests: Mapping[str, Fraction], *, copies: int = 1, **spec: Any
+    tenant: Tenant,
+    limits: Mapping[str, Fraction],
+    requests: Mapping[str, Fraction],
+    *,
+    copies: int = 1,
+    **spec: Any,
 ) -> dict[str, Any]:
     """Returns a compliant pod with ``copies`` containers of this size."""
     resources = {
         "limits": {name: format_quantity(value) for name, value in limits.items()},
         "requests": {name: format_quantity(value) for name, value in requests.items()},
     }
-    containers = [pod_variants.container(tenant, f"main-{n}", resources=resources) for n in range(copies)]
+    containers = [
+        pod_variants.container(tenant, f"main-{n}", resources=resources) for n in range(copies)
+    ]
     return pod_variants.pod(tenant, containers=containers, **spec)
 
 

@@ -25,8 +25,16 @@ class Teams:
 
     def of_object(self, obj: dict[str, Any]) -> str:
         """Returns the team that an object's label names. Empty if the owner of its namespace applies."""
-        namespace, labels = obj["metadata"].get("namespace", ""), labels_of(obj)
-        team = next((labels[key] for key in self.keys[: self.usable_keys.get(namespace)] if labels.get(key)), "")
+        namespace = obj["metadata"].get("namespace", "")
+        labels = labels_of(obj)
+        team = next(
+            (
+                labels[key]
+                for key in self.keys[: self.usable_keys.get(namespace)]
+                if labels.get(key)
+            ),
+            "",
+        )
         return "" if team == self.namespaces.get(namespace) else team
 
 
@@ -42,9 +50,13 @@ def assign(
     spaces = {name_of(space): space for space in namespaces}
     metas = [space["metadata"] for space in spaces.values()]
     managed = namespace_owners.managed(metas)
-    platform = dict(platform or namespace_owners.platform_namespaces(spaces.values(), {}, keys, Evidence()))
+    platform = dict(
+        platform or namespace_owners.platform_namespaces(spaces.values(), {}, keys, Evidence())
+    )
     shared = {name for name, reason in platform.items() if reason != UNUSED}
-    teams = Teams(dict(tenants), list(keys or default_keys(metas)), dict.fromkeys(tenants, 0), platform)
+    teams = Teams(
+        dict(tenants), list(keys or default_keys(metas)), dict.fromkeys(tenants, 0), platform
+    )
     for name, space in spaces.items():
         labels = labels_of(space)
         key = next((key for key in teams.keys if labels.get(key)), "")
@@ -57,5 +69,7 @@ def assign(
         elif key:
             teams.namespaces[name], teams.usable_keys[name] = labels[key], teams.keys.index(key) + 1
         else:
-            teams.namespaces[name] = PLATFORM if name in shared or LABEL_RUN in labels else UNASSIGNED
+            teams.namespaces[name] = (
+                PLATFORM if name in shared or LABEL_RUN in labels else UNASSIGNED
+            )
     return teams

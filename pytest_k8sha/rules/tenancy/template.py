@@ -41,9 +41,13 @@ class TenantFile(BaseModel):
 
     model_config = ConfigDict(extra="forbid")
 
-    namespaces: list[str] = Field(min_length=1, description="the tenant's namespaces, the main one first")
+    namespaces: list[str] = Field(
+        min_length=1, description="the tenant's namespaces, the main one first"
+    )
     personas: dict[str, PersonaOrder] = Field(min_length=1, description="role → identity")
-    expects: Expectations | None = Field(None, description="the rules that the tenant's pods must follow")
+    expects: Expectations | None = Field(
+        None, description="the rules that the tenant's pods must follow"
+    )
 
 
 def prepare(order: TenantOrder) -> tuple[TenantOrder, list[manifests.Manifest]]:
@@ -61,12 +65,18 @@ def prepare(order: TenantOrder) -> tuple[TenantOrder, list[manifests.Manifest]]:
             "expects": order.expects or described.expects,
         }
         filled = order.model_copy(update=update)
-        files = [p for p in sorted(order.template.rglob("*")) if p.suffix.lower() in SUFFIXES and p.name != TENANT_FILE]
+        files = [
+            p
+            for p in sorted(order.template.rglob("*"))
+            if p.suffix.lower() in SUFFIXES and p.name != TENANT_FILE
+        ]
+
     if files or order.overlays:
         from pytest_k8sha.rules.tenancy.network import policy
 
         objects = manifests.load([*files, *order.overlays], values)
-        policy.load([*files, *order.overlays], values=values)  # reports invalid NetworkPolicies with their line
+        # reports invalid NetworkPolicies with their line.
+        policy.load([*files, *order.overlays], values=values)
     if not filled.personas:
         raise UsageError("a tenant without a template needs personas", value=order.name)
     if not filled.namespaces:
@@ -80,13 +90,19 @@ def read(path: Path, values: dict[str, str]) -> TenantFile:
     documents = parse_file(path, problems)
     if problems or not documents:
         raise FileProblems(problems or [FileProblem(str(path), 0, "", "is empty")])
+
     document = Document(path, *documents[0], problems)
     try:
         data = manifests.fill(document.data, values)
     except KeyError as error:
-        problem = f"the placeholder ${{{error.args[0]}}} is unknown; allowed: {', '.join(sorted(values))}"
+        problem = (
+            f"the placeholder ${{{error.args[0]}}} is unknown; allowed: {', '.join(sorted(values))}"
+        )
         raise FileProblems([FileProblem(str(path), 0, "", problem)]) from None
-    tenant_file, errors = validate(lambda: TenantFile.model_validate(data), document.lines, describe=itemgetter("msg"))
+
+    tenant_file, errors = validate(
+        lambda: TenantFile.model_validate(data), document.lines, describe=itemgetter("msg")
+    )
     document.report_all(errors)
     return document.result(tenant_file)
 
@@ -94,23 +110,40 @@ def read(path: Path, values: dict[str, str]) -> TenantFile:
 def describe(cluster: Cluster, order: TenantOrder, model: TenancyModel | None = None) -> Tenant:
     """Returns the tenant that a rendered spec describes. Sends no request."""
     namespaces = tuple(order.namespaces or [order.name])
-    personas = {role: persona(cluster, role, entry, namespaces[0]) for role, entry in order.personas.items()}
+    personas = {
+        role: persona(cluster, role, entry, namespaces[0]) for role, entry in order.personas.items()
+    }
     return Tenant(cluster, order.name, namespaces, personas, order=order, model=model)
 
 
 def persona(
-    cluster: Cluster, role: str, persona_order: PersonaOrder, namespace: str, *, impersonated: bool = False
+    cluster: Cluster,
+    role: str,
+    persona_order: PersonaOrder,
+    namespace: str,
+    *,
+    impersonated: bool = False,
 ) -> Persona:
     """Builds a persona from its description. ``impersonated``: the administrator impersonates it, and no credentials
     are created."""
     connect = None
     if persona_order.kubeconfig:
-        connect = partial(impersonation.by_kubeconfig, cluster, str(persona_order.kubeconfig), persona_order.context)
+        connect = partial(
+            impersonation.by_kubeconfig,
+            cluster,
+            str(persona_order.kubeconfig),
+            persona_order.context,
+        )
     elif impersonated:
         connect = partial(impersonation.by_impersonation, cluster)
-    user, groups, account = persona_order.user, tuple(persona_order.groups), persona_order.serviceAccount
+
+    user = persona_order.user
+    groups = tuple(persona_order.groups)
+    account = persona_order.serviceAccount
     home = namespace if account else ""
-    return Persona(cluster, role, user=user, groups=groups, account=account, namespace=home, connect=connect)
+    return Persona(
+        cluster, role, user=user, groups=groups, account=account, namespace=home, connect=connect
+    )
 
 
 def establish(cluster: Cluster, order: TenantOrder, model: TenancyModel | None = None) -> Tenant:
@@ -129,7 +162,12 @@ def establish(cluster: Cluster, order: TenantOrder, model: TenancyModel | None =
         created = make_namespaces(cluster, spaces)
         for namespace in tenant.namespaces:
             cluster.await_namespace(namespace)
-        rest = [o for o in objects if built_in(o) != "Namespace" and o["kind"] != "CustomResourceDefinition"]
+
+        rest = [
+            o
+            for o in objects
+            if built_in(o) != "Namespace" and o["kind"] != "CustomResourceDefinition"
+        ]
         cluster.apply([_owned(o, created) for o in rest], tenant.namespace)
         for namespace in tenant.namespaces:
             await_quotas(cluster, namespace)
@@ -142,7 +180,11 @@ def await_quotas(cluster: Cluster, namespace: str) -> None:
 
     def problem() -> str:
         quotas = cluster.resource("v1", "ResourceQuota").list(namespace)
-        names = [name_of(quota) for quota in quotas if quota["spec"].get("hard") and not value_at(quota, "status.hard")]
+        names = [
+            name_of(quota)
+            for quota in quotas
+            if quota["spec"].get("hard") and not value_at(quota, "status.hard")
+        ]
         return f"no status yet: {', '.join(names)}" if names else ""
 
     goal = f"the quotas of {namespace} have a status"
@@ -158,6 +200,7 @@ def make_namespaces(cluster: Cluster, spaces: Iterable[dict[str, Any]]) -> list[
         if cluster.guard.owns(name):
             created += cluster.apply([space])
             continue
+
         try:
             created.append(cluster.resource("v1", "Namespace").create(space))
         except ApiError as error:
@@ -174,7 +217,10 @@ def refuse_foreign(cluster: Cluster, names: Iterable[str]) -> None:
     namespaces = cluster.resource("v1", "Namespace")
     for name in dict.fromkeys(names):
         existing = namespaces.find(name)
-        if existing is not None and (existing["metadata"].get("labels") or {}).get(LABEL_RUN) != cluster.run.id:
+        if (
+            existing is not None
+            and (existing["metadata"].get("labels") or {}).get(LABEL_RUN) != cluster.run.id
+        ):
             raise already_exists("namespace", name)
 
 
@@ -194,7 +240,10 @@ def _owned(manifest: manifests.Manifest, owners: Iterable[Mapping[str, Any]]) ->
     references = manifest["metadata"].get("ownerReferences") or []
     if not references:
         return manifest
-    owner_references = [{"uid": uids.get((r.get("kind"), r.get("name")), ""), **r} for r in references]
+
+    owner_references = [
+        {"uid": uids.get((r.get("kind"), r.get("name")), ""), **r} for r in references
+    ]
     return {**manifest, "metadata": {**manifest["metadata"], "ownerReferences": owner_references}}
 
 

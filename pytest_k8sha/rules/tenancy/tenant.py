@@ -65,8 +65,14 @@ class Persona:
     @cached_property
     def groups(self) -> tuple[str, ...]:
         if self.account:
-            return ("system:serviceaccounts", f"system:serviceaccounts:{self.namespace}", "system:authenticated")
-        return (*self._own_groups, "system:authenticated") if self._user else tuple(self._seen.get("groups") or ())
+            return (
+                "system:serviceaccounts",
+                f"system:serviceaccounts:{self.namespace}",
+                "system:authenticated",
+            )
+        if self._user:
+            return (*self._own_groups, "system:authenticated")
+        return tuple(self._seen.get("groups") or ())
 
     @property
     def identity(self) -> tuple[str, tuple[str, ...]]:
@@ -137,10 +143,18 @@ class Persona:
                 return self.client.request("DELETE", path, query=query)
             case "deletecollection":
                 return self.client.request("DELETE", collection, query=query)
+
         raise NotEvaluated("unknown verb", value=verb)
 
     def review(
-        self, verb: str, *, group: str = "", resource: str, subresource: str = "", namespace: str = "", name: str = ""
+        self,
+        verb: str,
+        *,
+        group: str = "",
+        resource: str,
+        subresource: str = "",
+        namespace: str = "",
+        name: str = "",
     ) -> Object:
         """Returns the body of a SubjectAccessReview with this persona's user **and** groups. If the identity came from
         the server, its other attributes are included: the authorizers of GKE and EKS use ``extra``."""
@@ -159,20 +173,35 @@ class Persona:
         }
 
     def may(
-        self, verb: str, *, group: str = "", resource: str, subresource: str = "", namespace: str = "", name: str = ""
+        self,
+        verb: str,
+        *,
+        group: str = "",
+        resource: str,
+        subresource: str = "",
+        namespace: str = "",
+        name: str = "",
     ) -> tuple[bool, str]:
         """Returns the authorizers' decision and reason: ``RBAC: allowed by RoleBinding …``. Raises `Inconclusive` if an
         authorizer failed: an error is never a denial."""
         body = self.review(
-            verb, group=group, resource=resource, subresource=subresource, namespace=namespace, name=name
+            verb,
+            group=group,
+            resource=resource,
+            subresource=subresource,
+            namespace=namespace,
+            name=name,
         )
-        answer = self.cluster.client.request("POST", "/apis/authorization.k8s.io/v1/subjectaccessreviews", body=body)
+        answer = self.cluster.client.request(
+            "POST", "/apis/authorization.k8s.io/v1/subjectaccessreviews", body=body
+        )
         status = answer["status"]
         if status.get("evaluationError") and not status.get("allowed"):
             raise Inconclusive(
                 f"an authorizer could not decide whether {self} may {verb} {resource}: {status['evaluationError']}",
                 remedy="check for an authorization webhook that does not respond",
             )
+
         return bool(status.get("allowed")), str(status.get("reason") or "")
 
 
@@ -195,6 +224,7 @@ class Tenant:
         self.personas = dict(personas)
         for persona in self.personas.values():
             persona.home = persona.home or namespaces[0]
+
         self.order = order
         """The tenant's spec, with its template rendered."""
         self.model = model
@@ -219,7 +249,9 @@ class Tenant:
         try:
             return self.personas[role]
         except KeyError:
-            raise NotEvaluated(f"tenant {self.name} has no {role}", value=role, allowed=self.personas) from None
+            raise NotEvaluated(
+                f"tenant {self.name} has no {role}", value=role, allowed=self.personas
+            ) from None
 
     def accounts(self) -> list[Persona]:
         """Every service account of its namespaces: a user who runs pods there may act as any of them."""
@@ -232,7 +264,10 @@ class Tenant:
     def people(self) -> list[Persona]:
         """The personas, and the service accounts that are not personas."""
         users = {persona.user for persona in self.personas.values()}
-        return [*self.personas.values(), *(account for account in self.accounts() if account.user not in users)]
+        return [
+            *self.personas.values(),
+            *(account for account in self.accounts() if account.user not in users),
+        ]
 
     @property
     def expects(self) -> Expectations:

@@ -19,14 +19,21 @@ if TYPE_CHECKING:
 SHOWN = 10
 
 
-def proposed(cluster: Cluster, platform: Mapping[str, str] | None = None) -> tuple[list[TenantOrder], str]:
+def proposed(
+    cluster: Cluster, platform: Mapping[str, str] | None = None
+) -> tuple[list[TenantOrder], str]:
     """Returns the proposed tenants of a cluster that has no mapping, and a note on how they were found. Raises
     `NotEvaluated` if there are no tenants, and `RequestError`."""
     entries = proposal.read(cluster, platform=platform).tenants
     tenants = [mapping.Mapped.model_validate(tenant.as_dict()) for tenant in entries]
     if not tenants:
-        raise NotEvaluated("all namespaces belong to the platform", remedy="pass a mapping: tenants=existing:FILE")
-    names = ", ".join(tenant.name for tenant in tenants[:SHOWN]) + (", …" if tenants[SHOWN:] else "")
+        raise NotEvaluated(
+            "all namespaces belong to the platform", remedy="pass a mapping: tenants=existing:FILE"
+        )
+
+    names = ", ".join(tenant.name for tenant in tenants[:SHOWN]) + (
+        ", …" if tenants[SHOWN:] else ""
+    )
     command = commands.command("k8sha tenants find --cluster {}", _order(cluster))
     note = (
         f"cluster {cluster.name} has no mapping, so its tenants were inferred ({names}). To correct them, run "
@@ -38,7 +45,9 @@ def proposed(cluster: Cluster, platform: Mapping[str, str] | None = None) -> tup
 
 def _mapping_files(orders: Sequence[TenantOrder]) -> list[Path]:
     entire = (order for order in orders if order.model == ExistingModel.name and not order.name)
-    return [path for order in entire if (path := ExistingOptions.model_validate(order.keys).mapping)]
+    return [
+        path for order in entire if (path := ExistingOptions.model_validate(order.keys).mapping)
+    ]
 
 
 def platform_matcher(orders: Sequence[TenantOrder]) -> Callable[[str], bool]:
@@ -50,11 +59,15 @@ def platform_matcher(orders: Sequence[TenantOrder]) -> Callable[[str], bool]:
 def _order(cluster: Cluster) -> str:
     """Returns the value of ``--cluster`` for an existing cluster. A comma in a name would begin another key."""
     state = cluster.state
-    name, file = state.context, state.kubeconfig
+    name = state.context
+    file = state.kubeconfig
     if state.provider == "twin":
         source = state.details.get("source_facts", {})
-        name, file = source.get("source_context", "CONTEXT"), source.get("source_kubeconfig", "")
-    name, file = "CONTEXT" if "," in name else name, "FILE" if "," in file else file
+        name = source.get("source_context", "CONTEXT")
+        file = source.get("source_kubeconfig", "")
+
+    name = "CONTEXT" if "," in name else name
+    file = "FILE" if "," in file else file
     context = f":{name}" if name else ""
     kubeconfig = f",kubeconfig={file}" if file else ""
     return f"{cluster.name}=context{context}{kubeconfig}"
@@ -66,16 +79,19 @@ def notes(cluster: Cluster, orders: Sequence[TenantOrder]) -> list[str]:
     paths = _mapping_files(orders)
     if not paths:
         return []
+
     used = ", ".join(str(path) for path in paths)
     try:
         mapped = mapping.merged(mapping.read_file(path) for path in paths)
         missed = [entry.namespace for entry in proposal.read(cluster).missed(mapped)]
     except K8shaError as error:
         return [f"cluster {cluster.name}: cannot determine which namespaces {used} omits: {error}"]
+
     named = {name for order in orders for name in order.namespaces or [order.name]}
     missed = [name for name in missed if name not in named]
     if not missed:
         return []
+
     names = listed(missed, SHOWN)
     text = f"cluster {cluster.name}: no tenant of {used} has the namespaces {names}, so the tenancy checks skip them"
     return [f"{text}; `k8sha tenants find --mapping FILE` shows where they belong"]

@@ -88,7 +88,15 @@ class Use:
 def uses(cluster: Cluster, tenants: Iterable[Tenant]) -> list[Use]:
     """Returns the usage of every quota in every namespace. Raises `ApiError` and `TransportError`."""
     return [
-        Use(tenant.name, namespace, quota.name, name, quota.used.get(name, Fraction(0)), hard, name in quota.used)
+        Use(
+            tenant.name,
+            namespace,
+            quota.name,
+            name,
+            quota.used.get(name, Fraction(0)),
+            hard,
+            name in quota.used,
+        )
         for tenant in tenants
         for namespace in tenant.namespaces
         for quota in quotas(cluster, namespace)
@@ -101,7 +109,8 @@ def counts_unknown_kind(cluster: Cluster, resource: str) -> bool:
     """Whether a quota counts objects of a kind that the server does not have."""
     prefix, _, kind = resource.rpartition("/")
     return prefix == "count" and not (
-        cluster.client.discovery.unavailable or any(kind == served_kind.qualified for served_kind in cluster.kinds)
+        cluster.client.discovery.unavailable
+        or any(kind == served_kind.qualified for served_kind in cluster.kinds)
     )
 
 
@@ -114,10 +123,16 @@ def amounts(cluster: Cluster, tenant: Tenant) -> dict[str, Fraction]:
                 continue
             for resource in ("cpu", "memory"):
                 totals[resource] += requested(pod["spec"], resource)
+
         for claim in cluster.snapshot.current("v1", "PersistentVolumeClaim", namespace):
-            totals["storage"] += _of((claim["spec"].get("resources") or {}).get("requests"), "storage")
+            totals["storage"] += _of(
+                (claim["spec"].get("resources") or {}).get("requests"), "storage"
+            )
+
         services = cluster.snapshot.current("v1", "Service", namespace)
-        totals["load balancers"] += sum(service["spec"].get("type") == "LoadBalancer" for service in services)
+        totals["load balancers"] += sum(
+            service["spec"].get("type") == "LoadBalancer" for service in services
+        )
     return totals
 
 
@@ -131,7 +146,11 @@ def requested(spec: Mapping[str, Any], resource: str) -> Fraction:
             init_peak = max(init_peak, sidecars)
         else:
             init_peak = max(init_peak, sidecars + request)
-    running = sum((_of((c.get("resources") or {}).get("requests"), resource) for c in spec["containers"]), sidecars)
+
+    running = sum(
+        (_of((c.get("resources") or {}).get("requests"), resource) for c in spec["containers"]),
+        sidecars,
+    )
     return max(running, init_peak) + _of(spec.get("overhead"), resource)
 
 
@@ -163,4 +182,6 @@ def bill(tenant: str, amount: Mapping[str, Fraction], prices: Prices) -> list[di
 
 def bills(cluster: Cluster, tenants: Sequence[Tenant], prices: Prices) -> list[dict[str, Any]]:
     """The rows of every tenant."""
-    return [row for tenant in tenants for row in bill(tenant.name, amounts(cluster, tenant), prices)]
+    return [
+        row for tenant in tenants for row in bill(tenant.name, amounts(cluster, tenant), prices)
+    ]

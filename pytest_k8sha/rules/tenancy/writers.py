@@ -19,24 +19,38 @@ def each_namespace(tenants: Iterable[Tenant]) -> Iterator[Tenant]:
     for tenant in tenants:
         for namespace in tenant.namespaces:
             scoped = copy.copy(tenant)
-            scoped.namespaces = (namespace, *(other for other in tenant.namespaces if other != namespace))
+            scoped.namespaces = (
+                namespace,
+                *(other for other in tenant.namespaces if other != namespace),
+            )
             yield scoped
 
 
 def permitted(
-    people: Iterable[Persona], namespace: str, verb: str, resource: str, group: str = "", subresource: str = ""
+    people: Iterable[Persona],
+    namespace: str,
+    verb: str,
+    resource: str,
+    group: str = "",
+    subresource: str = "",
 ) -> Iterator[Persona]:
     """Yields those who have a permission. Each is reviewed only when the next result is needed."""
     for person in people:
-        if person.may(verb, group=group, resource=resource, subresource=subresource, namespace=namespace)[0]:
+        if person.may(
+            verb, group=group, resource=resource, subresource=subresource, namespace=namespace
+        )[0]:
             yield person
 
 
-def authors(tenant: Tenant, resource: str, group: str = "", verb: str = "create") -> list[tuple[str, Client]]:
+def authors(
+    tenant: Tenant, resource: str, group: str = "", verb: str = "create"
+) -> list[tuple[str, Client]]:
     """Returns every persona, including service accounts, that may write such objects in the tenant's first namespace.
     If none may, the administrator represents the controllers that write them."""
     writers = permitted(tenant.people(), tenant.namespace, verb, resource, group)
-    return [(str(person), person.client) for person in writers] or [("the administrator", tenant.cluster.client)]
+    return [(str(person), person.client) for person in writers] or [
+        ("the administrator", tenant.cluster.client)
+    ]
 
 
 def writer(tenant: Tenant, resource: str, group: str = "") -> tuple[Persona | None, bool]:
@@ -44,7 +58,8 @@ def writer(tenant: Tenant, resource: str, group: str = "") -> tuple[Persona | No
     persona that may update existing ones, or None, and False."""
     people = tenant.people()
     for verb in ("create", "patch", "update"):
-        if person := next(permitted(people, tenant.namespace, verb, resource, group), None):
+        person = next(permitted(people, tenant.namespace, verb, resource, group), None)
+        if person:
             return person, verb == "create"
     return None, False
 

@@ -46,12 +46,17 @@ class Request:
         """Whether the API server sends this request to a webhook; None if its matchConditions cannot be evaluated."""
         if not any(map(self._matches_rule, webhook.get("rules") or [])):
             return False
-        if self.namespace and not selects(webhook.get("namespaceSelector") or {}, namespace_labels(self.namespace)):
+        if self.namespace and not selects(
+            webhook.get("namespaceSelector") or {}, namespace_labels(self.namespace)
+        ):
             return False
         if not selects(webhook.get("objectSelector") or {}, self.labels):
             return False
+
         conditions = webhook.get("matchConditions") or []
-        return match_conditions.all_of(match_conditions.evaluate(c["expression"], self.variables()) for c in conditions)
+        return match_conditions.all_of(
+            match_conditions.evaluate(c["expression"], self.variables()) for c in conditions
+        )
 
     def _matches_rule(self, rule: Object) -> bool:
         resource, _, subresource = self.resource.partition("/")
@@ -61,7 +66,10 @@ class Request:
             and {"v1", "*"} & set(rule.get("apiVersions") or ["*"])
             and {self.operation, "*"} & set(rule.get("operations") or [])
             and rule.get("scope", "*") in {"*", "Namespaced" if self.namespace else "Cluster"}
-            and any(first in {resource, "*"} and second in {subresource, "*"} for first, _, second in patterns)
+            and any(
+                first in {resource, "*"} and second in {subresource, "*"}
+                for first, _, second in patterns
+            )
         )
 
     def variables(self) -> Object:
@@ -69,13 +77,24 @@ class Request:
         resource, _, subresource = self.resource.partition("/")
         scope = {"namespace": self.namespace["metadata"]["name"]} if self.namespace else {}
         target = {"group": self.group, "version": "v1", "resource": resource}
-        request = Partial(scope, operation=self.operation, resource=target, requestResource=target, userInfo=self.user)
+        request = Partial(
+            scope,
+            operation=self.operation,
+            resource=target,
+            requestResource=target,
+            userInfo=self.user,
+        )
         if subresource:
             request["subResource"] = subresource
         if resource in _KINDS and subresource in {"", "status"}:
             request["kind"] = {"group": self.group, "version": "v1", "kind": _KINDS[resource]}
+
         created = {"oldObject": None} if self.operation == "CREATE" else {}
-        return {"request": request, "object": self.obj or Partial(metadata=Partial(scope)), **created}
+        return {
+            "request": request,
+            "object": self.obj or Partial(metadata=Partial(scope)),
+            **created,
+        }
 
 
 _KINDS = {"pods": "Pod", "nodes": "Node", "leases": "Lease", "replicasets": "ReplicaSet"}
@@ -86,7 +105,11 @@ def namespace_labels(namespace: Mapping[str, Any]) -> dict[str, str]:
 
 
 def _controller(name: str) -> Object:
-    groups = ["system:serviceaccounts", "system:serviceaccounts:kube-system", "system:authenticated"]
+    groups = [
+        "system:serviceaccounts",
+        "system:serviceaccounts:kube-system",
+        "system:authenticated",
+    ]
     return Partial(username=f"system:serviceaccount:kube-system:{name}", groups=groups)
 
 
@@ -100,27 +123,41 @@ def _kubelet(node: str) -> Object:
 
 def to_create(pod: Object, namespace: Mapping[str, Any]) -> Request:
     """The request by which its owner creates another pod like this one."""
-    meta, account = pod["metadata"], POD_CONTROLLERS.get(controller(pod).get("kind", ""))
-    metadata = {k: v for k, v in meta.items() if k in {"namespace", "labels", "annotations", "ownerReferences"}}
+    meta = pod["metadata"]
+    account = POD_CONTROLLERS.get(controller(pod).get("kind", ""))
+    metadata = {
+        k: v
+        for k, v in meta.items()
+        if k in {"namespace", "labels", "annotations", "ownerReferences"}
+    }
     spec = {key: value for key, value in (pod.get("spec") or {}).items() if key != "nodeName"}
     # The name of a running pod stands for the generated name of the next one.
-    obj = Partial(kind="Pod", metadata={**metadata, "name": meta["name"]} if "name" in meta else Partial(metadata))
+    obj = Partial(
+        kind="Pod",
+        metadata={**metadata, "name": meta["name"]} if "name" in meta else Partial(metadata),
+    )
     obj["spec"] = spec or Partial()
     if "generateName" in meta:
         obj["metadata"]["generateName"] = meta["generateName"]
+
     user = _controller(account) if account else Partial()
     return Request("CREATE", "", "pods", namespace, meta.get("labels") or {}, user, obj)
 
 
 def to_start(pod: Object, namespace: Mapping[str, Any]) -> Iterator[Request]:
     """The requests without which a replacement for a pod does not become ready, whatever its owner is."""
-    labels, spec = labels_of(pod), pod.get("spec") or {}
+    labels = labels_of(pod)
+    spec = pod.get("spec") or {}
     kubelet = _kubelet(spec.get("nodeName") or "node")
     create = to_create(pod, namespace)
     yield create
     yield Request("CREATE", "", "pods/binding", namespace, user=_component("kube-scheduler"))
     yield Request("UPDATE", "", "pods/status", namespace, labels, kubelet, create.obj)
-    sources = [s for volume in spec.get("volumes") or [] for s in (volume.get("projected") or {}).get("sources") or []]
+    sources = [
+        s
+        for volume in spec.get("volumes") or []
+        for s in (volume.get("projected") or {}).get("sources") or []
+    ]
     if any("serviceAccountToken" in source for source in sources):
         yield Request("CREATE", "", "serviceaccounts/token", namespace, user=kubelet)
 
@@ -129,7 +166,15 @@ def to_serve(pod: Object, namespace: Mapping[str, Any], service: Object) -> Iter
     """As `to_start`, with the requests that roll out a new version of the pod and add it to a Service."""
     yield from to_start(pod, namespace)
     if controller(pod).get("kind") == "ReplicaSet":
-        yield Request("CREATE", "apps", "replicasets", namespace, labels_of(pod), _controller("deployment-controller"))
+        yield Request(
+            "CREATE",
+            "apps",
+            "replicasets",
+            namespace,
+            labels_of(pod),
+            _controller("deployment-controller"),
+        )
+
     labels = {**labels_of(service), "kubernetes.io/service-name": service["metadata"]["name"]}
     user = _controller("endpointslice-controller")
     yield Request("UPDATE", "discovery.k8s.io", "endpointslices", namespace, labels, user)
@@ -137,14 +182,18 @@ def to_serve(pod: Object, namespace: Mapping[str, Any], service: Object) -> Iter
 
 def to_renew_leases(namespaces: Mapping[str, Object]) -> Iterator[Request]:
     """The leader election of the controller manager, and the heartbeat of a node."""
-    for name, user in (("kube-system", _component("kube-controller-manager")), ("kube-node-lease", _kubelet("node"))):
+    for name, user in (
+        ("kube-system", _component("kube-controller-manager")),
+        ("kube-node-lease", _kubelet("node")),
+    ):
         namespace = namespaces.get(name, {"metadata": {"name": name}})
         yield Request("UPDATE", "coordination.k8s.io", "leases", namespace, user=user)
 
 
 def to_join(node: Object) -> Iterator[Request]:
     """A kubelet registers its node and reports it ready, and the node controller removes the not-ready taint."""
-    labels, kubelet = labels_of(node), _kubelet(node["metadata"]["name"])
+    labels = labels_of(node)
+    kubelet = _kubelet(node["metadata"]["name"])
     yield Request("CREATE", "", "nodes", None, labels, kubelet)
     yield Request("UPDATE", "", "nodes/status", None, labels, kubelet)
     yield Request("UPDATE", "", "nodes", None, labels, _controller("node-controller"))

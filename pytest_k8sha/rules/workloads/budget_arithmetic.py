@@ -21,27 +21,45 @@ def desired_healthy(budget: Mapping[str, Any], expected: int) -> int:
     spec = budget.get("spec") or {}
     if spec.get("maxUnavailable") is not None:
         return max(0, expected - scaled(spec["maxUnavailable"], expected, up=True))
-    return expected if spec.get("minAvailable") is None else scaled(spec["minAvailable"], expected, up=True)
+    if spec.get("minAvailable") is None:
+        return expected
+
+    return scaled(spec["minAvailable"], expected, up=True)
 
 
 def bound_field(budget: Mapping[str, Any]) -> str:
     """Returns the path of the field that limits evictions; ``spec`` if the budget has none."""
     spec = budget.get("spec") or {}
-    return next((f"spec.{name}" for name in ("maxUnavailable", "minAvailable") if spec.get(name) is not None), "spec")
+    return next(
+        (
+            f"spec.{name}"
+            for name in ("maxUnavailable", "minAvailable")
+            if spec.get(name) is not None
+        ),
+        "spec",
+    )
 
 
 def bound(budget: Mapping[str, Any]) -> str:
     """Returns the ``minAvailable`` or ``maxUnavailable`` of a budget, as written."""
     spec = budget.get("spec") or {}
-    written = [f"{name}: {spec[name]}" for name in ("maxUnavailable", "minAvailable") if spec.get(name) is not None]
-    return written[0] if written else "a budget with neither minAvailable nor maxUnavailable"
+    written = [
+        f"{name}: {spec[name]}"
+        for name in ("maxUnavailable", "minAvailable")
+        if spec.get(name) is not None
+    ]
+    if written:
+        return written[0]
+    return "a budget with neither minAvailable nor maxUnavailable"
 
 
 def selected_replicas(inventory: Inventory, budget: Object, workload: Workload) -> int:
     """The replicas of a workload that a budget selects: all, or only the pods with a label that is set at run time."""
     pods = inventory.pods_of(workload)
     selected = sum(budget_selects(budget, pod["metadata"]) for pod in pods)
-    return inventory.wanted(workload) if selected == len(pods) else min(selected, inventory.wanted(workload))
+    if selected == len(pods):
+        return inventory.wanted(workload)
+    return min(selected, inventory.wanted(workload))
 
 
 def counts(inventory: Inventory, budget: Object) -> tuple[int, int]:

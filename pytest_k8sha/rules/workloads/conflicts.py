@@ -22,7 +22,9 @@ if TYPE_CHECKING:
 def ingress_backends(inventory: Inventory) -> Iterator[Finding]:
     """Each Ingress refers to Services and ports that exist. Raises `NotEvaluated` if there is no Ingress."""
     require(inventory.ingresses, "Ingress")
-    services = {(s["metadata"].get("namespace"), s["metadata"]["name"]): s for s in inventory.services}
+    services = {
+        (s["metadata"].get("namespace"), s["metadata"]["name"]): s for s in inventory.services
+    }
     for ingress in inventory.ingresses:
         namespace = ingress["metadata"].get("namespace")
         names: set[str] = set()
@@ -30,14 +32,21 @@ def ingress_backends(inventory: Inventory) -> Iterator[Finding]:
         codes: set[str] = set()
         for field, backend in _backends(ingress["spec"]):
             names.add(backend["name"])
-            if problem := _backend_problem(services.get((namespace, backend["name"])), backend):
+            problem = _backend_problem(services.get((namespace, backend["name"])), backend)
+            if problem:
                 problems.setdefault(problem[1], field)
                 codes.add(problem[0])
+
         text = "; ".join(problems) or f"routes to {', '.join(sorted(names)) or 'no Service'}"
         rule = "an Ingress routes to Services and ports that exist"
-        remedy = "name a Service of the Ingress's namespace in the backend, with one of its spec.ports"
-        field, code = next(iter(problems.values()), ""), ",".join(sorted(codes))
-        yield Finding.that(not problems, ingress, text, rule=rule, remedy=remedy, field=field, code=code)
+        remedy = (
+            "name a Service of the Ingress's namespace in the backend, with one of its spec.ports"
+        )
+        field = next(iter(problems.values()), "")
+        code = ",".join(sorted(codes))
+        yield Finding.that(
+            not problems, ingress, text, rule=rule, remedy=remedy, field=field, code=code
+        )
 
 
 def _backends(spec: Mapping[str, Any]) -> Iterator[tuple[str, Object]]:
@@ -45,7 +54,10 @@ def _backends(spec: Mapping[str, Any]) -> Iterator[tuple[str, Object]]:
     backends = {"spec.defaultBackend": spec.get("defaultBackend") or {}}
     for number, rule in enumerate(spec.get("rules") or []):
         for index, path in enumerate((rule.get("http") or {}).get("paths") or []):
-            backends[f"spec.rules[{number}].http.paths[{index}].backend"] = path.get("backend") or {}
+            backends[f"spec.rules[{number}].http.paths[{index}].backend"] = (
+                path.get("backend") or {}
+            )
+
     for field, backend in backends.items():
         if backend.get("service"):
             yield f"{field}.service", backend["service"]
@@ -53,35 +65,54 @@ def _backends(spec: Mapping[str, Any]) -> Iterator[tuple[str, Object]]:
 
 def _backend_problem(service: Object | None, backend: Object) -> tuple[str, str] | None:
     """The cause code and the message."""
-    name, port = backend["name"], backend.get("port") or {}
-    if port.get("name") == "use-annotation":  # an action of the AWS Load Balancer Controller, such as a redirect
+    name = backend["name"]
+    port = backend.get("port") or {}
+    # An action of the AWS Load Balancer Controller, such as a redirect.
+    if port.get("name") == "use-annotation":
         return None
     if service is None:
-        return f"missing-backend:{name}", f"its backend Service {name} does not exist, so requests fail with HTTP 503"
+        return (
+            f"missing-backend:{name}",
+            f"its backend Service {name} does not exist, so requests fail with HTTP 503",
+        )
     if service["spec"].get("type") == "ExternalName" and port.get("number"):
         return None  # the port is the external host's
+
     expected = port.get("name") or port.get("number")
     actual = [{p.get("name"), p.get("port")} for p in service["spec"].get("ports") or []]
     if expected is None or any(expected in names for names in actual):
         return None
-    return f"missing-backend-port:{name}:{expected}", f"its backend Service {name} has no port {expected}"
+
+    return (
+        f"missing-backend-port:{name}:{expected}",
+        f"its backend Service {name} has no port {expected}",
+    )
 
 
 @remedies.for_any_kind
 def shared_selectors(inventory: Inventory) -> Iterator[Finding]:
     overlaps: defaultdict[str, dict[str, Workload]] = defaultdict(dict)
     for workload in inventory.workloads:
-        selected = inventory.indexes.template_labels(workload.namespace).select(workload.spec.get("selector"))
+        selected = inventory.indexes.template_labels(workload.namespace).select(
+            workload.spec.get("selector")
+        )
         for other in () if workload.derived else selected:
             if other is not workload:
-                overlaps[str(workload)][str(other)], overlaps[str(other)][str(workload)] = other, workload
+                overlaps[str(workload)][str(other)], overlaps[str(other)][str(workload)] = (
+                    other,
+                    workload,
+                )
+
     for workload in inventory.workloads:
         overlapping = overlaps[str(workload)]
         if workload.derived and not overlapping:
             yield Finding.skipped(workload, "it declares no selector")
             continue
+
         selector = text(workload.spec.get("selector"))
-        overlap = f"its selector {selector} and that of {', '.join(overlapping)} match the same pods"
+        overlap = (
+            f"its selector {selector} and that of {', '.join(overlapping)} match the same pods"
+        )
         yield Finding.that(
             not overlapping,
             workload,
@@ -106,7 +137,13 @@ def shared_selectors(inventory: Inventory) -> Iterator[Finding]:
     "workload under a new name, and delete the old one when the new pods are ready.",
     controls=REDUNDANCY,
     on_manifests=lambda manifests: shared_selectors(manifests.inventory),
-    causes=[Cause("overlapping-selectors", "maintenance", "{object} {selects|select} the pods of another workload")],
+    causes=[
+        Cause(
+            "overlapping-selectors",
+            "maintenance",
+            "{object} {selects|select} the pods of another workload",
+        )
+    ],
     on_copy="configuration",
 )
 def check_shared_selectors(inventory: Inventory, judge: Judge) -> None:
@@ -121,7 +158,9 @@ def check_shared_selectors(inventory: Inventory, judge: Judge) -> None:
     why="Users reach either of two versions at random, and later changes to the Deployment are not rolled out.",
     remedy="Resume the rollout, or undo it.",
     controls=REDUNDANCY,
-    causes=[Cause("rollout-paused", "maintenance", "{object} {is|are} paused between two versions")],
+    causes=[
+        Cause("rollout-paused", "maintenance", "{object} {is|are} paused between two versions")
+    ],
     on_copy="configuration",
     needs_cluster="the state of rollouts",
 )
@@ -132,18 +171,24 @@ def check_paused_rollouts(inventory: Inventory, judge: Judge) -> None:
 def paused_rollouts(inventory: Inventory) -> Iterator[Finding]:
     """No Deployment, and no workload of a registered kind, is paused between two versions."""
     for workload in inventory.workloads:
-        if custom := custom_kinds.of(workload):
+        custom = custom_kinds.of(workload)
+        if custom:
             yield custom.check_paused(workload)
         if workload.kind != "Deployment":
             continue
+
         updated = int((workload.obj.get("status") or {}).get("updatedReplicas") or 0)
         paused = bool(workload.spec.get("paused"))
         progress = f"{updated} of {workload.replicas} replicas"
-        resume = commands.command("kubectl -n {} rollout resume deployment/{}", workload.namespace, workload.name)
+        resume = commands.command(
+            "kubectl -n {} rollout resume deployment/{}", workload.namespace, workload.name
+        )
         yield Finding.that(
             not paused or updated >= workload.replicas,
             workload,
-            f"it is paused: {progress} have the new version" if paused else f"{progress} are up to date",
+            f"it is paused: {progress} have the new version"
+            if paused
+            else f"{progress} are up to date",
             rule="a rollout that has started runs to completion",
             remedy=f"review the changes to its template since the pause, which roll out at once; then run `{resume}`",
             field="spec.paused",

@@ -43,13 +43,18 @@ def injector_remedy(container: Object, change: str) -> str:
     return f"{change} in the configuration of the webhook that injects container {container.get('name')}"
 
 
-def handlers_of(probe: Mapping[str, Any], ports: Mapping[Any, Any] = MappingProxyType({})) -> list[tuple[str, Any]]:
+def handlers_of(
+    probe: Mapping[str, Any], ports: Mapping[Any, Any] = MappingProxyType({})
+) -> list[tuple[str, Any]]:
     """Returns a probe's handlers with defaults applied. ``ports`` maps the container's port names to numbers."""
     handlers = []
     for name in _HANDLERS:
-        if (handler := probe.get(name)) is not None:
+        handler = probe.get(name)
+        if handler is not None:
             defaults = {"path": "/", "scheme": "HTTP"} if name == "httpGet" else {}
-            port = {"port": ports.get(handler["port"], handler["port"])} if "port" in handler else {}
+            port = (
+                {"port": ports.get(handler["port"], handler["port"])} if "port" in handler else {}
+            )
             handlers.append((name, {**defaults, **handler, **port}))
     return handlers
 

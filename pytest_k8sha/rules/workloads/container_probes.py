@@ -44,10 +44,14 @@ def _check_injected_probe(inventory: Inventory, workload: Workload, placeholder:
     container = next((c for c in injected if c["name"] == placeholder["name"]), placeholder)
     if is_placeholder(container):
         return skip_placeholder(workload, container)
-    name, ready = f"{workload} container {container.get('name')}", bool(container.get("readinessProbe"))
+
+    name = f"{workload} container {container.get('name')}"
+    ready = bool(container.get("readinessProbe"))
     observation = "its pods get a readinessProbe by injection" if ready else "no readinessProbe"
     remedy = injector_remedy(container, "enable the readinessProbe")
-    return Finding.that(ready, name, observation, remedy=remedy, code="missing-probe:readinessProbe", about=workload)
+    return Finding.that(
+        ready, name, observation, remedy=remedy, code="missing-probe:readinessProbe", about=workload
+    )
 
 
 @remedies.for_any_kind
@@ -56,34 +60,53 @@ def probes(inventory: Inventory) -> Iterator[Finding]:
     liveness probe would kill a slow start."""
     for workload in inventory.workloads:
         if not inventory.gets_requests(workload):
-            yield Finding.not_applicable(workload, "no Service selects it and it declares no port, except for metrics")
+            yield Finding.not_applicable(
+                workload, "no Service selects it and it declares no port, except for metrics"
+            )
             continue
+
         if inventory.is_single_worker(workload):
             yield Finding.not_applicable(workload, SINGLE_WORKER)
             continue
+
         serving = inventory.serving(workload)
         helpers = [c for c in [*workload.containers, *workload.sidecars] if c not in serving]
         for container in serving:
             if is_placeholder(container):
                 yield _check_injected_probe(inventory, workload, container)
                 continue
+
             absent = [name for name in PROBES if not container.get(name)]
             live = container.get("livenessProbe")
-            if not live or int(live.get("initialDelaySeconds") or 0) + _failure_seconds(live) >= TIME_TO_START:
+            if (
+                not live
+                or int(live.get("initialDelaySeconds") or 0) + _failure_seconds(live)
+                >= TIME_TO_START
+            ):
                 absent = [name for name in absent if name != "startupProbe"]
+
             elsewhere = [c.get("name", "") for c in helpers if any(c.get(name) for name in absent)]
-            hint = f"; a probe of the sidecar {', '.join(elsewhere)} does not cover it" if elsewhere else ""
+            hint = (
+                f"; a probe of the sidecar {', '.join(elsewhere)} does not cover it"
+                if elsewhere
+                else ""
+            )
             yield Finding.that(
                 not absent,
                 f"{workload} container {container.get('name')}",
-                f"no {', no '.join(absent)}{hint}" if absent else "it is probed, and has time to start",
+                f"no {', no '.join(absent)}{hint}"
+                if absent
+                else "it is probed, and has time to start",
                 rule="the container that serves has a readiness and a liveness probe, and a startup probe where the "
                 f"liveness probe kills it within {TIME_TO_START} s",
-                remedy="add " + ", ".join(field_path(workload, container, name) for name in absent) if absent else "",
+                remedy="add " + ", ".join(field_path(workload, container, name) for name in absent)
+                if absent
+                else "",
                 about=workload,
                 field=field_path(workload, container, *absent[:1]),
                 code=code_of("missing-probe", absent),
             )
+
     yield from unmanaged_pods.unjudged(inventory)
 
 
@@ -98,7 +121,13 @@ def probes(inventory: Inventory) -> Iterator[Finding]:
     "needs a startupProbe first, or the liveness probe restarts it in a loop.",
     controls=REDUNDANCY,
     on_manifests=lambda manifests: for_all_pods(manifests, probes, {"Pod"}),
-    causes=[Cause("missing-probes", "maintenance", "{object} {lacks|lack} a readiness, liveness or startup probe")],
+    causes=[
+        Cause(
+            "missing-probes",
+            "maintenance",
+            "{object} {lacks|lack} a readiness, liveness or startup probe",
+        )
+    ],
     on_copy="configuration",
 )
 def check_probes(inventory: Inventory, judge: Judge) -> None:
@@ -117,20 +146,35 @@ def distinct_probes(inventory: Inventory) -> Iterator[Finding]:
         if not inventory.gets_requests(workload):
             yield Finding.not_applicable(workload, "it gets no requests")
             continue
+
         for container in [*workload.containers, *workload.sidecars]:
-            ready, live = container.get("readinessProbe"), container.get("livenessProbe")
+            ready = container.get("readinessProbe")
+            live = container.get("livenessProbe")
             name = f"{workload} container {container.get('name')}"
             if not ready or not live:
-                yield Finding.not_applicable(name, "it does not have both probes (see AVL-PRB-001)", about=workload)
+                yield Finding.not_applicable(
+                    name, "it does not have both probes (see AVL-PRB-001)", about=workload
+                )
                 continue
-            ports = {port.get("name"): port.get("containerPort") for port in container.get("ports") or []}
+
+            ports = {
+                port.get("name"): port.get("containerPort") for port in container.get("ports") or []
+            }
             identical = handlers_of(ready, ports) == handlers_of(live, ports)
-            ready_seconds, live_seconds = _failure_seconds(ready), _failure_seconds(live)
+            ready_seconds = _failure_seconds(ready)
+            live_seconds = _failure_seconds(live)
             if identical:
-                observation = f"the liveness and readiness probes are identical ({describe_handler(ready)}); "
-                observation += f"liveness fails after {live_seconds} s, readiness after {ready_seconds} s"
+                observation = (
+                    f"the liveness and readiness probes are identical ({describe_handler(ready)}); "
+                )
+                observation += (
+                    f"liveness fails after {live_seconds} s, readiness after {ready_seconds} s"
+                )
             else:
-                observation = f"readiness: {describe_handler(ready)}; liveness: {describe_handler(live)}"
+                observation = (
+                    f"readiness: {describe_handler(ready)}; liveness: {describe_handler(live)}"
+                )
+
             field = field_path(workload, container, "livenessProbe")
             yield Finding.that(
                 not identical or live.get("tcpSocket") is not None or live_seconds > ready_seconds,
@@ -143,6 +187,7 @@ def distinct_probes(inventory: Inventory) -> Iterator[Finding]:
                 field=field,
                 code=_IDENTICAL,
             )
+
     yield from unmanaged_pods.unjudged(inventory)
 
 
@@ -169,22 +214,38 @@ def _failure_seconds(probe: Mapping[str, Any]) -> int:
 
 def _fix(planner: Planner, result: Finding) -> Fix | None:
     """Only delays restarts. What a missing readiness or liveness probe should check is a decision."""
-    workload = planner.workload(result) if result.code in {"missing-probe:startupProbe", _IDENTICAL} else None
+    workload = (
+        planner.workload(result)
+        if result.code in {"missing-probe:startupProbe", _IDENTICAL}
+        else None
+    )
     container = rollouts.container_of(workload, result) if workload else None
     if workload is None or container is None or not rollouts.is_safe(planner, workload):
         return None
-    live, name = container["livenessProbe"], f"container {container['name']} of {workload}"
+
+    live = container["livenessProbe"]
+    name = f"container {container['name']} of {workload}"
     if result.code == _IDENTICAL:
         seconds = max(TIME_TO_START, 3 * _failure_seconds(container["readinessProbe"]))
-        fields: Object = {"livenessProbe": {"failureThreshold": math.ceil(seconds / (live.get("periodSeconds") or 10))}}
+        fields: Object = {
+            "livenessProbe": {
+                "failureThreshold": math.ceil(seconds / (live.get("periodSeconds") or 10))
+            }
+        }
         summary = f"Restart {name} only after its liveness probe has failed for {seconds} s"
     else:
         request = live.get("httpGet") or {}
         path = request.get("path", "")
         if "exec" in live or request.get("httpHeaders") or redact_text(path, "path") != path:
             return None  # a copy could put a credential into the record
-        handler = {key: live[key] for key in ("httpGet", "tcpSocket", "grpc", "timeoutSeconds") if key in live}
+
+        handler = {
+            key: live[key]
+            for key in ("httpGet", "tcpSocket", "grpc", "timeoutSeconds")
+            if key in live
+        }
         fields = {"startupProbe": {**handler, "periodSeconds": 5, "failureThreshold": 60}}
         summary = f"Give {name} 5 minutes to start before its liveness probe begins"
+
     change = changes.patch(workload.obj, rollouts.container_patch(workload, container, fields))
     return Fix(f"{summary}; {rollouts.side_effect(workload)}.", (change,))

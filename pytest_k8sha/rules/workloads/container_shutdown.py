@@ -15,7 +15,11 @@ from pytest_k8sha.core.fix import Fix
 from pytest_k8sha.core.registry import ExtensionPoint
 from pytest_k8sha.rules.catalogue import Cause, check
 from pytest_k8sha.rules.workloads import custom_kinds, injectors, remedies, state, unmanaged_pods
-from pytest_k8sha.rules.workloads.container_fields import describe_handler, field_path, is_placeholder
+from pytest_k8sha.rules.workloads.container_fields import (
+    describe_handler,
+    field_path,
+    is_placeholder,
+)
 from pytest_k8sha.rules.workloads.controls import REDUNDANCY
 from pytest_k8sha.rules.workloads.fixes import rollouts
 from pytest_k8sha.rules.workloads.fixes.planner import Planner, with_fixes
@@ -34,26 +38,34 @@ SLEEP_SINCE = 30
 the image may not have."""
 _GRACE = "spec.template.spec.terminationGracePeriodSeconds"
 
-GRACEFUL_SHUTDOWNS: ExtensionPoint[GracefulShutdown] = ExtensionPoint("AddOn.graceful_shutdowns", GracefulShutdown)
+GRACEFUL_SHUTDOWNS: ExtensionPoint[GracefulShutdown] = ExtensionPoint(
+    "AddOn.graceful_shutdowns", GracefulShutdown
+)
 
 
 @cache
 def drain_commands() -> Mapping[str, str]:
     """Returns the program of each known drain command, by the prefix of the command."""
-    commands = {rule.drain_command: rule.program for rule in GRACEFUL_SHUTDOWNS if rule.drain_command}
+    commands = {
+        rule.drain_command: rule.program for rule in GRACEFUL_SHUTDOWNS if rule.drain_command
+    }
     return commands | {"nats-server -sl=ldm=": "NATS"}  # nats-server, server/signal.go
 
 
 @cache
 def _sleep_pattern() -> re.Pattern[str]:
-    commands = "|".join([r"\bsleep\s+", *filter(None, (rule.sleep_command for rule in GRACEFUL_SHUTDOWNS))])
+    commands = "|".join(
+        [r"\bsleep\s+", *filter(None, (rule.sleep_command for rule in GRACEFUL_SHUTDOWNS))]
+    )
     return re.compile(rf"(?:{commands})(\d+(?:\.\d+)?)(s|m)?\b")
 
 
 @cache
 def _delay_pattern() -> re.Pattern[str]:
     """Matches the known delay flags, and ``--shutdown-delay-duration`` of Kubernetes API servers."""
-    flags = "|".join(["shutdown-delay-duration", *filter(None, (rule.delay_flag for rule in GRACEFUL_SHUTDOWNS))])
+    flags = "|".join(
+        ["shutdown-delay-duration", *filter(None, (rule.delay_flag for rule in GRACEFUL_SHUTDOWNS))]
+    )
     return re.compile(rf"--(?:{flags})[= ](\d+)(s|m)?(?!\S)", re.IGNORECASE)
 
 
@@ -63,24 +75,37 @@ def shutdown(inventory: Inventory) -> Iterator[Finding]:
     finish. Only a workload that a Service selects receives requests."""
     for workload in inventory.workloads:
         if not inventory.fronts_of(workload):
-            yield Finding.not_applicable(workload, "no Service selects it, or only one for its metrics")
+            yield Finding.not_applicable(
+                workload, "no Service selects it, or only one for its metrics"
+            )
             continue
+
         grace = workload.pod.get("terminationGracePeriodSeconds")
         grace = DEFAULT_GRACE if grace is None else int(grace)
         no_delay = _needs_no_delay(inventory, workload)
         # A native sidecar stops after the main containers, so the main containers must wait.
-        serving = [c for c in inventory.serving(workload) if c in workload.containers] or workload.default_containers
+        serving = [
+            c for c in inventory.serving(workload) if c in workload.containers
+        ] or workload.default_containers
         for container in serving:
             result = _check_container(workload, container, grace)
             hook = (container.get("lifecycle") or {}).get("preStop")
             if not result.is_passed and not hook and is_placeholder(container):
                 reason = injectors.by_placeholder_image()[container["image"]].shutdown
                 result = Finding.skipped(result.subject, reason, about=workload)
-            elif not result.is_passed and not hook and workload.derived and not custom_kinds.of(workload):
-                result = Finding.skipped(result.subject, "its operator decides how the pods shut down", about=workload)
+            elif (
+                not result.is_passed
+                and not hook
+                and workload.derived
+                and not custom_kinds.of(workload)
+            ):
+                result = Finding.skipped(
+                    result.subject, "its operator decides how the pods shut down", about=workload
+                )
             elif not result.is_passed and result.code != "grace-period-too-short" and no_delay:
                 result = Finding.not_applicable(result.subject, no_delay, about=workload)
             yield result
+
     yield from unmanaged_pods.unjudged(inventory)
 
 
@@ -88,7 +113,9 @@ def _needs_no_delay(inventory: Inventory, workload: Workload) -> str:
     """Why a preStop sleep would save no request; empty if it would."""
     if state.is_database(workload):
         return "the clients of a database keep their connections open, so a preStop sleep only delays their reconnect"
-    if all(value_at(service, "spec.clusterIP") == "None" for service in inventory.fronts_of(workload)):
+    if all(
+        value_at(service, "spec.clusterIP") == "None" for service in inventory.fronts_of(workload)
+    ):
         return "its Services are headless, so clients choose a pod without a load balancer"
     return ""
 
@@ -102,7 +129,13 @@ def _needs_no_delay(inventory: Inventory, workload: Workload) -> str:
     remedy="Add a preStop sleep of 5 to 15 seconds, and a terminationGracePeriodSeconds well above it.",
     controls=REDUNDANCY,
     on_manifests=lambda manifests: shutdown(manifests.inventory),
-    causes=[Cause("no-graceful-shutdown", "maintenance", "{object} {drops|drop} requests whenever a pod stops")],
+    causes=[
+        Cause(
+            "no-graceful-shutdown",
+            "maintenance",
+            "{object} {drops|drop} requests whenever a pod stops",
+        )
+    ],
     on_copy="configuration",
 )
 def check_shutdown(inventory: Inventory, judge: Judge) -> None:
@@ -116,34 +149,55 @@ def _check_container(workload: Workload, container: Object, grace: int) -> Findi
     command = " ".join((hook.get("exec") or {}).get("command") or [])
     for prefix, program in drain_commands().items():
         if command.startswith(prefix):
-            return Finding.passed(name, f"preStop is {describe_handler(hook)}, which stops {program} gracefully")
+            return Finding.passed(
+                name, f"preStop is {describe_handler(hook)}, which stops {program} gracefully"
+            )
+
     if not hook and re.search(r"(^|/)coredns[:@]", str(container.get("image"))):
-        return Finding.skipped(name, "CoreDNS delays shutdown with `lameduck` in its Corefile, which is not checked")
+        return Finding.skipped(
+            name, "CoreDNS delays shutdown with `lameduck` in its Corefile, which is not checked"
+        )
+
     seconds = pre_stop_seconds(hook) if hook else _shutdown_delay(container)
     if seconds is None:
-        reason = f"preStop is {describe_handler(hook)}, whose duration is unknown: add a sleep to it"
+        reason = (
+            f"preStop is {describe_handler(hook)}, whose duration is unknown: add a sleep to it"
+        )
         return Finding.inconclusive(name, reason)
+
     if not seconds:
         field = field_path(workload, container, "lifecycle.preStop")
         cause = "preStop lasts 0 s" if hook else "no preStop"
         observation = f"{cause}: it stops while load balancers still send requests to it"
         remedy = f"set {field}.sleep.seconds: 10 and {_GRACE} well above it"
         remedy += " (before Kubernetes 1.30, an exec hook with sleep)"
-        return Finding.failed(name, observation, rule=rule, remedy=remedy, field=field, code="missing-prestop")
+        return Finding.failed(
+            name, observation, rule=rule, remedy=remedy, field=field, code="missing-prestop"
+        )
+
     delay = "preStop" if hook else "its shutdown delay"
     effect = "" if grace > seconds else ": it is killed before it can finish"
     text = f"{delay} lasts {seconds:g} s, terminationGracePeriodSeconds is {grace}{effect}"
-    code, remedy = "grace-period-too-short", f"set {_GRACE} to {seconds:g} plus the time that the longest request takes"
-    return Finding.that(grace > seconds, name, text, rule=rule, remedy=remedy, field=_GRACE, code=code)
+    code = "grace-period-too-short"
+    remedy = f"set {_GRACE} to {seconds:g} plus the time that the longest request takes"
+    return Finding.that(
+        grace > seconds, name, text, rule=rule, remedy=remedy, field=_GRACE, code=code
+    )
 
 
 def _shutdown_delay(container: Object) -> float:
     """Returns the seconds for which the program keeps serving after SIGTERM, according to its manifest."""
-    arguments = " ".join(map(str, [*(container.get("command") or []), *(container.get("args") or [])]))
-    if delays := _delay_pattern().findall(arguments):
+    arguments = " ".join(
+        map(str, [*(container.get("command") or []), *(container.get("args") or [])])
+    )
+    delays = _delay_pattern().findall(arguments)
+    if delays:
         return min(float(number) * (60 if unit == "m" else 1) for number, unit in delays)
+
     image = str(container.get("image"))
-    return max((rule.default_delay(image) for rule in GRACEFUL_SHUTDOWNS if rule.default_delay), default=0)
+    return max(
+        (rule.default_delay(image) for rule in GRACEFUL_SHUTDOWNS if rule.default_delay), default=0
+    )
 
 
 def pre_stop_seconds(hook: Mapping[str, Any]) -> float | None:
@@ -152,7 +206,9 @@ def pre_stop_seconds(hook: Mapping[str, Any]) -> float | None:
     if hook.get("sleep"):
         return float(hook["sleep"].get("seconds") or 0)
     command = " ".join(map(str, (hook.get("exec") or {}).get("command") or []))
-    sleeps = [float(n) * (60 if unit == "m" else 1) for n, unit in _sleep_pattern().findall(command)]
+    sleeps = [
+        float(n) * (60 if unit == "m" else 1) for n, unit in _sleep_pattern().findall(command)
+    ]
     return sum(sleeps) if sleeps else None
 
 
@@ -162,6 +218,7 @@ def _fix(planner: Planner, result: Finding) -> Fix | None:
     container = rollouts.container_of(workload, result) if workload else None
     if workload is None or container is None or not rollouts.is_safe(planner, workload):
         return None
+
     current = workload.pod.get("terminationGracePeriodSeconds", DEFAULT_GRACE)
     # All containers of a pod share the grace period, so each of their fixes sets the same value.
     hooks = [(value_at(c, "lifecycle.preStop"), c) for c in workload.containers]
@@ -173,9 +230,17 @@ def _fix(planner: Planner, result: Finding) -> Fix | None:
     else:
         hook = value_at(container, "lifecycle.preStop") or {}
         command = " ".join(value_at(hook, "exec.command") or [])
-        if planner.minor_version < SLEEP_SINCE or (command and not re.fullmatch(r"(\S*sh -c )?\S*sleep 0s?", command)):
+        if planner.minor_version < SLEEP_SINCE or (
+            command and not re.fullmatch(r"(\S*sh -c )?\S*sleep 0s?", command)
+        ):
             return None
+
         summary = f"Let container {container['name']} of {workload} serve for {SLEEP} s more before it stops"
         fields = {"lifecycle": {"preStop": {**dict.fromkeys(hook), "sleep": {"seconds": SLEEP}}}}
-        body = rollouts.container_patch(workload, container, fields, terminationGracePeriodSeconds=grace)
-    return Fix(f"{summary}; {rollouts.side_effect(workload)}.", (changes.patch(workload.obj, body),))
+        body = rollouts.container_patch(
+            workload, container, fields, terminationGracePeriodSeconds=grace
+        )
+
+    return Fix(
+        f"{summary}; {rollouts.side_effect(workload)}.", (changes.patch(workload.obj, body),)
+    )

@@ -28,7 +28,15 @@ if TYPE_CHECKING:
     from pytest_k8sha.rules.judge import Judge
     from pytest_k8sha.rules.workloads.model import Inventory
 
-__all__ = ["distinct_probes", "image_tag", "images", "pre_stop_seconds", "probes", "resources", "shutdown"]
+__all__ = [
+    "distinct_probes",
+    "image_tag",
+    "images",
+    "pre_stop_seconds",
+    "probes",
+    "resources",
+    "shutdown",
+]
 
 
 @remedies.for_any_kind
@@ -42,26 +50,39 @@ def resources(inventory: Inventory) -> Iterator[Finding]:
         defaults = inventory.defaults(workload.namespace)
         running = {c.get("name"): c for c in inventory.running_containers(workload)}
         injected = injected_containers(inventory, workload)
-        for container in [*(c for c in long_running(workload.pod) if not is_placeholder(c)), *injected]:
+        for container in [
+            *(c for c in long_running(workload.pod) if not is_placeholder(c)),
+            *injected,
+        ]:
             if is_placeholder(container):
                 yield skip_placeholder(workload, container)
                 continue
+
             # Admission may have set them in the pods, as vertical autoscaling does.
             specs = (container, running.get(container.get("name"), {}), workload.pod)
             sources = [spec.get("resources") or {} for spec in specs]
             absent = [
                 f"{part}.{name}"
                 for part, name in needed
-                if not quantity.parse(_amount(sources[0], part, name) or defaults[part].get(name, 0))
-                and not any(quantity.parse(_amount(source, part, name) or 0) for source in sources[1:])
+                if not quantity.parse(
+                    _amount(sources[0], part, name) or defaults[part].get(name, 0)
+                )
+                and not any(
+                    quantity.parse(_amount(source, part, name) or 0) for source in sources[1:]
+                )
             ]
-            remedy = "set " + ", ".join(field_path(workload, container, "resources", part) for part in absent)
+            remedy = "set " + ", ".join(
+                field_path(workload, container, "resources", part) for part in absent
+            )
             if container in injected:
                 remedy = injector_remedy(container, f"set {', '.join(absent)}")
+
             yield Finding.that(
                 not absent,
                 f"{workload} container {container.get('name')}",
-                f"no {', no '.join(absent)}" if absent else "requests for CPU and memory, a limit for memory",
+                f"no {', no '.join(absent)}"
+                if absent
+                else "requests for CPU and memory, a limit for memory",
                 rule="each container requests CPU and memory and has a memory limit",
                 remedy=f"{remedy} from its measured usage; a memory limit must be well above the peak, "
                 "or the container is OOM-killed",
@@ -69,6 +90,7 @@ def resources(inventory: Inventory) -> Iterator[Finding]:
                 field=field_path(workload, container, "resources"),
                 code=code_of("missing-resources", absent),
             )
+
     yield from unmanaged_pods.unjudged(inventory)
 
 
@@ -83,7 +105,13 @@ def resources(inventory: Inventory) -> Iterator[Finding]:
     "it is OOM-killed.",
     controls=CAPACITY,
     on_manifests=lambda manifests: for_all_pods(manifests, resources),
-    causes=[Cause("missing-resources", "hygiene", "{object} {lacks|lack} resource requests or a memory limit")],
+    causes=[
+        Cause(
+            "missing-resources",
+            "hygiene",
+            "{object} {lacks|lack} resource requests or a memory limit",
+        )
+    ],
     on_copy="configuration",
 )
 def check_resources(inventory: Inventory, judge: Judge) -> None:
@@ -107,12 +135,15 @@ def images(inventory: Inventory, *, may_have_variables: bool = False) -> Iterato
             if is_placeholder(container):
                 yield skip_placeholder(workload, container)
                 continue
+
             image = str(container.get("image") or "")
             tag = image_tag(image)
-            is_pinned, field = tag not in {"", "latest"}, field_path(workload, container, "image")
+            is_pinned = tag not in {"", "latest"}
+            field = field_path(workload, container, "image")
             remedy = f"name a version in {field}, ideally its digest (@sha256:…)"
             if container in injected:
                 remedy = injector_remedy(container, "name a version of the image")
+
             finding = Finding.that(
                 is_pinned,
                 f"{workload} container {container.get('name')}",
@@ -125,6 +156,7 @@ def images(inventory: Inventory, *, may_have_variables: bool = False) -> Iterato
             )
             is_unknown = may_have_variables and "$" in image
             yield finding.as_inconclusive("the image has a variable") if is_unknown else finding
+
     yield from unmanaged_pods.unjudged(inventory)
 
 
@@ -137,8 +169,12 @@ def images(inventory: Inventory, *, may_have_variables: bool = False) -> Iterato
     "changes nothing.",
     remedy="Pin the image to a version tag or, preferably, a digest.",
     controls=REDUNDANCY,
-    on_manifests=lambda manifests: for_all_pods(manifests, partial(images, may_have_variables=True)),
-    causes=[Cause("unpinned-image", "maintenance", "{object} can get a different image at each restart")],
+    on_manifests=lambda manifests: for_all_pods(
+        manifests, partial(images, may_have_variables=True)
+    ),
+    causes=[
+        Cause("unpinned-image", "maintenance", "{object} can get a different image at each restart")
+    ],
     on_copy="configuration",
 )
 def check_image_tags(inventory: Inventory, judge: Judge) -> None:

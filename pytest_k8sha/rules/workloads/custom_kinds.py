@@ -14,7 +14,11 @@ if TYPE_CHECKING:
     from pytest_k8sha.rules.workloads.objects import Object
     from pytest_k8sha.rules.workloads.workload import Workload
 
-_CONTROLLER_LABELS = ("statefulset.kubernetes.io/pod-name", "apps.kubernetes.io/pod-index", "controller-revision-hash")
+_CONTROLLER_LABELS = (
+    "statefulset.kubernetes.io/pod-name",
+    "apps.kubernetes.io/pod-index",
+    "controller-revision-hash",
+)
 _JOB_LABELS = ("batch.kubernetes.io/job-name", "job-name")
 
 
@@ -36,12 +40,16 @@ class WorkloadKind:
     """Returns the names of the Services that select ``revision_label``, and may have no pods between releases."""
 
 
-WORKLOAD_KINDS: ExtensionPoint[WorkloadKind] = ExtensionPoint("WorkloadOperator.workload_kinds", WorkloadKind)
+WORKLOAD_KINDS: ExtensionPoint[WorkloadKind] = ExtensionPoint(
+    "WorkloadOperator.workload_kinds", WorkloadKind
+)
 
 
 @cache
 def by_group_and_kind() -> Mapping[tuple[str, str], WorkloadKind]:
-    return {(custom.api_version.partition("/")[0], custom.kind): custom for custom in WORKLOAD_KINDS}
+    return {
+        (custom.api_version.partition("/")[0], custom.kind): custom for custom in WORKLOAD_KINDS
+    }
 
 
 def of(workload: Workload) -> WorkloadKind | None:
@@ -52,7 +60,9 @@ def of(workload: Workload) -> WorkloadKind | None:
 @cache
 def revision_labels() -> Mapping[str, str]:
     """Returns the label that distinguishes old from new pods, for the kinds that run both during a rolling update."""
-    return {"Deployment": "pod-template-hash"} | {custom.kind: custom.revision_label for custom in WORKLOAD_KINDS}
+    return {"Deployment": "pod-template-hash"} | {
+        custom.kind: custom.revision_label for custom in WORKLOAD_KINDS
+    }
 
 
 @cache

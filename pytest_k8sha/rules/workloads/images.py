@@ -16,7 +16,15 @@ if TYPE_CHECKING:
     from pytest_k8sha.rules.judge import Judge
     from pytest_k8sha.rules.workloads.model import Inventory
 
-REASONS = frozenset({"ErrImagePull", "ImagePullBackOff", "InvalidImageName", "ErrImageNeverPull", "ImageInspectError"})
+REASONS = frozenset(
+    {
+        "ErrImagePull",
+        "ImagePullBackOff",
+        "InvalidImageName",
+        "ErrImageNeverPull",
+        "ImageInspectError",
+    }
+)
 """Why a container waits for its image (``pkg/kubelet/images/types.go``)."""
 
 
@@ -41,24 +49,37 @@ def waiting(inventory: Inventory) -> Iterator[Finding]:
     """The pods of each workload, of any kind, can pull their images. Skips workloads without a scheduled pod."""
     managed = [(workload, inventory.pods_of(workload)) for workload in inventory.workloads]
     for owner, all_pods in [*managed, *by_owner(inventory).items()]:
-        if not (pods := [pod for pod in all_pods if pod["spec"].get("nodeName")]):
+        pods = [pod for pod in all_pods if pod["spec"].get("nodeName")]
+        if not pods:
             yield Finding.skipped(owner, "it has no pod on a node, so no image is pulled")
             continue
+
         stuck = [(pod["metadata"]["name"], *image) for pod in pods for image in _missing(pod)]
         names = {pod_name for pod_name, *_ in stuck}
-        reasons = "; ".join(sorted({f"{reason} for {image}: {message}" for _, image, reason, message in stuck}))
+        reasons = "; ".join(
+            sorted({f"{reason} for {image}: {message}" for _, image, reason, message in stuck})
+        )
         problem = f"{len(names)} of {len(pods)} pods cannot pull an image: {reasons}"
         observation = problem if stuck else f"{len(pods)} pods have their images"
         remedy = "correct the image in the template of its pods, its imagePullSecrets, or the connection to the "
         remedy += "registry; until then a pod that is lost is not replaced"
         code = code_of("image-pull-failed", (image for _, image, *_ in stuck))
-        yield Finding.that(not stuck, owner, observation, rule="every pod has its images", remedy=remedy, code=code)
+        yield Finding.that(
+            not stuck, owner, observation, rule="every pod has its images", remedy=remedy, code=code
+        )
 
 
 def _missing(pod: dict[str, Any]) -> Iterator[tuple[str, str, str]]:
     """Yields the image, reason and message of each container that is waiting for its image."""
     status = pod.get("status") or {}
-    for container in [*(status.get("initContainerStatuses") or []), *(status.get("containerStatuses") or [])]:
+    for container in [
+        *(status.get("initContainerStatuses") or []),
+        *(status.get("containerStatuses") or []),
+    ]:
         state = (container.get("state") or {}).get("waiting") or {}
         if state.get("reason") in REASONS:
-            yield container.get("image", ""), state["reason"], redact_text(state.get("message", "no message"))
+            yield (
+                container.get("image", ""),
+                state["reason"],
+                redact_text(state.get("message", "no message")),
+            )

@@ -34,7 +34,9 @@ class Contents:
     nodes: list[Object] = field(default_factory=list)
     resting: list[Object] = field(default_factory=list)
     ingresses: list[Object] = field(default_factory=list)
-    objects: Callable[[str, str], list[Object]] = field(default=lambda _group, _kind: [], repr=False, compare=False)
+    objects: Callable[[str, str], list[Object]] = field(
+        default=lambda _group, _kind: [], repr=False, compare=False
+    )
     """Lists the objects of any other kind in all namespaces, by API group and kind; the core group is ``""``. The list
     is empty for a kind that is not served. Raises `ApiError` if the user may not list the kind."""
     replica_groups: list[Workload] = field(default_factory=list)
@@ -54,13 +56,16 @@ class Indexes:
         self._others: dict[tuple[str, str], defaultdict[str, dict[str, Object]] | None] = {}
         self.results: defaultdict[object, dict[int, Any]] = defaultdict(dict)
         """What `result` has cached, by method and by the id of the workload."""
-        self._cached_workloads: dict[int, Workload] = {}  # the references keep their ids from being reused
+        # The references keep their ids from being reused.
+        self._cached_workloads: dict[int, Workload] = {}
 
     def result(self, method: Callable[[Any, Workload], T], owner: object, workload: Workload) -> T:
         """Returns the result of a method for a workload, and caches it."""
-        results, key = self.results[method], id(workload)
+        results = self.results[method]
+        key = id(workload)
         if key not in results:
             self._cached_workloads[key], results[key] = workload, method(owner, workload)
+
         result: T = results[key]
         return result
 
@@ -72,12 +77,17 @@ class Indexes:
     @cached_property
     def workloads(self) -> defaultdict[str, list[Workload]]:
         """The workloads by namespace."""
-        return defaultdict(list, grouped((workload.namespace, workload) for workload in self._inventory.workloads))
+        return defaultdict(
+            list, grouped((workload.namespace, workload) for workload in self._inventory.workloads)
+        )
 
     @cached_property
     def by_name(self) -> dict[str, Workload]:
         """The workloads and the replica groups by ``Kind namespace/name``."""
-        return {str(workload): workload for workload in (*self._inventory.replica_groups, *self._inventory.workloads)}
+        return {
+            str(workload): workload
+            for workload in (*self._inventory.replica_groups, *self._inventory.workloads)
+        }
 
     @cached_property
     def by_ref_id(self) -> dict[int, Workload]:
@@ -108,24 +118,34 @@ class Indexes:
 
     def service_selectors(self, namespace: str) -> SelectorIndex[Object]:
         if namespace not in self._service_selectors:
-            selectors = (((s.get("spec") or {}).get("selector"), s) for s in self.services[namespace])
-            self._service_selectors[namespace] = SelectorIndex(({"matchLabels": m}, s) for m, s in selectors if m)
+            selectors = (
+                ((s.get("spec") or {}).get("selector"), s) for s in self.services[namespace]
+            )
+            self._service_selectors[namespace] = SelectorIndex(
+                ({"matchLabels": m}, s) for m, s in selectors if m
+            )
         return self._service_selectors[namespace]
 
     def budget_selectors(self, namespace: str) -> SelectorIndex[Object]:
         if namespace not in self._budget_selectors:
-            selectors = (((b.get("spec") or {}).get("selector"), b) for b in self.budgets[namespace])
+            selectors = (
+                ((b.get("spec") or {}).get("selector"), b) for b in self.budgets[namespace]
+            )
             self._budget_selectors[namespace] = SelectorIndex(selectors)
         return self._budget_selectors[namespace]
 
     def template_labels(self, namespace: str) -> LabelIndex[Workload]:
         if namespace not in self._templates:
-            self._templates[namespace] = LabelIndex((w.labels, w) for w in self.workloads[namespace])
+            self._templates[namespace] = LabelIndex(
+                (w.labels, w) for w in self.workloads[namespace]
+            )
         return self._templates[namespace]
 
     def pod_labels(self, namespace: str) -> LabelIndex[Object]:
         if namespace not in self._pods:
-            self._pods[namespace] = LabelIndex((labels_of(pod), pod) for pod in self.pods[namespace])
+            self._pods[namespace] = LabelIndex(
+                (labels_of(pod), pod) for pod in self.pods[namespace]
+            )
         return self._pods[namespace]
 
     def objects_by_name(self, group: str, kind: str, namespace: str) -> dict[str, Object] | None:
@@ -138,14 +158,23 @@ class Indexes:
                     raise
                 self._others[group, kind] = None
             else:
-                indexes = {name: {o["metadata"]["name"]: o for o in objects} for name, objects in by_namespace.items()}
+                indexes = {
+                    name: {o["metadata"]["name"]: o for o in objects}
+                    for name, objects in by_namespace.items()
+                }
                 self._others[group, kind] = defaultdict(dict, indexes)
-        return None if (groups := self._others[group, kind]) is None else groups[namespace]
+
+        groups = self._others[group, kind]
+        if groups is None:
+            return None
+        return groups[namespace]
 
     @cached_property
     def controlled_pods(self) -> defaultdict[Any, list[Object]]:
         """The pods that are not being deleted, by the uid of their owner; a Deployment's are not its ReplicaSets'."""
-        above = {r["metadata"].get("uid"): controller(r).get("uid") for r in self._inventory.replica_sets}
+        above = {
+            r["metadata"].get("uid"): controller(r).get("uid") for r in self._inventory.replica_sets
+        }
         groups: defaultdict[Any, list[Object]] = defaultdict(list)
         for pod in self._inventory.pods:
             if not pod["metadata"].get("deletionTimestamp"):
@@ -159,14 +188,21 @@ class Indexes:
         scalers: dict[tuple[str, str, str], Object] = {}
         for scaler in self._inventory.autoscalers:
             target = scaler.get("spec", {}).get("scaleTargetRef") or {}
-            key = target.get("kind", ""), scaler["metadata"].get("namespace", ""), target.get("name", "")
+            key = (
+                target.get("kind", ""),
+                scaler["metadata"].get("namespace", ""),
+                target.get("name", ""),
+            )
             scalers.setdefault(key, scaler)
         return scalers
 
     @cached_property
     def minimums(self) -> dict[tuple[str, str, str], int]:
         """The lowest number of replicas of each of the `autoscalers`, by the same key."""
-        return {key: int(scaler["spec"].get("minReplicas") or 1) for key, scaler in self.autoscalers.items()}
+        return {
+            key: int(scaler["spec"].get("minReplicas") or 1)
+            for key, scaler in self.autoscalers.items()
+        }
 
     @property
     def scalable(self) -> list[Workload]:
@@ -186,4 +222,6 @@ class Indexes:
 
 
 def _by_namespace(objects: Iterable[Object]) -> defaultdict[str, list[Object]]:
-    return defaultdict(list, grouped((obj["metadata"].get("namespace", ""), obj) for obj in objects))
+    return defaultdict(
+        list, grouped((obj["metadata"].get("namespace", ""), obj) for obj in objects)
+    )

@@ -70,18 +70,24 @@ class IngressController:
     """Evaluates the retry settings of an Ingress. Returns None for an Ingress of another controller."""
 
 
-INGRESS_CONTROLLERS: ExtensionPoint[IngressController] = ExtensionPoint("IngressSystem.controllers", IngressController)
+INGRESS_CONTROLLERS: ExtensionPoint[IngressController] = ExtensionPoint(
+    "IngressSystem.controllers", IngressController
+)
 
 
 def class_of(ingress: Object, kinds: Mapping[str, Object]) -> Object | None:
     """The IngressClass that an Ingress names, else the default one."""
-    if class_name := ingress["spec"].get("ingressClassName") or annotations_of(ingress).get(CLASS):
+    class_name = ingress["spec"].get("ingressClassName") or annotations_of(ingress).get(CLASS)
+    if class_name:
         return kinds.get(str(class_name))
     return next((k for k in kinds.values() if annotations_of(k).get(DEFAULT) == "true"), None)
 
 
 def classes(cluster: Cluster) -> dict[str, Object]:
-    return {k["metadata"]["name"]: k for k in cluster.snapshot.list("networking.k8s.io/v1", "IngressClass")}
+    return {
+        k["metadata"]["name"]: k
+        for k in cluster.snapshot.list("networking.k8s.io/v1", "IngressClass")
+    }
 
 
 def controller_of(ingress: Object, kinds: Mapping[str, Object]) -> str:
@@ -113,7 +119,8 @@ def _controller(kind: Object) -> str:
 
 def _retries_in(manifests: Manifests) -> Iterator[Finding]:
     """The manifests rarely include the controller, so its settings are inferred from the Ingresses."""
-    ingresses, classes = manifests.inventory.ingresses, manifests.inventory.objects("networking.k8s.io", "IngressClass")
+    ingresses = manifests.inventory.ingresses
+    classes = manifests.inventory.objects("networking.k8s.io", "IngressClass")
     return retries(ingresses, infer(ingresses, {obj["metadata"]["name"]: obj for obj in classes}))
 
 
@@ -127,11 +134,19 @@ def _retries_in(manifests: Manifests) -> Iterator[Finding]:
     remedy="Keep the retries of the controller after errors and time-outs, for idempotent requests only.",
     controls=REDUNDANCY,
     on_manifests=_retries_in,
-    causes=[Cause("unsafe-ingress-retries", "maintenance", "{object} {does|do} not retry requests safely")],
+    causes=[
+        Cause(
+            "unsafe-ingress-retries", "maintenance", "{object} {does|do} not retry requests safely"
+        )
+    ],
     reads=[*permissions.WORKLOADS, *permissions.ROUTES],
 )
 def check_retries(cluster: Cluster, namespaces: list[str], judge: Judge) -> None:
-    judge.add(route_apis.skipped(cluster, namespaces, "retries are checked for Ingresses only, not for routes"))
+    judge.add(
+        route_apis.skipped(
+            cluster, namespaces, "retries are checked for Ingresses only, not for routes"
+        )
+    )
     judge.add(retries(inventory.read(cluster, namespaces).ingresses, read(cluster)))
 
 
@@ -140,10 +155,16 @@ def retries(ingresses: Iterable[Object], controllers: Controllers) -> Iterator[F
     Raises `NotEvaluated` where there is no Ingress."""
     ingress_list = list(ingresses)
     require(ingress_list, "Ingress")
-    rules = [supported.check_retries for supported in INGRESS_CONTROLLERS if supported.check_retries]
+    rules = [
+        supported.check_retries for supported in INGRESS_CONTROLLERS if supported.check_retries
+    ]
     for ingress in ingress_list:
-        if result := next(filter(None, (rule(ingress, controllers) for rule in rules)), None):
+        result = next(filter(None, (rule(ingress, controllers) for rule in rules)), None)
+        if result:
             yield result
         else:
             name = controller_of(ingress, controllers.kinds)
-            yield Finding.skipped(ingress, f"the retry settings of its controller ({name or 'no class'}) are not known")
+            yield Finding.skipped(
+                ingress,
+                f"the retry settings of its controller ({name or 'no class'}) are not known",
+            )

@@ -8,7 +8,9 @@ from functools import cache
 from pytest_k8sha.core.add_ons import SidecarInjector
 from pytest_k8sha.core.registry import ExtensionPoint
 
-SIDECAR_INJECTORS: ExtensionPoint[SidecarInjector] = ExtensionPoint("AddOn.sidecar_injectors", SidecarInjector)
+SIDECAR_INJECTORS: ExtensionPoint[SidecarInjector] = ExtensionPoint(
+    "AddOn.sidecar_injectors", SidecarInjector
+)
 
 
 @cache
@@ -20,4 +22,8 @@ def proxy_names() -> frozenset[str]:
 @cache
 def by_placeholder_image() -> Mapping[str, SidecarInjector]:
     """Returns the injectors that complete a container, by the image that marks it."""
-    return {injector.placeholder_image: injector for injector in SIDECAR_INJECTORS if injector.placeholder_image}
+    return {
+        injector.placeholder_image: injector
+        for injector in SIDECAR_INJECTORS
+        if injector.placeholder_image
+    }

@@ -38,7 +38,9 @@ def read(cluster: Cluster, namespaces: Collection[str] = ()) -> Inventory:
     Skips k8sha's own namespaces. Raises `UsageError` for a given namespace that does not exist.
     """
     chosen = frozenset(namespaces)
-    return cluster.snapshot.derived((Inventory, chosen), partial(_read, cluster, chosen), large=True)
+    return cluster.snapshot.derived(
+        (Inventory, chosen), partial(_read, cluster, chosen), large=True
+    )
 
 
 def _read(cluster: Cluster, chosen: frozenset[str]) -> Inventory:
@@ -46,7 +48,11 @@ def _read(cluster: Cluster, chosen: frozenset[str]) -> Inventory:
         existing = {n["metadata"]["name"] for n in cluster.snapshot.list("v1", "Namespace")}
         if chosen - existing:
             missing = ", ".join(sorted(chosen - existing))
-            raise UsageError(f"cluster {cluster.name} has no such namespace", value=missing, allowed=sorted(existing))
+            raise UsageError(
+                f"cluster {cluster.name} has no such namespace",
+                value=missing,
+                allowed=sorted(existing),
+            )
 
     def is_selected(obj: Object) -> bool:
         return is_judged(obj["metadata"]["namespace"], chosen)
@@ -56,7 +62,9 @@ def _read(cluster: Cluster, chosen: frozenset[str]) -> Inventory:
 
     inventory = Inventory(
         workloads=[Workload(o) for kind in KINDS for o in listed("apps/v1", kind)],
-        services=[s for s in listed("v1", "Service") if labels_of(s).get("provider") != "kubernetes"],
+        services=[
+            s for s in listed("v1", "Service") if labels_of(s).get("provider") != "kubernetes"
+        ],
         budgets=listed("policy/v1", "PodDisruptionBudget"),
         autoscalers=listed("autoscaling/v2", "HorizontalPodAutoscaler"),
         limits=listed("v1", "LimitRange"),
@@ -70,6 +78,7 @@ def _read(cluster: Cluster, chosen: frozenset[str]) -> Inventory:
     needed = (inventory.pods, inventory.replica_sets, inventory.services, inventory.budgets)
     if any(isinstance(objects, _Forbidden) for objects in needed):
         return inventory
+
     return owners.complete(inventory, partial(_scale, cluster, {}), is_selected)
 
 
@@ -80,13 +89,31 @@ def _scale(cluster: Cluster, paths: dict[str, str], obj: Object) -> tuple[int, s
     if "scale" not in kind.subresources:
         return None
     if kind.qualified not in paths:
-        definition = _optional(cluster, f"/apis/apiextensions.k8s.io/v1/customresourcedefinitions/{kind.qualified}")
-        version = next((v for v in value_at(definition, "spec.versions") or [] if v["name"] == kind.version), None)
-        paths[kind.qualified] = (value_at(version, "subresources.scale.specReplicasPath") or "").lstrip(".")
-    if path := paths[kind.qualified]:
-        return (count, path) if isinstance(count := value_at(obj, path), int) else None
-    scale = _optional(cluster, kind.path(obj["metadata"].get("namespace", ""), obj["metadata"]["name"], "scale"))
-    return (int(value_at(scale, "spec.replicas") or 0), "the replica count") if scale else None
+        definition = _optional(
+            cluster, f"/apis/apiextensions.k8s.io/v1/customresourcedefinitions/{kind.qualified}"
+        )
+        version = next(
+            (v for v in value_at(definition, "spec.versions") or [] if v["name"] == kind.version),
+            None,
+        )
+        paths[kind.qualified] = (
+            value_at(version, "subresources.scale.specReplicasPath") or ""
+        ).lstrip(".")
+
+    path = paths[kind.qualified]
+    if path:
+        count = value_at(obj, path)
+        if isinstance(count, int):
+            return (count, path)
+        return None
+
+    scale = _optional(
+        cluster, kind.path(obj["metadata"].get("namespace", ""), obj["metadata"]["name"], "scale")
+    )
+    if not scale:
+        return None
+
+    return (int(value_at(scale, "spec.replicas") or 0), "the replica count")
 
 
 def _optional(cluster: Cluster, path: str) -> Any:
@@ -114,7 +141,9 @@ class _Forbidden:
     __iter__ = __len__ = __getitem__ = __add__ = _refuse
 
 
-def _visible(cluster: Cluster, api_version: str, kind: str, keep: Callable[[Object], bool]) -> list[Object]:
+def _visible(
+    cluster: Cluster, api_version: str, kind: str, keep: Callable[[Object], bool]
+) -> list[Object]:
     try:
         return list(filter(keep, cluster.snapshot.list(api_version, kind)))
     except ApiError as error:
@@ -130,7 +159,11 @@ def without(inventory: Inventory, names: Collection[str]) -> Inventory:
         return inventory
 
     def selecting(workloads: Iterable[Workload]) -> set[int]:
-        return {id(obj) for w in workloads for obj in (*inventory.services_of(w), *inventory.budgets_of(w))}
+        return {
+            id(obj)
+            for w in workloads
+            for obj in (*inventory.services_of(w), *inventory.budgets_of(w))
+        }
 
     def target(autoscaler: Object) -> str:
         reference = autoscaler["spec"]["scaleTargetRef"]
@@ -144,11 +177,15 @@ def without(inventory: Inventory, names: Collection[str]) -> Inventory:
         replica_groups=[group for group in inventory.replica_groups if str(group) not in names],
         services=[service for service in inventory.services if id(service) not in dropped],
         budgets=[budget for budget in inventory.budgets if id(budget) not in dropped],
-        autoscalers=[autoscaler for autoscaler in inventory.autoscalers if target(autoscaler) not in names],
+        autoscalers=[
+            autoscaler for autoscaler in inventory.autoscalers if target(autoscaler) not in names
+        ],
     )
 
 
-def settled(cluster: Cluster, namespaces: Collection[str] = (), *, ignore: Collection[str] = ()) -> Inventory:
+def settled(
+    cluster: Cluster, namespaces: Collection[str] = (), *, ignore: Collection[str] = ()
+) -> Inventory:
     """Like `read`, but waits up to `SETTLE` seconds for the pods of newly created workloads, except those that
     ``ignore`` names."""
 
@@ -159,6 +196,7 @@ def settled(cluster: Cluster, namespaces: Collection[str] = (), *, ignore: Colle
     inventory = read(cluster, namespaces)
     if not list(_unsettled(without(inventory, ignore))):
         return inventory
+
     try:
         return eventually(
             reread,
@@ -171,7 +209,9 @@ def settled(cluster: Cluster, namespaces: Collection[str] = (), *, ignore: Colle
         return reread()  # the checks report what is still not ready
 
 
-def current(cluster: Cluster, namespaces: Collection[str], waited: MutableMapping[str, int]) -> Inventory:
+def current(
+    cluster: Cluster, namespaces: Collection[str], waited: MutableMapping[str, int]
+) -> Inventory:
     """Like `settled` on the first call and after each fault, and like `read` while nothing has changed. ``waited``
     stores the turn of each cluster's snapshot."""
     reader = read if waited.get(cluster.name) == cluster.snapshot.turn else settled
@@ -200,18 +240,27 @@ def _unsettled(inventory: Inventory) -> Iterable[str]:
         if not _is_new(workload.obj):
             continue
         if workload.builtin:
-            observed = status.get("observedGeneration", 0) >= workload.obj["metadata"].get("generation", 0)
+            observed = status.get("observedGeneration", 0) >= workload.obj["metadata"].get(
+                "generation", 0
+            )
             ready = status.get("readyReplicas", 0) if observed else 0
         else:
             ready = sum(map(is_ready, inventory.pods_of(workload)))
+
         if ready < inventory.wanted(workload):
             yield str(workload)
+
     for budget in filter(_is_new, inventory.budgets):
-        meta, status = budget["metadata"], budget.get("status") or {}
+        meta = budget["metadata"]
+        status = budget.get("status") or {}
         matched = inventory.selected_by(budget)
         # For pods that belong to no workload, only the controller's status gives the expected number.
         counted = status.get("observedGeneration", 0) >= meta.get("generation", 1)
-        matches_none = counted and not status.get("expectedPods") and age(meta["creationTimestamp"]) > LATE_PODS
+        matches_none = (
+            counted
+            and not status.get("expectedPods")
+            and age(meta["creationTimestamp"]) > LATE_PODS
+        )
         expected = sum(selected_replicas(inventory, budget, w) for w in matched)
         expected = expected or status.get("desiredHealthy") or int(not matches_none)
         if status.get("currentHealthy", 0) < expected:

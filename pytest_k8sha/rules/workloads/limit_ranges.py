@@ -17,6 +17,13 @@ def container_defaults(limit_ranges: Iterable[Mapping[str, Any]]) -> dict[str, d
         for item in (limit_range.get("spec") or {}).get("limits") or []:
             if item.get("type") == "Container":
                 limits = {**(item.get("max") or {}), **(item.get("default") or {})}
-                requests = {**(item.get("min") or {}), **limits, **(item.get("defaultRequest") or {})}
-                defaults = {"requests": requests | defaults["requests"], "limits": limits | defaults["limits"]}
+                requests = {
+                    **(item.get("min") or {}),
+                    **limits,
+                    **(item.get("defaultRequest") or {}),
+                }
+                defaults = {
+                    "requests": requests | defaults["requests"],
+                    "limits": limits | defaults["limits"],
+                }
     return defaults

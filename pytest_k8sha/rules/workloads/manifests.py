@@ -36,7 +36,9 @@ class Manifests(Protocol):
 
 
 def for_all_pods(
-    manifests: Manifests, rule: Callable[[Inventory], Iterable[Finding]], kinds: Container[str] = _TEMPLATES
+    manifests: Manifests,
+    rule: Callable[[Inventory], Iterable[Finding]],
+    kinds: Container[str] = _TEMPLATES,
 ) -> Iterator[Finding]:
     """Applies a rule about containers to the workloads, and to ``kinds``. On a cluster, these kinds are mostly
     generated or short-lived, and are skipped."""
@@ -44,7 +46,9 @@ def for_all_pods(
     for result in rule(manifests.other_pods):
         if result.object and result.object.kind in kinds:
             texts = result.location.field, result.remedy
-            field, remedy = (text.replace("spec.template.", _TEMPLATES[result.object.kind]) for text in texts)
+            field, remedy = (
+                text.replace("spec.template.", _TEMPLATES[result.object.kind]) for text in texts
+            )
             yield replace(result, location=Location(field), remedy=remedy)
 
 

@@ -24,7 +24,11 @@ _OPERATORS = {"&&": " and ", "||": " or ", "!": "~"}
 """``~`` binds as tightly as CEL's ``!``; ``not`` does not."""
 _CONSTANTS = {"true": True, "false": False, "null": None}
 _ORDERS = {ast.Lt: lt, ast.LtE: le, ast.Gt: gt, ast.GtE: ge}
-_STRING_FUNCTIONS = {"startsWith": str.startswith, "endsWith": str.endswith, "contains": str.__contains__}
+_STRING_FUNCTIONS = {
+    "startsWith": str.startswith,
+    "endsWith": str.endswith,
+    "contains": str.__contains__,
+}
 
 
 class Partial(dict[str, Any]):
@@ -39,7 +43,9 @@ def evaluate(expression: str, variables: Mapping[str, Any]) -> bool | None:
     """The result of an expression; None if it is unknown."""
     tree = _parse(expression)
     try:
-        return _truth(tree, {**_CONSTANTS, **variables}) if tree else None
+        if not tree:
+            return None
+        return _truth(tree, {**_CONSTANTS, **variables})
     except RecursionError:
         return None
 
@@ -48,7 +54,8 @@ def bind(definitions: Iterable[Mapping[str, str]], variables: Mapping[str, Any])
     """Add the ``variables`` that an admission policy defines. Those whose value is unknown stay undefined."""
     scope: dict[str, Any] = {**_CONSTANTS, **variables, "variables": Partial()}
     for definition in definitions:
-        if tree := _parse(definition["expression"]):
+        tree = _parse(definition["expression"])
+        if tree:
             with suppress(_UnknownError, LookupError, TypeError, RecursionError):
                 scope["variables"][definition["name"]] = _value(tree, scope)
     return scope
@@ -74,7 +81,10 @@ def any_of(results: Iterable[bool | None]) -> bool | None:
 def _parse(expression: str) -> ast.expr | None:
     if len(expression) > LONGEST or "\\" in expression:
         return None
-    source = _TOKEN.sub(lambda match: " " if match[0].isspace() else _OPERATORS.get(match[0], match[0]), expression)
+
+    source = _TOKEN.sub(
+        lambda match: " " if match[0].isspace() else _OPERATORS.get(match[0], match[0]), expression
+    )
     try:
         return ast.parse(source.strip(), mode="eval").body
     except (SyntaxError, ValueError, RecursionError, MemoryError):
@@ -96,7 +106,9 @@ def _require(result: bool | None) -> bool:  # noqa: FBT001
 
 
 def _has(container: Any, key: Any) -> bool:
-    if not isinstance(container, dict | list) or (isinstance(container, Partial) and key not in container):
+    if not isinstance(container, dict | list) or (
+        isinstance(container, Partial) and key not in container
+    ):
         raise _UnknownError
     return key in container
 
@@ -121,16 +133,25 @@ def _value(node: ast.expr, variables: Mapping[str, Any]) -> Any:
         case ast.Compare(left, [ast.In()], [right]):
             return _has(_value(right, variables), _value(left, variables))
         case ast.Compare(left, [ast.Eq() | ast.NotEq() as comparison], [right]):
-            return (_value(left, variables) == _value(right, variables)) is isinstance(comparison, ast.Eq)
+            return (_value(left, variables) == _value(right, variables)) is isinstance(
+                comparison, ast.Eq
+            )
         case ast.Compare(left, [order], [right]):
-            return _ORDERS[type(order)](*(int.__index__(_value(side, variables)) for side in (left, right)))
+            return _ORDERS[type(order)](
+                *(int.__index__(_value(side, variables)) for side in (left, right))
+            )
         case ast.Call(ast.Name("has"), [ast.Attribute(parent, key)]):
             return _has(_value(parent, variables), key)
-        case ast.Call(ast.Attribute(parent, "exists" | "all" as macro), [ast.Name(name), predicate]):
+        case ast.Call(
+            ast.Attribute(parent, "exists" | "all" as macro), [ast.Name(name), predicate]
+        ):
             items = _value(parent, variables)
             results = [_truth(predicate, {**variables, name: item}) for item in items]
             results += [None] if isinstance(items, Partial) else []
             return _require((all_of if macro == "all" else any_of)(results))
         case ast.Call(ast.Attribute(parent, function), [argument]):
-            return _STRING_FUNCTIONS[function](_value(parent, variables), _value(argument, variables))
+            return _STRING_FUNCTIONS[function](
+                _value(parent, variables), _value(argument, variables)
+            )
+
     raise _UnknownError

@@ -7,7 +7,14 @@ from collections.abc import Callable, Mapping
 from functools import cached_property, wraps
 from typing import Any, TypeVar
 
-from pytest_k8sha.clusters.kube.objects import controller, is_ready, is_serving, is_terminated, labels_of, value_at
+from pytest_k8sha.clusters.kube.objects import (
+    controller,
+    is_ready,
+    is_serving,
+    is_terminated,
+    labels_of,
+    value_at,
+)
 from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.rules.workloads import limit_ranges, node_affinity, scale_to_zero, singletons
 from pytest_k8sha.rules.workloads.indexes import Contents, Indexes
@@ -33,7 +40,9 @@ CONTROL_PLANE = "node-role.kubernetes.io/control-plane"
 
 ALONE = "one replica with strategy Recreate that gets no requests: a worker that must not run twice"
 """Why some rules do not apply to a workload that `Inventory.must_run_alone`."""
-SINGLE_WORKER = "a worker with one replica and no Service, whose work only pauses while its pod is replaced"
+SINGLE_WORKER = (
+    "a worker with one replica and no Service, whose work only pauses while its pod is replaced"
+)
 
 
 def _per_workload(method: Callable[[Inventory, Workload], T]) -> Callable[[Inventory, Workload], T]:
@@ -67,7 +76,11 @@ class Inventory(Contents):
 
     @cached_property
     def _budget_workloads(self) -> dict[tuple[str, str], list[Workload]]:
-        return grouped(((w.namespace, b["metadata"]["name"]), w) for w in self.scalable for b in self.budgets_of(w))
+        return grouped(
+            ((w.namespace, b["metadata"]["name"]), w)
+            for w in self.scalable
+            for b in self.budgets_of(w)
+        )
 
     @_per_workload
     def wanted(self, workload: Workload) -> int:
@@ -78,8 +91,11 @@ class Inventory(Contents):
             return 0
         if scaler is not None:
             return int(scaler["spec"].get("minReplicas") or 1)
+
         _, minimum = scale_to_zero.scaler_of(workload) or (None, None)
-        return workload.replicas if minimum is None else max(1, minimum)
+        if minimum is None:
+            return workload.replicas
+        return max(1, minimum)
 
     @_per_workload
     def services_of(self, workload: Workload) -> list[Object]:
@@ -90,14 +106,19 @@ class Inventory(Contents):
     @_per_workload
     def gets_requests(self, workload: Workload) -> bool:
         """Whether a Service selects its pods or a container declares a port, except for metrics and health."""
-        ports, observed = ports_of(workload.containers), self._observed_ports(workload)
-        return bool(self.fronts_of(workload)) or any(port.get("containerPort") not in observed for port in ports)
+        ports = ports_of(workload.containers)
+        observed = self._observed_ports(workload)
+        return bool(self.fronts_of(workload)) or any(
+            port.get("containerPort") not in observed for port in ports
+        )
 
     @_per_workload
     def fronts_of(self, workload: Workload) -> list[Object]:
         """Returns the Services that send requests to the workload, except those that only expose its metrics."""
         observed = self._observed_ports(workload)
-        return [s for s in self.services_of(workload) if not _targets(s) or not _targets(s) <= observed]
+        return [
+            s for s in self.services_of(workload) if not _targets(s) or not _targets(s) <= observed
+        ]
 
     @_per_workload
     def _observed_ports(self, workload: Workload) -> set[Any]:
@@ -105,12 +126,17 @@ class Inventory(Contents):
         observed: set[Any] = set()
         served: set[Any] = set()
         # An application such as order-metrics gives its own name to the Service for its clients.
-        is_namesake = _METRICS_SERVICE.search(workload.name) and not singletons.exemption(workload.pod)
+        is_namesake = _METRICS_SERVICE.search(workload.name) and not singletons.exemption(
+            workload.pod
+        )
         has_clients = is_namesake or may_keep_data(workload)
         for service in self.services_of(workload):
             for_metrics = _METRICS_SERVICE.search(service["metadata"]["name"]) and not has_clients
             for port in value_at(service, "spec.ports") or []:
-                (observed if for_metrics or _is_monitoring_port(port) else served).add(_target(port))
+                (observed if for_metrics or _is_monitoring_port(port) else served).add(
+                    _target(port)
+                )
+
         for container in workload.containers:
             for port in container.get("ports") or []:
                 names = {port.get("containerPort"), port.get("name")} - {None}
@@ -132,8 +158,14 @@ class Inventory(Contents):
     @_per_workload
     def is_single_worker(self, workload: Workload) -> bool:
         """Whether the workload has one replica, no Service except for its metrics, no host port and no database."""
-        single = workload.scalable and self.wanted(workload) == 1 and self.indexes.replica_group(workload) is None
-        return single and not (self.fronts_of(workload) or workload.host_ports or is_database(workload))
+        single = (
+            workload.scalable
+            and self.wanted(workload) == 1
+            and self.indexes.replica_group(workload) is None
+        )
+        return single and not (
+            self.fronts_of(workload) or workload.host_ports or is_database(workload)
+        )
 
     def redundancy_exemption(self, workload: Workload) -> str:
         """Why a rule that needs a second replica skips the workload; empty if the rule applies."""
@@ -141,8 +173,13 @@ class Inventory(Contents):
             return ""
         if self.must_run_alone(workload):
             return ALONE
-        if reason := singletons.exemption(workload.pod) or scale_to_zero.on_demand(self.indexes, workload):
+
+        reason = singletons.exemption(workload.pod) or scale_to_zero.on_demand(
+            self.indexes, workload
+        )
+        if reason:
             return reason
+
         return SINGLE_WORKER if self.is_single_worker(workload) else ""
 
     @_per_workload
@@ -153,16 +190,26 @@ class Inventory(Contents):
 
     def budgets_of_pod(self, pod: Object) -> list[Object]:
         """The PodDisruptionBudgets that select a pod."""
-        return self.indexes.budget_selectors(pod["metadata"].get("namespace", "")).matching(labels_of(pod))
+        return self.indexes.budget_selectors(pod["metadata"].get("namespace", "")).matching(
+            labels_of(pod)
+        )
 
     def selected_by(self, budget: Object) -> list[Workload]:
         """The workloads in `scalable` that have the PodDisruptionBudget among their `budgets_of`."""
-        return self._budget_workloads.get((budget["metadata"].get("namespace", ""), budget["metadata"]["name"]), [])
+        return self._budget_workloads.get(
+            (budget["metadata"].get("namespace", ""), budget["metadata"]["name"]), []
+        )
 
     def pods_of(self, workload: Workload) -> list[Object]:
         """The pods that the workload controls (by owner reference) and that are not being deleted."""
-        pods = [pod for uid in workload.controllers or [workload.uid] for pod in self.indexes.controlled_pods[uid]]
-        return [pod for pod in pods if role_of(pod) == workload.role] if workload.role else pods
+        pods = [
+            pod
+            for uid in workload.controllers or [workload.uid]
+            for pod in self.indexes.controlled_pods[uid]
+        ]
+        if not workload.role:
+            return pods
+        return [pod for pod in pods if role_of(pod) == workload.role]
 
     @_per_workload
     def running_containers(self, workload: Workload) -> list[Object]:
@@ -176,12 +223,18 @@ class Inventory(Contents):
     def serving(self, workload: Workload) -> list[Object]:
         """The template's containers and native sidecars behind a Service's target port, or else the containers that
         declare a port, or else the default container. A probe of another sidecar therefore does not count."""
-        target_ports = {target for service in self.services_of(workload) for target in _targets(service)}
+        target_ports = {
+            target for service in self.services_of(workload) for target in _targets(service)
+        }
         target_ports = target_ports - self._observed_ports(workload) or target_ports
-        if reached := [c for c in long_running(workload.pod) if target_ports & _ports(c)]:
+        reached = [c for c in long_running(workload.pod) if target_ports & _ports(c)]
+        if reached:
             return reached
+
         listening = [c for c in workload.containers if c.get("ports")]
-        return listening if listening and not target_ports else workload.default_containers
+        if listening and not target_ports:
+            return listening
+        return workload.default_containers
 
     def defaults(self, namespace: str) -> dict[str, dict[str, str]]:
         """Returns the container defaults from the LimitRanges of a namespace, under ``requests`` and ``limits``."""
@@ -189,14 +242,22 @@ class Inventory(Contents):
 
     def domains(self, key: str) -> dict[str, list[str]]:
         """The names of the schedulable nodes, by the value of a topology label such as `ZONE`."""
-        return grouped((value, node["metadata"]["name"]) for node in self.nodes if (value := _domain(node, key)))
+        return grouped(
+            (value, node["metadata"]["name"])
+            for node in self.nodes
+            if (value := _domain(node, key))
+        )
 
     def room(self, workload: Workload, key: str) -> set[str]:
         """The values of a topology label on the nodes where the scheduler may place a new pod of the workload."""
         # Admission may have given its pods more tolerations than the template has.
         specs = [workload.pod, *(pod["spec"] for pod in self.pods_of(workload))]
         tolerations = [toleration for spec in specs for toleration in spec.get("tolerations") or []]
-        nodes = [node for node in self.nodes if admits(node, tolerations) and node_affinity.matches(specs[0], node)]
+        nodes = [
+            node
+            for node in self.nodes
+            if admits(node, tolerations) and node_affinity.matches(specs[0], node)
+        ]
         return {_domain(node, key) for node in nodes} - {""}
 
     def domains_by_node(self, key: str) -> dict[str, str]:
@@ -204,7 +265,9 @@ class Inventory(Contents):
         domains = self.indexes.domains
         if key not in domains:
             nodes = (*self.nodes, *self.resting)
-            domains[key] = {n["metadata"]["name"]: value for n in nodes if (value := _domain(n, key))}
+            domains[key] = {
+                n["metadata"]["name"]: value for n in nodes if (value := _domain(n, key))
+            }
         return domains[key]
 
 
@@ -227,4 +290,6 @@ def _targets(service: Object) -> set[Any]:
 
 
 def _ports(container: Mapping[str, Any]) -> set[Any]:
-    return {port.get(key) for port in container.get("ports") or [] for key in ("containerPort", "name")} - {None}
+    return {
+        port.get(key) for port in container.get("ports") or [] for key in ("containerPort", "name")
+    } - {None}

@@ -27,7 +27,9 @@ def addon_namespaces() -> frozenset[str]:
 @cache
 def _managed() -> tuple[frozenset[str], tuple[str, ...]]:
     """Returns the names and the prefixes in `MANAGED_NAMESPACES`."""
-    return frozenset(MANAGED_NAMESPACES), tuple(name[:-1] for name in MANAGED_NAMESPACES if name.endswith("*"))
+    return frozenset(MANAGED_NAMESPACES), tuple(
+        name[:-1] for name in MANAGED_NAMESPACES if name.endswith("*")
+    )
 
 
 def is_managed(namespace: str) -> bool:
@@ -39,7 +41,10 @@ def is_managed(namespace: str) -> bool:
 @cache
 def is_add_on(namespace: str) -> bool:
     """Returns whether a shared add-on usually has a namespace of this name."""
-    return any(fnmatchcase(namespace, pattern) for pattern in (*COMMON_ADD_ON_NAMESPACES, *ADD_ON_NAMESPACES))
+    return any(
+        fnmatchcase(namespace, pattern)
+        for pattern in (*COMMON_ADD_ON_NAMESPACES, *ADD_ON_NAMESPACES)
+    )
 
 
 def has_own_name(namespace: str) -> bool:

@@ -6,7 +6,13 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.clusters.kube.objects import is_being_deleted, is_serving, is_terminated, labels_of, name_of
+from pytest_k8sha.clusters.kube.objects import (
+    is_being_deleted,
+    is_serving,
+    is_terminated,
+    labels_of,
+    name_of,
+)
 from pytest_k8sha.core.registry import ExtensionPoint
 
 if TYPE_CHECKING:
@@ -45,7 +51,9 @@ class FlowRelay(NetworkComponent):
     that cannot be read."""
 
 
-NETWORK_COMPONENTS: ExtensionPoint[NetworkComponent] = ExtensionPoint("NetworkAddon.components", NetworkComponent)
+NETWORK_COMPONENTS: ExtensionPoint[NetworkComponent] = ExtensionPoint(
+    "NetworkAddon.components", NetworkComponent
+)
 FLOW_RELAYS: ExtensionPoint[FlowRelay] = ExtensionPoint("NetworkAddon.flow_relay", FlowRelay)
 
 
@@ -68,7 +76,11 @@ class Replicas:
 def served(cluster: Cluster, components: Iterable[NetworkComponent]) -> list[NetworkComponent]:
     """Returns the components whose add-on is on the cluster. A system may list one for each of its API groups."""
     groups = {kind.group for kind in cluster.client.discovery.preferred}
-    return list({component.name: component for component in components if component.api_group in groups}.values())
+    return list(
+        {
+            component.name: component for component in components if component.api_group in groups
+        }.values()
+    )
 
 
 def replicas_of(cluster: Cluster, component: NetworkComponent) -> list[Replicas]:
@@ -77,9 +89,11 @@ def replicas_of(cluster: Cluster, component: NetworkComponent) -> list[Replicas]
     for deployment in cluster.resource("apps/v1", "Deployment").list():
         if _is_component(component, deployment["spec"]["template"]):
             pods[deployment["metadata"]["namespace"]] = []
+
     for pod in sorted(cluster.resource("v1", "Pod").list(labels=component.selector), key=name_of):
         if _is_component(component, pod) and not (is_terminated(pod) or is_being_deleted(pod)):
             pods.setdefault(pod["metadata"]["namespace"], []).append(pod)
+
     return [Replicas(component, namespace, pods[namespace]) for namespace in sorted(pods)]
 
 

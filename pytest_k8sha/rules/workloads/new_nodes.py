@@ -22,8 +22,11 @@ _VOLUME_PIN = re.compile(r"(.*[/.])?(node|host)-?(name|id)?|metadata\.name", re.
 
 class NewNodes:
     def __init__(self, inventory: Inventory) -> None:
-        self.autoscalers, self._inventory = NodeAutoscalers(inventory), inventory
-        self._zones = {labels_of(node).get(ZONE, "") for node in (*inventory.nodes, *inventory.resting)}
+        self.autoscalers = NodeAutoscalers(inventory)
+        self._inventory = inventory
+        self._zones = {
+            labels_of(node).get(ZONE, "") for node in (*inventory.nodes, *inventory.resting)
+        }
 
     def offer(self, spec: Object, volumes: Iterable[Object]) -> str:
         """Says which autoscaler may add a node; empty if none. Each volume is its node affinity as a pod spec."""
@@ -31,14 +34,21 @@ class NewNodes:
         terms = [list(chain(*parts)) for parts in product(_unpinned(spec, _POD_PIN), *zonal)]
         if spec.get("nodeName") or not terms:
             return ""
+
         anywhere = {**spec, "nodeSelector": None, "affinity": None}
-        affinity = node_affinity.requiring({"nodeSelectorTerms": [{"matchExpressions": term} for term in terms]})
+        affinity = node_affinity.requiring(
+            {"nodeSelectorTerms": [{"matchExpressions": term} for term in terms]}
+        )
         needs = {HOST: anywhere | affinity if all(terms) else anywhere}
         if not all(any(map(self._has_zone, alternatives)) for alternatives in zonal):
             needs[ZONE] = anywhere  # it is not enough to enlarge a node group in another zone
+
         for name, autoscaler in self.autoscalers.by_name.items():
             growths = (autoscaler.growth(pod, key, (), 1) for key, pod in needs.items())
-            if all(growth.domains or growth.possibly for growth in growths) or autoscaler.has_unknown_groups:
+            if (
+                all(growth.domains or growth.possibly for growth in growths)
+                or autoscaler.has_unknown_groups
+            ):
                 return f"{name} may add nodes"
         return self.autoscalers.forbidden
 
@@ -49,18 +59,32 @@ class NewNodes:
     @cached_property
     def _resizable(self) -> dict[str, str]:
         kinds = ((pod, node_bound_pods.kind_of(pod)) for pod in self._inventory.objects("", "Pod"))
-        return {pod["spec"].get("nodeName", ""): kind.shrinking for pod, kind in kinds if kind and kind.shrinking}
+        return {
+            pod["spec"].get("nodeName", ""): kind.shrinking
+            for pod, kind in kinds
+            if kind and kind.shrinking
+        }
 
     def _has_zone(self, term: Term) -> bool:
-        return any(all(node_affinity.holds(rule, {ZONE: zone}) for rule in term) for zone in self._zones)
+        return any(
+            all(node_affinity.holds(rule, {ZONE: zone}) for rule in term) for zone in self._zones
+        )
 
 
 def _unpinned(spec: Object, pin: re.Pattern[str]) -> list[Term]:
     """The terms that do not list nodes by name."""
     terms = node_affinity.terms(spec)
-    return [term for term in terms if not any(r["operator"] == "In" and pin.fullmatch(r["key"]) for r in term)]
+    return [
+        term
+        for term in terms
+        if not any(r["operator"] == "In" and pin.fullmatch(r["key"]) for r in term)
+    ]
 
 
 def _zone_rules(term: Term) -> Term:
     """A CSI driver sets its topology labels after a node has joined, so a node pool decides only the zone."""
-    return [{**rule, "key": ZONE} for rule in term if rule["key"].endswith("/zone") and all(rule.get("values") or ())]
+    return [
+        {**rule, "key": ZONE}
+        for rule in term
+        if rule["key"].endswith("/zone") and all(rule.get("values") or ())
+    ]

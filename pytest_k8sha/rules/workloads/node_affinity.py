@@ -17,11 +17,16 @@ def matches(pod_spec: Mapping[str, Any], node: Mapping[str, Any]) -> bool:
     labels = labels_of(node)
     if not (pod_spec.get("nodeSelector") or {}).items() <= labels.items():
         return False
-    if not (required := _required(pod_spec)):
+
+    required = _required(pod_spec)
+    if not required:
         return True
+
     values = {"matchExpressions": labels, "matchFields": {NODE_NAME: node["metadata"]["name"]}}
     for term in required.get("nodeSelectorTerms") or []:
-        results = [holds(requirement, values[key]) for key in values for requirement in term.get(key) or []]
+        results = [
+            holds(requirement, values[key]) for key in values for requirement in term.get(key) or []
+        ]
         if results and all(results):  # an empty term matches no node
             return True
     return False
@@ -30,37 +35,58 @@ def matches(pod_spec: Mapping[str, Any], node: Mapping[str, Any]) -> bool:
 def terms(pod_spec: Mapping[str, Any]) -> list[list[Mapping[str, Any]]]:
     """The ``nodeSelector`` and the required affinity as alternatives, each a list of requirements."""
     labels = pod_spec.get("nodeSelector") or {}
-    selector: list[Mapping[str, Any]] = [{"key": k, "operator": "In", "values": [v]} for k, v in labels.items()]
-    if not (required := _required(pod_spec)):
+    selector: list[Mapping[str, Any]] = [
+        {"key": k, "operator": "In", "values": [v]} for k, v in labels.items()
+    ]
+    required = _required(pod_spec)
+    if not required:
         return [selector]
-    parts = ((t.get("matchExpressions"), t.get("matchFields")) for t in required.get("nodeSelectorTerms") or [])
-    return [[*selector, *(by_label or []), *(by_field or [])] for by_label, by_field in parts if by_label or by_field]
+
+    parts = (
+        (t.get("matchExpressions"), t.get("matchFields"))
+        for t in required.get("nodeSelectorTerms") or []
+    )
+    return [
+        [*selector, *(by_label or []), *(by_field or [])]
+        for by_label, by_field in parts
+        if by_label or by_field
+    ]
 
 
 def requiring(selector: Mapping[str, Any]) -> dict[str, Any]:
     """A pod spec that has only this required node affinity."""
-    return {"affinity": {"nodeAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": selector}}}
+    return {
+        "affinity": {"nodeAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": selector}}
+    }
 
 
 def only_value(pod_spec: Mapping[str, Any], keys: Collection[str]) -> str:
     """The one value that every term requires for one of these keys, whatever the cluster's nodes are; else empty."""
     values: set[str] = set()
     for term in terms(pod_spec):
-        allowed = [set(r.get("values") or ()) for r in term if r.get("key") in keys and r.get("operator") == "In"]
+        allowed = [
+            set(r.get("values") or ())
+            for r in term
+            if r.get("key") in keys and r.get("operator") == "In"
+        ]
         if not allowed:
             return ""
         values |= set.intersection(*allowed)
+
     return str(values.pop()) if len(values) == 1 else ""
 
 
 def describe(pod_spec: Mapping[str, Any]) -> dict[str, str]:
     """The requirements as text, by their field in the pod spec."""
     fields = {}
-    if selector := pod_spec.get("nodeSelector"):
+    selector = pod_spec.get("nodeSelector")
+    if selector:
         fields["nodeSelector"] = text(selector)
     if _required(pod_spec):
         alternatives = terms({"affinity": pod_spec["affinity"]})
-        fields["affinity.nodeAffinity"] = " or ".join(text({"matchExpressions": term}) for term in alternatives)
+        fields["affinity.nodeAffinity"] = " or ".join(
+            text({"matchExpressions": term}) for term in alternatives
+        )
     return fields
 
 
@@ -74,8 +100,10 @@ def holds(requirement: Mapping[str, Any], labels: Mapping[str, str]) -> bool:
     operator = requirement.get("operator")
     if operator not in {"Gt", "Lt"}:
         return selects({"matchExpressions": [requirement]}, labels)
+
     try:
         actual, bound = int(labels[requirement["key"]]), int(requirement["values"][0])
     except (LookupError, ValueError):
         return False
+
     return actual > bound if operator == "Gt" else actual < bound

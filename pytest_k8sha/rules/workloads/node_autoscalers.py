@@ -73,10 +73,14 @@ class NodeAutoscaler(ABC):
         return False
 
     def annotated_pods(self, workload: Workload, key: str, value: str) -> list[Object]:
-        return [pod for pod in self.inventory.pods_of(workload) if annotations_of(pod).get(key) == value]
+        return [
+            pod for pod in self.inventory.pods_of(workload) if annotations_of(pod).get(key) == value
+        ]
 
 
-NODE_AUTOSCALERS: ExtensionPoint[type[NodeAutoscaler]] = ExtensionPoint("NodeAutoscaler", type[NodeAutoscaler])
+NODE_AUTOSCALERS: ExtensionPoint[type[NodeAutoscaler]] = ExtensionPoint(
+    "NodeAutoscaler", type[NodeAutoscaler]
+)
 
 
 @cache
@@ -91,22 +95,28 @@ class NodeAutoscalers:
     def __init__(self, inventory: Inventory) -> None:
         self._inventory = inventory
         self._forbidden: list[str] = []
-        self.by_name = {autoscaler.name: autoscaler(inventory, self) for autoscaler in by_priority()}
+        self.by_name = {
+            autoscaler.name: autoscaler(inventory, self) for autoscaler in by_priority()
+        }
 
     @property
     def forbidden(self) -> str:
         """Names the kinds that were needed so far and that the user may not list."""
-        return f"listing {' and '.join(self._forbidden)} is forbidden" if self._forbidden else ""
+        if not self._forbidden:
+            return ""
+        return f"listing {' and '.join(self._forbidden)} is forbidden"
 
     def growth(self, pod: Object, key: str, existing: Collection[str], needed: int) -> Growth:
         """How many of ``needed`` domains of ``key`` can be added to the ``existing`` ones that accept the pod."""
         if not (self._inventory.nodes or self._inventory.resting):
             return Growth()
+
         growths: list[Growth] = []
         for autoscaler in self.by_name.values():
             if growths and growths[-1].domains >= needed:
                 return growths[-1]
             growths.append(autoscaler.growth(pod, key, existing, needed))
+
         reasons = "; ".join(filter(None, [*(growth.reason for growth in growths), self.forbidden]))
         possibly = any(growth.possibly for growth in growths) or bool(self.forbidden)
         return Growth(sum(growth.domains for growth in growths), reasons, possibly)
@@ -139,5 +149,6 @@ def disruption_blockers(inventory: Inventory) -> Iterator[Finding]:
     for workload in inventory.scalable:
         for autoscaler in autoscalers:
             yield from autoscaler.workload_blockers(workload)
+
     for autoscaler in autoscalers:
         yield from autoscaler.group_blockers()

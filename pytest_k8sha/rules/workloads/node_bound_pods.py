@@ -24,7 +24,9 @@ class NodeBoundPods:
     """For pods that only reserve room: who may release it for a Pending pod, as a sentence for the report."""
 
 
-NODE_BOUND_PODS: ExtensionPoint[NodeBoundPods] = ExtensionPoint("AddOn.node_bound_pods", NodeBoundPods)
+NODE_BOUND_PODS: ExtensionPoint[NodeBoundPods] = ExtensionPoint(
+    "AddOn.node_bound_pods", NodeBoundPods
+)
 
 
 def kind_of(pod: Object) -> NodeBoundPods | None:

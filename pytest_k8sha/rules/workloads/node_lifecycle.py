@@ -27,14 +27,18 @@ def joining_taints() -> frozenset[str]:
 @cache
 def removal_taints() -> Mapping[str, str]:
     """Returns the name of each autoscaler by the key of the taint that it sets on a node before removing it."""
-    return {key: autoscaler.name for autoscaler in by_priority() for key in autoscaler.removal_taints}
+    return {
+        key: autoscaler.name for autoscaler in by_priority() for key in autoscaler.removal_taints
+    }
 
 
 def transition(node: Mapping[str, Any]) -> str:
     """Why a node is expected not to be ready now. Empty for a node that is ready, has failed, or takes too long."""
-    meta, ready = node["metadata"], condition(node, "Ready")
+    meta = node["metadata"]
+    ready = condition(node, "Ready")
     if ready.get("status") == "True" or not meta.get("creationTimestamp"):
         return ""
+
     created = age(meta["creationTimestamp"])
     changed = age(ready["lastTransitionTime"]) if ready.get("lastTransitionTime") else created
     taints = {taint["key"] for taint in (node.get("spec") or {}).get("taints") or []}
@@ -42,13 +46,18 @@ def transition(node: Mapping[str, Any]) -> str:
     if removers or meta.get("deletionTimestamp"):
         state = f"being removed by {removers[0]}" if removers else "being removed"
         return state if changed < GRACE else ""
+
     never_ready = ready.get("status") == "False" and created - changed < REGISTRATION
     initializing = any(autoscaler.is_initializing(node) for autoscaler in by_priority())
     joining = never_ready or initializing or taints & joining_taints()
-    return "joining the cluster" if joining and created < GRACE else ""
+    if joining and created < GRACE:
+        return "joining the cluster"
+    return ""
 
 
 def is_temporary(taint: Mapping[str, Any]) -> bool:
     """Whether a taint reflects the state of a node instead of reserving it for certain pods."""
     key = taint.get("key", "")
-    return key.startswith("node.kubernetes.io/") or key in joining_taints() or key in removal_taints()
+    return (
+        key.startswith("node.kubernetes.io/") or key in joining_taints() or key in removal_taints()
+    )

@@ -15,7 +15,9 @@ _API_SERVER_ROLES = (
     "node-role.kubernetes.io/controlplane",  # RKE
     "node.kubernetes.io/microk8s-controlplane",
 )
-_COMPONENT = re.compile(r"(?:openshift-)?(etcd|kube-(?:apiserver|controller-manager|scheduler))(?:-manager-main)?")
+_COMPONENT = re.compile(
+    r"(?:openshift-)?(etcd|kube-(?:apiserver|controller-manager|scheduler))(?:-manager-main)?"
+)
 """kOps runs the cluster's etcd in the pod ``etcd-manager-main``."""
 
 
@@ -27,7 +29,9 @@ def runs_api_server(node: Mapping[str, Any]) -> bool:
 def runs_etcd(node: Mapping[str, Any]) -> bool:
     """Whether the Node object shows an etcd member. Talos runs one on each control plane node, without a pod."""
     is_talos = str(value_at(node, "status.nodeInfo.osImage")).startswith("Talos")
-    return labels_of(node).get(ETCD_ROLE, "false") != "false" or (is_talos and runs_api_server(node))
+    return labels_of(node).get(ETCD_ROLE, "false") != "false" or (
+        is_talos and runs_api_server(node)
+    )
 
 
 def is_control_plane(node: Mapping[str, Any]) -> bool:
@@ -36,7 +40,9 @@ def is_control_plane(node: Mapping[str, Any]) -> bool:
 
 
 def is_static(pod: Mapping[str, Any]) -> bool:
-    return owner_of(pod).get("kind") == "Node" or "kubernetes.io/config.mirror" in annotations_of(pod)
+    return owner_of(pod).get("kind") == "Node" or "kubernetes.io/config.mirror" in annotations_of(
+        pod
+    )
 
 
 def component_of(pod: Mapping[str, Any]) -> str:

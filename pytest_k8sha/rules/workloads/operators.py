@@ -80,7 +80,9 @@ class WorkloadOperator:
     scaler: WorkloadScaler | None = None
 
 
-WORKLOAD_OPERATORS: ExtensionPoint[WorkloadOperator] = ExtensionPoint("WorkloadOperator", WorkloadOperator)
+WORKLOAD_OPERATORS: ExtensionPoint[WorkloadOperator] = ExtensionPoint(
+    "WorkloadOperator", WorkloadOperator
+)
 
 
 def kind_of(obj: Mapping[str, Any]) -> tuple[str, str]:
@@ -91,19 +93,32 @@ def kind_of(obj: Mapping[str, Any]) -> tuple[str, str]:
 def fields_of(obj: Mapping[str, Any]) -> Mapping[str, str]:
     """Returns `WorkloadOperator.fields` for a custom resource or an owner reference; empty for an unknown kind."""
     kind = kind_of(obj)
-    return next((operator.fields[kind] for operator in WORKLOAD_OPERATORS if kind in operator.fields), {})
+    return next(
+        (operator.fields[kind] for operator in WORKLOAD_OPERATORS if kind in operator.fields), {}
+    )
 
 
 def listed_pods(obj: Mapping[str, Any]) -> int | None:
     """Returns the number of pods that a resource lists one by one; None for any other object."""
     kind = kind_of(obj)
-    pods = next((value_at(obj, entry.pod_lists[kind]) for entry in WORKLOAD_OPERATORS if kind in entry.pod_lists), None)
+    pods = next(
+        (
+            value_at(obj, entry.pod_lists[kind])
+            for entry in WORKLOAD_OPERATORS
+            if kind in entry.pod_lists
+        ),
+        None,
+    )
     return len(pods) if pods else None
 
 
 def owner_by_labels(labels: Mapping[str, str]) -> Mapping[str, Any]:
     """Returns a reference to the owner of pods whose operator names it in a label, not in an owner reference."""
-    owners = (operator.owner_by_labels(labels) for operator in WORKLOAD_OPERATORS if operator.owner_by_labels)
+    owners = (
+        operator.owner_by_labels(labels)
+        for operator in WORKLOAD_OPERATORS
+        if operator.owner_by_labels
+    )
     return next(filter(None, owners), {})
 
 
@@ -119,17 +134,30 @@ def is_node_agent(owner: Mapping[str, Any]) -> bool:
 def drain_handling(owner: Mapping[str, Any]) -> str:
     """Describes how the owner of a PodDisruptionBudget moves the pods that it protects; empty if that is unknown."""
     kind = kind_of(owner)
-    return next((entry.drain_handling[kind] for entry in WORKLOAD_OPERATORS if kind in entry.drain_handling), "")
+    return next(
+        (
+            entry.drain_handling[kind]
+            for entry in WORKLOAD_OPERATORS
+            if kind in entry.drain_handling
+        ),
+        "",
+    )
 
 
 def remedy_prefix(owner: Mapping[str, Any]) -> str:
     """Returns `WorkloadOperator.remedy_prefixes` for an owner reference, with its name; empty for other kinds."""
     kind = kind_of(owner)
-    prefixes = (entry.remedy_prefixes[kind] for entry in WORKLOAD_OPERATORS if kind in entry.remedy_prefixes)
+    prefixes = (
+        entry.remedy_prefixes[kind] for entry in WORKLOAD_OPERATORS if kind in entry.remedy_prefixes
+    )
     return next(prefixes, "").format(name=owner.get("name"))
 
 
 def scaled_to_zero(indexes: Indexes, workload: Workload) -> str:
     """Returns why an operator keeps a workload at 0 replicas; empty if none does."""
-    reasons = (entry.scaled_to_zero(indexes, workload) for entry in WORKLOAD_OPERATORS if entry.scaled_to_zero)
+    reasons = (
+        entry.scaled_to_zero(indexes, workload)
+        for entry in WORKLOAD_OPERATORS
+        if entry.scaled_to_zero
+    )
     return next(filter(None, reasons), "")

@@ -8,7 +8,14 @@ from dataclasses import dataclass, field, replace
 from functools import cache
 from typing import TYPE_CHECKING, Any
 
-from pytest_k8sha.clusters.kube.objects import annotations_of, group_of, is_terminated, labels_of, owner_of, value_at
+from pytest_k8sha.clusters.kube.objects import (
+    annotations_of,
+    group_of,
+    is_terminated,
+    labels_of,
+    owner_of,
+    value_at,
+)
 from pytest_k8sha.core.errors import ApiError
 from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.rules.workloads import custom_kinds, operators
@@ -39,7 +46,9 @@ class _Owned:
 
 
 def complete(
-    inventory: Inventory, scale_of: Callable[[Object], Scale | None], judged: Callable[[Object], bool] = bool
+    inventory: Inventory,
+    scale_of: Callable[[Object], Scale | None],
+    judged: Callable[[Object], bool] = bool,
 ) -> Inventory:
     """The inventory with a workload for each owner of running pods. ``scale_of`` reads the scale subresource;
     ``judged`` says whether an object is in a namespace of the inventory.
@@ -50,14 +59,23 @@ def complete(
     bare = [Workload(r) for r in inventory.replica_sets if not owner_of(r) and has_template(r)]
     workloads = [*inventory.workloads, *bare]
     for (group, kind), custom in custom_kinds.by_group_and_kind().items():
-        workloads = custom.add_workloads(workloads, [obj for obj in _listed(inventory, group, kind) if judged(obj)])
+        workloads = custom.add_workloads(
+            workloads, [obj for obj in _listed(inventory, group, kind) if judged(obj)]
+        )
+
     workload_uids = {workload.uid for workload in (*inventory.workloads, *workloads)}
     for owned in _by_owner(inventory, workload_uids, scale_of):
         workloads += _workloads(inventory, owned)
-    if list(map(id, workloads)) != list(map(id, inventory.workloads)):  # else its indexes stay valid
+
+    # else its indexes stay valid.
+    if list(map(id, workloads)) != list(map(id, inventory.workloads)):
         inventory = replace(inventory, workloads=workloads)
+
     groups = list(_replica_groups(inventory))
-    return replace(inventory, replica_groups=groups) if groups else inventory
+    if not groups:
+        return inventory
+
+    return replace(inventory, replica_groups=groups)
 
 
 def _listed(inventory: Inventory, group: str, kind: str) -> list[Object]:
@@ -77,8 +95,17 @@ def _chain(
         group, kind = operators.kind_of(reference)
         obj = by_uid(group, kind).get(reference["uid"]) if _runs_pods(reference) else None
         if obj is None:
-            metadata = {"name": reference["name"], "namespace": namespace, "uid": reference.get("uid")}
-            obj = {"apiVersion": reference.get("apiVersion", ""), "kind": kind, "metadata": metadata}
+            metadata = {
+                "name": reference["name"],
+                "namespace": namespace,
+                "uid": reference.get("uid"),
+            }
+            obj = {
+                "apiVersion": reference.get("apiVersion", ""),
+                "kind": kind,
+                "metadata": metadata,
+            }
+
         chain.append(obj)
         reference = owner_of(obj)
     return chain
@@ -99,18 +126,29 @@ def _by_owner(
     above = {r["metadata"].get("uid"): owner_of(r) for r in inventory.replica_sets}
     groups: dict[tuple[str, str], _Owned] = {}
     for uid, pods in list(inventory.indexes.controlled_pods.items()):
-        if uid is None or uid in workload_uids or not (running := [pod for pod in pods if not is_terminated(pod)]):
+        if (
+            uid is None
+            or uid in workload_uids
+            or not (running := [pod for pod in pods if not is_terminated(pod)])
+        ):
             continue
-        reference, namespace = owner_of(running[0]), running[0]["metadata"]["namespace"]
+
+        reference = owner_of(running[0])
+        namespace = running[0]["metadata"]["namespace"]
         reference = above.get(reference["uid"]) or reference
         chain = _chain(by_uid, reference, namespace)
         if reference["kind"] in NO_SERVICE or not _runs_pods(reference):
             continue
         if any(obj["metadata"]["uid"] in workload_uids for obj in chain[1:]):
             continue
+
         scales = ((obj, _scale(obj, scale_of)) for obj in reversed(chain))
         head, scale = next(((obj, scale) for obj, scale in scales if scale), (chain[-1], None))
-        top = {**chain[-1], "name": chain[-1]["metadata"]["name"], "uid": chain[-1]["metadata"]["uid"]}
+        top = {
+            **chain[-1],
+            "name": chain[-1]["metadata"]["name"],
+            "uid": chain[-1]["metadata"]["uid"],
+        }
         key = namespace, head["metadata"]["uid"]
         owned = groups.setdefault(key, _Owned(head, scale, None if head is chain[-1] else top))
         owned.controllers[uid] = chain[0]
@@ -121,6 +159,7 @@ def _by_owner(
 def _scale(obj: Object, scale_of: Callable[[Object], Scale | None]) -> Scale | None:
     if "spec" not in obj:
         return None
+
     path = "spec.replicas" if has_template(obj) else operators.fields_of(obj).get("replicas")
     if path and isinstance(count := value_at(obj, path), int):
         return count, path
@@ -134,13 +173,18 @@ def _workloads(inventory: Inventory, owned: _Owned) -> Iterator[Workload]:
     if has_template(owned.obj) and (owned.scale or not workload.scalable):
         yield workload
     elif owned.scale:
-        yield replace(workload, template=_template(pods), count=owned.scale[0], replicas_field=owned.scale[1])
+        yield replace(
+            workload, template=_template(pods), count=owned.scale[0], replicas_field=owned.scale[1]
+        )
     else:
         roles = grouped((role_of(pod), (uid, pod)) for uid, pod in owned.pods)
         for role, members in roles.items():
             pods = [pod for _, pod in members]
-            if all(map(runs_to_completion, pods)) and not (len(pods) > 1 and inventory.budgets_of_pod(pods[0])):
+            if all(map(runs_to_completion, pods)) and not (
+                len(pods) > 1 and inventory.budgets_of_pod(pods[0])
+            ):
                 continue
+
             controllers = tuple(dict.fromkeys(uid for uid, _ in members))
             listed = [operators.listed_pods(owned.controllers[uid]) or 0 for uid in controllers]
             reason = "declares no replica count" if "spec" in owned.obj else "could not be read"
@@ -149,7 +193,9 @@ def _workloads(inventory: Inventory, owned: _Owned) -> Iterator[Workload]:
                 template=_template(pods),
                 count=sum(listed) if all(listed) else len(pods),
                 replicas_field="",
-                counted="" if all(listed) else f"its pods were counted, as the {workload.kind} {reason}",
+                counted=""
+                if all(listed)
+                else f"its pods were counted, as the {workload.kind} {reason}",
                 controllers=controllers,
                 role=role if len(roles) > 1 else "",
                 suffix=role if len(roles) > 1 else "",
@@ -170,27 +216,57 @@ def _replica_groups(inventory: Inventory) -> Iterator[Workload]:
     Some operators run a Deployment or a StatefulSet for each replica."""
     siblings: dict[tuple[Any, ...], list[Workload]] = {}
     for workload in inventory.workloads:
-        owner = operators.owner_by_labels(workload.labels) or workload.top_owner or owner_of(workload.obj)
+        owner = (
+            operators.owner_by_labels(workload.labels)
+            or workload.top_owner
+            or owner_of(workload.obj)
+        )
         if not owner and "spec" not in workload.obj:  # its owners are unknown, and may be the same
-            owner = {"apiVersion": workload.obj.get("apiVersion", ""), "kind": workload.kind, "name": ""}
+            owner = {
+                "apiVersion": workload.obj.get("apiVersion", ""),
+                "kind": workload.kind,
+                "name": "",
+            }
+
         if owner and workload.scalable and workload.replicas and not workload.role:
-            function = tuple(sorted(label for label in workload.labels.items() if _FUNCTION.search(label[0])))
+            function = tuple(
+                sorted(label for label in workload.labels.items() if _FUNCTION.search(label[0]))
+            )
             images = tuple(str(container.get("image")) for container in workload.default_containers)
-            program = role_of({"spec": workload.pod}), *(re.sub(r"[:@][^/]*$", "", image) for image in images)
-            identity = workload.namespace, owner.get("apiVersion", ""), owner["kind"], owner["name"], program, function
+            program = (
+                role_of({"spec": workload.pod}),
+                *(re.sub(r"[:@][^/]*$", "", image) for image in images),
+            )
+            identity = (
+                workload.namespace,
+                owner.get("apiVersion", ""),
+                owner["kind"],
+                owner["name"],
+                program,
+                function,
+            )
             siblings.setdefault(identity, []).append(workload)
+
     names = set(inventory.indexes.by_name)
     for (namespace, api_version, kind, name, program, _), members in siblings.items():
-        selecting = ({id(obj) for obj in (*inventory.services_of(w), *inventory.budgets_of(w))} for w in members)
+        selecting = (
+            {id(obj) for obj in (*inventory.services_of(w), *inventory.budgets_of(w))}
+            for w in members
+        )
         if len(members) < 2 or not set.intersection(*selecting):
             continue
-        templates = [{"metadata": {"labels": w.labels, "annotations": w.annotations}, "spec": w.pod} for w in members]
+
+        templates = [
+            {"metadata": {"labels": w.labels, "annotations": w.annotations}, "spec": w.pod}
+            for w in members
+        ]
         template = _template(templates)
         # The operator may assign each member to its own node or zone.
         for key, path in (("nodeSelector", "nodeSelector"), ("affinity", "affinity.nodeAffinity")):
             if any(value_at(w.pod, path) != value_at(members[0].pod, path) for w in members):
                 first = members[0].pod.get(key) or {}
                 template["spec"][key] = {k: v for k, v in first.items() if k.startswith("podA")}
+
         prefix = min(workload.name for workload in members).rpartition("-")[0]
         metadata = {"name": name or f"{prefix}*", "namespace": namespace}
         group = Workload(
@@ -198,10 +274,13 @@ def _replica_groups(inventory: Inventory) -> Iterator[Workload]:
             template=template,
             count=sum(workload.replicas for workload in members),
             replicas_field="",
-            controllers=tuple(uid for workload in members for uid in workload.controllers or [workload.uid]),
+            controllers=tuple(
+                uid for workload in members for uid in workload.controllers or [workload.uid]
+            ),
             suffix=program[0],
         )
         if str(group) in names:
             group = replace(group, suffix=min(workload.name for workload in members))
+
         names.add(str(group))
         yield group

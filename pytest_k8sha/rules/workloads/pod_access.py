@@ -23,29 +23,56 @@ class Route:
 
 
 def route_to(
-    services: Iterable[Object], pods: Mapping[str, Object], servers: Collection[str], container: Object, port: int
+    services: Iterable[Object],
+    pods: Mapping[str, Object],
+    servers: Collection[str],
+    container: Object,
+    port: int,
 ) -> Route | None:
     """Returns the Service that clients probably use to reach a port of the ``servers`` among ``pods``: preferably one
     with a cluster IP, and of those the one that selects the most servers."""
-    targets = {port, *(p.get("name") for p in container.get("ports") or [] if p["containerPort"] == port)}
+    targets = {
+        port,
+        *(p.get("name") for p in container.get("ports") or [] if p["containerPort"] == port),
+    }
     choices = []
     for service in services:
-        spec, namespace = service["spec"], service["metadata"]["namespace"]
-        selected = [name for name, pod in pods.items() if covers(spec.get("selector"), labels_of(pod))]
-        ports = [p["port"] for p in spec.get("ports") or [] if (p.get("targetPort") or p["port"]) in targets]
+        spec = service["spec"]
+        namespace = service["metadata"]["namespace"]
+        selected = [
+            name for name, pod in pods.items() if covers(spec.get("selector"), labels_of(pod))
+        ]
+        ports = [
+            p["port"]
+            for p in spec.get("ports") or []
+            if (p.get("targetPort") or p["port"]) in targets
+        ]
         if ports and (count := len({*selected} & {*servers})):
-            if (ip := spec.get("clusterIP") or "None") == "None":
-                choices.append((0, count, Route(f"{name_of(service)}.{namespace}.svc:{port}", selected)))
+            ip = spec.get("clusterIP") or "None"
+            if ip == "None":
+                choices.append(
+                    (0, count, Route(f"{name_of(service)}.{namespace}.svc:{port}", selected))
+                )
             else:
                 choices.append((1, count, Route(join_host_port(ip, ports[0]), selected)))
-    return max(choices, key=lambda choice: choice[:2])[2] if choices else None
+
+    if not choices:
+        return None
+
+    return max(choices, key=lambda choice: choice[:2])[2]
 
 
 def temporary_volume(pod_spec: Object, container: Object, path: str) -> str:
     """Describes the volume of a path if it ends with the pod; empty if it is persistent."""
-    mounts = {mount["mountPath"].rstrip("/"): mount["name"] for mount in container.get("volumeMounts") or []}
-    mount_path = max((mount for mount in mounts if f"{path}/".startswith(f"{mount}/")), key=len, default=None)
+    mounts = {
+        mount["mountPath"].rstrip("/"): mount["name"]
+        for mount in container.get("volumeMounts") or []
+    }
+    mount_path = max(
+        (mount for mount in mounts if f"{path}/".startswith(f"{mount}/")), key=len, default=None
+    )
     if mount_path is None:
         return "the container's own file system"
+
     volume = next(volume for volume in pod_spec["volumes"] if volume["name"] == mounts[mount_path])
     return next((f"an {kind} volume" for kind in ("emptyDir", "ephemeral") if kind in volume), "")

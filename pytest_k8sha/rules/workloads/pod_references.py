@@ -23,7 +23,9 @@ class Reference(NamedTuple):
         """Why the object of this name does not satisfy the reference; empty if it does."""
         if not obj:
             return "does not exist"
-        has_key = not self.key or any(self.key in (obj.get(field) or ()) for field in ("data", "binaryData"))
+        has_key = not self.key or any(
+            self.key in (obj.get(field) or ()) for field in ("data", "binaryData")
+        )
         return "" if has_key else f"has no key {self.key}"
 
 
@@ -33,22 +35,34 @@ def references(pod_spec: Mapping[str, Any]) -> list[Reference]:
 
 
 def _references(spec: Mapping[str, Any]) -> Iterator[Reference]:
-    yield Reference("ServiceAccount", spec.get("serviceAccountName") or spec.get("serviceAccount", ""))
+    yield Reference(
+        "ServiceAccount", spec.get("serviceAccountName") or spec.get("serviceAccount", "")
+    )
     yield Reference("PriorityClass", spec.get("priorityClassName", ""))
     yield Reference("RuntimeClass", spec.get("runtimeClassName", ""))
     for claim in spec.get("resourceClaims") or ():
         yield Reference("ResourceClaim", claim.get("resourceClaimName", ""))
         yield Reference("ResourceClaimTemplate", claim.get("resourceClaimTemplateName", ""))
+
     mounted: set[str] = set()
     for container in pod_resources.containers(spec):
-        mounted.update(use["name"] for field in ("volumeMounts", "volumeDevices") for use in container.get(field) or ())
+        mounted.update(
+            use["name"]
+            for field in ("volumeMounts", "volumeDevices")
+            for use in container.get(field) or ()
+        )
         for source in container.get("envFrom") or ():
             yield from _data(source, "Ref")
+
         for variable in container.get("env") or ():
             yield from _data(variable.get("valueFrom") or {}, "KeyRef")
+
     for volume in spec.get("volumes") or ():
         # The scheduler requires every claim, but the kubelet sets up only the volumes that a container uses.
-        yield Reference("PersistentVolumeClaim", (volume.get("persistentVolumeClaim") or {}).get("claimName", ""))
+        yield Reference(
+            "PersistentVolumeClaim",
+            (volume.get("persistentVolumeClaim") or {}).get("claimName", ""),
+        )
         if volume.get("name") in mounted:
             yield from _volume(volume)
 
@@ -56,14 +70,20 @@ def _references(spec: Mapping[str, Any]) -> Iterator[Reference]:
 def _volume(volume: Mapping[str, Any]) -> Iterator[Reference]:
     for source in (volume, *((volume.get("projected") or {}).get("sources") or ())):
         yield from _data(source, "")
+
     for plugin in _VOLUMES_WITH_SECRET:
         if volume.get(plugin):
             yield Reference("Secret", (volume[plugin].get("secretRef") or {}).get("name", ""))
+
     yield Reference("Secret", (volume.get("azureFile") or {}).get("secretName", ""))
-    if csi := volume.get("csi"):
+    csi = volume.get("csi")
+    if csi:
         yield Reference("CSIDriver", csi.get("driver", ""))
         yield Reference("Secret", (csi.get("nodePublishSecretRef") or {}).get("name", ""))
-        yield Reference("SecretProviderClass", (csi.get("volumeAttributes") or {}).get("secretProviderClass", ""))
+        yield Reference(
+            "SecretProviderClass",
+            (csi.get("volumeAttributes") or {}).get("secretProviderClass", ""),
+        )
 
 
 def _data(parent: Mapping[str, Any], suffix: str) -> Iterator[Reference]:
@@ -71,4 +91,6 @@ def _data(parent: Mapping[str, Any], suffix: str) -> Iterator[Reference]:
         source = parent.get(field + suffix)
         if source and not source.get("optional"):
             for item in source.get("items") or [source]:
-                yield Reference(kind, source.get("name") or source.get("secretName", ""), item.get("key", ""))
+                yield Reference(
+                    kind, source.get("name") or source.get("secretName", ""), item.get("key", "")
+                )

@@ -43,14 +43,25 @@ def declared(container: Mapping[str, Any], field: str) -> Amounts:
 def requests(pod_spec: Mapping[str, Any]) -> Amounts:
     """The requests of a pod or template, with init containers, sidecars, pod-level resources and overhead."""
     pod_level = pod_spec.get("resources") or {}
-    total = amounts(pod_level.get("limits")) | _total(pod_spec, "requests") | amounts(pod_level.get("requests"))
+    total = (
+        amounts(pod_level.get("limits"))
+        | _total(pod_spec, "requests")
+        | amounts(pod_level.get("requests"))
+    )
     return add(total, amounts(pod_spec.get("overhead")))
 
 
 def limits(pod_spec: Mapping[str, Any]) -> Amounts:
     """The limits of a pod or template. Overhead is added only to resources that have a limit."""
     total = _total(pod_spec, "limits") | declared(pod_spec, "limits")
-    return add(total, {name: value for name, value in amounts(pod_spec.get("overhead")).items() if total.get(name)})
+    return add(
+        total,
+        {
+            name: value
+            for name, value in amounts(pod_spec.get("overhead")).items()
+            if total.get(name)
+        },
+    )
 
 
 def show(resource: str, value: Fraction) -> str:
@@ -70,8 +81,10 @@ def _total(pod_spec: Mapping[str, Any], field: str) -> Amounts:
             add(running, declared(container, field))
         else:
             peaks.append(add(declared(container, field), running))
+
     for container in pod_spec.get("containers") or ():
         add(running, declared(container, field))
+
     for peak in peaks:
         running |= {name: max(value, running.get(name, value)) for name, value in peak.items()}
     return running

@@ -12,7 +12,16 @@ if TYPE_CHECKING:
     from pytest_k8sha.rules.workloads.model import Inventory, Workload
 
 _WEB_PORTS = {80, 443}
-_POD_VOLUMES = {"name", "configMap", "downwardAPI", "emptyDir", "ephemeral", "image", "projected", "secret"}
+_POD_VOLUMES = {
+    "name",
+    "configMap",
+    "downwardAPI",
+    "emptyDir",
+    "ephemeral",
+    "image",
+    "projected",
+    "secret",
+}
 """Any other volume may outlive its pod."""
 
 
@@ -24,10 +33,16 @@ def purposes(inventory: Inventory) -> dict[str, Purpose]:
 
 def _purpose(inventory: Inventory, workload: Workload) -> Purpose | None:
     services = inventory.fronts_of(workload)
-    names = ((s["metadata"].get("namespace"), labels_of(s).get("k8s-app")) for s in inventory.services_of(workload))
+    names = (
+        (s["metadata"].get("namespace"), labels_of(s).get("k8s-app"))
+        for s in inventory.services_of(workload)
+    )
     if ("kube-system", "kube-dns") in names:
         return Purpose.DNS
-    ports = {port.get("port") for service in services for port in value_at(service, "spec.ports") or ()}
+
+    ports = {
+        port.get("port") for service in services for port in value_at(service, "spec.ports") or ()
+    }
     sources = {source for volume in workload.pod.get("volumes") or () for source in volume}
     is_persistent = bool(workload.spec.get("volumeClaimTemplates") or sources - _POD_VOLUMES)
     if is_database(workload) or (is_persistent and ports and ports <= DATA_PORTS):
@@ -35,6 +50,12 @@ def _purpose(inventory: Inventory, workload: Workload) -> Purpose | None:
             return Purpose.EPHEMERAL_DATABASE
         if is_persistent or workload.kind != "Deployment":
             return Purpose.DATABASE
+
     specs = (service.get("spec") or {} for service in services)
-    is_external = any(spec.get("type") in {"LoadBalancer", "NodePort"} or spec.get("externalIPs") for spec in specs)
-    return Purpose.ENTRY_POINT if is_external or _WEB_PORTS.intersection(workload.host_ports) else None
+    is_external = any(
+        spec.get("type") in {"LoadBalancer", "NodePort"} or spec.get("externalIPs")
+        for spec in specs
+    )
+    if is_external or _WEB_PORTS.intersection(workload.host_ports):
+        return Purpose.ENTRY_POINT
+    return None

@@ -21,17 +21,24 @@ START = 60.0
 
 def ready_replicas(cluster: Cluster, deployment: Object) -> int:
     """Waits for the pods of a new Deployment, as a run right after an installation must. Otherwise sends no request."""
-    metadata, desired = deployment["metadata"], deployment["spec"].get("replicas", 1)
+    metadata = deployment["metadata"]
+    desired = deployment["spec"].get("replicas", 1)
     ready: int = value_at(deployment, "status.readyReplicas") or 0
     age = (clock.wall() - datetime.fromisoformat(metadata["creationTimestamp"])).total_seconds()
 
     def is_ready() -> bool:
         nonlocal ready
-        current = cluster.resource("apps/v1", "Deployment").get(name_of(deployment), metadata["namespace"])
+        current = cluster.resource("apps/v1", "Deployment").get(
+            name_of(deployment), metadata["namespace"]
+        )
         ready = value_at(current, "status.readyReplicas") or 0
         return bool(ready >= desired)
 
     if ready < desired and age < START:
         with suppress(WaitTimeout):
-            eventually(is_ready, what=f"Deployment {name_of(deployment)} is ready", timeout=START - max(age, 0.0))
+            eventually(
+                is_ready,
+                what=f"Deployment {name_of(deployment)} is ready",
+                timeout=START - max(age, 0.0),
+            )
     return ready

@@ -9,7 +9,13 @@ from typing import TYPE_CHECKING
 from pytest_k8sha.clusters.kube.selectors import text
 from pytest_k8sha.core.finding import Finding
 from pytest_k8sha.rules.catalogue import Cause, check
-from pytest_k8sha.rules.workloads import remedies, scale_to_zero, shared_claims, surge, unmanaged_pods
+from pytest_k8sha.rules.workloads import (
+    remedies,
+    scale_to_zero,
+    shared_claims,
+    surge,
+    unmanaged_pods,
+)
 from pytest_k8sha.rules.workloads.autoscalers import WARM_UP, autoscalers
 from pytest_k8sha.rules.workloads.confinement import POD, confinement
 from pytest_k8sha.rules.workloads.controls import REDUNDANCY
@@ -48,8 +54,14 @@ def check_two_replicas(inventory: Inventory, judge: Judge) -> None:
 def _three_replicas_in(manifests: Manifests) -> Iterator[Finding]:
     """Skips workloads with one replica, which AVL-WRK-001 reports."""
     inventory = manifests.inventory
-    single = {str(w) for w in inventory.scalable if inventory.wanted(w) < 2 and not _unjudged(inventory, w, manifests)}
-    return _replicas(inventory, [workload for workload in inventory.scalable if str(workload) not in single], 3)
+    single = {
+        str(w)
+        for w in inventory.scalable
+        if inventory.wanted(w) < 2 and not _unjudged(inventory, w, manifests)
+    }
+    return _replicas(
+        inventory, [workload for workload in inventory.scalable if str(workload) not in single], 3
+    )
 
 
 @check(
@@ -61,26 +73,40 @@ def _three_replicas_in(manifests: Manifests) -> Iterator[Finding]:
     remedy="Run three replicas, one in each zone. A database gets a further member only through its replication.",
     controls=REDUNDANCY,
     on_manifests=_three_replicas_in,
-    causes=[Cause("too-few-replicas", "hygiene", "{object} {has|have} no spare replica during a drain")],
+    causes=[
+        Cause("too-few-replicas", "hygiene", "{object} {has|have} no spare replica during a drain")
+    ],
     on_copy="configuration",
 )
 def check_three_replicas(inventory: Inventory, judge: Judge) -> None:
     judge.add(with_fixes(inventory, replicas(inventory, 3), replica_fixes.fix))
 
 
-def replicas(inventory: Inventory, least: int, manifests: Manifests | None = None) -> Iterator[Finding]:
+def replicas(
+    inventory: Inventory, least: int, manifests: Manifests | None = None
+) -> Iterator[Finding]:
     """Each workload has ``least`` or more replicas, at the minimum of its autoscaler too. In manifests, a workload
     without a Service is a worker only if they show the Services."""
     return _replicas(inventory, inventory.scalable, least, manifests)
 
 
-def _unjudged(inventory: Inventory, workload: Workload, manifests: Manifests | None) -> Finding | None:
+def _unjudged(
+    inventory: Inventory, workload: Workload, manifests: Manifests | None
+) -> Finding | None:
     """The result for a workload that needs no second replica, or whose number of replicas is unknown."""
     exemption = inventory.redundancy_exemption(workload)
-    if exemption and (exemption != SINGLE_WORKER or not manifests or manifests.shows_services(workload.namespace)):
+    if exemption and (
+        exemption != SINGLE_WORKER or not manifests or manifests.shows_services(workload.namespace)
+    ):
         return Finding.not_applicable(workload, exemption)
-    reason = scale_to_zero.unread_minimum(inventory.indexes, inventory.indexes.autoscaler_of(workload))
-    return Finding.inconclusive(workload, reason) if reason else None
+
+    reason = scale_to_zero.unread_minimum(
+        inventory.indexes, inventory.indexes.autoscaler_of(workload)
+    )
+    if not reason:
+        return None
+
+    return Finding.inconclusive(workload, reason)
 
 
 def _replicas(
@@ -88,16 +114,21 @@ def _replicas(
 ) -> Iterator[Finding]:
     topology = Topology(inventory)
     for workload in workloads:
-        if finding := _unjudged(inventory, workload, manifests):
+        finding = _unjudged(inventory, workload, manifests)
+        if finding:
             yield finding
             continue
+
         scaler = inventory.indexes.autoscaler_of(workload)
         minimum = inventory.wanted(workload)
         note = " at its autoscaler's minimum" if minimum != workload.replicas else ""
         note += f" ({workload.counted})" if workload.counted else ""
         remedy = shared_claims.decision(workload)
         if minimum < least and not remedy:
-            remedy = _more_replicas(inventory, workload, scaler, least) + _precondition(topology, workload, least)
+            remedy = _more_replicas(inventory, workload, scaler, least) + _precondition(
+                topology, workload, least
+            )
+
         yield Finding.that(
             minimum >= least,
             workload,
@@ -108,6 +139,7 @@ def _replicas(
             field="spec.replicas",
             code="single-replica" if least == 2 else "too-few-replicas",
         )
+
     yield from unmanaged_pods.left_out(inventory)
 
 
@@ -116,12 +148,19 @@ def _precondition(topology: Topology, workload: Workload, least: int) -> str:
     cause = None if workload.operator else confinement(topology, workload, HOST)
     if cause and not cause.scalable and cause.field != f"{POD}.volumes":
         return f"; but first {cause.remedy}, as {cause.reason}"
-    obstacle = surge.obstacle(topology.inventory, topology.autoscalers, workload, least - workload.replicas - 1)
+
+    obstacle = surge.obstacle(
+        topology.inventory, topology.autoscalers, workload, least - workload.replicas - 1
+    )
     blocks = obstacle and obstacle.certain and not obstacle.claim and workload.replicas < least
-    return f"; but first {obstacle.remedy}, as {obstacle.reason}" if obstacle and blocks else ""
+    if obstacle and blocks:
+        return f"; but first {obstacle.remedy}, as {obstacle.reason}"
+    return ""
 
 
-def _more_replicas(inventory: Inventory, workload: Workload, scaler: Object | None, least: int) -> str:
+def _more_replicas(
+    inventory: Inventory, workload: Workload, scaler: Object | None, least: int
+) -> str:
     count = "2 or more" if least == 2 else least
     if scaler is not None and (source := scale_to_zero.source_of(scaler)):
         remedy = f"set {source.minimum_field}: {count} in {source}"
@@ -133,9 +172,17 @@ def _more_replicas(inventory: Inventory, workload: Workload, scaler: Object | No
         return remedies.for_workload(workload, f"set spec.replicas: {count}")
     else:
         remedy = f"set spec.replicas: {count}"
-        if workload.kind == "Deployment" and workload.replicas == 1 and not inventory.gets_requests(workload):
+        if (
+            workload.kind == "Deployment"
+            and workload.replicas == 1
+            and not inventory.gets_requests(workload)
+        ):
             remedy += ", or spec.strategy.type: Recreate for a worker that must not run twice"
-    return remedy if scaler else shared_claims.qualified(workload, remedy)
+
+    if scaler:
+        return remedy
+
+    return shared_claims.qualified(workload, remedy)
 
 
 def _stateful_services_in(manifests: Manifests) -> Iterator[Finding]:
@@ -145,6 +192,7 @@ def _stateful_services_in(manifests: Manifests) -> Iterator[Finding]:
             checkable.append(workload)
         else:
             yield unknown_services(workload, workload.namespace)
+
     yield from stateful_services(replace(manifests.inventory, workloads=checkable))
 
 
@@ -158,45 +206,67 @@ def _stateful_services_in(manifests: Manifests) -> Iterator[Finding]:
     remedy="Create the headless Service that spec.serviceName names.",
     controls=REDUNDANCY,
     on_manifests=_stateful_services_in,
-    causes=[Cause("no-headless-service", "hygiene", "{object} {has|have} no headless Service for stable pod names")],
+    causes=[
+        Cause(
+            "no-headless-service",
+            "hygiene",
+            "{object} {has|have} no headless Service for stable pod names",
+        )
+    ],
     on_copy="configuration",
 )
 def check_headless_services(inventory: Inventory, judge: Judge) -> None:
-    require([workload for workload in inventory.workloads if workload.kind == "StatefulSet"], "StatefulSet")
+    require(
+        [workload for workload in inventory.workloads if workload.kind == "StatefulSet"],
+        "StatefulSet",
+    )
     judge.add(with_fixes(inventory, stateful_services(inventory), service_fixes.fix_headless))
 
 
 @remedies.for_any_kind
 def stateful_services(inventory: Inventory) -> Iterator[Finding]:
     """The ``serviceName`` of each StatefulSet is a headless Service that selects its pods, so their names resolve."""
-    services = {(s["metadata"].get("namespace", ""), s["metadata"]["name"]): s for s in inventory.services}
+    services = {
+        (s["metadata"].get("namespace", ""), s["metadata"]["name"]): s for s in inventory.services
+    }
     for workload in inventory.workloads:
         if workload.kind != "StatefulSet" or workload.derived:
             continue
+
         name = workload.spec.get("serviceName") or ""
-        governing, code = services.get((workload.namespace, name)), ""
+        governing = services.get((workload.namespace, name))
+        code = ""
         headless = f"with spec.clusterIP: None and spec.selector {text(workload.labels)}"
         remedy = (
             f"create a new Service {headless}, and name it in spec.serviceName; that field is immutable, so delete the "
             "StatefulSet with --cascade=orphan, apply it again, and restart its pods"
         )
         if not name:
-            observation, code = "no serviceName: its pods have no DNS records", "missing-service-name"
+            observation = "no serviceName: its pods have no DNS records"
+            code = "missing-service-name"
         elif governing is None:
-            observation, code = f"serviceName {name}: there is no such Service", "missing-service"
+            observation = f"serviceName {name}: there is no such Service"
+            code = "missing-service"
             remedy = f"create the Service {name} {headless}"
         elif (governing.get("spec") or {}).get("clusterIP") != "None":
-            observation = f"serviceName {name}: the Service is not headless, so its pods have no DNS records"
+            observation = (
+                f"serviceName {name}: the Service is not headless, so its pods have no DNS records"
+            )
             code = "service-not-headless"
         elif governing not in inventory.services_of(workload):
-            observation = f"serviceName {name}: the Service selects {text(governing['spec'].get('selector'))}"
-            remedy, code = f"set spec.selector of Service {name} to {text(workload.labels)}", "selector-mismatch"
+            observation = (
+                f"serviceName {name}: the Service selects {text(governing['spec'].get('selector'))}"
+            )
+            remedy = f"set spec.selector of Service {name} to {text(workload.labels)}"
+            code = "selector-mismatch"
         else:
             observation = f"headless Service {name}"
+
         is_unused = not name or (governing is None and not inventory.gets_requests(workload))
         if is_unused and inventory.is_single_worker(workload):
             yield Finding.not_applicable(workload, SINGLE_WORKER)
             continue
+
         yield Finding.that(
             not code,
             workload,

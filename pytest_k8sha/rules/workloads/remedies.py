@@ -17,28 +17,38 @@ if TYPE_CHECKING:
 
 P = ParamSpec("P")
 
-_FIELD = re.compile(r"spec\.template\.spec\.((?:containers|initContainers)\[[^\]]*\]\.)?(\w+)|spec\.(replicas)\b")
+_FIELD = re.compile(
+    r"spec\.template\.spec\.((?:containers|initContainers)\[[^\]]*\]\.)?(\w+)|spec\.(replicas)\b"
+)
 
 
 def for_workload(workload: Workload, remedy: str) -> str:
     """Adapts a remedy that was written for a Deployment to a workload of any kind."""
     if workload.template_source and "spec.template" in remedy:
         remedy = f"{remedy} (the template is in {workload.template_source})"
+
     operator = workload.operator
     if not operator or not remedy:
         return remedy
-    if prefix := operators.remedy_prefix(operator):
+
+    prefix = operators.remedy_prefix(operator)
+    if prefix:
         return f"{prefix}: {remedy}"
+
     fields = dict(operators.fields_of(operator)) if workload.derived else {}
     if workload.derived and workload.replicas_field:
         fields["replicas"] = workload.replicas_field
+
     main = f"[name={workload.default_containers[0].get('name')}]" if workload.containers else ""
 
     def translate(match: re.Match[str]) -> str:
-        container, name = match[1] or "", match[2] or match[3]
+        container = match[1] or ""
+        name = match[2] or match[3]
         if name in fields and (not container or main in container):
             return fields[name]
-        return "the replica count" if match[3] else f"the pods' {container}{name}"
+        if match[3]:
+            return "the replica count"
+        return f"the pods' {container}{name}"
 
     remedy = _FIELD.sub(translate, remedy)
     return f"change {operator['kind']} {operator['name']}, from which its operator generates the pods: {remedy}"
@@ -46,23 +56,30 @@ def for_workload(workload: Workload, remedy: str) -> str:
 
 def for_object(obj: Object, remedy: str) -> str:
     """Adapts a remedy to a Service, budget or autoscaler that its owner may have generated."""
-    if not (owner := owner_of(obj)):
+    owner = owner_of(obj)
+    if not owner:
         return remedy
     return f"change {owner.get('kind')} {owner.get('name')}, from which this {obj.get('kind')} is generated: {remedy}"
 
 
 def for_autoscaler(scaler: Object, remedy: str) -> str:
     """Adapts a remedy to the source of a generated autoscaler, because its generator would revert a direct change."""
-    if not (source := scale_to_zero.source_of(scaler)):
+    source = scale_to_zero.source_of(scaler)
+    if not source:
         return remedy
+
     for field, source_field in source.generator.fields.items():
         remedy = remedy.replace(field, source_field)
-    return remedy if "spec.template" in remedy or "webhook" in remedy else f"in {source}, {remedy}"
+
+    if "spec.template" in remedy or "webhook" in remedy:
+        return remedy
+    return f"in {source}, {remedy}"
 
 
 def workload_of(inventory: Inventory, result: Finding) -> Workload | None:
     """The workload that a result is about. A result without an object must have the workload's name."""
-    indexes, name = inventory.indexes, str(result.object or result.name or result.subject)
+    indexes = inventory.indexes
+    name = str(result.object or result.name or result.subject)
     return indexes.by_ref_id.get(id(result.object)) or indexes.by_name.get(name)
 
 
@@ -76,9 +93,13 @@ def for_any_kind(
         for result in rule(inventory, *args, **kwargs):
             workload = workload_of(inventory, result) if result.is_failed else None
             if workload is not None and (workload.operator or workload.template_source):
-                elsewhere = workload.template_source and result.location.field.startswith("spec.template")
+                elsewhere = workload.template_source and result.location.field.startswith(
+                    "spec.template"
+                )
                 field = "spec.workloadRef" if elsewhere else result.location.field
-                result = replace(result, remedy=for_workload(workload, result.remedy), location=Location(field))
+                result = replace(
+                    result, remedy=for_workload(workload, result.remedy), location=Location(field)
+                )
             yield result
 
     return adapted

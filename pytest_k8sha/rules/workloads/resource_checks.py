@@ -60,8 +60,12 @@ class Problem(str):
         if patch is not None and not isinstance(patch, dict):
             reason = "the patch of a Problem must be a dict, as for `kubectl patch --type merge`"
             raise UsageError(reason, value=repr(patch))
+
         problem = super().__new__(cls, message)
-        problem.code, problem.field, problem.remedy, problem.effect = code, field, remedy, effect
+        problem.code = code
+        problem.field = field
+        problem.remedy = remedy
+        problem.effect = effect
         problem.patch = json.loads(json.dumps(patch or {}))  # the record must be able to store it
         return problem
 
@@ -69,15 +73,23 @@ class Problem(str):
 def describe_patch(patch: Mapping[str, Any]) -> str:
     """Returns a merge patch in words, such as ``Set spec.replicas to 2``."""
     text = " and ".join(
-        f"remove {'.'.join(path)}" if value is None else f"set {'.'.join(path)} to {json.dumps(value)}"
+        f"remove {'.'.join(path)}"
+        if value is None
+        else f"set {'.'.join(path)} to {json.dumps(value)}"
         for path, value in _leaves(patch)
     )
     return text[:1].upper() + text[1:]
 
 
-def _leaves(patch: Mapping[str, Any], path: tuple[str, ...] = ()) -> Iterator[tuple[tuple[str, ...], Any]]:
+def _leaves(
+    patch: Mapping[str, Any], path: tuple[str, ...] = ()
+) -> Iterator[tuple[tuple[str, ...], Any]]:
     for key, value in patch.items():
-        yield from _leaves(value, (*path, key)) if isinstance(value, dict) and value else [((*path, key), value)]
+        yield from (
+            _leaves(value, (*path, key))
+            if isinstance(value, dict) and value
+            else [((*path, key), value)]
+        )
 
 
 def _merged(first: dict[str, Any], second: dict[str, Any]) -> dict[str, Any]:
@@ -91,12 +103,17 @@ def _merged(first: dict[str, Any], second: dict[str, Any]) -> dict[str, Any]:
     return merged
 
 
-def fix_for(obj: Object, problem: Problem, build: Callable[[Object, Problem], Fix | None] | None = None) -> Fix | None:
+def fix_for(
+    obj: Object, problem: Problem, build: Callable[[Object, Problem], Fix | None] | None = None
+) -> Fix | None:
     """Returns the problem's patch as a fix, or else the result of ``build``. If that cannot read what it needs, there
     is no fix, and the finding stays."""
     if problem.patch:
-        summary = "; ".join(filter(None, [describe_patch(problem.patch), problem.effect.rstrip(".")]))
+        summary = "; ".join(
+            filter(None, [describe_patch(problem.patch), problem.effect.rstrip(".")])
+        )
         return Fix(f"{summary}.", (changes.patch(obj, problem.patch, "merge"),))
+
     try:
         return build(obj, problem) if build else None
     except K8shaError:
@@ -110,11 +127,15 @@ def combine(problems: Iterable[str], remedy: str) -> list[Problem]:
     coded = [message for message in messages if isinstance(message, Problem)]
     code = ",".join(dict.fromkeys(problem.code for problem in coded if problem.code))
     remedies = "; ".join(dict.fromkeys(problem.remedy or remedy for problem in coded))
-    patch, effect = None, "; ".join(dict.fromkeys(problem.effect for problem in coded if problem.effect))
+    patch = None
+    effect = "; ".join(dict.fromkeys(problem.effect for problem in coded if problem.effect))
     if len(coded) == len(messages) and all(problem.patch for problem in coded):
         with suppress(ValueError):
             patch = reduce(_merged, (problem.patch for problem in coded), dict[str, Any]())
-    combined = Problem("; ".join(messages), code, remedy=remedies or remedy, patch=patch, effect=effect)
+
+    combined = Problem(
+        "; ".join(messages), code, remedy=remedies or remedy, patch=patch, effect=effect
+    )
     return [combined] if messages else []
 
 
@@ -127,7 +148,9 @@ class ResourceRule:
     problems: Callable[[Object], Iterable[str] | None]
     rule: str = ""
 
-    def evaluate(self, obj: Object, build_fix: Callable[[Object, Problem], Fix | None] | None = None) -> list[Finding]:
+    def evaluate(
+        self, obj: Object, build_fix: Callable[[Object, Problem], Fix | None] | None = None
+    ) -> list[Finding]:
         """Returns one failed result for each problem of the object, or one passed result.
 
         If the function raises `NotEvaluated`, the object is skipped. Any other error makes the object inconclusive:
@@ -138,7 +161,12 @@ class ResourceRule:
             for message in self.problems(obj) or ():
                 problem = message if isinstance(message, Problem) else Problem(message)
                 finding = Finding.failed(
-                    obj, str(problem), rule=self.rule, remedy=problem.remedy, field=problem.field, code=problem.code
+                    obj,
+                    str(problem),
+                    rule=self.rule,
+                    remedy=problem.remedy,
+                    field=problem.field,
+                    code=problem.code,
                 )
                 results.append(replace(finding, fix=fix_for(obj, problem, build_fix)))
         except NotEvaluated as reason:
@@ -146,7 +174,10 @@ class ResourceRule:
         except Exception as error:  # noqa: BLE001 - one malformed object must not hide the findings of the others
             # These two name a field or a type. Any other error may quote a value.
             detail = error if isinstance(error, KeyError | AttributeError) else redact_text(error)
-            results.append(Finding.inconclusive(obj, f"the check raised {type(error).__name__}: {detail}"))
+            results.append(
+                Finding.inconclusive(obj, f"the check raised {type(error).__name__}: {detail}")
+            )
+
         return results or [Finding.passed(obj, "no problems found", rule=self.rule)]
 
 
@@ -183,7 +214,10 @@ def resource_check(
     """
     group, _, version = api_version.partition("/")
     if "." not in group or not version:
-        raise UsageError("api_version must be GROUP/VERSION, such as cache.example.com/v1", value=api_version)
+        raise UsageError(
+            "api_version must be GROUP/VERSION, such as cache.example.com/v1", value=api_version
+        )
+
     declare = check(
         id,
         title,
@@ -197,24 +231,36 @@ def resource_check(
         requires=[f"kind:{plural or plural_of(kind.lower())}.{group}"],
     )
 
-    def decorate(function: Callable[[Object], Iterable[str] | None]) -> Callable[[Cluster, Judge], None]:
+    def decorate(
+        function: Callable[[Object], Iterable[str] | None],
+    ) -> Callable[[Cluster, Judge], None]:
         resource_rule = ResourceRule(api_version, kind, function, rule)
 
         def run(cluster: Cluster, judge: Judge, request: Any = None) -> None:
             objects = cluster.resource(api_version, kind).list()
-            if namespaces := selected_namespaces(request) if request else []:
-                objects = [obj for obj in objects if obj["metadata"].get("namespace", "") in {"", *namespaces}]
+            namespaces = selected_namespaces(request) if request else []
+            if namespaces:
+                objects = [
+                    obj
+                    for obj in objects
+                    if obj["metadata"].get("namespace", "") in {"", *namespaces}
+                ]
+
             require(objects, f"{kind} in {', '.join(sorted(namespaces))}" if namespaces else kind)
             for obj in objects:
                 judge.add(resource_rule.evaluate(obj, partial(fix, cluster) if fix else None))
 
-        if not all_namespaces:  # pytest fills only parameters without a default; a direct call may omit ``request``
+        # pytest fills only parameters without a default; a direct call may omit ``request``.
+        if not all_namespaces:
             names = ("cluster", "judge", "request")
-            vars(run)["__signature__"] = Signature([Parameter(name, Parameter.POSITIONAL_OR_KEYWORD) for name in names])
+            vars(run)["__signature__"] = Signature(
+                [Parameter(name, Parameter.POSITIONAL_OR_KEYWORD) for name in names]
+            )
 
         # Not functools.wraps: pytest would follow __wrapped__, and take the function's parameter for a fixture.
         for name in ("__module__", "__name__", "__qualname__", "__doc__"):
             setattr(run, name, getattr(function, name))
+
         if not needs_status:
             setattr(run, ATTRIBUTE, resource_rule)
         return declare(run)
@@ -233,4 +279,6 @@ def selected_namespaces(request: Any) -> list[str]:
     try:
         return list(request.getfixturevalue("namespaces"))
     except LookupError:  # only the availability suite defines the fixture
-        return list(request.config.getoption("k8sha_namespace") or request.config.getini("k8sha_namespaces"))
+        return list(
+            request.config.getoption("k8sha_namespace") or request.config.getini("k8sha_namespaces")
+        )

@@ -15,7 +15,9 @@ def code_of(kind: str, values: Iterable[str]) -> str:
 
 def listed(items: Sequence[object], limit: int) -> str:
     """Returns a text such as ``a, b and 3 more``, with at most ``limit`` items."""
-    return ", ".join(map(str, items[:limit])) + (f" and {len(items) - limit} more" if items[limit:] else "")
+    return ", ".join(map(str, items[:limit])) + (
+        f" and {len(items) - limit} more" if items[limit:] else ""
+    )
 
 
 def require(objects: Collection[object], kind: str) -> None:

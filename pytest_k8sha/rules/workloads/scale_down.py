@@ -46,7 +46,11 @@ def window(scaler: Object) -> int:
 
 
 def _dips_in(manifests: Manifests) -> Iterator[Finding]:
-    scalers = [scaler for scaler in manifests.inventory.autoscalers if scaler["kind"] == "HorizontalPodAutoscaler"]
+    scalers = [
+        scaler
+        for scaler in manifests.inventory.autoscalers
+        if scaler["kind"] == "HorizontalPodAutoscaler"
+    ]
     return dips(replace(manifests.inventory, autoscalers=scalers))
 
 
@@ -64,7 +68,9 @@ def _dips_in(manifests: Manifests) -> Iterator[Finding]:
     on_manifests=_dips_in,
     causes=[
         Cause(
-            "scales-down-too-fast", "hygiene", "{object} {removes|remove} most replicas during a short dip in the load"
+            "scales-down-too-fast",
+            "hygiene",
+            "{object} {removes|remove} most replicas during a short dip in the load",
         )
     ],
     on_copy="configuration",
@@ -78,14 +84,20 @@ def dips(inventory: Inventory) -> Iterator[Finding]:
     `NotEvaluated` where there is no autoscaler."""
     require(inventory.autoscalers, "HorizontalPodAutoscaler")
     for scaler in inventory.autoscalers:
-        most, left = int(scaler["spec"]["maxReplicas"]), _left(scaler)
+        most = int(scaler["spec"]["maxReplicas"])
+        left = _left(scaler)
         field = "spec.behavior.scaleDown.stabilizationWindowSeconds"
         remaining = f"{left} of {most} replicas are left after {DIP} s without measured load"
-        text, code = f"stabilizationWindowSeconds {window(scaler)}: {remaining}", "scale-down-too-fast"
+        text = f"stabilizationWindowSeconds {window(scaler)}: {remaining}"
+        code = "scale-down-too-fast"
         rule = f"an autoscaler removes no more than half of its replicas within {DIP} s"
         slower = "have its policies remove fewer replicas at a time, such as 10 percent in 60 s"
-        remedy = remedies.for_autoscaler(scaler, f"set {field}: {WINDOW}, its default; or at least {DIP}, or {slower}")
-        yield Finding.that(left * 2 >= most, scaler, text, rule=rule, remedy=remedy, code=code, field=field)
+        remedy = remedies.for_autoscaler(
+            scaler, f"set {field}: {WINDOW}, its default; or at least {DIP}, or {slower}"
+        )
+        yield Finding.that(
+            left * 2 >= most, scaler, text, rule=rule, remedy=remedy, code=code, field=field
+        )
 
 
 def _rules(scaler: Object) -> Mapping[str, Any]:
@@ -95,22 +107,31 @@ def _rules(scaler: Object) -> Mapping[str, Any]:
 def _left(scaler: Object) -> int:
     """Returns how many of ``maxReplicas`` remain after the dip, using the controller's algorithm
     (``calculateScaleDownLimitWithBehaviors``)."""
-    rules, spec = _rules(scaler), scaler["spec"]
-    now, least = int(spec["maxReplicas"]), int(spec.get("minReplicas") or 1)
+    rules = _rules(scaler)
+    spec = scaler["spec"]
+    now = int(spec["maxReplicas"])
+    least = int(spec.get("minReplicas") or 1)
     if rules.get("selectPolicy") == "Disabled":
         return now
+
     # The policy with the smallest change keeps the most replicas.
     choose = max if rules.get("selectPolicy") == "Min" else min
     removed: dict[int, int] = {}
     for moment in range(LOOK, DIP + 1, LOOK):
         if moment <= window(scaler):
             continue  # the last high recommendation is still within the window
+
         kept = []
         for policy in rules.get("policies") or POLICIES:
-            before = now + sum(count for when, count in removed.items() if moment - when < policy["periodSeconds"])
+            before = now + sum(
+                count for when, count in removed.items() if moment - when < policy["periodSeconds"]
+            )
             value = int(policy["value"])
             # Rounded down. The controller uses floating point, in which 20 reduced by 80 percent is just below 4.
-            kept.append(before - value if policy["type"] == "Pods" else int(before * (1 - value / 100)))
+            kept.append(
+                before - value if policy["type"] == "Pods" else int(before * (1 - value / 100))
+            )
+
         removed[moment] = now - max(least, min(now, choose(kept)))
         now -= removed[moment]
     return now
@@ -120,6 +141,7 @@ def _fix(planner: Planner, result: Finding) -> Fix | None:
     scaler = planner.object(result)
     if scale_to_zero.source_of(scaler):
         return None
+
     body = {"spec": {"behavior": {"scaleDown": {"stabilizationWindowSeconds": WINDOW}}}}
     summary = f"Let {subject(scaler)} wait {WINDOW} s, the default, before it removes replicas."
     return Fix(summary, (changes.patch(scaler, body, "merge"),))

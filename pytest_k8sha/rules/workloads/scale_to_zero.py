@@ -19,7 +19,9 @@ if TYPE_CHECKING:
 AUTOSCALER_GENERATORS: ExtensionPoint[AutoscalerGenerator] = ExtensionPoint(
     "WorkloadOperator.autoscaler_generator", AutoscalerGenerator
 )
-WORKLOAD_SCALERS: ExtensionPoint[WorkloadScaler] = ExtensionPoint("WorkloadOperator.scaler", WorkloadScaler)
+WORKLOAD_SCALERS: ExtensionPoint[WorkloadScaler] = ExtensionPoint(
+    "WorkloadOperator.scaler", WorkloadScaler
+)
 
 
 @dataclass(frozen=True)
@@ -39,14 +41,17 @@ class AutoscalerSource:
 
     def read(self, indexes: Indexes) -> Object | None:
         """Returns the custom resource; None if it does not exist or the user may not list its kind."""
-        objects = indexes.objects_by_name(self.generator.api_group, self.generator.kind, self.namespace)
+        objects = indexes.objects_by_name(
+            self.generator.api_group, self.generator.kind, self.namespace
+        )
         return (objects or {}).get(self.name)
 
 
 def source_of(scaler: Object) -> AutoscalerSource | None:
     """Returns the source of a generated autoscaler; None for any other autoscaler."""
     for generator in AUTOSCALER_GENERATORS:
-        if name := generator.source_name(scaler):
+        name = generator.source_name(scaler)
+        if name:
             return AutoscalerSource(generator, scaler["metadata"].get("namespace", ""), name)
     return None
 
@@ -59,24 +64,31 @@ def is_source(scaler: Object) -> bool:
 def scaler_of(workload: Workload) -> tuple[WorkloadScaler, int] | None:
     """Returns the `WorkloadScaler` of a workload and its lower scale bound; None if it has none."""
     for scaler in WORKLOAD_SCALERS:
-        if (minimum := scaler.minimum(workload)) is not None:
+        minimum = scaler.minimum(workload)
+        if minimum is not None:
             return scaler, minimum
     return None
 
 
 def unread_minimum(indexes: Indexes, scaler: Object | None) -> str:
     """Explains why it is unknown whether an autoscaler's minimum of 1 stands for 0 in its source; empty if known."""
-    if scaler is None or (scaler["spec"].get("minReplicas") or 1) > 1 or not (source := source_of(scaler)):
+    if (
+        scaler is None
+        or (scaler["spec"].get("minReplicas") or 1) > 1
+        or not (source := source_of(scaler))
+    ):
         return ""
     if source.read(indexes) is not None:
         return ""
+
     resource = f"{source.generator.plural}.{source.generator.api_group}"
     return f"{source} could not be read, and may scale it to 0 on purpose: allow list on {resource}"
 
 
 def reaches_zero(indexes: Indexes, scaler: Object) -> bool:
     """Whether the minimum of an autoscaler, or of its source, is 0."""
-    if (source := source_of(scaler)) and (obj := source.read(indexes)):
+    source = source_of(scaler)
+    if source and (obj := source.read(indexes)):
         return not value_at(obj, source.minimum_field)
     return bool(scaler["spec"].get("minReplicas") == 0)
 
@@ -86,11 +98,15 @@ def on_demand(indexes: Indexes, workload: Workload) -> str:
     system, minimum = scaler_of(workload) or (None, None)
     if system and minimum == 0:
         return f"{system.name} scales it to 0 when it is idle"
+
     scaler = indexes.autoscaler_of(workload)
     if scaler is None or not reaches_zero(indexes, scaler):
         return ""
-    if source := source_of(scaler):
+
+    source = source_of(scaler)
+    if source:
         return f"{source.generator.name} scales it to 0 when it is idle ({source})"
+
     return "its autoscaler's minimum is 0"
 
 
@@ -99,7 +115,9 @@ def intended(indexes: Indexes, workload: Workload) -> str:
     scaler = indexes.autoscaler_of(workload)
     if scaler is not None and (source := source_of(scaler)):
         return f"{source.generator.name} has scaled it to 0 ({source})"
-    if reason := operators.scaled_to_zero(indexes, workload):
+
+    reason = operators.scaled_to_zero(indexes, workload)
+    if reason:
         return reason
     if "downscaler/original-replicas" in annotations_of(workload.obj):
         return "kube-downscaler has scaled it to 0"

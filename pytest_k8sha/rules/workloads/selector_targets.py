@@ -42,7 +42,9 @@ class _Targets:
         self._inventory = inventory
         self.workloads = inventory.indexes.template_labels(namespace)
         templates = [(labels, workload.pod) for labels, workload in self.workloads.items]
-        pods = [(labels_of(pod), pod.get("spec") or {}) for pod in inventory.indexes.pods[namespace]]
+        pods = [
+            (labels_of(pod), pod.get("spec") or {}) for pod in inventory.indexes.pods[namespace]
+        ]
         self.specs = LabelIndex((labels, (labels, spec)) for labels, spec in (*templates, *pods))
 
     @cached_property
@@ -56,10 +58,22 @@ class _Targets:
         for key, value in selector.items():
             values = self._values.get(key, [])
             position = bisect_left(values, value)
-            for near in values if len(values) <= _CANDIDATES else values[max(0, position - 1) : position + 1]:
+            for near in (
+                values
+                if len(values) <= _CANDIDATES
+                else values[max(0, position - 1) : position + 1]
+            ):
                 candidates += [labels for labels, _ in self.specs.sample(key, near, 2)]
-        best = max(candidates, key=lambda c: sum(_likeness(c.get(k, ""), v) for k, v in selector.items()), default={})
-        return text({key: best[key] for key in selector if key in best} or best) if best else ""
+
+        best = max(
+            candidates,
+            key=lambda c: sum(_likeness(c.get(k, ""), v) for k, v in selector.items()),
+            default={},
+        )
+        if not best:
+            return ""
+
+        return text({key: best[key] for key in selector if key in best} or best)
 
     def expected_empty(self, obj: Object, selector: Mapping[str, str]) -> str:
         """Why a selector matches no pod by design, except for one label that is set at run time; else empty."""
@@ -68,24 +82,43 @@ class _Targets:
             is_set_at_run_time = "role" in key.lower() or not self.workloads.has_key(key)
             if not rest or not is_set_at_run_time:
                 continue
+
             for workload in islice(self.workloads.select({"matchLabels": rest}), _CANDIDATES):
-                if reason := self._reason(obj, workload, key, value):
+                reason = self._reason(obj, workload, key, value)
+                if reason:
                     return reason
         return ""
 
     def _reason(self, obj: Object, workload: Workload, key: str, value: str) -> str:
         custom = custom_kinds.of(workload)
-        if custom and key == custom.revision_label and obj["metadata"]["name"] in custom.idle_services(workload):
+        if (
+            custom
+            and key == custom.revision_label
+            and obj["metadata"]["name"] in custom.idle_services(workload)
+        ):
             return f"{workload} gives it pods only during a release"
+
         pods = self._inventory.pods_of(workload)
-        if value in _STANDBY and workload.replicas == 1 and any(key in labels_of(pod) for pod in pods):
+        if (
+            value in _STANDBY
+            and workload.replicas == 1
+            and any(key in labels_of(pod) for pod in pods)
+        ):
             return f"{workload} has one replica, so no pod has the label {key}={value} (see AVL-WRK-001)"
         if obj.get("kind") == "Service" or self.specs.has_key(key) or not pods:
             return ""
+
         controller_labels = custom_kinds.controller_labels()
-        added = [{label for label in labels_of(pod).items() if label[0] not in controller_labels} for pod in pods]
-        varying = {name for name, _ in set.union(*added) - set.intersection(*added)} - {*workload.labels}
-        relabelled = any("topology" not in name for name in varying) and not get_close_matches(key, varying, cutoff=0.8)
+        added = [
+            {label for label in labels_of(pod).items() if label[0] not in controller_labels}
+            for pod in pods
+        ]
+        varying = {name for name, _ in set.union(*added) - set.intersection(*added)} - {
+            *workload.labels
+        }
+        relabelled = any("topology" not in name for name in varying) and not get_close_matches(
+            key, varying, cutoff=0.8
+        )
         if relabelled or operators.is_temporary_label(key):
             return f"the pods of {workload} are labelled at run time, and may get the label {key} during an operation"
         return ""
@@ -94,25 +127,47 @@ class _Targets:
 def _selectors_in(manifests: Manifests) -> Iterator[Finding]:
     """A selector may match pods that are in no manifest, or labels that the pods get at run time."""
     inventory = manifests.inventory
-    selecting = {ref_of(obj): obj["spec"].get("selector") for obj in (*inventory.services, *inventory.budgets)}
+    selecting = {
+        ref_of(obj): obj["spec"].get("selector")
+        for obj in (*inventory.services, *inventory.budgets)
+    }
     for finding in selectors(inventory):
         if finding.object and finding.location.field.startswith("spec.selector"):
             namespace = finding.object.namespace
-            if other := next(_meant_namespaces(manifests, finding.object, selecting[finding.object]), None):
+            other = next(
+                _meant_namespaces(manifests, finding.object, selecting[finding.object]), None
+            )
+            if other:
                 seen = f"its selector matches only pods of another namespace, {other}"
-                finding = replace(finding, seen=seen, remedy="if they are meant, move it there", severity="warning")
+                finding = replace(
+                    finding,
+                    seen=seen,
+                    remedy="if they are meant, move it there",
+                    severity="warning",
+                )
             elif not manifests.shows_pods(namespace):
-                finding = finding.as_inconclusive(f"the manifests do not show all pods of {namespace}")
+                finding = finding.as_inconclusive(
+                    f"the manifests do not show all pods of {namespace}"
+                )
             elif later := manifests.later_labels(namespace, selecting[finding.object] or {}):
-                finding = finding.as_inconclusive(f"pods may get the label {', '.join(later)} while they run")
+                finding = finding.as_inconclusive(
+                    f"pods may get the label {', '.join(later)} while they run"
+                )
         yield finding
 
 
-def _meant_namespaces(manifests: Manifests, ref: ObjectRef, selector: Object | None) -> Iterator[str]:
+def _meant_namespaces(
+    manifests: Manifests, ref: ObjectRef, selector: Object | None
+) -> Iterator[str]:
     """Those with matching pods that lack such an object. ``default`` may stand for one that is chosen later."""
-    indexes, is_service = manifests.inventory.indexes, ref.kind == "Service"
+    indexes = manifests.inventory.indexes
+    is_service = ref.kind == "Service"
     full = {"matchLabels": selector} if is_service else selector
-    for name in sorted({*indexes.workloads, *indexes.pods})[:200] if selector and ref.namespace != "default" else ():
+    for name in (
+        sorted({*indexes.workloads, *indexes.pods})[:200]
+        if selector and ref.namespace != "default"
+        else ()
+    ):
         pods = [workload.labels for workload in indexes.template_labels(name).select(full)]
         pods += map(labels_of, indexes.pod_labels(name).select(full))
         rivals = (indexes.service_selectors if is_service else indexes.budget_selectors)(name)
@@ -150,40 +205,61 @@ def selectors(inventory: Inventory) -> Iterator[Finding]:
     without a selector, whose endpoints are managed by hand, ExternalName Services, and selectors that match no pod by
     design."""
     namespaces: dict[str, _Targets] = {}
-    selecting = [(service, True) for service in inventory.services] + [(b, False) for b in inventory.budgets]
+    selecting = [(service, True) for service in inventory.services] + [
+        (b, False) for b in inventory.budgets
+    ]
     for obj, is_service in selecting:
-        spec, namespace = obj.get("spec") or {}, obj["metadata"].get("namespace", "")
+        spec = obj.get("spec") or {}
+        namespace = obj["metadata"].get("namespace", "")
         selector = spec.get("selector")
         if is_service and (not selector or spec.get("type") == "ExternalName"):
             yield Finding.not_applicable(obj, "it has no selector")
             continue
         if namespace not in namespaces:
             namespaces[namespace] = _Targets(inventory, namespace)
-        targets, full = namespaces[namespace], {"matchLabels": selector} if is_service else selector
+
+        targets = namespaces[namespace]
+        full = {"matchLabels": selector} if is_service else selector
         plain = required_labels(full)
         if next(targets.specs.select(full), None):
             if is_service:
-                running = [workload for workload in targets.workloads.select(full) if workload.replicas]
-                yield _too_wide(obj, running) or _ports(obj, (spec for _, spec in targets.specs.select(full)))
+                running = [
+                    workload for workload in targets.workloads.select(full) if workload.replicas
+                ]
+                yield _too_wide(obj, running) or _ports(
+                    obj, (spec for _, spec in targets.specs.select(full))
+                )
             else:
                 yield Finding.passed(obj, f"selects {text(selector)}")
         elif reason := targets.expected_empty(obj, plain):
             yield Finding.not_applicable(obj, reason)
         else:
-            field = "spec.selector.matchLabels" if "matchLabels" in (selector or {}) else "spec.selector"
+            field = (
+                "spec.selector.matchLabels"
+                if "matchLabels" in (selector or {})
+                else "spec.selector"
+            )
             yield _misses(obj, text(selector), targets.nearest(plain), field, plain)
 
 
-def _misses(obj: Object, selector: str, near: str, field: str, labels: Mapping[str, str]) -> Finding:
+def _misses(
+    obj: Object, selector: str, near: str, field: str, labels: Mapping[str, str]
+) -> Finding:
     remedy = f"make {field} equal to the labels in spec.template.metadata.labels of the workload it is meant for"
-    if role := next((f"{key}={value}" for key, value in labels.items() if "role" in key.lower()), ""):
+    role = next((f"{key}={value}" for key, value in labels.items() if "role" in key.lower()), "")
+    if role:
         advice = f"if {role} is set at run time, find out why no pod has that role, and keep the selector"
         remedy = f"{advice}; else {remedy}"
     else:
         remedy = remedies.for_object(obj, remedy)
-    observation = f"{selector} matches no pod of the namespace" + (f"; the closest match is {near}" if near else "")
+
+    observation = f"{selector} matches no pod of the namespace" + (
+        f"; the closest match is {near}" if near else ""
+    )
     rule = "a selector matches at least one pod"
-    return Finding.failed(obj, observation, rule=rule, remedy=remedy, field=field, code="selects-no-pod")
+    return Finding.failed(
+        obj, observation, rule=rule, remedy=remedy, field=field, code="selects-no-pod"
+    )
 
 
 @lru_cache(maxsize=1024)
@@ -202,10 +278,16 @@ def _too_wide(service: Object, workloads: list[Workload]) -> Finding | None:
     spec = service["spec"]
     if len(workloads) < 2 or spec.get("clusterIP") == "None":
         return None
-    declared = [(w, {port.get("containerPort") for port in ports_of(long_running(w.pod))}) for w in workloads]
+
+    declared = [
+        (w, {port.get("containerPort") for port in ports_of(long_running(w.pod))})
+        for w in workloads
+    ]
     for target in (port.get("targetPort") or port.get("port") for port in spec.get("ports") or []):
         server = next((workload for workload, ports in declared if target in ports), None)
-        other = next((workload for workload, ports in declared if ports and target not in ports), None)
+        other = next(
+            (workload for workload, ports in declared if ports and target not in ports), None
+        )
         if server and other:
             return Finding.failed(
                 service,
@@ -221,10 +303,13 @@ def _too_wide(service: Object, workloads: list[Workload]) -> Finding | None:
 
 def _ports(service: Object, pod_specs: Iterator[Mapping[str, Any]]) -> Finding:
     spec = service["spec"]
-    unknown = [p["targetPort"] for p in spec.get("ports") or [] if isinstance(p.get("targetPort"), str)]
+    unknown = [
+        p["targetPort"] for p in spec.get("ports") or [] if isinstance(p.get("targetPort"), str)
+    ]
     while unknown and (pod := next(pod_specs, None)) is not None:
         names = {port.get("name") for port in ports_of(long_running(pod))}
         unknown = [name for name in unknown if name not in names]
+
     problem = f"targetPort {', '.join(unknown)} is not the name of any container port of its pods"
     return Finding.that(
         not unknown,

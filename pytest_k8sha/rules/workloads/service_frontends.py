@@ -70,7 +70,9 @@ class ServiceFrontend:
 
     @property
     def host(self) -> str:
-        return f"[{self.address}]" if ":" in self.address else self.address
+        if ":" not in self.address:
+            return self.address
+        return f"[{self.address}]"
 
     @property
     def url(self) -> str:
@@ -98,17 +100,23 @@ def of(inventory: Inventory, workload: Workload) -> list[ServiceFrontend]:
         ports = [p for p in spec.get("ports") or [] if p.get("protocol", "TCP") == "TCP"]
         if address == "None" or not ports or not _selects_all(inventory, service, workload):
             continue
+
         scheme, path = _scheme_and_path(inventory, workload, ports[0])
         if scheme == "tcp":
             scheme, path = _shared_request(inventory, service, ports[0])
+
         annotations = annotations_of(service)
         path = annotations.get(PATH, path)
         scheme = "http" if annotations.get(PATH) and scheme == "tcp" else scheme
         rate = _number(annotations.get(RATE), DEFAULT_RATE, most=1000.0)
         timeout = _number(annotations.get(TIMEOUT), DEFAULT_TIMEOUT, most=60.0)
         load = _number(annotations.get(LOAD), DEFAULT_LOAD, most=1000.0)
-        entry, port, instance = ports[0], int(ports[0]["port"]), str(annotations.get(INSTANCE, ""))
-        frontend = ServiceFrontend(workload, service, address, port, scheme, path, rate, timeout, entry, instance, load)
+        entry = ports[0]
+        port = int(ports[0]["port"])
+        instance = str(annotations.get(INSTANCE, ""))
+        frontend = ServiceFrontend(
+            workload, service, address, port, scheme, path, rate, timeout, entry, instance, load
+        )
         frontends.append(frontend)
     return frontends
 
@@ -116,14 +124,20 @@ def of(inventory: Inventory, workload: Workload) -> list[ServiceFrontend]:
 def _selects_all(inventory: Inventory, service: Object, workload: Workload) -> bool:
     """Whether a Service selects every replica: one for a single pod or role cannot hide the loss of that pod."""
     selector = service["spec"].get("selector")
-    return covers(selector, workload.labels) or all(covers(selector, labels_of(p)) for p in inventory.pods_of(workload))
+    return covers(selector, workload.labels) or all(
+        covers(selector, labels_of(p)) for p in inventory.pods_of(workload)
+    )
 
 
 def _shared_request(inventory: Inventory, service: Object, port: Object) -> tuple[str, str]:
     """The scheme and path of any workload behind a Service that has them: its pods all get the same requests."""
     workloads = inventory.indexes.workloads[service["metadata"].get("namespace", "")]
     selector = service["spec"].get("selector")
-    requests = (_scheme_and_path(inventory, w, port) for w in workloads if w.replicas and covers(selector, w.labels))
+    requests = (
+        _scheme_and_path(inventory, w, port)
+        for w in workloads
+        if w.replicas and covers(selector, w.labels)
+    )
     return next((request for request in requests if request[0] != "tcp"), ("tcp", ""))
 
 
@@ -133,7 +147,9 @@ def _scheme_and_path(inventory: Inventory, workload: Workload, port: Object) -> 
     for container in inventory.serving(workload):
         names = {p.get("name"): p.get("containerPort") for p in container.get("ports") or []}
         http_get = ((container.get("readinessProbe") or {}).get("httpGet")) or {}
-        if http_get and names.get(http_get.get("port"), http_get.get("port")) == names.get(target, target):
+        if http_get and names.get(http_get.get("port"), http_get.get("port")) == names.get(
+            target, target
+        ):
             secure = str(http_get.get("scheme", "HTTP")).upper() == "HTTPS"
             return ("https" if secure else "http"), str(http_get.get("path") or "/")
     return "tcp", ""

@@ -17,24 +17,38 @@ ADD_REPLICAS = (
 """For the remedy of a check, which must be right for any workload."""
 
 _CONTROLLER = re.compile(r"\b(controller|operator|scheduler|exporter)\b")
-_REPLICATED = re.compile(r"\b(ingress|traefik|kong|coredns|kube-dns|webhook|istiod|metrics-server)|gateway\b")
+_REPLICATED = re.compile(
+    r"\b(ingress|traefik|kong|coredns|kube-dns|webhook|istiod|metrics-server)|gateway\b"
+)
 """Matches the names of add-on components that are made to run several replicas."""
 
 
 def decision(workload: Workload) -> str:
     """The choices for a workload that must not simply get another replica; empty for any other workload."""
-    if reason := singletons.exemption(workload.pod):
+    reason = singletons.exemption(workload.pod)
+    if reason:
         return f"accept an outage while its pod is replaced: {reason}"
-    replicated = workload.replicas_field if workload.derived else operators.fields_of(workload.operator).get("replicas")
+
+    replicated = (
+        workload.replicas_field
+        if workload.derived
+        else operators.fields_of(workload.operator).get("replicas")
+    )
     if replicated or not state.may_keep_data(workload):  # an operator gives a new replica its data
         return ""
+
     data = f"its data ({', '.join(state.data_volumes(workload)) or 'in the pod'})"
     if workload.replicas > 1:
         return f"decide whether it needs another member, and add one only by a procedure that replicates {data}"
+
     choices = "move the data to a database or object store"
     if state.is_database(workload):
-        data = "its data"  # the same for all databases, so that their entry of the to-do list can show it
-        choices = "set up replication with failover, move to an operator or a managed service that does"
+        # The same for all databases, so that their entry of the to-do list can show it.
+        data = "its data"
+        choices = (
+            "set up replication with failover, move to an operator or a managed service that does"
+        )
+
     return f"decide how to protect {data}, which more replicas would not replicate: {choices}, or accept the outage"
 
 
@@ -49,7 +63,14 @@ def may_run_alone(workload: Workload) -> bool:
 
 def qualified(workload: Workload, remedy: str) -> str:
     """A remedy that runs more pods at once, with its condition, or else the decision that replaces it."""
-    if choices := decision(workload):
+    choices = decision(workload)
+    if choices:
         return choices
-    condition = "accept the outage, unless its program supports several replicas, as with leader election"
-    return f"{condition}; if so, {remedy}" if may_run_alone(workload) else remedy
+
+    condition = (
+        "accept the outage, unless its program supports several replicas, as with leader election"
+    )
+    if not may_run_alone(workload):
+        return remedy
+
+    return f"{condition}; if so, {remedy}"

@@ -12,7 +12,9 @@ if TYPE_CHECKING:
     from pytest_k8sha.rules.workloads.objects import Object
 
 
-SINGLETON_PROGRAMS: ExtensionPoint[SingletonProgram] = ExtensionPoint("AddOn.singleton_programs", SingletonProgram)
+SINGLETON_PROGRAMS: ExtensionPoint[SingletonProgram] = ExtensionPoint(
+    "AddOn.singleton_programs", SingletonProgram
+)
 
 
 def runs_in(program: SingletonProgram, container: Object) -> bool:
@@ -20,7 +22,10 @@ def runs_in(program: SingletonProgram, container: Object) -> bool:
 
     arguments = [*(container.get("command") or ()), *(container.get("args") or ())]
     # On a twin the subcommand is redacted, and advice to add a replica could corrupt data.
-    may_match = (argument == program.subcommand or PLACEHOLDER.fullmatch(str(argument)) for argument in arguments[:2])
+    may_match = (
+        argument == program.subcommand or PLACEHOLDER.fullmatch(str(argument))
+        for argument in arguments[:2]
+    )
     return program_of(container) == program.image and (not program.subcommand or any(may_match))
 
 
@@ -29,5 +34,8 @@ def exemption(pod_spec: Object) -> str:
     images = {*map(program_of, containers := pod_spec.get("containers") or ())}
     for program in SINGLETON_PROGRAMS:
         if program.image in images and any(runs_in(program, container) for container in containers):
-            return f"{program.image} {program.subcommand}".strip() + " has no leader election, and must not run twice"
+            return (
+                f"{program.image} {program.subcommand}".strip()
+                + " has no leader election, and must not run twice"
+            )
     return ""

@@ -58,17 +58,28 @@ def terms_of(workload: Workload) -> Iterator[Term]:
     """The spread constraints, then the required and the preferred anti-affinity terms."""
     revision = revision_labels().get(workload.kind, "controller-revision-hash")
     for index, item in enumerate(workload.pod.get("topologySpreadConstraints") or []):
-        keys, selector = item.get("matchLabelKeys") or (), item.get("labelSelector")
+        keys = item.get("matchLabelKeys") or ()
+        selector = item.get("labelSelector")
         added = {key: value for key, value in workload.labels.items() if key in keys}
         # An empty selector counts no pod, unless matchLabelKeys adds a label (``countPodsMatchSelector``).
         if selector is None or not (added or revision in keys or any(selector.values())):
             selector = None
         elif added:
             selector = {**selector, "matchLabels": {**(selector.get("matchLabels") or {}), **added}}
+
         hard = item.get("whenUnsatisfiable", "DoNotSchedule") == "DoNotSchedule"
         description = f"topologySpreadConstraints {item.get('whenUnsatisfiable')}"
         selects_self = selects(selector, workload.labels)
-        yield Term(item, f"{CONSTRAINTS}[{index}]", description, hard, selector, selects_self, revision in keys)
+        yield Term(
+            item,
+            f"{CONSTRAINTS}[{index}]",
+            description,
+            hard,
+            selector,
+            selects_self,
+            revision in keys,
+        )
+
     anti = (workload.pod.get("affinity") or {}).get("podAntiAffinity") or {}
     weighted = anti.get("preferredDuringSchedulingIgnoredDuringExecution") or []
     preferred = [entry.get("podAffinityTerm") or {} for entry in weighted]
@@ -76,12 +87,26 @@ def terms_of(workload: Workload) -> Iterator[Term]:
         for item in items:
             selector = affinity_selector(workload, item)
             selects_self = selects(selector, workload.labels)
-            yield Term(item, ANTI_AFFINITY, f"podAntiAffinity {name}", name == "required", selector, selects_self)
+            yield Term(
+                item,
+                ANTI_AFFINITY,
+                f"podAntiAffinity {name}",
+                name == "required",
+                selector,
+                selects_self,
+            )
 
 
 def required_terms(workload: Workload) -> list[Term]:
     """The terms that the scheduler enforces. A host port works like anti-affinity over nodes."""
-    port = Term({"topologyKey": HOST}, "spec.template.spec.containers", "hostPort", True, None, True)  # noqa: FBT003
+    port = Term(
+        {"topologyKey": HOST},
+        "spec.template.spec.containers",
+        "hostPort",
+        True,  # noqa: FBT003
+        None,
+        True,  # noqa: FBT003
+    )
     return [term for term in terms_of(workload) if term.hard] + [port] * bool(workload.host_ports)
 
 
@@ -100,13 +125,23 @@ def own_labels(workload: Workload) -> str:
 def affinity_selector(workload: Workload, term: Object) -> Object | None:
     """The selector of a pod affinity term; None where the term is about other namespaces alone. Of a namespace's
     labels only its name is known here, so a namespaceSelector counts as matching by all others."""
-    names, selector = term.get("namespaces") or [], term.get("namespaceSelector")
+    names = term.get("namespaces") or []
+    selector = term.get("namespaceSelector")
     if selector is None:
         own_namespace = not names
     else:
         by_name = {
-            "matchLabels": {key: value for key, value in (selector.get("matchLabels") or {}).items() if key == _NAME},
-            "matchExpressions": [rule for rule in selector.get("matchExpressions") or [] if rule.get("key") == _NAME],
+            "matchLabels": {
+                key: value
+                for key, value in (selector.get("matchLabels") or {}).items()
+                if key == _NAME
+            },
+            "matchExpressions": [
+                rule for rule in selector.get("matchExpressions") or [] if rule.get("key") == _NAME
+            ],
         }
         own_namespace = selects(by_name, {_NAME: workload.namespace})
-    return term.get("labelSelector") if own_namespace or workload.namespace in names else None
+
+    if own_namespace or workload.namespace in names:
+        return term.get("labelSelector")
+    return None

@@ -11,7 +11,27 @@ if TYPE_CHECKING:
     from pytest_k8sha.rules.workloads.workload import Workload
 
 DATA_PORTS = frozenset(
-    {1433, 1521, 1883, 2181, 2379, 3306, 4222, 5432, 5672, 5984, 6379, 7687, 8086, 8123, 9042, 9092, 9200, 11211, 27017}
+    {
+        1433,
+        1521,
+        1883,
+        2181,
+        2379,
+        3306,
+        4222,
+        5432,
+        5672,
+        5984,
+        6379,
+        7687,
+        8086,
+        8123,
+        9042,
+        9092,
+        9200,
+        11211,
+        27017,
+    }
 )
 """The usual ports of databases, caches and message brokers."""
 
@@ -28,7 +48,9 @@ _CACHE_PORTS = {1883, 4222, 6379, 11211}
 _PROXY = re.compile("proxy|bouncer|pgpool|pgcat|router|maxscale|mongos|envoy|nginx|traefik")
 _TOOL = re.compile(r"\b(exporter|operator|ui|dashboards?|console|client|backup)\b")
 _DATA_PATH = re.compile(r"^/var/lib/|^/bitnami/|\b(data|db|database|storage|uploads?|sessions?)\b")
-_SCRATCH_PATH = re.compile(r"\b(te?mp|caches?|scratch|run|logs?|etc|conf(ig)?|certs?|shm|plugins|sockets?)\b")
+_SCRATCH_PATH = re.compile(
+    r"\b(te?mp|caches?|scratch|run|logs?|etc|conf(ig)?|certs?|shm|plugins|sockets?)\b"
+)
 
 
 def program_of(container: Object) -> str:
@@ -44,7 +66,12 @@ def is_database(workload: Workload) -> bool:
         program = program_of(container)
         if _PROXY.search(program) or _TOOL.search(program):
             continue
-        served = (port for port in container.get("ports") or [] if not OBSERVED.search(str(port.get("name"))))
+
+        served = (
+            port
+            for port in container.get("ports") or []
+            if not OBSERVED.search(str(port.get("name")))
+        )
         ports = [port.get("containerPort") for port in served]
         if not _DATABASE.search(program):
             is_server = bool(ports) and ports[0] in DATA_PORTS
@@ -52,6 +79,7 @@ def is_database(workload: Workload) -> bool:
             is_server = persistent or not DATA_PORTS.isdisjoint(ports)
         else:  # the image of a server also runs its clients
             is_server = persistent or not container.get("command")
+
         if is_server:
             return True
     return False
@@ -59,8 +87,14 @@ def is_database(workload: Workload) -> bool:
 
 def is_cache(workload: Workload) -> bool:
     """Whether a database is one that often keeps its data only in memory."""
-    ports = {port.get("containerPort") for container in workload.containers for port in container.get("ports") or []}
-    return bool(ports & _CACHE_PORTS) or any(_CACHE.search(program_of(c)) for c in workload.containers)
+    ports = {
+        port.get("containerPort")
+        for container in workload.containers
+        for port in container.get("ports") or []
+    }
+    return bool(ports & _CACHE_PORTS) or any(
+        _CACHE.search(program_of(c)) for c in workload.containers
+    )
 
 
 def data_volumes(workload: Workload) -> list[str]:
@@ -73,7 +107,8 @@ def data_volumes(workload: Workload) -> list[str]:
         for mount in container.get("volumeMounts") or []
         for source in ("emptyDir", "hostPath", "ephemeral")
         if source in volumes.get(mount.get("name"), {}) and not mount.get("readOnly")
-        if _DATA_PATH.search(path := f"{mount.get('mountPath')} {mount['name']}") and not _SCRATCH_PATH.search(path)
+        if _DATA_PATH.search(path := f"{mount.get('mountPath')} {mount['name']}")
+        and not _SCRATCH_PATH.search(path)
     ]
     return list(dict.fromkeys([*_claims(workload), *local]))
 
@@ -86,6 +121,8 @@ def may_keep_data(workload: Workload) -> bool:
 def _claims(workload: Workload) -> Iterator[str]:
     for template in workload.spec.get("volumeClaimTemplates") or []:
         yield f"claim template {(template.get('metadata') or {}).get('name')}"
+
     for volume in workload.pod.get("volumes") or []:
-        if (claim := volume.get("persistentVolumeClaim")) and not claim.get("readOnly"):
+        claim = volume.get("persistentVolumeClaim")
+        if claim and not claim.get("readOnly"):
             yield f"claim {claim.get('claimName')}"

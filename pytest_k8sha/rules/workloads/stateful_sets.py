@@ -26,19 +26,31 @@ RESTARTS = 5
     impact="observe",
     why="If a member is already missing, the next failure may cause a loss of quorum or an outage.",
     remedy="Read the events of the pod or claim that the finding names.",
-    controls=["SOC2:A1.2", "ISO-27001:A.8.14", "NIST-800-53r5:CP-2", "NIST-800-53r5:SI-13", "DORA:7"],
+    controls=[
+        "SOC2:A1.2",
+        "ISO-27001:A.8.14",
+        "NIST-800-53r5:CP-2",
+        "NIST-800-53r5:SI-13",
+        "DORA:7",
+    ],
     causes=[Cause("unhealthy-statefulset")],
     on_copy="configuration",
     needs_cluster="pods and claims",
 )
 def check_health(cluster: Cluster, inventory: Inventory, judge: Judge) -> None:
-    require([workload for workload in inventory.scalable if workload.kind == "StatefulSet"], "running StatefulSet")
+    require(
+        [workload for workload in inventory.scalable if workload.kind == "StatefulSet"],
+        "running StatefulSet",
+    )
     judge.add(health(inventory, cluster.snapshot.list("v1", "PersistentVolumeClaim")))
 
 
 def health(inventory: Inventory, claims: Iterable[Mapping[str, Any]]) -> Iterator[Finding]:
     """Evaluates the health of each StatefulSet. ``claims`` are all PersistentVolumeClaims."""
-    statuses = {(c["metadata"].get("namespace", ""), c["metadata"]["name"]): c.get("status") or {} for c in claims}
+    statuses = {
+        (c["metadata"].get("namespace", ""), c["metadata"]["name"]): c.get("status") or {}
+        for c in claims
+    }
     phases = {key: status.get("phase", "") for key, status in statuses.items()}
     for workload in inventory.workloads:
         if workload.kind != "StatefulSet" or workload.derived:
@@ -46,8 +58,11 @@ def health(inventory: Inventory, claims: Iterable[Mapping[str, Any]]) -> Iterato
         if not workload.replicas:
             yield Finding.skipped(workload, "it is scaled to 0", code="scaled-to-zero")
             continue
+
         problems = [*_pods(inventory, workload), *_claims(workload, phases)]
-        observation = "; ".join(text for _, text in problems) or f"{workload.replicas} pods are ready"
+        observation = (
+            "; ".join(text for _, text in problems) or f"{workload.replicas} pods are ready"
+        )
         rule = f"all pods are ready, no container was restarted more than {RESTARTS} times, and every claim is bound"
         remedy = "read the events of the pod or claim that is named, and the log of the container's last run"
         code = code_of("unhealthy", (code for code, _ in problems))
@@ -59,9 +74,11 @@ def _pods(inventory: Inventory, workload: Workload) -> Iterator[tuple[str, str]]
     ready = sum(is_ready(pod) for pod in pods)
     if ready < workload.replicas:
         yield "pods-not-ready", f"{ready} of {workload.replicas} pods are ready"
+
     for pod in pods:
         for container in container_statuses(pod):
-            if (restarts := int(container.get("restartCount") or 0)) > RESTARTS:
+            restarts = int(container.get("restartCount") or 0)
+            if restarts > RESTARTS:
                 text = f"{container['name']} of {pod['metadata']['name']} was restarted {restarts} times"
                 yield "frequent-restarts", text
 
@@ -72,5 +89,6 @@ def _claims(workload: Workload, phases: Mapping[tuple[str, str], str]) -> Iterat
     for template in workload.spec.get("volumeClaimTemplates") or []:
         for number in range(first, first + workload.replicas):
             name = f"{template['metadata']['name']}-{workload.name}-{number}"
-            if (phase := phases.get((workload.namespace, name), "missing")) != "Bound":
+            phase = phases.get((workload.namespace, name), "missing")
+            if phase != "Bound":
                 yield "claim-not-bound", f"claim {name} is {phase}"

@@ -25,17 +25,31 @@ def runs_to_completion(pod: Object) -> bool:
 def by_owner(inventory: Inventory) -> dict[ObjectRef, list[Object]]:
     """The running and pending pods of no workload, by their owner; a pod without one stands for itself."""
     managed = {id(pod) for workload in inventory.workloads for pod in inventory.pods_of(workload)}
-    above = {replica_set["metadata"].get("uid"): controller(replica_set) for replica_set in inventory.replica_sets}
+    above = {
+        replica_set["metadata"].get("uid"): controller(replica_set)
+        for replica_set in inventory.replica_sets
+    }
     pods_by_owner: dict[ObjectRef, list[Object]] = {}
-    versions: dict[tuple[str, str, str], str] = {}  # pods may refer to one owner by several API versions
+    # pods may refer to one owner by several API versions.
+    versions: dict[tuple[str, str, str], str] = {}
     for pod in inventory.pods:
         if id(pod) in managed:
             continue
-        meta, owner = pod["metadata"], owner_of(pod)
+
+        meta = pod["metadata"]
+        owner = owner_of(pod)
         owner = above.get(owner.get("uid")) or owner
-        if not (meta.get("deletionTimestamp") or is_terminated(pod) or owner.get("kind") in NO_SERVICE):
-            key = owner.get("kind", "Pod"), owner.get("name", meta["name"]), meta.get("namespace", "")
-            ref = ObjectRef(*key, api_version=versions.setdefault(key, owner.get("apiVersion", "v1")))
+        if not (
+            meta.get("deletionTimestamp") or is_terminated(pod) or owner.get("kind") in NO_SERVICE
+        ):
+            key = (
+                owner.get("kind", "Pod"),
+                owner.get("name", meta["name"]),
+                meta.get("namespace", ""),
+            )
+            ref = ObjectRef(
+                *key, api_version=versions.setdefault(key, owner.get("apiVersion", "v1"))
+            )
             pods_by_owner.setdefault(ref, []).append(pod)
     return pods_by_owner
 
@@ -44,11 +58,17 @@ def unjudged(inventory: Inventory) -> Iterator[Finding]:
     """Skips the pods of no workload, and gives the reason."""
     for owner, pods in by_owner(inventory).items():
         if all(map(runs_to_completion, pods)):
-            yield Finding.not_applicable(owner, "its pods run to completion, so it is not a service")
+            yield Finding.not_applicable(
+                owner, "its pods run to completion, so it is not a service"
+            )
         elif not owner_of(pods[0]):
-            yield Finding.skipped(owner, "a pod without a controller has no replicas and no template")
+            yield Finding.skipped(
+                owner, "a pod without a controller has no replicas and no template"
+            )
         else:
-            yield Finding.skipped(owner, f"its {len(pods)} pods belong to no workload that is checked")
+            yield Finding.skipped(
+                owner, f"its {len(pods)} pods belong to no workload that is checked"
+            )
 
 
 def left_out(inventory: Inventory) -> Iterator[Finding]:
@@ -58,7 +78,8 @@ def left_out(inventory: Inventory) -> Iterator[Finding]:
         if workload.scalable and not inventory.wanted(workload):
             scaler = inventory.indexes.autoscaler_of(workload)
             hint = " although it has an autoscaler (see AVL-HPA-001)" if scaler else ""
-            if reason := scale_to_zero.intended(inventory.indexes, workload):
+            reason = scale_to_zero.intended(inventory.indexes, workload)
+            if reason:
                 yield Finding.skipped(workload, reason)
             else:
                 yield Finding.skipped(workload, f"it is scaled to 0{hint}", code="scaled-to-zero")

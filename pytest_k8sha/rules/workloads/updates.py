@@ -12,12 +12,25 @@ from pytest_k8sha.clusters.kube.quantity import scaled
 from pytest_k8sha.core.errors import Inconclusive, RequestError
 from pytest_k8sha.core.finding import Finding, Location
 from pytest_k8sha.rules.catalogue import Cause, check
-from pytest_k8sha.rules.workloads import custom_kinds, remedies, shared_claims, surge, unmanaged_pods
+from pytest_k8sha.rules.workloads import (
+    custom_kinds,
+    remedies,
+    shared_claims,
+    surge,
+    unmanaged_pods,
+)
 from pytest_k8sha.rules.workloads.budget_arithmetic import counts, selected_replicas
 from pytest_k8sha.rules.workloads.controls import REDUNDANCY
 from pytest_k8sha.rules.workloads.fixes import rollouts
 from pytest_k8sha.rules.workloads.fixes.planner import with_fixes
-from pytest_k8sha.rules.workloads.model import ALONE, SINGLE_WORKER, Inventory, Object, Workload, subject
+from pytest_k8sha.rules.workloads.model import (
+    ALONE,
+    SINGLE_WORKER,
+    Inventory,
+    Object,
+    Workload,
+    subject,
+)
 from pytest_k8sha.rules.workloads.objects import is_terminated, value_at
 from pytest_k8sha.rules.workloads.restarts.lookup import Lookup
 from pytest_k8sha.rules.workloads.restarts.next_pods import NextPod, predict
@@ -53,7 +66,11 @@ def _rollout_in(manifests: Manifests) -> Iterator[Finding]:
     controls=REDUNDANCY,
     on_manifests=_rollout_in,
     causes=[
-        Cause("update-removes-too-many", "maintenance", "{object} {loses|lose} too many replicas during an update"),
+        Cause(
+            "update-removes-too-many",
+            "maintenance",
+            "{object} {loses|lose} too many replicas during an update",
+        ),
         Cause(
             "recreate-strategy",
             "maintenance",
@@ -87,35 +104,55 @@ def rollout(inventory: Inventory) -> Iterator[Finding]:
 
     @cache
     def next_pods() -> dict[int, NextPod]:
-        return {id(pod.workload): pod for pod in predict(inventory, lambda _: False) if isinstance(pod, NextPod)}
+        return {
+            id(pod.workload): pod
+            for pod in predict(inventory, lambda _: False)
+            if isinstance(pod, NextPod)
+        }
 
     def with_room(workload: Workload, passed: Finding) -> Finding:
         with suppress(Inconclusive, RequestError):
-            if value_at(inventory.nodes[0], "status.allocatable") and (pod := next_pods().get(id(workload))):
+            if value_at(inventory.nodes[0], "status.allocatable") and (
+                pod := next_pods().get(id(workload))
+            ):
                 is_needed = not rollouts.unavailable(workload, workload.replicas)
                 return placement.extra_pod(pod, is_needed=is_needed) or passed
-        return replace(passed, seen=f"{passed.seen} (free resources are unknown, and not evaluated)")
+
+        return replace(
+            passed, seen=f"{passed.seen} (free resources are unknown, and not evaluated)"
+        )
 
     placement = Placement(inventory, Lookup(inventory.objects))
-    budgets, topology = {subject(budget): budget for budget in inventory.budgets}, Topology(inventory)
+    budgets = {subject(budget): budget for budget in inventory.budgets}
+    topology = Topology(inventory)
     for workload in (w for w in inventory.workloads if w.scalable and inventory.wanted(w)):
         if not (workload.builtin or custom_kinds.of(workload)) or workload.derived:
-            result = Finding.skipped(workload, f"the update strategy of this {workload.kind} is not evaluated")
+            result = Finding.skipped(
+                workload, f"the update strategy of this {workload.kind} is not evaluated"
+            )
         elif workload.kind == "StatefulSet":
             result = _stateful_rollout(workload)
             if result.is_failed and inventory.indexes.replica_group(workload):
-                result = Finding.not_applicable(workload, "its operator updates it as one of several replicas")
+                result = Finding.not_applicable(
+                    workload, "its operator updates it as one of several replicas"
+                )
         elif inventory.must_run_alone(workload):
             result = Finding.not_applicable(workload, ALONE)
         elif value_at(workload.spec, "strategy.type") == "Recreate":
             result = _recreate(inventory, topology, workload)
         else:
             result = _rolling(inventory, topology, workload, allowed)
-        if result.is_failed and not result.code.startswith(_NO_SURGE) and inventory.is_single_worker(workload):
+
+        if (
+            result.is_failed
+            and not result.code.startswith(_NO_SURGE)
+            and inventory.is_single_worker(workload)
+        ):
             result = Finding.not_applicable(workload, SINGLE_WORKER)
         if result.is_passed and inventory.nodes:
             result = _doubt(topology, workload) or with_room(workload, result)
         yield result
+
     yield from unmanaged_pods.left_out(inventory)
 
 
@@ -123,18 +160,30 @@ def _doubt(topology: Topology, workload: Workload) -> Finding | None:
     """Why constraints or a quota may keep a new pod from running."""
     pods = [pod for pod in topology.inventory.pods_of(workload) if not is_terminated(pod)]
     constraints = [term for term in required_terms(workload) if term.is_constraint]
-    terms = [term for term in constraints if not term.per_revision]  # they count old pods, and can exclude the others
-    is_tight = terms and (terms != constraints or Scheduling(topology, workload, pods, len(pods) + 1, terms).is_stuck())
-    if cause := "its spread constraints" if is_tight else topology.dependence(workload):
+    # They count old pods, and can exclude the others.
+    terms = [term for term in constraints if not term.per_revision]
+    is_tight = terms and (
+        terms != constraints
+        or Scheduling(topology, workload, pods, len(pods) + 1, terms).is_stuck()
+    )
+    cause = "its spread constraints" if is_tight else topology.dependence(workload)
+    if cause:
         return Finding.inconclusive(workload, f"a new pod may stay Pending because of {cause}")
-    if quota := next(surge.quotas(topology.inventory, workload, 0), None):
-        return Finding.skipped(workload, f"{quota.reason}, so other pods may take the place of one that stops")
+
+    quota = next(surge.quotas(topology.inventory, workload, 0), None)
+    if quota:
+        return Finding.skipped(
+            workload, f"{quota.reason}, so other pods may take the place of one that stops"
+        )
     return None
 
 
 def _recreate(inventory: Inventory, topology: Topology, workload: Workload) -> Finding:
     if inventory.indexes.replica_group(workload):
-        return Finding.not_applicable(workload, "its operator updates it as one of several replicas")
+        return Finding.not_applicable(
+            workload, "its operator updates it as one of several replicas"
+        )
+
     remedy = "set spec.strategy.type: RollingUpdate with rollingUpdate.maxUnavailable: 0, maxSurge: 1 if that pod fits"
     if inventory.wanted(workload) == 1 and (choices := shared_claims.decision(workload)):
         remedy = f"keep Recreate, so that two pods never run at once, and {choices}"
@@ -145,26 +194,41 @@ def _recreate(inventory: Inventory, topology: Topology, workload: Workload) -> F
             remedy = "set spec.strategy.type: RollingUpdate with rollingUpdate.maxUnavailable: 1, maxSurge: 0"
     elif inventory.wanted(workload) == 1:
         remedy = shared_claims.qualified(workload, remedy)
-    observation = "strategy Recreate: every update stops all replicas before the first new one starts"
+
+    observation = (
+        "strategy Recreate: every update stops all replicas before the first new one starts"
+    )
     field = "spec.strategy.type"
-    return Finding.failed(workload, observation, rule=_RULE, remedy=remedy, field=field, code="recreate-strategy")
+    return Finding.failed(
+        workload, observation, rule=_RULE, remedy=remedy, field=field, code="recreate-strategy"
+    )
 
 
 def _parameters(workload: Workload) -> tuple[str, Object]:
     """The path of the fields maxUnavailable and maxSurge, and their values."""
-    if custom := custom_kinds.of(workload):
+    custom = custom_kinds.of(workload)
+    if custom:
         return custom.update_parameters(workload)
-    return "spec.strategy.rollingUpdate", (workload.spec.get("strategy") or {}).get("rollingUpdate") or {}
+    return "spec.strategy.rollingUpdate", (workload.spec.get("strategy") or {}).get(
+        "rollingUpdate"
+    ) or {}
 
 
-def _rolling(inventory: Inventory, topology: Topology, workload: Workload, allowed: Callable[[str], int]) -> Finding:
+def _rolling(
+    inventory: Inventory, topology: Topology, workload: Workload, allowed: Callable[[str], int]
+) -> Finding:
     replicas, (path, parameters) = inventory.wanted(workload), _parameters(workload)
     max_unavailable = parameters.get("maxUnavailable", "25%")
     unavailable = min(replicas, scaled(max_unavailable, replicas, up=False))
     if not unavailable and not scaled(parameters.get("maxSurge", "25%"), replicas, up=True):
         unavailable = min(replicas, 1)  # else no update could begin (``ResolveFenceposts``)
+
     # The budget's other workloads are assumed to have all their replicas.
-    budgets = [b for b in inventory.budgets_of(workload) if selected_replicas(inventory, b, workload) == replicas]
+    budgets = [
+        b
+        for b in inventory.budgets_of(workload)
+        if selected_replicas(inventory, b, workload) == replicas
+    ]
     stay = max([1, *(replicas - allowed(subject(budget)) for budget in budgets)])
     on_full_nodes = "maxUnavailable: 1, or " if replicas > stay else ""
     result = Finding.that(
@@ -177,10 +241,16 @@ def _rolling(inventory: Inventory, topology: Topology, workload: Workload, allow
         field=f"{path}.maxUnavailable",
         code="max-unavailable-too-high",
     )
-    obstacle = None if result.is_passed and unavailable else surge.obstacle(inventory, topology.autoscalers, workload)
+    obstacle = (
+        None
+        if result.is_passed and unavailable
+        else surge.obstacle(inventory, topology.autoscalers, workload)
+    )
     if obstacle is None:
         choices = shared_claims.decision(workload) if result.is_failed and replicas == 1 else ""
-        return replace(result, remedy=choices or result.remedy)  # a surge pod would be a second replica
+        # A surge pod would be a second replica.
+        return replace(result, remedy=choices or result.remedy)
+
     if obstacle.claim:
         remedy = "stop the old pod first (spec.strategy.type: Recreate, without spec.strategy.rollingUpdate)"
     elif replicas > stay:
@@ -190,12 +260,19 @@ def _rolling(inventory: Inventory, topology: Topology, workload: Workload, allow
     else:
         remedy = f"stop an old pod first ({path}.maxUnavailable: 1, maxSurge: 0), which leaves {replicas - 1} serving "
         remedy += f"during an update; or {obstacle.remedy}"
+
     if unavailable:
-        return replace(result, remedy=f"{remedy} (not 0, as {obstacle.reason})", location=Location(path))
-    observation = f"maxUnavailable {max_unavailable} of {replicas} stops no pod until a new one is ready"
+        return replace(
+            result, remedy=f"{remedy} (not 0, as {obstacle.reason})", location=Location(path)
+        )
+
+    observation = (
+        f"maxUnavailable {max_unavailable} of {replicas} stops no pod until a new one is ready"
+    )
     observation += f", and {obstacle.reason}"
     if not obstacle.certain:
         return Finding.inconclusive(workload, observation)
+
     rule = "an update can finish: an old pod may stop first, or an additional pod can start"
     code = f"{_NO_SURGE}:{obstacle.code}"
     return Finding.failed(workload, observation, rule=rule, remedy=remedy, field=path, code=code)
@@ -205,14 +282,21 @@ def _stateful_rollout(workload: Workload) -> Finding:
     strategy = workload.spec.get("updateStrategy") or {}
     max_unavailable = (strategy.get("rollingUpdate") or {}).get("maxUnavailable", 1)
     # The controller rounds down, though the API reference says up (``getStatefulSetMaxUnavailable``).
-    unavailable = min(workload.replicas, max(1, scaled(max_unavailable, workload.replicas, up=False)))
+    unavailable = min(
+        workload.replicas, max(1, scaled(max_unavailable, workload.replicas, up=False))
+    )
     if strategy.get("type") == "OnDelete":
         return Finding.not_applicable(
             workload, "updateStrategy OnDelete: pods are updated only when an operator deletes them"
         )
+
     remedy = "set spec.updateStrategy.rollingUpdate.maxUnavailable: 1"
     if workload.replicas <= 1:
         remedy = shared_claims.qualified(workload, "set spec.replicas: 2 or more")
-    text, code = f"an update stops {unavailable} of {workload.replicas} replicas at a time", "max-unavailable-too-high"
+
+    text = f"an update stops {unavailable} of {workload.replicas} replicas at a time"
+    code = "max-unavailable-too-high"
     is_available = workload.replicas - unavailable >= 1
-    return Finding.that(is_available, workload, text, rule=_RULE, remedy=remedy, field="spec.replicas", code=code)
+    return Finding.that(
+        is_available, workload, text, rule=_RULE, remedy=remedy, field="spec.replicas", code=code
+    )

@@ -44,11 +44,14 @@ class ClusterState:
         pods = {
             (pod["metadata"]["namespace"], controller(pod).get("name")): pod
             for pod in self.pods
-            if pod["metadata"]["namespace"] in SYSTEM_NAMESPACES and controller(pod).get("kind") != "Node"
+            if pod["metadata"]["namespace"] in SYSTEM_NAMESPACES
+            and controller(pod).get("kind") != "Node"
         }
         samples = list(pods.values()) or [{"metadata": {"namespace": "kube-system"}}]
         homes = ((pod, self.namespace(pod["metadata"]["namespace"])) for pod in samples)
-        return [request for pod, home in homes for request in admission_requests.to_start(pod, home)]
+        return [
+            request for pod, home in homes for request in admission_requests.to_start(pod, home)
+        ]
 
     @cached_property
     def dependencies(self) -> dict[str, set[str]]:
@@ -56,14 +59,21 @@ class ClusterState:
         servers = {hook.place: hook for hook in self.hooks}
         edges: dict[str, set[str]] = {service: set() for service in servers}
         for hook in self.hooks:
-            edges[hook.place] |= {service for service, other in servers.items() if _blocks(hook, other)}
+            edges[hook.place] |= {
+                service for service, other in servers.items() if _blocks(hook, other)
+            }
         return edges
 
 
 def _blocks(hook: Hook, other: Hook) -> bool | None:
     """Whether a webhook keeps the pods of another Service from starting while it is down; None if that is unknown."""
     same_server = hook.place == other.place or (hook.pods and hook.pods == other.pods)
-    return hook.fails and not same_server and other.has_selector and hook.matches(other.startup_requests)
+    return (
+        hook.fails
+        and not same_server
+        and other.has_selector
+        and hook.matches(other.startup_requests)
+    )
 
 
 def _failed(hook: Hook, code: str, observation: str, remedy: str) -> Finding:
@@ -80,19 +90,36 @@ def problems(selected: Sequence[Hook], state: ClusterState) -> Iterator[Finding]
             yield from _ca_bundle(hook)
         elif not hook.fails:
             yield from _lease_timeout(hook, state)
+
     yield from _total_timeout(selected, state)
 
 
 def _port(hook: Hook) -> Iterator[Finding]:
-    spec, number = hook.service.get("spec"), hook.webhook["clientConfig"]["service"].get("port", 443)
+    spec = hook.service.get("spec")
+    number = hook.webhook["clientConfig"]["service"].get("port", 443)
     if not spec or spec.get("type") == "ExternalName":
         return
-    if (port := next((p for p in spec.get("ports") or [] if p["port"] == number), None)) is None:
-        observation = f"its Service has no port {number}, so every request that it matches is rejected"
-        yield _failed(hook, "missing-port", observation, "set clientConfig.service.port to a port of the Service")
+
+    port = next((p for p in spec.get("ports") or [] if p["port"] == number), None)
+    if port is None:
+        observation = (
+            f"its Service has no port {number}, so every request that it matches is rejected"
+        )
+        yield _failed(
+            hook,
+            "missing-port",
+            observation,
+            "set clientConfig.service.port to a port of the Service",
+        )
     elif isinstance(target := port.get("targetPort"), str) and hook.pods:
-        containers = [container for pod in hook.pods for container in pod_resources.containers(pod["spec"])]
-        if not any(p.get("name") == target for container in containers for p in container.get("ports") or []):
+        containers = [
+            container for pod in hook.pods for container in pod_resources.containers(pod["spec"])
+        ]
+        if not any(
+            p.get("name") == target
+            for container in containers
+            for p in container.get("ports") or []
+        ):
             observation = f"no pod has the port {target} that its Service targets, so the Service has no endpoints"
             remedy = "set targetPort of the Service to a port of the pods"
             yield _failed(hook, "missing-target-port", observation, remedy)
@@ -107,22 +134,33 @@ def _ca_bundle(hook: Hook) -> Iterator[Finding]:
         "cert-manager's cainjector, check that controller, and that no deployment tool resets the field"
     )
     if not bundle:
-        if hook.has_selector:  # another server may have a certificate that the API server trusts by default
+        # Another server may have a certificate that the API server trusts by default.
+        if hook.has_selector:
             observation = (
-                "its caBundle is empty, so the API server verifies its certificate with the system's trust roots only"
+                "its caBundle is empty, so the API server verifies its "
+                "certificate with the system's trust roots only"
             )
             yield _failed(hook, "empty-ca-bundle", observation, remedy)
         return
+
     try:
         certificates = x509.load_pem_x509_certificates(base64.b64decode(bundle))
     except ValueError:
-        yield _failed(hook, "malformed-ca-bundle", "its caBundle is not a list of PEM certificates", remedy)
+        yield _failed(
+            hook, "malformed-ca-bundle", "its caBundle is not a list of PEM certificates", remedy
+        )
         return
+
     now = clock.wall()
     if all(certificate.not_valid_after_utc < now for certificate in certificates):
         ended = max(certificate.not_valid_after_utc for certificate in certificates)
         observation = f"its caBundle expired on {ended:%Y-%m-%d}, so every request that it matches is rejected"
-        yield _failed(hook, "expired-ca-bundle", observation, f"renew the CA and the serving certificate; {remedy}")
+        yield _failed(
+            hook,
+            "expired-ca-bundle",
+            observation,
+            f"renew the CA and the serving certificate; {remedy}",
+        )
 
 
 def _cycle(hook: Hook, state: ClusterState) -> Iterator[Finding]:
@@ -139,11 +177,15 @@ def _cycle(hook: Hook, state: ClusterState) -> Iterator[Finding]:
                 visited.update(following)
                 paths.extend([*path, service] for service in following)
                 continue
+
             chain = ", whose webhook must admit the pods of ".join([*path, hook.place])
             text = f"dependency cycle: it must admit the pods of {chain}; if all are down, none of them can start"
             if certainty is None:
-                yield Finding.inconclusive(hook, f"unless its matchConditions exclude them, a {text}")
+                yield Finding.inconclusive(
+                    hook, f"unless its matchConditions exclude them, a {text}"
+                )
                 return
+
             namespace = servers[path[0]].home["metadata"]["name"]
             remedy = f"add {namespace} to a namespaceSelector with {NAME_LABEL} NotIn, in one webhook of the cycle "
             remedy += "that the excluded pods can run without"
@@ -154,6 +196,7 @@ def _cycle(hook: Hook, state: ClusterState) -> Iterator[Finding]:
 def _cluster_requests(hook: Hook, state: ClusterState) -> Iterator[Finding]:
     if not hook.has_selector:  # its server does not run in this cluster's pods
         return
+
     exclude = f"with a namespaceSelector ({NAME_LABEL} NotIn)"
     nodes = [request for node in state.nodes for request in admission_requests.to_join(node)]
     leases = list(admission_requests.to_renew_leases(state.namespaces))
@@ -177,10 +220,17 @@ def _cluster_requests(hook: Hook, state: ClusterState) -> Iterator[Finding]:
             "exclude the group system:nodes and the node controller with matchConditions, or remove the rule for nodes",
         ),
     ):
-        if matched := _names(request for request in requests if request.matched_by(hook.webhook)):
-            yield _failed(hook, code, f"it fails closed on {matched}: while it is down, {effect}", remedy)
-        elif unknown := _names(request for request in requests if request.matched_by(hook.webhook) is None):
-            yield Finding.inconclusive(hook, f"cannot evaluate whether its matchConditions exclude {unknown}")
+        matched = _names(request for request in requests if request.matched_by(hook.webhook))
+        if matched:
+            yield _failed(
+                hook, code, f"it fails closed on {matched}: while it is down, {effect}", remedy
+            )
+        elif unknown := _names(
+            request for request in requests if request.matched_by(hook.webhook) is None
+        ):
+            yield Finding.inconclusive(
+                hook, f"cannot evaluate whether its matchConditions exclude {unknown}"
+            )
 
 
 def _names(requests: Iterable[Request]) -> str:
@@ -203,17 +253,26 @@ def _total_timeout(selected: Sequence[Hook], state: ClusterState) -> Iterator[Fi
     fail_open = [hook for hook in state.hooks if not hook.fails]
     if _delay(fail_open) < REQUEST_DEADLINE:
         return
-    samples = {(pod["metadata"]["namespace"], controller(pod).get("name")): pod for pod in state.pods}
+
+    samples = {
+        (pod["metadata"]["namespace"], controller(pod).get("name")): pod for pod in state.pods
+    }
     reported = set()
     for (namespace, _), pod in sorted(samples.items(), key=lambda item: item[0][0]):
         request = admission_requests.to_create(pod, state.namespace(namespace))
         called = [hook for hook in fail_open if request.matched_by(hook.webhook)]
-        slowest = max((hook for hook in selected if hook in called), key=lambda hook: hook.timeout, default=None)
+        slowest = max(
+            (hook for hook in selected if hook in called),
+            key=lambda hook: hook.timeout,
+            default=None,
+        )
         if slowest and _delay(called) >= REQUEST_DEADLINE and str(slowest) not in reported:
             reported.add(str(slowest))
             timeouts = ", ".join(f"{hook.webhook['name']} {hook.timeout} s" for hook in called)
             cause = f"the timeouts of the fail-open webhooks for {request} add up to {_delay(called)} s ({timeouts})"
-            effect = f"the request exceeds the API server's deadline of {REQUEST_DEADLINE} s and fails"
+            effect = (
+                f"the request exceeds the API server's deadline of {REQUEST_DEADLINE} s and fails"
+            )
             observation = f"{cause}: if they are unreachable, {effect}"
             remedy = f"lower timeoutSeconds until the sum is well below {REQUEST_DEADLINE} s, or narrow the selectors"
             yield _failed(slowest, "timeouts-exceed-request-deadline", observation, remedy)

@@ -74,8 +74,14 @@ class Hook:
         """The requests that bring back its pods. If none is left, the selector of its Service gives their labels."""
         labels = (self.service.get("spec") or {}).get("selector") or {}
         absent = {"metadata": {"namespace": self.home["metadata"]["name"], "labels": labels}}
-        pods = {controller(pod).get("uid") or id(pod): pod for pod in self.pods}.values() or [absent]
-        return [request for pod in pods for request in admission_requests.to_serve(pod, self.home, self.service)]
+        pods = {controller(pod).get("uid") or id(pod): pod for pod in self.pods}.values() or [
+            absent
+        ]
+        return [
+            request
+            for pod in pods
+            for request in admission_requests.to_serve(pod, self.home, self.service)
+        ]
 
     def matches(self, requests: Iterable[admission_requests.Request]) -> bool | None:
         """Whether the webhook is called for one of the requests; None if its matchConditions cannot be evaluated."""
@@ -109,21 +115,27 @@ class Hook:
 
     def looks_at(self, namespace: Mapping[str, Any]) -> bool:
         """Whether the webhook's namespaceSelector matches a namespace."""
-        return selects(self.webhook.get("namespaceSelector") or {}, admission_requests.namespace_labels(namespace))
+        return selects(
+            self.webhook.get("namespaceSelector") or {},
+            admission_requests.namespace_labels(namespace),
+        )
 
 
 def read(cluster: Cluster, namespaces: Iterable[str] = ()) -> list[Hook]:
     """Reads the webhooks whose Service is in the given namespaces, or else in any that the provider does not manage.
     Omits webhooks that are called by URL. Raises `NotEvaluated` if there is none."""
     chosen = set(namespaces)
-    if not (hooks := [hook for hook in read_all(cluster) if is_selected(hook, chosen)]):
+    hooks = [hook for hook in read_all(cluster) if is_selected(hook, chosen)]
+    if not hooks:
         raise NotEvaluated("no admission webhook is backed by a Service")
     return hooks
 
 
 def is_selected(hook: Hook, chosen: set[str]) -> bool:
     namespace = hook.home["metadata"]["name"]
-    return namespace in chosen if chosen else not is_managed(namespace)
+    if chosen:
+        return namespace in chosen
+    return not is_managed(namespace)
 
 
 def configured(cluster: Cluster) -> Iterator[tuple[str, str, Object]]:
@@ -137,25 +149,43 @@ def configured(cluster: Cluster) -> Iterator[tuple[str, str, Object]]:
 def read_all(cluster: Cluster) -> Iterator[Hook]:
     """The webhooks that have a Service, in all namespaces."""
     namespaces = {n["metadata"]["name"]: n for n in cluster.snapshot.list("v1", "Namespace")}
-    services = {(s["metadata"]["namespace"], s["metadata"]["name"]): s for s in cluster.snapshot.list("v1", "Service")}
-    pods = grouped((pod["metadata"]["namespace"], pod) for pod in cluster.snapshot.list("v1", "Pod"))
+    services = {
+        (s["metadata"]["namespace"], s["metadata"]["name"]): s
+        for s in cluster.snapshot.list("v1", "Service")
+    }
+    pods = grouped(
+        (pod["metadata"]["namespace"], pod) for pod in cluster.snapshot.list("v1", "Pod")
+    )
     for kind, configuration, webhook in configured(cluster):
         service_reference = (webhook.get("clientConfig") or {}).get("service") or {}
-        namespace, name = service_reference.get("namespace", ""), service_reference.get("name", "")
+        namespace = service_reference.get("namespace", "")
+        name = service_reference.get("name", "")
         if not name:
             continue
-        service = services.get((namespace, name), {"metadata": {"namespace": namespace, "name": name}, "spec": {}})
+
+        service = services.get(
+            (namespace, name), {"metadata": {"namespace": namespace, "name": name}, "spec": {}}
+        )
         selector = (service.get("spec") or {}).get("selector")
         selected = [pod for pod in pods.get(namespace, []) if covers(selector, labels_of(pod))]
         home = namespaces.get(namespace, {"metadata": {"name": namespace}})
-        yield Hook(configuration, webhook, tuple(selected), home, service, mutating=kind.startswith("Mutating"))
+        yield Hook(
+            configuration,
+            webhook,
+            tuple(selected),
+            home,
+            service,
+            mutating=kind.startswith("Mutating"),
+        )
 
 
 def judged(hooks: Iterable[Hook]) -> Iterator[Finding]:
     """Each webhook that fails closed has two ready pods on two nodes, and does not have to admit its own pods."""
     for hook in hooks:
         if not hook.fails:
-            yield Finding.not_applicable(hook, "it fails open (failurePolicy: Ignore), so writes succeed without it")
+            yield Finding.not_applicable(
+                hook, "it fails open (failurePolicy: Ignore), so writes succeed without it"
+            )
         elif not hook.webhook.get("rules"):
             yield Finding.not_applicable(hook, "it has no rules, so it is never called")
         elif not hook.service.get("spec"):
@@ -163,7 +193,9 @@ def judged(hooks: Iterable[Hook]) -> Iterator[Finding]:
             remedy = "correct clientConfig.service, or delete the configuration if its program was uninstalled"
             yield Finding.failed(hook, text, rule=RULE, remedy=remedy, code="missing-service")
         elif not hook.has_selector:
-            yield Finding.skipped(hook, "its Service selects no pods, so its replicas are not known")
+            yield Finding.skipped(
+                hook, "its Service selects no pods, so its replicas are not known"
+            )
         else:
             yield _replicas(hook)
             yield _own_pods(hook)
@@ -180,20 +212,32 @@ def _replicas(hook: Hook) -> Finding:
 
 def _own_pods(hook: Hook) -> Finding:
     requests = list(hook.startup_requests)
-    mounts_secret = any("secret" in volume for pod in hook.pods for volume in pod["spec"].get("volumes") or [])
-    if mounts_secret and not hook.webhook.get("objectSelector"):  # the labels of the Secret are not read
+    mounts_secret = any(
+        "secret" in volume for pod in hook.pods for volume in pod["spec"].get("volumes") or []
+    )
+    # The labels of the Secret are not read.
+    if mounts_secret and not hook.webhook.get("objectSelector"):
         # Its serving certificate cannot be issued or renewed once the webhook is down for lack of it.
-        requests += [admission_requests.Request(verb, "", "secrets", hook.home) for verb in ("CREATE", "UPDATE")]
-    name, blocks = f"{hook}, its own pods", hook.matches(requests)
+        requests += [
+            admission_requests.Request(verb, "", "secrets", hook.home)
+            for verb in ("CREATE", "UPDATE")
+        ]
+
+    name = f"{hook}, its own pods"
+    blocks = hook.matches(requests)
     if blocks is None:
         reason = "cannot evaluate whether its matchConditions exclude its own pods"
         return Finding.inconclusive(name, reason, about=hook)
+
     matched = sorted({str(request) for request in requests if request.matched_by(hook.webhook)})
     observation = "it does not intercept its own pods"
     if any(request.startswith("CREATE pods in") for request in matched):
         observation = "it must admit its own pods: if all of them are down, none can be recreated"
     elif matched:
-        observation = f"it must allow {', '.join(matched)}: while it is down, its own recovery is blocked"
+        observation = (
+            f"it must allow {', '.join(matched)}: while it is down, its own recovery is blocked"
+        )
+
     return Finding.that(
         not blocks,
         name,

@@ -9,7 +9,13 @@ from typing import Any
 
 from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.rules.workloads.injectors import proxy_names
-from pytest_k8sha.rules.workloads.objects import Object, annotations_of, group_of, labels_of, owner_of
+from pytest_k8sha.rules.workloads.objects import (
+    Object,
+    annotations_of,
+    group_of,
+    labels_of,
+    owner_of,
+)
 
 KINDS = ("Deployment", "StatefulSet", "DaemonSet")
 """The built-in kinds of workloads."""
@@ -68,7 +74,9 @@ class Workload:
         return ObjectRef(self.kind, self.name, self.namespace, self.obj.get("apiVersion", ""))
 
     def __str__(self) -> str:
-        return f"{self.kind} {self.namespace}/{self.name}" + (f" ({self.suffix})" if self.suffix else "")
+        return f"{self.kind} {self.namespace}/{self.name}" + (
+            f" ({self.suffix})" if self.suffix else ""
+        )
 
     @cached_property
     def builtin(self) -> bool:
@@ -84,12 +92,18 @@ class Workload:
     def operator(self) -> Mapping[str, Any]:
         """The reference to the resource from which an operator generates the pods, and which users edit instead of a
         pod template. Empty for a workload that users edit directly."""
-        reference = {"apiVersion": self.obj.get("apiVersion", ""), "kind": self.kind, "name": self.name}
+        reference = {
+            "apiVersion": self.obj.get("apiVersion", ""),
+            "kind": self.kind,
+            "name": self.name,
+        }
         if self.derived and self.replicas_field:
             return reference
+
         owner = self.top_owner or owner_of(self.obj)
         if "." in group_of(owner):
             return owner
+
         return reference if self.derived else {}
 
     @property
@@ -100,14 +114,18 @@ class Workload:
         selector = spec.get("selector")
         if self.template is not None and not selector:
             spec["selector"] = {"matchLabels": self.labels}
-        elif selector and not self.builtin and not {"matchLabels", "matchExpressions"} & {*selector}:
+        elif (
+            selector and not self.builtin and not {"matchLabels", "matchExpressions"} & {*selector}
+        ):
             spec["selector"] = {"matchLabels": selector}  # a ReplicationController
         return spec
 
     @property
     def replicas(self) -> int:
         """The desired number of replicas; the API server's default is 1."""
-        replicas = (self.obj.get("spec") or {}).get("replicas") if self.count is None else self.count
+        replicas = (
+            (self.obj.get("spec") or {}).get("replicas") if self.count is None else self.count
+        )
         return 1 if replicas is None else int(replicas)
 
     @cached_property
@@ -158,7 +176,9 @@ class Workload:
 
 def long_running(pod_spec: Mapping[str, Any]) -> list[Object]:
     """The containers and the native sidecars of a pod spec."""
-    sidecars = [c for c in pod_spec.get("initContainers") or [] if c.get("restartPolicy") == "Always"]
+    sidecars = [
+        c for c in pod_spec.get("initContainers") or [] if c.get("restartPolicy") == "Always"
+    ]
     return [*(pod_spec.get("containers") or []), *sidecars]
 
 
@@ -168,7 +188,9 @@ def ports_of(containers: Iterable[Mapping[str, Any]]) -> list[Object]:
 
 def role_of(pod: Mapping[str, Any]) -> str:
     """Distinguishes the different programs that one owner runs: the pod's component label, or its main container."""
-    names = [str(container.get("name")) for container in (pod.get("spec") or {}).get("containers") or []]
+    names = [
+        str(container.get("name")) for container in (pod.get("spec") or {}).get("containers") or []
+    ]
     main = next((name for name in names if name not in proxy_names()), "")
     return labels_of(pod).get("app.kubernetes.io/component") or main or "pod"
 
@@ -179,4 +201,8 @@ def has_template(obj: Mapping[str, Any]) -> bool:
     if not isinstance(spec, dict) or not isinstance(spec.get("selector"), dict):
         return False
     pod = spec["template"].get("spec") if isinstance(spec.get("template"), dict) else None
-    return isinstance(pod, dict) and bool(pod.get("containers")) and isinstance(spec.get("replicas", 1), int)
+    return (
+        isinstance(pod, dict)
+        and bool(pod.get("containers"))
+        and isinstance(spec.get("replicas", 1), int)
+    )

@@ -31,7 +31,8 @@ if TYPE_CHECKING:
     from pytest_k8sha.rules.judge import Judge
     from pytest_k8sha.rules.workloads.webhooks import Hook
 
-RATE, TIMEOUT = 5.0, 5.0
+RATE = 5.0
+TIMEOUT = 5.0
 
 OBSERVE_SECONDS = 5.0
 """Seconds for which writes continue after all replicas are ready again: enough to measure an error rate of 5 %."""
@@ -58,20 +59,31 @@ class Write:
 
 
 def write_for(
-    hook: Hook, kinds: Iterable[Kind], spaces: Mapping[str, Object], listed: Callable[[Kind], Iterable[Object]]
+    hook: Hook,
+    kinds: Iterable[Kind],
+    spaces: Mapping[str, Object],
+    listed: Callable[[Kind], Iterable[Object]],
 ) -> Write | None:
     """Returns a write that the API server sends to the webhook: an update of an existing object, or else the creation
     of a copy. Returns None if the rules match no existing object. ``spaces`` maps names to namespaces."""
     # ConfigMaps are small and exist in every namespace. Webhooks are never called for webhook configurations.
     ranked = sorted(
-        (k for k in kinds if k.group != "admissionregistration.k8s.io" and "list" in k.verbs and "/" not in k.plural),
+        (
+            k
+            for k in kinds
+            if k.group != "admissionregistration.k8s.io"
+            and "list" in k.verbs
+            and "/" not in k.plural
+        ),
         key=lambda k: (k.qualified != "configmaps", k.qualified),
     )
 
     def matching(kind: Kind, operation: str) -> Iterator[Object]:
         if hook.catches(kind.group, kind.plural, operation):
             for obj in listed(kind):
-                namespace = spaces.get(obj["metadata"].get("namespace", "")) if kind.namespaced else None
+                namespace = (
+                    spaces.get(obj["metadata"].get("namespace", "")) if kind.namespaced else None
+                )
                 if hook.chooses(obj) and (namespace is None or hook.looks_at(namespace)):
                     yield obj
 
@@ -80,21 +92,37 @@ def write_for(
             meta = obj["metadata"]
             if not meta.get("ownerReferences"):  # an owned object may be replaced at any time
                 path = kind.path(meta.get("namespace", ""), meta["name"])
-                return Write("PATCH", path, {"metadata": {"annotations": {DRY_RUN_ANNOTATION: NONCE}}})
+                return Write(
+                    "PATCH", path, {"metadata": {"annotations": {DRY_RUN_ANNOTATION: NONCE}}}
+                )
+
     for kind in ranked:
         # Secret data must not leave the cluster.
-        for obj in matching(kind, "CREATE") if "create" in kind.verbs and kind.plural != "secrets" else ():
+        for obj in (
+            matching(kind, "CREATE") if "create" in kind.verbs and kind.plural != "secrets" else ()
+        ):
             return Write("POST", kind.path(obj["metadata"].get("namespace", "")), _copy(kind, obj))
     return None
 
 
 def _copy(kind: Kind, obj: Object) -> Object:
     """Returns a new object with the content of an existing one."""
-    meta = {key: value for key, value in obj["metadata"].items() if key in {"namespace", "labels", "annotations"}}
+    meta = {
+        key: value
+        for key, value in obj["metadata"].items()
+        if key in {"namespace", "labels", "annotations"}
+    }
     rest = {key: value for key, value in obj.items() if key not in {"metadata", "spec", "status"}}
-    copied = {**rest, "apiVersion": kind.api_version, "kind": kind.kind, "metadata": {**meta, "name": f"k8sha-{NONCE}"}}
+    copied = {
+        **rest,
+        "apiVersion": kind.api_version,
+        "kind": kind.kind,
+        "metadata": {**meta, "name": f"k8sha-{NONCE}"},
+    }
     if "spec" in obj:
-        copied["spec"] = {key: value for key, value in obj["spec"].items() if key not in CLUSTER_ASSIGNED_FIELDS}
+        copied["spec"] = {
+            key: value for key, value in obj["spec"].items() if key not in CLUSTER_ASSIGNED_FIELDS
+        }
     return copied
 
 
@@ -111,11 +139,15 @@ def _copy(kind: Kind, obj: Object) -> Object:
     requires=["nodes:real"],
     causes=[Cause("webhook-blocks-writes")],
 )
-def check_replica_loss(cluster: Cluster, namespaces: list[str], demands: Thresholds, judge: Judge) -> None:
+def check_replica_loss(
+    cluster: Cluster, namespaces: list[str], demands: Thresholds, judge: Judge
+) -> None:
     lose_replica(cluster, judge, demands["webhook"], namespaces)
 
 
-def lose_replica(cluster: Cluster, judge: Judge, threshold: TrialThreshold, namespaces: Iterable[str] = ()) -> None:
+def lose_replica(
+    cluster: Cluster, judge: Judge, threshold: TrialThreshold, namespaces: Iterable[str] = ()
+) -> None:
     """Gracefully deletes the pods behind each webhook's Service in turn, while writes call the webhook.
 
     All webhooks of a Service share its pods, so one webhook per Service is tested. Raises `NotEvaluated` if no webhook
@@ -126,7 +158,9 @@ def lose_replica(cluster: Cluster, judge: Judge, threshold: TrialThreshold, name
     single_replica = [hook for hook in hooks if hook.fails and len(hook.ready) < 2]
     probes = []
     for service_key in dict.fromkeys(hook.place for hook in hooks):
-        service_hooks = sorted((hook for hook in hooks if hook.place == service_key), key=lambda hook: not hook.fails)
+        service_hooks = sorted(
+            (hook for hook in hooks if hook.place == service_key), key=lambda hook: not hook.fails
+        )
         reason = _skip_reason(service_hooks[0], single_replica)
         if not reason:
             # The result of a fail-open webhook does not apply to a fail-closed one.
@@ -137,13 +171,17 @@ def lose_replica(cluster: Cluster, judge: Judge, threshold: TrialThreshold, name
                 probes.append(ServiceProbe(Subject(hook), hook.service, target, RATE, TIMEOUT))
         if reason:
             judge.inconclusive(service_hooks[0], reason)
-    lose_replicas(cluster, judge, probes, threshold, ReplicaFault("webhook", "delete", OBSERVE_SECONDS))
+
+    lose_replicas(
+        cluster, judge, probes, threshold, ReplicaFault("webhook", "delete", OBSERVE_SECONDS)
+    )
 
 
 def _skip_reason(hook: Hook, single_replica: Sequence[Hook]) -> str:
     """Returns the reason why no pod of the webhook may be deleted, or an empty string."""
     if not hook.ready:
         return "it has no ready pod to delete"
+
     blocker = next((other for other in single_replica if other.judges_pods_of(hook)), None)
     if blocker is not None and len(hook.ready) < 2:
         return f"its only pod was not deleted: {blocker} must admit the replacement, and would have no pod either"
@@ -153,10 +191,14 @@ def _skip_reason(hook: Hook, single_replica: Sequence[Hook]) -> str:
 def _find_write(cluster: Cluster, hooks: Sequence[Hook]) -> tuple[Hook, Write | None, str]:
     """Returns the first webhook that a write reaches, with that write. Otherwise returns the first webhook, with the
     reason why no write reaches it."""
-    namespaces = {name_of(namespace): namespace for namespace in cluster.snapshot.list("v1", "Namespace")}
+    namespaces = {
+        name_of(namespace): namespace for namespace in cluster.snapshot.list("v1", "Namespace")
+    }
     reasons = []
     for hook in hooks:
-        write = write_for(hook, cluster.kinds, namespaces, lambda k: cluster.snapshot.list(k.api_version, k.kind))
+        write = write_for(
+            hook, cluster.kinds, namespaces, lambda k: cluster.snapshot.list(k.api_version, k.kind)
+        )
         no_write = "its rules match no existing object that can be written"
         reason = _confirm_call(cluster, hook, write) if write else no_write
         if not reason:
@@ -170,7 +212,9 @@ def _confirm_call(cluster: Cluster, hook: Hook, write: Write) -> str:
     counts: dict[str, float] = {}
 
     def count_increased() -> bool:
-        cluster.client.request(write.method, write.path, query={"dryRun": "All"}, body=filled(write.body, nonce()))
+        cluster.client.request(
+            write.method, write.path, query={"dryRun": "All"}, body=filled(write.body, nonce())
+        )
         server, count = requests_to(hook, str(cluster.client.get("/metrics")))
         return count > counts.setdefault(server, count)
 
@@ -185,7 +229,8 @@ def _confirm_call(cluster: Cluster, hook: Hook, write: Write) -> str:
 def requests_to(hook: Hook, metrics: str) -> tuple[str, float]:
     """Returns the API server that served the metrics (identified by its process start time) and its number of calls to
     the webhook."""
-    server, count = "", 0.0
+    server = ""
+    count = 0.0
     for line in metrics.splitlines():
         if line.startswith("process_start_time_seconds "):
             server = line.split()[1]

@@ -17,7 +17,8 @@ if TYPE_CHECKING:
     from pytest_k8sha.faults.probes.availability import Probe
     from pytest_k8sha.rules.judge import Judge
 
-RATE, TIMEOUT = 10.0, 5.0
+RATE = 10.0
+TIMEOUT = 5.0
 MIN_REQUESTS = 110
 """The minimum number of requests that can show 99 % availability, plus a margin."""
 MAX_SECONDS = 60.0
@@ -50,12 +51,23 @@ def _has_enough_samples(probe: Probe) -> bool:
     ],
 )
 def check_reads_and_writes(
-    cluster: Cluster, availability: Callable[..., Probe], eventually: Callable[..., object], judge: Judge
+    cluster: Cluster,
+    availability: Callable[..., Probe],
+    eventually: Callable[..., object],
+    judge: Judge,
 ) -> None:
     options = {"rate": RATE, "timeout": TIMEOUT, "objective": OBJECTIVE}
-    with availability(apiread(cluster), **options) as reads, availability(apiwrite(cluster), **options) as writes:
+    with (
+        availability(apiread(cluster), **options) as reads,
+        availability(apiwrite(cluster), **options) as writes,
+    ):
         goal = f"{MIN_REQUESTS} reads and {MIN_REQUESTS} writes are sent"
         with suppress(WaitTimeout):  # the samples then show why there are too few
-            eventually(lambda: all(map(_has_enough_samples, (reads, writes))), what=goal, timeout=MAX_SECONDS)
+            eventually(
+                lambda: all(map(_has_enough_samples, (reads, writes))),
+                what=goal,
+                timeout=MAX_SECONDS,
+            )
+
     reads.judge(judge, f"reads of {cluster.name}", about=cluster)
     writes.judge(judge, f"writes to {cluster.name}", about=cluster)

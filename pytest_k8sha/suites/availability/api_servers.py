@@ -13,7 +13,9 @@ if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.rules.judge import Judge
 
-_check = partial(check, impact="observe", controls=control_sets.REDUNDANCY, reads=["leases.coordination.k8s.io"])
+_check = partial(
+    check, impact="observe", controls=control_sets.REDUNDANCY, reads=["leases.coordination.k8s.io"]
+)
 
 
 @_check(
@@ -30,8 +32,12 @@ def check_health(cluster: Cluster, judge: Judge) -> None:
     control_plane.require_real_addresses(servers)
     responses = control_plane.answers(cluster, servers)
     addresses = control_plane.addresses(servers)
-    description = f"an API server answers at its own address ({addresses}), bypassing the load balancer"
-    if judge.control(control_plane.reachable(responses), description, remedy=control_plane.UNREACHABLE):
+    description = (
+        f"an API server answers at its own address ({addresses}), bypassing the load balancer"
+    )
+    if judge.control(
+        control_plane.reachable(responses), description, remedy=control_plane.UNREACHABLE
+    ):
         judge.add(control_plane.judge_health(servers, responses))
 
 
@@ -45,13 +51,16 @@ def check_health(cluster: Cluster, judge: Judge) -> None:
     causes=[Cause("api-server-unhealthy")],
 )
 def check_leases(cluster: Cluster, judge: Judge) -> None:
-    now, leases = control_plane.server_time(cluster), control_plane.identity_leases(cluster)
-    if service := managed_control_plane.find(cluster):
+    now = control_plane.server_time(cluster)
+    leases = control_plane.identity_leases(cluster)
+    service = managed_control_plane.find(cluster)
+    if service:
         judge.add(managed_control_plane.judge_identities(service, leases, now))
         return
 
     servers = control_plane.endpoints(cluster)
-    if sharing := shared_hostname.servers_sharing(cluster, servers, leases):
+    sharing = shared_hostname.servers_sharing(cluster, servers, leases)
+    if sharing:
         judge.add(shared_hostname.judge_identities(servers, sharing, leases, now))
     else:
         judge.add(control_plane.judge_identities(servers, leases, now))
@@ -66,6 +75,7 @@ def check_leases(cluster: Cluster, judge: Judge) -> None:
     causes=[Cause("too-few-api-servers")],
 )
 def check_count(cluster: Cluster, judge: Judge) -> None:
-    servers, service = control_plane.endpoints(cluster), managed_control_plane.find(cluster)
+    servers = control_plane.endpoints(cluster)
+    service = managed_control_plane.find(cluster)
     managed = service and managed_control_plane.judge_number(service, servers)
     judge.add(managed or control_plane.judge_number(servers))

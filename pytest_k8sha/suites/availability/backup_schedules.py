@@ -19,7 +19,11 @@ def allowed_age(schedule: str) -> float | None:
         interval = cron.longest_interval(schedule)
     except cron.CronError:
         return None
-    return None if interval is None else interval + min(max(interval / 2, LEAST_GRACE), MOST_GRACE)
+
+    if interval is None:
+        return None
+
+    return interval + min(max(interval / 2, LEAST_GRACE), MOST_GRACE)
 
 
 def describe(last: str | None, source: str, schedule: str, limit: float) -> str:

@@ -48,13 +48,19 @@ NOT_PROBED = (
     remedy="Point the readinessProbe at a path that users request, and check which pods return errors.",
     controls=control_sets.STEADY_STATE,
     requires=["nodes:real"],
-    causes=[Cause("service-fails-requests", "broken", "{object} {fails|fail} requests without any fault")],
+    causes=[
+        Cause(
+            "service-fails-requests", "broken", "{object} {fails|fail} requests without any fault"
+        )
+    ],
 )
 def check_services(cluster: Cluster, present: Inventory, demands: Thresholds, judge: Judge) -> None:
     probe_services(cluster, judge, present, demands["calm"])
 
 
-def probe_services(cluster: Cluster, judge: Judge, inventory: Inventory, threshold: TrialThreshold) -> None:
+def probe_services(
+    cluster: Cluster, judge: Judge, inventory: Inventory, threshold: TrialThreshold
+) -> None:
     """Sends requests to all Services concurrently until there are enough samples for a verdict, for at most
     ``threshold.within`` seconds.
 
@@ -62,12 +68,16 @@ def probe_services(cluster: Cluster, judge: Judge, inventory: Inventory, thresho
     """
     if not inventory.services:
         raise NotEvaluated("there is no Service to probe", remedy=NAME_NAMESPACES)
+
     active = [workload for workload in inventory.workloads if inventory.wanted(workload)]
-    fronts = (frontend for workload in active for frontend in service_frontends.of(inventory, workload))
+    fronts = (
+        frontend for workload in active for frontend in service_frontends.of(inventory, workload)
+    )
     frontends = {str(frontend): without_affinity(frontend) for frontend in fronts}
     for service in inventory.services:
         if subject(service) not in frontends:
             judge.skipped(service, NOT_PROBED)
+
     with Traffic(cluster, [*frontends.values()], threshold) as traffic:
         wait_at_most(  # after a timeout, the samples show why there are too few
             lambda: all(_has_enough_samples(probe) for _, probe in traffic.probes),
@@ -76,6 +86,7 @@ def probe_services(cluster: Cluster, judge: Judge, inventory: Inventory, thresho
             interval=0.5,
             growth=1.0,
         )
+
     traffic.judge(judge)
 
 
@@ -85,6 +96,7 @@ def without_affinity(front: ServiceFrontend) -> ServiceFrontend:
     spec = front.service["spec"]
     if spec.get("sessionAffinity") != "ClientIP":
         return front
+
     free = {key: value for key, value in spec.items() if not key.startswith("sessionAffinity")}
     entry = {key: value for key, value in front.entry.items() if key != "nodePort"}
     return replace(front, service={**front.service, "spec": free, "status": {}}, entry=entry)
@@ -93,10 +105,12 @@ def without_affinity(front: ServiceFrontend) -> ServiceFrontend:
 def _has_enough_samples(probe: Probe) -> bool:
     """Returns whether there are enough samples for a verdict. A probe with a failed request runs for the full time: one
     failure is a large share of a small sample, and a rate near the limit fluctuates."""
-    outage, objective = probe.outage(), probe.objective
+    outage = probe.outage()
+    objective = probe.objective
     if outage.sent < MIN_REQUESTS or outage.failed:
         return False
     if objective is None or outage.unseen:
         return True
+
     is_large_enough = objective.budget is None or outage.sent * objective.budget >= MIN_ERROR_BUDGET
     return outage.verdict() is Verdict.PASSED and is_large_enough

@@ -26,7 +26,9 @@ if TYPE_CHECKING:
 CRASH_LOOP_RESTARTS = 2
 """The number of restarts after which a container that is down again counts as crash-looping."""
 NOT_READY = "NotReady"
-_CANNOT_START = failures.IMAGES | failures.NO_IMAGE | {"CreateContainerConfigError", "CreateContainerError"}
+_CANNOT_START = (
+    failures.IMAGES | failures.NO_IMAGE | {"CreateContainerConfigError", "CreateContainerError"}
+)
 _PREEMPT = (
     "if the node is full, set spec.template.spec.priorityClassName to a class above that of the node's other pods, so "
     "that the scheduler evicts one of them; otherwise remove the conflict that the scheduler names"
@@ -47,13 +49,18 @@ _PREEMPT = (
 def check_workloads_run(
     cluster: Cluster, inventory: Inventory, broken_workloads: BrokenWorkloads, judge: Judge
 ) -> None:
-    require([workload for workload in inventory.workloads if workload.scalable], "workload with replicas")
+    require(
+        [workload for workload in inventory.workloads if workload.scalable],
+        "workload with replicas",
+    )
     broken_workloads.judge(cluster, judge, inventory)
 
 
 def _desired(workload: Workload) -> int:
     """The number of pods that a workload should have; for a DaemonSet, the number of nodes that should run one."""
-    return workload.replicas if workload.scalable else int(value_at(workload.obj, "status.desiredNumberScheduled") or 0)
+    if workload.scalable:
+        return workload.replicas
+    return int(value_at(workload.obj, "status.desiredNumberScheduled") or 0)
 
 
 def failure_of(inventory: Inventory, workload: Workload) -> Failure | None:
@@ -63,9 +70,14 @@ def failure_of(inventory: Inventory, workload: Workload) -> Failure | None:
     expected = sum(not is_terminated(pod) for pod in pods) if workload.derived else 0
     if sum(map(is_ready, pods)) >= max(_desired(workload), expected):
         return None
+
     unready = [pod for pod in pods if not is_ready(pod) and not is_terminated(pod)]
-    refusal = _creation_failure(inventory, workload, pods) if len(pods) < _desired(workload) else None
-    return next(filter(None, [*map(_crash_loop, unready), *map(_stuck, unready), _redacted(refusal)]), None)
+    refusal = (
+        _creation_failure(inventory, workload, pods) if len(pods) < _desired(workload) else None
+    )
+    return next(
+        filter(None, [*map(_crash_loop, unready), *map(_stuck, unready), _redacted(refusal)]), None
+    )
 
 
 def _redacted(failure: Failure | None) -> Failure | None:
@@ -75,17 +87,30 @@ def _redacted(failure: Failure | None) -> Failure | None:
     return replace(failure, message=redact_text(failure.message))
 
 
-def _creation_failure(inventory: Inventory, workload: Workload, pods: list[Object]) -> Failure | None:
+def _creation_failure(
+    inventory: Inventory, workload: Workload, pods: list[Object]
+) -> Failure | None:
     """Returns why pods cannot be created. A Deployment copies the condition of its ReplicaSet; other kinds may not."""
-    sets = [] if workload.builtin else [r for r in inventory.replica_sets if controller(r).get("uid") == workload.uid]
-    return next(filter(None, (failures.of_creation(obj, pods, [], []) for obj in (workload.obj, *sets))), None)
+    sets = (
+        []
+        if workload.builtin
+        else [r for r in inventory.replica_sets if controller(r).get("uid") == workload.uid]
+    )
+    return next(
+        filter(None, (failures.of_creation(obj, pods, [], []) for obj in (workload.obj, *sets))),
+        None,
+    )
 
 
 def _crash_loop(pod: Object) -> Failure | None:
     """Returns the failure of a crash-looping container, if any. Between two starts the kubelet reports a container as
     terminated or waiting. The reason Unknown means that the node was restarted."""
-    name, status = pod["metadata"]["name"], pod.get("status") or {}
-    for container in [*(status.get("initContainerStatuses") or []), *(status.get("containerStatuses") or [])]:
+    name = pod["metadata"]["name"]
+    status = pod.get("status") or {}
+    for container in [
+        *(status.get("initContainerStatuses") or []),
+        *(status.get("containerStatuses") or []),
+    ]:
         state = container.get("state") or {}
         last = state.get("terminated") or (container.get("lastState") or {}).get("terminated")
         down = "running" not in state and not container.get("ready")
@@ -94,17 +119,24 @@ def _crash_loop(pod: Object) -> Failure | None:
             message = f"exited with exit code {last.get('exitCode')} ({last.get('reason')})"
             remedy = "fix the error in the container's log, or its command or memory limit"
             subject = f"pod {name}, container {container['name']}"
-            return Failure(subject, "CrashLoopBackOff", message, remedy, pod=name, container=container["name"])
+            return Failure(
+                subject, "CrashLoopBackOff", message, remedy, pod=name, container=container["name"]
+            )
     return None
 
 
 def _stuck(pod: Object) -> Failure | None:
-    failure, ready = _redacted(next(failures.of_pods([pod], [], []), None)), condition(pod, "Ready")
+    failure = _redacted(next(failures.of_pods([pod], [], []), None))
+    ready = condition(pod, "Ready")
     if failure and failure.reason in _CANNOT_START:
-        return failure if failure.reason.startswith("Create") else replace(failure, remedy="")
+        if failure.reason.startswith("Create"):
+            return failure
+        return replace(failure, remedy="")
+
     seconds = age(ready.get("lastTransitionTime") or pod["metadata"]["creationTimestamp"])
     if seconds < YOUNG:
         return None
+
     message = f"for {seconds:.0f} s: {redact_text(ready.get('message'))}"
     return failure or Failure(f"pod {pod['metadata']['name']}", NOT_READY, message, "")
 
@@ -121,40 +153,62 @@ class BrokenWorkloads:
         """Reports one finding per workload. For a broken one it includes the container's reason and last log lines."""
         judge.add(unmanaged_pods.left_out(inventory))
         for workload in (*inventory.scalable, *(w for w in inventory.workloads if not w.scalable)):
-            pods, failure = inventory.pods_of(workload), failure_of(inventory, workload)
-            ready, desired = sum(map(is_ready, pods)), _desired(workload)
+            pods = inventory.pods_of(workload)
+            failure = failure_of(inventory, workload)
+            ready = sum(map(is_ready, pods))
+            desired = _desired(workload)
             counted = f" ({workload.counted})" if workload.counted else ""
             replicas = f"{ready} of {desired} replicas are ready{counted}"
             if not workload.scalable:
                 if failure is None or failure.reason == NOT_READY:  # a node may be joining or down
                     (judge.passed if ready >= desired > 0 else judge.skipped)(workload, replicas)
                     continue
-                if failure.reason == "Unschedulable":  # its pod can use no other node, so more nodes do not help
+                # Its pod can use no other node, so more nodes do not help.
+                if failure.reason == "Unschedulable":
                     failure = replace(failure, remedy=_PREEMPT)
+
             if failure is None:
                 # Only built-in controllers report why a pod is missing.
                 missing = not workload.builtin and len(pods) < workload.replicas
                 (judge.passed if ready and not missing else judge.inconclusive)(workload, replicas)
                 continue
+
             self._reported[cluster.name].add(str(workload))
-            log = container_logs.last_lines(cluster.client, workload.namespace, pods, failure.pod, failure.container)
-            lines = [f"  {redact_text(line)}" for line in log[1:]]  # a program may print its arguments
+            log = container_logs.last_lines(
+                cluster.client, workload.namespace, pods, failure.pod, failure.container
+            )
+            # A program may print its arguments.
+            lines = [f"  {redact_text(line)}" for line in log[1:]]
             description = "\n".join([f"{replicas}: {failure}", *log[:1], *lines])
             if failure.reason == NOT_READY:  # it may be a slow start
                 judge.inconclusive(workload, description)
             else:
                 cause = "its pods cannot run"
-                judge.failed(workload, seen=description, remedy=failure.remedy, cause=cause, code="pods-not-running")
+                judge.failed(
+                    workload,
+                    seen=description,
+                    remedy=failure.remedy,
+                    cause=cause,
+                    code="pods-not-running",
+                )
 
     def healthy(self, cluster: Cluster, namespaces: Collection[str]) -> Inventory:
         """Reads the inventory for a trial. Excludes broken workloads and does not wait for them. Also excludes
         workloads without a selector, because a trial needs it to recognise replacement pods."""
         cluster.snapshot.forget()
-        inventory = settled(cluster, namespaces, ignore={*self._reported[cluster.name], *self._excluded[cluster.name]})
+        inventory = settled(
+            cluster,
+            namespaces,
+            ignore={*self._reported[cluster.name], *self._excluded[cluster.name]},
+        )
         inventory = replace(inventory, replica_groups=[])
-        unsupported = self._unsupported[cluster.name] = [Subject(w) for w in inventory.workloads if w.derived]
+        unsupported = self._unsupported[cluster.name] = [
+            Subject(w) for w in inventory.workloads if w.derived
+        ]
         broken: dict[str, Failure] = {
-            Subject(w): failure for w in inventory.scalable if not w.derived and (failure := failure_of(inventory, w))
+            Subject(w): failure
+            for w in inventory.scalable
+            if not w.derived and (failure := failure_of(inventory, w))
         }
         self._excluded[cluster.name] = broken
         return without(inventory, {*broken, *unsupported})
@@ -164,10 +218,17 @@ class BrokenWorkloads:
         them, the trial is inconclusive, so that the run does not pass."""
         for workload in self._unsupported[cluster.name]:
             judge.skipped(
-                workload, "trials need a workload with a selector and a pod template; an operator runs its pods"
+                workload,
+                "trials need a workload with a selector and a pod template; an operator runs its pods",
             )
+
         for workload, failure in self._excluded[cluster.name].items():
             if workload in self._reported[cluster.name]:
-                judge.skipped(workload, f"{workload} was broken before the trial ({failure.reason}): see AVL-RUN-001")
+                judge.skipped(
+                    workload,
+                    f"{workload} was broken before the trial ({failure.reason}): see AVL-RUN-001",
+                )
             else:
-                judge.inconclusive(workload, f"it was broken before the trial, and was excluded: {failure}")
+                judge.inconclusive(
+                    workload, f"it was broken before the trial, and was excluded: {failure}"
+                )

@@ -34,13 +34,21 @@ def served(cluster: Cluster) -> list[Listener]:
         for number, endpoint in enumerate(servers):
             host, port = cluster.provider.dial(cluster.state, endpoint.address, endpoint.port)
             listeners.append(Listener("kube-apiserver", number, host, port))
+
     if "nodes:real" in cluster.capabilities.known:
         for node in cluster.snapshot.current("v1", "Node"):
             status = node.get("status") or {}
-            port = ((status.get("daemonEndpoints") or {}).get("kubeletEndpoint") or {}).get("Port") or 0
-            address = next((a["address"] for a in status.get("addresses") or [] if a["type"] == "InternalIP"), "")
+            port = ((status.get("daemonEndpoints") or {}).get("kubeletEndpoint") or {}).get(
+                "Port"
+            ) or 0
+            address = next(
+                (a["address"] for a in status.get("addresses") or [] if a["type"] == "InternalIP"),
+                "",
+            )
             if port and address:
-                listeners.append(Listener(KUBELET, -1, address, port, node=node["metadata"]["name"]))
+                listeners.append(
+                    Listener(KUBELET, -1, address, port, node=node["metadata"]["name"])
+                )
     return listeners
 
 
@@ -64,6 +72,7 @@ def lasting(shown: Certificate, moment: datetime, minimum: timedelta) -> tuple[b
         validity = f"expired on {shown.ends:%Y-%m-%d %H:%M} UTC"
     else:
         validity = f"valid until {shown.ends:%Y-%m-%d}: {remaining.days} days"
+
     return moment >= shown.begins and remaining >= minimum, validity
 
 
@@ -71,7 +80,9 @@ def validity_code(shown: Certificate, moment: datetime) -> str:
     """Returns the cause code for a certificate that `lasting` rejects."""
     if moment < shown.begins:
         return "certificate-not-yet-valid"
-    return "certificate-expired" if shown.ends <= moment else "certificate-expires-soon"
+    if shown.ends <= moment:
+        return "certificate-expired"
+    return "certificate-expires-soon"
 
 
 @check(
@@ -96,8 +107,13 @@ def validity_code(shown: Certificate, moment: datetime) -> str:
 def check_certificates(cluster: Cluster, judge: Judge, goals: Mapping[str, float]) -> None:
     listeners = served(cluster)
     answers = ask(listeners)
-    addresses = ", ".join(f"{listener.host}:{listener.port}" for listener in listeners[:3]) or "no address is listed"
-    description = f"a TLS handshake returns a certificate ({addresses}{', …' if listeners[3:] else ''})"
+    addresses = (
+        ", ".join(f"{listener.host}:{listener.port}" for listener in listeners[:3])
+        or "no address is listed"
+    )
+    description = (
+        f"a TLS handshake returns a certificate ({addresses}{', …' if listeners[3:] else ''})"
+    )
     certificate = any(answer.certificate for answer in answers)
     if judge.control(certificate, description, remedy=control_plane.UNREACHABLE):
         judge_validity(judge, answers, control_plane.server_time(cluster), goals["certificate"])
@@ -109,14 +125,17 @@ def judge_validity(judge: Judge, answers: Sequence[Answer], now: float, left: fl
 
     A server that presents no certificate makes the check inconclusive. An unreachable kubelet is skipped.
     """
-    moment, minimum = datetime.fromtimestamp(now, UTC), timedelta(seconds=left)
+    moment = datetime.fromtimestamp(now, UTC)
+    minimum = timedelta(seconds=left)
     for answer in answers:
-        name, ref = f"certificate of {answer.listener}", ObjectRef.for_name(str(answer.listener))
+        name = f"certificate of {answer.listener}"
+        ref = ObjectRef.for_name(str(answer.listener))
         certificate = answer.certificate
         if certificate is None:
             report = judge.skipped if answer.listener.component == KUBELET else judge.inconclusive
             report(name, f"no handshake from this machine: {answer.problem}", about=ref)
             continue
+
         valid, validity = lasting(certificate, moment, minimum)
         judge.that(
             valid,
@@ -129,5 +148,9 @@ def judge_validity(judge: Judge, answers: Sequence[Answer], now: float, left: fl
             code=validity_code(certificate, moment),
             about=ref,
         )
-    if ends := [answer.certificate.ends for answer in answers if answer.certificate]:
-        judge.measure("least validity left", round((min(ends) - moment).total_seconds() / 86400, 2), "d")
+
+    ends = [answer.certificate.ends for answer in answers if answer.certificate]
+    if ends:
+        judge.measure(
+            "least validity left", round((min(ends) - moment).total_seconds() / 86400, 2), "d"
+        )

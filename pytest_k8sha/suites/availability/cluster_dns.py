@@ -77,7 +77,10 @@ def find(cluster: Cluster) -> NameServer:
     (https://cloud.google.com/kubernetes-engine/docs/concepts/service-discovery)."""
     services = cluster.resource("v1", "Service").list(NAMESPACE, labels=LABEL)
     if not services:
-        raise NotEvaluated(f"there is no name server: no Service in {NAMESPACE} with the label {LABEL}")
+        raise NotEvaluated(
+            f"there is no name server: no Service in {NAMESPACE} with the label {LABEL}"
+        )
+
     pods = cluster.resource("v1", "Pod").list(NAMESPACE, labels=LABEL)
     if not pods and (service := managed_control_plane.find(cluster)) and service.name == "GKE":
         raise NotEvaluated("the cluster DNS has no pod: on GKE, Cloud DNS answers instead")
@@ -101,8 +104,11 @@ def find(cluster: Cluster) -> NameServer:
 )
 def judge_places(cluster: Cluster, judge: Judge) -> None:
     """Checks that the cluster DNS has two ready pods, on two nodes, and in two zones if the cluster has zones."""
-    server, nodes = find(cluster), cluster.snapshot.current("v1", "Node")
-    zones = {n["metadata"]["name"]: (n["metadata"].get("labels") or {}).get(ZONE, "") for n in nodes}
+    server = find(cluster)
+    nodes = cluster.snapshot.current("v1", "Node")
+    zones = {
+        n["metadata"]["name"]: (n["metadata"].get("labels") or {}).get(ZONE, "") for n in nodes
+    }
     pod_nodes = sorted({p["spec"]["nodeName"] for p in server.ready})
     placement = f"{len(server.ready)} ready pods on {', '.join(pod_nodes) or 'no node'}"
     judge.that(
@@ -117,6 +123,7 @@ def judge_places(cluster: Cluster, judge: Judge) -> None:
     )
     if len(server.ready) < 2:
         return
+
     judge.that(
         len(pod_nodes) >= 2,
         f"{server.subject} over nodes",
@@ -132,7 +139,9 @@ def judge_places(cluster: Cluster, judge: Judge) -> None:
     )
     pod_zones = {zones[n] for n in pod_nodes if zones.get(n)}
     if len({z for z in zones.values() if z}) < 2:
-        judge.skipped(f"{server.subject} over zones", "the nodes are in fewer than two zones", about=server)
+        judge.skipped(
+            f"{server.subject} over zones", "the nodes are in fewer than two zones", about=server
+        )
     else:
         judge.that(
             len(pod_zones) >= 2,
@@ -150,13 +159,26 @@ def _fix(cluster: Cluster, server: NameServer, domain: str) -> Fix | None:
     """None where a cloud provider's add-on manager or a DNS autoscaler would revert the change."""
     try:
         system = inventory.read(cluster, [NAMESPACE])
-        workloads = [workload for workload in system.workloads if server.service in system.services_of(workload)]
-        is_scaled = any("dns" in workload.name and "autoscaler" in workload.name for workload in system.workloads)
-        if len(workloads) != 1 or not is_editable(workloads[0]) or managed_control_plane.find(cluster):
+        workloads = [
+            workload
+            for workload in system.workloads
+            if server.service in system.services_of(workload)
+        ]
+        is_scaled = any(
+            "dns" in workload.name and "autoscaler" in workload.name
+            for workload in system.workloads
+        )
+        if (
+            len(workloads) != 1
+            or not is_editable(workloads[0])
+            or managed_control_plane.find(cluster)
+        ):
             return None
         if workloads[0].replicas > 1:
             return spreading.over(Planner(system), workloads[0], domain)
-        return None if is_scaled else replicas.scale_up(Planner(system), workloads[0])
+        if is_scaled:
+            return None
+        return replicas.scale_up(Planner(system), workloads[0])
     except ApiError:
         return None
 
@@ -172,13 +194,19 @@ def dns_probe(
     ports = [p for p in server.service["spec"]["ports"] if p.get("protocol") == "UDP"]
     if not ports:
         raise NotEvaluated(f"{server.subject} has no UDP port")
+
     with node_port(cluster, server.service, ports[0]) as port:
         address = node_address(cluster, cluster.resource("v1", "Node").list(), avoid, port)
         if address is None:
             raise Inconclusive(f"{server.subject} cannot be reached from this machine")
+
         target = Target(f"dns://{address[0]}:{address[1]}/{NAME}")
         with availability(
-            target, rate=RATE, timeout=TIMEOUT, objective=threshold.objective_text, journal=cluster.guard.journal
+            target,
+            rate=RATE,
+            timeout=TIMEOUT,
+            objective=threshold.objective_text,
+            journal=cluster.guard.journal,
         ) as probe:
             probe.await_baseline()
             yield probe
@@ -201,15 +229,25 @@ def check_pod_loss(cluster: Cluster, demands: Thresholds, judge: Judge) -> None:
 
 def lose_pod(cluster: Cluster, judge: Judge, threshold: TrialThreshold) -> None:
     """Kills one pod of the cluster DNS without a grace period while queries are being sent."""
-    from pytest_k8sha.faults.chaos.faults import CHECK_RISKS, pod_fault  # AVL-DNS-001 needs no fault engine
+    # AVL-DNS-001 needs no fault engine.
+    from pytest_k8sha.faults.chaos.faults import CHECK_RISKS, pod_fault
 
     server = find(cluster)
     if not judge.control(bool(server.ready), "the cluster DNS has a ready pod"):
         return
+
     name = min(p["metadata"]["name"] for p in server.ready)
-    risks, hold = ["system", *CHECK_RISKS], durations.seconds(OBSERVE_FOR)
+    risks = ["system", *CHECK_RISKS]
+    hold = durations.seconds(OBSERVE_FOR)
     experiment = pod_fault(
-        cluster, "name-server", "kill", [NAMESPACE], [name], accept=risks, recover_within=threshold.within, hold=hold
+        cluster,
+        "name-server",
+        "kill",
+        [NAMESPACE],
+        [name],
+        accept=risks,
+        recover_within=threshold.within,
+        hold=hold,
     )
     with (
         dns_probe(cluster, server, threshold) as probe,
@@ -217,6 +255,7 @@ def lose_pod(cluster: Cluster, judge: Judge, threshold: TrialThreshold) -> None:
     ):
         live.hold(experiment.order.spec.hold)
         probe.halt()  # waiting for the new pod would only dilute the error rate
+
     probe.judge(judge, server.ref)
 
 
@@ -246,18 +285,23 @@ def lose_node(cluster: Cluster, judge: Judge, threshold: TrialThreshold) -> None
     server = find(cluster)
     if not judge.control(bool(server.ready), "the cluster DNS has a ready pod"):
         return
+
     control_planes = failure_domains.control_planes(cluster.resource("v1", "Node").list())
     pod_nodes = Counter(p["spec"]["nodeName"] for p in server.ready)
     if not pod_nodes.keys() - control_planes:
         names = ", ".join(sorted(pod_nodes))
         problem = f"{server.subject} runs only on control-plane nodes ({names}), which this check never stops"
         raise Inconclusive(problem, remedy="spread its pods over all nodes")
+
     node = max(sorted(pod_nodes.keys() - control_planes), key=lambda name: pod_nodes[name])
-    experiment = node_fault(cluster, "name-server-node", "stop", [node], prove_within=threshold.within)
+    experiment = node_fault(
+        cluster, "name-server-node", "stop", [node], prove_within=threshold.within
+    )
     lost = f"{node} with {pod_nodes[node]} of {pod_nodes.total()} pods"
     with dns_probe(cluster, server, threshold, avoid=[node]) as probe, experiment.judged(judge):
         measurement = Measurement([probe])
         measurement.mark(Fault(f"{lost} is lost", *experiment.report.injected))
         measurement.await_recovery(RECOVERY_TIMEOUT)
         probe.halt()  # errors while the node returns are not part of the loss
+
     probe.judge(judge, f"{server.subject} without {lost}", name=server.subject, about=server)

@@ -69,15 +69,26 @@ def api_servers(bench: LossMeasurement) -> None:
     count = len(control_plane.endpoints(bench.cluster))
     if count < 2:
         observation = f"{count} running: losing it takes the API down"
-        bench.judge.failed(ObjectRef.for_name("kube-apiserver"), seen=observation, code=f"too-few-api-servers:{count}")
+        bench.judge.failed(
+            ObjectRef.for_name("kube-apiserver"),
+            seen=observation,
+            code=f"too-few-api-servers:{count}",
+        )
         return
+
     can_cut_links = "faults:links" in bench.cluster.capabilities.known
     actions = ("kill", "freeze", "cut" if can_cut_links else "stop")
-    losses = [*((member, actions[member % len(actions)]) for member in range(count)), (0, "restart")]
+    losses = [
+        *((member, actions[member % len(actions)]) for member in range(count)),
+        (0, "restart"),
+    ]
     with bench.watched("api", "API while an API server is lost", "kube-apiserver") as (probe, _):
         for member, action in losses:
-            spec, name = {"component": "kube-apiserver", "numbers": [member]}, f"api-{member}-{action}"
-            with bench.lost("api", probe, bench.experiment(name, action, members=spec, blastRadius="50%")):
+            spec = {"component": "kube-apiserver", "numbers": [member]}
+            name = f"api-{member}-{action}"
+            with bench.lost(
+                "api", probe, bench.experiment(name, action, members=spec, blastRadius="50%")
+            ):
                 pass
 
 
@@ -96,15 +107,26 @@ def store_members(bench: LossMeasurement) -> None:
     members, also kills that many at once. Writes must continue, and no acknowledged write may be lost."""
     if not _can_lose_member(bench):
         return
-    leader, follower = {"which": "leader"}, {"which": "followers"}
-    losses = [("leader", "kill", leader), ("next-leader", "freeze", leader), ("follower", "restart", follower)]
+
+    leader = {"which": "leader"}
+    follower = {"which": "followers"}
+    losses = [
+        ("leader", "kill", leader),
+        ("next-leader", "freeze", leader),
+        ("follower", "restart", follower),
+    ]
     tolerated = (len(bench.cluster.etcd) - 1) // 2
     if tolerated > 1:
         losses.append((f"{tolerated}-at-once", "kill", {}))
+
     with bench.watched("writes", "writes while a member of etcd is lost", "etcd") as (probe, _):
         for name, action, which in losses:
             spec = {"component": "etcd", "count": 1 if which else tolerated, **which}
-            with bench.lost("writes", probe, bench.experiment(f"etcd-{name}", action, members=spec, blastRadius="50%")):
+            with bench.lost(
+                "writes",
+                probe,
+                bench.experiment(f"etcd-{name}", action, members=spec, blastRadius="50%"),
+            ):
                 pass
 
 
@@ -121,21 +143,34 @@ def cut_off(bench: LossMeasurement) -> None:
     """Isolates the etcd leader. It must accept no write, the others must continue, and it must rejoin."""
     if not _can_lose_member(bench):
         return
-    cluster, judge = bench.cluster, bench.judge
+
+    cluster = bench.cluster
+    judge = bench.judge
     spec = {"component": "etcd", "which": "leader"}
     with bench.watched("writes", "writes while a member of etcd is cut off", "etcd") as (probe, _):
         experiment = bench.experiment("etcd-alone", "cut", members=spec, blastRadius="50%")
         with bench.lost("writes", probe, experiment) as live:
             [target] = live.report.targets
-            subject, value = Subject(f"{target}, alone", target), b"no member may acknowledge this"
+            subject = Subject(f"{target}, alone", target)
+            value = b"no member may acknowledge this"
             try:
                 cluster.etcd.put(target.member, "/k8sha/alone", value, timeout=REQUEST_TIMEOUT)
             except RequestError as error:
-                judge.passed(f"{target}, alone", f"{live.report.effect}; a write was not acknowledged: {error}")
+                judge.passed(
+                    f"{target}, alone",
+                    f"{live.report.effect}; a write was not acknowledged: {error}",
+                )
             else:
                 observation = "it acknowledged a write without a quorum"
                 rule = "an isolated member acknowledges no write"
-                judge.failed(subject, seen=observation, rule=rule, name=str(target), code="write-without-quorum")
+                judge.failed(
+                    subject,
+                    seen=observation,
+                    rule=rule,
+                    name=str(target),
+                    code="write-without-quorum",
+                )
+
     judge.passed("etcd, together again", experiment.report.phase("steady after").said)
 
 
@@ -160,6 +195,7 @@ def quorum(bench: LossMeasurement, actions: Iterable[str] = ("kill", "restart"))
     """
     if not _can_lose_member(bench):
         return
+
     for action in actions:
         _without_quorum(bench, action)
         if bench.judge.count()[Verdict.FAILED]:
@@ -167,19 +203,27 @@ def quorum(bench: LossMeasurement, actions: Iterable[str] = ("kill", "restart"))
 
 
 def _without_quorum(measurement: LossMeasurement, action: str) -> None:
-    judge, engine = measurement.judge, MembersEngine(measurement.cluster)
+    judge = measurement.judge
+    engine = MembersEngine(measurement.cluster)
     count = len(measurement.cluster.etcd)
     lost = count - count // 2
     fault = f"{lost} of {count} members of etcd were {DONE[action]}"
     name = f"etcd: {action}"
-    store = ConfigMapStore(measurement.cluster.client, measurement.namespace, timeout=REQUEST_TIMEOUT)
+    store = ConfigMapStore(
+        measurement.cluster.client, measurement.namespace, timeout=REQUEST_TIMEOUT
+    )
     ledger = Ledger.open(measurement.folder / f"quorum-{action}.ledger")
-    spec, radius = {"component": "etcd", "count": lost}, f"{100 * lost / count + 0.5:.0f}%"
+    spec = {"component": "etcd", "count": lost}
+    radius = f"{100 * lost / count + 0.5:.0f}%"
     experiment = measurement.experiment(
         f"etcd-quorum-{action}", action, members=spec, blastRadius=radius, accept=["quorum"]
     )
     with Measurement().writing(ledger, store, rate=RATE):
-        eventually(lambda: _acknowledged(ledger, 0.0), what="writes are acknowledged before the fault", timeout=30.0)
+        eventually(
+            lambda: _acknowledged(ledger, 0.0),
+            what="writes are acknowledged before the fault",
+            timeout=30.0,
+        )
         with experiment.judged(judge) as live:
             quorum_lost_at = restarted_at = live.report.injected[1]
             if action != "restart":  # restarted members are already running again
@@ -188,11 +232,16 @@ def _without_quorum(measurement: LossMeasurement, action: str) -> None:
                 restarted_at = clock.now()
                 live.over()
                 engine.give_back(action, live.report.targets[0])
-                _judge_no_acknowledgement(judge, ledger, quorum_lost_at, restarted_at, fault, name=name)
+                _judge_no_acknowledgement(
+                    judge, ledger, quorum_lost_at, restarted_at, fault, name=name
+                )
+
             try:
                 first = eventually(
                     # An earlier write may have been committed while there was still a quorum.
-                    lambda: [a for a in _acknowledged(ledger, restarted_at) if a.invoked > quorum_lost_at],
+                    lambda: [
+                        a for a in _acknowledged(ledger, restarted_at) if a.invoked > quorum_lost_at
+                    ],
                     what="a write",
                     timeout=2 * measurement.goals["quorum"],
                     interval=0.05,
@@ -200,35 +249,58 @@ def _without_quorum(measurement: LossMeasurement, action: str) -> None:
             except WaitTimeout as error:
                 first = []
                 judge.failed(
-                    f"writes, after {fault}", seen=str(error), name=name, code="writes-not-resumed", about=_ETCD
+                    f"writes, after {fault}",
+                    seen=str(error),
+                    name=name,
+                    code="writes-not-resumed",
+                    about=_ETCD,
                 )
+
     if first:
-        seconds, goal = min(a.settled or 0.0 for a in first) - restarted_at, measurement.goals["quorum"]
+        seconds = min(a.settled or 0.0 for a in first) - restarted_at
+        goal = measurement.goals["quorum"]
         subject = Subject(f"writes, after {fault}", _ETCD)
         event = fault if action == "restart" else f"{fault}, and one comes back"
-        MeasuredDuration(subject, event, Interval.exactly(seconds), "quorum", goal, f"first write after {fault}").judge(
+        MeasuredDuration(
+            subject, event, Interval.exactly(seconds), "quorum", goal, f"first write after {fault}"
+        ).judge(
             judge,
             name=name,
             seen=f"the first was acknowledged {seconds:.1f} s after a member was back",
             rule=f"a write is acknowledged within {goal:g} s of the quorum's return",
             remedy="check how long etcd takes to start, and --election-timeout",
         )
+
     measurement.compare(ledger, store, f"the quorum was lost ({fault})", name)
 
 
 def _judge_no_acknowledgement(
-    judge: Judge, ledger: Ledger, quorum_lost_at: float, restarted_at: float, fault: str, *, name: str = ""
+    judge: Judge,
+    ledger: Ledger,
+    quorum_lost_at: float,
+    restarted_at: float,
+    fault: str,
+    *,
+    name: str = "",
 ) -> None:
     """Checks that no write sent without a quorum was acknowledged before the quorum returned."""
-    attempted = [a for a in list(ledger.attempts.values()) if quorum_lost_at < a.invoked < restarted_at]
+    attempted = [
+        a for a in list(ledger.attempts.values()) if quorum_lost_at < a.invoked < restarted_at
+    ]
     subject = Subject(f"writes while {fault}", _ETCD)
     if not attempted:
         judge.inconclusive(subject, "none was sent, so none could be acknowledged")
         return
-    count = sum(a.outcome is Outcome.OK and a.settled is not None and a.settled < restarted_at for a in attempted)
+
+    count = sum(
+        a.outcome is Outcome.OK and a.settled is not None and a.settled < restarted_at
+        for a in attempted
+    )
     observation = f"{count} were acknowledged" if count else "none was acknowledged"
     rule = "no write is acknowledged without a quorum"
-    judge.that(not count, subject, seen=observation, rule=rule, name=name, code="write-without-quorum")
+    judge.that(
+        not count, subject, seen=observation, rule=rule, name=name, code="write-without-quorum"
+    )
 
 
 @_check(
@@ -244,50 +316,76 @@ def election(bench: LossMeasurement) -> None:
     """Kills the leader of etcd in a network with a round trip of 100 ms, and measures the time without a leader."""
     if not _can_lose_member(bench):
         return
-    judge, goal = bench.judge, bench.goals["election"]
+
+    judge = bench.judge
+    goal = bench.goals["election"]
     slow = bench.experiment(
-        "slow-network", "delay", members={"component": "etcd"}, latency=text_of(LATENCY), blastRadius="100%"
+        "slow-network",
+        "delay",
+        members={"component": "etcd"},
+        latency=text_of(LATENCY),
+        blastRadius="100%",
     )
     with slow.judged(judge) as outer:
         judge.passed("the network between members", outer.report.effect)
         spec = {"component": "etcd", "which": "leader"}
-        killed = bench.experiment("leader-dies", "kill", members=spec, blastRadius="50%", within=outer)
+        killed = bench.experiment(
+            "leader-dies", "kill", members=spec, blastRadius="50%", within=outer
+        )
         before = members.look(bench.cluster.etcd)
         with killed.judged(judge) as live:
             [target] = live.report.targets
-            survivors = [member for member in range(len(bench.cluster.etcd)) if member != target.member]
+            survivors = [
+                member for member in range(len(bench.cluster.etcd)) if member != target.member
+            ]
             old_leader = before[target.member].status
-            if old_leader is None:  # the old leader, still reported by the others, would look like a new one
+            # The old leader, still reported by the others, would look like a new one.
+            if old_leader is None:
                 raise Inconclusive(f"{target} did not report its member ID before it was killed")
+
             began, ended = live.report.injected
-            lo, hi = _await_election(bench.cluster, survivors, old_leader.member, began, ended, 3 * goal)
+            lo, hi = _await_election(
+                bench.cluster, survivors, old_leader.member, began, ended, 3 * goal
+            )
+
     if hi is None:
         observation = f"etcd had no leader {lo:.1f} s after {target} was killed"
     else:
-        observation = f"{target} was killed; a majority knew the new leader after {lo:.2f} to {hi:.2f} s"
+        observation = (
+            f"{target} was killed; a majority knew the new leader after {lo:.2f} to {hi:.2f} s"
+        )
+
     fault = f"the leader of etcd is killed, {2000 * LATENCY:.0f} ms between members"
     duration = Interval(lo, math.inf if hi is None else max(lo, hi))
     rule = f"etcd has a leader again within {goal:g} s, with a round trip of {2000 * LATENCY:.0f} ms between members"
     remedy = "--election-timeout about ten round trips, --heartbeat-interval about one (etcd's tuning guide)"
-    MeasuredDuration(Subject(_ETCD), fault, duration, "election", goal, "etcd without a leader").judge(
-        judge, seen=observation, rule=rule, remedy=remedy
-    )
+    MeasuredDuration(
+        Subject(_ETCD), fault, duration, "election", goal, "etcd without a leader"
+    ).judge(judge, seen=observation, rule=rule, remedy=remedy)
 
 
 def _await_election(
-    cluster: Cluster, survivors: list[int], old_leader: str, began: float, ended: float, timeout: float
+    cluster: Cluster,
+    survivors: list[int],
+    old_leader: str,
+    began: float,
+    ended: float,
+    timeout: float,
 ) -> tuple[float, float | None]:
     """Returns the lower and upper bound, in seconds, of the time until the survivors agreed on a leader other than
     ``old_leader``. The upper bound is None if they never did."""
-    lo, deadline = 0.0, clock.Deadline(timeout)
+    lo = 0.0
+    deadline = clock.Deadline(timeout)
     while not deadline.passed:
         requested = clock.now()
         try:
             leaders = {cluster.etcd.status(member).leader for member in survivors}
         except K8shaError:
             leaders = set()
+
         if len(leaders) == 1 and not leaders & {"0", old_leader}:
             return lo, clock.now() - began
+
         lo = max(0.0, requested - ended)
         clock.pause(_POLL_INTERVAL)
     return lo, None
@@ -300,6 +398,7 @@ def _can_lose_member(measurement: LossMeasurement) -> bool:
     voters = len({m.id for report in reports for m in report.members if not m.learner})
     if voters >= members.MIN_VOTERS:
         return True
+
     measurement.judge.add([replace(quorum, seen=f"{quorum.seen}: no member was stopped")])
     return False
 

@@ -70,7 +70,9 @@ def read(overrides: Iterable[str]) -> dict[str, float]:
     for text in overrides:
         name, sign, time = text.partition("=")
         if not sign or name.strip() not in GOALS:
-            raise UsageError("a goal must have the form NAME=TIME", value=name.strip(), allowed=GOALS)
+            raise UsageError(
+                "a goal must have the form NAME=TIME", value=name.strip(), allowed=GOALS
+            )
         goals[name.strip()] = seconds(time)
     return goals
 

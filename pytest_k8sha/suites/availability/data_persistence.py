@@ -59,30 +59,55 @@ class DataFolder:
         try:
             result = execute(cluster.client, pod, self.namespace, command, container=self.container)
         except ApiError as error:
-            raise Inconclusive(f"no command can be run in {self.container} of {pod}: {error.message[:200]}") from error
+            raise Inconclusive(
+                f"no command can be run in {self.container} of {pod}: {error.message[:200]}"
+            ) from error
+
         if result.code:
-            raise Inconclusive(f"{self.folder} in {self.container} of {pod}: {result.stderr.strip()[:200]}")
+            raise Inconclusive(
+                f"{self.folder} in {self.container} of {pod}: {result.stderr.strip()[:200]}"
+            )
         return result.stdout
 
 
 def places(workload: Workload) -> Iterator[DataFolder]:
     """Yields the data directories of a workload, from its annotation or else from the mounts of its claims."""
-    volumes = {v["name"]: next((k for k in v if k != "name"), "") for v in workload.pod.get("volumes") or []}
-    volumes |= {t["metadata"]["name"]: CLAIM for t in workload.spec.get("volumeClaimTemplates") or []}
+    volumes = {
+        v["name"]: next((k for k in v if k != "name"), "")
+        for v in workload.pod.get("volumes") or []
+    }
+    volumes |= {
+        t["metadata"]["name"]: CLAIM for t in workload.spec.get("volumeClaimTemplates") or []
+    }
     mounted = {
         c["name"]: {m["mountPath"].rstrip("/"): m["name"] for m in c.get("volumeMounts") or []}
         for c in workload.containers
     }
-    if annotated := workload.annotations.get(DATA_ANNOTATION, "").rstrip("/"):
-        holders = [name for name, mounts in mounted.items() if any(_below(annotated, path) for path in mounts)]
+    annotated = workload.annotations.get(DATA_ANNOTATION, "").rstrip("/")
+    if annotated:
+        holders = [
+            name
+            for name, mounts in mounted.items()
+            if any(_below(annotated, path) for path in mounts)
+        ]
         folders = [((holders or [*mounted])[0], annotated)]
     else:
-        folders = [(c, path) for c, mounts in mounted.items() for path, v in mounts.items() if volumes.get(v) == CLAIM]
+        folders = [
+            (c, path)
+            for c, mounts in mounted.items()
+            for path, v in mounts.items()
+            if volumes.get(v) == CLAIM
+        ]
+
     labels = ",".join(f"{k}={v}" for k, v in required_labels(workload.spec["selector"]).items())
     for container, folder in folders:
         mounts = mounted[container]
         mount = max((path for path in mounts if _below(folder, path)), key=len, default=None)
-        volume = "the container's own files" if mount is None else f"{volumes.get(mounts[mount])} {mounts[mount]}"
+        volume = (
+            "the container's own files"
+            if mount is None
+            else f"{volumes.get(mounts[mount])} {mounts[mount]}"
+        )
         yield DataFolder(workload.namespace, labels, container, folder, volume)
 
 
@@ -94,7 +119,9 @@ def remove_marker(cluster: Cluster, undo_entry: Mapping[str, Any]) -> None:
     """Removes a marker from every pod that may have it, given the journal entry of `undo.begin`. Idempotent."""
     location = DataFolder(**undo_entry["place"])
     for pod in cluster.resource("v1", "Pod").list(location.namespace, labels=location.labels):
-        if (pod.get("status") or {}).get("phase") == "Running" and not pod["metadata"].get("deletionTimestamp"):
+        if (pod.get("status") or {}).get("phase") == "Running" and not pod["metadata"].get(
+            "deletionTimestamp"
+        ):
             location.run(cluster, pod["metadata"]["name"], REMOVE, str(undo_entry["word"]))
 
 
@@ -108,54 +135,94 @@ def remove_marker(cluster: Cluster, undo_entry: Mapping[str, Any]) -> None:
     "directory that the workload writes to.",
     controls=control_sets.RECOVERY,
     requires=["nodes:real"],
-    causes=[Cause("data-lost-with-pod", "maintenance", "{object} did not get the data back after a pod was replaced")],
+    causes=[
+        Cause(
+            "data-lost-with-pod",
+            "maintenance",
+            "{object} did not get the data back after a pod was replaced",
+        )
+    ],
 )
-def check_data_persistence(cluster: Cluster, present: Inventory, demands: Thresholds, judge: Judge) -> None:
+def check_data_persistence(
+    cluster: Cluster, present: Inventory, demands: Thresholds, judge: Judge
+) -> None:
     check_data_after_restart(cluster, judge, present, demands["storage"])
 
 
-def check_data_after_restart(cluster: Cluster, judge: Judge, inventory: Inventory, threshold: TrialThreshold) -> None:
+def check_data_after_restart(
+    cluster: Cluster, judge: Judge, inventory: Inventory, threshold: TrialThreshold
+) -> None:
     """Deletes one pod of each workload that has data, and checks that the replacement can read what the pod wrote.
 
     Raises `NotEvaluated` if no workload has data.
     """
     with_data = [workload for workload in inventory.scalable if any(places(workload))]
     if not with_data:
-        raise NotEvaluated(f"no workload has a claim, or names its data directory in the annotation {DATA_ANNOTATION}")
-    candidates = [(target, location) for target in choose_targets(inventory) for location in places(target.workload)]
+        raise NotEvaluated(
+            f"no workload has a claim, or names its data directory in the annotation {DATA_ANNOTATION}"
+        )
+
+    candidates = [
+        (target, location)
+        for target in choose_targets(inventory)
+        for location in places(target.workload)
+    ]
     report_untouched(judge, with_data, [target for target, _ in candidates])
     if not candidates:
         return
+
     marker = nonce("k8sha-mark")
     with ExitStack() as stack, StateRecorder(cluster) as recorder:
         write_marker = partial(_write_marker, cluster, judge, stack)
-        marked = [(target, location) for target, location in candidates if write_marker(target, location, marker)]
+        marked = [
+            (target, location)
+            for target, location in candidates
+            if write_marker(target, location, marker)
+        ]
         deleted = list({id(target): target for target, _ in marked}.values())
         if not deleted:
             return
+
         before = recorder.last
         for target in deleted:
             target.record_pod(before)
+
         removal = experiment(cluster, "data", "delete", deleted, threshold)
         with removal.judged(judge):
             deleted = confirmed_targets(judge, deleted, removal.report.targets)
             await_replicas(recorder, deleted, "delete", threshold.within)
+
         for target, location in marked:
             if target not in deleted:
                 continue
-            new = [pod.name for pod in recorder.last.ready(target.workload) if pod.uid not in before.pods]
+
+            new = [
+                pod.name
+                for pod in recorder.last.ready(target.workload)
+                if pod.uid not in before.pods
+            ]
             if new:
                 _judge(cluster, judge, target, location, new[0], marker)
                 continue
-            reasons = "; ".join(sorted({pod.trouble for pod in recorder.last.of(target.workload) if pod.trouble}))
+
+            reasons = "; ".join(
+                sorted({pod.trouble for pod in recorder.last.of(target.workload) if pod.trouble})
+            )
             problem = f"{target.name} was deleted, and no replacement became ready{': ' if reasons else ''}{reasons}"
             rule = f"a replacement pod is ready and reads the data within {threshold.within:g} s ({threshold.source})"
             remedy = "see the events of the new pod: its volume may be attached elsewhere, or be local to one node"
-            judge.failed(target.workload, seen=problem, rule=rule, remedy=remedy, code="pod-not-replaced")
+            judge.failed(
+                target.workload, seen=problem, rule=rule, remedy=remedy, code="pod-not-replaced"
+            )
 
 
 def _write_marker(
-    cluster: Cluster, judge: Judge, stack: ExitStack, target: PodTarget, location: DataFolder, marker: str
+    cluster: Cluster,
+    judge: Judge,
+    stack: ExitStack,
+    target: PodTarget,
+    location: DataFolder,
+    marker: str,
 ) -> bool:
     """Records the marker's removal in the journal, then writes the marker. Returns False if the write fails."""
     undo_entry: Object = {"of": MARK, "place": asdict(location), "word": marker}
@@ -166,7 +233,11 @@ def _write_marker(
         try:
             remove_marker(cluster, undo_entry)
         except (Inconclusive, RequestError) as error:
-            judge.inconclusive(subject, f"the marker file .{marker} was not removed: {error}", about=target.workload)
+            judge.inconclusive(
+                subject,
+                f"the marker file .{marker} was not removed: {error}",
+                about=target.workload,
+            )
         else:
             undo.end(cluster, entry_id)
 
@@ -176,16 +247,21 @@ def _write_marker(
         judge.inconclusive(target.workload, f"could not write to its data directory: {error}")
         try:
             with suppress(Inconclusive):  # if no command can run, nothing was written
-                remove_marker(cluster, undo_entry)  # a lost response or a partial write may have left it
+                # A lost response or a partial write may have left it.
+                remove_marker(cluster, undo_entry)
         except RequestError:
             return False  # the journal keeps the entry
+
         undo.end(cluster, entry_id)
         return False
+
     stack.callback(clean_up)
     return True
 
 
-def _judge(cluster: Cluster, judge: Judge, target: PodTarget, location: DataFolder, new: str, marker: str) -> None:
+def _judge(
+    cluster: Cluster, judge: Judge, target: PodTarget, location: DataFolder, new: str, marker: str
+) -> None:
     try:
         content = location.run(cluster, new, READ, marker)
     except (Inconclusive, RequestError) as error:

@@ -33,7 +33,9 @@ FAULT_DESCRIPTIONS = faults.DESCRIPTIONS
 
 _FENCING = "Replicate synchronously, or make a primary stop accepting writes before another one can be promoted."
 
-_check = partial(check, impact="disrupt", controls=RECOVERY, causes=[Cause("database-failover-fails")])
+_check = partial(
+    check, impact="disrupt", controls=RECOVERY, causes=[Cause("database-failover-fails")]
+)
 
 
 @_check(
@@ -45,7 +47,11 @@ _check = partial(check, impact="disrupt", controls=RECOVERY, causes=[Cause("data
     requires=["nodes:real"],
 )
 def check_killed_leader(
-    cluster: Cluster, databases: list[Database], demands: Thresholds, private_folder: Path, judge: Judge
+    cluster: Cluster,
+    databases: list[Database],
+    demands: Thresholds,
+    private_folder: Path,
+    judge: Judge,
 ) -> None:
     lose(cluster, judge, databases, demands["leader"], private_folder, action=faults.KILL)
 
@@ -62,7 +68,11 @@ def check_killed_leader(
     requires=["nodes:real", "faults:containers"],
 )
 def check_frozen_leader(
-    cluster: Cluster, databases: list[Database], demands: Thresholds, private_folder: Path, judge: Judge
+    cluster: Cluster,
+    databases: list[Database],
+    demands: Thresholds,
+    private_folder: Path,
+    judge: Judge,
 ) -> None:
     lose(cluster, judge, databases, demands["leader"], private_folder, action=faults.FREEZE)
 
@@ -76,7 +86,11 @@ def check_frozen_leader(
     requires=["nodes:real"],
 )
 def check_drained_primary(
-    cluster: Cluster, databases: list[Database], demands: Thresholds, private_folder: Path, judge: Judge
+    cluster: Cluster,
+    databases: list[Database],
+    demands: Thresholds,
+    private_folder: Path,
+    judge: Judge,
 ) -> None:
     lose(cluster, judge, databases, demands["leader"], private_folder, action=faults.DRAIN)
 
@@ -91,7 +105,11 @@ def check_drained_primary(
     requires=["nodes:real"],
 )
 def check_partition_from_replicas(
-    cluster: Cluster, databases: list[Database], demands: Thresholds, private_folder: Path, judge: Judge
+    cluster: Cluster,
+    databases: list[Database],
+    demands: Thresholds,
+    private_folder: Path,
+    judge: Judge,
 ) -> None:
     lose(cluster, judge, databases, demands["leader"], private_folder, action=faults.FROM_REPLICAS)
 
@@ -106,7 +124,11 @@ def check_partition_from_replicas(
     requires=["nodes:real"],
 )
 def check_partition_from_api(
-    cluster: Cluster, databases: list[Database], demands: Thresholds, private_folder: Path, judge: Judge
+    cluster: Cluster,
+    databases: list[Database],
+    demands: Thresholds,
+    private_folder: Path,
+    judge: Judge,
 ) -> None:
     lose(cluster, judge, databases, demands["leader"], private_folder, action=faults.FROM_API)
 
@@ -121,16 +143,30 @@ def check_partition_from_api(
     requires=["nodes:real"],
 )
 def check_isolated_primary(
-    cluster: Cluster, databases: list[Database], demands: Thresholds, private_folder: Path, judge: Judge
+    cluster: Cluster,
+    databases: list[Database],
+    demands: Thresholds,
+    private_folder: Path,
+    judge: Judge,
 ) -> None:
     lose(cluster, judge, databases, demands["leader"], private_folder, action=faults.FROM_BOTH)
     # An operator relies on the kubelet's reports, so it may fail over only when the node is partitioned too.
-    operated = [database for database in databases if isinstance(database, PodDatabase) and database.has_operator()]
+    operated = [
+        database
+        for database in databases
+        if isinstance(database, PodDatabase) and database.has_operator()
+    ]
     lose(cluster, judge, operated, demands["leader"], private_folder, action=faults.WITH_NODE)
 
 
 def lose(
-    cluster: Cluster, judge: Judge, systems: Sequence[Database], threshold: TrialThreshold, folder: Path, *, action: str
+    cluster: Cluster,
+    judge: Judge,
+    systems: Sequence[Database],
+    threshold: TrialThreshold,
+    folder: Path,
+    *,
+    action: str,
 ) -> None:
     """Injects a fault of `pytest_k8sha.disaster_recovery.databases.faults` into the primary of each database, and
     evaluates each database separately. ``folder`` must be private.
@@ -142,19 +178,28 @@ def lose(
         partitioner_of(cluster)  # raises `NotEvaluated` before anything is written
     elif action == faults.KILL:
         container_killer_of(cluster)
+
     batches: dict[int, list[Database]] = {}
     shards: Counter[str] = Counter()
     for number, database in enumerate(map(as_database, systems)):
         is_shard = isinstance(database, PodDatabase) and bool(database.shard)
         shards[database.namespace] += is_shard
         turn = shards[database.namespace] - 1 if is_shard else 0
-        batches.setdefault(number if action in {faults.DRAIN, faults.WITH_NODE} else turn, []).append(database)
+        batches.setdefault(
+            number if action in {faults.DRAIN, faults.WITH_NODE} else turn, []
+        ).append(database)
+
     for batch in batches.values():
         _run_batch(cluster, judge, batch, threshold, folder, action)
 
 
 def _run_batch(
-    cluster: Cluster, judge: Judge, databases: Sequence[Database], threshold: TrialThreshold, folder: Path, action: str
+    cluster: Cluster,
+    judge: Judge,
+    databases: Sequence[Database],
+    threshold: TrialThreshold,
+    folder: Path,
+    action: str,
 ) -> None:
     with ExitStack() as cleanups:
         cases: list[Case] = []
@@ -163,22 +208,26 @@ def _run_batch(
                 writes = ConcurrentWrites(database, folder, as_application=True)
                 cleanups.callback(_drop_tables, writes)
                 try:
-                    if case := _case(judge, database, writes, action):
+                    case = _case(judge, database, writes, action)
+                    if case:
                         case.await_replicas()
                         writers.enter_context(writes)
                         cases.append(case)
                 except K8shaError as error:
                     judge.inconclusive(database, str(error))
+
             for case in cases:
                 try:
                     case.writing.await_control(RESPONSE_TIMEOUT)
                 except WaitTimeout as error:
                     case.problem = str(error)
+
             failover_trial.run(cluster, [case for case in cases if not case.problem], threshold)
             fault_ended = clock.now()
             for case in cases:
                 if case.inject is not None:
                     case.writing.await_answers(fault_ended, RESPONSE_TIMEOUT, case.endpoints_down)
+
         for case in cases:
             judge_case(judge, case, threshold)
 
@@ -188,14 +237,22 @@ def _case(judge: Judge, database: Database, writes: ConcurrentWrites, action: st
     into the latter, because the kubelet restarts the primary."""
     if not isinstance(database, PodDatabase):
         return Case(database, writes, action, database.is_synchronous())
-    if exemption := database.exemption():
+
+    exemption = database.exemption()
+    if exemption:
         judge.skipped(database, exemption)
         return None
+
     replication = database.replication()
     case = Case(database, writes, action, replication.synchronous, replication=replication)
     if action == faults.KILL or (replication.failover is not False and len(database.members()) > 1):
         return case
-    reason = "nothing promotes a replica" if len(database.members()) > 1 else "its primary is its only member"
+
+    reason = (
+        "nothing promotes a replica"
+        if len(database.members()) > 1
+        else "its primary is its only member"
+    )
     judge.failed(
         database,
         seen=f"it has no automatic failover: {reason}, so writes stop until the primary is back; no fault was injected",
@@ -209,5 +266,6 @@ def _case(judge: Judge, database: Database, writes: ConcurrentWrites, action: st
 
 
 def _drop_tables(writes: ConcurrentWrites) -> None:
-    with suppress(K8shaError):  # the journal entry remains, so this is retried at the end of the run
+    # The journal entry remains, so this is retried at the end of the run.
+    with suppress(K8shaError):
         writes.drop_tables()

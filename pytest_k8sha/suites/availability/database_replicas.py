@@ -23,7 +23,11 @@ from pytest_k8sha.faults.chaos.faults import pod_fault_spec
 from pytest_k8sha.faults.chaos.lock import ClusterLock
 from pytest_k8sha.faults.probes.stores import SqlRefused
 from pytest_k8sha.rules.catalogue import Cause, check
-from pytest_k8sha.suites.availability.database_replication import CONTROLS, MAX_REPLICATION_LAG, delayed_replicas
+from pytest_k8sha.suites.availability.database_replication import (
+    CONTROLS,
+    MAX_REPLICATION_LAG,
+    delayed_replicas,
+)
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
@@ -46,13 +50,23 @@ _check = partial(check, impact="disrupt", controls=CONTROLS, requires=["nodes:re
     remedy="Configure replication so that it starts with the server, and keep enough log for a replica to catch up.",
     causes=[
         Cause(
-            "database-replica-not-restarted", "maintenance", "{object} {stops|stop} replicating when a replica restarts"
+            "database-replica-not-restarted",
+            "maintenance",
+            "{object} {stops|stop} replicating when a replica restarts",
         )
     ],
 )
 def check_restarted_replica(cluster: Cluster, databases: list[Database], judge: Judge) -> None:
-    with ClusterLock(cluster, "replicas", LOCK_MARGIN) as lock, ThreadPoolExecutor(len(databases) or 1) as pool:
-        list(pool.map(lambda database: _restart_replica(cluster, as_database(database), judge, lock), databases))
+    with (
+        ClusterLock(cluster, "replicas", LOCK_MARGIN) as lock,
+        ThreadPoolExecutor(len(databases) or 1) as pool,
+    ):
+        list(
+            pool.map(
+                lambda database: _restart_replica(cluster, as_database(database), judge, lock),
+                databases,
+            )
+        )
 
 
 def _restart_replica(cluster: Cluster, database: Database, judge: Judge, lock: ClusterLock) -> None:
@@ -60,13 +74,22 @@ def _restart_replica(cluster: Cluster, database: Database, judge: Judge, lock: C
         members, delayed = set(database.members()), delayed_replicas(database)
         replicas = sorted(members - {primary_of(database), *delayed})
         if not replicas:
-            judge.skipped(database, "its replicas are delayed on purpose" if delayed else "it has no replica")
+            judge.skipped(
+                database, "its replicas are delayed on purpose" if delayed else "it has no replica"
+            )
             return
+
         replica = replicas[-1]
-        if lagging := database.lagging(MAX_REPLICATION_LAG):
-            raise Inconclusive(f"{', '.join(lagging)} did not replicate before the restart; see AVL-DBS-001")
+        lagging = database.lagging(MAX_REPLICATION_LAG)
+        if lagging:
+            raise Inconclusive(
+                f"{', '.join(lagging)} did not replicate before the restart; see AVL-DBS-001"
+            )
+
         namespaces = [database.namespace]
-        spec = pod_fault_spec("restart-replica", "delete", namespaces, [replica], recover_within=REJOIN_TIMEOUT)
+        spec = pod_fault_spec(
+            "restart-replica", "delete", namespaces, [replica], recover_within=REJOIN_TIMEOUT
+        )
         started = clock.now()
         try:
             Experiment(cluster, spec, PodsEngine(cluster), within=lock).run()
@@ -77,9 +100,16 @@ def _restart_replica(cluster: Cluster, database: Database, judge: Judge, lock: C
     except K8shaError as error:
         judge.inconclusive(database, str(error))
         return
+
     problems = "; ".join(f"{member}: {problem}" for member, problem in lagging.items())
     observation = f"{replica} was restarted; {problems or f'it had a new write after {clock.now() - started:.0f} s'}"
-    judge.that(not lagging, database, seen=observation, code="replication-not-restarted", namespace=database.namespace)
+    judge.that(
+        not lagging,
+        database,
+        seen=observation,
+        code="replication-not-restarted",
+        namespace=database.namespace,
+    )
 
 
 def _lagging_after_restart(database: Database, replica: str, members: int) -> dict[str, str]:
@@ -89,9 +119,15 @@ def _lagging_after_restart(database: Database, replica: str, members: int) -> di
         if replica not in (primaries := database.primaries()):
             raise
         if len(primaries) > 1:
-            return {replica: f"it is still a second primary {ATTACH_TIMEOUT:g} s after its pod was ready"}
+            return {
+                replica: f"it is still a second primary {ATTACH_TIMEOUT:g} s after its pod was ready"
+            }
+
     if len(database.members()) < members:
-        raise Inconclusive(f"{replica} was restarted, and no new pod is known as a member in its place")
+        raise Inconclusive(
+            f"{replica} was restarted, and no new pod is known as a member in its place"
+        )
+
     return dict(database.lagging(CATCH_UP_TIMEOUT))
 
 
@@ -101,7 +137,11 @@ def _lagging_after_restart(database: Database, replica: str, members: int) -> di
     severity="high",
     why="A write that reaches a replica exists nowhere else, and may stop replication.",
     remedy="Make every replica read-only, also for administrators.",
-    causes=[Cause("database-replica-writable", "loss", "{object} {has|have} a replica that accepts writes")],
+    causes=[
+        Cause(
+            "database-replica-writable", "loss", "{object} {has|have} a replica that accepts writes"
+        )
+    ],
 )
 def check_read_only_replicas(databases: list[Database], judge: Judge) -> None:
     _each(judge, databases, _judge_read_only)
@@ -112,6 +152,7 @@ def _judge_read_only(judge: Judge, database: PodDatabase) -> None:
     statuses, errors = database.statuses()
     for member, error in errors.items():
         judge.inconclusive(Subject(f"{database}: {member}", database), error)
+
     replicas = {member: status for member, status in statuses.items() if not status.primary}
     if not statuses and not errors:
         raise Inconclusive("no pod runs its server")
@@ -119,19 +160,31 @@ def _judge_read_only(judge: Judge, database: PodDatabase) -> None:
         if not errors:
             judge.skipped(database, "every member is a primary")
         return
+
     table = nonce("k8sha").replace("-", "_")
     with database.temporary_tables([table]):
         for member, status in replicas.items():
-            subject, problem = Subject(f"{database}: {member}", database), status.writable_replica
+            subject = Subject(f"{database}: {member}", database)
+            problem = status.writable_replica
             if member in database.delayed and not problem:
-                judge.skipped(subject, "it is delayed on purpose, so it does not have the test table yet")
+                judge.skipped(
+                    subject, "it is delayed on purpose, so it does not have the test table yet"
+                )
                 continue
+
             try:
-                problem = problem or ("" if _refuses(database, member, table) else "it acknowledged a write")
+                problem = problem or (
+                    "" if _refuses(database, member, table) else "it acknowledged a write"
+                )
             except K8shaError as error:
                 judge.inconclusive(subject, str(error))
             else:
-                judge.that(not problem, subject, seen=problem or "it refused a write", code="replica-writable")
+                judge.that(
+                    not problem,
+                    subject,
+                    seen=problem or "it refused a write",
+                    code="replica-writable",
+                )
 
 
 def _refuses(database: PodDatabase, member: str, table: str) -> bool:
@@ -170,19 +223,26 @@ def _judge_services(judge: Judge, database: PodDatabase) -> None:
     services = services_of(database)
     if not services:
         judge.skipped(database, "no Service leads to its port")
+
     for service in services:
         subject = Subject(f"{database}: Service {service.name}", database)
         if not service.role:
-            judge.skipped(subject, "its selector, labels and name do not say whether it is for writes or for reads")
+            judge.skipped(
+                subject,
+                "its selector, labels and name do not say whether it is for writes or for reads",
+            )
         elif unknown := set(service.endpoints) & set(errors):
             judge.inconclusive(subject, errors[min(unknown)])
         else:
-            problem, endpoints = service.problem(primaries, statuses), ", ".join(service.endpoints) or "no replica"
+            problem = service.problem(primaries, statuses)
+            endpoints = ", ".join(service.endpoints) or "no replica"
             observation = problem or f"this {service.role} Service leads to {endpoints}"
             judge.that(not problem, subject, seen=observation, code="service-wrong-member")
 
 
-def _each(judge: Judge, databases: Sequence[Database], evaluate: Callable[[Judge, PodDatabase], None]) -> None:
+def _each(
+    judge: Judge, databases: Sequence[Database], evaluate: Callable[[Judge, PodDatabase], None]
+) -> None:
     for database in databases:
         if not isinstance(database, PodDatabase):
             judge.skipped(database, "its plugin does not report the status of each member")

@@ -35,8 +35,13 @@ def found(
     plugins = list(plugins)
     databases = operators.discover(cluster, namespaces, entries, plugins)
     if not databases:
-        where = f"in {', '.join(sorted(namespaces))}" if namespaces else f"on cluster {cluster.name}"
-        selectors = [f"{operator.engine}: pods with {operator.selector}" for operator in operators.registered(plugins)]
+        where = (
+            f"in {', '.join(sorted(namespaces))}" if namespaces else f"on cluster {cluster.name}"
+        )
+        selectors = [
+            f"{operator.engine}: pods with {operator.selector}"
+            for operator in operators.registered(plugins)
+        ]
         problem = f"no database was found {where}; looked for {'; '.join([*selectors, *discovery.describe()])}"
         raise NotEvaluated(problem, remedy="name it under `databases` in the restore plan")
     return databases
@@ -71,6 +76,7 @@ def follow(judge: Judge, systems: Sequence[Database]) -> None:
         except K8shaError as error:
             judge.inconclusive(database, str(error))
             continue
+
         if split_brain:
             judge.failed(
                 database,
@@ -81,6 +87,7 @@ def follow(judge: Judge, systems: Sequence[Database]) -> None:
                 code="split-brain",
             )
             continue
+
         lagging = [f"{member}: {problem or 'it lags'}" for member, problem in problems.items()]
         alone = "every replica is delayed" if delayed else "its leader is its only member"
         notes = [f"{replicas} replicas received the leader's write" if replicas else alone]
@@ -98,7 +105,9 @@ def follow(judge: Judge, systems: Sequence[Database]) -> None:
 
 def delayed_replicas(database: Database) -> list[str]:
     """Returns the replicas that are configured to apply writes late, so that no test write can be seen on them."""
-    return sorted(database.delayed) if isinstance(database, PodDatabase) else []
+    if not isinstance(database, PodDatabase):
+        return []
+    return sorted(database.delayed)
 
 
 def _split_brain(database: Database) -> str:
@@ -111,7 +120,9 @@ def _split_brain(database: Database) -> str:
             raise AssertionError(str(error)) from error  # may be a failover in progress
 
     try:
-        eventually(leader, what=f"{database} has one leader", timeout=MAX_REPLICATION_LAG, interval=0.5)
+        eventually(
+            leader, what=f"{database} has one leader", timeout=MAX_REPLICATION_LAG, interval=0.5
+        )
     except WaitTimeout as error:
         return error.last
     return ""

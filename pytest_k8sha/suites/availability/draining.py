@@ -39,7 +39,9 @@ _check = partial(check, impact="disrupt", controls=control_sets.RECOVERY)
 
 def choose_worker(inventory: Inventory) -> str:
     """Chooses the worker whose loss affects the most workloads. Raises `Inconclusive` if no other node remains."""
-    return failure_domains.choose(inventory, but=failure_domains.control_planes(inventory.nodes)).name
+    return failure_domains.choose(
+        inventory, but=failure_domains.control_planes(inventory.nodes)
+    ).name
 
 
 def require_workloads(inventory: Inventory) -> None:
@@ -94,17 +96,25 @@ def cordon(cluster: Cluster, judge: Judge, namespace: str, inventory: Inventory)
     control = f"a pod that prefers {node} is placed there before the cordon, not on {before}"
     if not judge.control(before == node, control):
         return
-    with node_fault(cluster, "cordon", "cordon", [node], recover_within=60.0, accept=["foreign"]).running():
+
+    with node_fault(
+        cluster, "cordon", "cordon", [node], recover_within=60.0, accept=["foreign"]
+    ).running():
         try:
             canary_node = canary.placed(cluster, namespace, "during", near=node)
         except WaitTimeout as error:
             reason = f"while it was cordoned a new pod was not scheduled: {canary.trouble(error)}"
             judge.inconclusive(ObjectRef("Node", node), reason)
             return
+
     observation = f"while it was cordoned, a new pod that prefers it was placed on {canary_node}"
     remedy = "find what adds a toleration of node.kubernetes.io/unschedulable to pods, or bypasses the scheduler"
     judge.that(
-        canary_node != node, ObjectRef("Node", node), seen=observation, remedy=remedy, code="pod-on-cordoned-node"
+        canary_node != node,
+        ObjectRef("Node", node),
+        seen=observation,
+        remedy=remedy,
+        code="pod-on-cordoned-node",
     )
 
 
@@ -116,7 +126,11 @@ def cordon(cluster: Cluster, judge: Judge, namespace: str, inventory: Inventory)
     remedy=f"Set a preStop sleep and a termination grace period for in-flight requests. {ADD_REPLICAS}",
     requires=["nodes:real", "nodes>=2"],
     causes=[
-        Cause("requests-lost-in-eviction", "maintenance", "{object} did not get through an eviction without errors")
+        Cause(
+            "requests-lost-in-eviction",
+            "maintenance",
+            "{object} did not get through an eviction without errors",
+        )
     ],
 )
 def check_evictions(drained: DrainResult, judge: Judge) -> None:
@@ -130,11 +144,22 @@ def drain(cluster: Cluster, inventory: Inventory, threshold: TrialThreshold) -> 
     engine = NodesEngine(cluster, partly=True)
     frontends = service_frontends.fronts(inventory)
     result = DrainResult(node, threshold, Traffic(cluster, frontends, threshold, avoid=[node]))
-    on_node = [(w, [name_of(p) for p in inventory.pods_of(w) if stands_on(p, {node})]) for w in inventory.scalable]
+    on_node = [
+        (w, [name_of(p) for p in inventory.pods_of(w) if stands_on(p, {node})])
+        for w in inventory.scalable
+    ]
     affected = [(workload, names) for workload, names in on_node if names]
-    risks, limit = ["outage", "foreign"], threshold.within
+    risks = ["outage", "foreign"]
+    limit = threshold.within
     experiment = node_fault(
-        cluster, "drain", "drain", [node], prove_within=limit, recover_within=60.0, accept=risks, engine=engine
+        cluster,
+        "drain",
+        "drain",
+        [node],
+        prove_within=limit,
+        recover_within=60.0,
+        accept=risks,
+        engine=engine,
     )
     with result.traffic as traffic, StateRecorder(cluster) as recorder:
         before = recorder.last
@@ -142,22 +167,41 @@ def drain(cluster: Cluster, inventory: Inventory, threshold: TrialThreshold) -> 
             result.began = began = experiment.report.injected[0]
             injected(began, clock.now())  # the fault includes the evictions
             stuck = {(t.namespace, t.name) for t in engine.blocked}
-            evictable = [w for w, names in affected if not any((w.namespace, n) in stuck for n in names)]
+            evictable = [
+                w for w, names in affected if not any((w.namespace, n) in stuck for n in names)
+            ]
             evicted_uids = {t.uid for t in engine.evicted}
             recorder.until(
-                lambda state: evicted_uids.isdisjoint(state.pods) and all(_has_left(node, w, state) for w in evictable),
+                lambda state: (
+                    evicted_uids.isdisjoint(state.pods)
+                    and all(_has_left(node, w, state) for w in evictable)
+                ),
                 timeout=max(1.0, limit - (clock.now() - began)),
                 what="the evicted pods have terminated and are replaced on other nodes",
             )
             for workload, _ in affected:
                 troubles = {pod.trouble for pod in recorder.last.of(workload) if pod.trouble}
                 result.reasons[str(workload)] = "; ".join(sorted(troubles))
-        result.blocked, result.evicted, result.left = dict(engine.blocked), dict(engine.evicted), engine.left
+
+        result.blocked = dict(engine.blocked)
+        result.evicted = dict(engine.evicted)
+        result.left = engine.left
         result.blockages = dict(engine.blockages)
-        traffic.touched = {str(w) for w in inventory.scalable if any(p.uid in evicted_uids for p in before.ready(w))}
+        traffic.touched = {
+            str(w)
+            for w in inventory.scalable
+            if any(p.uid in evicted_uids for p in before.ready(w))
+        }
         for target in engine.evicted:
-            result.ended[target] = recorder.moment(lambda state, uid=target.uid: uid not in state.pods, since=began)  # type: ignore[misc]
-        result.moved = [(w, names, recorder.moment(partial(_has_left, node, w), since=began)) for w, names in affected]
+            result.ended[target] = recorder.moment(
+                lambda state, uid=target.uid: uid not in state.pods,  # type: ignore[misc]
+                since=began,
+            )
+
+        result.moved = [
+            (w, names, recorder.moment(partial(_has_left, node, w), since=began))
+            for w, names in affected
+        ]
     return result
 
 
@@ -176,7 +220,9 @@ def _has_left(node: str, workload: Workload, state: ClusterState) -> bool:
     remedy="Correct the budget that blocks evictions, or the reason why replacements do not start.",
     requires=["nodes:real", "nodes>=2"],
     causes=[
-        Cause("drain-fails", "maintenance", "{object} did not get through a node drain as required"),
+        Cause(
+            "drain-fails", "maintenance", "{object} did not get through a node drain as required"
+        ),
         Cause("blocks-drain", code="eviction-blocked"),
     ],
 )
@@ -186,52 +232,82 @@ def check_drain(drained: DrainResult, judge: Judge) -> None:
 
 def judge_drain(judge: Judge, drained: DrainResult) -> None:
     """Checks that every pod was evicted and terminated in time, and that every workload recovered on other nodes."""
-    fault, limit = f"drain of {drained.node}", drained.threshold.within
+    fault = f"drain of {drained.node}"
+    limit = drained.threshold.within
     rule = f"a drain ends within {limit:g} s ({drained.threshold.source}), respecting budgets"
     by_pod = {(t.namespace, t.name): t for t in drained.blocked}
     ended = max(drained.evicted.values(), default=drained.began)
     evicted = {(t.namespace, t.name) for t in drained.evicted}
     for workload, names, transition in drained.moved:
-        blocked = [by_pod[workload.namespace, n] for n in names if (workload.namespace, n) in by_pod]
+        blocked = [
+            by_pod[workload.namespace, n] for n in names if (workload.namespace, n) in by_pod
+        ]
         name = f"{workload} whole elsewhere after"
         duration = MeasuredDuration.until(transition, workload, fault, "replaced", limit, name)
         if blocked:
             reasons = "; ".join(f"{target.name}: {_refusal(drained, target)}" for target in blocked)
             observation = f"{len(blocked)} of {len(names)} pods on {drained.node} could not be evicted: {reasons}"
             remedy = _remedy(drained, blocked)
-            duration.missed(judge, seen=observation, rule=rule, remedy=remedy, code="eviction-blocked")
+            duration.missed(
+                judge, seen=observation, rule=rule, remedy=remedy, code="eviction-blocked"
+            )
         elif evicted.isdisjoint((workload.namespace, n) for n in names):
             reason = f"none of its pods on {drained.node} was evicted: they had already terminated or been deleted"
             judge.skipped(workload, reason)
         else:
-            observation = f"evicted from {drained.node}, {transition.describe('fully ready on other nodes')}"
+            observation = (
+                f"evicted from {drained.node}, {transition.describe('fully ready on other nodes')}"
+            )
             if transition.hi is None:
                 observation += f": {drained.reasons.get(str(workload)) or 'its pods on other nodes are not all ready'}"
             duration.judge(judge, seen=observation, rule=rule)
+
     covered = {(workload.namespace, name) for workload, names, _ in drained.moved for name in names}
     for target in drained.blocked:
         if (target.namespace, target.name) not in covered:
-            description = f"it could not be evicted from {drained.node}: {_refusal(drained, target)}"
-            judge.failed(
-                target, seen=description, rule=rule, remedy=_remedy(drained, [target]), code="eviction-blocked"
+            description = (
+                f"it could not be evicted from {drained.node}: {_refusal(drained, target)}"
             )
+            judge.failed(
+                target,
+                seen=description,
+                rule=rule,
+                remedy=_remedy(drained, [target]),
+                code="eviction-blocked",
+            )
+
     for target, transition in drained.ended.items():
         if transition.hi is None or transition.hi > limit:
-            observation = f"it was evicted from {drained.node}, and {transition.describe('terminated')}"
+            observation = (
+                f"it was evicted from {drained.node}, and {transition.describe('terminated')}"
+            )
             remedy = "see its metadata.finalizers and terminationGracePeriodSeconds"
-            duration = MeasuredDuration.until(transition, target, fault, "ended", limit, f"{target} ended")
+            duration = MeasuredDuration.until(
+                transition, target, fault, "ended", limit, f"{target} ended"
+            )
             duration.judge(judge, seen=observation, rule=rule, remedy=remedy)
+
     for target in drained.left:
-        judge.skipped(target, f"it has no controller to recreate it, and was left on {drained.node}")
+        judge.skipped(
+            target, f"it has no controller to recreate it, and was left on {drained.node}"
+        )
+
     if drained.evicted and not drained.blocked:
         judge.measure("all evictions let through after", round(ended - drained.began, 2), "s")
 
 
 def _refusal(result: DrainResult, pod: Target) -> str:
     blockage = result.blockages.get(pod)
-    return f"{blockage.reason} ({result.blocked[pod]})" if blockage else result.blocked[pod]
+    if blockage:
+        return f"{blockage.reason} ({result.blocked[pod]})"
+    return result.blocked[pod]
 
 
 def _remedy(result: DrainResult, pods: list[Target]) -> str:
-    remedies = dict.fromkeys(result.blockages[pod].remedy for pod in pods if pod in result.blockages)
-    return "; ".join(remedies) or "find out why its other pods are not ready, or which webhook refuses the eviction"
+    remedies = dict.fromkeys(
+        result.blockages[pod].remedy for pod in pods if pod in result.blockages
+    )
+    return (
+        "; ".join(remedies)
+        or "find out why its other pods are not ready, or which webhook refuses the eviction"
+    )

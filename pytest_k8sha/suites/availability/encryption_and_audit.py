@@ -37,11 +37,21 @@ AUDIT_TIMEOUT = 15.0
     why="Without encryption a copied disk, snapshot or backup of etcd reveals every password of the cluster.",
     remedy="Back up the key, and give it to every API server before the first one encrypts with it. Then enable "
     "encryption at rest, and write all existing Secrets again.",
-    controls=["SOC2:CC6.1", "ISO-27001:A.8.24", "NIST-800-53r5:SC-28", "PCI-DSS-4:3.5", "DORA:9", "CIS-K8s:1.2"],
+    controls=[
+        "SOC2:CC6.1",
+        "ISO-27001:A.8.24",
+        "NIST-800-53r5:SC-28",
+        "PCI-DSS-4:3.5",
+        "DORA:9",
+        "CIS-K8s:1.2",
+    ],
     requires=["etcd:reachable"],
     causes=[
         Cause(
-            "secrets-not-encrypted", "hygiene", "{object} {stores|store} Secrets unencrypted in etcd", object="cluster"
+            "secrets-not-encrypted",
+            "hygiene",
+            "{object} {stores|store} Secrets unencrypted in etcd",
+            object="cluster",
         )
     ],
 )
@@ -56,15 +66,21 @@ def encryption(cluster: Cluster, judge: Judge, namespace: str) -> None:
     Control: the API returns the Secret, so it is stored, and etcd returns a raw value.
     """
     for endpoint in control_plane.endpoints(cluster):
-        secret, name = nonce("plain"), nonce("k8sha-secret")
+        secret = nonce("plain")
+        name = nonce("k8sha-secret")
         cluster.run.secrets.add(secret)
-        secrets = cluster.client.at(endpoint.url, server_name=control_plane.SERVER_NAME).resource("v1", "Secret")
+        secrets = cluster.client.at(endpoint.url, server_name=control_plane.SERVER_NAME).resource(
+            "v1", "Secret"
+        )
         try:
-            secrets.create({"metadata": {"name": name}, "stringData": {"canary": secret}}, namespace)
+            secrets.create(
+                {"metadata": {"name": name}, "stringData": {"canary": secret}}, namespace
+            )
             stored = bool(secrets.get(name, namespace).get("data"))
         except RequestError as error:
             judge.inconclusive(endpoint, f"could not create a Secret through it: {error}")
             continue
+
         if judge.control(stored, f"the Secret is read back by {endpoint}"):
             _judge_raw(cluster, judge, endpoint, f"{PREFIX}/secrets/{namespace}/{name}", secret)
 
@@ -80,8 +96,11 @@ def _judge_raw(cluster: Cluster, judge: Judge, server: Endpoint, key: str, secre
                 describe=lambda stored: "nothing" if stored is None else f"{len(stored)} bytes",
             )
         except WaitTimeout as error:
-            judge.inconclusive(subject, f"{error}; perhaps the API server uses another --etcd-prefix")
+            judge.inconclusive(
+                subject, f"{error}; perhaps the API server uses another --etcd-prefix"
+            )
             continue
+
         assert raw is not None  # noqa: S101 - `eventually` waited for it
         encrypted = raw.startswith(ENCRYPTED) and secret.encode() not in raw
         prefix = raw[: raw.find(b":", len(ENCRYPTED))] if raw.startswith(ENCRYPTED) else raw[:4]
@@ -107,11 +126,21 @@ def _judge_raw(cluster: Cluster, judge: Judge, server: Endpoint, key: str, secre
     impact="exercise",
     why="The audit log is the only record after an incident, and an empty one is usually noticed on that day.",
     remedy="Give every API server an audit policy and a backend, and send an alert when no events arrive.",
-    controls=["SOC2:CC7.2", "ISO-27001:A.8.15", "NIST-800-53r5:AU-2", "PCI-DSS-4:10.2", "DORA:10", "CIS-K8s:1.2"],
+    controls=[
+        "SOC2:CC7.2",
+        "ISO-27001:A.8.15",
+        "NIST-800-53r5:AU-2",
+        "PCI-DSS-4:10.2",
+        "DORA:10",
+        "CIS-K8s:1.2",
+    ],
     requires=["audit:log"],
     causes=[
         Cause(
-            "no-audit-log", "hygiene", "{object} {does|do} not record every request in an audit log", object="cluster"
+            "no-audit-log",
+            "hygiene",
+            "{object} {does|do} not record every request in an audit log",
+            object="cluster",
         )
     ],
 )
@@ -124,9 +153,14 @@ def audit(cluster: Cluster, judge: Judge, namespace: str) -> None:
 
     Control: the API server answered the request with 404.
     """
-    logs = {name: path for name, path in cluster.provider.logs(cluster.state).items() if name.startswith("audit-")}
+    logs = {
+        name: path
+        for name, path in cluster.provider.logs(cluster.state).items()
+        if name.startswith("audit-")
+    }
     if not logs:
         raise Inconclusive("the provider names no audit log")
+
     offsets = {path: path.stat().st_size if path.exists() else 0 for path in logs.values()}
     sent: dict[str, Endpoint] = {}
     for endpoint in control_plane.endpoints(cluster):
@@ -135,14 +169,18 @@ def audit(cluster: Cluster, judge: Judge, namespace: str) -> None:
         try:
             client.get(f"/api/v1/namespaces/{namespace}/configmaps/{name}")
         except ApiError as error:
-            if judge.control(error.status == 404, f"{endpoint} answers a request for a missing object with 404"):
+            if judge.control(
+                error.status == 404, f"{endpoint} answers a request for a missing object with 404"
+            ):
                 sent[name] = endpoint
 
     def missing() -> list[str]:
         text = "".join(_read_from(path, start) for path, start in offsets.items())
         return [name for name in sent if name not in text]
 
-    are_logged = wait_at_most(lambda: not missing(), goal="requests are in the audit log", timeout=AUDIT_TIMEOUT)
+    are_logged = wait_at_most(
+        lambda: not missing(), goal="requests are in the audit log", timeout=AUDIT_TIMEOUT
+    )
     absent = [] if are_logged else missing()
     for name, server in sent.items():
         judge.that(

@@ -78,15 +78,21 @@ def rehearse(cluster: Cluster, judge: Judge, inventory: Inventory) -> None:
         if _check_workload(cluster, judge, inventory, workload, deadline):
             continue
         # All pods were replaced since the inventory was read, for example by a rollout.
-        if not _check_workload(cluster, judge, _refreshed(cluster, inventory, workload), workload, deadline):
+        if not _check_workload(
+            cluster, judge, _refreshed(cluster, inventory, workload), workload, deadline
+        ):
             judge.inconclusive(workload, "every pod selected for eviction had already been deleted")
+
     judge.add(node_autoscalers.disruption_blockers(inventory))
 
 
 def _pods_to_evict(inventory: Inventory, workload: Workload) -> list[Object]:
     """Returns a sample of pods. Unready pods come first, because a budget may block even their eviction; the last pod
     is a ready one, if any. Adds one pod for each other set of budgets, such as a leader's."""
-    pods = sorted((p for p in inventory.pods_of(workload) if (p.get("spec") or {}).get("nodeName")), key=is_ready)
+    pods = sorted(
+        (p for p in inventory.pods_of(workload) if (p.get("spec") or {}).get("nodeName")),
+        key=is_ready,
+    )
     sample = pods[: PODS - 1] + pods[PODS - 1 :][-1:]
     by_budgets = {tuple(map(id, inventory.budgets_of_pod(pod))): pod for pod in (*pods, *sample)}
     return sample + [pod for pod in by_budgets.values() if pod not in sample]
@@ -100,14 +106,20 @@ def _refreshed(cluster: Cluster, inventory: Inventory, workload: Workload) -> In
 
 
 def _check_workload(
-    cluster: Cluster, judge: Judge, inventory: Inventory, workload: Workload, deadline: clock.Deadline
+    cluster: Cluster,
+    judge: Judge,
+    inventory: Inventory,
+    workload: Workload,
+    deadline: clock.Deadline,
 ) -> bool:
     """Reports the result for a workload. Returns False, without a result, if all its pods are gone."""
     pods = _pods_to_evict(inventory, workload)
     if not pods:
         judge.inconclusive(workload, "it has no pod on a node that could be evicted")
         return True
-    passed, handled = [], ""
+
+    passed = []
+    handled = ""
     all_ready = sum(map(is_ready, inventory.pods_of(workload))) >= workload.replicas
     for pod in pods:
         name = pod["metadata"]["name"]
@@ -116,16 +128,22 @@ def _check_workload(
         except ApiError as error:
             if error.status == 404:
                 continue  # it was deleted in the meantime
-            handling = [budgets.drain_handling(inventory, budget) for budget in inventory.budgets_of_pod(pod)]
+
+            handling = [
+                budgets.drain_handling(inventory, budget)
+                for budget in inventory.budgets_of_pod(pod)
+            ]
             if error.status == 429 and is_by_budget(error) and any(handling) and all_ready:
                 handled = f"its budget blocks the eviction of {name}; {max(handling)}"
                 continue
+
             _report_refusal(judge, workload, pod, error, inventory.budgets_of_pod(pod))
             return True
         except RequestError as error:
             judge.inconclusive(workload, f"the eviction of {name} was not answered: {error}")
             return True
         passed.append(name)
+
     if handled:
         judge.skipped(workload, handled)
     elif passed:
@@ -133,16 +151,23 @@ def _check_workload(
     return bool(passed or handled)
 
 
-def _report_refusal(judge: Judge, workload: Workload, pod: Object, error: ApiError, selecting: list[Object]) -> None:
+def _report_refusal(
+    judge: Judge, workload: Workload, pod: Object, error: ApiError, selecting: list[Object]
+) -> None:
     eviction = f"the eviction of {pod['metadata']['name']}"
     report = partial(judge.failed, workload, rule=_RULE, related=selecting)
-    if error.status == 429 and is_by_budget(error):  # with any other 429, the API server is throttling requests
+    # With any other 429, the API server is throttling requests.
+    if error.status == 429 and is_by_budget(error):
         broken = "" if is_ready(pod) else "; the pod is not ready, and its budget still protects it"
         observation = f"{eviction} is blocked (429): {error.why}{broken}"
         report(seen=observation, remedy=_remedy(workload), code="blocks-eviction")
     elif error.status == 500 and "more than one PodDisruptionBudget" in error.message:
         remedy = "only one PodDisruptionBudget may match a pod: delete the others, or make spec.selector disjoint"
-        report(seen=f"{eviction} is answered with 500: {error.message}", remedy=remedy, code="overlapping-budgets")
+        report(
+            seen=f"{eviction} is answered with 500: {error.message}",
+            remedy=remedy,
+            code="overlapping-budgets",
+        )
     else:
         judge.inconclusive(workload, f"{eviction} was neither allowed nor blocked: {error}")
 
@@ -150,9 +175,12 @@ def _report_refusal(judge: Judge, workload: Workload, pod: Object, error: ApiErr
 def _remedy(workload: Workload) -> str:
     if workload.replicas == 1 and (choices := shared_claims.decision(workload)):
         return f"remove its PodDisruptionBudget, which can only block drains, and {choices}"
-    if operator := workload.operator:
+
+    operator = workload.operator
+    if operator:
         owner = f"{operator['kind']} {operator['name']}"
         return f"run more ready replicas than its budget requires, or relax the budget; both are configured in {owner}"
+
     return (
         "set spec.maxUnavailable: 1 in its PodDisruptionBudget, and make it select all replicas (a single one is then "
         "down during a drain); set spec.unhealthyPodEvictionPolicy: AlwaysAllow, so that a broken pod blocks no drain"

@@ -103,12 +103,17 @@ class TlsHost:
 
     @property
     def endpoint(self) -> str:
-        return self.address if self.port == 443 else f"{self.address}:{self.port}"
+        if self.port == 443:
+            return self.address
+        return f"{self.address}:{self.port}"
 
     @property
     def secret_keys(self) -> list[tuple[str, str]]:
         """The namespace and name of each Secret. A listener refers to its Secrets as ``NAMESPACE/NAME``."""
-        parts = (secret.rpartition("/") if self.is_listener else ("", "", secret) for secret in self.secrets)
+        parts = (
+            secret.rpartition("/") if self.is_listener else ("", "", secret)
+            for secret in self.secrets
+        )
         return [(namespace or self.namespace, name) for namespace, _, name in parts]
 
     @property
@@ -118,7 +123,9 @@ class TlsHost:
         Not all do: Contour's certificate may be in another namespace, and an AWS ALB takes its certificate from ACM
         (https://kubernetes-sigs.github.io/aws-load-balancer-controller/latest/guide/ingress/cert_discovery/).
         """
-        return self.is_listener or any(self.controller.endswith(c.serves_secrets) for c in INGRESS_CONTROLLERS)
+        return self.is_listener or any(
+            self.controller.endswith(c.serves_secrets) for c in INGRESS_CONTROLLERS
+        )
 
     def __str__(self) -> str:
         return f"{self.ingress} for {self.host or 'any host'}"
@@ -137,25 +144,31 @@ class CertificateSources:
     """The resources of `CERTIFICATE_ISSUERS`, by namespace and Secret."""
 
 
-TLS_HOST_FINDERS: ExtensionPoint[Callable[[Cluster, Sequence[str]], Iterable[TlsHost | Finding]]] = ExtensionPoint(
-    "IngressSystem.tls_hosts", Callable
-)
+TLS_HOST_FINDERS: ExtensionPoint[
+    Callable[[Cluster, Sequence[str]], Iterable[TlsHost | Finding]]
+] = ExtensionPoint("IngressSystem.tls_hosts", Callable)
 """Each returns the TLS hosts of a route API in the selected namespaces, and a result for each unchecked one."""
 
 
 def of(ingress: Object, controller: str = "") -> Iterator[TlsHost]:
     """Returns the hosts of ``spec.tls``. An entry without hosts covers the rule hosts that no other entry lists."""
     spec = ingress["spec"]
-    entries = [(entry.get("hosts") or [], entry.get("secretName") or "") for entry in spec.get("tls") or []]
+    entries = [
+        (entry.get("hosts") or [], entry.get("secretName") or "") for entry in spec.get("tls") or []
+    ]
     secrets_by_host = grouped((host, secret) for hosts, secret in entries for host in hosts)
-    if rest := [secret for hosts, secret in entries if not hosts]:
+    rest = [secret for hosts, secret in entries if not hosts]
+    if rest:
         rule_hosts = [rule.get("host") or "" for rule in spec.get("rules") or [{}]]
         secrets_by_host |= {host: rest for host in rule_hosts if host not in secrets_by_host}
+
     load_balancers = value_at(ingress, "status.loadBalancer.ingress") or [{}]
     address = str(load_balancers[0].get("ip") or load_balancers[0].get("hostname") or "")
     for host, secrets in secrets_by_host.items():
         name = Subject(subject(ingress), ingress)
-        yield TlsHost(name, ingress["metadata"]["namespace"], host, tuple(secrets), address, controller)
+        yield TlsHost(
+            name, ingress["metadata"]["namespace"], host, tuple(secrets), address, controller
+        )
 
 
 @check(
@@ -167,20 +180,27 @@ def of(ingress: Object, controller: str = "") -> Iterator[TlsHost]:
     remedy="Renew the certificate automatically, for example with cert-manager, and alert when a renewal fails.",
     controls=["SOC2:A1.2", "ISO-27001:A.8.24", "NIST-800-53r5:SC-12", "PCI-DSS-4:4.2.1", "DORA:9"],
     causes=[
-        Cause("ingress-certificate", "broken", "{object} {has|have} no valid certificate for a host"),
+        Cause(
+            "ingress-certificate", "broken", "{object} {has|have} no valid certificate for a host"
+        ),
         Cause("certificate-expires", code="certificate-expires-soon"),
     ],
     reads=[*permissions.WORKLOADS, *permissions.ROUTES, "secrets"],
     needs_cluster="certificates",
 )
-def check_hosts(cluster: Cluster, namespaces: list[str], judge: Judge, goals: Mapping[str, float]) -> None:
+def check_hosts(
+    cluster: Cluster, namespaces: list[str], judge: Judge, goals: Mapping[str, float]
+) -> None:
     selected = inventory.read(cluster, namespaces).ingresses
     gateways = (entry for find in TLS_HOST_FINDERS for entry in find(cluster, namespaces))
     judge.add(judge_hosts(cluster, selected, goals["certificate"], gateways))
 
 
 def judge_hosts(
-    cluster: Cluster, ingresses: Iterable[Object], left: float, gateways: Iterable[TlsHost | Finding] | None = None
+    cluster: Cluster,
+    ingresses: Iterable[Object],
+    left: float,
+    gateways: Iterable[TlsHost | Finding] | None = None,
 ) -> Iterator[Finding]:
     """Checks every host. Certificates must be valid for ``left`` seconds from now, by the server's clock.
 
@@ -189,7 +209,10 @@ def judge_hosts(
     kinds: Mapping[str, Object] = {}
     with suppress(RequestError):  # handshakes work even if the controllers are unknown
         kinds = classes(cluster)
-    tls_hosts = [tls_host for ingress in ingresses for tls_host in of(ingress, controller_of(ingress, kinds))]
+
+    tls_hosts = [
+        tls_host for ingress in ingresses for tls_host in of(ingress, controller_of(ingress, kinds))
+    ]
     listeners = list(gateways or ())
     tls_hosts += [entry for entry in listeners if isinstance(entry, TlsHost)]
     unchecked = [entry for entry in listeners if not isinstance(entry, TlsHost)]
@@ -198,6 +221,7 @@ def judge_hosts(
         if unchecked:
             return
         raise NotEvaluated("there is no Ingress with spec.tls, and no Gateway listener with TLS")
+
     sources = CertificateSources(
         _presented_certificates(cluster, tls_hosts),
         cache(lambda namespace, name: _secret_certificate(cluster, namespace, name)),
@@ -208,22 +232,30 @@ def judge_hosts(
         yield judged(tls_host, sources, moment, timedelta(seconds=left))
 
 
-def _presented_certificates(cluster: Cluster, tls_hosts: Sequence[TlsHost]) -> dict[tuple[str, str], Certificate]:
+def _presented_certificates(
+    cluster: Cluster, tls_hosts: Sequence[TlsHost]
+) -> dict[tuple[str, str], Certificate]:
     """Returns the certificate that each address presents for each host. An address that fails the first handshake is
     not retried."""
     sockets = {tls_host.endpoint: (tls_host.address, tls_host.port) for tls_host in tls_hosts}
 
     def handshake(endpoint: tuple[str, str]) -> Certificate | None:
         key, host = endpoint
-        listener = Listener("ingress controller", -1, *cluster.provider.dial(cluster.state, *sockets[key]))
+        listener = Listener(
+            "ingress controller", -1, *cluster.provider.dial(cluster.state, *sockets[key])
+        )
         return tls_handshake.ask(listener, name=host.replace("*", "k8sha")).certificate
 
     endpoints = {(tls_host.endpoint, tls_host.host) for tls_host in tls_hosts if tls_host.address}
     first = list({endpoint[0]: endpoint for endpoint in sorted(endpoints)}.values())
     certificates = dict(zip(first, parallel_map(handshake, first, workers=AT_ONCE), strict=True))
     reached = {address for (address, _), certificate in certificates.items() if certificate}
-    remaining = sorted(endpoint for endpoint in endpoints - certificates.keys() if endpoint[0] in reached)
-    certificates |= dict(zip(remaining, parallel_map(handshake, remaining, workers=AT_ONCE), strict=True))
+    remaining = sorted(
+        endpoint for endpoint in endpoints - certificates.keys() if endpoint[0] in reached
+    )
+    certificates |= dict(
+        zip(remaining, parallel_map(handshake, remaining, workers=AT_ONCE), strict=True)
+    )
     return {endpoint: certificate for endpoint, certificate in certificates.items() if certificate}
 
 
@@ -231,16 +263,25 @@ def _secret_certificate(cluster: Cluster, namespace: str, name: str) -> Certific
     from cryptography import x509
 
     if not name:
-        raise Inconclusive("it names no Secret, and its controller presented no certificate for the host")
+        raise Inconclusive(
+            "it names no Secret, and its controller presented no certificate for the host"
+        )
+
     try:
         secret = cluster.resource("v1", "Secret").find(name, namespace)
     except RequestError as error:
-        problem = f"this machine can read neither the presented certificate nor Secret {name}: {error}"
+        problem = (
+            f"this machine can read neither the presented certificate nor Secret {name}: {error}"
+        )
         raise Inconclusive(problem) from error
+
     if secret is None:
         return f"there is no Secret {name}"
+
     try:
-        chain = x509.load_pem_x509_certificates(base64.b64decode((secret.get("data") or {}).get("tls.crt") or ""))
+        chain = x509.load_pem_x509_certificates(
+            base64.b64decode((secret.get("data") or {}).get("tls.crt") or "")
+        )
     except ValueError:
         return f"Secret {name} holds no certificate in tls.crt"
     return Certificate.of(chain[0])  # the leaf certificate comes first
@@ -252,17 +293,24 @@ def _managed_certificates(cluster: Cluster) -> dict[tuple[str, str], Object]:
     for issuer in CERTIFICATE_ISSUERS:
         with suppress(NotEvaluated, RequestError):
             for resource in cluster.snapshot.list(issuer.api_version, issuer.kind):
-                resources[resource["metadata"]["namespace"], issuer.secret_name(resource)] = resource
+                resources[resource["metadata"]["namespace"], issuer.secret_name(resource)] = (
+                    resource
+                )
     return resources
 
 
 def _issuer_of(resource: Object) -> CertificateIssuer:
     """Returns the issuer that best matches the API version and kind of a resource."""
-    version, kind = resource.get("apiVersion"), resource.get("kind")
-    return max(CERTIFICATE_ISSUERS, key=lambda issuer: (issuer.api_version == version, issuer.kind == kind))
+    version = resource.get("apiVersion")
+    kind = resource.get("kind")
+    return max(
+        CERTIFICATE_ISSUERS, key=lambda issuer: (issuer.api_version == version, issuer.kind == kind)
+    )
 
 
-def judged(entrance: TlsHost, sight: CertificateSources, moment: datetime, minimum: timedelta) -> Finding:
+def judged(
+    entrance: TlsHost, sight: CertificateSources, moment: datetime, minimum: timedelta
+) -> Finding:
     """Checks the certificate of one host, and the status of its issuer's resource, if there is one."""
     try:
         certificate = _find_certificate(entrance, sight)
@@ -272,20 +320,29 @@ def judged(entrance: TlsHost, sight: CertificateSources, moment: datetime, minim
     else:
         managed = _managed_certificate(entrance, sight, certificate)
         finding = _check_validity(entrance, certificate, moment, minimum, managed)
+
     if managed is None:
         return finding
+
     issuer = _issuer_of(managed)
-    if (problem := issuer.problem(managed, moment)) is None:
+    problem = issuer.problem(managed, moment)
+    if problem is None:
         return finding
-    observation = f"{finding.seen}; {issuer.name}: {subject(managed)} is not Ready: {problem.message}"
+
+    observation = (
+        f"{finding.seen}; {issuer.name}: {subject(managed)} is not Ready: {problem.message}"
+    )
     if not finding.is_passed:
         return replace(finding, seen=observation)
     if not problem.overdue:
         return Finding.inconclusive(entrance, observation)
+
     command = commands.command("kubectl describe {}", issuer.kind.lower())
     remedy = f"find the cause with `{command}`: the current certificate will not be renewed"
     rule = f"the {issuer.kind} that {issuer.name} renews is Ready"
-    return Finding.failed(entrance, observation, rule=rule, remedy=remedy, code="certificate-not-ready")
+    return Finding.failed(
+        entrance, observation, rule=rule, remedy=remedy, code="certificate-not-ready"
+    )
 
 
 def _managed_certificate(
@@ -297,21 +354,36 @@ def _managed_certificate(
     issued = next((sources.orders[key] for key in keys if key in sources.orders), None)
     if issued or isinstance(certificate, str):
         return issued
+
     resources = sources.orders.values()
-    return next((r for r in resources if _issuer_of(r).has_issued(r, certificate, tls_host.host)), None)
+    return next(
+        (r for r in resources if _issuer_of(r).has_issued(r, certificate, tls_host.host)), None
+    )
 
 
 def _check_validity(
-    tls_host: TlsHost, certificate: Certificate | str, moment: datetime, minimum: timedelta, managed: Object | None
+    tls_host: TlsHost,
+    certificate: Certificate | str,
+    moment: datetime,
+    minimum: timedelta,
+    managed: Object | None,
 ) -> Finding:
     if isinstance(certificate, str):
-        valid, validity, code = False, certificate, "missing-reference-grant" if tls_host.problem else "no-certificate"
+        valid = False
+        validity = certificate
+        code = "missing-reference-grant" if tls_host.problem else "no-certificate"
     else:
         is_current = certificate.begins <= moment < certificate.ends
         code = "certificate-expires-soon" if is_current else "certificate-not-valid"
         valid, validity = lasting(certificate, moment, minimum)
-        if not valid and managed and (issuer := _issuer_of(managed)).renews_in_time(managed, certificate, moment):
-            valid, validity = True, f"{validity}, and {issuer.name} renews it in time"
+        if (
+            not valid
+            and managed
+            and (issuer := _issuer_of(managed)).renews_in_time(managed, certificate, moment)
+        ):
+            valid = True
+            validity = f"{validity}, and {issuer.name} renews it in time"
+
     field = "tls.certificateRefs" if tls_host.is_listener else "spec.tls"
     rule = f"it has a certificate for the host, valid now and for {minimum.total_seconds() / 86400:g} days from now"
     remedy = (
@@ -328,11 +400,13 @@ def _find_certificate(tls_host: TlsHost, sources: CertificateSources) -> Certifi
     if that is unknown."""
     if tls_host.problem:
         return tls_host.problem
+
     host = tls_host.host
     # Other hosts get the default certificate.
     presented = sources.shown.get((tls_host.endpoint, host)) if host else None
     if presented and presented.is_for(host):
         return presented
+
     observation = "this machine gets no certificate"
     if presented:
         observation = f"{tls_host.address} presents a certificate for {_hosts(presented)}"
@@ -340,13 +414,19 @@ def _find_certificate(tls_host: TlsHost, sources: CertificateSources) -> Certifi
         name = tls_host.controller or "of no known class"
         problem = f"{observation}, and its controller ({name}) is not known to take its certificate from the Secret"
         raise Inconclusive(problem)
+
     certificates = [sources.held(*key) for key in tls_host.secret_keys]
     readable = (certificate for certificate in certificates if isinstance(certificate, Certificate))
     matching = next((certificate for certificate in readable if certificate.is_for(host)), None)
     if matching and presented:
-        explanation = "its controller does not use it, or this machine reaches another server at that address"
+        explanation = (
+            "its controller does not use it, or this machine reaches another server at that address"
+        )
         raise Inconclusive(f"{observation}, and the Secret has one for the host: {explanation}")
-    reasons = (c if isinstance(c, str) else f"its certificate is for {_hosts(c)}" for c in certificates)
+
+    reasons = (
+        c if isinstance(c, str) else f"its certificate is for {_hosts(c)}" for c in certificates
+    )
     return matching or "; ".join(reasons)
 
 

@@ -31,19 +31,29 @@ SERVICE = "k8sha.dev/controller-service"
 """The IngressClass annotation that names the controller's Service, as ``NAMESPACE/NAME``."""
 
 
-RATE, TIMEOUT = 10.0, 5.0
+RATE = 10.0
+TIMEOUT = 5.0
 
 
 class Finder(Protocol):
     """Finds the Service of an Ingress's controller, or returns None."""
 
-    def __call__(self, services: Sequence[Object], ingress: Object, kind: Object) -> Object | None: ...
+    def __call__(
+        self, services: Sequence[Object], ingress: Object, kind: Object
+    ) -> Object | None: ...
 
 
 def find_by_annotation(services: Sequence[Object], ingress: Object, kind: Object) -> Object | None:  # noqa: ARG001 - a `Finder`
     """Finds the Service by the annotation of the IngressClass."""
     service_name = annotations_of(kind).get(SERVICE, "")
-    return next((s for s in services if f"{s['metadata']['namespace']}/{s['metadata']['name']}" == service_name), None)
+    return next(
+        (
+            s
+            for s in services
+            if f"{s['metadata']['namespace']}/{s['metadata']['name']}" == service_name
+        ),
+        None,
+    )
 
 
 def find_by_address(services: Sequence[Object], ingress: Object, kind: Object) -> Object | None:  # noqa: ARG001
@@ -55,12 +65,18 @@ def find_by_address(services: Sequence[Object], ingress: Object, kind: Object) -
 def find_by_labels(services: Sequence[Object], ingress: Object, kind: Object) -> Object | None:  # noqa: ARG001
     """Finds the Service by the labels of a well-known controller's chart."""
     controller = str(kind["spec"].get("controller", ""))
-    labels = next((c.service_labels for c in INGRESS_CONTROLLERS if controller.startswith(c.controller)), "")
+    labels = next(
+        (c.service_labels for c in INGRESS_CONTROLLERS if controller.startswith(c.controller)), ""
+    )
     chart_labels = dict(label.split("=") for label in labels.split(",")) if labels else {}
     matching = [service for service in services if covers(chart_labels, labels_of(service))]
     exposed = [s for s in matching if s["spec"].get("type") in {"LoadBalancer", "NodePort"}]
     # A chart may create other Services with the same labels, such as Kong Manager.
-    web = [s for s in exposed if any(port.get("port") in {80, 443} for port in s["spec"].get("ports") or [])]
+    web = [
+        s
+        for s in exposed
+        if any(port.get("port") in {80, 443} for port in s["spec"].get("ports") or [])
+    ]
     return next(iter([*web, *exposed]), None)
 
 
@@ -69,7 +85,10 @@ FINDERS: tuple[Finder, ...] = (find_by_annotation, find_by_address, find_by_labe
 
 
 def _load_balancer_addresses(obj: Object) -> set[str]:
-    return {str(e.get("ip") or e.get("hostname")) for e in value_at(obj, "status.loadBalancer.ingress") or []}
+    return {
+        str(e.get("ip") or e.get("hostname"))
+        for e in value_at(obj, "status.loadBalancer.ingress") or []
+    }
 
 
 @dataclass(frozen=True)
@@ -81,10 +100,15 @@ class ServedIngress:
     target: Target
 
 
-def controller(services: Sequence[Object], ingress: Object, kind: Object, more: Iterable[Finder] = ()) -> Object | None:
+def controller(
+    services: Sequence[Object], ingress: Object, kind: Object, more: Iterable[Finder] = ()
+) -> Object | None:
     """Returns the Service of the controller that serves an Ingress of the class ``kind``. The finders in ``more`` are
     tried first."""
-    return next((s for finder in (*more, *FINDERS) if (s := finder(services, ingress, kind)) is not None), None)
+    return next(
+        (s for finder in (*more, *FINDERS) if (s := finder(services, ingress, kind)) is not None),
+        None,
+    )
 
 
 def served_ingresses(
@@ -97,15 +121,24 @@ def served_ingresses(
     for ingress in inventory.ingresses:
         kind = class_of(ingress, kinds)
         if kind is None:
-            judge.inconclusive(ingress, "its IngressClass does not exist, so its controller is unknown")
+            judge.inconclusive(
+                ingress, "its IngressClass does not exist, so its controller is unknown"
+            )
             continue
+
         service = controller(services, ingress, kind, more)
         if service is None:
             remedy = f"name its Service in the annotation {SERVICE} of the IngressClass"
-            judge.inconclusive(ingress, f"the controller of class {kind['metadata']['name']} was not found: {remedy}")
+            judge.inconclusive(
+                ingress,
+                f"the controller of class {kind['metadata']['name']} was not found: {remedy}",
+            )
             continue
+
         try:
-            reachable.append(ServedIngress(ingress, service, _target(cluster, inventory, ingress, service)))
+            reachable.append(
+                ServedIngress(ingress, service, _target(cluster, inventory, ingress, service))
+            )
         except Inconclusive as error:
             judge.inconclusive(ingress, error.problem)
     return reachable
@@ -117,15 +150,23 @@ def _target(cluster: Cluster, inventory: Inventory, ingress: Object, service: Ob
     rule = (ingress["spec"].get("rules") or [{}])[0]
     host = str(rule.get("host") or "").replace("*", "k8sha")
     path = ((rule.get("http") or {}).get("paths") or [{}])[0].get("path") or "/"
-    secure = any(not tls.get("hosts") or rule.get("host") in tls["hosts"] for tls in ingress["spec"].get("tls") or [])
+    secure = any(
+        not tls.get("hosts") or rule.get("host") in tls["hosts"]
+        for tls in ingress["spec"].get("tls") or []
+    )
     scheme, number = ("https", 443) if secure else ("http", 80)
     ports = [p for p in service["spec"]["ports"] if p.get("protocol", "TCP") == "TCP"]
     port = next((p for p in ports if p["port"] == number or p.get("name") == scheme), ports[0])
     address = address_of(cluster, service, inventory.nodes, (), port)
     if address is None:
         raise Inconclusive(f"{subject(service)} cannot be reached from this machine")
+
     path = annotations_of(ingress).get(PATH, path)
-    return Target(f"{scheme}://{address[0]}:{address[1]}{path}", headers={"Host": host} if host else {}, verify=False)
+    return Target(
+        f"{scheme}://{address[0]}:{address[1]}{path}",
+        headers={"Host": host} if host else {},
+        verify=False,
+    )
 
 
 def skip_routes(cluster: Cluster, judge: Judge, namespaces: Sequence[str]) -> None:
@@ -135,7 +176,11 @@ def skip_routes(cluster: Cluster, judge: Judge, namespaces: Sequence[str]) -> No
 
 
 def lose_replica(
-    cluster: Cluster, judge: Judge, inventory: Inventory, threshold: TrialThreshold, more: Sequence[Finder] = ()
+    cluster: Cluster,
+    judge: Judge,
+    inventory: Inventory,
+    threshold: TrialThreshold,
+    more: Sequence[Finder] = (),
 ) -> None:
     """Kills the pods of each ingress controller in turn, while sending requests to every Ingress that it serves.
 

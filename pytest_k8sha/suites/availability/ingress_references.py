@@ -28,7 +28,11 @@ if TYPE_CHECKING:
     remedy="Correct the name or the port of the backend, or create the Service.",
     controls=REDUNDANCY,
     on_manifests=route_rules.backends,
-    causes=[Cause("missing-backend", "broken", "{object} {routes|route} to a backend that cannot be used")],
+    causes=[
+        Cause(
+            "missing-backend", "broken", "{object} {routes|route} to a backend that cannot be used"
+        )
+    ],
     reads=[*permissions.WORKLOADS, *permissions.ROUTES],
     on_copy="configuration",
 )

@@ -94,18 +94,24 @@ def candidates(
     Reports a failure for each other component. Raises `Inconclusive` if a leader's member is unknown.
     """
     leaders = []
-    leases, faults = _await_running_leaders(cluster, allowed), cluster.faults
+    leases = _await_running_leaders(cluster, allowed)
+    faults = cluster.faults
     for name in names:
-        lease, holder = leases[name], _holder(leases[name])
+        lease = leases[name]
+        holder = _holder(leases[name])
         running = faults.running(name)
         if lease is None or not holder:
             observation = f"{len(running)} running, but no Lease kube-system/{name} names a leader"
             remedy = f"start {name} with --leader-elect=true on each member"
-            judge.failed(ObjectRef.for_name(name), seen=observation, remedy=remedy, code="no-leader-lease")
+            judge.failed(
+                ObjectRef.for_name(name), seen=observation, remedy=remedy, code="no-leader-lease"
+            )
         elif len(running) < 2:
             observation = f"{len(running)} running: no other instance could take over from {holder}"
             remedy = f"run {name} on three members"
-            judge.failed(ObjectRef.for_name(name), seen=observation, remedy=remedy, code="single-instance")
+            judge.failed(
+                ObjectRef.for_name(name), seen=observation, remedy=remedy, code="single-instance"
+            )
         elif (member := faults.member_of(holder)) is None:
             raise Inconclusive(f"cannot determine which member runs {holder}")
         else:
@@ -137,16 +143,29 @@ def check_leaders_elected(cluster: Cluster, judge: Judge) -> None:
     service = managed_control_plane.find(cluster)
     leases, now = renewed_leases(cluster)
     judge.add(judge_leaders(leases, now, operator=service.name if service else ""))
-    judge_flags(judge, filter(node_roles.is_static, cluster.snapshot.list("v1", "Pod", "kube-system")))
+    judge_flags(
+        judge, filter(node_roles.is_static, cluster.snapshot.list("v1", "Pod", "kube-system"))
+    )
 
 
 def judge_flags(judge: Judge, pods: Iterable[Mapping[str, Any]]) -> None:
     """Reports each static control-plane pod whose flags disable leader election. The Lease does not reveal such an
     instance as long as the others renew it."""
     for pod in pods:
-        component = node_roles.component_of(pod) or (pod["metadata"].get("labels") or {}).get("component")
-        flags = [flag for c in pod["spec"]["containers"] for key in ("command", "args") for flag in c.get(key) or []]
-        values = [flag.partition("=")[2].lower() for flag in flags if flag.partition("=")[0] == "--leader-elect"]
+        component = node_roles.component_of(pod) or (pod["metadata"].get("labels") or {}).get(
+            "component"
+        )
+        flags = [
+            flag
+            for c in pod["spec"]["containers"]
+            for key in ("command", "args")
+            for flag in c.get(key) or []
+        ]
+        values = [
+            flag.partition("=")[2].lower()
+            for flag in flags
+            if flag.partition("=")[0] == "--leader-elect"
+        ]
         if component in control_plane.LEADERS and values and values[-1] in {"false", "f", "0"}:
             subject = ObjectRef("Pod", pod["metadata"]["name"], "kube-system")
             observation = f"it runs with --leader-elect={values[-1]}, so it is active even if another {component} leads"
@@ -177,7 +196,9 @@ def _await_running_leaders(cluster: Cluster, allowed: float) -> dict[str, dict[s
 
     read = partial(control_plane.leader_leases, cluster)
     with suppress(WaitTimeout):
-        return eventually(read, what="the leaders are running", timeout=allowed, interval=0.3, accept=have_leaders)
+        return eventually(
+            read, what="the leaders are running", timeout=allowed, interval=0.3, accept=have_leaders
+        )
     return read()
 
 
@@ -190,9 +211,12 @@ def renewed_leases(cluster: Cluster) -> tuple[dict[str, dict[str, Any] | None], 
 
     def renewed(latest: tuple[dict[str, dict[str, Any] | None], float]) -> bool:
         leases, now = latest
-        leading = [lease for lease in leases.values() if lease and lease["spec"].get("holderIdentity")]
+        leading = [
+            lease for lease in leases.values() if lease and lease["spec"].get("holderIdentity")
+        ]
         return all(
-            (control_plane.age(lease, now) or 0.0) <= int(lease["spec"].get("leaseDurationSeconds") or 0)
+            (control_plane.age(lease, now) or 0.0)
+            <= int(lease["spec"].get("leaseDurationSeconds") or 0)
             for lease in leading
         )
 
@@ -209,8 +233,11 @@ def renewed_leases(cluster: Cluster) -> tuple[dict[str, dict[str, Any] | None], 
     why="Without a leader no pod is scheduled and no lost pod replaced, and a second failure becomes an outage.",
     remedy="Run the scheduler and the controller manager on three members, with leader election.",
 )
-def check_leader_crash(cluster: Cluster, namespace: str, judge: Judge, goals: Mapping[str, float]) -> None:
-    if leaders := candidates(cluster, judge, goals["takeover"]):
+def check_leader_crash(
+    cluster: Cluster, namespace: str, judge: Judge, goals: Mapping[str, float]
+) -> None:
+    leaders = candidates(cluster, judge, goals["takeover"])
+    if leaders:
         kill_leaders(cluster, judge, namespace, leaders)
         restart(cluster, judge, namespace, leaders)
 
@@ -223,9 +250,11 @@ def restart(cluster: Cluster, judge: Judge, namespace: str, replaced: list[Leade
     """
     if not all(leader.after for leader in replaced):
         return
+
     now = candidates(cluster, judge, replaced[0].allowed, [leader.name for leader in replaced])
     for leader in now:
         leader.action = "restart"
+
     if now:
         kill_leaders(cluster, judge, namespace, now)
 
@@ -237,17 +266,25 @@ def restart(cluster: Cluster, judge: Judge, namespace: str, replaced: list[Leade
     why="A leader that only seems dead may keep running, and two leaders then schedule and scale the same pods.",
     remedy="Run the scheduler and the controller manager on three members, with the default leader election.",
 )
-def check_leader_hang(cluster: Cluster, namespace: str, judge: Judge, goals: Mapping[str, float]) -> None:
-    if leaders := candidates(cluster, judge, goals["takeover"]):
+def check_leader_hang(
+    cluster: Cluster, namespace: str, judge: Judge, goals: Mapping[str, float]
+) -> None:
+    leaders = candidates(cluster, judge, goals["takeover"])
+    if leaders:
         freeze_leaders(cluster, judge, namespace, leaders)
 
 
-def freeze_leaders(cluster: Cluster, judge: Judge, namespace: str, leaders: list[LeaderChange]) -> None:
+def freeze_leaders(
+    cluster: Cluster, judge: Judge, namespace: str, leaders: list[LeaderChange]
+) -> None:
     """Like `kill_leaders`, but the leaders keep running: the first is frozen (SIGSTOP), and the second is cut off from
     the API if the cluster supports that. Each must step down when it resumes."""
     can_cut_links = "faults:links" in cluster.capabilities.known
-    for leader, action in zip(leaders, ("freeze", "cut" if can_cut_links else "freeze"), strict=False):
+    for leader, action in zip(
+        leaders, ("freeze", "cut" if can_cut_links else "freeze"), strict=False
+    ):
         leader.action = action
+
     processes = [cluster.faults.instance(leader.name, leader.member) for leader in leaders]
     kill_leaders(cluster, judge, namespace, leaders)
     resumed_at = clock.now()
@@ -256,10 +293,14 @@ def freeze_leaders(cluster: Cluster, judge: Judge, namespace: str, leaders: list
             _judge_return(cluster, judge, leader, process, resumed_at)
 
 
-def _judge_return(cluster: Cluster, judge: Judge, leader: LeaderChange, process: str, resumed_at: float) -> None:
+def _judge_return(
+    cluster: Cluster, judge: Judge, leader: LeaderChange, process: str, resumed_at: float
+) -> None:
     """Checks that the old leader exits, after client-go's renew deadline of 10 s. Until then two are active."""
     instance = partial(cluster.faults.instance, leader.name, leader.member)
-    wait_at_most(lambda: instance() != process, timeout=leader.allowed, interval=_POLL_INTERVAL, growth=1.0)
+    wait_at_most(
+        lambda: instance() != process, timeout=leader.allowed, interval=_POLL_INTERVAL, growth=1.0
+    )
     restarted = instance() != process
     judge.that(
         restarted,
@@ -274,7 +315,9 @@ def _judge_return(cluster: Cluster, judge: Judge, leader: LeaderChange, process:
     )
 
 
-def kill_leaders(cluster: Cluster, judge: Judge, namespace: str, leaders: list[LeaderChange]) -> None:
+def kill_leaders(
+    cluster: Cluster, judge: Judge, namespace: str, leaders: list[LeaderChange]
+) -> None:
     """Stops all leaders at once, waits for their successors, and checks that a new pod is created and scheduled.
 
     Reports and measures each takeover, then restores all instances. Each further fault is an experiment nested in the
@@ -285,19 +328,30 @@ def kill_leaders(cluster: Cluster, judge: Judge, namespace: str, leaders: list[L
     with ExitStack() as stack:
         first: Experiment | None = None
         for leader in leaders:
-            members = {"component": SERVER if leader.action == "cut" else leader.name, "numbers": [leader.member]}
+            members = {
+                "component": SERVER if leader.action == "cut" else leader.name,
+                "numbers": [leader.member],
+            }
             manifest = order(
-                f"{leader.name}-leader", leader.action, members=members, blastRadius="50%", accept=["foreign"]
+                f"{leader.name}-leader",
+                leader.action,
+                members=members,
+                blastRadius="50%",
+                accept=["foreign"],
             )
             experiment = Experiment(cluster, manifest, _Leader(cluster, leader), within=first)
             stack.enter_context(experiment.running())
             leader.ended = experiment.report.injected
             first = first or experiment
+
         _await_successors(cluster, leaders)
         for leader in leaders:
             _judge(judge, leader)
+
         if all(leader.after for leader in leaders):
-            faults = " and ".join(dict.fromkeys(FAULT_DESCRIPTIONS[leader.action] for leader in leaders))
+            faults = " and ".join(
+                dict.fromkeys(FAULT_DESCRIPTIONS[leader.action] for leader in leaders)
+            )
             _judge_scheduling(cluster, judge, namespace, f"first pod after leaders were {faults}")
 
 
@@ -311,14 +365,22 @@ def _await_successors(cluster: Cluster, leaders: list[LeaderChange]) -> None:
                 holder = _holder(control_plane.leader_leases(cluster)[leader.name])
             except RequestError:
                 continue
+
             if holder and holder != leader.before:
                 leader.after, leader.hi = holder, clock.now() - leader.ended[0]
             else:
                 leader.lo = max(0.0, requested - leader.ended[1])
+
         return all(leader.after for leader in leaders)
 
     timeout = max(leader.allowed for leader in leaders) + _WAIT_MARGIN
-    wait_at_most(all_replaced, goal="other instances take over", timeout=timeout, interval=_POLL_INTERVAL, growth=1.0)
+    wait_at_most(
+        all_replaced,
+        goal="other instances take over",
+        timeout=timeout,
+        interval=_POLL_INTERVAL,
+        growth=1.0,
+    )
 
 
 def _judge(judge: Judge, leader: LeaderChange) -> None:
@@ -326,8 +388,10 @@ def _judge(judge: Judge, leader: LeaderChange) -> None:
     outcome = f"and no other instance took over within {leader.lo:.1f} s"
     if leader.after:
         outcome = f"{leader.after} took over after {leader.lo:.1f} to {leader.hi:.1f} s"
+
     duration = Interval(leader.lo, max(leader.lo, leader.hi) if leader.after else math.inf)
-    subject, measure = Subject(ObjectRef.for_name(leader.name)), f"{leader.name} {fault}, and replaced after"
+    subject = Subject(ObjectRef.for_name(leader.name))
+    measure = f"{leader.name} {fault}, and replaced after"
     event = f"the leading {leader.name} is {fault}"
     MeasuredDuration(subject, event, duration, "takeover", leader.allowed, measure).judge(
         judge,
@@ -342,10 +406,21 @@ def _judge_scheduling(cluster: Cluster, judge: Judge, namespace: str, measure: s
     try:
         node = canary.placed(cluster, namespace, nonce("after"))
     except WaitTimeout as error:
-        subject, problem = Subject("a new Deployment", ObjectRef.for_name("Deployment")), canary.trouble(error)
+        subject, problem = (
+            Subject("a new Deployment", ObjectRef.for_name("Deployment")),
+            canary.trouble(error),
+        )
         rule = "after the change of leaders a new Deployment gets its pod"
         remedy = "read the logs of the new leaders: they hold their Leases but do no work"
-        judge.failed(subject, seen=problem, rule=rule, remedy=remedy, name="Deployment", code="pod-not-scheduled")
+        judge.failed(
+            subject,
+            seen=problem,
+            rule=rule,
+            remedy=remedy,
+            name="Deployment",
+            code="pod-not-scheduled",
+        )
         return
+
     judge.measure(measure, round(clock.now() - started_at, 2), "s")
     judge.passed("a new Deployment", f"its pod is ready on {node}")

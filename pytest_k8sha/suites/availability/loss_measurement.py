@@ -47,7 +47,9 @@ class LossMeasurement:
     probe: Callable[..., Probe]
     folder: Path
 
-    def experiment(self, name: str, action: str, *, within: Experiment | None = None, **spec: Any) -> Experiment:
+    def experiment(
+        self, name: str, action: str, *, within: Experiment | None = None, **spec: Any
+    ) -> Experiment:
         manifest = order(name, action, **spec)
         return Experiment(self.cluster, manifest, engine_for(self.cluster, manifest), within=within)
 
@@ -64,16 +66,20 @@ class LossMeasurement:
         store = ConfigMapStore(self.cluster.client, self.namespace, timeout=REQUEST_TIMEOUT)
         ledger = Ledger.open(self.folder / f"{subject.replace(' ', '-')}.ledger")
         # A request timeout above the time limit would make the limit unverifiable.
-        timeout, deferred_error = min(REQUEST_TIMEOUT, seconds), None
+        timeout = min(REQUEST_TIMEOUT, seconds)
+        deferred_error = None
         with Measurement() as measurement:
             objective = f"longest <= {seconds:g}s"
-            probe = measurement.add_probe(self.probe(target, rate=rate, timeout=timeout, objective=objective))
+            probe = measurement.add_probe(
+                self.probe(target, rate=rate, timeout=timeout, objective=objective)
+            )
             try:
                 with measurement.writing(ledger, store, rate=RATE):
                     yield probe, ledger
             except K8shaError as error:
                 deferred_error = error
             measurement.await_recovery(60.0)
+
         probe.judge(self.judge, subject, name=name, about=ObjectRef.for_name(name or subject))
         self.compare(ledger, store, subject, name)
         if deferred_error is not None:
@@ -87,10 +93,13 @@ class LossMeasurement:
         except K8shaError as error:
             self.judge.inconclusive(writes, str(error))
             return
+
         rule = "every acknowledged write is still stored, exactly once and unchanged"
         remedy = "make sure that etcd syncs to disk (no --unsafe-no-fsync); never start a member from an old disk"
         code = "data-altered" if loss.altered else "writes-lost"
-        self.judge.that(loss.clean, writes, seen=str(loss), rule=rule, remedy=remedy, name=name, code=code)
+        self.judge.that(
+            loss.clean, writes, seen=str(loss), rule=rule, remedy=remedy, name=name, code=code
+        )
 
     @contextmanager
     def lost(self, goal: str, probe: Probe, experiment: Experiment) -> Iterator[Experiment]:
@@ -105,9 +114,13 @@ class LossMeasurement:
             yield live
             for error in measurement.await_recovery(self.goals[goal] + _RECOVERY_MARGIN):
                 self.judge_unsteady(goal, probe.outage(), fault, error.problem)
+
         recovered = experiment.report.phase("recover")
         fault.undone = experiment.report.origin + (recovered.ended or recovered.began)
-        self.judge.passed(f"{experiment.order.title} of {experiment.report.targets[0].name}", experiment.report.effect)
+        self.judge.passed(
+            f"{experiment.order.title} of {experiment.report.targets[0].name}",
+            experiment.report.effect,
+        )
 
     def judge_unsteady(self, goal: str, outage: Outage, fault: Fault, observation: str) -> None:
         """Reports a service that still fails requests after the time limit. If every other request succeeds, no single
@@ -116,6 +129,6 @@ class LossMeasurement:
         subject = Subject(f"steady answers after {fault.name}", ObjectRef.for_name(fault.name))
         rule = f"requests stop failing within {seconds:g} s of the loss"
         remedy = "have the load balancer health-check each member (/readyz) and remove those that do not respond"
-        MeasuredDuration(subject, fault.name, outage.recovery_of(fault), goal, seconds, "steady again").judge(
-            self.judge, name=fault.name, seen=observation, rule=rule, remedy=remedy
-        )
+        MeasuredDuration(
+            subject, fault.name, outage.recovery_of(fault), goal, seconds, "steady again"
+        ).judge(self.judge, name=fault.name, seen=observation, rule=rule, remedy=remedy)

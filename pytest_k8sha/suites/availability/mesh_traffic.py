@@ -19,7 +19,15 @@ from pytest_k8sha.faults.chaos.lock import ClusterLock
 from pytest_k8sha.faults.chaos.stopped_containers import stopped
 from pytest_k8sha.faults.meshes.callers import Caller, Reply, summary
 from pytest_k8sha.faults.meshes.mesh import CALLERS
-from pytest_k8sha.faults.meshes.testbed import BATCH, INTERVAL, REQUIRES, run_trial, served_by, settle, time_limit
+from pytest_k8sha.faults.meshes.testbed import (
+    BATCH,
+    INTERVAL,
+    REQUIRES,
+    run_trial,
+    served_by,
+    settle,
+    time_limit,
+)
 from pytest_k8sha.faults.probes.interval import Interval
 from pytest_k8sha.rules.catalogue import Cause, check
 from pytest_k8sha.suites.availability.control_sets import RECOVERY, REDUNDANCY
@@ -39,7 +47,8 @@ RESTART_TIMEOUT = 300.0
 def share_interval(count: int, total: int) -> Interval:
     """Returns the Wilson score interval of a share, in percent."""
     z = NormalDist().inv_cdf((1 + CONFIDENCE) / 2)
-    center, radius = count + z * z / 2, z * sqrt(count * (total - count) / total + z * z / 4)
+    center = count + z * z / 2
+    radius = z * sqrt(count * (total - count) / total + z * z / 4)
     return Interval(100 * (center - radius), 100 * (center + radius)) / (total + z * z)
 
 
@@ -53,7 +62,11 @@ def share_interval(count: int, total: int) -> Interval:
     controls=REDUNDANCY,
     requires=REQUIRES,
     causes=[
-        Cause("mesh-ignores-weights", "maintenance", "{object} {does|do} not split traffic by the configured weights")
+        Cause(
+            "mesh-ignores-weights",
+            "maintenance",
+            "{object} {does|do} not split traffic by the configured weights",
+        )
     ],
 )
 def check_weights(cluster: Cluster, judge: Judge, request: Any) -> None:
@@ -62,17 +75,31 @@ def check_weights(cluster: Cluster, judge: Judge, request: Any) -> None:
 
 def weights_trial(testbed: Testbed, judge: Judge) -> None:
     """A split that sends everything to one version comes first. It shows when the next one takes effect."""
-    mesh, caller, first = testbed.mesh, testbed.caller(), [testbed.server("a")]
-    drained, weighted = (mesh.split(testbed.service, weights) for weights in ({"a": 100, "b": 0}, WEIGHTS))
+    mesh = testbed.mesh
+    caller = testbed.caller()
+    first = [testbed.server("a")]
+    drained, weighted = (
+        mesh.split(testbed.service, weights) for weights in ({"a": 100, "b": 0}, WEIGHTS)
+    )
     with testbed.running([*WEIGHTS]):
         if not testbed.reaches(judge, caller, *WEIGHTS):
             return
+
         testbed.configure(drained)
-        replies = settle(lambda: caller.send(BATCH), lambda batch: served_by(batch, first), testbed.limit)
+        replies = settle(
+            lambda: caller.send(BATCH), lambda batch: served_by(batch, first), testbed.limit
+        )
         subject = Subject(f"{mesh.name}: weights 100 and 0", ObjectRef.for_name(mesh.name))
         if _all_served(judge, subject, replies):
             is_drained = served_by(replies, first)
-            judge.that(is_drained, subject, seen=summary(replies), name=mesh.name, code="weight-zero-ignored")
+            judge.that(
+                is_drained,
+                subject,
+                seen=summary(replies),
+                name=mesh.name,
+                code="weight-zero-ignored",
+            )
+
         testbed.configure(weighted)
         servers = [*map(testbed.server, WEIGHTS)]
         settle(lambda: caller.send(BATCH), lambda batch: served_by(batch, servers), testbed.limit)
@@ -81,12 +108,23 @@ def weights_trial(testbed: Testbed, judge: Judge) -> None:
 
 def judge_share(judge: Judge, mesh: str, replies: Sequence[Reply], server: str) -> None:
     """Compares the share of the server of version ``a`` with its weight."""
-    subject = Subject(f"{mesh}: weights {WEIGHTS['a']} and {WEIGHTS['b']}", ObjectRef.for_name(mesh))
+    subject = Subject(
+        f"{mesh}: weights {WEIGHTS['a']} and {WEIGHTS['b']}", ObjectRef.for_name(mesh)
+    )
     if not _all_served(judge, subject, replies):
         return
-    count, total = sum(reply.server == server for reply in replies), len(replies)
-    share, interval = 100 * count / total, share_interval(count, total)
-    judge.measure(f"{mesh}: share of the version with weight {WEIGHTS['a']}", share, "%", interval.lo, interval.hi)
+
+    count = sum(reply.server == server for reply in replies)
+    total = len(replies)
+    share = 100 * count / total
+    interval = share_interval(count, total)
+    judge.measure(
+        f"{mesh}: share of the version with weight {WEIGHTS['a']}",
+        share,
+        "%",
+        interval.lo,
+        interval.hi,
+    )
     observation = (
         f"the version with weight {WEIGHTS['a']} served {share:.1f} % of {total} requests "
         f"({CONFIDENCE:.1%} confidence interval: {interval.lo:.1f} to {interval.hi:.1f} %)"
@@ -95,8 +133,11 @@ def judge_share(judge: Judge, mesh: str, replies: Sequence[Reply], server: str) 
 
 
 def _all_served(judge: Judge, subject: str, replies: Sequence[Reply]) -> bool:
-    if failed := [reply for reply in replies if not reply.server]:
-        judge.inconclusive(subject, f"the shares are unknown, because requests failed: {summary(failed)}")
+    failed = [reply for reply in replies if not reply.server]
+    if failed:
+        judge.inconclusive(
+            subject, f"the shares are unknown, because requests failed: {summary(failed)}"
+        )
     return not failed
 
 
@@ -122,33 +163,48 @@ def _all_served(judge: Judge, subject: str, replies: Sequence[Reply]) -> bool:
 def check_control_plane_loss(cluster: Cluster, judge: Judge, request: Any) -> None:
     config = request.config
     if config.getoption("k8sha_team") or config.getini("k8sha_teams"):
-        raise NotEvaluated("all teams share the control plane of a mesh", remedy="run the check without --team")
+        raise NotEvaluated(
+            "all teams share the control plane of a mesh", remedy="run the check without --team"
+        )
     run_trial(cluster, judge, time_limit(config), control_plane_trial)
 
 
 def control_plane_trial(testbed: Testbed, judge: Judge) -> None:
     """The second caller sends its first request at the end of the outage, so its proxy has no connection to reuse."""
-    mesh, cluster = testbed.mesh.name, testbed.service.cluster
+    mesh = testbed.mesh.name
+    cluster = testbed.service.cluster
     busy, idle = map(testbed.caller, CALLERS)
-    if not (victims := testbed.mesh.control_plane(cluster)):
+    victims = testbed.mesh.control_plane(cluster)
+    if not victims:
         raise NotEvaluated(f"no pod of its control plane runs in cluster {cluster.name}")
-    with testbed.running(["a"], CALLERS), ClusterLock(cluster, "mesh", RESTART_TIMEOUT + 4 * testbed.limit):
+
+    with (
+        testbed.running(["a"], CALLERS),
+        ClusterLock(cluster, "mesh", RESTART_TIMEOUT + 4 * testbed.limit),
+    ):
         if not testbed.reaches(judge, busy, "a"):
             return
+
         with ExitStack() as faults:
             with kept_busy(busy):
                 for pod, container in victims:
                     faults.enter_context(stopped(cluster, pod, container))
-            outage, replies = clock.Deadline(testbed.limit), busy.send(BATCH)
+
+            outage = clock.Deadline(testbed.limit)
+            replies = busy.send(BATCH)
             while not outage.passed:
                 clock.pause(INTERVAL)
                 replies += busy.send(BATCH)
             first_replies = idle.send(BATCH)
+
         pods = [pod for pod, _ in victims]
-        helper_pods.wait_for(cluster, pods, what="the mesh's control plane is ready again", timeout=RESTART_TIMEOUT)
+        helper_pods.wait_for(
+            cluster, pods, what="the mesh's control plane is ready again", timeout=RESTART_TIMEOUT
+        )
         judge_outage(judge, mesh, "a caller with earlier requests", replies, testbed.limit)
         if all(reply.server for reply in first_replies) or testbed.reaches(judge, idle, "a"):
-            caller, by_design = "a caller without earlier requests", testbed.mesh.discovers_on_first_use
+            caller = "a caller without earlier requests"
+            by_design = testbed.mesh.discovers_on_first_use
             judge_outage(judge, mesh, caller, first_replies, testbed.limit, by_design=by_design)
 
 
@@ -167,11 +223,18 @@ def kept_busy(caller: Caller) -> Iterator[None]:
             yield
         finally:
             ended.set()
+
     sending.result()
 
 
 def judge_outage(
-    judge: Judge, mesh: str, caller: str, replies: Sequence[Reply], seconds: float, *, by_design: bool = False
+    judge: Judge,
+    mesh: str,
+    caller: str,
+    replies: Sequence[Reply],
+    seconds: float,
+    *,
+    by_design: bool = False,
 ) -> None:
     failed = [reply for reply in replies if not reply.server]
     judge.measure(f"{mesh}: failed requests of {caller}", len(failed), "requests")
@@ -179,6 +242,9 @@ def judge_outage(
     description = f"{observation}: {summary(failed)}" if failed else observation
     subject = Subject(f"{mesh}: {caller}", ObjectRef.for_name(mesh))
     if failed and by_design:
-        judge.skipped(subject, f"{description}; no setting prevents this, so run several replicas of the control plane")
+        judge.skipped(
+            subject,
+            f"{description}; no setting prevents this, so run several replicas of the control plane",
+        )
     else:
         judge.that(not failed, subject, seen=description, code="needs-control-plane")

@@ -69,9 +69,15 @@ def lose_replicas(cluster: Cluster, judge: Judge, namespace: str, limit: float) 
             if len(replicas.pods) == 1:
                 observation = "it has one replica, so none can take over; it was not stopped"
                 remedy = replicas.component.scale_remedy
-                judge.failed(_subject(replicas), seen=observation, remedy=remedy, code="one-replica")
+                judge.failed(
+                    _subject(replicas), seen=observation, remedy=remedy, code="one-replica"
+                )
                 continue
-            with ClusterLock(cluster, "network", RESTART_TIMEOUT), _network(cluster, judge, namespace) as network:
+
+            with (
+                ClusterLock(cluster, "network", RESTART_TIMEOUT),
+                _network(cluster, judge, namespace) as network,
+            ):
                 _run(network, judge, replicas, limit)
         except K8shaError as error:
             judge.inconclusive(_subject(replicas), str(error))
@@ -79,9 +85,13 @@ def lose_replicas(cluster: Cluster, judge: Judge, namespace: str, limit: float) 
 
 def _installed(cluster: Cluster, components: Iterable[NetworkComponent]) -> list[Replicas]:
     candidates = served(cluster, components)
-    installed = [replicas for component in candidates for replicas in replicas_of(cluster, component)]
+    installed = [
+        replicas for component in candidates for replicas in replicas_of(cluster, component)
+    ]
     if not installed:
-        raise NotEvaluated(f"there is no {' or '.join(c.name for c in candidates) or 'known network add-on'}")
+        raise NotEvaluated(
+            f"there is no {' or '.join(c.name for c in candidates) or 'known network add-on'}"
+        )
     return installed
 
 
@@ -95,11 +105,18 @@ def _require_ready(replicas: Replicas) -> None:
 def _network(cluster: Cluster, judge: Judge, namespace: str) -> Iterator[changes.NetworkChanges]:
     nodes = probe_pods.usable_node_names(cluster)
     if nodes[MAX_NODES:]:
-        judge.skipped(f"{len(nodes) - MAX_NODES} nodes", f"new pods are started on only {MAX_NODES} nodes")
-    client = probe_pods.pod_of(nonce("client"), {}, nodes[0], probe_pods.ensure_image(cluster), (escape_pods.PORT,))
+        judge.skipped(
+            f"{len(nodes) - MAX_NODES} nodes", f"new pods are started on only {MAX_NODES} nodes"
+        )
+
+    client = probe_pods.pod_of(
+        nonce("client"), {}, nodes[0], probe_pods.ensure_image(cluster), (escape_pods.PORT,)
+    )
     client["metadata"]["namespace"] = namespace
     with escape_pods.serving(cluster, [client]) as (pod,):
-        yield changes.NetworkChanges(cluster, namespace, nodes[:MAX_NODES], escape_pods.agent(cluster, pod))
+        yield changes.NetworkChanges(
+            cluster, namespace, nodes[:MAX_NODES], escape_pods.agent(cluster, pod)
+        )
 
 
 def _run(network: changes.NetworkChanges, judge: Judge, replicas: Replicas, limit: float) -> None:
@@ -109,33 +126,47 @@ def _run(network: changes.NetworkChanges, judge: Judge, replicas: Replicas, limi
         if step.problem:
             raise Inconclusive(f"none was stopped, because even without a fault, {step.problem}")
         judge.measure(f"{replicas}: {step.name}, without a fault", step.seconds, "s")
+
     for victim in _victims(cluster, judge, replicas):
         with stopped(cluster, victim, replicas.component.container) as fault:
             failed = not _judge_takeover(cluster, judge, replicas, victim, fault.start, limit)
             steps = network.measure(limit)
+
         judge_steps(judge, replicas, name_of(victim), steps, baseline, limit)
         try:
             goal = "the replica is ready"
-            helper_pods.wait_for(cluster, [victim], what=goal, timeout=RESTART_TIMEOUT, until=is_serving)
+            helper_pods.wait_for(
+                cluster, [victim], what=goal, timeout=RESTART_TIMEOUT, until=is_serving
+            )
         except WaitTimeout as error:
             remedy = f"read the log of pod {replicas.namespace}/{name_of(victim)}"
-            judge.failed(_subject(replicas, "restart"), seen=str(error), remedy=remedy, code="not-restarted")
+            judge.failed(
+                _subject(replicas, "restart"), seen=str(error), remedy=remedy, code="not-restarted"
+            )
             return
+
         if failed or any(step.problem for step in steps):
             return
 
 
 def _subject(replicas: Replicas, aspect: str = "") -> Subject:
-    return Subject(f"{replicas}: {aspect}" if aspect else replicas, ObjectRef.for_name(str(replicas)))
+    return Subject(
+        f"{replicas}: {aspect}" if aspect else replicas, ObjectRef.for_name(str(replicas))
+    )
 
 
 def _victims(cluster: Cluster, judge: Judge, replicas: Replicas) -> Sequence[Object]:
     """Returns the leader. Without one, each agent depends on any one of the replicas, so they are stopped in turn."""
-    if (find_leader := replicas.component.leader) is None:
+    find_leader = replicas.component.leader
+    if find_leader is None:
         for pod in replicas.pods[MAX_LOSSES:]:
-            judge.skipped(f"{replicas}: loss of {name_of(pod)}", f"only {MAX_LOSSES} replicas are stopped")
+            judge.skipped(
+                f"{replicas}: loss of {name_of(pod)}", f"only {MAX_LOSSES} replicas are stopped"
+            )
         return replicas.pods[:MAX_LOSSES]
-    if (leader := find_leader(cluster, replicas.pods)) is None:
+
+    leader = find_leader(cluster, replicas.pods)
+    if leader is None:
         raise Inconclusive("none was stopped, because none of its pods is known to be the leader")
     return [leader]
 
@@ -144,19 +175,26 @@ def _judge_takeover(
     cluster: Cluster, judge: Judge, replicas: Replicas, victim: Object, start: float, limit: float
 ) -> bool:
     """Returns whether another replica became the leader in time, if the component has one."""
-    if (find_leader := replicas.component.leader) is None:
+    find_leader = replicas.component.leader
+    if find_leader is None:
         return True
-    subject, deadline = _subject(replicas, "another replica takes over"), clock.Deadline(limit)
+
+    subject = _subject(replicas, "another replica takes over")
+    deadline = clock.Deadline(limit)
     while not (leader := find_leader(cluster, replicas.pods)) or name_of(leader) == name_of(victim):
         if deadline.passed:
             observation = f"no other replica became the leader within {limit:g} s after {name_of(victim)} was stopped"
-            judge.failed(subject, seen=observation, remedy=replicas.component.loss_remedy, code="no-takeover")
+            judge.failed(
+                subject, seen=observation, remedy=replicas.component.loss_remedy, code="no-takeover"
+            )
             return False
         clock.pause(0.5)
+
     seconds = clock.now() - start
     judge.measure(str(subject), seconds, "s")
     judge.passed(
-        subject, f"{name_of(leader)} was the leader {seconds:.1f} s after the request to stop {name_of(victim)}"
+        subject,
+        f"{name_of(leader)} was the leader {seconds:.1f} s after the request to stop {name_of(victim)}",
     )
     return True
 
@@ -171,15 +209,29 @@ def judge_steps(
 ) -> None:
     """A step that is too slow even without a fault says nothing about the loss."""
     for step in steps:
-        subject, usual = _subject(replicas, step.name), baseline[step.name].seconds
+        subject = _subject(replicas, step.name)
+        usual = baseline[step.name].seconds
         if not step.problem:
             judge.measure(f"{subject}, without {victim}", step.seconds, "s")
-            judge.passed(subject, f"within {step.seconds:.1f} s while {victim} was stopped, and {usual:.1f} s before")
+            judge.passed(
+                subject,
+                f"within {step.seconds:.1f} s while {victim} was stopped, and {usual:.1f} s before",
+            )
         elif usual > limit:
-            judge.inconclusive(subject, f"{step.problem}, but it took {usual:.0f} s without a fault too")
+            judge.inconclusive(
+                subject, f"{step.problem}, but it took {usual:.0f} s without a fault too"
+            )
         else:
-            observation = f"{step.problem}, while {victim} was stopped; it took {usual:.1f} s before"
-            judge.failed(subject, seen=observation, remedy=replicas.component.loss_remedy, code=CODES[step.name])
+            observation = (
+                f"{step.problem}, while {victim} was stopped; it took {usual:.1f} s before"
+            )
+            judge.failed(
+                subject,
+                seen=observation,
+                remedy=replicas.component.loss_remedy,
+                code=CODES[step.name],
+            )
+
     for name in list(baseline)[len(steps) :]:
         judge.skipped(f"{replicas}: {name}", "the step before it failed")
 
@@ -225,18 +277,32 @@ def _lose_relay(cluster: Cluster, judge: Judge, replicas: Replicas, limit: float
         deadline = clock.Deadline(limit)
         while not all((peers := relay.peers(cluster, pod)).values()) and not deadline.passed:
             clock.pause(1.0)
+
         missing = sorted(node for node, connected in peers.items() if not connected)
-        observation = f"{name_of(pod)} is connected to {len(peers) - len(missing)} of {len(peers)} nodes"
+        observation = (
+            f"{name_of(pod)} is connected to {len(peers) - len(missing)} of {len(peers)} nodes"
+        )
         observation += f" after {limit:g} s, and not to {', '.join(missing[:5])}" if missing else ""
-        return judge.that(not missing, _subject(replicas, when), seen=observation, remedy=relay.loss_remedy, code=code)
+        return judge.that(
+            not missing,
+            _subject(replicas, when),
+            seen=observation,
+            remedy=relay.loss_remedy,
+            code=code,
+        )
 
     if not all(judge_peers(pod, "before the fault", "peers-missing") for pod in replicas.pods):
         return
+
     with stopped(cluster, victim, relay.container):
         for pod in survivors:
             judge_peers(pod, "while another replica is stopped", "peers-lost")
+
     if not survivors:
         judge.skipped(f"{replicas}: while another replica is stopped", "it has one replica")
+
     start = clock.now()
     if judge_peers(victim, "after its restart", "peers-not-regained"):
-        judge.measure(f"{replicas}: connected to all nodes after its restart", clock.now() - start, "s")
+        judge.measure(
+            f"{replicas}: connected to all nodes after its restart", clock.now() - start, "s"
+        )

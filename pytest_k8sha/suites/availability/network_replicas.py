@@ -8,7 +8,12 @@ from pytest_k8sha.core import commands
 from pytest_k8sha.core.finding import Finding
 from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.rules.catalogue import Cause, check
-from pytest_k8sha.rules.workloads.network_components import FLOW_RELAYS, NETWORK_COMPONENTS, replicas_of, served
+from pytest_k8sha.rules.workloads.network_components import (
+    FLOW_RELAYS,
+    NETWORK_COMPONENTS,
+    replicas_of,
+    served,
+)
 from pytest_k8sha.rules.workloads.results import require
 from pytest_k8sha.suites.availability.control_sets import REDUNDANCY
 
@@ -32,7 +37,9 @@ if TYPE_CHECKING:
 )
 def check_replicas(cluster: Cluster, judge: Judge) -> None:
     components = served(cluster, [*NETWORK_COMPONENTS, *FLOW_RELAYS])
-    installed = [replicas for component in components for replicas in replicas_of(cluster, component)]
+    installed = [
+        replicas for component in components for replicas in replicas_of(cluster, component)
+    ]
     require(installed, " or ".join(component.name for component in components))
     nodes = len(cluster.resource("v1", "Node").list())
     judge.add(evaluate(replicas, nodes) for replicas in installed)
@@ -40,18 +47,31 @@ def check_replicas(cluster: Cluster, judge: Judge) -> None:
 
 def evaluate(replicas: Replicas, nodes: int) -> Finding:
     """``nodes`` is the size of the cluster."""
-    component, ready, total = replicas.component, len(replicas.ready), len(replicas.pods)
+    component = replicas.component
+    ready = len(replicas.ready)
+    total = len(replicas.pods)
     used = sorted({pod["spec"]["nodeName"] for pod in replicas.ready})
-    observation = f"{ready} of {total} replicas are ready" + (f", on {', '.join(used)}" if used else "")
-    code, remedy = "", component.scale_remedy
+    observation = f"{ready} of {total} replicas are ready" + (
+        f", on {', '.join(used)}" if used else ""
+    )
+    code = ""
+    remedy = component.scale_remedy
     if ready and nodes == 1:
         return Finding.skipped(replicas, "the cluster has one node")
     if ready < min(total, component.min_replicas):
-        command = commands.command("kubectl describe pods -n {} -l {}", replicas.namespace, component.selector)
-        code, remedy = "replicas-not-ready", f"see `{command}`"
+        command = commands.command(
+            "kubectl describe pods -n {} -l {}", replicas.namespace, component.selector
+        )
+        code = "replicas-not-ready"
+        remedy = f"see `{command}`"
     elif total < component.min_replicas:
-        code, observation = "few-replicas", f"it has {total} of at least {component.min_replicas} replicas"
+        code = "few-replicas"
+        observation = f"it has {total} of at least {component.min_replicas} replicas"
     elif ready > 1 and len(used) == 1:
-        code, observation = "replicas-share-node", f"all {ready} ready replicas are on {used[0]}"
+        code = "replicas-share-node"
+        observation = f"all {ready} ready replicas are on {used[0]}"
+
     subject = ObjectRef.for_name(str(replicas))
-    return Finding.that(not code, subject, observation, remedy=remedy, code=code, namespace=replicas.namespace)
+    return Finding.that(
+        not code, subject, observation, remedy=remedy, code=code, namespace=replicas.namespace
+    )

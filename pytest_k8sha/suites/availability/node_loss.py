@@ -40,7 +40,11 @@ if TYPE_CHECKING:
     from pytest_k8sha.rules.workloads.model import Inventory, Workload
     from pytest_k8sha.rules.workloads.service_frontends import ServiceFrontend
 
-OUT_OF_SERVICE = {"key": "node.kubernetes.io/out-of-service", "value": "nodeshutdown", "effect": "NoExecute"}
+OUT_OF_SERVICE = {
+    "key": "node.kubernetes.io/out-of-service",
+    "value": "nodeshutdown",
+    "effect": "NoExecute",
+}
 
 HOLD_BEFORE_TAINT = 5.0
 """Seconds for which an evicted StatefulSet pod is observed before its node gets the out-of-service taint."""
@@ -79,12 +83,16 @@ class AffectedWorkload:
         return all(pod.uid not in frame.pods or frame.pods[pod.uid].leaving for pod in self.pods)
 
     def whole(self, frame: ClusterState, node: str) -> bool:
-        return len([p for p in frame.ready(self.workload) if p.node != node]) >= self.workload.replicas
+        return (
+            len([p for p in frame.ready(self.workload) if p.node != node]) >= self.workload.replicas
+        )
 
     def successors(self, frame: ClusterState) -> list[PodState]:
         """Returns the replacement pods: those with the same names as the pods on the node, but different UIDs."""
         old_uids = {pod.name: pod.uid for pod in self.pods}
-        return [p for p in frame.of(self.workload) if p.name in old_uids and p.uid != old_uids[p.name]]
+        return [
+            p for p in frame.of(self.workload) if p.name in old_uids and p.uid != old_uids[p.name]
+        ]
 
     def is_recreated(self, frame: ClusterState) -> bool:
         return {pod.name for pod in self.successors(frame)} >= {pod.name for pod in self.pods}
@@ -107,7 +115,9 @@ class NodeLossResult:
     stale: list[ServiceFrontend] = field(default_factory=list)
     """The Services that answered every request, although they had no ready endpoint."""
 
-    def moment(self, so: Callable[[ClusterState], bool], since: float | None = None) -> ObservedTransition:
+    def moment(
+        self, so: Callable[[ClusterState], bool], since: float | None = None
+    ) -> ObservedTransition:
         return self.recorder.moment(so, since=self.began if since is None else since)
 
 
@@ -118,8 +128,15 @@ def node_with_stateful_pods(inventory: Inventory) -> str:
     """
     sets = [workload for workload in inventory.scalable if workload.kind == "StatefulSet"]
     if not sets:
-        raise NotEvaluated("there is no StatefulSet, so the loss of a node cannot duplicate a pod's identity")
-    with_stateful = {pod["spec"].get("nodeName") for stateful_set in sets for pod in inventory.pods_of(stateful_set)}
+        raise NotEvaluated(
+            "there is no StatefulSet, so the loss of a node cannot duplicate a pod's identity"
+        )
+
+    with_stateful = {
+        pod["spec"].get("nodeName")
+        for stateful_set in sets
+        for pod in inventory.pods_of(stateful_set)
+    }
     without_stateful = {node["metadata"]["name"] for node in inventory.nodes} - with_stateful
     excluded = without_stateful | failure_domains.control_planes(inventory.nodes)
     return failure_domains.choose(inventory, but=excluded).name
@@ -138,41 +155,58 @@ def check_kubelet_loss(without_kubelet: NodeLossResult, judge: Judge) -> None:
     without_kubelet.traffic.judge(judge)
     for frontend in without_kubelet.stale:
         judge.inconclusive(
-            frontend, "it had no ready endpoint, but its proxy or load balancer still used the old endpoints"
+            frontend,
+            "it had no ready endpoint, but its proxy or load balancer still used the old endpoints",
         )
 
 
-def kubelet(cluster: Cluster, inventory: Inventory, threshold: TrialThreshold, *, node: str = "") -> NodeLossResult:
+def kubelet(
+    cluster: Cluster, inventory: Inventory, threshold: TrialThreshold, *, node: str = ""
+) -> NodeLossResult:
     """Stops the kubelet of a node while its containers keep running; then stops the node, adds the out-of-service
     taint, and restores both. Prefers a node with a StatefulSet. Raises `NotEvaluated` without a workload."""
     require_workloads(inventory)
     with suppress(Inconclusive, NotEvaluated):
         node = node or node_with_stateful_pods(inventory)
+
     node = node or choose_worker(inventory)
     traffic = Traffic(cluster, service_frontends.fronts(inventory), threshold, avoid=[node])
     loss = NodeLossResult(node, threshold, traffic, StateRecorder(cluster))
     with traffic, loss.recorder, ExitStack() as stack:
         _record_affected(cluster, inventory, loss)
         traffic.touched = {str(affected.workload) for affected in loss.shares}
-        experiment = node_fault(cluster, "node-stop-kubelet", "stop-kubelet", [node], prove_within=threshold.within)
+        experiment = node_fault(
+            cluster, "node-stop-kubelet", "stop-kubelet", [node], prove_within=threshold.within
+        )
         with experiment.running() as running:
             # Requests count only while the containers are running, not after the node is powered off.
             loss.began = running.report.injected[0]
             with traffic.fault("kubelet") as injected:
                 injected(*running.report.injected)
-                awaited = [s for s in loss.shares if s.tolerated is not None and s.tolerated <= threshold.within]
+                awaited = [
+                    s
+                    for s in loss.shares
+                    if s.tolerated is not None and s.tolerated <= threshold.within
+                ]
                 loss.recorder.until(  # only for the pods that the cluster can replace by itself
-                    lambda state: all(s.left(state) and (s.stateful or s.whole(state, node)) for s in awaited),
+                    lambda state: all(
+                        s.left(state) and (s.stateful or s.whole(state, node)) for s in awaited
+                    ),
                     timeout=max(1.0, threshold.within - (clock.now() - loss.began)),
                     what="the pods of the lost node are replaced",
                 )
                 running.hold(HOLD_BEFORE_TAINT)
                 goal = "requests fail for each Service without a ready endpoint"
-                loss.recorder.until(lambda _: not _stale_frontends(loss), timeout=PROPAGATION_TIMEOUT, what=goal)
+                loss.recorder.until(
+                    lambda _: not _stale_frontends(loss), timeout=PROPAGATION_TIMEOUT, what=goal
+                )
                 loss.stale = _stale_frontends(loss)
+
             traffic.stop()
-            if stateful := [s for s in loss.shares if s.stateful]:
-                stack.callback(cluster.faults.resume_heartbeat, node)  # restoring the kubelet needs it too
+            stateful = [s for s in loss.shares if s.stateful]
+            if stateful:
+                # restoring the kubelet needs it too.
+                stack.callback(cluster.faults.resume_heartbeat, node)
                 cluster.faults.stop_heartbeat(node)
                 with _tainted_out_of_service(cluster, loss):
                     loss.recorder.until(
@@ -180,7 +214,9 @@ def kubelet(cluster: Cluster, inventory: Inventory, threshold: TrialThreshold, *
                         timeout=RECREATE_TIMEOUT,
                         what="the StatefulSet pods are recreated",
                     )
-                    loss.claims_after = {k: v for s in stateful for k, v in _claims(cluster, s).items()}
+                    loss.claims_after = {
+                        k: v for s in stateful for k, v in _claims(cluster, s).items()
+                    }
         loss.ended = clock.now()
     return loss
 
@@ -190,7 +226,10 @@ def _stale_frontends(loss: NodeLossResult) -> list[ServiceFrontend]:
     return [
         frontend
         for frontend, probe in loss.traffic.probes
-        if any(state.serving.get((frontend.namespace, frontend.name)) == frozenset() for state in states)
+        if any(
+            state.serving.get((frontend.namespace, frontend.name)) == frozenset()
+            for state in states
+        )
         and all(sample.ok for sample in probe.samples() if sample.done >= loss.began)
     ]
 
@@ -200,10 +239,13 @@ def _record_affected(cluster: Cluster, inventory: Inventory, loss: NodeLossResul
         pods = [p for p in loss.recorder.last.of(workload) if p.node == loss.node and p.ready]
         if not pods:
             continue
+
         uids = {p.uid for p in pods}
         times = [toleration(p) for p in inventory.pods_of(workload) if p["metadata"]["uid"] in uids]
         finite = [t for t in times if t is not None]
-        affected = AffectedWorkload(workload, pods, max(finite, default=0.0) if len(finite) == len(times) else None)
+        affected = AffectedWorkload(
+            workload, pods, max(finite, default=0.0) if len(finite) == len(times) else None
+        )
         affected.claims = _claims(cluster, affected)
         loss.shares.append(affected)
 
@@ -214,8 +256,14 @@ def _claims(cluster: Cluster, affected: AffectedWorkload) -> dict[str, str]:
         for template in affected.workload.spec.get("volumeClaimTemplates") or []
         for pod in affected.pods
     }
-    claims = {n: cluster.resource("v1", "PersistentVolumeClaim").find(n, affected.workload.namespace) for n in names}
-    return {f"{affected.workload.namespace}/{n}": c["metadata"]["uid"] if c else "" for n, c in claims.items()}
+    claims = {
+        n: cluster.resource("v1", "PersistentVolumeClaim").find(n, affected.workload.namespace)
+        for n in names
+    }
+    return {
+        f"{affected.workload.namespace}/{n}": c["metadata"]["uid"] if c else ""
+        for n, c in claims.items()
+    }
 
 
 @contextmanager
@@ -225,7 +273,9 @@ def _tainted_out_of_service(cluster: Cluster, loss: NodeLossResult) -> Iterator[
     taints = nodes.get(loss.node)["spec"].get("taints") or []
     # Taints for node conditions belong to the node controller, which sets them again as needed.
     rollback = {"spec": {"taints": [t for t in taints if not t["key"].startswith(PASSING)]}}
-    entry = undo.begin(cluster, f"Node {loss.node}", [Undo("PATCH", f"/api/v1/nodes/{loss.node}", rollback, MERGE)])
+    entry = undo.begin(
+        cluster, f"Node {loss.node}", [Undo("PATCH", f"/api/v1/nodes/{loss.node}", rollback, MERGE)]
+    )
     loss.declared = clock.now()
     try:  # a patch that fails may have been applied anyway
         nodes.patch(loss.node, {"spec": {"taints": [*taints, dict(OUT_OF_SERVICE)]}})
@@ -243,7 +293,13 @@ def _tainted_out_of_service(cluster: Cluster, loss: NodeLossResult) -> Iterator[
     why="Two pods with the same name both write as the same member, and the data of a database diverges.",
     remedy="Never force the deletion of pods on a node that may still run; add the taint node.kubernetes.io/out-of-"
     "service once the node is off.",
-    causes=[Cause("stateful-pod-not-fenced", "loss", "{object} did not safely replace the pod of a lost node")],
+    causes=[
+        Cause(
+            "stateful-pod-not-fenced",
+            "loss",
+            "{object} did not safely replace the pod of a lost node",
+        )
+    ],
 )
 def check_pod_identity(without_kubelet: NodeLossResult, judge: Judge) -> None:
     judge_names(judge, without_kubelet)
@@ -255,12 +311,15 @@ def judge_names(judge: Judge, loss: NodeLossResult) -> None:
     for affected in loss.shares:
         if not affected.stateful:
             continue
+
         early = loss.moment(lambda state, s=affected: bool(s.successors(state)))  # type: ignore[misc]
         declared = math.inf if loss.declared is None else loss.declared - loss.began
         if early.hi is not None and early.hi <= declared:
             states = loss.recorder.within(loss.began, loss.declared)
             nodes = {pod.name: pod.node for state in states for pod in affected.successors(state)}
-            duplicates = ", ".join(f"{name} on {node or 'no node yet'}" for name, node in sorted(nodes.items()))
+            duplicates = ", ".join(
+                f"{name} on {node or 'no node yet'}" for name, node in sorted(nodes.items())
+            )
             judge.failed(
                 affected.workload,
                 seen=f"{early} there was a second {duplicates}, while the containers of the first on {loss.node} were "
@@ -271,13 +330,19 @@ def judge_names(judge: Judge, loss: NodeLossResult) -> None:
                 code="duplicate-pod",
             )
             continue
+
         if loss.declared is None:
-            judge.inconclusive(affected.workload, f"no second pod was seen, and {loss.node} was never declared lost")
+            judge.inconclusive(
+                affected.workload,
+                f"no second pod was seen, and {loss.node} was never declared lost",
+            )
             continue
+
         evicted = loss.moment(affected.left)
         if evicted.hi is None or evicted.hi + HOLD_BEFORE_TAINT > declared:
             judge.inconclusive(affected.workload, _inconclusive_reason(loss, affected))
             continue
+
         last = max(state.asked for state in loss.recorder.within(loss.began, loss.declared))
         if last < loss.declared - HOLD_BEFORE_TAINT / 2:
             observation = f"no state was recorded in the {loss.declared - last:.0f} s before the node was declared lost"
@@ -287,10 +352,14 @@ def judge_names(judge: Judge, loss: NodeLossResult) -> None:
 
 
 def _judge_recreation(judge: Judge, loss: NodeLossResult, affected: AffectedWorkload) -> None:
-    workload, recreated = affected.workload, loss.moment(affected.is_recreated, since=loss.declared)
-    kept = {name: uid for name, uid in affected.claims.items() if loss.claims_after.get(name) == uid}
+    workload = affected.workload
+    recreated = loss.moment(affected.is_recreated, since=loss.declared)
+    kept = {
+        name: uid for name, uid in affected.claims.items() if loss.claims_after.get(name) == uid
+    }
     names = ", ".join(sorted(pod.name for pod in affected.pods))
-    fault, name = f"{loss.node} is declared lost", f"{workload} free after the declaration"
+    fault = f"{loss.node} is declared lost"
+    name = f"{workload} free after the declaration"
     duration = MeasuredDuration.until(recreated, workload, fault, "freed", RECREATE_TIMEOUT, name)
     rule = f"once its node is declared lost, a pod is recreated with its name and claim within {RECREATE_TIMEOUT:g} s"
     (duration.judge if kept == affected.claims else duration.missed)(

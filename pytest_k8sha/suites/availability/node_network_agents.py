@@ -63,7 +63,8 @@ ACTIONS = {"container-kill": "killed", "delete": "replaced"}
 """The faults for the agents, in order, with their descriptions."""
 
 LABEL = "k8sha.dev/door"
-RATE, TIMEOUT = 10.0, 5.0
+RATE = 10.0
+TIMEOUT = 5.0
 DENIED_TIMEOUT = 1.0
 """The timeout in seconds for a request that a policy drops."""
 ENFORCED_AFTER = 5.0
@@ -79,7 +80,11 @@ def agents(cluster: Cluster) -> dict[str, list[Object]]:
     """Returns the ready pods of known agents on the host network, by node."""
     pods_by_node: dict[str, list[Object]] = {}
     for pod in cluster.resource("v1", "Pod").list():
-        owners = [o["name"] for o in pod["metadata"].get("ownerReferences") or [] if o.get("kind") == "DaemonSet"]
+        owners = [
+            o["name"]
+            for o in pod["metadata"].get("ownerReferences") or []
+            if o.get("kind") == "DaemonSet"
+        ]
         is_agent = any(name.startswith(AGENT_PREFIXES) for name in owners)
         if is_agent and pod["spec"].get("hostNetwork") and is_serving(pod):
             pods_by_node.setdefault(pod["spec"]["nodeName"], []).append(pod)
@@ -88,11 +93,17 @@ def agents(cluster: Cluster) -> dict[str, list[Object]]:
 
 def choose(cluster: Cluster) -> tuple[Object, list[Object]]:
     """Returns a schedulable node, preferably a worker, and its agents. Raises `NotEvaluated` if no known agent runs."""
-    agents_by_node, usable = agents(cluster), {target.node for target in probe_pods.usable_nodes(cluster)}
-    nodes = [n for n in cluster.resource("v1", "Node").list() if n["metadata"]["name"] in usable & {*agents_by_node}]
+    agents_by_node = agents(cluster)
+    usable = {target.node for target in probe_pods.usable_nodes(cluster)}
+    nodes = [
+        n
+        for n in cluster.resource("v1", "Node").list()
+        if n["metadata"]["name"] in usable & {*agents_by_node}
+    ]
     if not nodes:
         problem = f"cluster {cluster.name} has no network agent with a known name: {', '.join(AGENT_PREFIXES)}"
         raise NotEvaluated(problem)
+
     node = min(nodes, key=lambda n: (is_control_plane(n), n["metadata"]["name"]))
     return node, agents_by_node[node["metadata"]["name"]]
 
@@ -107,58 +118,94 @@ class ReachablePod:
 
 
 @contextmanager
-def _target_pods(cluster: Cluster, namespace: str, node: Object) -> Iterator[tuple[ReachablePod, ReachablePod]]:
+def _target_pods(
+    cluster: Cluster, namespace: str, node: Object
+) -> Iterator[tuple[ReachablePod, ReachablePod]]:
     """Creates two pods on the node, each behind a node port that routes only to local pods and preserves the client
     address. A policy may admit connections through another node as that node's own traffic."""
     image = escape_pods.ensure_image(cluster)
-    pods, targets = [], []
+    pods = []
+    targets = []
     for prefix in ("open", "shut"):
         labels = {LABEL: nonce(prefix)}
-        pod = probe_pods.pod_of(labels[LABEL], labels, node["metadata"]["name"], image, (probe_pods.CONTROL,))
+        pod = probe_pods.pod_of(
+            labels[LABEL], labels, node["metadata"]["name"], image, (probe_pods.CONTROL,)
+        )
         pod["metadata"]["namespace"] = namespace
-        service = _service(cluster, namespace, labels, type="NodePort", externalTrafficPolicy="Local")
+        service = _service(
+            cluster, namespace, labels, type="NodePort", externalTrafficPolicy="Local"
+        )
         address = node_address(cluster, [node], (), int(service["spec"]["ports"][0]["nodePort"]))
         if address is None:
-            raise Inconclusive(f"node {node['metadata']['name']} cannot be reached from this machine")
+            raise Inconclusive(
+                f"node {node['metadata']['name']} cannot be reached from this machine"
+            )
+
         pods.append(pod)
         targets.append(ReachablePod(labels, f"http://{address[0]}:{address[1]}/hostname", service))
+
     with escape_pods.running(cluster, pods):
         yield targets[0], targets[1]
 
 
 def _service(cluster: Cluster, namespace: str, labels: dict[str, str], **fields: str) -> Object:
     spec = {"selector": labels, "ports": [{"port": 80, "targetPort": probe_pods.CONTROL}], **fields}
-    return cluster.resource("v1", "Service").create({"metadata": {"name": labels[LABEL]}, "spec": spec}, namespace)
+    return cluster.resource("v1", "Service").create(
+        {"metadata": {"name": labels[LABEL]}, "spec": spec}, namespace
+    )
 
 
 @contextmanager
 def _cross_node_probes(
-    cluster: Cluster, judge: Judge, namespace: str, node: str, target_pod: ReachablePod, threshold: TrialThreshold
+    cluster: Cluster,
+    judge: Judge,
+    namespace: str,
+    node: str,
+    target_pod: ReachablePod,
+    threshold: TrialThreshold,
 ) -> Iterator[dict[str, Probe]]:
     """Probes in both directions, through Services, between ``target_pod`` and a pod on another node. Reports the
     directions that cannot be probed."""
-    other_nodes = [usable.node for usable in probe_pods.usable_nodes(cluster) if usable.node != node]
-    remote_labels, routes = {LABEL: nonce("far")}, list[tuple[str, Object, str, dict[str, str]]]()
+    other_nodes = [
+        usable.node for usable in probe_pods.usable_nodes(cluster) if usable.node != node
+    ]
+    remote_labels = {LABEL: nonce("far")}
+    routes = list[tuple[str, Object, str, dict[str, str]]]()
     if other_nodes:
         routes = [
-            (f"connections of pods elsewhere to node {node}", target_pod.service, other_nodes[-1], remote_labels),
-            (f"connections of pods on node {node} to elsewhere", _service(cluster, namespace, remote_labels), node, {}),
+            (
+                f"connections of pods elsewhere to node {node}",
+                target_pod.service,
+                other_nodes[-1],
+                remote_labels,
+            ),
+            (
+                f"connections of pods on node {node} to elsewhere",
+                _service(cluster, namespace, remote_labels),
+                node,
+                {},
+            ),
         ]
     else:
         reason = "no other node is schedulable, so there is no cross-node traffic"
         judge.skipped(f"connections of pods on node {node}", reason)
+
     with ExitStack() as stack:
-        probes, problem = {}, ""
+        probes = {}
+        problem = ""
         for subject, service, node_name, labels in routes:
             address = service["spec"]["clusterIP"]
             url = f"http://{f'[{address}]' if ':' in address else address}/echo?msg={NONCE}"
             try:
                 if not problem:  # the second probe targets the pod of the first
-                    target = inside(cluster, url, namespace=namespace, labels=labels, node=node_name)
+                    target = inside(
+                        cluster, url, namespace=namespace, labels=labels, node=node_name
+                    )
                     probes[subject] = stack.enter_context(_probe(cluster, target, threshold))
                     continue
             except (ApiError, Inconclusive, NotEvaluated) as error:
                 problem = str(error)
+
             reason = f"they failed before the agents were disrupted: {problem}"
             judge.inconclusive(subject, reason, about=ObjectRef("Node", node))
         yield probes
@@ -184,33 +231,47 @@ def _cross_node_probes(
         )
     ],
 )
-def check_network_agents(cluster: Cluster, namespace: str, demands: Thresholds, judge: Judge) -> None:
+def check_network_agents(
+    cluster: Cluster, namespace: str, demands: Thresholds, judge: Judge
+) -> None:
     check_agent_replacement(cluster, judge, namespace, demands["agents"])
 
 
-def check_agent_replacement(cluster: Cluster, judge: Judge, namespace: str, threshold: TrialThreshold) -> None:
+def check_agent_replacement(
+    cluster: Cluster, judge: Judge, namespace: str, threshold: TrialThreshold
+) -> None:
     """Kills all agents of one node at once (if the cluster can kill containers), then replaces them. The probe pods are
     created in the run's ``namespace``.
 
     Raises `NotEvaluated` if no known agent runs, and `Inconclusive` if this machine cannot reach the node.
     """
     node, node_agents = choose(cluster)
-    name, rows = node["metadata"]["name"], list[dict[str, str]]()
+    name = node["metadata"]["name"]
+    rows = list[dict[str, str]]()
     with Measurement() as measurement:
         allowed, denied = measurement.enter_context(_target_pods(cluster, namespace, node))
         new = measurement.add_probe(_probe(cluster, Target(allowed.url), threshold))
-        keep_alive = measurement.add_probe(_probe(cluster, Target(allowed.url, held=True), threshold))
-        cross_node = measurement.enter_context(_cross_node_probes(cluster, judge, namespace, name, allowed, threshold))
+        keep_alive = measurement.add_probe(
+            _probe(cluster, Target(allowed.url, held=True), threshold)
+        )
+        cross_node = measurement.enter_context(
+            _cross_node_probes(cluster, judge, namespace, name, allowed, threshold)
+        )
         measurement.probes += cross_node.values()
         # The pod is reachable at first, which is the positive control for the policy. No fault is marked on it.
         denied_probe = measurement.enter_context(
-            availability(denied.url, rate=RATE, timeout=DENIED_TIMEOUT, journal=cluster.guard.journal)
+            availability(
+                denied.url, rate=RATE, timeout=DENIED_TIMEOUT, journal=cluster.guard.journal
+            )
         )
         enforced_at = _deny_ingress(cluster, namespace, denied, denied_probe)
         for action, outcome in ACTIONS.items():
             if action == "container-kill" and cluster.capabilities.missing(["faults:containers"]):
-                judge.skipped(f"killed agents on node {name}", "no container can be killed on this cluster")
+                judge.skipped(
+                    f"killed agents on node {name}", "no container can be killed on this cluster"
+                )
                 continue
+
             agent_names = ", ".join(sorted(pod["metadata"]["name"] for pod in node_agents))
             rows.append({"node": name, "agents": agent_names, "were": outcome})
             report = _disrupt_agents(cluster, judge, name, node_agents, threshold, action)
@@ -218,22 +279,30 @@ def check_agent_replacement(cluster: Cluster, judge: Judge, namespace: str, thre
             if not report.phase("steady after").ok:
                 break
         removed_at = _allow_ingress(cluster, namespace, denied, denied_probe)
+
     judge.table("agents that were taken away", rows)
     ref = ObjectRef("Node", name)
     new.judge(judge, f"new connections to node {name}", name=str(ref), about=ref)
-    keep_alive.judge(judge, f"a connection to node {name} that was there", name=f"{ref} (keep-alive)", about=ref)
+    keep_alive.judge(
+        judge, f"a connection to node {name} that was there", name=f"{ref} (keep-alive)", about=ref
+    )
     for subject, probe in cross_node.items():
         probe.judge(judge, subject, about=ref)
+
     policy = Subject(f"a NetworkPolicy on node {name}", ref)
     _judge_policy(judge, policy, denied_probe, enforced_at, removed_at, name=str(ref))
 
 
 def _probe(cluster: Cluster, target: Target, threshold: TrialThreshold) -> Probe:
     objective = threshold.objective_text
-    return availability(target, rate=RATE, timeout=TIMEOUT, objective=objective, journal=cluster.guard.journal)
+    return availability(
+        target, rate=RATE, timeout=TIMEOUT, objective=objective, journal=cluster.guard.journal
+    )
 
 
-def _deny_ingress(cluster: Cluster, namespace: str, target_pod: ReachablePod, probe: Probe) -> float | None:
+def _deny_ingress(
+    cluster: Cluster, namespace: str, target_pod: ReachablePod, probe: Probe
+) -> float | None:
     """Denies all connections to a pod with a NetworkPolicy. Returns when that took effect; None if it did not."""
     spec = {"podSelector": {"matchLabels": target_pod.labels}, "policyTypes": ["Ingress"]}
     policy = {"metadata": {"name": target_pod.labels[LABEL]}, "spec": spec}
@@ -245,33 +314,65 @@ def _deny_ingress(cluster: Cluster, namespace: str, target_pod: ReachablePod, pr
         return any(s.outcome is Outcome.TIMEOUT and s.sent > last + ENFORCED_AFTER for s in samples)
 
     goal = "the NetworkPolicy is enforced"
-    return clock.now() if wait_at_most(enforced, goal=goal, timeout=POLICY_TIMEOUT, interval=0.2, growth=1) else None
+    if not wait_at_most(enforced, goal=goal, timeout=POLICY_TIMEOUT, interval=0.2, growth=1):
+        return None
+    return clock.now()
 
 
-def _allow_ingress(cluster: Cluster, namespace: str, target_pod: ReachablePod, probe: Probe) -> float:
+def _allow_ingress(
+    cluster: Cluster, namespace: str, target_pod: ReachablePod, probe: Probe
+) -> float:
     """Deletes the policy and waits until the pod responds, as the positive control for the earlier timeouts. Returns
     the time of the deletion."""
     removed_at = clock.now()
-    cluster.resource("networking.k8s.io/v1", "NetworkPolicy").delete(target_pod.labels[LABEL], namespace)
+    cluster.resource("networking.k8s.io/v1", "NetworkPolicy").delete(
+        target_pod.labels[LABEL], namespace
+    )
     # After a timeout, the samples record the failure.
-    wait_at_most(lambda: any(s.ok and s.sent > removed_at for s in probe.samples()), timeout=POLICY_TIMEOUT, growth=1.0)
+    wait_at_most(
+        lambda: any(s.ok and s.sent > removed_at for s in probe.samples()),
+        timeout=POLICY_TIMEOUT,
+        growth=1.0,
+    )
     return removed_at
 
 
 def _disrupt_agents(
-    cluster: Cluster, judge: Judge, node: str, node_agents: list[Object], threshold: TrialThreshold, action: str
+    cluster: Cluster,
+    judge: Judge,
+    node: str,
+    node_agents: list[Object],
+    threshold: TrialThreshold,
+    action: str,
 ) -> Report:
     """Kills or deletes the agents, and waits until as many new ones are ready."""
-    namespaces, names = ({pod["metadata"][key] for pod in node_agents} for key in ("namespace", "name"))
-    title, risks, limit = f"network-agents-{action}", ["system", *CHECK_RISKS, "empty"], threshold.within
-    experiment = pod_fault(
-        cluster, title, action, namespaces, names, accept=risks, prove_within=limit, recover_within=limit
+    namespaces, names = (
+        {pod["metadata"][key] for pod in node_agents} for key in ("namespace", "name")
     )
-    old = {container_id for pod in agents(cluster).get(node, []) for container_id in _container_ids(pod)}
+    title = f"network-agents-{action}"
+    risks = ["system", *CHECK_RISKS, "empty"]
+    limit = threshold.within
+    experiment = pod_fault(
+        cluster,
+        title,
+        action,
+        namespaces,
+        names,
+        accept=risks,
+        prove_within=limit,
+        recover_within=limit,
+    )
+    old = {
+        container_id
+        for pod in agents(cluster).get(node, [])
+        for container_id in _container_ids(pod)
+    }
     with experiment.judged(judge) as live:
         try:
             eventually(
-                lambda: [p for p in agents(cluster).get(node, []) if _container_ids(p).isdisjoint(old)],
+                lambda: [
+                    p for p in agents(cluster).get(node, []) if _container_ids(p).isdisjoint(old)
+                ],
                 what=f"new agents are ready on {node}",
                 timeout=threshold.within,
                 interval=0.3,
@@ -281,10 +382,22 @@ def _disrupt_agents(
             )
         except WaitTimeout as error:
             subject = Subject(f"the agents of node {node}", ObjectRef("Node", node))
-            problem = f"{ACTIONS[action]}, and {error.last} are ready again after {error.waited:.0f} s"
+            problem = (
+                f"{ACTIONS[action]}, and {error.last} are ready again after {error.waited:.0f} s"
+            )
             rule = f"network agents are ready again within {limit:g} s ({threshold.source})"
-            remedy, name = "see the events and the log of the DaemonSet's pod on that node", f"Node {node}"
-            judge.failed(subject, seen=problem, rule=rule, remedy=remedy, name=name, code="network-agents-not-ready")
+            remedy, name = (
+                "see the events and the log of the DaemonSet's pod on that node",
+                f"Node {node}",
+            )
+            judge.failed(
+                subject,
+                seen=problem,
+                rule=rule,
+                remedy=remedy,
+                name=name,
+                code="network-agents-not-ready",
+            )
         live.hold(OBSERVE_SECONDS)
     return live.report
 
@@ -292,17 +405,30 @@ def _disrupt_agents(
 def _container_ids(pod: Object) -> set[str]:
     """Returns the ID of the first container, the one that is killed. It changes with a restart or a new pod."""
     first = pod["spec"]["containers"][0]["name"]
-    return {s["containerID"] for s in pod["status"]["containerStatuses"] if s["name"] == first and "containerID" in s}
+    return {
+        s["containerID"]
+        for s in pod["status"]["containerStatuses"]
+        if s["name"] == first and "containerID" in s
+    }
 
 
 def _judge_policy(
-    judge: Judge, subject: str, probe: Probe, enforced_at: float | None, removed_at: float, *, name: str = ""
+    judge: Judge,
+    subject: str,
+    probe: Probe,
+    enforced_at: float | None,
+    removed_at: float,
+    *,
+    name: str = "",
 ) -> None:
     """Checks the requests sent while the policy was in force. Only a timeout is evidence of the policy: a refused
     connection reached the node, or was rejected by another policy."""
     if enforced_at is None:
-        judge.inconclusive(subject, f"it was not enforced within {POLICY_TIMEOUT:g} s even before the fault")
+        judge.inconclusive(
+            subject, f"it was not enforced within {POLICY_TIMEOUT:g} s even before the fault"
+        )
         return
+
     samples = [s for s in probe.samples() if s.outcome is not Outcome.MISSED]
     attempted = [s for s in samples if s.sent >= enforced_at and s.done <= removed_at]
     passed = [s for s in attempted if s.ok]
@@ -320,10 +446,16 @@ def _judge_policy(
         )
     elif not denied:
         judge.inconclusive(
-            subject, f"none of {len(attempted)} requests that it forbids timed out, as dropped requests do"
+            subject,
+            f"none of {len(attempted)} requests that it forbids timed out, as dropped requests do",
         )
     elif not any(s.ok and s.sent > removed_at for s in samples):
         observation = f"{denied} requests that it forbids timed out, but so did all requests for {POLICY_TIMEOUT:g} s"
-        judge.inconclusive(subject, f"{observation} after it was deleted: the pod itself may have been down")
+        judge.inconclusive(
+            subject, f"{observation} after it was deleted: the pod itself may have been down"
+        )
     else:
-        judge.passed(subject, f"none of {len(attempted)} requests that it forbids was answered until it was deleted")
+        judge.passed(
+            subject,
+            f"none of {len(attempted)} requests that it forbids was answered until it was deleted",
+        )

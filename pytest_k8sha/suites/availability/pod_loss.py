@@ -59,8 +59,11 @@ class PodTarget:
         ready_pods = {pod.uid: pod for pod in frame.ready(self.workload)}
         if self.pod is not None:
             survivor = ready_pods.get(self.pod.uid)
-            if survivor is not None and (action == "delete" or survivor.restarts <= self.pod.restarts):
+            if survivor is not None and (
+                action == "delete" or survivor.restarts <= self.pod.restarts
+            ):
                 return False
+
         return len(ready_pods) >= self.workload.replicas
 
 
@@ -69,14 +72,22 @@ def choose_targets(inventory: Inventory) -> list[PodTarget]:
     that runs are repeatable."""
     targets = []
     for workload in inventory.scalable:
-        if ready := sorted(p["metadata"]["name"] for p in inventory.pods_of(workload) if is_ready(p)):
-            serving = next((str(c["name"]) for c in inventory.serving(workload) if c not in workload.sidecars), "")
+        ready = sorted(p["metadata"]["name"] for p in inventory.pods_of(workload) if is_ready(p))
+        if ready:
+            serving = next(
+                (str(c["name"]) for c in inventory.serving(workload) if c not in workload.sidecars),
+                "",
+            )
             targets.append(PodTarget(workload, ready[0], container=serving))
     return targets
 
 
 def experiment(
-    cluster: Cluster, name: str, action: str, targets: Sequence[PodTarget], threshold: TrialThreshold
+    cluster: Cluster,
+    name: str,
+    action: str,
+    targets: Sequence[PodTarget],
+    threshold: TrialThreshold,
 ) -> Experiment:
     """Returns an experiment on one pod of each workload. It accepts outages and exhausted budgets, which the check
     reports. `confirmed_targets` reports pods that were already gone."""
@@ -93,21 +104,34 @@ def experiment(
     )
 
 
-def confirmed_targets(judge: Judge, selected: Sequence[PodTarget], targets: Iterable[Target]) -> list[PodTarget]:
+def confirmed_targets(
+    judge: Judge, selected: Sequence[PodTarget], targets: Iterable[Target]
+) -> list[PodTarget]:
     """Returns the targets that the fault hit. A workload whose pod was already gone is reported as inconclusive."""
     uids = {target.uid for target in targets}
-    confirmed = [candidate for candidate in selected if candidate.pod is not None and candidate.pod.uid in uids]
+    confirmed = [
+        candidate
+        for candidate in selected
+        if candidate.pod is not None and candidate.pod.uid in uids
+    ]
     for candidate in selected:
         if candidate not in confirmed:
             judge.inconclusive(
-                candidate.workload, f"its pod {candidate.name} was already gone before the fault was injected"
+                candidate.workload,
+                f"its pod {candidate.name} was already gone before the fault was injected",
             )
     return confirmed
 
 
-def await_replicas(recorder: StateRecorder, targets: Sequence[PodTarget], action: str, timeout: float) -> None:
+def await_replicas(
+    recorder: StateRecorder, targets: Sequence[PodTarget], action: str, timeout: float
+) -> None:
     goal = "all replicas of every workload are ready again"
-    recorder.until(lambda state: all(target.whole(state, action) for target in targets), timeout=timeout, what=goal)
+    recorder.until(
+        lambda state: all(target.whole(state, action) for target in targets),
+        timeout=timeout,
+        what=goal,
+    )
 
 
 @_check(
@@ -119,7 +143,9 @@ def await_replicas(recorder: StateRecorder, targets: Sequence[PodTarget], action
     requires=["nodes:real"],
     causes=[Cause("requests-lost-with-pod")],
 )
-def check_pod_deletion(cluster: Cluster, present: Inventory, demands: Thresholds, judge: Judge) -> None:
+def check_pod_deletion(
+    cluster: Cluster, present: Inventory, demands: Thresholds, judge: Judge
+) -> None:
     remove(cluster, judge, present, demands["delete"])
 
 
@@ -132,12 +158,19 @@ def check_pod_deletion(cluster: Cluster, present: Inventory, demands: Thresholds
     requires=["nodes:real", "faults:containers"],
     causes=[Cause("requests-lost-with-pod")],
 )
-def check_container_kill(cluster: Cluster, present: Inventory, demands: Thresholds, judge: Judge) -> None:
+def check_container_kill(
+    cluster: Cluster, present: Inventory, demands: Thresholds, judge: Judge
+) -> None:
     remove(cluster, judge, present, demands["kill"], action="container-kill")
 
 
 def remove(
-    cluster: Cluster, judge: Judge, inventory: Inventory, threshold: TrialThreshold, *, action: str = "delete"
+    cluster: Cluster,
+    judge: Judge,
+    inventory: Inventory,
+    threshold: TrialThreshold,
+    *,
+    action: str = "delete",
 ) -> None:
     """Deletes one pod of each workload, or kills its container, and checks replica recovery and client requests.
 
@@ -145,44 +178,71 @@ def remove(
     """
     require_workloads(inventory)
     targets = choose_targets(inventory)
-    report_untouched(judge, [*inventory.scalable, *(w for w in inventory.workloads if not w.replicas)], targets)
+    report_untouched(
+        judge, [*inventory.scalable, *(w for w in inventory.workloads if not w.replicas)], targets
+    )
     if not targets:
         return
+
     names = {str(t.workload) for t in targets}
-    frontends = [frontend for frontend in service_frontends.fronts(inventory) if str(frontend.workload) in names]
+    frontends = [
+        frontend
+        for frontend in service_frontends.fronts(inventory)
+        if str(frontend.workload) in names
+    ]
     with Traffic(cluster, frontends, threshold) as traffic, StateRecorder(cluster) as recorder:
         _target_affine_pod(judge, traffic, recorder.last, targets)
         for target in targets:
             target.record_pod(recorder.last)
+
         removal = experiment(cluster, action, action, targets, threshold)
         with traffic.during(action, removal.judged(judge)):
             started_at = removal.report.injected[0]
             targets = confirmed_targets(judge, targets, removal.report.targets)
             traffic.touched = {str(target.workload) for target in targets}
             await_replicas(recorder, targets, action, threshold.within)
-        transitions = [recorder.moment(partial(target.whole, action=action), since=started_at) for target in targets]
+
+        transitions = [
+            recorder.moment(partial(target.whole, action=action), since=started_at)
+            for target in targets
+        ]
+
     for target, transition in zip(targets, transitions, strict=True):
         _judge_recovery(judge, target, transition, threshold, recorder.last, action)
+
     traffic.judge(judge)
     traffic.judge_unasked(judge, [target.workload for target in targets])
 
 
-def answering_pod(frame: ClusterState, front: service_frontends.ServiceFrontend, probe: Probe) -> tuple[str, str]:
+def answering_pod(
+    frame: ClusterState, front: service_frontends.ServiceFrontend, probe: Probe
+) -> tuple[str, str]:
     """Returns the instance name in the last response and the matching pod, or empty strings if there is none."""
     instance = next((s.instance for s in reversed(probe.samples()) if s.ok), "")
-    matching = (pod.name for pod in frame.ready(front.workload) if instance and instance in {pod.name, pod.address})
+    matching = (
+        pod.name
+        for pod in frame.ready(front.workload)
+        if instance and instance in {pod.name, pod.address}
+    )
     return instance, next(matching, "")
 
 
-def _target_affine_pod(judge: Judge, traffic: Traffic, state: ClusterState, targets: Sequence[PodTarget]) -> None:
+def _target_affine_pod(
+    judge: Judge, traffic: Traffic, state: ClusterState, targets: Sequence[PodTarget]
+) -> None:
     """Targets the pod to which sessionAffinity pins this machine. Losing another pod would not affect its requests."""
     for frontend, probe in traffic.probes:
-        if frontend.service["spec"].get("sessionAffinity") != "ClientIP" or frontend.workload.replicas < 2:
+        if (
+            frontend.service["spec"].get("sessionAffinity") != "ClientIP"
+            or frontend.workload.replicas < 2
+        ):
             continue
+
         _, affine_pod = answering_pod(state, frontend, probe)
         for target in targets:
             if str(target.workload) == str(frontend.workload):
                 target.name = affine_pod or target.name
+
         if not affine_pod:
             problem = "it pins a client to one pod, which may not be the one that is stopped"
             remedy = f"specify where its responses name their pod with the annotation {service_frontends.INSTANCE}"
@@ -200,16 +260,21 @@ def _judge_recovery(
     rule = f"all replicas are ready again within {threshold.within:g} s ({threshold.source})"
     observation = transition.describe("fully ready again")
     if transition.hi is None:
-        reasons = "; ".join(sorted({pod.trouble for pod in last.of(target.workload) if pod.trouble}))
+        reasons = "; ".join(
+            sorted({pod.trouble for pod in last.of(target.workload) if pod.trouble})
+        )
         ready = f"{len(last.ready(target.workload))} of {target.workload.replicas} ready"
         observation = f"{ready}, {observation}{': ' if reasons else ''}{reasons}"
+
     name = f"{target.workload} whole again after {action}"
-    MeasuredDuration.until(transition, target.workload, f"{action} of a pod", "replaced", threshold.within, name).judge(
-        judge, seen=f"{target.name}: {observation}", rule=rule
-    )
+    MeasuredDuration.until(
+        transition, target.workload, f"{action} of a pod", "replaced", threshold.within, name
+    ).judge(judge, seen=f"{target.name}: {observation}", rule=rule)
 
 
-def report_untouched(judge: Judge, workloads: Iterable[Workload], targets: Iterable[PodTarget]) -> None:
+def report_untouched(
+    judge: Judge, workloads: Iterable[Workload], targets: Iterable[PodTarget]
+) -> None:
     """Reports the ``workloads`` that have no target: skipped if scaled to 0, otherwise inconclusive."""
     names = {str(t.workload) for t in targets}
     for workload in (workload for workload in workloads if str(workload) not in names):
@@ -228,15 +293,23 @@ def report_untouched(judge: Judge, workloads: Iterable[Workload], targets: Itera
     "fails later.",
     requires=["nodes:real", "faults:containers"],
     causes=[
-        Cause("unready-pod-gets-requests", "maintenance", "{object} did not handle a pod that stopped responding"),
+        Cause(
+            "unready-pod-gets-requests",
+            "maintenance",
+            "{object} did not handle a pod that stopped responding",
+        ),
         Cause("liveness-restarts-busy-pods", code="restarted-by-liveness-probe"),
     ],
 )
-def check_unresponsive_pod(cluster: Cluster, present: Inventory, demands: Thresholds, judge: Judge) -> None:
+def check_unresponsive_pod(
+    cluster: Cluster, present: Inventory, demands: Thresholds, judge: Judge
+) -> None:
     unready(cluster, judge, present, demands["unready"])
 
 
-def unready(cluster: Cluster, judge: Judge, inventory: Inventory, threshold: TrialThreshold) -> None:
+def unready(
+    cluster: Cluster, judge: Judge, inventory: Inventory, threshold: TrialThreshold
+) -> None:
     """Freezes a container of one pod behind each Service until the Service removes the pod from its endpoints; then
     thaws it, and checks that the pod returns without a restart."""
     require_workloads(inventory)
@@ -244,23 +317,34 @@ def unready(cluster: Cluster, judge: Judge, inventory: Inventory, threshold: Tri
     served = {str(frontend.workload) for frontend in frontends}
     targets = {str(t.workload): t for t in choose_targets(inventory) if str(t.workload) in served}
     report_untouched(judge, [w for w in inventory.scalable if str(w) in served], targets.values())
-    backends = [(front, targets[str(front.workload)]) for front in frontends if str(front.workload) in targets]
+    backends = [
+        (front, targets[str(front.workload)])
+        for front in frontends
+        if str(front.workload) in targets
+    ]
     if not backends:
         return
+
     freeze = experiment(cluster, "unready", "freeze", [*targets.values()], threshold)
     with StateRecorder(cluster) as recorder:
         for target in targets.values():
             target.record_pod(recorder.last)
+
         with freeze.judged(judge):
             started_at = freeze.report.injected[0]
             frozen = confirmed_targets(judge, [*targets.values()], freeze.report.targets)
-            frozen_pods = [(front, t.pod) for front, t in backends if t.pod is not None and t in frozen]
+            frozen_pods = [
+                (front, t.pod) for front, t in backends if t.pod is not None and t in frozen
+            ]
             recorder.until(
-                lambda state: all(pod.uid not in _endpoints(state, frontend) for frontend, pod in frozen_pods),
+                lambda state: all(
+                    pod.uid not in _endpoints(state, frontend) for frontend, pod in frozen_pods
+                ),
                 timeout=threshold.within,
                 what="the Services remove the frozen pods from their endpoints",
             )
             thawed = clock.now()
+
         recorder.until(
             lambda state: (
                 state.asked > thawed + _LIVENESS_DELAY
@@ -269,6 +353,7 @@ def unready(cluster: Cluster, judge: Judge, inventory: Inventory, threshold: Tri
             timeout=threshold.within,
             what="the Services add the pods to their endpoints again",
         )
+
     kills = liveness_kills(cluster, {pod.uid for _, pod in frozen_pods})
     for frontend, pod in frozen_pods:
         _judge_unready(judge, recorder, frontend, pod, (started_at, thawed), threshold, kills)
@@ -288,32 +373,53 @@ def _judge_unready(
     kills: Mapping[str, str],
 ) -> None:
     started_at, thawed = times
-    removed = recorder.moment(lambda state: pod.uid not in _endpoints(state, frontend), since=started_at)
+    removed = recorder.moment(
+        lambda state: pod.uid not in _endpoints(state, frontend), since=started_at
+    )
     restored = recorder.moment(lambda state: pod.uid in _endpoints(state, frontend), since=thawed)
-    counts = (state.pods[pod.uid].restarts for state in recorder.within(started_at) if pod.uid in state.pods)
+    counts = (
+        state.pods[pod.uid].restarts
+        for state in recorder.within(started_at)
+        if pod.uid in state.pods
+    )
     restarts = max(counts, default=pod.restarts)
-    name, removal = f"{frontend} leaves a silent pod out", removed.describe("removed from the endpoints")
-    duration = MeasuredDuration.until(removed, frontend, "a pod falls silent", "excluded", threshold.within, name)
+    name = f"{frontend} leaves a silent pod out"
+    removal = removed.describe("removed from the endpoints")
+    duration = MeasuredDuration.until(
+        removed, frontend, "a pod falls silent", "excluded", threshold.within, name
+    )
     observation = f"{pod.name} did not respond, and was still sent requests: {removal}"
     rule = f"an unresponsive pod leaves the endpoints within {threshold.within:g} s ({threshold.source})"
     remedy = "give the serving container a readinessProbe that sends it a request, with a short periodSeconds"
     if duration.judge(judge, seen=observation, rule=rule, remedy=remedy) is Verdict.FAILED:
         return
+
     history = f"{pod.name} was removed from the endpoints {removed}"
     if pod.uid in kills or restarts > pod.restarts:
         reason = kills.get(pod.uid) or f"{restarts - pod.restarts} restarts"
         observation = f"{history}, and restarted at the same time: {reason}"
         rule = "a briefly unresponsive pod is removed from the endpoints and added again, not restarted"
         remedy = "make livenessProbe slower than readinessProbe (failureThreshold, periodSeconds), or less strict"
-        judge.failed(frontend, seen=observation, rule=rule, remedy=remedy, code="restarted-by-liveness-probe")
+        judge.failed(
+            frontend, seen=observation, rule=rule, remedy=remedy, code="restarted-by-liveness-probe"
+        )
         return
+
     observation = f"{history}, {restored.describe('added again')}, not restarted"
     rule = "a pod that responds again is added to the endpoints again"
-    judge.that(restored.hi is not None, frontend, seen=observation, rule=rule, code="endpoint-not-restored")
+    judge.that(
+        restored.hi is not None, frontend, seen=observation, rule=rule, code="endpoint-not-restored"
+    )
 
 
 def liveness_kills(cluster: Cluster, uids: set[str]) -> dict[str, str]:
     """Returns the kubelet's event messages for containers killed by a liveness probe, by pod UID."""
     events = cluster.resource("v1", "Event").list(fields="reason=Killing")
-    messages = ((value_at(event, "involvedObject.uid"), str(event.get("message", ""))) for event in events)
-    return {uid: redact_text(message) for uid, message in messages if uid in uids and "liveness" in message}
+    messages = (
+        (value_at(event, "involvedObject.uid"), str(event.get("message", ""))) for event in events
+    )
+    return {
+        uid: redact_text(message)
+        for uid, message in messages
+        if uid in uids and "liveness" in message
+    }

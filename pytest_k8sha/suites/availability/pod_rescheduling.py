@@ -88,11 +88,15 @@ def watched(inventory: Inventory, nodes: Container[str]) -> list[AffectedWorkloa
     return affected
 
 
-def _affected(name: str, workload: Workload | None, pods: list[dict[str, Any]], replicas: int) -> AffectedWorkload:
+def _affected(
+    name: str, workload: Workload | None, pods: list[dict[str, Any]], replicas: int
+) -> AffectedWorkload:
     times = [toleration(pod) for pod in pods]
     finite = [t for t in times if t is not None]
     longest = max(finite) if len(finite) == len(times) else None
-    return AffectedWorkload(name, workload, {p["metadata"]["name"] for p in pods}, replicas, longest)
+    return AffectedWorkload(
+        name, workload, {p["metadata"]["name"] for p in pods}, replicas, longest
+    )
 
 
 class _NotReadyTimer(NodesEngine):
@@ -109,7 +113,14 @@ class _NotReadyTimer(NodesEngine):
         return observation
 
 
-def lose(cluster: Cluster, judge: Judge, namespace: str, inventory: Inventory, domain: Place, allowed: float) -> None:
+def lose(
+    cluster: Cluster,
+    judge: Judge,
+    namespace: str,
+    inventory: Inventory,
+    domain: Place,
+    allowed: float,
+) -> None:
     """Stops a node or a zone, checks and measures the replacement of its pods, and starts it again. The canary is
     created in ``namespace``. A pod may be missing for ``allowed`` seconds."""
     Rescheduling(cluster, namespace, inventory, {domain: judge}, allowed).run()
@@ -120,34 +131,55 @@ class Rescheduling:
     have the same nodes. The constructor creates the canary, and raises `Inconclusive` if it is scheduled elsewhere."""
 
     def __init__(
-        self, cluster: Cluster, namespace: str, inventory: Inventory, judges: Mapping[Place, Judge], allowed: float
+        self,
+        cluster: Cluster,
+        namespace: str,
+        inventory: Inventory,
+        judges: Mapping[Place, Judge],
+        allowed: float,
     ) -> None:
         domain = next(iter(judges))
         node = canary.placed(cluster, namespace, "canary", near=min(domain.nodes))
         if node not in domain.nodes:
             raise Inconclusive(f"the canary was meant for {domain}, but was scheduled on {node}")
+
         self._judges = judges
         self._control = _affected("the canary", None, canary.pods(cluster, namespace, "canary"), 1)
         degraded = _await_incomplete(cluster, inventory, domain.nodes)
         for judge in judges.values():
             for name, readiness in degraded.items():
-                judge.inconclusive(name, f"before the loss {readiness}: missing replicas cannot be attributed to it")
-        self._subjects = [subject for subject in watched(inventory, domain.nodes) if subject.name not in degraded]
+                judge.inconclusive(
+                    name,
+                    f"before the loss {readiness}: missing replicas cannot be attributed to it",
+                )
+
+        self._subjects = [
+            subject for subject in watched(inventory, domain.nodes) if subject.name not in degraded
+        ]
         other_nodes = _other_node_conditions(cluster, domain.nodes)
-        self._loss = _Loss(cluster, judges[domain], namespace, inventory, domain, allowed, 0.0, other_nodes)
+        self._loss = _Loss(
+            cluster, judges[domain], namespace, inventory, domain, allowed, 0.0, other_nodes
+        )
         self.engine = _NotReadyTimer(cluster)
 
     def run(self) -> None:
-        cluster, domain = self._loss.cluster, self._loss.place
+        cluster = self._loss.cluster
+        domain = self._loss.place
         noticed = NOT_READY_TIMEOUT + NODE_EVICTION_INTERVAL * (len(domain.nodes) - 1)
         experiment = node_fault(
-            cluster, f"{domain.sort}-lost", "stop", domain.nodes, prove_within=noticed, engine=self.engine
+            cluster,
+            f"{domain.sort}-lost",
+            "stop",
+            domain.nodes,
+            prove_within=noticed,
+            engine=self.engine,
         )
         try:
             with experiment.running():
                 self.observe(experiment)
         finally:
             cluster.snapshot.forget()
+
         self.finish(experiment)
 
     def observe(self, experiment: Experiment) -> None:
@@ -161,21 +193,34 @@ class Rescheduling:
 
     def finish(self, experiment: Experiment) -> None:
         """Measures the return of the nodes after the experiment, and waits for the affected workloads."""
-        recover, steady = experiment.report.phase("recover"), experiment.report.phase("steady after")
+        recover = experiment.report.phase("recover")
+        steady = experiment.report.phase("steady after")
         for domain, judge in self._judges.items():
             if recover.ok and steady.ok:
                 seconds = (steady.ended or 0.0) - recover.began
                 judge.measure(f"{domain.sort} back after its loss", round(seconds, 2), "s")
             else:
-                judge.inconclusive(domain, f"it did not come back: {(steady if recover.ok else recover).said}")
-        cluster, inventory = self._loss.cluster, self._loss.inventory
+                judge.inconclusive(
+                    domain, f"it did not come back: {(steady if recover.ok else recover).said}"
+                )
+
+        cluster = self._loss.cluster
+        inventory = self._loss.inventory
         lost = [subject.workload for subject in self._subjects if subject.workload]
 
         def all_ready() -> bool:  # as the next check requires
             _refresh_pods(cluster, inventory)
-            return all(sum(map(is_ready, inventory.pods_of(workload))) >= workload.replicas for workload in lost)
+            return all(
+                sum(map(is_ready, inventory.pods_of(workload))) >= workload.replicas
+                for workload in lost
+            )
 
-        wait_at_most(all_ready, goal="all replicas are ready again", timeout=READY_TIMEOUT, interval=_POLL_INTERVAL)
+        wait_at_most(
+            all_ready,
+            goal="all replicas are ready again",
+            timeout=READY_TIMEOUT,
+            interval=_POLL_INTERVAL,
+        )
         cluster.snapshot.forget()
 
 
@@ -190,7 +235,9 @@ def incomplete_workloads(inventory: Inventory, nodes: Container[str]) -> dict[st
     return incomplete
 
 
-def _await_incomplete(cluster: Cluster, inventory: Inventory, nodes: Container[str]) -> dict[str, str]:
+def _await_incomplete(
+    cluster: Cluster, inventory: Inventory, nodes: Container[str]
+) -> dict[str, str]:
     """Returns `incomplete_workloads` after waiting up to `READY_TIMEOUT` seconds for them. Updates the inventory."""
 
     def poll() -> dict[str, str]:
@@ -199,7 +246,9 @@ def _await_incomplete(cluster: Cluster, inventory: Inventory, nodes: Container[s
 
     with suppress(WaitTimeout):
         goal = "all replicas are ready"
-        return eventually(poll, what=goal, timeout=READY_TIMEOUT, interval=_POLL_INTERVAL, accept=operator.not_)
+        return eventually(
+            poll, what=goal, timeout=READY_TIMEOUT, interval=_POLL_INTERVAL, accept=operator.not_
+        )
     return poll()
 
 
@@ -211,7 +260,9 @@ def _refresh_pods(cluster: Cluster, inventory: Inventory) -> None:
 def _other_node_conditions(cluster: Cluster, lost: Container[str]) -> dict[str, str]:
     """Returns the Ready condition of each other node, and the time of its last change."""
     return {
-        node["metadata"]["name"]: f"{condition['status']} since {condition.get('lastTransitionTime')}"
+        node["metadata"][
+            "name"
+        ]: f"{condition['status']} since {condition.get('lastTransitionTime')}"
         for node in cluster.resource("v1", "Node").list()
         for condition in node["status"].get("conditions") or []
         if condition["type"] == "Ready" and node["metadata"]["name"] not in lost
@@ -229,38 +280,63 @@ class _Loss:
     begun: float
     others: dict[str, str]
 
-    def await_replacements(self, control: AffectedWorkload, subjects: list[AffectedWorkload]) -> None:
-        tracked, awaited = [control, *subjects], [s for s in subjects if not s.tolerates_loss(self.allowed)]
+    def await_replacements(
+        self, control: AffectedWorkload, subjects: list[AffectedWorkload]
+    ) -> None:
+        tracked = [control, *subjects]
+        awaited = [s for s in subjects if not s.tolerates_loss(self.allowed)]
         # Always wait for the canary, which is the positive control.
         canary_timeout = NODE_EVICTION_INTERVAL * len(self.place.nodes) + SCHEDULING_TIMEOUT
         self._wait(lambda: control.done, max(self._remaining, canary_timeout), tracked)
         if control.done:
             self._wait(lambda: all(s.gone for s in awaited), self._remaining, tracked)
-            self._wait(lambda: all(s.done for s in awaited), min(SCHEDULING_TIMEOUT, self._remaining), tracked)
+            self._wait(
+                lambda: all(s.done for s in awaited),
+                min(SCHEDULING_TIMEOUT, self._remaining),
+                tracked,
+            )
             no_autoscaler = self.cluster.state.made
-            self._wait(lambda: all(s.done or (no_autoscaler and s.waiting) for s in awaited), self._remaining, tracked)
+            self._wait(
+                lambda: all(s.done or (no_autoscaler and s.waiting) for s in awaited),
+                self._remaining,
+                tracked,
+            )
 
     def judge_all(self, control: AffectedWorkload, subjects: list[AffectedWorkload]) -> None:
         description = f"a canary on {self.place} that tolerates its loss for 1 s is replaced"
         if self.judge.control(control.done, description):
             self.measure("canary replaced after", control.replaced)
+
         now = _other_node_conditions(self.cluster, self.place.nodes)
-        changed = {name: now.get(name, "gone") for name, was in self.others.items() if now.get(name, "gone") != was}
+        changed = {
+            name: now.get(name, "gone")
+            for name, was in self.others.items()
+            if now.get(name, "gone") != was
+        }
         for subject in subjects if control.done else ():
             if changed and not subject.done and subject.tolerated is not None:
-                details = ", ".join(f"{name} ({readiness})" for name, readiness in sorted(changed.items()))
-                self.judge.inconclusive(subject.name, f"the readiness of other nodes changed meanwhile: {details}")
+                details = ", ".join(
+                    f"{name} ({readiness})" for name, readiness in sorted(changed.items())
+                )
+                self.judge.inconclusive(
+                    subject.name, f"the readiness of other nodes changed meanwhile: {details}"
+                )
             else:
                 self._judge(subject)
+
         if control.done and not subjects:
-            self.judge.passed("the canary", f"no workload had a pod on {self.place}; replaced {control.replaced}")
+            self.judge.passed(
+                "the canary", f"no workload had a pod on {self.place}; replaced {control.replaced}"
+            )
 
     @property
     def _remaining(self) -> float:
         """Returns the seconds until the time limit is certainly exceeded."""
         return max(0.0, self.begun + self.allowed + _WAIT_MARGIN - clock.now())
 
-    def _wait(self, done: Callable[[], bool], timeout: float, workloads: list[AffectedWorkload]) -> None:
+    def _wait(
+        self, done: Callable[[], bool], timeout: float, workloads: list[AffectedWorkload]
+    ) -> None:
         """Polls until ``done``. A failed poll is ignored, and widens the error bars."""
 
         def poll() -> bool:
@@ -268,7 +344,9 @@ class _Loss:
                 self._poll_pods(workloads)
             return done()
 
-        condition = f"the pods of {self.place} are evicted after their tolerationSeconds, and replaced"
+        condition = (
+            f"the pods of {self.place} are evicted after their tolerationSeconds, and replaced"
+        )
         wait_at_most(poll, goal=condition, timeout=timeout, interval=_POLL_INTERVAL, growth=1.0)
 
     def _poll_pods(self, workloads: list[AffectedWorkload]) -> None:
@@ -276,31 +354,54 @@ class _Loss:
         pods = self.cluster.resource("v1", "Pod").list()
         replica_sets = self.cluster.resource("apps/v1", "ReplicaSet").list()
         times = {"asked": requested, "answered": clock.now() - self.begun}
-        self.inventory.pods, self.inventory.replica_sets = pods, replica_sets
+        self.inventory.pods = pods
+        self.inventory.replica_sets = replica_sets
         for subject in workloads:
             workload_pods = self._pods_of(subject, pods)
-            lost = [p for p in workload_pods if name_of(p) in subject.names and stands_on(p, self.place.nodes)]
-            elsewhere = [p for p in workload_pods if p["spec"].get("nodeName") and not stands_on(p, self.place.nodes)]
+            lost = [
+                p
+                for p in workload_pods
+                if name_of(p) in subject.names and stands_on(p, self.place.nodes)
+            ]
+            elsewhere = [
+                p
+                for p in workload_pods
+                if p["spec"].get("nodeName") and not stands_on(p, self.place.nodes)
+            ]
             ready = [p for p in elsewhere if is_ready(p)]
             subject.least = min(subject.least, len(ready))
-            subject.evicted.look(so=all(p["metadata"].get("deletionTimestamp") for p in lost), **times)
+            subject.evicted.look(
+                so=all(p["metadata"].get("deletionTimestamp") for p in lost), **times
+            )
             subject.replaced.look(so=subject.gone and len(ready) >= subject.wanted, **times)
             subject.waiting = next((m for m in map(_unscheduled, workload_pods) if m), "")
 
-    def _pods_of(self, subject: AffectedWorkload, pods: list[dict[str, Any]]) -> list[dict[str, Any]]:
+    def _pods_of(
+        self, subject: AffectedWorkload, pods: list[dict[str, Any]]
+    ) -> list[dict[str, Any]]:
         if subject.workload is None:
             return [
-                p for p in pods if p["metadata"].get("namespace") == self.namespace and canary.LABEL in labels_of(p)
+                p
+                for p in pods
+                if p["metadata"].get("namespace") == self.namespace and canary.LABEL in labels_of(p)
             ]
         names = {name_of(p) for p in self.inventory.pods_of(subject.workload)} | subject.names
-        return [p for p in pods if p["metadata"].get("namespace") == subject.workload.namespace and name_of(p) in names]
+        return [
+            p
+            for p in pods
+            if p["metadata"].get("namespace") == subject.workload.namespace and name_of(p) in names
+        ]
 
     def _judge(self, subject: AffectedWorkload) -> None:
-        judge, where = self.judge, f"its pod on {self.place}"
+        judge = self.judge
+        where = f"its pod on {self.place}"
         progress = f"{where}: {subject.evicted.describe('evicted')}, {subject.replaced.describe('replaced')}"
         rule = f"the pods of a lost {self.place.sort} are evicted, and replaced within {self.allowed:g} s of its loss"
-        fault, name = f"{'' if self.place.zone else 'node '}{self.place} is lost", f"{subject.name} replaced after"
-        duration = MeasuredDuration.until(subject.replaced, subject.name, fault, "replaced", self.allowed, name)
+        fault = f"{'' if self.place.zone else 'node '}{self.place} is lost"
+        name = f"{subject.name} replaced after"
+        duration = MeasuredDuration.until(
+            subject.replaced, subject.name, fault, "replaced", self.allowed, name
+        )
         if subject.tolerates_loss(self.allowed) and not subject.gone:
             how_long = "for ever" if subject.tolerated is None else f"for {subject.tolerated:g} s"
             duration.missed(
@@ -340,7 +441,8 @@ class _Loss:
 
     def measure(self, name: str, transition: ObservedTransition, since: float = 0.0) -> None:
         if transition.hi is not None:
-            lo, hi = round(max(0.0, transition.lo - since), 2), round(transition.hi - since, 2)
+            lo = round(max(0.0, transition.lo - since), 2)
+            hi = round(transition.hi - since, 2)
             self.judge.measure(name, hi, "s", lo=lo, hi=hi)
 
 

@@ -44,7 +44,12 @@ _check = partial(check, impact="disrupt", controls=control_sets.RECOVERY)
     causes=[Cause("requests-lost-with-node")],
 )
 def check_zone_outage(
-    cluster: Cluster, namespace: str, present: Inventory, demands: Thresholds, judge: Judge, power_losses: PowerLosses
+    cluster: Cluster,
+    namespace: str,
+    present: Inventory,
+    demands: Thresholds,
+    judge: Judge,
+    power_losses: PowerLosses,
 ) -> None:
     power_losses.judge_requests(cluster, judge, namespace, present, demands["zone"])
 
@@ -91,19 +96,30 @@ class PowerLosses:
     missing for ``allowed`` seconds."""
 
     def __init__(self, selected: Iterable[tuple[str, str]], allowed: float) -> None:
-        self._pending, self._allowed = set(selected), allowed
+        self._pending = set(selected)
+        self._allowed = allowed
         self._results: dict[tuple[str, str], Judge] = {}
 
     def judge_requests(
-        self, cluster: Cluster, judge: Judge, namespace: str, inventory: Inventory, threshold: TrialThreshold
+        self,
+        cluster: Cluster,
+        judge: Judge,
+        namespace: str,
+        inventory: Inventory,
+        threshold: TrialThreshold,
     ) -> None:
         """Runs `zones.lose`, and takes the measurements of the checks that share the loss."""
         require_workloads(inventory)
-        sharing, rescheduling = self._sharing(cluster, inventory, zones.choose(inventory).nodes), None
+        sharing = self._sharing(cluster, inventory, zones.choose(inventory).nodes)
+        rescheduling = None
         if sharing:
-            with suppress(K8shaError):  # requests need no canary; the other checks report the error when they run
+            # requests need no canary; the other checks report the error when they run.
+            with suppress(K8shaError):
                 judges = dict(sharing.values())
-                rescheduling = Rescheduling(cluster, namespace, replace(inventory), judges, self._allowed)
+                rescheduling = Rescheduling(
+                    cluster, namespace, replace(inventory), judges, self._allowed
+                )
+
         zones.lose(cluster, judge, inventory, threshold, rescheduling)
         if rescheduling:
             self._store_results(cluster, sharing)
@@ -119,13 +135,18 @@ class PowerLosses:
             judge.timelines += result.timelines
             judge.tables |= result.tables
             judge.findings += [
-                replace(f, rule=f.rule or judge.rule, remedy=f.remedy or judge.remedy) if f.is_failed else f
+                replace(f, rule=f.rule or judge.rule, remedy=f.remedy or judge.remedy)
+                if f.is_failed
+                else f
                 for f in result.findings
             ]
             return
+
         domain = _domain(check, inventory)
         sharing = self._sharing(cluster, inventory, domain.nodes)
-        Rescheduling(cluster, namespace, inventory, {domain: judge, **dict(sharing.values())}, self._allowed).run()
+        Rescheduling(
+            cluster, namespace, inventory, {domain: judge, **dict(sharing.values())}, self._allowed
+        ).run()
         self._store_results(cluster, sharing)
 
     def _sharing(

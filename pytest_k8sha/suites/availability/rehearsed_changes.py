@@ -50,7 +50,9 @@ def _journal(cluster: Cluster) -> Journal:
     why="A deployment that fails halfway leaves a mix of old and new objects.",
     remedy="Correct the manifest. Keep the value of an immutable field, or give a Job, ConfigMap or Secret a new name. "
     "Do not rename a StatefulSet or claim: it would start with empty volumes.",
-    causes=[Cause("change-rejected", "maintenance", "The API server rejects the change to {object}")],
+    causes=[
+        Cause("change-rejected", "maintenance", "The API server rejects the change to {object}")
+    ],
 )
 def judge_acceptance(judge: Judge, rehearsal: Rehearsal) -> None:
     """Applies each manifest to a copy. Changes that depend on operators or webhooks are inconclusive."""
@@ -62,7 +64,13 @@ def judge_acceptance(judge: Judge, rehearsal: Rehearsal) -> None:
     "Services keep at least half of their endpoints after the change",
     why="A selector that matches fewer pods sends all traffic to them, although every pod stays healthy.",
     remedy="Make the selector and target ports match the pods. Roll out a new pod label before a Service selects it.",
-    causes=[Cause("change-drops-endpoints", "maintenance", "{object} {loses|lose} most endpoints with the change")],
+    causes=[
+        Cause(
+            "change-drops-endpoints",
+            "maintenance",
+            "{object} {loses|lose} most endpoints with the change",
+        )
+    ],
 )
 def judge_endpoints(judge: Judge, rehearsal: Rehearsal) -> None:
     """Counts the ready pods behind each Service before and after the change."""
@@ -92,7 +100,9 @@ def judge_deletions(judge: Judge, rehearsal: Rehearsal) -> None:
     "Pods keep running and can start after the change",
     why="The API server accepts a workload whose pods cannot start, or start only by preempting other pods.",
     remedy="Do not deploy the change as it is. Each finding has the remedy for its cause.",
-    causes=[Cause("change-stops-pods", "maintenance", "The change keeps pods of {object} from running")],
+    causes=[
+        Cause("change-stops-pods", "maintenance", "The change keeps pods of {object} from running")
+    ],
 )
 def judge_rollouts(judge: Judge, rehearsal: Rehearsal) -> None:
     """Lets the controllers and the scheduler of a copy roll the change out."""
@@ -109,14 +119,25 @@ def judge_rollouts(judge: Judge, rehearsal: Rehearsal) -> None:
     "the effect is intended, record it with `k8sha accept`.",
     causes=[
         Cause("change-closes-network", "maintenance", "The change blocks connections to {object}"),
-        Cause("change-opens-network", "exposed", "The change opens {object} to another team", code="newly-reachable"),
+        Cause(
+            "change-opens-network",
+            "exposed",
+            "The change opens {object} to another team",
+            code="newly-reachable",
+        ),
     ],
 )
-def judge_connections(judge: Judge, rehearsal: Rehearsal, namespace_teams: Mapping[str, str]) -> None:
+def judge_connections(
+    judge: Judge, rehearsal: Rehearsal, namespace_teams: Mapping[str, str]
+) -> None:
     """Evaluates the network policies between workloads before and after the change. No packets are sent."""
     from pytest_k8sha.whatif.change import connections
 
-    report(judge, connections.effects(rehearsal, namespace_teams), "NetworkPolicies allow the same connections")
+    report(
+        judge,
+        connections.effects(rehearsal, namespace_teams),
+        "NetworkPolicies allow the same connections",
+    )
 
 
 @_check(
@@ -125,7 +146,11 @@ def judge_connections(judge: Judge, rehearsal: Rehearsal, namespace_teams: Mappi
     why="Fewer replicas, larger requests or a stricter budget show no symptom until nodes are lost or drained.",
     remedy="Keep the replicas and spare capacity in several zones, and let the budget allow one eviction.",
     causes=[
-        Cause("change-needs-every-zone", "loss", "{object} {does|do} not survive the loss of a zone after the change"),
+        Cause(
+            "change-needs-every-zone",
+            "loss",
+            "{object} {does|do} not survive the loss of a zone after the change",
+        ),
         Cause(
             "change-blocks-drain",
             "maintenance",
@@ -138,4 +163,8 @@ def judge_resilience(judge: Judge, rehearsal: Rehearsal, cluster: Cluster) -> No
     """Loses each zone and drains all nodes, on copies from before and after the change."""
     from pytest_k8sha.whatif.change import resilience
 
-    report(judge, resilience.effects(rehearsal, _journal(cluster)), "no rehearsed loss or drain gets worse")
+    report(
+        judge,
+        resilience.effects(rehearsal, _journal(cluster)),
+        "no rehearsed loss or drain gets worse",
+    )

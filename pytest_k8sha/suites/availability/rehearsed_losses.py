@@ -29,7 +29,10 @@ _check = partial(
     on_copy="rehearsal",
 )
 _COLOCATED = "replicas-colocated"
-_OF_LOSSES = Cause("too-few-nodes", code="too-few-nodes"), Cause("control-plane-lost", code="control-plane")
+_OF_LOSSES = (
+    Cause("too-few-nodes", code="too-few-nodes"),
+    Cause("control-plane-lost", code="control-plane"),
+)
 _STOPS = ("budget-not-counted", "replacement-not-ready", "unhealthy-pods", "autoscaler-blocked")
 _OF_DRAINS = (
     Cause("overlapping-budgets", code="overlapping-budgets"),
@@ -53,7 +56,9 @@ class Sweeps:
         if cluster.journal is None:
             raise NotEvaluated("a copy can only be created in a run that has a journal")
         if cluster.name not in self._sweeps:
-            self._sweeps[cluster.name] = Sweep(reader.read(cluster.snapshot, cluster.name), cluster.journal)
+            self._sweeps[cluster.name] = Sweep(
+                reader.read(cluster.snapshot, cluster.name), cluster.journal
+            )
             LAST_SWEEP[cluster] = self._sweeps[cluster.name]
         return self._sweeps[cluster.name]
 
@@ -77,8 +82,11 @@ def judge_zones(judge: Judge, sweep: Sweep, namespaces: Sequence[str]) -> None:
     zones = scenarios.zones(sweep.source.snapshot)
     if len(zones) < 2:
         raise NotEvaluated(f"needs nodes in at least 2 zones, and this cluster has {len(zones)}")
+
     _judge(judge, sweep, zones, namespaces)
-    for node in sorted(sweep.source.control_plane.nodes.difference(*(zone.nodes for zone in zones))):
+    for node in sorted(
+        sweep.source.control_plane.nodes.difference(*(zone.nodes for zone in zones))
+    ):
         reason = "it runs the control plane but has no zone label, so it is assumed to stay up"
         judge.skipped(ObjectRef("Node", node), reason)
 
@@ -111,8 +119,17 @@ def judge_upgrade(judge: Judge, sweep: Sweep, namespaces: Sequence[str]) -> None
     "Workloads recover from the loss or drain of the selected nodes",
     why="The remaining nodes must take all pods of a node pool or zone that fails or is retired.",
     causes=[
-        Cause("lost-with-selected-nodes", "loss", "{object} {does|do} not recover without the selected nodes"),
-        Cause("replicas-on-selected-nodes", "loss", "The selected nodes run all replicas of {object}", code=_COLOCATED),
+        Cause(
+            "lost-with-selected-nodes",
+            "loss",
+            "{object} {does|do} not recover without the selected nodes",
+        ),
+        Cause(
+            "replicas-on-selected-nodes",
+            "loss",
+            "The selected nodes run all replicas of {object}",
+            code=_COLOCATED,
+        ),
         *_OF_DRAINS,
         *_OF_LOSSES,
     ],
@@ -121,27 +138,41 @@ def judge_selected(judge: Judge, sweep: Sweep, whatif: WhatIf, namespaces: Seque
     """Rehearses each ``--lose`` and ``--drain`` separately. Drained nodes stay cordoned."""
     require_selection(whatif)
     select = partial(scenarios.selected, sweep.source.snapshot)
-    selected = [*(select("lose", text) for text in whatif.lose), *(select("drain", text) for text in whatif.drain)]
+    selected = [
+        *(select("lose", text) for text in whatif.lose),
+        *(select("drain", text) for text in whatif.drain),
+    ]
     _judge(judge, sweep, selected, namespaces)
 
 
 def require_selection(whatif: WhatIf) -> None:
     """Raises `NotEvaluated` if no nodes are selected for a loss or a drain."""
     if not whatif.lose and not whatif.drain:
-        raise NotEvaluated("no nodes are selected", remedy="use `k8sha whatif` with --lose or --drain")
+        raise NotEvaluated(
+            "no nodes are selected", remedy="use `k8sha whatif` with --lose or --drain"
+        )
 
 
-def _judge(judge: Judge, sweep: Sweep, selected: Sequence[Scenario], namespaces: Sequence[str]) -> None:
+def _judge(
+    judge: Judge, sweep: Sweep, selected: Sequence[Scenario], namespaces: Sequence[str]
+) -> None:
     from pytest_k8sha.clusters.providers.twin.gaps import gaps
 
-    source, earlier_trials = sweep.source, sweep.trials
+    source = sweep.source
+    earlier_trials = sweep.trials
     nodes = {node for scenario in selected for node in scenario.nodes}
     judge.add(dict.fromkeys(unjudged_pods.skipped(source, nodes, namespaces)))
     if not source.ready:
-        raise NotEvaluated(f"no workload has a ready pod; {skipped_subjects(judge.findings)}".removesuffix("; "))
+        raise NotEvaluated(
+            f"no workload has a ready pod; {skipped_subjects(judge.findings)}".removesuffix("; ")
+        )
+
     findings.report(judge, list(map(sweep.run, selected)), source.ready, namespaces)
     judge.measure("trials", sweep.trials - earlier_trials, f"for {len(selected)} scenarios")
     if not source.control_plane.nodes and any(scenario.action == "lose" for scenario in selected):
-        judge.skipped("control plane", "it runs on no node of the cluster, and is assumed to stay up")
+        judge.skipped(
+            "control plane", "it runs on no node of the cluster, and is assumed to stay up"
+        )
+
     for gap in gaps(source.snapshot):
         judge.skipped("the copy", gap)

@@ -55,9 +55,17 @@ class ReplicaFault:
     watched: float = 0.0
 
     def order(self, pods: Sequence[Object], threshold: TrialThreshold) -> ExperimentSpec:
-        namespaces, names = [pod["metadata"]["namespace"] for pod in pods], {name_of(pod) for pod in pods}
+        namespaces = [pod["metadata"]["namespace"] for pod in pods]
+        names = {name_of(pod) for pod in pods}
         accept = ["system", *CHECK_RISKS, "empty"]
-        return pod_fault_spec(self.name, self.action, namespaces, names, accept=accept, recover_within=threshold.within)
+        return pod_fault_spec(
+            self.name,
+            self.action,
+            namespaces,
+            names,
+            accept=accept,
+            recover_within=threshold.within,
+        )
 
 
 @dataclass(frozen=True)
@@ -76,23 +84,38 @@ class ReplicaSequence:
 
 
 def lose_replicas(
-    cluster: Cluster, judge: Judge, observed: Sequence[ServiceProbe], threshold: TrialThreshold, loss: ReplicaFault
+    cluster: Cluster,
+    judge: Judge,
+    observed: Sequence[ServiceProbe],
+    threshold: TrialThreshold,
+    loss: ReplicaFault,
 ) -> None:
     """Stops up to `MAX_PODS` ready pods behind each Service, one at a time; Services are handled in parallel. Continues
     with a Service only if all its replicas are ready again."""
     sequences = []
     for target in observed:
         service = subject(target.service)
-        if not target.service["spec"].get("selector"):  # a missing selector matches no pods, not all pods
-            judge.inconclusive(target.subject, f"{service} has no selector, so its pods are unknown")
+        # A missing selector matches no pods, not all pods.
+        if not target.service["spec"].get("selector"):
+            judge.inconclusive(
+                target.subject, f"{service} has no selector, so its pods are unknown"
+            )
             continue
-        pods = sorted(filter(is_serving, _pods(cluster, target.service)), key=lambda p: str(p["metadata"]["name"]))
+
+        pods = sorted(
+            filter(is_serving, _pods(cluster, target.service)),
+            key=lambda p: str(p["metadata"]["name"]),
+        )
         if not pods:
             judge.inconclusive(target.subject, f"{service} has no ready pod to stop")
             continue
+
         sequences.append(ReplicaSequence(target, pods))
         if len(pods) > MAX_PODS:
-            judge.skipped(target.subject, f"only {MAX_PODS} of {len(pods)} pods of {service} are stopped")
+            judge.skipped(
+                target.subject, f"only {MAX_PODS} of {len(pods)} pods of {service} are stopped"
+            )
+
     for turn in range(MAX_PODS):
         pending = [sequence for sequence in sequences if turn < len(sequence.pods)]
         sequences = [sequence for sequence in pending if sequence.whole(cluster, turn)]
@@ -100,6 +123,7 @@ def lose_replicas(
             if sequence not in sequences:
                 reason = f"{subject(sequence.asked.service)} has not recovered, so no more pods are stopped"
                 judge.inconclusive(sequence.asked.subject, reason)
+
         if sequences:
             _lose(cluster, judge, sequences, turn, threshold, loss)
 
@@ -114,20 +138,28 @@ def _lose(
 ) -> None:
     """Stops one pod behind each Service at the same time, and evaluates each subject by its own responses."""
     running: list[tuple[ReplicaSequence, Probe]] = []
-    new_probe = partial(availability, objective=threshold.objective_text, journal=cluster.guard.journal)
+    new_probe = partial(
+        availability, objective=threshold.objective_text, journal=cluster.guard.journal
+    )
     with Measurement() as measurement:
         for sequence in sequences:
-            probe = new_probe(sequence.asked.target, rate=sequence.asked.rate, timeout=sequence.asked.timeout)
+            probe = new_probe(
+                sequence.asked.target, rate=sequence.asked.rate, timeout=sequence.asked.timeout
+            )
             try:
                 running.append((sequence, measurement.add_probe(probe)))
             except Inconclusive as error:
                 judge.inconclusive(sequence.asked.subject, error.problem)
+
         if not running:
             return
+
         measurement.await_baseline()
         pods = [sequence.pods[turn] for sequence, _ in running]
         removal = Experiment(cluster, loss.order(pods, threshold), PodsEngine(cluster))
-        with measurement.during(f"a replica is lost ({loss.action})", removal.judged(judge)) as live:
+        with measurement.during(
+            f"a replica is lost ({loss.action})", removal.judged(judge)
+        ) as live:
             # The experiment reports it if the steady state does not return.
             wait_at_most(
                 lambda: all(sequence.whole(cluster, turn + 1) for sequence, _ in running),
@@ -138,15 +170,26 @@ def _lose(
             )
             live.hold(loss.watched)
         measurement.await_recovery(threshold.within)
+
     hit = {target.uid for target in removal.report.targets}
     for sequence, probe in running:
         if sequence.pods[turn]["metadata"]["uid"] in hit:
             description = f"{sequence.asked.subject} without pod {turn + 1} of {len(sequence.pods)}"
-            probe.judge(judge, description, name=str(sequence.asked.subject), about=ref_of(sequence.asked.subject))
+            probe.judge(
+                judge,
+                description,
+                name=str(sequence.asked.subject),
+                about=ref_of(sequence.asked.subject),
+            )
         else:
-            judge.inconclusive(sequence.asked.subject, f"the pod of {subject(sequence.asked.service)} was already gone")
+            judge.inconclusive(
+                sequence.asked.subject,
+                f"the pod of {subject(sequence.asked.service)} was already gone",
+            )
 
 
 def _pods(cluster: Cluster, service: Object) -> list[Object]:
-    labels = ",".join(f"{key}={value}" for key, value in (service["spec"].get("selector") or {}).items())
+    labels = ",".join(
+        f"{key}={value}" for key, value in (service["spec"].get("selector") or {}).items()
+    )
     return cluster.resource("v1", "Pod").list(service["metadata"]["namespace"], labels=labels)

@@ -40,11 +40,15 @@ class Restarts:
     """The next pods of a cluster's workloads, and the objects that they need."""
 
     def __init__(self, cluster: Cluster, inventory: Inventory, namespaces: Collection[str]) -> None:
-        self.cluster, self.inventory = cluster, inventory
+        self.cluster = cluster
+        self.inventory = inventory
         self.lookup = Lookup(partial(_list_kind, cluster))
         predictions = cluster.snapshot.derived(
             (NextPod, frozenset(namespaces)),
-            lambda: [*predict(inventory, partial(is_judged, chosen=namespaces)), *unmanaged_pods.unjudged(inventory)],
+            lambda: [
+                *predict(inventory, partial(is_judged, chosen=namespaces)),
+                *unmanaged_pods.unjudged(inventory),
+            ],
             large=True,
         )
         require(predictions, "workload")
@@ -61,11 +65,15 @@ class Restarts:
         judge.add(self.skipped)
 
     def admission(self) -> Admission:
-        cluster, source = self.cluster, _source(self.cluster)
+        cluster = self.cluster
+        source = _source(self.cluster)
         if source:
             version = source.version
         else:
-            version = cluster.snapshot.derived("gitVersion", lambda: cluster.client.get("/version")["gitVersion"])
+            version = cluster.snapshot.derived(
+                "gitVersion", lambda: cluster.client.get("/version")["gitVersion"]
+            )
+
         dry_run = partial(cluster.resource("v1", "Pod").create, dry_run=True)
         return Admission(
             self.lookup,
@@ -85,12 +93,18 @@ def _source(cluster: Cluster) -> About | None:
 
 
 def _list_kind(cluster: Cluster, group: str, kind: str) -> list[Object]:
-    if source := _source(cluster):
-        plural = re.sub("y$", "ie", re.sub("s$", "se", kind.lower())) + "s"  # the copy may not serve the kind
-        if reason := source.unread.get(f"{plural}.{group}".rstrip(".")) or source.unread.get(f"*.{group}"):
+    source = _source(cluster)
+    if source:
+        # The copy may not serve the kind.
+        plural = re.sub("y$", "ie", re.sub("s$", "se", kind.lower())) + "s"
+        reason = source.unread.get(f"{plural}.{group}".rstrip(".")) or source.unread.get(
+            f"*.{group}"
+        )
+        if reason:
             raise Inconclusive(f"they were not copied ({reason})")
     if kind in {"Secret", "ConfigMap"}:
         return cluster.snapshot.derived((list_keys, kind), partial(list_keys, cluster.client, kind))
+
     objects = cluster.snapshot.of_kind(group, kind)
     for api_version, reason in cluster.client.discovery.unavailable.items():
         if not objects and api_version.rpartition("/")[0] == group:
@@ -131,7 +145,11 @@ def check_objects(restarts: Restarts, judge: Judge) -> None:
     why="A pod keeps running when its Secret is deleted, but its replacement does not start.",
     remedy="Restore the Secret or key before a pod restarts.",
     causes=[
-        Cause("required-secret-missing", "maintenance", "{object} would not start again: a Secret or key is missing")
+        Cause(
+            "required-secret-missing",
+            "maintenance",
+            "{object} would not start again: a Secret or key is missing",
+        )
     ],
     reads=["secrets"],
     on_copy="configuration",
@@ -147,7 +165,11 @@ def check_secrets(restarts: Restarts, judge: Judge) -> None:
     why="Without its pull secret, a private image starts only on nodes that have cached it.",
     remedy="Restore the Secret, or remove the reference if no image needs it.",
     causes=[
-        Cause("pull-secret-missing", "maintenance", "{object} {refers|refer} to a pull secret that does not exist")
+        Cause(
+            "pull-secret-missing",
+            "maintenance",
+            "{object} {refers|refer} to a pull secret that does not exist",
+        )
     ],
     reads=["secrets"],
     on_copy="configuration",
@@ -207,8 +229,17 @@ def check_policies(restarts: Restarts, judge: Judge) -> None:
     why="A pod keeps running if its node loses a label or gets a NoSchedule taint, but its replacement stays Pending.",
     remedy="Add a matching node, or correct the node selector, affinity or tolerations.",
     causes=[
-        Cause("no-node-for-replacement", "maintenance", "{object} would not start again: no node matches"),
-        Cause("rejected-by-kubelet", "maintenance", "The kubelet rejects new pods of {object}", code="kubelet-rejects"),
+        Cause(
+            "no-node-for-replacement",
+            "maintenance",
+            "{object} would not start again: no node matches",
+        ),
+        Cause(
+            "rejected-by-kubelet",
+            "maintenance",
+            "The kubelet rejects new pods of {object}",
+            code="kubelet-rejects",
+        ),
     ],
     on_copy="configuration",
 )
@@ -224,7 +255,13 @@ def check_matching_nodes(restarts: Restarts, judge: Judge) -> None:
     why="A replica that fits on no other node stays Pending while its node is drained or down.",
     remedy="Add a node, or lower requests that exceed the real usage.",
     controls=CAPACITY,
-    causes=[Cause("fits-on-no-other-node", "maintenance", "{object} {has|have} a replica that fits on no other node")],
+    causes=[
+        Cause(
+            "fits-on-no-other-node",
+            "maintenance",
+            "{object} {has|have} a replica that fits on no other node",
+        )
+    ],
     on_copy="configuration",
 )
 def check_room(restarts: Restarts, judge: Judge) -> None:
@@ -252,8 +289,11 @@ def check_room(restarts: Restarts, judge: Judge) -> None:
     ],
 )
 def check_cold_start(cluster: Cluster, namespaces: list[str], judge: Judge) -> None:
-    pods, services = cluster.snapshot.list("v1", "Pod"), cluster.snapshot.list("v1", "Service")
-    components = ColdStart(Lookup(partial(_list_kind, cluster)), list(webhooks.read_all(cluster)), pods, services)
+    pods = cluster.snapshot.list("v1", "Pod")
+    services = cluster.snapshot.list("v1", "Service")
+    components = ColdStart(
+        Lookup(partial(_list_kind, cluster)), list(webhooks.read_all(cluster)), pods, services
+    )
     results = list(components.results(namespaces))
     require(results, "pod of a fail-closed webhook, cluster DNS or a CSI driver")
     judge.add(results)
@@ -281,6 +321,8 @@ def check_images(registries: Registries, restarts: Restarts, judge: Judge) -> No
 def allowed_registries(hosts: Collection[str]) -> Registries:
     """Raises `NotEvaluated` unless the user allowed a registry."""
     if not hosts:
-        raise NotEvaluated("registries are contacted only on request", remedy="add --check-registry HOST")
+        raise NotEvaluated(
+            "registries are contacted only on request", remedy="add --check-registry HOST"
+        )
     path = os.environ.get("REGISTRY_AUTH_FILE")
     return Registries(hosts, read_credentials(Path(path)) if path else {})

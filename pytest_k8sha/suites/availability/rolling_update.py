@@ -60,6 +60,7 @@ def update(cluster: Cluster, judge: Judge, inventory: Inventory, threshold: Tria
     workloads, frontends = _select_workloads(judge, inventory, update_obstacle)
     if not workloads:
         return
+
     with (
         Traffic(cluster, frontends, threshold) as traffic,
         StateRecorder(cluster) as recorder,
@@ -70,9 +71,11 @@ def update(cluster: Cluster, judge: Judge, inventory: Inventory, threshold: Tria
         updates.wait(recorder, rollouts, timeout=threshold.within)
         rollbacks = updates.roll_back(recorder)
         updates.wait(recorder, rollbacks, timeout=threshold.within)
+
     for action, batch in (("update", rollouts), ("rollback", rollbacks)):
         for rollout in batch:
             _judge_completion(judge, rollout, action, threshold)
+
     _judge_requests(judge, traffic, updates, rollouts)
 
 
@@ -85,40 +88,54 @@ def update(cluster: Cluster, judge: Judge, inventory: Inventory, threshold: Tria
     "pod must fit next to the old ones: check required anti-affinity, host ports, ReadWriteOnce volumes and "
     "quotas first.",
 )
-def check_unpullable_image(cluster: Cluster, present: Inventory, demands: Thresholds, judge: Judge) -> None:
+def check_unpullable_image(
+    cluster: Cluster, present: Inventory, demands: Thresholds, judge: Judge
+) -> None:
     roll_out_unpullable_image(cluster, judge, present, demands["image"])
 
 
-def roll_out_unpullable_image(cluster: Cluster, judge: Judge, inventory: Inventory, threshold: TrialThreshold) -> None:
+def roll_out_unpullable_image(
+    cluster: Cluster, judge: Judge, inventory: Inventory, threshold: TrialThreshold
+) -> None:
     """Rolls out an init container with an unpullable image to every Deployment behind a Service, then rolls it back,
     under traffic. The result is inconclusive for a Deployment in which no pod waits for the image."""
     workloads, frontends = _select_workloads(judge, inventory, _rollback_obstacle)
     if not workloads:
         return
+
     with (
         Traffic(cluster, frontends, threshold) as traffic,
         StateRecorder(cluster) as recorder,
         RolloutManager(cluster, workloads, seconds=2 * threshold.within + 120) as updates,
         traffic.fault("an image that cannot be pulled"),
     ):
-        rollouts, started = updates.roll_out_unpullable_image(recorder), clock.now()
+        rollouts = updates.roll_out_unpullable_image(recorder)
+        started = clock.now()
         earliest = started + MIN_STALL_SECONDS
         recorder.until(
-            lambda state: state.asked > earliest and all(rollout.pods_without_image(state) for rollout in rollouts),
+            lambda state: (
+                state.asked > earliest
+                and all(rollout.pods_without_image(state) for rollout in rollouts)
+            ),
             timeout=threshold.within,
             what="every rollout is stalled on its image",
         )
         stalled = recorder.frames
         rollbacks = updates.roll_back(recorder)
         updates.wait(recorder, rollbacks, timeout=threshold.within)
+
     for rollout in rollouts:
         _judge_stalled(judge, rollout, stalled)
+
     for rollout in rollbacks:
         _judge_completion(judge, rollout, "rollback", threshold)
+
     _judge_requests(judge, traffic, updates, rollouts)
 
 
-def _judge_requests(judge: Judge, traffic: Traffic, updates: RolloutManager, started: Iterable[Rollout]) -> None:
+def _judge_requests(
+    judge: Judge, traffic: Traffic, updates: RolloutManager, started: Iterable[Rollout]
+) -> None:
     """Checks the requests during the rollouts that started. A workload without a rollout is inconclusive."""
     for workload, reason in updates.refused:
         judge.inconclusive(workload, f"its template could not be changed: {reason}")
@@ -130,11 +147,19 @@ def _judge_stalled(judge: Judge, rollout: Rollout, states: Sequence[ClusterState
     """Checks that ready replicas remained in the last recorded state of the stalled rollout."""
     stalled = next((state for state in reversed(states) if rollout.pods_without_image(state)), None)
     if stalled is None:
-        reasons = "; ".join(sorted({pod.trouble for pod in states[-1].of(rollout.workload) if pod.trouble}))
-        observation = f"no new pod was seen to wait for {UNPULLABLE_IMAGE} while no old pod was terminating"
-        judge.inconclusive(rollout.workload, f"{observation}: {reasons or 'no pod reports a reason'}")
+        reasons = "; ".join(
+            sorted({pod.trouble for pod in states[-1].of(rollout.workload) if pod.trouble})
+        )
+        observation = (
+            f"no new pod was seen to wait for {UNPULLABLE_IMAGE} while no old pod was terminating"
+        )
+        judge.inconclusive(
+            rollout.workload, f"{observation}: {reasons or 'no pod reports a reason'}"
+        )
         return
-    ready, reason = len(stalled.ready(rollout.workload)), rollout.pods_without_image(stalled)[0].trouble
+
+    ready = len(stalled.ready(rollout.workload))
+    reason = rollout.pods_without_image(stalled)[0].trouble
     judge.that(
         ready > 0,
         rollout.workload,
@@ -146,12 +171,17 @@ def _judge_stalled(judge: Judge, rollout: Rollout, states: Sequence[ClusterState
     )
 
 
-def _judge_completion(judge: Judge, rollout: Rollout, action: str, threshold: TrialThreshold) -> None:
+def _judge_completion(
+    judge: Judge, rollout: Rollout, action: str, threshold: TrialThreshold
+) -> None:
     rule = f"an update or a rollback completes within {threshold.within:g} s ({threshold.source})"
     if rollout.ended is None:
         observation = f"the {action} was not complete after {rollout.seconds:.0f} s: {rollout.why}"
-        judge.failed(rollout.workload, seen=observation, rule=rule, code=f"rollout-timeout:{action}")
+        judge.failed(
+            rollout.workload, seen=observation, rule=rule, code=f"rollout-timeout:{action}"
+        )
         return
+
     judge.measure(f"{action} of {rollout.workload}", round(rollout.seconds, 2), "s")
     judge.passed(rollout.workload, f"the {action} took {rollout.seconds:.1f} s")
 
@@ -161,13 +191,16 @@ def _select_workloads(
 ) -> tuple[list[Workload], list[ServiceFrontend]]:
     """Returns the updatable workloads behind a Service, and their frontends. Reports why the others are skipped."""
     require_workloads(inventory)
-    frontends, chosen = service_frontends.fronts(inventory), []
+    frontends = service_frontends.fronts(inventory)
+    chosen = []
     served = {str(frontend.workload) for frontend in frontends}
     for workload in inventory.scalable:
-        if reason := skip_reason(workload) or ("" if str(workload) in served else NO_FRONT):
+        reason = skip_reason(workload) or ("" if str(workload) in served else NO_FRONT)
+        if reason:
             judge.skipped(workload, reason)
         else:
             chosen.append(workload)
+
     names = {str(workload) for workload in chosen}
     return chosen, [frontend for frontend in frontends if str(frontend.workload) in names]
 
@@ -176,13 +209,17 @@ def update_obstacle(workload: Workload) -> str:
     """Returns why a workload cannot be updated, or an empty string."""
     if not workload.builtin:
         return f"this trial updates only Deployments and StatefulSets of the API group apps, not a {workload.kind}"
+
     on_delete = (workload.spec.get("updateStrategy") or {}).get("type") == "OnDelete"
-    return "it is paused, or updated by hand (OnDelete)" if workload.spec.get("paused") or on_delete else ""
+    if workload.spec.get("paused") or on_delete:
+        return "it is paused, or updated by hand (OnDelete)"
+    return ""
 
 
 def _rollback_obstacle(workload: Workload) -> str:
     """Returns why a workload cannot be updated, or its stalled rollout not be rolled back, or an empty string
     (https://kubernetes.io/docs/concepts/workloads/controllers/statefulset/#forced-rollback)."""
-    if (obstacle := update_obstacle(workload)) or workload.kind == "Deployment":
+    obstacle = update_obstacle(workload)
+    if obstacle or workload.kind == "Deployment":
         return obstacle
     return "a StatefulSet may wait for ever for a pod that cannot start, even after its template is rolled back"

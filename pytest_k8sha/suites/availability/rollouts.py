@@ -55,7 +55,11 @@ class Rollout:
         pods = frame.of(self.workload)
         if frame.asked < self.began or any(pod.leaving for pod in pods):
             return []
-        return [pod for pod in pods if pod.uid not in self.old and pod.trouble.partition(":")[0] in REASONS]
+        return [
+            pod
+            for pod in pods
+            if pod.uid not in self.old and pod.trouble.partition(":")[0] in REASONS
+        ]
 
 
 class RolloutManager:
@@ -63,7 +67,8 @@ class RolloutManager:
     that still differs, and releases the cluster's lock."""
 
     def __init__(self, cluster: Cluster, workloads: Sequence[Workload], *, seconds: float) -> None:
-        self._cluster, self.workloads = cluster, [w for w in workloads if w.kind in KINDS]
+        self._cluster = cluster
+        self.workloads = [w for w in workloads if w.kind in KINDS]
         self._lock = ClusterLock(cluster, "update", seconds)
         self._stack = ExitStack()
         self._changed: dict[str, tuple[Rollout, int, Callable[[], None]]] = {}
@@ -82,10 +87,14 @@ class RolloutManager:
 
     def restart(self, recorder: StateRecorder) -> list[Rollout]:
         """Starts a rollout of every workload."""
-        stamp, started = nonce("restart"), list[Rollout]()
+        stamp = nonce("restart")
+        started = list[Rollout]()
         for workload in self.workloads:
-            path, rollback_patch = self._path(workload), _restart_patch(workload.annotations.get(STAMP))
-            entry_id = undo.begin(self._cluster, str(workload), [Undo("PATCH", path, rollback_patch, STRATEGIC)])
+            path = self._path(workload)
+            rollback_patch = _restart_patch(workload.annotations.get(STAMP))
+            entry_id = undo.begin(
+                self._cluster, str(workload), [Undo("PATCH", path, rollback_patch, STRATEGIC)]
+            )
             roll_back = partial(self._patch, path, rollback_patch)
             started += self._change(recorder, workload, _restart_patch(stamp), entry_id, roll_back)
         return started
@@ -99,14 +108,22 @@ class RolloutManager:
             current = Workload(self._cluster.resource("apps/v1", "Deployment").get(**deployment))
             entry_id = undo.begin(self._cluster, str(workload), way={"of": IMAGES, **deployment})
             roll_back = partial(remove_init_container, self._cluster, deployment)
-            started += self._change(recorder, workload, _unpullable_patch(current), entry_id, roll_back)
+            started += self._change(
+                recorder, workload, _unpullable_patch(current), entry_id, roll_back
+            )
         return started
 
     def _change(
-        self, recorder: StateRecorder, workload: Workload, change: Object, entry_id: int, back: Callable[[], None]
+        self,
+        recorder: StateRecorder,
+        workload: Workload,
+        change: Object,
+        entry_id: int,
+        back: Callable[[], None],
     ) -> list[Rollout]:
         """Patches the template and returns the rollout that started, or an empty list if the patch was rejected."""
-        rollout, path = _begin(workload, recorder.last), self._path(workload)
+        rollout = _begin(workload, recorder.last)
+        path = self._path(workload)
         self._changed[path] = (rollout, entry_id, back)
         try:
             self._patch(path, change)
@@ -121,7 +138,8 @@ class RolloutManager:
     def roll_back(self, recorder: StateRecorder | None = None) -> list[Rollout]:
         """Rolls every template back; pods from before the rollout may stay. Raises `EnvironmentFailure` after all
         attempts; a failed rollback can be repeated."""
-        started, errors = [], []
+        started = []
+        errors = []
         for path, (rollout, entry_id, rollback_patch) in list(self._changed.items()):
             rollback = _begin(rollout.workload, recorder.last if recorder else None)
             rollback.old -= rollout.old
@@ -131,8 +149,10 @@ class RolloutManager:
             except K8shaError as error:
                 errors.append(f"{rollout.workload}: {error}")
                 continue
+
             undo.end(self._cluster, entry_id)
             del self._changed[path]
+
         if errors:
             raise EnvironmentFailure("; ".join(errors))
         return started
@@ -145,16 +165,27 @@ class RolloutManager:
             current = recorder.last
             for rollout in [rollout for rollout in waiting if rollout.ended is None]:
                 workload = rollout.workload
-                obj = self._cluster.resource("apps/v1", workload.kind).get(workload.name, workload.namespace)
+                obj = self._cluster.resource("apps/v1", workload.kind).get(
+                    workload.name, workload.namespace
+                )
                 rollout.why = _incomplete_reason(obj, rollout, current)
                 rollout.ended = None if rollout.why else clock.now()
+
             return all(rollout.ended is not None for rollout in waiting)
 
         # After a timeout, each rollout records why it is incomplete.
-        wait_at_most(complete, goal="the rollouts are complete", timeout=timeout, interval=_POLL_INTERVAL, growth=1.0)
+        wait_at_most(
+            complete,
+            goal="the rollouts are complete",
+            timeout=timeout,
+            interval=_POLL_INTERVAL,
+            growth=1.0,
+        )
 
     def _path(self, workload: Workload) -> str:
-        return self._cluster.resource("apps/v1", workload.kind).kind.path(workload.namespace, workload.name)
+        return self._cluster.resource("apps/v1", workload.kind).kind.path(
+            workload.namespace, workload.name
+        )
 
     def _patch(self, path: str, body: dict[str, Any]) -> None:
         self._cluster.client.request("PATCH", path, body=body, content_type=STRATEGIC)
@@ -191,7 +222,9 @@ def remove_init_container(cluster: Cluster, undo_entry: Mapping[str, Any]) -> No
     if deployment and INIT_CONTAINER in _init_container_names(Workload(deployment)):
         pod = {"initContainers": [{"name": INIT_CONTAINER, "$patch": "delete"}]}
         change = {"spec": {"template": {"spec": pod}}}
-        deployments.patch(undo_entry["name"], change, undo_entry["namespace"], content_type=STRATEGIC)
+        deployments.patch(
+            undo_entry["name"], change, undo_entry["namespace"], content_type=STRATEGIC
+        )
 
 
 def _begin(workload: Workload, state: ClusterState | None) -> Rollout:
@@ -201,11 +234,14 @@ def _begin(workload: Workload, state: ClusterState | None) -> Rollout:
 
 def _incomplete_reason(obj: dict[str, Any], rollout: Rollout, state: ClusterState) -> str:
     """Returns why a rollout is incomplete, if it is: as in `kubectl rollout status`, or because old pods remain."""
-    status, workload = obj.get("status") or {}, Workload(obj)
+    status = obj.get("status") or {}
+    workload = Workload(obj)
     replicas = workload.replicas
     if int(status.get("observedGeneration") or 0) < int(obj["metadata"].get("generation") or 0):
         return "the controller has not seen it yet"
-    updated, ready = int(status.get("updatedReplicas") or 0), int(status.get("readyReplicas") or 0)
+
+    updated = int(status.get("updatedReplicas") or 0)
+    ready = int(status.get("readyReplicas") or 0)
     total = int(status.get("replicas") or 0)
     if updated < replicas or ready < replicas or total > updated:
         reasons = {pod.trouble for pod in state.of(workload) if pod.trouble}

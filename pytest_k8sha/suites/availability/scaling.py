@@ -68,17 +68,24 @@ class Scaled:
 
     def look(self, cluster: Cluster) -> None:
         """Reads the status of the autoscaler, and the number of ready replicas."""
-        meta, self.asked = self.scaler["metadata"], clock.now()
-        self.scaler = cluster.resource("autoscaling/v2", "HorizontalPodAutoscaler").get(meta["name"], meta["namespace"])
-        resource = cluster.resource(self.workload.obj.get("apiVersion", "apps/v1"), self.workload.kind)
+        meta = self.scaler["metadata"]
+        self.asked = clock.now()
+        self.scaler = cluster.resource("autoscaling/v2", "HorizontalPodAutoscaler").get(
+            meta["name"], meta["namespace"]
+        )
+        resource = cluster.resource(
+            self.workload.obj.get("apiVersion", "apps/v1"), self.workload.kind
+        )
         workload = resource.get(self.workload.name, self.workload.namespace)
         self.replicas = int(value_at(workload, "status.readyReplicas") or 0)
-        if not (active := condition(self.scaler, "ScalingActive")):
+        active = condition(self.scaler, "ScalingActive")
+        if not active:
             self.inactive = "it has not been reconciled yet"
         elif active["status"] == "True":
             self.inactive = ""
         else:
             self.inactive = f"{active['reason']}: {redact_text(active['message'])}"
+
         self.load = max([self.load, *_utilization_ratios(self.scaler)])
 
 
@@ -113,7 +120,9 @@ def _utilization_ratios(scaler: Object) -> Iterator[float]:
     requires=["nodes:real"],
     causes=[Cause("autoscaler-cannot-scale")],
 )
-def check_autoscaling(cluster: Cluster, present: Inventory, demands: Thresholds, judge: Judge) -> None:
+def check_autoscaling(
+    cluster: Cluster, present: Inventory, demands: Thresholds, judge: Judge
+) -> None:
     scale(cluster, judge, present, demands["scale"])
 
 
@@ -124,6 +133,7 @@ def scale(cluster: Cluster, judge: Judge, inventory: Inventory, threshold: Trial
     """
     if not inventory.autoscalers:
         raise NotEvaluated("there is no HorizontalPodAutoscaler")
+
     autoscalers = list(_testable(judge, inventory))
     deadline = clock.Deadline(METRICS_TIMEOUT)
 
@@ -135,20 +145,30 @@ def scale(cluster: Cluster, judge: Judge, inventory: Inventory, threshold: Trial
     tested = [autoscaler for autoscaler in autoscalers if _can_scale_up(judge, autoscaler)]
     if not tested:
         return
+
     started_at = clock.now()
     frontends = [replace(autoscaler.front, rate=autoscaler.front.load) for autoscaler in tested]
 
     def has_risen(autoscaler: Scaled) -> bool:
-        return _record(autoscaler, autoscaler.risen, started_at, so=autoscaler.replicas > autoscaler.before)
+        return _record(
+            autoscaler, autoscaler.risen, started_at, so=autoscaler.replicas > autoscaler.before
+        )
 
     with Traffic(cluster, frontends, replace(threshold, objective_text="")) as traffic:
         reached = {str(frontend) for frontend, _ in traffic.probes}
         _poll_until(cluster, tested, has_risen, threshold.within)
+
     traffic.judge_open(judge)
     tested = [autoscaler for autoscaler in tested if str(autoscaler.front) in reached]
-    ended, scaled_up = clock.now(), [autoscaler for autoscaler in tested if autoscaler.risen.hi is not None]
+    ended = clock.now()
+    scaled_up = [autoscaler for autoscaler in tested if autoscaler.risen.hi is not None]
     longest = max((autoscaler.window for autoscaler in scaled_up), default=0.0) + threshold.within
-    _poll_until(cluster, scaled_up, lambda a: _record(a, a.fallen, ended, so=a.replicas <= a.before), longest)
+    _poll_until(
+        cluster,
+        scaled_up,
+        lambda a: _record(a, a.fallen, ended, so=a.replicas <= a.before),
+        longest,
+    )
     for autoscaler in tested:
         _judge(judge, autoscaler, threshold)
 
@@ -158,14 +178,20 @@ def _testable(judge: Judge, inventory: Inventory) -> Iterator[Scaled]:
     for scaler in inventory.autoscalers:
         target = scaler["spec"]["scaleTargetRef"]
         meta = scaler["metadata"]
-        workload = inventory.indexes.by_name.get(f"{target['kind']} {meta['namespace']}/{target['name']}")
+        workload = inventory.indexes.by_name.get(
+            f"{target['kind']} {meta['namespace']}/{target['name']}"
+        )
         frontend = next(iter(service_frontends.of(inventory, workload)), None) if workload else None
         if not _targets(scaler):
-            judge.skipped(scaler, "it does not scale on CPU utilization, so requests cannot trigger it")
+            judge.skipped(
+                scaler, "it does not scale on CPU utilization, so requests cannot trigger it"
+            )
         elif workload is not None and not workload.replicas:
             judge.skipped(scaler, "its target is scaled to 0")
         elif workload is None or frontend is None:
-            judge.inconclusive(scaler, "no Service routes to its workload, so it cannot be put under load")
+            judge.inconclusive(
+                scaler, "no Service routes to its workload, so it cannot be put under load"
+            )
         else:
             yield Scaled(scaler, workload, frontend)
 
@@ -179,13 +205,18 @@ def _can_scale_up(judge: Judge, autoscaler: Scaled) -> bool:
         remedy = "check that a metrics server serves metrics.k8s.io, and set resource requests for every container"
         judge.failed(name, seen=observation, rule=rule, remedy=remedy, code="scaling-inactive")
     elif autoscaler.before >= autoscaler.most:
-        judge.inconclusive(name, f"it is already at maxReplicas ({autoscaler.before}): find out why before adding load")
+        judge.inconclusive(
+            name,
+            f"it is already at maxReplicas ({autoscaler.before}): find out why before adding load",
+        )
     else:
         return True
     return False
 
 
-def _poll_until(cluster: Cluster, autoscalers: list[Scaled], is_done: Callable[[Scaled], bool], timeout: float) -> None:
+def _poll_until(
+    cluster: Cluster, autoscalers: list[Scaled], is_done: Callable[[Scaled], bool], timeout: float
+) -> None:
     def poll() -> bool:
         for autoscaler in autoscalers:
             autoscaler.look(cluster)
@@ -194,7 +225,13 @@ def _poll_until(cluster: Cluster, autoscalers: list[Scaled], is_done: Callable[[
         return all(reached)
 
     # After a timeout, each autoscaler is reported individually.
-    wait_at_most(poll, goal="the autoscalers have scaled", timeout=timeout, interval=_POLL_INTERVAL, growth=1.0)
+    wait_at_most(
+        poll,
+        goal="the autoscalers have scaled",
+        timeout=timeout,
+        interval=_POLL_INTERVAL,
+        growth=1.0,
+    )
 
 
 def _record(autoscaler: Scaled, transition: ObservedTransition, since: float, *, so: bool) -> bool:
@@ -204,18 +241,31 @@ def _record(autoscaler: Scaled, transition: ObservedTransition, since: float, *,
 
 
 def _judge(judge: Judge, autoscaler: Scaled, threshold: TrialThreshold) -> None:
-    name, limit = Subject(autoscaler.scaler), threshold.within
+    name = Subject(autoscaler.scaler)
+    limit = threshold.within
     load = f"{autoscaler.front.load:g} requests per second were {100 * autoscaler.load:.0f} % of its target"
     rule = f"load adds replicas within {limit:g} s ({threshold.source}), and they are removed when it ends"
     if autoscaler.risen.hi is None and autoscaler.load <= 1.1:
         annotation = f"the annotation {service_frontends.LOAD} of {autoscaler.front}"
-        judge.inconclusive(name, f"{load}: too little load; set {annotation} to a request rate that loads its pods")
+        judge.inconclusive(
+            name, f"{load}: too little load; set {annotation} to a request rate that loads its pods"
+        )
         return
-    scale_up = MeasuredDuration.until(autoscaler.risen, name, "load", "more replicas", limit, f"{name} adds a replica")
+
+    scale_up = MeasuredDuration.until(
+        autoscaler.risen, name, "load", "more replicas", limit, f"{name} adds a replica"
+    )
     rise = autoscaler.risen.describe(f"scaled above {autoscaler.before} ready replicas")
     scale_up.judge(judge, seen=f"{load}: {rise}", rule=rule)
     if autoscaler.risen.hi is not None:
-        goal, metric = autoscaler.window + limit, f"{name} takes them away"
-        fall = MeasuredDuration.until(autoscaler.fallen, name, "the load ends", "fewer replicas", goal, metric)
+        goal = autoscaler.window + limit
+        metric = f"{name} takes them away"
+        fall = MeasuredDuration.until(
+            autoscaler.fallen, name, "the load ends", "fewer replicas", goal, metric
+        )
         window = f"its stabilization window of {autoscaler.window:g} s"
-        fall.judge(judge, seen=f"{autoscaler.fallen.describe('scaled down')}, including {window}", rule=rule)
+        fall.judge(
+            judge,
+            seen=f"{autoscaler.fallen.describe('scaled down')}, including {window}",
+            rule=rule,
+        )

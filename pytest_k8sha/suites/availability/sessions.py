@@ -65,11 +65,15 @@ class ClientSession:
     requires=["nodes:real"],
     causes=[Cause("sessions-lost", "maintenance", "{object} did not keep clients on their pods")],
 )
-def check_session_affinity(cluster: Cluster, present: Inventory, demands: Thresholds, judge: Judge) -> None:
+def check_session_affinity(
+    cluster: Cluster, present: Inventory, demands: Thresholds, judge: Judge
+) -> None:
     delete_session_pods(cluster, judge, present, demands["sessions"])
 
 
-def delete_session_pods(cluster: Cluster, judge: Judge, inventory: Inventory, threshold: TrialThreshold) -> None:
+def delete_session_pods(
+    cluster: Cluster, judge: Judge, inventory: Inventory, threshold: TrialThreshold
+) -> None:
     """For each workload with session affinity, deletes a pod that does not serve the client, then the one that does.
 
     Raises `NotEvaluated` if no Service has session affinity.
@@ -78,43 +82,71 @@ def delete_session_pods(cluster: Cluster, judge: Judge, inventory: Inventory, th
     for frontend in service_frontends.fronts(inventory):
         if frontend.sticky:  # two clients of one workload could occupy all its pods
             frontends.setdefault(str(frontend.workload), frontend)
+
     if not frontends:
         declarations = f"sessionAffinity: ClientIP, or the annotation {service_frontends.STICKY}"
         raise NotEvaluated(f"no Service declares session affinity: {declarations}")
-    traffic, recorder = Traffic(cluster, [*frontends.values()], threshold), StateRecorder(cluster)
 
-    def delete(targets: list[PodTarget], action: str) -> tuple[tuple[float, float], list[PodTarget]]:
+    traffic = Traffic(cluster, [*frontends.values()], threshold)
+    recorder = StateRecorder(cluster)
+
+    def delete(
+        targets: list[PodTarget], action: str
+    ) -> tuple[tuple[float, float], list[PodTarget]]:
         """Waits until all replicas are ready again. Returns the injection times and the targets that were hit."""
         if not targets:
             return (0.0, 0.0), []
+
         for target in targets:
             target.record_pod(recorder.last)
+
         removal = experiment(cluster, f"sessions-{action}", action, targets, threshold)
         with traffic.during(f"{action} of a pod", removal.judged(judge)):
             targets = confirmed_targets(judge, targets, removal.report.targets)
             await_replicas(recorder, targets, "delete", threshold.within)
+
         return removal.report.injected, targets
 
     with traffic, recorder:
-        candidates = [_session(judge, recorder.last, frontend, probe) for frontend, probe in traffic.probes]
-        sessions = [session for session in candidates if session and _await_responses(judge, session)]
-        other_pods = [PodTarget(session.front.workload, session.others[0]) for session in sessions if session.others]
+        candidates = [
+            _session(judge, recorder.last, frontend, probe) for frontend, probe in traffic.probes
+        ]
+        sessions = [
+            session for session in candidates if session and _await_responses(judge, session)
+        ]
+        other_pods = [
+            PodTarget(session.front.workload, session.others[0])
+            for session in sessions
+            if session.others
+        ]
         delete(other_pods, action="delete")
-        sessions = [s for s in sessions if _recovered(judge, recorder.last, s) and _await_responses(judge, s)]
+        sessions = [
+            s
+            for s in sessions
+            if _recovered(judge, recorder.last, s) and _await_responses(judge, s)
+        ]
         affine_pods = [PodTarget(session.front.workload, session.home) for session in sessions]
         lost, confirmed = delete(affine_pods, action="kill")
+
     for session, affine_pod in zip(sessions, affine_pods, strict=True):
         if affine_pod in confirmed:
             _judge(judge, recorder, session, lost)
+
     traffic.judge(judge)
 
 
-def _session(judge: Judge, state: ClusterState, frontend: ServiceFrontend, probe: Probe) -> ClientSession | None:
+def _session(
+    judge: Judge, state: ClusterState, frontend: ServiceFrontend, probe: Probe
+) -> ClientSession | None:
     instance, affine_pod = answering_pod(state, frontend, probe)
     if not affine_pod:
         remedy = f"specify the location with the annotation {service_frontends.INSTANCE}"
-        judge.inconclusive(frontend, f"its responses do not identify the pod ({instance[:60] or 'nothing'}): {remedy}")
+        judge.inconclusive(
+            frontend,
+            f"its responses do not identify the pod ({instance[:60] or 'nothing'}): {remedy}",
+        )
         return None
+
     other_pods = sorted(p.name for p in state.ready(frontend.workload) if p.name != affine_pod)
     return ClientSession(frontend, probe, affine_pod, instance, other_pods)
 
@@ -123,6 +155,7 @@ def _await_responses(judge: Judge, session: ClientSession) -> bool:
     """Waits until the client has received enough responses while other pods were ready. Returns whether it has."""
     if not session.others:
         return True  # `_judge` reports that there is no other pod
+
     since = clock.now()
     try:
         eventually(
@@ -132,7 +165,9 @@ def _await_responses(judge: Judge, session: ClientSession) -> bool:
             accept=lambda count: count >= MIN_RESPONSES,
         )
     except WaitTimeout as error:
-        judge.inconclusive(session.front, f"too few responses to show session affinity: {error.problem}")
+        judge.inconclusive(
+            session.front, f"too few responses to show session affinity: {error.problem}"
+        )
         return False
     return True
 
@@ -143,7 +178,8 @@ def _recovered(judge: Judge, state: ClusterState, session: ClientSession) -> boo
     complete = len(state.ready(workload)) >= workload.replicas
     if not complete:
         judge.inconclusive(
-            session.front, f"another pod of {workload} did not come back, so the client's pod was not deleted"
+            session.front,
+            f"another pod of {workload} did not come back, so the client's pod was not deleted",
         )
     return complete
 
@@ -158,11 +194,16 @@ def _ready_until(recorder: StateRecorder, session: ClientSession, lost: float) -
     return lost
 
 
-def _judge(judge: Judge, recorder: StateRecorder, session: ClientSession, lost: tuple[float, float]) -> None:
-    answered = sorted((sample for sample in session.probe.samples() if sample.ok), key=lambda sample: sample.sent)
+def _judge(
+    judge: Judge, recorder: StateRecorder, session: ClientSession, lost: tuple[float, float]
+) -> None:
+    answered = sorted(
+        (sample for sample in session.probe.samples() if sample.ok), key=lambda sample: sample.sent
+    )
     ready = _ready_until(recorder, session, lost[0])
     before = [sample.instance for sample in answered if sample.done <= ready]
-    if other_instances := sorted({*before} - {session.said}):
+    other_instances = sorted({*before} - {session.said})
+    if other_instances:
         judge.failed(
             session.front,
             seen=f"{sum(instance != session.said for instance in before)} of {len(before)} requests of one client were "
@@ -172,15 +213,26 @@ def _judge(judge: Judge, recorder: StateRecorder, session: ClientSession, lost: 
             code="session-not-sticky",
         )
         return
-    if any(sample.instance != session.said for sample in answered if ready < sample.done <= lost[0]):
+
+    if any(
+        sample.instance != session.said for sample in answered if ready < sample.done <= lost[0]
+    ):
         reason = f"its client moved to another pod when {session.home} became unready, which no fault had caused"
         judge.inconclusive(session.front, reason)
         return
-    after = dropwhile(lambda instance: instance == session.said, [s.instance for s in answered if s.sent >= lost[1]])
+
+    after = dropwhile(
+        lambda instance: instance == session.said,
+        [s.instance for s in answered if s.sent >= lost[1]],
+    )
     successors = list(dict.fromkeys(after))
     if not session.others:
-        judge.inconclusive(session.front, f"{session.home} was its only ready pod: session affinity cannot be shown")
+        judge.inconclusive(
+            session.front,
+            f"{session.home} was its only ready pod: session affinity cannot be shown",
+        )
         return
+
     judge.that(
         len(successors) <= 1,
         session.front,

@@ -27,7 +27,13 @@ if TYPE_CHECKING:
 COPIES = 3
 """With three copies, one can be lost while another is being rebuilt."""
 
-REDUNDANCY_CONTROLS = ("SOC2:A1.2", "ISO-27001:A.8.14", "NIST-800-53r5:CP-2", "NIST-800-53r5:SI-13", "DORA:7")
+REDUNDANCY_CONTROLS = (
+    "SOC2:A1.2",
+    "ISO-27001:A.8.14",
+    "NIST-800-53r5:CP-2",
+    "NIST-800-53r5:SI-13",
+    "DORA:7",
+)
 BACKUP_CONTROLS = ("SOC2:A1.2", "ISO-27001:A.8.13", "NIST-800-53r5:CP-9", "DORA:12")
 
 
@@ -50,32 +56,51 @@ def judge_all(judge: Judge, cluster: Cluster, systems: Sequence[Storage]) -> Non
     served = {(kind.api_version, kind.kind) for kind in cluster.client.discovery.kinds}
     installed = [system for system in systems if (system.api_version, system.kind) in served]
     if not installed:
-        raise NotEvaluated(f"the cluster serves no {' and no '.join(system.kind for system in systems)}")
+        raise NotEvaluated(
+            f"the cluster serves no {' and no '.join(system.kind for system in systems)}"
+        )
+
     findings = []
     for system in installed:
         build_fix = partial(system.fix, cluster) if system.fix else None
         for resource in cluster.resource(system.api_version, system.kind).list():
-            if reason := system.applies(resource):
+            reason = system.applies(resource)
+            if reason:
                 findings.append(Finding.skipped(resource, reason))
                 continue
+
             problems = combine(system.wrong(resource), system.remedy)
             [problem] = problems or [Problem("no problems found", remedy=system.remedy)]
             fix = fix_for(resource, problem, build_fix) if problems else None
-            rule, remedy, code = system.rule, problem.remedy, problem.code
-            finding = Finding.that(not problems, resource, str(problem), rule=rule, remedy=remedy, code=code, fix=fix)
+            rule = system.rule
+            remedy = problem.remedy
+            code = problem.code
+            finding = Finding.that(
+                not problems, resource, str(problem), rule=rule, remedy=remedy, code=code, fix=fix
+            )
             findings.append(finding)
+
     if not findings:
         raise NotEvaluated(f"there is no {' and no '.join(system.kind for system in installed)}")
+
     judge.add(findings)
 
 
-def report_problems(judge: Judge, resource: Object, problems: Iterable[Problem], summary: str) -> None:
+def report_problems(
+    judge: Judge, resource: Object, problems: Iterable[Problem], summary: str
+) -> None:
     """Records one finding with all problems of an object. ``summary`` describes an object that has none."""
     combined = combine(problems, judge.remedy)
     if not combined:
         judge.passed(subject(resource), summary, about=resource)
     for problem in combined:
-        judge.failed(subject(resource), seen=str(problem), remedy=problem.remedy, code=problem.code, about=resource)
+        judge.failed(
+            subject(resource),
+            seen=str(problem),
+            remedy=problem.remedy,
+            code=problem.code,
+            about=resource,
+        )
 
 
 @check(
@@ -86,7 +111,11 @@ def report_problems(judge: Judge, resource: Object, problems: Iterable[Problem],
     why="A storage system holds the data of all workloads, so it needs enough members and copies.",
     remedy="Follow the remedy that the plugin gives in the finding.",
     controls=REDUNDANCY_CONTROLS,
-    causes=[Cause("storage-not-redundant", "loss", "{object} {is|are} unhealthy or not redundant enough")],
+    causes=[
+        Cause(
+            "storage-not-redundant", "loss", "{object} {is|are} unhealthy or not redundant enough"
+        )
+    ],
 )
 def check_plugin_storage(cluster: Cluster, storage_systems: list[Storage], judge: Judge) -> None:
     judge_plugged(judge, cluster, storage_systems)
@@ -95,5 +124,7 @@ def check_plugin_storage(cluster: Cluster, storage_systems: list[Storage], judge
 def judge_plugged(judge: Judge, cluster: Cluster, systems: Sequence[Storage]) -> None:
     """Runs `judge_all` for the systems that plugins add. Raises `NotEvaluated` if no plugin adds one."""
     if not systems:
-        raise NotEvaluated("no plugin adds a storage system", remedy="the hook pytest_k8sha_storage_systems")
+        raise NotEvaluated(
+            "no plugin adds a storage system", remedy="the hook pytest_k8sha_storage_systems"
+        )
     judge_all(judge, cluster, systems)

@@ -76,14 +76,19 @@ class LedgerReader(Poller):
     the sample counts as missed.
     """
 
-    def __init__(self, ledger: Ledger, read: Callable[[int], Sequence[Record]], rate: float) -> None:
+    def __init__(
+        self, ledger: Ledger, read: Callable[[int], Sequence[Record]], rate: float
+    ) -> None:
         super().__init__("ledger-reader")
-        self._ledger, self._read, self._period = ledger, read, 1 / rate
+        self._ledger = ledger
+        self._read = read
+        self._period = 1 / rate
         self.samples: list[Sample] = []
 
     def look(self) -> float:
         sent = clock.now()
-        if acknowledged := self._ledger.acknowledged():
+        acknowledged = self._ledger.acknowledged()
+        if acknowledged:
             attempt = secrets.choice(acknowledged)
             try:
                 hashes = [sha256(record.payload).hexdigest() for record in self._read(attempt.seq)]
@@ -92,14 +97,21 @@ class LedgerReader(Poller):
             except K8shaError:
                 outcome = Outcome.MISSED
             self.samples.append(Sample(len(self.samples), sent, sent, clock.now(), outcome))
+
         return max(0.0, sent + self._period - clock.now())
 
 
 class ServerLossTrial:
     """Requests must succeed again within ``limit`` seconds of each fault. The caller holds the `ClusterLock`."""
 
-    def __init__(self, store: QuorumStore, ledger: Ledger, judge: Judge, limit: float, remedies: Remedies) -> None:
-        self._store, self._ledger, self._judge, self._limit, self._remedies = store, ledger, judge, limit, remedies
+    def __init__(
+        self, store: QuorumStore, ledger: Ledger, judge: Judge, limit: float, remedies: Remedies
+    ) -> None:
+        self._store = store
+        self._ledger = ledger
+        self._judge = judge
+        self._limit = limit
+        self._remedies = remedies
         self._reader = LedgerReader(ledger, store.get, RATE)
         self._samples = {"writes": ledger.samples, "reads": self._reader.samples.copy}
 
@@ -110,7 +122,10 @@ class ServerLossTrial:
             measurement.add_ledger(self._ledger, self._store, rate=RATE, threads=4)
             measurement.enter_context(self._reader)
             if not self._await(Fault("the start", clock.now(), clock.now()), self._samples):
-                raise Inconclusive("requests fail without a fault; check the Service and its NetworkPolicies")
+                raise Inconclusive(
+                    "requests fail without a fault; check the Service and its NetworkPolicies"
+                )
+
             with ExitStack() as faults:
                 for pod, container in victims:
                     fault = faults.enter_context(stopped(cluster, pod, container["name"]))
@@ -118,15 +133,26 @@ class ServerLossTrial:
                     self._hold(container)
                     if not self._judge_loss(fault, [name_of(pod) for pod in lost]):
                         break
+
             if len(lost) == 1:
-                reason = "one lost server already stops requests" if victims[1:] else "it has too few servers"
+                reason = (
+                    "one lost server already stops requests"
+                    if victims[1:]
+                    else "it has too few servers"
+                )
                 self._judge.skipped(Subject(f"{self._store}: {PHASES[1]}", self._store), reason)
-            helper_pods.wait_for(cluster, lost, what="the servers are ready again", timeout=RESTART_TIMEOUT)
+
+            helper_pods.wait_for(
+                cluster, lost, what="the servers are ready again", timeout=RESTART_TIMEOUT
+            )
             self._judge_restart()
+
         for operation, samples in self._samples.items():
-            if (outage := Outage(samples()).longest).bounded:
+            outage = Outage(samples()).longest
+            if outage.bounded:
                 name = f"{self._store}: longest time without {operation}"
                 self._judge.measure(name, outage.hi, "s", outage.lo, outage.hi, outage=True)
+
         self._verify("after the restart")
 
     def _hold(self, container: Object) -> None:
@@ -137,9 +163,12 @@ class ServerLossTrial:
 
     def _judge_loss(self, fault: Fault, lost: list[str]) -> bool:
         """Returns whether all required requests succeed."""
-        phase, failed = PHASES[len(lost) - 1], False
+        phase = PHASES[len(lost) - 1]
+        failed = False
         margins = {operation: self._store.margin(lost, operation) for operation in self._samples}
-        self._await(fault, [operation for operation, (has_quorum, _) in margins.items() if has_quorum])
+        self._await(
+            fault, [operation for operation, (has_quorum, _) in margins.items() if has_quorum]
+        )
         stopped_pods = f"{' and '.join(lost)} {'were' if lost[1:] else 'was'} stopped"
         for operation, (has_quorum, figures) in margins.items():
             subject = Subject(f"{self._store}: {operation}, {phase}", self._store)
@@ -153,10 +182,13 @@ class ServerLossTrial:
                 failed = True
             else:
                 self._judge.passed(subject, f"{observation}, so this is correct")
+
         if margins["reads"][0]:
             self._verify(phase)
         else:
-            self._judge.skipped(Subject(f"{self._store}: objects, {phase}", self._store), margins["reads"][1])
+            self._judge.skipped(
+                Subject(f"{self._store}: objects, {phase}", self._store), margins["reads"][1]
+            )
         return not failed
 
     def _judge_restart(self) -> None:
@@ -165,9 +197,13 @@ class ServerLossTrial:
         for operation in self._samples:
             subject = Subject(f"{self._store}: {operation}, after the restart", self._store)
             if not self._has_recovered(subject, ready, operation):
-                observation = f"{operation} still failed {self._limit:g} s after all servers were ready again"
+                observation = (
+                    f"{operation} still failed {self._limit:g} s after all servers were ready again"
+                )
                 remedy = self._remedies.durability
-                self._judge.failed(subject, seen=observation, remedy=remedy, code=f"not-recovered:{operation}")
+                self._judge.failed(
+                    subject, seen=observation, remedy=remedy, code=f"not-recovered:{operation}"
+                )
 
     def _has_recovered(self, subject: str, fault: Fault, operation: str) -> bool:
         """Returns whether requests succeed again, and if so compares the time that this took with the limit."""
@@ -180,24 +216,35 @@ class ServerLossTrial:
 
     def _await(self, fault: Fault, operations: Collection[str]) -> bool:
         def is_steady() -> bool:
-            return all(Outage(self._samples[operation]()).recovery_of(fault).bounded for operation in operations)
+            return all(
+                Outage(self._samples[operation]()).recovery_of(fault).bounded
+                for operation in operations
+            )
 
         timeout = self._limit + REQUEST_TIMEOUT
-        return wait_at_most(is_steady, goal="requests succeed", timeout=timeout, interval=0.5, growth=1.0)
+        return wait_at_most(
+            is_steady, goal="requests succeed", timeout=timeout, interval=0.5, growth=1.0
+        )
 
     def _verify(self, phase: str) -> None:
         """Compares the hash of each acknowledged object."""
-        numbers, deadline = [attempt.seq for attempt in self._ledger.acknowledged()], clock.Deadline(self._limit)
+        numbers = [attempt.seq for attempt in self._ledger.acknowledged()]
+        deadline = clock.Deadline(self._limit)
         records, error = self._store.download(numbers)
         while error and not deadline.passed:
             clock.pause(1.0)
             records, error = self._store.download(numbers)
-        subject, remedy = Subject(f"{self._store}: objects, {phase}", self._store), self._remedies.durability
+
+        subject = Subject(f"{self._store}: objects, {phase}", self._store)
+        remedy = self._remedies.durability
         if error:
             observation = f"acknowledged objects could not be read for {self._limit:g} s: {error}"
             self._judge.failed(subject, seen=observation, remedy=remedy, code="objects-unreadable")
             return
+
         loss = self._ledger.with_outcomes_of({*numbers}).compare(records)
-        self._judge.measure(f"{subject}: lost or altered", len(loss.lost) + len(loss.corrupt), "objects")
+        self._judge.measure(
+            f"{subject}: lost or altered", len(loss.lost) + len(loss.corrupt), "objects"
+        )
         code = "data-altered" if loss.corrupt else "objects-lost"
         self._judge.that(loss.clean, subject, seen=str(loss), remedy=remedy, code=code)

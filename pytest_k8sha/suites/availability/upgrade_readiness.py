@@ -20,25 +20,34 @@ if TYPE_CHECKING:
     from pytest_k8sha.rules.judge import Judge
     from pytest_k8sha.whatif.selection import WhatIf
 
-_check = partial(check, severity="high", impact="observe", controls=REDUNDANCY, on_copy="configuration")
+_check = partial(
+    check, severity="high", impact="observe", controls=REDUNDANCY, on_copy="configuration"
+)
 
 
 def planned(
-    cluster: Cluster, whatif: WhatIf, namespaces: Sequence[str], snapshots: dict[str, ClusterSnapshot]
+    cluster: Cluster,
+    whatif: WhatIf,
+    namespaces: Sequence[str],
+    snapshots: dict[str, ClusterSnapshot],
 ) -> Upgrade:
     """``snapshots`` lets the checks of one cluster share a snapshot."""
     from pytest_k8sha.clusters.providers.twin import reader
 
     if not whatif.upgrade:
-        raise NotEvaluated("no target version is specified", remedy="use `k8sha whatif --upgrade VERSION`")
+        raise NotEvaluated(
+            "no target version is specified", remedy="use `k8sha whatif --upgrade VERSION`"
+        )
     if cluster.name not in snapshots:
         snapshots[cluster.name] = reader.read(cluster.snapshot, cluster.name)
+
     upgrade = Upgrade(snapshots[cluster.name], versions.parse(whatif.upgrade), namespaces)
     if upgrade.target < upgrade.current:
         problem = f"the cluster has 1.{upgrade.current}, and a downgrade to 1.{upgrade.target} cannot be checked"
         raise Inconclusive(problem, remedy=f"use --upgrade 1.{upgrade.current + 1}")
     if cluster.state.provider == "twin":
         return upgrade
+
     return replace(upgrade, original_nodes=cluster.snapshot.list("v1", "Node"))
 
 
@@ -48,7 +57,11 @@ def planned(
     why="After the upgrade, deployments and controllers get a 404 error, and admission rules stop matching.",
     remedy="Move to the API version that replaces it before the upgrade.",
     causes=[
-        Cause("uses-removed-api", "maintenance", "{object} {uses|use} an API version that the upgrade removes"),
+        Cause(
+            "uses-removed-api",
+            "maintenance",
+            "{object} {uses|use} an API version that the upgrade removes",
+        ),
         Cause(
             "removed-api-requested",
             "maintenance",
@@ -64,18 +77,23 @@ def judge_apis(judge: Judge, cluster: Cluster, upgrade: Upgrade) -> None:
     removals = removed_apis.between(upgrade.current, upgrade.target)
     if cluster.state.provider == "twin":
         served = [removal for removal in removals if "beta" in removal.version]
-        metrics, reason = "", "a copy does not have the metrics of its source"
+        metrics = ""
+        reason = "a copy does not have the metrics of its source"
     else:
         kinds = {(kind.api_version, kind.kind) for kind in cluster.client.discovery.kinds}
         served = [removal for removal in removals if (removal.api_version, removal.kind) in kinds]
         metrics, reason = _metrics(cluster)
+
     judge.add(api_usage.in_objects(upgrade, served))
     if metrics:
         preferred = {(kind.api_version, kind.plural) for kind in cluster.client.discovery.preferred}
         judge.add(api_usage.in_requests(upgrade, metrics, preferred))
     else:
         record = judge.inconclusive if served else judge.skipped
-        record(ObjectRef.for_name(api_usage.METRIC), f"clients that only read are not checked: {reason}")
+        record(
+            ObjectRef.for_name(api_usage.METRIC),
+            f"clients that only read are not checked: {reason}",
+        )
 
 
 def _metrics(cluster: Cluster) -> tuple[str, str]:
@@ -84,7 +102,11 @@ def _metrics(cluster: Cluster) -> tuple[str, str]:
         text = str(cluster.client.get("/metrics"))
     except RequestError as error:
         return "", str(error)
-    return (text, "") if "apiserver_request_total" in text else ("", "/metrics has no metrics of the API server")
+
+    if "apiserver_request_total" in text:
+        return (text, "")
+
+    return ("", "/metrics has no metrics of the API server")
 
 
 @_check(
@@ -147,7 +169,10 @@ def judge_labels(judge: Judge, upgrade: Upgrade) -> None:
     _require_tables(judge, upgrade)
     judge.add(node_labels.dependants(upgrade))
     if upgrade.snapshot["nodes"] and not upgrade.original_nodes:
-        judge.skipped("labels that were set by hand", "a copy does not show them all; check the source cluster too")
+        judge.skipped(
+            "labels that were set by hand",
+            "a copy does not show them all; check the source cluster too",
+        )
 
 
 def _require_tables(judge: Judge, upgrade: Upgrade) -> None:

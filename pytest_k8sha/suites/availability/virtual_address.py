@@ -67,8 +67,15 @@ class Reading:
 def longest_overlap(readings: Sequence[Reading]) -> tuple[float, tuple[str, ...]]:
     """Returns the longest time for which the same hosts held the address together, and those hosts. One reading proves
     no overlap, because the address may move between the answers of two hosts."""
-    runs = [list(run) for holders, run in groupby(readings, lambda reading: reading.holders) if len(holders) > 1]
-    return max(((run[-1].began - run[0].ended, run[0].holders) for run in runs if run[1:]), default=(0.0, ()))
+    runs = [
+        list(run)
+        for holders, run in groupby(readings, lambda reading: reading.holders)
+        if len(holders) > 1
+    ]
+    return max(
+        ((run[-1].began - run[0].ended, run[0].holders) for run in runs if run[1:]),
+        default=(0.0, ()),
+    )
 
 
 def longest_gap(readings: Sequence[Reading]) -> float:
@@ -82,26 +89,34 @@ class BalancerHosts:
     """Runs the commands of a plan on its hosts."""
 
     def __init__(self, plan: BalancerPlan) -> None:
-        self.plan, self.system = plan, systems_by_name()[plan.system]
+        self.plan = plan
+        self.system = systems_by_name()[plan.system]
 
     def read(self) -> Reading:
         running = self.plan.running or self.system.running
         command = f"if ({running}) >/dev/null 2>&1; then echo {_RUNNING}; fi; ip -o address show"
         hosts = self.plan.hosts
-        jobs = {name: partial(perform, [*argv, command], timeout=READ_TIMEOUT) for name, argv in hosts.items()}
-        began, answers = clock.now(), at_once(jobs, READ_TIMEOUT + 1)
+        jobs = {
+            name: partial(perform, [*argv, command], timeout=READ_TIMEOUT)
+            for name, argv in hosts.items()
+        }
+        began = clock.now()
+        answers = at_once(jobs, READ_TIMEOUT + 1)
         texts = {name: text for name in jobs if isinstance(text := answers.get(name), str)}
         outputs = {name: text for name, text in texts.items() if _ADDRESS.search(text)}
         errors = {name: str(answers.get(name) or "no answer") for name in jobs if name not in texts}
         errors |= {name: "its command printed no address" for name in texts if name not in outputs}
-        holders = tuple(name for name, text in outputs.items() if self.plan.address in _ADDRESS.findall(text))
+        holders = tuple(
+            name for name, text in outputs.items() if self.plan.address in _ADDRESS.findall(text)
+        )
         stopped = tuple(name for name, text in outputs.items() if _RUNNING not in text.split())
         return Reading(began, clock.now(), holders, stopped, errors)
 
     @contextmanager
     def watching(self) -> Iterator[list[Reading]]:
         """Yields a list that gets a new reading every `PAUSE` seconds."""
-        readings, done = [self.read()], threading.Event()
+        readings = [self.read()]
+        done = threading.Event()
 
         def watch() -> None:
             while not done.wait(PAUSE):
@@ -130,11 +145,14 @@ class BalancerHosts:
             yield fault
             if host not in self.read().stopped:
                 problem = f"the proxy on {host} did not stay stopped"
-                raise Inconclusive(problem, remedy="declare a `stop` command that prevents a restart")
+                raise Inconclusive(
+                    problem, remedy="declare a `stop` command that prevents a restart"
+                )
         finally:
             perform(start, timeout=TIMEOUT)
             self._await(host, is_stopped=False)
             undo.end(cluster, entry)
+
         fault.undone = clock.now()
 
     def _await(self, host: str, *, is_stopped: bool) -> Reading:
@@ -142,13 +160,17 @@ class BalancerHosts:
             return eventually(
                 self.read,
                 what=f"the proxy on {host} {'has stopped' if is_stopped else 'runs'}",
-                accept=lambda reading: host not in reading.errors and (host in reading.stopped) == is_stopped,
+                accept=lambda reading: (
+                    host not in reading.errors and (host in reading.stopped) == is_stopped
+                ),
                 timeout=TIMEOUT,
             )
         except WaitTimeout as error:
             action = "stop" if is_stopped else "start"
             problem = f"the proxy on {host} did not {action} within {TIMEOUT:g} s"
-            raise Inconclusive(problem, remedy=f"check the commands `{action}` and `running` of the plan") from error
+            raise Inconclusive(
+                problem, remedy=f"check the commands `{action}` and `running` of the plan"
+            ) from error
 
 
 def _hosts(cluster: Cluster, plan: Plan) -> BalancerHosts:
@@ -184,17 +206,22 @@ def _observe(hosts: BalancerHosts) -> list[Reading]:
 
 def judge_state(judge: Judge, hosts: BalancerHosts, readings: Sequence[Reading]) -> str:
     """Returns the holder if the address can be expected to move; otherwise reports why not."""
-    subject, last = ObjectRef.for_name(f"virtual address {hosts.plan.address}"), readings[-1]
+    subject = ObjectRef.for_name(f"virtual address {hosts.plan.address}")
+    last = readings[-1]
     for host in last.stopped:
         proxy = ObjectRef.for_name(f"proxy on {host}")
         remedy = "start it; if it runs, correct the command `running` in the plan"
         judge.failed(proxy, seen="it does not run", remedy=remedy, code="proxy-not-running")
+
     for host, error in last.errors.items():
         judge.inconclusive(ObjectRef.for_name(f"host {host}"), f"could not be read: {error}")
+
     if _has_two_holders(judge, hosts, readings) or last.errors:
         return ""
     if not any(reading.holders for reading in readings):
-        remedy = f"check that {hosts.system.name} runs, and that the plan has the address and all hosts"
+        remedy = (
+            f"check that {hosts.system.name} runs, and that the plan has the address and all hosts"
+        )
         judge.failed(subject, seen="no host holds it", remedy=remedy, code="no-holder")
     elif len(last.holders) != 1 or any(reading.holders != last.holders for reading in readings):
         judge.inconclusive(subject, "it moved while the hosts were read")
@@ -207,7 +234,9 @@ def judge_state(judge: Judge, hosts: BalancerHosts, readings: Sequence[Reading])
 def _has_two_holders(judge: Judge, hosts: BalancerHosts, readings: Sequence[Reading]) -> bool:
     seconds, holders = longest_overlap(readings)
     if seconds > HANDOVER:
-        observation = f"{' and '.join(holders)} held it at the same time, for {seconds:.1f} s or more"
+        observation = (
+            f"{' and '.join(holders)} held it at the same time, for {seconds:.1f} s or more"
+        )
         subject = ObjectRef.for_name(f"virtual address {hosts.plan.address}")
         judge.failed(subject, seen=observation, remedy=hosts.system.if_shared, code="two-holders")
     return seconds > HANDOVER
@@ -231,58 +260,97 @@ def check_move(
     judge: Judge,
 ) -> None:
     """Stops the proxy of the holder, and starts it again. The address may then move back, which is measured too."""
-    hosts, limit = _hosts(cluster, federation_plan), goals["api"]
-    if not (holder := judge_state(judge, hosts, _observe(hosts))):
-        judge.skipped("the move of the address", "no proxy was stopped, because the hosts are not in a safe state")
+    hosts = _hosts(cluster, federation_plan)
+    limit = goals["api"]
+    holder = judge_state(judge, hosts, _observe(hosts))
+    if not holder:
+        judge.skipped(
+            "the move of the address",
+            "no proxy was stopped, because the hosts are not in a safe state",
+        )
         return
+
     # The probe succeeds only if the address leads to this cluster, so the hosts of another one are never touched.
     target = apiread(cluster, url=hosts.plan.url, server_name=SERVER_NAME)
-    with ClusterLock(cluster, "virtual-address", 4 * TIMEOUT + 3 * limit), Measurement() as measurement:
-        probe = measurement.add_probe(availability(target, rate=RATE, timeout=min(REQUEST_TIMEOUT, limit)))
+    with (
+        ClusterLock(cluster, "virtual-address", 4 * TIMEOUT + 3 * limit),
+        Measurement() as measurement,
+    ):
+        probe = measurement.add_probe(
+            availability(target, rate=RATE, timeout=min(REQUEST_TIMEOUT, limit))
+        )
         with hosts.watching() as readings:
             if readings[0].holders != (holder,):
                 raise Inconclusive("the address moved before the proxy was stopped")
+
             with hosts.without_proxy(cluster, holder) as fault:
                 measurement.mark(fault)
                 measurement.await_recovery(limit + MARGIN)
-                stopped, outage = hosts.read(), probe.outage()
-            restart = measurement.mark(Fault(f"the proxy on {holder} is back", clock.now(), clock.now()))
+                stopped = hosts.read()
+                outage = probe.outage()
+
+            restart = measurement.mark(
+                Fault(f"the proxy on {holder} is back", clock.now(), clock.now())
+            )
             clock.pause(limit)
             measurement.await_recovery(limit + MARGIN)
+
     subject = ObjectRef.for_name(f"API at {hosts.plan.address} after its proxy was stopped")
     if holder in stopped.holders:
         observation = f"the address stayed on {holder} for {stopped.began - fault.start:.0f} s without a proxy"
-        judge.failed(subject, seen=observation, remedy=hosts.system.if_not_moved, code="address-not-moved")
+        judge.failed(
+            subject, seen=observation, remedy=hosts.system.if_not_moved, code="address-not-moved"
+        )
     elif stopped.errors:
-        judge.inconclusive(subject, f"the new holder is unknown, because {', '.join(stopped.errors)} could not be read")
+        judge.inconclusive(
+            subject,
+            f"the new holder is unknown, because {', '.join(stopped.errors)} could not be read",
+        )
     else:
         remedy = f"{hosts.system.if_not_moved}; check that the proxy of every host reaches the API servers"
         _judge_time(judge, subject, outage.recovery_of(fault), limit, remedy)
         # The longest outage, not the time until the last error: the address may move back at any time.
-        outages = [window.duration for window in probe.outage().windows if window.end.hi > restart.start]
-        subject = ObjectRef.for_name(f"API at {hosts.plan.address} after its proxy was started again")
-        _judge_time(judge, subject, worst(outages or [probe.outage().recovery_of(restart)]), limit, remedy)
+        outages = [
+            window.duration for window in probe.outage().windows if window.end.hi > restart.start
+        ]
+        subject = ObjectRef.for_name(
+            f"API at {hosts.plan.address} after its proxy was started again"
+        )
+        _judge_time(
+            judge, subject, worst(outages or [probe.outage().recovery_of(restart)]), limit, remedy
+        )
+
     judge_holders(judge, hosts, readings)
 
 
-def _judge_time(judge: Judge, subject: ObjectRef, seconds: Interval, limit: float, remedy: str) -> None:
+def _judge_time(
+    judge: Judge, subject: ObjectRef, seconds: Interval, limit: float, remedy: str
+) -> None:
     if seconds.bounded:
         thresholds.within(judge, str(subject), seconds, limit, remedy, about=subject, outage=True)
     elif seconds.lo > limit:
         judge.failed(
-            subject, seen=f"requests still failed after {seconds.lo:.0f} s", remedy=remedy, code="not-recovered"
+            subject,
+            seen=f"requests still failed after {seconds.lo:.0f} s",
+            remedy=remedy,
+            code="not-recovered",
         )
     else:
         judge.inconclusive(subject, "the probe could not measure when requests succeeded again")
 
 
 def judge_holders(judge: Judge, hosts: BalancerHosts, readings: Sequence[Reading]) -> None:
-    subject, gap = ObjectRef.for_name(f"holders of {hosts.plan.address}"), longest_gap(readings)
+    subject = ObjectRef.for_name(f"holders of {hosts.plan.address}")
+    gap = longest_gap(readings)
     judge.measure(f"{subject}: longest time between two readings", round(gap, 2), "s")
     if _has_two_holders(judge, hosts, readings):
         return
     if gap > MAX_GAP:
         judge.inconclusive(subject, f"the hosts could not be read for {gap:.0f} s")
     else:
-        sequence = " → ".join(holders[0] for holders, _ in groupby(r.holders for r in readings if len(r.holders) == 1))
-        judge.passed(subject, f"{sequence}; never two in {len(readings)} readings, at most {gap:.1f} s apart")
+        sequence = " → ".join(
+            holders[0] for holders, _ in groupby(r.holders for r in readings if len(r.holders) == 1)
+        )
+        judge.passed(
+            subject, f"{sequence}; never two in {len(readings)} readings, at most {gap:.1f} s apart"
+        )

@@ -58,7 +58,9 @@ UNASSISTED_LIMIT = 480.0
 
 _STEADY_MARGIN = 5.0
 _STORAGE = "storage.k8s.io/v1"
-_REPLICATED = "use a StorageClass whose volumes are replicated synchronously, or stored outside the nodes"
+_REPLICATED = (
+    "use a StorageClass whose volumes are replicated synchronously, or stored outside the nodes"
+)
 
 
 @dataclass
@@ -84,13 +86,29 @@ class _Case:
     controls=control_sets.RECOVERY,
     requires=["nodes:real", "nodes>=2", "faults:heartbeat"],
     causes=[
-        Cause("volume-lost-with-node", "loss", "{object} did not bring all data back in time after a node was lost")
+        Cause(
+            "volume-lost-with-node",
+            "loss",
+            "{object} did not bring all data back in time after a node was lost",
+        )
     ],
 )
 def check_volume_node_loss(
-    cluster: Cluster, namespace: str, namespaces: list[str], demands: Thresholds, private_folder: Path, judge: Judge
+    cluster: Cluster,
+    namespace: str,
+    namespaces: list[str],
+    demands: Thresholds,
+    private_folder: Path,
+    judge: Judge,
 ) -> None:
-    lose_node(cluster, judge, namespace, classes_in_use(cluster, namespaces), demands["volume"].within, private_folder)
+    lose_node(
+        cluster,
+        judge,
+        namespace,
+        classes_in_use(cluster, namespaces),
+        demands["volume"].within,
+        private_folder,
+    )
 
 
 def classes_in_use(cluster: Cluster, namespaces: Collection[str]) -> list[str]:
@@ -103,13 +121,22 @@ def classes_in_use(cluster: Cluster, namespaces: Collection[str]) -> list[str]:
         for claim in claims.list(namespace)
         if is_judged(claim["metadata"]["namespace"], namespaces)
     }
-    if not (used := sorted(filter(None, names))):
-        raise NotEvaluated("no claim uses a StorageClass", remedy="create a claim of the class that you want to test")
+    used = sorted(filter(None, names))
+    if not used:
+        raise NotEvaluated(
+            "no claim uses a StorageClass",
+            remedy="create a claim of the class that you want to test",
+        )
     return used
 
 
 def lose_node(
-    cluster: Cluster, judge: Judge, namespace: str, classes: Sequence[str], limit: float, folder: Path
+    cluster: Cluster,
+    judge: Judge,
+    namespace: str,
+    classes: Sequence[str],
+    limit: float,
+    folder: Path,
 ) -> None:
     """Tests a new volume of each class, in the run's ``namespace``. All share one loss of a node, and each must accept
     writes again within ``limit`` seconds."""
@@ -119,12 +146,16 @@ def lose_node(
         for name in classes:
             ref = ObjectRef("StorageClass", name, api_version=_STORAGE)
             try:
-                if case := _start(cluster, judge, measurement, (namespace, name, node), other_nodes, folder):
+                case = _start(
+                    cluster, judge, measurement, (namespace, name, node), other_nodes, folder
+                )
+                if case:
                     cases.append(case)
             except NotEvaluated as error:
                 judge.skipped(ref, str(error))
             except K8shaError as error:
                 judge.inconclusive(ref, str(error))
+
         if cases:
             clock.pause(BASELINE)
             _run(cluster, judge, cases, node, limit)
@@ -132,10 +163,17 @@ def lose_node(
 
 def _choose_node(cluster: Cluster) -> tuple[str, list[Object]]:
     """Returns the worker with the fewest pods, and the other nodes that accept pods."""
-    nodes = [node for node in cluster.resource("v1", "Node").list() if is_ready(node) and taints.admits(node, [])]
+    nodes = [
+        node
+        for node in cluster.resource("v1", "Node").list()
+        if is_ready(node) and taints.admits(node, [])
+    ]
     workers = {name_of(node) for node in nodes} - failure_domains.control_planes(nodes)
     if not workers or not nodes[1:]:
-        raise NotEvaluated("the trial needs a worker node and one more node that are ready and have no taints")
+        raise NotEvaluated(
+            "the trial needs a worker node and one more node that are ready and have no taints"
+        )
+
     pods = Counter(pod["spec"].get("nodeName") for pod in cluster.resource("v1", "Pod").list())
     chosen = min(sorted(workers), key=pods.__getitem__)
     return chosen, [node for node in nodes if name_of(node) != chosen]
@@ -143,7 +181,11 @@ def _choose_node(cluster: Cluster) -> tuple[str, list[Object]]:
 
 def can_mount(volume: Object, node: Object) -> bool:
     """Whether the node matches the nodeAffinity of a PersistentVolume."""
-    required = {"requiredDuringSchedulingIgnoredDuringExecution": value_at(volume, "spec.nodeAffinity.required")}
+    required = {
+        "requiredDuringSchedulingIgnoredDuringExecution": value_at(
+            volume, "spec.nodeAffinity.required"
+        )
+    }
     return node_affinity.matches({"affinity": {"nodeAffinity": required}}, node)
 
 
@@ -157,9 +199,11 @@ def _start(
 ) -> _Case | None:
     """Starts the writes to a volume. Returns None after reporting a volume that no other node can mount."""
     _, name, node = where
-    storage_class = cluster.resource(_STORAGE, "StorageClass").find(name)  # static volumes need only a name
+    # static volumes need only a name.
+    storage_class = cluster.resource(_STORAGE, "StorageClass").find(name)
     if storage_class is None or storage_class["provisioner"] == "kubernetes.io/no-provisioner":
         raise NotEvaluated("it has no provisioner, so the trial cannot get a volume of its own")
+
     with ExitStack() as stack:
         store = stack.enter_context(volume_store(cluster, *where))
         volume = cluster.resource("v1", "PersistentVolume").get(store.claim()["spec"]["volumeName"])
@@ -173,47 +217,68 @@ def _start(
                 code="volume-bound-to-node",
             )
             return None
+
         ledger = Ledger.open(folder / f"{store.name}.jsonl")
         writer = stack.enter_context(measurement.writing(ledger, store, rate=RATE, threads=1))
         try:
             eventually(ledger.acknowledged, what="a write is acknowledged", timeout=60)
         except WaitTimeout as error:
-            raise Inconclusive("a pod without root privileges cannot write to its volume") from error
+            raise Inconclusive(
+                "a pod without root privileges cannot write to its volume"
+            ) from error
         measurement.enter_context(stack.pop_all())
+
     return _Case(store, writer, name_of(volume))
 
 
 def _run(cluster: Cluster, judge: Judge, cases: list[_Case], node: str, limit: float) -> None:
-    experiment = node_fault(cluster, "volume-node-loss", "stop", [node], prove_within=NOTICE_TIMEOUT)
+    experiment = node_fault(
+        cluster, "volume-node-loss", "stop", [node], prove_within=NOTICE_TIMEOUT
+    )
     with experiment.judged(judge), ExitStack() as stack:
-        fault, noticed = Fault(f"{node} is powered off", *experiment.report.injected), clock.now()
+        fault = Fault(f"{node} is powered off", *experiment.report.injected)
+        noticed = clock.now()
 
         def have_recovered() -> bool:
             return all(case.recovery(fault).bounded for case in cases)
 
         def wait(seconds: float) -> None:
-            goal, timeout = "the volumes accept writes on another node", max(seconds, 0.1)
+            goal = "the volumes accept writes on another node"
+            timeout = max(seconds, 0.1)
             wait_at_most(have_recovered, goal=goal, timeout=timeout, interval=0.5, growth=1.0)
 
         wait(DETACH_WAIT)
-        attachments = [attachment["spec"] for attachment in cluster.resource(_STORAGE, "VolumeAttachment").list()]
-        attached = {spec["source"].get("persistentVolumeName", "") for spec in attachments if spec["nodeName"] == node}
+        attachments = [
+            attachment["spec"]
+            for attachment in cluster.resource(_STORAGE, "VolumeAttachment").list()
+        ]
+        attached = {
+            spec["source"].get("persistentVolumeName", "")
+            for spec in attachments
+            if spec["nodeName"] == node
+        }
         for case in cases:
             case.is_held = case.volume in attached and not case.recovery(fault).bounded
+
         tainted_after = None
         if limit < UNASSISTED_LIMIT and any(case.is_held for case in cases):
             stack.enter_context(out_of_service.tainted(cluster, node))
             tainted_after = clock.now() - fault.start
+
         wait(span(fault).hi + limit + _STEADY_MARGIN - clock.now())
         for case in cases:  # before the node is back, which could complete a lagging copy
             try:
-                steps = describe_steps(node, noticed - fault.start, tainted_after, is_held=case.is_held)
+                steps = describe_steps(
+                    node, noticed - fault.start, tainted_after, is_held=case.is_held
+                )
                 _judge(judge, case, fault, steps, limit)
             except K8shaError as error:
                 judge.inconclusive(case.store, str(error))
 
 
-def describe_steps(node: str, noticed_after: float, tainted_after: float | None, *, is_held: bool) -> str:
+def describe_steps(
+    node: str, noticed_after: float, tainted_after: float | None, *, is_held: bool
+) -> str:
     """Describes what the trial did, and how a workload with default settings differs. Times are in seconds."""
     steps = (
         f"{node} was powered off, and was reported as not ready after {noticed_after:.0f} s. The test pod was deleted "
@@ -223,6 +288,7 @@ def describe_steps(node: str, noticed_after: float, tainted_after: float | None,
         return steps
     if tainted_after is None:
         return f"{steps}. The volume stayed attached, and the trial waited for the forced detach (6 min by default)"
+
     return (
         f"{steps}. The volume stayed attached, so the trial tainted the node with {out_of_service.KEY} after "
         f"{tainted_after:.0f} s; without that taint, Kubernetes detaches it after 6 min at the earliest"
@@ -230,7 +296,8 @@ def describe_steps(node: str, noticed_after: float, tainted_after: float | None,
 
 
 def _judge(judge: Judge, case: _Case, fault: Fault, steps: str, limit: float) -> None:
-    store, recovery = case.store, case.recovery(fault)
+    store = case.store
+    recovery = case.recovery(fault)
     pods = store.pods()
     if not recovery.bounded:
         waiting = "; ".join(helper_pods.explain(pod) for pod in pods if not is_serving(pod))
@@ -238,6 +305,7 @@ def _judge(judge: Judge, case: _Case, fault: Fault, steps: str, limit: float) ->
             raise Inconclusive(f"no replacement pod was created: {store.events()}")
         if not waiting:
             store.read()  # raises if it is exec that fails, and not the volume
+
         judge.failed(
             store,
             seen=f"the volume accepted no writes on another node within {limit:g} s "
@@ -247,11 +315,14 @@ def _judge(judge: Judge, case: _Case, fault: Fault, steps: str, limit: float) ->
             code="volume-not-recovered",
         )
         return
+
     nodes = ", ".join(pod["spec"]["nodeName"] for pod in pods if is_serving(pod))
     judge.passed(store, f"the volume accepts writes on {nodes}. {steps}")
     subject = f"{store}: time until the data is back"
     remedy = "find the slow step in the events of the pod and the logs of the CSI driver"
-    thresholds.within(judge, subject, recovery, limit, remedy, name=str(store), about=store, outage=True)
+    thresholds.within(
+        judge, subject, recovery, limit, remedy, name=str(store), about=store, outage=True
+    )
     case.writer.stop()
     loss = case.writer.ledger.compare(read_back(store), inject=span(fault))
     judge.measure(f"{store}: writes lost", len(loss.lost), "writes")
@@ -260,10 +331,22 @@ def _judge(judge: Judge, case: _Case, fault: Fault, steps: str, limit: float) ->
         rpo = loss.rpo(span(fault))
         if rpo.bounded:
             judge.measure(f"{store}: RPO", rpo.hi, "s", rpo.lo, rpo.hi)
+
         observation += (
-            f"; the data ends {rpo} s before the fault" if rpo.bounded else "; the volume came back without them"
+            f"; the data ends {rpo} s before the fault"
+            if rpo.bounded
+            else "; the volume came back without them"
         )
+
     subject = Subject(f"{store}: acknowledged writes", store)
     rule = "every write that was acknowledged after fsync is present and unchanged"
     code = "writes-lost" if loss.lost else "data-altered"
-    judge.that(loss.clean, subject, seen=observation, rule=rule, remedy=_REPLICATED, name=str(store), code=code)
+    judge.that(
+        loss.clean,
+        subject,
+        seen=observation,
+        rule=rule,
+        remedy=_REPLICATED,
+        name=str(store),
+        code=code,
+    )

@@ -38,7 +38,9 @@ _POLL_INTERVAL = 0.1
 def defaults(cluster: Cluster) -> list[str]:
     """Returns the default StorageClasses. Raises `NotEvaluated` if there is none."""
     classes = cluster.resource("storage.k8s.io/v1", "StorageClass").list()
-    names = [name_of(c) for c in classes if annotations_of(c).get(DEFAULT_CLASS_ANNOTATION) == "true"]
+    names = [
+        name_of(c) for c in classes if annotations_of(c).get(DEFAULT_CLASS_ANNOTATION) == "true"
+    ]
     if not names:
         raise NotEvaluated(f"cluster {cluster.name} has no default StorageClass")
     return sorted(names)
@@ -69,12 +71,18 @@ def check_claims(cluster: Cluster, namespace: str, demands: Thresholds, judge: J
     judge_classes(cluster, judge, namespace, demands["storage"])
 
 
-def judge_classes(cluster: Cluster, judge: Judge, namespace: str, threshold: TrialThreshold) -> None:
+def judge_classes(
+    cluster: Cluster, judge: Judge, namespace: str, threshold: TrialThreshold
+) -> None:
     """Creates a claim of each default class in the run's ``namespace``, and two pods that use it one after the other,
     on different nodes if possible."""
     names = defaults(cluster)
     image = escape_pods.ensure_image(cluster)
-    parallel_map(partial(_judge_class, cluster, judge, namespace, image, threshold), names, workers=len(names))
+    parallel_map(
+        partial(_judge_class, cluster, judge, namespace, image, threshold),
+        names,
+        workers=len(names),
+    )
 
 
 def _judge_class(
@@ -82,7 +90,11 @@ def _judge_class(
 ) -> None:
     subject = ObjectRef("StorageClass", name, api_version="storage.k8s.io/v1")
     claims = cluster.resource("v1", "PersistentVolumeClaim")
-    spec = {"accessModes": ["ReadWriteOnce"], "storageClassName": name, "resources": {"requests": {"storage": SIZE}}}
+    spec = {
+        "accessModes": ["ReadWriteOnce"],
+        "storageClassName": name,
+        "resources": {"requests": {"storage": SIZE}},
+    }
     claim = claims.create({"metadata": {"name": nonce("claim")}, "spec": spec}, namespace)
     pods: list[Object] = []
     try:
@@ -91,10 +103,19 @@ def _judge_class(
         rule = f"a claim is bound within {threshold.within:g} s ({threshold.source})"
         observation = f"a claim was {bound.describe('bound')}"
         if bound.hi is None:
-            events = (event for involved in (claim, pods[0]) for event in escape_pods.events(cluster, involved))
-            observation += f": {'; '.join(dict.fromkeys(event.get('message', '') for event in events))[:400]}"
+            events = (
+                event
+                for involved in (claim, pods[0])
+                for event in escape_pods.events(cluster, involved)
+            )
+            observation += (
+                f": {'; '.join(dict.fromkeys(event.get('message', '') for event in events))[:400]}"
+            )
+
         name = f"{subject} binds a claim"
-        duration = MeasuredDuration.until(bound, subject, "a claim is made", "bound", threshold.within, name)
+        duration = MeasuredDuration.until(
+            bound, subject, "a claim is made", "bound", threshold.within, name
+        )
         duration.judge(judge, seen=observation, rule=rule)
         if bound.hi is not None:
             _judge_content(cluster, judge, subject, pods, _pod(namespace, image, claim))
@@ -105,18 +126,31 @@ def _judge_class(
         claims.delete(claim["metadata"]["name"], namespace)
 
 
-def _judge_content(cluster: Cluster, judge: Judge, subject: ObjectRef, pods: list[Object], successor: Object) -> None:
+def _judge_content(
+    cluster: Cluster, judge: Judge, subject: ObjectRef, pods: list[Object], successor: Object
+) -> None:
     """Writes a file from the first pod, deletes that pod, and reads the file from a pod that prefers another node."""
     file_name = nonce("kept")
     (first,) = escape_pods.await_ready(cluster, pods)
-    result = escape_pods.call(cluster.client, first, "mounttest", f"--new_file_0644={PLACE}/{file_name}")
+    result = escape_pods.call(
+        cluster.client, first, "mounttest", f"--new_file_0644={PLACE}/{file_name}"
+    )
     if result.code:
         judge.inconclusive(subject, f"a pod could not write to its volume: {result.stdout[:200]}")
         return
+
     escape_pods.remove(cluster, pods)
     # The node affinity of a volume takes precedence over this preference.
-    elsewhere = {"matchExpressions": [{"key": HOST, "operator": "NotIn", "values": [first["spec"]["nodeName"]]}]}
-    preference = {"preferredDuringSchedulingIgnoredDuringExecution": [{"weight": 100, "preference": elsewhere}]}
+    elsewhere = {
+        "matchExpressions": [
+            {"key": HOST, "operator": "NotIn", "values": [first["spec"]["nodeName"]]}
+        ]
+    }
+    preference = {
+        "preferredDuringSchedulingIgnoredDuringExecution": [
+            {"weight": 100, "preference": elsewhere}
+        ]
+    }
     successor["spec"]["affinity"] = {"nodeAffinity": preference}
     pods[:] = [escape_pods.create(cluster.client, successor)]
     (second,) = escape_pods.await_ready(cluster, pods)
@@ -125,7 +159,14 @@ def _judge_content(cluster: Cluster, judge: Judge, subject: ObjectRef, pods: lis
     observation = f"{nodes}: the file is {'missing' if content is None else 'present'}"
     rule = "data written to a claim is available to the next pod"
     remedy = "a node-local volume needs a matching nodeAffinity; better, use storage that every node reaches"
-    judge.that(content is not None, subject, seen=observation, rule=rule, remedy=remedy, code="data-not-persisted")
+    judge.that(
+        content is not None,
+        subject,
+        seen=observation,
+        rule=rule,
+        remedy=remedy,
+        code="data-not-persisted",
+    )
 
 
 def _pod(namespace: str, image: str, claim: Object) -> Object:
@@ -135,15 +176,22 @@ def _pod(namespace: str, image: str, claim: Object) -> Object:
 
 def _await_bound(cluster: Cluster, claim: Object, within: float) -> ObservedTransition:
     """Returns the time until the claim was bound, in seconds from now."""
-    claims, meta = cluster.resource("v1", "PersistentVolumeClaim"), claim["metadata"]
-    started_at, bound = clock.now(), ObservedTransition()
+    claims = cluster.resource("v1", "PersistentVolumeClaim")
+    meta = claim["metadata"]
+    started_at = clock.now()
+    bound = ObservedTransition()
 
     def poll() -> bool:
         requested = clock.now() - started_at
         status = claims.get(meta["name"], meta["namespace"]).get("status") or {}
-        bound.look(so=status.get("phase") == "Bound", asked=requested, answered=clock.now() - started_at)
-        return bound.hi is not None or requested > within  # a verdict needs one read after the time limit
+        bound.look(
+            so=status.get("phase") == "Bound", asked=requested, answered=clock.now() - started_at
+        )
+        # A verdict needs one read after the time limit.
+        return bound.hi is not None or requested > within
 
     goal = f"claim {meta['name']} is bound"
-    wait_at_most(poll, goal=goal, timeout=within + _WAIT_MARGIN, interval=_POLL_INTERVAL, growth=1.0)
+    wait_at_most(
+        poll, goal=goal, timeout=within + _WAIT_MARGIN, interval=_POLL_INTERVAL, growth=1.0
+    )
     return bound

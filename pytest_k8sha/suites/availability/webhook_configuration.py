@@ -33,7 +33,13 @@ if TYPE_CHECKING:
     controls=REDUNDANCY,
     causes=[
         Cause("webhook-blocks-writes"),
-        Cause("webhook-unreachable", "broken", "{object} cannot be called", code="missing-service", cluster_wide=True),
+        Cause(
+            "webhook-unreachable",
+            "broken",
+            "{object} cannot be called",
+            code="missing-service",
+            cluster_wide=True,
+        ),
         Cause("webhook-unreachable", code="no-ready-endpoints"),
     ],
     reads=[
@@ -50,46 +56,78 @@ def check_webhooks(cluster: Cluster, namespaces: list[str], judge: Judge) -> Non
 def results(cluster: Cluster, namespaces: Iterable[str] = ()) -> Iterator[Finding]:
     """Checks the webhooks of the selected namespaces, and names those that are skipped. A cycle may include webhooks
     of other namespaces."""
-    chosen, all_webhooks = set(namespaces), list(webhooks.read_all(cluster))
+    chosen = set(namespaces)
+    all_webhooks = list(webhooks.read_all(cluster))
     for kind, configuration, webhook in webhooks.configured(cluster) if not chosen else ():
         if not (webhook.get("clientConfig") or {}).get("service"):
             name = f"webhook {configuration}/{webhook['name']}"
             ref = ObjectRef(kind, configuration, api_version="admissionregistration.k8s.io/v1")
-            yield Finding.skipped(name, "it is called by URL, so its server is not known", about=ref)
+            yield Finding.skipped(
+                name, "it is called by URL, so its server is not known", about=ref
+            )
+
     for hook in all_webhooks:
         if not chosen and not webhooks.is_selected(hook, chosen):
             yield Finding.skipped(hook, "the cluster's provider manages it; --namespace selects it")
+
     selected = webhooks.read(cluster, chosen)
     for hook in selected:
         for result in webhooks.judged([hook]):
             blocks_own_pods = result.is_failed and result.code == "blocks-own-pods"
-            yield replace(result, fix=_exclude_own_namespace(cluster, hook)) if blocks_own_pods else result
+            yield (
+                replace(result, fix=_exclude_own_namespace(cluster, hook))
+                if blocks_own_pods
+                else result
+            )
+
     for hook in selected:
         if hook.fails and hook.webhook.get("rules") and not hook.has_selector:
             yield from _manual_endpoints(cluster, hook)
-    namespaces_by_name = {n["metadata"]["name"]: n for n in cluster.snapshot.list("v1", "Namespace")}
+
+    namespaces_by_name = {
+        n["metadata"]["name"]: n for n in cluster.snapshot.list("v1", "Namespace")
+    }
     try:
         nodes = cluster.snapshot.list("v1", "Node")
     except ApiError as error:
         nodes = []
-        if any(hook.fails and hook.catches("", "nodes", verb) for hook in selected for verb in ("CREATE", "UPDATE")):
-            yield Finding.inconclusive(ObjectRef.for_name("webhooks for nodes"), f"cannot list nodes: {error}")
-    state = webhook_outages.ClusterState(all_webhooks, namespaces_by_name, cluster.snapshot.list("v1", "Pod"), nodes)
+        if any(
+            hook.fails and hook.catches("", "nodes", verb)
+            for hook in selected
+            for verb in ("CREATE", "UPDATE")
+        ):
+            yield Finding.inconclusive(
+                ObjectRef.for_name("webhooks for nodes"), f"cannot list nodes: {error}"
+            )
+
+    state = webhook_outages.ClusterState(
+        all_webhooks, namespaces_by_name, cluster.snapshot.list("v1", "Pod"), nodes
+    )
     yield from webhook_outages.problems(selected, state)
 
 
 def _manual_endpoints(cluster: Cluster, hook: Hook) -> Iterator[Finding]:
     """Checks a Service without a selector, which still needs a ready endpoint."""
-    spec, meta = hook.service["spec"], hook.service["metadata"]
+    spec = hook.service["spec"]
+    meta = hook.service["metadata"]
     if not spec or spec.get("type") == "ExternalName":
         return
+
     slices = cluster.snapshot.list("discovery.k8s.io/v1", "EndpointSlice", meta["namespace"])
-    own_slices = [s for s in slices if labels_of(s).get("kubernetes.io/service-name") == meta["name"]]
-    endpoints = [endpoint for endpoint_slice in own_slices for endpoint in endpoint_slice.get("endpoints") or []]
+    own_slices = [
+        s for s in slices if labels_of(s).get("kubernetes.io/service-name") == meta["name"]
+    ]
+    endpoints = [
+        endpoint
+        for endpoint_slice in own_slices
+        for endpoint in endpoint_slice.get("endpoints") or []
+    ]
     if not any((endpoint.get("conditions") or {}).get("ready", True) for endpoint in endpoints):
         observation = "its Service has no selector and no ready endpoint, so every request that it matches is rejected"
         remedy = "give the Service a selector for the webhook's pods, or an EndpointSlice"
-        yield Finding.failed(hook, observation, rule=webhooks.RULE, remedy=remedy, code="no-ready-endpoints")
+        yield Finding.failed(
+            hook, observation, rule=webhooks.RULE, remedy=remedy, code="no-ready-endpoints"
+        )
 
 
 def _exclude_own_namespace(cluster: Cluster, hook: Hook) -> Fix | None:
@@ -98,14 +136,25 @@ def _exclude_own_namespace(cluster: Cluster, hook: Hook) -> Fix | None:
     pods = cluster.snapshot.list("v1", "Pod", namespace)
     if hook.mutating or namespace == "default" or not hook.pods or len(pods) != len(hook.pods):
         return None
+
     selector = hook.webhook.get("namespaceSelector") or {}
     exclusion = {"key": webhooks.NAME_LABEL, "operator": "NotIn", "values": [namespace]}
-    fields = {"namespaceSelector": {**selector, "matchExpressions": [*selector.get("matchExpressions", []), exclusion]}}
+    fields = {
+        "namespaceSelector": {
+            **selector,
+            "matchExpressions": [*selector.get("matchExpressions", []), exclusion],
+        }
+    }
     patched = webhooks.judged([replace(hook, webhook={**hook.webhook, **fields})])
     if any(result.code == "blocks-own-pods" and not result.is_passed for result in patched):
         return None
-    configurations = cluster.snapshot.list("admissionregistration.k8s.io/v1", "ValidatingWebhookConfiguration")
-    configuration = next(item for item in configurations if item["metadata"]["name"] == hook.configuration)
+
+    configurations = cluster.snapshot.list(
+        "admissionregistration.k8s.io/v1", "ValidatingWebhookConfiguration"
+    )
+    configuration = next(
+        item for item in configurations if item["metadata"]["name"] == hook.configuration
+    )
     name = hook.webhook["name"]
     return Fix(
         f"Exclude namespace {namespace} from webhook {name}, which then no longer validates objects there.",

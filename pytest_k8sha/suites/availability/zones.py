@@ -55,26 +55,42 @@ def lose(
     nodes = failure_domain.nodes
     domain = str(failure_domain) if failure_domain.zone else f"node {failure_domain}"
     engine = rescheduling.engine if rescheduling else None
-    experiment = node_fault(cluster, "zone", "stop", nodes, prove_within=threshold.within, engine=engine)
+    experiment = node_fault(
+        cluster, "zone", "stop", nodes, prove_within=threshold.within, engine=engine
+    )
     frontends = service_frontends.fronts(inventory)
-    with Traffic(cluster, frontends, threshold, avoid=sorted(nodes)) as traffic, StateRecorder(cluster) as recorder:
+    with (
+        Traffic(cluster, frontends, threshold, avoid=sorted(nodes)) as traffic,
+        StateRecorder(cluster) as recorder,
+    ):
         before = recorder.last
         with experiment.judged(judge):
             traffic.mark(f"{domain} is lost", experiment.report.injected)
-            waiter = threading.Thread(target=_until_recovered, args=(traffic, threshold), name="users", daemon=True)
+            waiter = threading.Thread(
+                target=_until_recovered, args=(traffic, threshold), name="users", daemon=True
+            )
             waiter.start()
             if rescheduling:
                 rescheduling.observe(experiment)
+
             waiter.join()  # each of its waits has a deadline
             traffic.stop()  # errors while the nodes return are not part of the loss
-    traffic.touched = touched = {str(w) for w in inventory.scalable if any(p.node in nodes for p in before.ready(w))}
+
+    traffic.touched = touched = {
+        str(w) for w in inventory.scalable if any(p.node in nodes for p in before.ready(w))
+    }
     for workload in inventory.scalable:
         ready = before.ready(workload)
         survivors = [pod for pod in ready if pod.node not in nodes]
         if str(workload) not in touched:
             judge.skipped(workload, f"none of its {len(ready)} ready pods was in {domain}")
             continue
-        scale_up = shared_claims.qualified(workload, "run two or more replicas") + "; " if workload.replicas < 2 else ""
+
+        scale_up = (
+            shared_claims.qualified(workload, "run two or more replicas") + "; "
+            if workload.replicas < 2
+            else ""
+        )
         judge.that(
             bool(survivors),
             workload,
@@ -84,6 +100,7 @@ def lose(
             ", with whenUnsatisfiable: DoNotSchedule",
             code="single-zone" if failure_domain.zone else "single-node",
         )
+
     traffic.judge(judge)
     traffic.judge_unasked(judge, [w for w in inventory.scalable if str(w) in touched])
     if rescheduling:

@@ -51,22 +51,34 @@ class Addressing:
 
     @property
     def invalid(self) -> list[str]:
-        return [f"the {entry} is not an address range" for entry in self.ranges if not entry.networks]
+        return [
+            f"the {entry} is not an address range" for entry in self.ranges if not entry.networks
+        ]
 
 
 def _read(plan: Plan, cluster: Cluster) -> Addressing:
-    declared = plan.ranges[cluster.name].model_dump(by_alias=True) if cluster.name in plan.ranges else {}
+    declared = (
+        plan.ranges[cluster.name].model_dump(by_alias=True) if cluster.name in plan.ranges else {}
+    )
     read = address_ranges.cluster_reader(cluster)
-    ranges = [AddressRange(purpose, text, "federation plan") for purpose in NOUNS for text in declared.get(purpose, ())]
+    ranges = [
+        AddressRange(purpose, text, "federation plan")
+        for purpose in NOUNS
+        for text in declared.get(purpose, ())
+    ]
     return Addressing(address_ranges.ranges_of(read, ranges), address_ranges.memberships_of(read))
 
 
 def read_all(judge: Judge, overview: Overview, read: Callable[[Cluster], T]) -> dict[str, T]:
     """Reads all clusters at the same time, and reports those that cannot be read as inconclusive."""
     names = [status.name for status in readable_clusters(judge, overview)]
-    answers, results = at_once({name: partial(read, overview.clusters[name]) for name in names}, READ_TIMEOUT), {}
+    answers = at_once(
+        {name: partial(read, overview.clusters[name]) for name in names}, READ_TIMEOUT
+    )
+    results = {}
     for name in names:
-        if (answer := answers.get(name)) is None or isinstance(answer, Exception):
+        answer = answers.get(name)
+        if answer is None or isinstance(answer, Exception):
             reason = f"could not be read: {answer or f'no response within {READ_TIMEOUT:g} s'}"
             judge.inconclusive(ClusterSubject(name), reason)
         else:
@@ -86,7 +98,9 @@ def read_all(judge: Judge, overview: Overview, read: Callable[[Cluster], T]) -> 
     reads=["servicecidrs.networking.k8s.io"],
 )
 def check_connected_ranges(fleet_overview: Overview, federation_plan: Plan, judge: Judge) -> None:
-    judge_connected(judge, read_all(judge, fleet_overview, partial(_read, federation_plan)), federation_plan)
+    judge_connected(
+        judge, read_all(judge, fleet_overview, partial(_read, federation_plan)), federation_plan
+    )
 
 
 def judge_connected(judge: Judge, clusters: Mapping[str, Addressing], plan: Plan) -> None:
@@ -94,15 +108,21 @@ def judge_connected(judge: Judge, clusters: Mapping[str, Addressing], plan: Plan
         pair = ObjectRef.for_name(f"clusters {first} and {second}")
         networks = list(_networks(clusters, first, second, plan))
         if not networks:
-            judge.skipped(pair, "no connection is known; declare one under `networks` in the federation plan")
+            judge.skipped(
+                pair, "no connection is known; declare one under `networks` in the federation plan"
+            )
             continue
+
         routed = {purpose for _, purposes in networks for purpose in purposes}
         connection = f"connected by {' and '.join(sorted({name for name, _ in networks}))}"
-        overlaps = address_ranges.overlaps_between(clusters[first].ranges, clusters[second].ranges, routed)
+        overlaps = address_ranges.overlaps_between(
+            clusters[first].ranges, clusters[second].ranges, routed
+        )
         unknown = [
             f"the {NOUNS[purpose]} of {name} is unknown; {DECLARE}"
             for name in (first, second)
-            for purpose in sorted(routed - clusters[name].purposes - {"load-balancers"})  # pools are optional
+            # pools are optional.
+            for purpose in sorted(routed - clusters[name].purposes - {"load-balancers"})
         ]
         unknown += [*clusters[first].invalid, *clusters[second].invalid]
         if overlaps:
@@ -111,7 +131,11 @@ def judge_connected(judge: Judge, clusters: Mapping[str, Addressing], plan: Plan
         elif unknown:
             judge.inconclusive(pair, unknown[0])
         else:
-            judge.passed(pair, f"{connection}; no routed range ({', '.join(sorted(routed))}) overlaps another")
+            judge.passed(
+                pair,
+                f"{connection}; no routed range ({', '.join(sorted(routed))}) overlaps another",
+            )
+
     if not judge.findings:
         raise NotEvaluated("there is only one cluster")
 
@@ -123,6 +147,7 @@ def _networks(
     for network in plan.networks:
         if {first, second} <= {*network.clusters}:
             yield "a network of the federation plan", network.routes
+
     for a in clusters[first].memberships:
         for b in clusters[second].memberships:
             if a.network == b.network and (a.id in b.peers or b.id in a.peers):
@@ -135,7 +160,13 @@ def _networks(
     severity="high",
     why="Once a pod and a Service get the same address, the pod's traffic goes to the Service.",
     remedy="Add a pool in an unused range, and move the pods or load balancers to it before you remove the old pool.",
-    causes=[Cause("cluster-ranges-overlap", "broken", "{object} {uses|use} one address range for two purposes")],
+    causes=[
+        Cause(
+            "cluster-ranges-overlap",
+            "broken",
+            "{object} {uses|use} one address range for two purposes",
+        )
+    ],
     reads=["servicecidrs.networking.k8s.io"],
 )
 def check_cluster_ranges(fleet_overview: Overview, federation_plan: Plan, judge: Judge) -> None:
@@ -151,9 +182,15 @@ def judge_each(judge: Judge, clusters: Mapping[str, Addressing]) -> None:
     ]
     judge.table("ranges", rows)
     for name, addressing in clusters.items():
-        label, nouns = ClusterSubject(name), [NOUNS[purpose] for purpose in NOUNS if purpose in addressing.purposes]
-        if overlaps := address_ranges.overlaps_within(addressing.ranges):
-            judge.failed(label, seen=_listed([f"the {a} overlaps the {b}" for a, b in overlaps]), code=_code(overlaps))
+        label = ClusterSubject(name)
+        nouns = [NOUNS[purpose] for purpose in NOUNS if purpose in addressing.purposes]
+        overlaps = address_ranges.overlaps_within(addressing.ranges)
+        if overlaps:
+            judge.failed(
+                label,
+                seen=_listed([f"the {a} overlaps the {b}" for a, b in overlaps]),
+                code=_code(overlaps),
+            )
         elif addressing.invalid:
             judge.inconclusive(label, addressing.invalid[0])
         elif len(nouns) < 2:
@@ -169,38 +206,62 @@ def judge_each(judge: Judge, clusters: Mapping[str, Addressing]) -> None:
     severity="high",
     why="DNS records and firewalls name the requested address, and only one of two Services gets a shared port.",
     remedy="Request a free address in the way that the provider supports; some ignore spec.loadBalancerIP.",
-    causes=[Cause("load-balancer-address", "broken", "{object} {does|do} not have the intended address")],
+    causes=[
+        Cause("load-balancer-address", "broken", "{object} {does|do} not have the intended address")
+    ],
 )
 def check_assigned_addresses(fleet_overview: Overview, federation_plan: Plan, judge: Judge) -> None:
-    services = read_all(judge, fleet_overview, lambda cluster: cluster.snapshot.of_kind("", "Service"))
+    services = read_all(
+        judge, fleet_overview, lambda cluster: cluster.snapshot.of_kind("", "Service")
+    )
     judge_assigned(judge, services, federation_plan)
 
 
 def judge_assigned(judge: Judge, services: Mapping[str, list[Object]], plan: Plan) -> None:
     """Separate networks may use the same private address, so only connected clusters are compared."""
-    networks = [{*network.clusters} for network in plan.networks if "load-balancers" in network.routes]
+    networks = [
+        {*network.clusters} for network in plan.networks if "load-balancers" in network.routes
+    ]
     users: dict[str, list[tuple[str, str]]] = {}
-    for name, service in ((cluster, obj) for cluster, objects in services.items() for obj in objects):
-        spec, ingress = service["spec"], value_at(service, "status.loadBalancer.ingress")
+    for name, service in (
+        (cluster, obj) for cluster, objects in services.items() for obj in objects
+    ):
+        spec = service["spec"]
+        ingress = value_at(service, "status.loadBalancer.ingress")
         if spec.get("type") != "LoadBalancer" or not ingress:
             continue
-        description, problems = f"{subject(service)} in {name}", dict[str, str]()
+
+        description = f"{subject(service)} in {name}"
+        problems = dict[str, str]()
         addresses = [entry["ip"] for entry in ingress if entry.get("ip")]
         if addresses and spec.get("loadBalancerIP") not in {None, "", *addresses}:
-            problems["other-address"] = f"it requests {spec['loadBalancerIP']}, but has {', '.join(addresses)}"
-        sockets = (f"{a} {port['protocol']}/{port['port']}" for a in addresses for port in spec.get("ports") or ())
+            problems["other-address"] = (
+                f"it requests {spec['loadBalancerIP']}, but has {', '.join(addresses)}"
+            )
+
+        sockets = (
+            f"{a} {port['protocol']}/{port['port']}"
+            for a in addresses
+            for port in spec.get("ports") or ()
+        )
         for socket in dict.fromkeys(sockets):
             for cluster, user in users.setdefault(socket, []):
                 if cluster == name or any({cluster, name} <= network for network in networks):
                     problems["shared-address"] = f"{user} also has {socket}"
             users[socket].append((name, description))
-        observation = "; ".join(problems.values()) or f"it has {', '.join(addresses) or 'a host name'}"
+
+        observation = (
+            "; ".join(problems.values()) or f"it has {', '.join(addresses) or 'a host name'}"
+        )
         code = cause_code("load-balancer-address", problems)
         judge.that(not problems, description, seen=observation, code=code, about=service)
+
     require(judge.findings, "load balancer with an address")
 
 
-def judge_mistakes(judge: Judge, obj: Object, mistakes: Iterable[Finding], cluster: str = "") -> None:
+def judge_mistakes(
+    judge: Judge, obj: Object, mistakes: Iterable[Finding], cluster: str = ""
+) -> None:
     """Reports the mistakes that lint rules found in an object of a cluster. Notes do not count."""
     errors = [mistake for mistake in mistakes if severity_of(mistake) != "note"]
     judge.that(
@@ -214,7 +275,9 @@ def judge_mistakes(judge: Judge, obj: Object, mistakes: Iterable[Finding], clust
 
 
 def _listed(texts: list[str]) -> str:
-    return "; ".join(texts[:LISTED]) + (f"; and {len(texts) - LISTED} more" if texts[LISTED:] else "")
+    return "; ".join(texts[:LISTED]) + (
+        f"; and {len(texts) - LISTED} more" if texts[LISTED:] else ""
+    )
 
 
 def _code(overlaps: Iterable[tuple[AddressRange, AddressRange]]) -> str:

@@ -60,7 +60,10 @@ def query_endpoints(fleet_state: Overview, leads: Iterable[ResolvedName]) -> lis
     endpoints = [*_servers(fleet_state), *_services(leads)]
     requests = [endpoint.order for endpoint in endpoints if endpoint.order is not None]
     replies = iter(ask(requests, times=TIMES))
-    return [EndpointReplies(endpoint, next(replies) if endpoint.order is not None else None) for endpoint in endpoints]
+    return [
+        EndpointReplies(endpoint, next(replies) if endpoint.order is not None else None)
+        for endpoint in endpoints
+    ]
 
 
 def _servers(fleet_state: Overview) -> Iterator[Endpoint]:
@@ -69,6 +72,7 @@ def _servers(fleet_state: Overview) -> Iterator[Endpoint]:
         if status.name not in fleet_state.clusters:
             yield Endpoint(title, WITHIN, problem=status.failure)
             continue
+
         try:
             yield _server(title, fleet_state.clusters[status.name])
         except K8shaError as error:
@@ -83,15 +87,20 @@ def _server(title: str, cluster: Cluster) -> Endpoint:
         return Endpoint(title, WITHIN, problem="the connection goes through a proxy")
     if cluster_entry.get("insecure-skip-tls-verify"):
         return Endpoint(title, WITHIN, problem="its context trusts any certificate")
+
     ca_file = cluster_entry.get("certificate-authority")
     if cluster_entry.get("certificate-authority-data"):
         file = cluster.private / f"{nonce('ca')}.crt"
         file.write_bytes(base64.b64decode(cluster_entry["certificate-authority-data"]))
         ca_file = str(file)
-    request = Target(f"{str(cluster_entry.get('server', '')).rstrip('/')}{LIVE}", status=ANSWERED).describe()
+
+    request = Target(
+        f"{str(cluster_entry.get('server', '')).rstrip('/')}{LIVE}", status=ANSWERED
+    ).describe()
     request["ca"] = ca_file or ""
     if cluster_entry.get("tls-server-name"):
         request |= {"addresses": [request["host"]], "host": cluster_entry["tls-server-name"]}
+
     return Endpoint(title, WITHIN, request)
 
 
@@ -103,7 +112,10 @@ def _services(resolved_names: Iterable[ResolvedName]) -> Iterator[Endpoint]:
         if resolved.problem:
             consequence = "there may be further addresses" if resolved.addresses else "no address"
             problem = f"{consequence}: {resolved.problem}"
-            yield Endpoint(f"{target.name} by {resolved.asked}", resolved.service.within, problem=problem)
+            yield Endpoint(
+                f"{target.name} by {resolved.asked}", resolved.service.within, problem=problem
+            )
+
         for address in resolved.addresses:
             request = {**target.describe(), "addresses": [address]}
             endpoint = Endpoint(f"{target.name} at {address}", resolved.service.within, request)
@@ -129,6 +141,7 @@ def judge_health(judge: Judge, visits: Iterable[EndpointReplies]) -> None:
         if result.replies is None:
             judge.inconclusive(result.endpoint.ref, result.endpoint.problem)
             continue
+
         worst = result.replies.worst
         outcome = f"{worst.outcome}: {worst.detail}" if worst.detail else str(worst.outcome)
         if worst.outcome is Outcome.MISSED:
@@ -153,10 +166,16 @@ def judge_latency(judge: Judge, visits: Iterable[EndpointReplies]) -> None:
     inconclusive."""
     for result in visits:
         if result.replies is None or result.replies.worst.outcome is not Outcome.OK:
-            judge.inconclusive(result.endpoint.ref, "its requests did not succeed, so no latency was measured")
+            judge.inconclusive(
+                result.endpoint.ref, "its requests did not succeed, so no latency was measured"
+            )
             continue
-        took, allowed = result.replies.latency, result.endpoint.within
+
+        took = result.replies.latency
+        allowed = result.endpoint.within
         latencies = [reply.seconds for reply in result.replies]
-        judge.measure(f"latency of {result.endpoint.name}", took, "s", min(latencies), max(latencies))
+        judge.measure(
+            f"latency of {result.endpoint.name}", took, "s", min(latencies), max(latencies)
+        )
         observation = f"answers in {1000 * took:.0f} ms, {1000 * allowed:.0f} ms allowed"
         judge.that(took <= allowed, result.endpoint.ref, seen=observation, code="latency-too-high")

@@ -35,8 +35,12 @@ def scope_of(cluster: Cluster) -> Scope:
 
     @cache
     def objects(group: str, kind: str) -> list[Object]:
-        served = next((entry for entry in cluster.kinds if (entry.group, entry.kind) == (group, kind)), None)
-        return cluster.resource(served.api_version, kind).list() if served else []
+        served = next(
+            (entry for entry in cluster.kinds if (entry.group, entry.kind) == (group, kind)), None
+        )
+        if not served:
+            return []
+        return cluster.resource(served.api_version, kind).list()
 
     return Scope(objects)
 
@@ -54,11 +58,14 @@ def judge_objects(judge: Judge, cluster: Cluster, rules: Rules, description: str
                 if not isinstance(problem, Problem) and problem.severity == "note":
                     continue
                 message = str(problem) if isinstance(problem, Problem) else problem.seen
-                judge.failed(obj, seen=message, remedy=problem.remedy, code=problem.code, namespace=namespace)
+                judge.failed(
+                    obj, seen=message, remedy=problem.remedy, code=problem.code, namespace=namespace
+                )
         except NoStatus as reason:
             judge.inconclusive(obj, str(reason))
         except Skipped as reason:
             judge.skipped(obj, str(reason))
+
         if len(judge.findings) == before:
             judge.passed(obj, "no problems found")
 
@@ -71,7 +78,9 @@ def unmet(obj: Object, *types: str, remedy: str = "") -> Iterator[Problem]:
         if not state:
             raise NoStatus(f"no controller has set the condition {name}")
         if state.get("status") != "True":
-            reason = ": ".join(filter(None, [state.get("reason"), redact_text(state.get("message"))]))
+            reason = ": ".join(
+                filter(None, [state.get("reason"), redact_text(state.get("message"))])
+            )
             message = f"{name} is {state.get('status')}" + (f" ({reason[:300]})" if reason else "")
             yield Problem(message, f"condition:{name}", remedy=remedy)
             return

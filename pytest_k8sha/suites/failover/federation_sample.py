@@ -19,9 +19,23 @@ from pytest_k8sha.core.wait import parallel_map
 from pytest_k8sha.disaster_recovery.backup.manifests.backup import Key
 from pytest_k8sha.disaster_recovery.failover.plan import Loss, Member
 from pytest_k8sha.disaster_recovery.failover.scenarios import cluster_faults
-from pytest_k8sha.disaster_recovery.multicluster.engines import ClusterOverride, customize_for_cluster
-from pytest_k8sha.disaster_recovery.multicluster.hub import Feature, HubEngine, Placement, members_of
-from pytest_k8sha.disaster_recovery.multicluster.propagation import LOAD, NOTE, Arrival, measure_arrival, missing
+from pytest_k8sha.disaster_recovery.multicluster.engines import (
+    ClusterOverride,
+    customize_for_cluster,
+)
+from pytest_k8sha.disaster_recovery.multicluster.hub import (
+    Feature,
+    HubEngine,
+    Placement,
+    members_of,
+)
+from pytest_k8sha.disaster_recovery.multicluster.propagation import (
+    LOAD,
+    NOTE,
+    Arrival,
+    measure_arrival,
+    missing,
+)
 from pytest_k8sha.faults.chaos.engine import Observation
 from pytest_k8sha.faults.chaos.engine import Plan as FaultPlan
 from pytest_k8sha.faults.chaos.spec import COMPONENTS, ExperimentSpec
@@ -60,50 +74,86 @@ class Sample:
 
     def submit(self, placement: Placement, replicas: int, *, runs: bool) -> float:
         """Asks the engine for a new revision of the objects, and returns when that request began."""
-        labels, meta = {"app": LOAD}, {"name": LOAD, "namespace": self.namespace}
+        labels = {"app": LOAD}
+        meta = {"name": LOAD, "namespace": self.namespace}
         container = {
             "name": "pause",
             "image": self.plan.image,
-            "resources": {part: {"cpu": "10m", "memory": "16Mi"} for part in ("requests", "limits")},
-            "securityContext": {"allowPrivilegeEscalation": False, "capabilities": {"drop": ["ALL"]}},
+            "resources": {
+                part: {"cpu": "10m", "memory": "16Mi"} for part in ("requests", "limits")
+            },
+            "securityContext": {
+                "allowPrivilegeEscalation": False,
+                "capabilities": {"drop": ["ALL"]},
+            },
         }
-        security = {"runAsNonRoot": True, "runAsUser": 65535, "seccompProfile": {"type": "RuntimeDefault"}}
-        pod = pod_ids.admissible({"securityContext": security, "containers": [container]}, *self.members.values())
+        security = {
+            "runAsNonRoot": True,
+            "runAsUser": 65535,
+            "seccompProfile": {"type": "RuntimeDefault"},
+        }
+        pod = pod_ids.admissible(
+            {"securityContext": security, "containers": [container]}, *self.members.values()
+        )
         template = {"metadata": {"labels": labels}, "spec": pod}
         spec = {"replicas": replicas, "selector": {"matchLabels": labels}, "template": template}
         data = {"revision": nonce("revision"), "cluster": "none"}
         paused = {} if runs else {"paused": True}
         self.placement = placement
         self.objects = [
-            {"apiVersion": "v1", "kind": "ConfigMap", "metadata": {**meta, "name": NOTE}, "data": data},
-            {"apiVersion": "apps/v1", "kind": "Deployment", "metadata": meta, "spec": {**spec, **paused}},
+            {
+                "apiVersion": "v1",
+                "kind": "ConfigMap",
+                "metadata": {**meta, "name": NOTE},
+                "data": data,
+            },
+            {
+                "apiVersion": "apps/v1",
+                "kind": "Deployment",
+                "metadata": meta,
+                "spec": {**spec, **paused},
+            },
         ]
         if placement.importers:
             service = {"selector": labels, "ports": [{"port": 80}]}
-            self.objects.append({"apiVersion": "v1", "kind": "Service", "metadata": meta, "spec": service})
+            self.objects.append(
+                {"apiVersion": "v1", "kind": "Service", "metadata": meta, "spec": service}
+            )
+
         began = clock.now()
         self.engine.distribute([_namespace(self.namespace), *self.objects], placement)
         return began
 
     def find(self, cluster: str, manifest: Object) -> Object | None:
         key = Key.of(manifest)
-        return self.members[cluster].resource(manifest["apiVersion"], key.kind).find(key.name, key.namespace)
+        return (
+            self.members[cluster]
+            .resource(manifest["apiVersion"], key.kind)
+            .find(key.name, key.namespace)
+        )
 
     def difference(self, cluster: str) -> str:
         """Returns the first difference between a cluster and the last request; empty if there is none."""
         for manifest in self.objects:
-            actual, key = self.find(cluster, manifest), Key.of(manifest)
+            actual = self.find(cluster, manifest)
+            key = Key.of(manifest)
             if cluster not in self.placement.clusters:
                 if actual is not None:
                     return f"{key} exists, but is not placed there"
             elif actual is None:
                 return f"{key} does not exist"
-            elif path := missing(customize_for_cluster(manifest, cluster, self.placement.overrides), actual):
+            elif path := missing(
+                customize_for_cluster(manifest, cluster, self.placement.overrides), actual
+            ):
                 return f"{key} differs from the desired state at {path}"
         return ""
 
     def ready_pods(self, cluster: str) -> list[Object]:
-        return [pod for pod in self.members[cluster].resource("v1", "Pod").list(self.namespace) if is_serving(pod)]
+        return [
+            pod
+            for pod in self.members[cluster].resource("v1", "Pod").list(self.namespace)
+            if is_serving(pod)
+        ]
 
     def replicas(self, cluster: str) -> tuple[int, int]:
         """Returns the number of replicas that a cluster's Deployment asks for, and the number that are ready."""
@@ -116,7 +166,8 @@ class Sample:
         if [sum(column) for column in zip(*counts.values(), strict=True)] == [total, total]:
             return ""
         states = (
-            f"{name} has {desired} replicas, of which {ready} are ready" for name, (desired, ready) in counts.items()
+            f"{name} has {desired} replicas, of which {ready} are ready"
+            for name, (desired, ready) in counts.items()
         )
         return f"{total} expected, but {' and '.join(states)}"
 
@@ -125,7 +176,9 @@ class Sample:
 
     def wait_for_each(self, lacks: Callable[[str], str], began: float) -> dict[str, Arrival]:
         names = list(self.members)
-        arrivals = parallel_map(lambda name: self.wait(partial(lacks, name), began), names, workers=len(names))
+        arrivals = parallel_map(
+            lambda name: self.wait(partial(lacks, name), began), names, workers=len(names)
+        )
         return dict(zip(names, arrivals, strict=True))
 
     def prepare(self, lacks: Callable[[str], str], began: float) -> None:
@@ -133,7 +186,9 @@ class Sample:
         for name, arrival in self.wait_for_each(lacks, began).items():
             if not arrival.after.bounded:
                 problem = f"the trial's workload did not start in {name}: {arrival.problem or arrival.lacks}"
-                raise Inconclusive(problem + self.reported(name), remedy="FLT-FED-001 and FLT-FED-002 judge that")
+                raise Inconclusive(
+                    problem + self.reported(name), remedy="FLT-FED-001 and FLT-FED-002 judge that"
+                )
 
     def reported(self, cluster: str) -> str:
         return f"; the engine {self.engine.name} reports: {self.engine.status().get(cluster) or 'no problem'}"
@@ -148,14 +203,22 @@ def temporary_sample(engine: FederationEngine, feature: Feature | None = None) -
     """Raises `NotEvaluated` without an engine that has a hub and the feature. Deletes the objects after the block."""
     if not isinstance(engine, HubEngine):
         problem = f"the engine {engine.name} has no hub"
-        raise NotEvaluated(problem, remedy="name an engine in the federation plan: see docs/multi-cluster.md")
+        raise NotEvaluated(
+            problem, remedy="name an engine in the federation plan: see docs/multi-cluster.md"
+        )
+
     distinct(engine.clusters)
     members = members_of(engine, engine.clusters)
     if feature:
         engine.require(feature)
-    if unknown := sorted(members.keys() - set(engine.members())):
+
+    unknown = sorted(members.keys() - set(engine.members()))
+    if unknown:
         problem = f"the hub {engine.hub.name} has no member {', '.join(map(engine.id_of, unknown))}"
-        raise Inconclusive(problem, remedy="give the hub's name for the cluster under `ids` in the federation plan")
+        raise Inconclusive(
+            problem, remedy="give the hub's name for the cluster under `ids` in the federation plan"
+        )
+
     sample = Sample(engine, members, nonce("k8sha-share"))
     try:
         yield sample
@@ -164,15 +227,31 @@ def temporary_sample(engine: FederationEngine, feature: Feature | None = None) -
 
 
 def judge_time(
-    judge: Judge, subject: str, arrival: Arrival, limit: float, code: str, *, note: str = "", remedy: str = ""
+    judge: Judge,
+    subject: str,
+    arrival: Arrival,
+    limit: float,
+    code: str,
+    *,
+    note: str = "",
+    remedy: str = "",
 ) -> bool:
     """Compares the time until a state was reached with its limit. Returns whether the state was reached at all."""
-    after, step = arrival.after, ObjectRef.for_name(subject)
-    judge.measure(subject, after.hi if after.bounded else after.lo, "s", after.lo, after.hi if after.bounded else None)
+    after = arrival.after
+    step = ObjectRef.for_name(subject)
+    judge.measure(
+        subject,
+        after.hi if after.bounded else after.lo,
+        "s",
+        after.lo,
+        after.hi if after.bounded else None,
+    )
     description = f"done after {after} s, {limit:g} s allowed"
     if not after.bounded:
         description = f"not done after {after.lo:.1f} s, {limit:g} s allowed: {arrival.lacks}{note}"
-    if (verdict := arrival.verdict(limit)) is Verdict.INCONCLUSIVE:
+
+    verdict = arrival.verdict(limit)
+    if verdict is Verdict.INCONCLUSIVE:
         judge.inconclusive(step, arrival.problem or description)
     else:
         judge.that(verdict is Verdict.PASSED, step, seen=description, code=code, remedy=remedy)
@@ -193,21 +272,29 @@ class _PlannedOutage(cluster_faults.SiteEngine):
             self._cluster.client.request("GET", "/api/v1/namespaces/kube-system", timeout=3.0)
         except (TransportError, ApiError) as error:
             is_down = isinstance(error, TransportError) or error.status >= 500
-            return Observation(not should_answer if is_down else None, f"the API of {self._cluster.name}: {error}")
+            return Observation(
+                not should_answer if is_down else None, f"the API of {self._cluster.name}: {error}"
+            )
         return Observation(should_answer, f"the API of {self._cluster.name} answers")
 
 
 def outage(cluster: Cluster, plan: Plan) -> cluster_faults.Losing:
     """Returns the experiment that takes a cluster down. Raises `NotEvaluated` if nothing can do that."""
-    title, folder = f"the loss of cluster {cluster.name}", Path.cwd()
-    if (commands := plan.outages.get(cluster.name)) is not None:
+    title = f"the loss of cluster {cluster.name}"
+    folder = Path.cwd()
+    commands = plan.outages.get(cluster.name)
+    if commands is not None:
         part = cluster_faults.Part("cluster", title, actions=("path",))
         loss = Loss(lose=commands.lose, restore=commands.restore, shows=cluster.client.server)
         experiment = cluster_faults.experiment(cluster, Member(priority=1, path=loss), part, folder)
         experiment.engine = _PlannedOutage(cluster, part, {"path": loss}, folder)
         return experiment
+
     if cluster.provider.faults(cluster.state) is None:
         remedy = f"add outages: {{{cluster.name}: {{lose: COMMAND, restore: COMMAND}}}} to the federation plan"
-        raise NotEvaluated(f"k8sha cannot stop cluster {cluster.name}, which it did not create", remedy=remedy)
+        raise NotEvaluated(
+            f"k8sha cannot stop cluster {cluster.name}, which it did not create", remedy=remedy
+        )
+
     part = cluster_faults.Part("cluster", title, COMPONENTS)
     return cluster_faults.experiment(cluster, Member(priority=1), part, folder)

@@ -13,11 +13,21 @@ from pytest_k8sha.clusters.kube.objects import labels_of, name_of, value_at
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import Inconclusive
 from pytest_k8sha.disaster_recovery.multicluster.hub import Placement
-from pytest_k8sha.disaster_recovery.multicluster.propagation import CHANGE_CONTROLS, LOAD, NOTE, measure_arrival
+from pytest_k8sha.disaster_recovery.multicluster.propagation import (
+    CHANGE_CONTROLS,
+    LOAD,
+    NOTE,
+    measure_arrival,
+)
 from pytest_k8sha.faults.probes.interval import Interval
 from pytest_k8sha.rules.catalogue import Cause, check
 from pytest_k8sha.rules.judge import about
-from pytest_k8sha.suites.failover.federation_sample import Sample, judge_time, outage, temporary_sample
+from pytest_k8sha.suites.failover.federation_sample import (
+    Sample,
+    judge_time,
+    outage,
+    temporary_sample,
+)
 
 if TYPE_CHECKING:
     from pytest_k8sha.disaster_recovery.multicluster.engines import FederationEngine
@@ -30,21 +40,28 @@ REBALANCE_INTERVAL = 10.0
 
 trial = partial(check, controls=CHANGE_CONTROLS, clusters=3)
 
-_placement_trial = partial(trial, impact="exercise", causes=[Cause("federation-does-not-follow-placement")])
+_placement_trial = partial(
+    trial, impact="exercise", causes=[Cause("federation-does-not-follow-placement")]
+)
 
 
-def _judge_each(judge: Judge, sample: Sample, step: str, lacks: Callable[[str], str], began: float, code: str) -> bool:
+def _judge_each(
+    judge: Judge, sample: Sample, step: str, lacks: Callable[[str], str], began: float, code: str
+) -> bool:
     """Judges the time until each member has a state. Returns whether all of them reached it."""
-    arrivals, limit = sample.wait_for_each(lacks, began), sample.limit
+    arrivals = sample.wait_for_each(lacks, began)
+    limit = sample.limit
     for name, arrival in arrivals.items():
         note = "" if arrival.after.bounded else sample.reported(name)
         judge_time(judge, f"{step} in cluster {name}", arrival, limit, code, note=note)
+
     return all(arrival.after.bounded for arrival in arrivals.values())
 
 
 def _first_problem(sample: Sample, lacks: Callable[[str], str]) -> dict[str, str]:
     """Polls the members for the plan's steady time, and returns the first problem of each; empty if it had none."""
-    problems, deadline = dict.fromkeys(sample.members, ""), clock.Deadline(sample.plan.propagation.steady)
+    problems = dict.fromkeys(sample.members, "")
+    deadline = clock.Deadline(sample.plan.propagation.steady)
     while True:
         problems = {name: problem or lacks(name) for name, problem in problems.items()}
         if deadline.passed:
@@ -79,10 +96,13 @@ def check_placement(federation_engine: FederationEngine, judge: Judge) -> None:
             began = sample.submit(Placement(chosen, sample.overrides(chosen)), 2, runs=False)
             if not _judge_each(judge, sample, step, sample.difference, began, "not-as-placed"):
                 return
+
             for name, problem in _first_problem(sample, sample.difference).items():
                 if problem:
                     judge.failed(
-                        f"{step} in cluster {name}", seen=f"it was right, and then {problem}", code="not-steady"
+                        f"{step} in cluster {name}",
+                        seen=f"it was right, and then {problem}",
+                        code="not-steady",
                     )
 
 
@@ -97,7 +117,14 @@ def check_weights(federation_engine: FederationEngine, judge: Judge) -> None:
     with temporary_sample(federation_engine, "weights") as sample:
         names = list(sample.members)
         for step, heavy in (("weights", names[0]), ("new weights", names[-1])):
-            if not _judge_each(judge, sample, step, partial(_share, sample), _divide(sample, heavy), "not-as-weighted"):
+            if not _judge_each(
+                judge,
+                sample,
+                step,
+                partial(_share, sample),
+                _divide(sample, heavy),
+                "not-as-weighted",
+            ):
                 return
 
 
@@ -116,14 +143,19 @@ class MemberLoss:
 def lose_member(engine: FederationEngine) -> MemberLoss:
     """Takes down the member with the most replicas until they are ready elsewhere or the RTO is missed."""
     with temporary_sample(engine, "weights") as sample:
-        plan, names = sample.plan, list(sample.members)
+        plan = sample.plan
+        names = list(sample.members)
         lost = next((name for name in names if name in plan.outages), names[0])
         experiment = outage(sample.members[lost], plan)
         sample.prepare(partial(_share, sample), _divide(sample, lost))
-        total, survivors = sample.objects[1]["spec"]["replicas"], [name for name in names if name != lost]
+        total = sample.objects[1]["spec"]["replicas"]
+        survivors = [name for name in names if name != lost]
         with experiment.running():
             began, ended = experiment.engine.span
-            moved = measure_arrival(partial(sample.miscount, total, *survivors), began, plan.rto + ended - began)
+            moved = measure_arrival(
+                partial(sample.miscount, total, *survivors), began, plan.rto + ended - began
+            )
+
         # The member went down at some moment during the injection.
         moved = replace(moved, after=(moved.after - Interval(0.0, ended - began)).at_least(0.0))
         returns = {}
@@ -131,7 +163,10 @@ def lose_member(engine: FederationEngine) -> MemberLoss:
             returns["total"] = sample.wait(partial(sample.miscount, total, *names), clock.now())
         if moved.after.bounded and returns["total"].after.bounded:
             returns["weights"] = _rebalance(sample)
-        return MemberLoss(lost, plan.rto, plan.propagation.within, sample.engine.failover_remedy, moved, returns)
+
+        return MemberLoss(
+            lost, plan.rto, plan.propagation.within, sample.engine.failover_remedy, moved, returns
+        )
 
 
 def _rebalance(sample: Sample) -> Arrival:
@@ -174,7 +209,9 @@ def check_member_loss(member_loss: MemberLoss, judge: Judge) -> None:
 )
 def check_member_return(member_loss: MemberLoss, judge: Judge) -> None:
     if not member_loss.returns:
-        raise Inconclusive(f"no replicas were seen to move off cluster {member_loss.member}; see FLT-FED-003")
+        raise Inconclusive(
+            f"no replicas were seen to move off cluster {member_loss.member}; see FLT-FED-003"
+        )
     for step, arrival in member_loss.returns.items():
         subject = f"{step} after the return of cluster {member_loss.member}"
         judge_time(judge, subject, arrival, member_loss.within, f"wrong-{step}")
@@ -189,19 +226,33 @@ def check_member_return(member_loss: MemberLoss, judge: Judge) -> None:
 )
 def check_drift(federation_engine: FederationEngine, judge: Judge) -> None:
     with temporary_sample(federation_engine) as sample:
-        names, namespace = list(sample.members), sample.namespace
-        sample.prepare(sample.difference, sample.submit(Placement(names, sample.overrides(names)), 2, runs=False))
-        sample.delay, began = sample.engine.resync_period, clock.now()
+        names = list(sample.members)
+        namespace = sample.namespace
+        sample.prepare(
+            sample.difference,
+            sample.submit(Placement(names, sample.overrides(names)), 2, runs=False),
+        )
+        sample.delay = sample.engine.resync_period
+        began = clock.now()
         for cluster in sample.members.values():
-            note = cluster.resource("v1", "ConfigMap").patch(NOTE, {"data": {"cluster": "drift"}}, namespace)
-            load = cluster.resource("apps/v1", "Deployment").patch(LOAD, {"spec": {"replicas": 1}}, namespace)
+            note = cluster.resource("v1", "ConfigMap").patch(
+                NOTE, {"data": {"cluster": "drift"}}, namespace
+            )
+            load = cluster.resource("apps/v1", "Deployment").patch(
+                LOAD, {"spec": {"replicas": 1}}, namespace
+            )
             if (note["data"]["cluster"], load["spec"]["replicas"]) != ("drift", 1):
-                raise Inconclusive(f"cluster {cluster.name} did not store the change, so there is no drift to undo")
+                raise Inconclusive(
+                    f"cluster {cluster.name} did not store the change, so there is no drift to undo"
+                )
+
         if _judge_each(judge, sample, "undoing an edit", sample.difference, began, "drift-stays"):
             began = clock.now()
             for cluster in sample.members.values():
                 cluster.resource("v1", "ConfigMap").delete(NOTE, namespace)
-            _judge_each(judge, sample, "undoing a deletion", sample.difference, began, "drift-stays")
+            _judge_each(
+                judge, sample, "undoing a deletion", sample.difference, began, "drift-stays"
+            )
 
 
 @trial(
@@ -217,14 +268,18 @@ def check_hub_loss(federation_engine: FederationEngine, judge: Judge) -> None:
     """Afterwards a change must arrive again, and the engine must not have recreated the workload."""
     judge = about(judge, None)
     with temporary_sample(federation_engine) as sample:
-        experiment, placement = outage(sample.engine.hub, sample.plan), Placement(list(sample.members))
+        experiment = outage(sample.engine.hub, sample.plan)
+        placement = Placement(list(sample.members))
 
         def lacks(cluster: str) -> str:
             return sample.difference(cluster) or sample.miscount(2, cluster)
 
         def uids() -> dict[str, str]:
             deployments = {name: sample.find(name, sample.objects[1]) for name in sample.members}
-            return {name: value_at(deployment, "metadata.uid") or "" for name, deployment in deployments.items()}
+            return {
+                name: value_at(deployment, "metadata.uid") or ""
+                for name, deployment in deployments.items()
+            }
 
         sample.prepare(lacks, sample.submit(placement, 2, runs=True))
         before = uids()
@@ -235,12 +290,28 @@ def check_hub_loss(federation_engine: FederationEngine, judge: Judge) -> None:
                     cluster.resource("v1", "Pod").delete(name_of(pod), sample.namespace)
             arrivals = sample.wait_for_each(lacks, began)
             problems = _first_problem(sample, lacks)
+
         for name, arrival in arrivals.items():
             subject = f"replacing a pod without the hub in cluster {name}"
-            if judge_time(judge, subject, arrival, sample.plan.propagation.within, "needs-hub") and problems[name]:
-                judge.failed(subject, seen=f"the pod was replaced, and then {problems[name]}", code="not-steady")
+            if (
+                judge_time(judge, subject, arrival, sample.plan.propagation.within, "needs-hub")
+                and problems[name]
+            ):
+                judge.failed(
+                    subject,
+                    seen=f"the pod was replaced, and then {problems[name]}",
+                    code="not-steady",
+                )
+
         began = sample.submit(placement, 2, runs=True)
-        _judge_each(judge, sample, "a change after the hub's return", sample.difference, began, "hub-not-back")
+        _judge_each(
+            judge,
+            sample,
+            "a change after the hub's return",
+            sample.difference,
+            began,
+            "hub-not-back",
+        )
         for name, uid in uids().items():
             if uid != before[name]:
                 observation = "its Deployment was deleted during or after the outage of the hub"
@@ -262,16 +333,22 @@ def check_discovery(federation_engine: FederationEngine, judge: Judge) -> None:
         def lacks(replicas: int, cluster: str) -> str:
             if cluster == exporter:
                 return sample.miscount(replicas, exporter)
+
             expected = {pod["status"].get("podIP") for pod in sample.ready_pods(exporter)}
             actual = _endpoints(sample, cluster)
             if len(expected) == replicas and actual == expected:
                 return ""
-            matching = f"{len(actual & expected)} are among the {len(expected)} ready pods in {exporter}"
+
+            matching = (
+                f"{len(actual & expected)} are among the {len(expected)} ready pods in {exporter}"
+            )
             return f"its Services have {len(actual)} endpoints, of which {matching}"
 
         for step, replicas in (("export", 2), ("scale-down", 1)):
             began = sample.submit(Placement([exporter], importers=importers), replicas, runs=True)
-            if not _judge_each(judge, sample, step, partial(lacks, replicas), began, "endpoints-differ"):
+            if not _judge_each(
+                judge, sample, step, partial(lacks, replicas), began, "endpoints-differ"
+            ):
                 return
 
 
@@ -281,7 +358,9 @@ def _endpoints(sample: Sample, name: str) -> set[str]:
     services = set(map(name_of, cluster.resource("v1", "Service").list(sample.namespace)))
     return {
         address
-        for endpoint_slice in cluster.resource("discovery.k8s.io/v1", "EndpointSlice").list(sample.namespace)
+        for endpoint_slice in cluster.resource("discovery.k8s.io/v1", "EndpointSlice").list(
+            sample.namespace
+        )
         if labels_of(endpoint_slice).get("kubernetes.io/service-name") in services
         for endpoint in endpoint_slice.get("endpoints") or []
         if (endpoint.get("conditions") or {}).get("ready", True)

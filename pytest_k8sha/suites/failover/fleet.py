@@ -13,7 +13,12 @@ from pytest_k8sha.core.errors import Inconclusive
 from pytest_k8sha.core.finding import Subject
 from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.disaster_recovery.multicluster import overview, table
-from pytest_k8sha.disaster_recovery.multicluster.cluster_status import HEALTH, IDENTITY, NODES, ClusterStatus
+from pytest_k8sha.disaster_recovery.multicluster.cluster_status import (
+    HEALTH,
+    IDENTITY,
+    NODES,
+    ClusterStatus,
+)
 from pytest_k8sha.disaster_recovery.multicluster.overview import IMBALANCE, SLOW, SOON, Overview
 from pytest_k8sha.rules.catalogue import Cause, check
 
@@ -23,7 +28,13 @@ if TYPE_CHECKING:
     from pytest_k8sha.clusters.fleet import Fleet
     from pytest_k8sha.rules.judge import Judge
 
-FLEET_CONTROLS = ["SOC2:A1.2", "ISO-27001:A.8.14", "NIST-800-53r5:CP-2", "NIST-800-53r5:CP-10", "DORA:11"]
+FLEET_CONTROLS = [
+    "SOC2:A1.2",
+    "ISO-27001:A.8.14",
+    "NIST-800-53r5:CP-2",
+    "NIST-800-53r5:CP-10",
+    "DORA:11",
+]
 
 READ_TIMEOUT = 20.0
 """Timeout in seconds for reading one cluster: long enough to tell a slow cluster from an unreachable one."""
@@ -34,7 +45,9 @@ _check = partial(check, impact="observe", controls=FLEET_CONTROLS)
 def look(fleet: Fleet) -> Overview:
     """Reads the status of all clusters in parallel. A cluster that did not start counts as unreachable."""
     fleet_state = overview.collect_status(fleet, READ_TIMEOUT)
-    fleet_state.sights += [ClusterStatus(name, failure=problem) for name, problem in fleet.broken.items()]
+    fleet_state.sights += [
+        ClusterStatus(name, failure=problem) for name, problem in fleet.broken.items()
+    ]
     fleet_state.remarks = overview.remarks(fleet_state.sights, clock.epoch())
     fleet_state.clusters = fleet
     return fleet_state
@@ -81,7 +94,10 @@ def quick(judge: Judge, fleet_state: Overview) -> None:
         if delay is None:
             judge.inconclusive(_subject(status), "no latency was measured")
             continue
-        judge.measure(f"latency of {status.name}", delay, "s", min(status.latency), max(status.latency))
+
+        judge.measure(
+            f"latency of {status.name}", delay, "s", min(status.latency), max(status.latency)
+        )
         observation = f"answers in {1000 * delay:.0f} ms, {1000 * SLOW:.0f} ms allowed"
         judge.that(delay <= SLOW, _subject(status), seen=observation, code="high-latency")
 
@@ -102,7 +118,10 @@ def check_health(fleet_overview: Overview, judge: Judge) -> None:
 def healthy(judge: Judge, fleet_state: Overview) -> None:
     """Checks each entry of ``/readyz``, and the Deployments and DaemonSets of kube-system."""
     for status in readable_clusters(judge, fleet_state, HEALTH, has_problem=lambda s: s.failing):
-        summary = ", ".join(status.failing) or "every check of /readyz and every system workload is healthy"
+        summary = (
+            ", ".join(status.failing)
+            or "every check of /readyz and every system workload is healthy"
+        )
         code = cause_code("unhealthy-component", map(_component, status.failing))
         judge.that(not status.failing, _subject(status), seen=summary, code=code)
 
@@ -124,10 +143,16 @@ def ready(judge: Judge, fleet_state: Overview) -> None:
     for status in readable_clusters(judge, fleet_state, NODES, has_problem=lambda s: s.not_ready):
         for node, transition in status.transitional.items():
             reason = f"it is not ready because it is {transition}"
-            judge.skipped(f"Node {node} of {_subject(status)}", reason, about=ObjectRef("Node", node))
+            judge.skipped(
+                f"Node {node} of {_subject(status)}", reason, about=ObjectRef("Node", node)
+            )
+
         if not status.nodes:
-            judge.inconclusive(_subject(status), f"it has no {'ready ' if status.transitional else ''}node")
+            judge.inconclusive(
+                _subject(status), f"it has no {'ready ' if status.transitional else ''}node"
+            )
             continue
+
         summary = f"{len(status.not_ready)} of {len(status.nodes)} nodes are not ready: {', '.join(status.not_ready)}"
         observation = summary if status.not_ready else f"{len(status.nodes)} nodes are ready"
         code = cause_code("node-not-ready", status.not_ready)
@@ -153,9 +178,14 @@ def lasting(judge: Judge, fleet_state: Overview) -> None:
     for status in readable_clusters(judge, fleet_state, ""):
         user = status.short_lived_user
         if user and (len(fleet_state.sights) == 1 or user.startswith(_OWN_ACCOUNTS)):
-            judge.skipped(_subject(status), "this run uses a token that was issued for at most a day")
+            judge.skipped(
+                _subject(status), "this run uses a token that was issued for at most a day"
+            )
         elif status.ends is None:
-            judge.skipped(_subject(status), f"its credentials have no expiry date: {status.credentials or status.sort}")
+            judge.skipped(
+                _subject(status),
+                f"its credentials have no expiry date: {status.credentials or status.sort}",
+            )
         else:
             left = status.ends - now
             summary = f"the {status.credentials} expires in {left / 3600:.1f} h, {SOON / 3600:.0f} h are required"
@@ -183,7 +213,9 @@ def certified(judge: Judge, fleet_state: Overview) -> None:
             judge.skipped(_subject(status), "the connection does not use TLS")
             continue
         summary = f"its certificate expires in {(status.serves - now) / 3600:.1f} h, {SOON / 3600:.0f} h are required"
-        judge.that(status.serves - now >= SOON, _subject(status), seen=summary, code="certificate-expires")
+        judge.that(
+            status.serves - now >= SOON, _subject(status), seen=summary, code="certificate-expires"
+        )
 
 
 @_check(
@@ -193,7 +225,13 @@ def certified(judge: Judge, fleet_state: Overview) -> None:
     why="An operator who fails over needs the same permissions in the other cluster as in this one.",
     remedy="Bind the same roles in every cluster; the table `rights` shows the differences.",
     clusters=2,
-    causes=[Cause("permissions-differ", "loss", "The context of {object} lacks permissions that the others have")],
+    causes=[
+        Cause(
+            "permissions-differ",
+            "loss",
+            "The context of {object} lacks permissions that the others have",
+        )
+    ],
 )
 def check_permissions(fleet_overview: Overview, judge: Judge) -> None:
     alike(judge, fleet_overview)
@@ -207,7 +245,12 @@ def alike(judge: Judge, fleet_state: Overview) -> None:
         missing = overview.missing_permissions(status, statuses)
         summary = f"lacks what other contexts have: {', '.join(missing)}"
         observation = summary if missing else "has every permission that another context has"
-        judge.that(not missing, _subject(status), seen=observation, code=cause_code("missing-permission", missing))
+        judge.that(
+            not missing,
+            _subject(status),
+            seen=observation,
+            code=cause_code("missing-permission", missing),
+        )
 
 
 @_check(
@@ -216,7 +259,13 @@ def alike(judge: Judge, fleet_state: Overview) -> None:
     severity="high",
     why="Traffic cannot be sent to a load balancer without an address.",
     remedy="See the events of the Service, and the quota of the provider's addresses.",
-    causes=[Cause("load-balancer-pending", "broken", "{object} {has|have} a load balancer without an address")],
+    causes=[
+        Cause(
+            "load-balancer-pending",
+            "broken",
+            "{object} {has|have} a load balancer without an address",
+        )
+    ],
 )
 def check_load_balancers(fleet_overview: Overview, judge: Judge) -> None:
     addressed(judge, fleet_overview)
@@ -228,11 +277,19 @@ def addressed(judge: Judge, fleet_state: Overview) -> None:
             judge.skipped(_subject(status), "it has no load balancer")
         elif not status.addressless:
             judge.passed(_subject(status), f"{status.balancers} have an address")
+
         for path in status.addressless:
             namespace, _, name = path.partition("/")
-            service = Subject(f"Service {path} on {_subject(status)}", ObjectRef("Service", name, namespace, "v1"))
+            service = Subject(
+                f"Service {path} on {_subject(status)}", ObjectRef("Service", name, namespace, "v1")
+            )
             code = f"load-balancer-pending:{path}"
-            judge.failed(service, seen="its load balancer has no address", name=str(_subject(status)), code=code)
+            judge.failed(
+                service,
+                seen="its load balancer has no address",
+                name=str(_subject(status)),
+                code=code,
+            )
 
 
 @_check(
@@ -243,7 +300,12 @@ def addressed(judge: Judge, fleet_state: Overview) -> None:
     remedy="Move workloads, or add nodes to the fuller cluster.",
     clusters=2,
     causes=[
-        Cause("unbalanced-clusters", "hygiene", "Resource utilization is uneven across {object}", object="cluster")
+        Cause(
+            "unbalanced-clusters",
+            "hygiene",
+            "Resource utilization is uneven across {object}",
+            object="cluster",
+        )
     ],
 )
 def check_balance(fleet_overview: Overview, judge: Judge) -> None:
@@ -258,12 +320,21 @@ def balanced(judge: Judge, fleet_state: Overview) -> None:
         for status in statuses:
             if status not in measured:
                 judge.inconclusive(_subject(status), f"its nodes report no allocatable {resource}")
+
         require_two_clusters(measured)
-        low, high = min(measured, key=lambda s: s.share[resource]), max(measured, key=lambda s: s.share[resource])
-        most, least = high.share[resource], low.share[resource]
+        low = min(measured, key=lambda s: s.share[resource])
+        high = max(measured, key=lambda s: s.share[resource])
+        most = high.share[resource]
+        least = low.share[resource]
         summary = f"{high.name} has {most:.0%} of its {resource} requested, {low.name} {least:.0%}"
         subject = Subject(f"{resource} of the fleet", ObjectRef.for_name(resource))
-        judge.that(most - least <= IMBALANCE, subject, seen=summary, name=resource, code="unbalanced-requests")
+        judge.that(
+            most - least <= IMBALANCE,
+            subject,
+            seen=summary,
+            name=resource,
+            code="unbalanced-requests",
+        )
 
 
 @_check(
@@ -273,7 +344,13 @@ def balanced(judge: Judge, fleet_state: Overview) -> None:
     why="Two names for one cluster look like redundancy until that cluster is lost.",
     remedy="Correct the context that points to the wrong cluster.",
     clusters=2,
-    causes=[Cause("duplicate-cluster", "loss", "{object} {is|are} the same as another cluster of the fleet")],
+    causes=[
+        Cause(
+            "duplicate-cluster",
+            "loss",
+            "{object} {is|are} the same as another cluster of the fleet",
+        )
+    ],
 )
 def check_identity(fleet_overview: Overview, judge: Judge) -> None:
     distinct(judge, fleet_overview)
@@ -303,7 +380,10 @@ def _subject(status: ClusterStatus) -> ClusterSubject:
 
 
 def readable_clusters(
-    judge: Judge, fleet_state: Overview, *parts: str, has_problem: Callable[[ClusterStatus], object] = lambda _: False
+    judge: Judge,
+    fleet_state: Overview,
+    *parts: str,
+    has_problem: Callable[[ClusterStatus], object] = lambda _: False,
 ) -> Iterator[ClusterStatus]:
     """Yields the clusters for which ``parts`` were read, or enough of them to show a problem. Reports the others as
     inconclusive, with the reason."""
@@ -311,6 +391,7 @@ def readable_clusters(
         if not status.answers:
             judge.inconclusive(_subject(status), f"did not answer: {status.failure}")
             continue
+
         unread = [status.unread[part] for part in parts if part in status.unread]
         if unread and not has_problem(status):
             judge.inconclusive(_subject(status), f"could not be read: {unread[0]}")

@@ -26,7 +26,13 @@ if TYPE_CHECKING:
     why="A change that was made in one cluster only is missing in the other when that one has to serve.",
     remedy="Declare the difference as an override if it is intended. Otherwise review `kubectl diff` first, then apply "
     "the same manifests to the cluster that the finding names.",
-    controls=["SOC2:CC8.1", "ISO-27001:A.8.9", "NIST-800-53r5:CM-2", "NIST-800-53r5:CM-6", "DORA:9"],
+    controls=[
+        "SOC2:CC8.1",
+        "ISO-27001:A.8.9",
+        "NIST-800-53r5:CM-2",
+        "NIST-800-53r5:CM-6",
+        "DORA:9",
+    ],
     clusters=2,
     causes=[Cause("clusters-differ", "loss", "{object} {differs|differ} between clusters")],
     reads=[
@@ -44,8 +50,13 @@ def check_drift(fleet_overview: Overview, federation_plan: Plan, judge: Judge) -
 def without_drift(judge: Judge, fleet_state: Overview, plan: Plan) -> None:
     """Compares each declared set of objects in each cluster with the first cluster that could be read."""
     if not plan.sets:
-        raise NotEvaluated("no set of objects is declared as identical", remedy="declare `sets` in the federation plan")
-    judge.table("drift", [row for set_plan in plan.sets for row in _compare(judge, fleet_state, set_plan)])
+        raise NotEvaluated(
+            "no set of objects is declared as identical",
+            remedy="declare `sets` in the federation plan",
+        )
+    judge.table(
+        "drift", [row for set_plan in plan.sets for row in _compare(judge, fleet_state, set_plan)]
+    )
 
 
 def _compare(judge: Judge, fleet_state: Overview, set_plan: SetPlan) -> list[dict[str, str]]:
@@ -55,24 +66,32 @@ def _compare(judge: Judge, fleet_state: Overview, set_plan: SetPlan) -> list[dic
     read = drift.gather(reachable, set_plan.wanted, set_plan.namespace, set_plan.labels)
     for name, problem in read.problems.items():
         judge.inconclusive(ObjectRef.for_name(f"{object_set} in {name}"), str(problem))
+
     if len(read.objects) < 2:
         judge.inconclusive(object_set, "fewer than two clusters could be read")
         return []
+
     try:
         differences = drift.compare(read.objects, set_plan.meant)
     except Inconclusive as error:
         judge.inconclusive(object_set, str(error))
         return []
+
     for override in drift.idle(read.objects, set_plan.meant):
         judge.inconclusive(object_set, f"the override {override} matches no object")
+
     first = next(iter(read.objects))
     for name, objects in read.objects.items():
-        by_object = grouped((difference.key, difference) for difference in differences if difference.cluster == name)
+        by_object = grouped(
+            (difference.key, difference) for difference in differences if difference.cluster == name
+        )
         for key, details in by_object.items():
             code = cause_code("object-differs", (detail.path or detail.how for detail in details))
             description = "; ".join(detail.seen for detail in details)
             judge.failed(f"{details[0].subject} in {name}", seen=description, code=code, about=key)
+
         if not by_object:
             observation = f"{len(objects)} objects" + (f", as in {first}" if name != first else "")
             judge.passed(f"{object_set} in {name}", observation)
+
     return [{"set": set_plan.name, **difference.as_dict()} for difference in differences]

@@ -8,7 +8,11 @@ from typing import TYPE_CHECKING
 from pytest_k8sha.clusters.identity import ClusterSubject
 from pytest_k8sha.disaster_recovery.multicluster.cluster_status import NODES, minor
 from pytest_k8sha.rules.catalogue import Cause, check
-from pytest_k8sha.suites.failover.fleet import FLEET_CONTROLS, readable_clusters, require_two_clusters
+from pytest_k8sha.suites.failover.fleet import (
+    FLEET_CONTROLS,
+    readable_clusters,
+    require_two_clusters,
+)
 
 if TYPE_CHECKING:
     from pytest_k8sha.disaster_recovery.multicluster.overview import Overview
@@ -36,12 +40,21 @@ def current(judge: Judge, fleet_state: Overview) -> None:
         if status.speaks:
             statuses.append(status)
         else:
-            judge.inconclusive(ClusterSubject(status.name), f"its version cannot be read: {status.spoken!r}")
+            judge.inconclusive(
+                ClusterSubject(status.name), f"its version cannot be read: {status.spoken!r}"
+            )
+
     require_two_clusters(statuses)
     newest = max(statuses, key=lambda s: s.speaks)
     for status in statuses:
-        subject, summary = ClusterSubject(status.name), f"serves {status.spoken}, and {newest.name} {newest.spoken}"
-        judge.that(newest.speaks - status.speaks <= 1, subject, seen=summary, code="api-server-version-skew")
+        subject = ClusterSubject(status.name)
+        summary = f"serves {status.spoken}, and {newest.name} {newest.spoken}"
+        judge.that(
+            newest.speaks - status.speaks <= 1,
+            subject,
+            seen=summary,
+            code="api-server-version-skew",
+        )
 
 
 @_check(
@@ -56,11 +69,25 @@ def check_kubelets(fleet_overview: Overview, judge: Judge) -> None:
 
 
 def fitting(judge: Judge, fleet_state: Overview) -> None:
-    for status in readable_clusters(judge, fleet_state, "version and latency", NODES, has_problem=lambda s: s.misfits):
-        summary = ", ".join(f"{number} kubelets of {kubelet}" for kubelet, number in status.misfits.items())
-        versions_known = minor(status.version) and status.kubelets and all(map(minor, status.kubelets))
+    for status in readable_clusters(
+        judge, fleet_state, "version and latency", NODES, has_problem=lambda s: s.misfits
+    ):
+        summary = ", ".join(
+            f"{number} kubelets of {kubelet}" for kubelet, number in status.misfits.items()
+        )
+        versions_known = (
+            minor(status.version) and status.kubelets and all(map(minor, status.kubelets))
+        )
         if not versions_known and not status.misfits:
-            judge.inconclusive(ClusterSubject(status.name), "the API server, or a kubelet, reports no version")
+            judge.inconclusive(
+                ClusterSubject(status.name), "the API server, or a kubelet, reports no version"
+            )
             continue
+
         observation = f"API server {status.version}: {summary or 'every kubelet is within the supported skew'}"
-        judge.that(not status.misfits, ClusterSubject(status.name), seen=observation, code="kubelet-version-skew")
+        judge.that(
+            not status.misfits,
+            ClusterSubject(status.name),
+            seen=observation,
+            code="kubelet-version-skew",
+        )

@@ -12,7 +12,15 @@ from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import NotEvaluated
 from pytest_k8sha.core.model import Impact
 from pytest_k8sha.faults.meshes.callers import Caller, Reply, summary
-from pytest_k8sha.faults.meshes.testbed import BATCH, REQUIRES, Testbed, run_trial, served_by, settle, time_limit
+from pytest_k8sha.faults.meshes.testbed import (
+    BATCH,
+    REQUIRES,
+    Testbed,
+    run_trial,
+    served_by,
+    settle,
+    time_limit,
+)
 from pytest_k8sha.faults.probes import thresholds
 from pytest_k8sha.faults.probes.interval import Interval
 from pytest_k8sha.rules.catalogue import Cause, check
@@ -24,7 +32,8 @@ if TYPE_CHECKING:
     from pytest_k8sha.clusters.fleet import Fleet
     from pytest_k8sha.rules.judge import Judge
 
-LOCAL, REMOTE = "local", "remote"
+LOCAL = "local"
+REMOTE = "remote"
 
 
 @check(
@@ -54,60 +63,93 @@ def check_failover(cluster: Cluster, fleet: Fleet, judge: Judge, request: Any) -
 def failover_trials(peers: Sequence[Cluster], testbed: Testbed, judge: Judge) -> None:
     """Runs the trial with each other cluster of the same mesh."""
     if not peers:
-        raise NotEvaluated("the fleet has no other cluster", remedy="add another cluster of the mesh to the fleet")
+        raise NotEvaluated(
+            "the fleet has no other cluster", remedy="add another cluster of the mesh to the fleet"
+        )
+
     for number, peer in enumerate(peers):
         service = replace(testbed.service, namespace=f"{testbed.service.namespace}-{number}")
-        local, remote = (Testbed(testbed.mesh, s, testbed.limit) for s in (service, replace(service, cluster=peer)))
+        local, remote = (
+            Testbed(testbed.mesh, s, testbed.limit)
+            for s in (service, replace(service, cluster=peer))
+        )
         try:
-            if missing := peer.capabilities.missing([f"api:{testbed.mesh.api_group}", "nodes:real"]):
+            missing = peer.capabilities.missing([f"api:{testbed.mesh.api_group}", "nodes:real"])
+            if missing:
                 raise NotEvaluated(f"cluster {peer.name}: {missing[0]}")
             if peer.ceiling < Impact.EXERCISE:
-                raise NotEvaluated(f"the impact ceiling of {peer.name} is {peer.ceiling}; the trial needs exercise")
+                raise NotEvaluated(
+                    f"the impact ceiling of {peer.name} is {peer.ceiling}; the trial needs exercise"
+                )
             failover_trial(local, remote, judge)
         except NotEvaluated as reason:
             judge.skipped(_subject(local, remote), str(reason))
 
 
 def failover_trial(local: Testbed, remote: Testbed, judge: Judge) -> None:
-    failover, subject = local.mesh.fail_over(local.service, remote.service), _subject(local, remote)
-    caller, cluster = local.caller(host=failover.host), local.service.cluster
+    failover = local.mesh.fail_over(local.service, remote.service)
+    subject = _subject(local, remote)
+    caller = local.caller(host=failover.host)
+    cluster = local.service.cluster
     with remote.running([REMOTE]):
         if not remote.reaches(judge, remote.caller(), REMOTE):
             return
+
         remote.configure(failover.remote)
         with local.running([LOCAL]):
             local.configure(failover.local)
             if not local.reaches(judge, caller, LOCAL):
                 return
-            pod, began = helper_pods.reference(local.server(LOCAL), local.service.namespace), clock.now()
+
+            pod = helper_pods.reference(local.server(LOCAL), local.service.namespace)
+            began = clock.now()
             helper_pods.delete(cluster, [pod])
-            if not judge_move(judge, subject, caller, remote.server(REMOTE), Interval(began, clock.now()), local.limit):
+            if not judge_move(
+                judge,
+                subject,
+                caller,
+                remote.server(REMOTE),
+                Interval(began, clock.now()),
+                local.limit,
+            ):
                 return
+
             began = clock.now()
             local.start([LOCAL])
             ready = Interval(began, clock.now())
-            judge_move(judge, f"{subject} and back", caller, local.server(LOCAL), ready, local.limit)
+            judge_move(
+                judge, f"{subject} and back", caller, local.server(LOCAL), ready, local.limit
+            )
 
 
-def judge_move(judge: Judge, subject: str, caller: Caller, server: str, change: Interval, limit: float) -> bool:
+def judge_move(
+    judge: Judge, subject: str, caller: Caller, server: str, change: Interval, limit: float
+) -> bool:
     """Measures the time from a change until one server serves all requests. Returns whether it does."""
     judge = about(judge, None)
-    earliest, latest = change.lo, 0.0
+    earliest = change.lo
+    latest = 0.0
 
     def observe() -> list[Reply]:
         nonlocal earliest, latest
-        sent, replies = clock.now(), caller.send(BATCH)
+        sent = clock.now()
+        replies = caller.send(BATCH)
         if served_by(replies, [server]):
             latest = latest or clock.now()
         else:
-            earliest, latest = sent, 0.0
+            earliest = sent
+            latest = 0.0
         return replies
 
     replies = settle(observe, lambda batch: served_by(batch, [server]), limit)
     if latest:
-        thresholds.within(judge, subject, (Interval(earliest, latest) - change).at_least(0.0), limit, outage=True)
+        thresholds.within(
+            judge, subject, (Interval(earliest, latest) - change).at_least(0.0), limit, outage=True
+        )
     else:
-        observation = f"after {limit:g} s, requests still did not all go to pod {server}: {summary(replies)}"
+        observation = (
+            f"after {limit:g} s, requests still did not all go to pod {server}: {summary(replies)}"
+        )
         judge.failed(subject, seen=observation, code="traffic-not-moved")
     return bool(latest)
 

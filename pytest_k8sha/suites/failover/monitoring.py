@@ -43,13 +43,17 @@ class Monitoring:
     why="Dashboards and alerts leave out a cluster that sends no data, and show no error.",
     remedy="Check the cluster's external label, and the path of its data to the global server.",
     controls=CONTROLS,
-    causes=[Cause("cluster-not-monitored", "broken", "The monitoring has no fresh data of {object}")],
+    causes=[
+        Cause("cluster-not-monitored", "broken", "The monitoring has no fresh data of {object}")
+    ],
 )
 def check_fresh_data(monitoring: Monitoring, judge: Judge) -> None:
-    plan, limit = monitoring.plan, monitoring.plan.objectives.max_age
+    plan = monitoring.plan
+    limit = monitoring.plan.objectives.max_age
     ages = plan.server.connect().cluster_ages(plan.label, plan.heartbeat)
     for name, cluster in plan.monitored(monitoring.clusters).items():
-        if (age := ages.seconds.get(cluster.value)) is None:
+        age = ages.seconds.get(cluster.value)
+        if age is None:
             values = ", ".join(sorted(filter(None, ages.seconds))[:10]) or "none"
             problem = f"the server has no current data with {plan.label}={cluster.value}; values with data: {values}"
             judge.failed(ClusterSubject(name), seen=problem, code="no-data")
@@ -57,8 +61,11 @@ def check_fresh_data(monitoring: Monitoring, judge: Judge) -> None:
             judge.measure(f"age of the data of {name}", round(age, 2), "s")
             description = f"its newest sample is {age:.1f} s old, and {limit:g} s are allowed"
             judge.that(age <= limit, ClusterSubject(name), seen=description, code="stale-data")
+
     for warning in ages.warnings:
-        judge.inconclusive(ObjectRef.for_name(plan.server.url), f"the response may be incomplete: {warning}")
+        judge.inconclusive(
+            ObjectRef.for_name(plan.server.url), f"the response may be incomplete: {warning}"
+        )
 
 
 @check(
@@ -83,59 +90,100 @@ def check_lost_cluster(monitoring: Monitoring, judge: Judge) -> None:
     if not any(cluster.loss for cluster in clusters.values()):
         remedy = "clusters.NAME.loss: {lose: …, restore: …, shows: …}"
         raise NotEvaluated("the monitoring plan defines the loss of no cluster", remedy=remedy)
+
     for name, cluster in clusters.items():
         if cluster.loss is None:
             judge.skipped(ClusterSubject(name), "the monitoring plan does not define its loss")
             continue
-        record = cluster_loss.lose(monitoring.clusters[name], cluster, monitoring.plan, monitoring.folder)
+
+        record = cluster_loss.lose(
+            monitoring.clusters[name], cluster, monitoring.plan, monitoring.folder
+        )
         judge_loss(judge, ClusterSubject(name), record, monitoring.plan.objectives)
         if not record.time_to_data().bounded:  # another fault would leave two clusters unmonitored
-            raise Inconclusive(f"the data of {name} did not return, so no further cluster was taken away")
+            raise Inconclusive(
+                f"the data of {name} did not return, so no further cluster was taken away"
+            )
 
 
-def judge_loss(judge: Judge, subject: ClusterSubject | str, record: LossRecord, objectives: Objectives) -> None:
-    last, fired = record.during[-1], record.time_to_alert()
+def judge_loss(
+    judge: Judge, subject: ClusterSubject | str, record: LossRecord, objectives: Objectives
+) -> None:
+    last = record.during[-1]
+    fired = record.time_to_alert()
     # A sample that is scraped while the fault is injected may arrive later, but none is scraped afterwards.
     if last.has_data_after((record.lost.hi + last.start) / 2):
-        judge.inconclusive(subject, "its data kept arriving during the fault; make `loss` stop its monitoring too")
+        judge.inconclusive(
+            subject, "its data kept arriving during the fault; make `loss` stop its monitoring too"
+        )
         return
+
     if not record.raised:
         if fired.lo > objectives.fires:
             _report_silence(judge, subject, record)
         else:
-            judge.inconclusive(subject, f"the alerts could not be read during its loss: {'; '.join(last.rule_errors)}")
+            judge.inconclusive(
+                subject,
+                f"the alerts could not be read during its loss: {'; '.join(last.rule_errors)}",
+            )
         return
+
     names = ", ".join(sorted({alert.name for alert in record.raised}))
     remedy = "shorten the rule's `for`, the interval of its group, or the range in its expression"
     in_time = partial(within, judge, name=str(subject), about=ref_of(subject))
     in_time(f"{subject}: until {names} fires", fired, objectives.fires, remedy, code="alert-late")
     if last.alerts is None:
         judge.inconclusive(
-            subject, f"the alerts could not be read at the end of its loss: {'; '.join(last.rule_errors)}"
+            subject,
+            f"the alerts could not be read at the end of its loss: {'; '.join(last.rule_errors)}",
         )
     elif not record.loss_alerts(last):
         problem = f"{names} was resolved while the cluster was still lost"
         judge.failed(subject, seen=problem, code="alert-resolves-early")
+
     for event, duration, remedy, code in (
-        ("its data returns", record.time_to_data(), "check why its monitoring does not reconnect", "data-stays-away"),
-        (f"{names} ends", record.time_to_resolve(), "check the rule's range and `keep_firing_for`", "alert-stays"),
+        (
+            "its data returns",
+            record.time_to_data(),
+            "check why its monitoring does not reconnect",
+            "data-stays-away",
+        ),
+        (
+            f"{names} ends",
+            record.time_to_resolve(),
+            "check the rule's range and `keep_firing_for`",
+            "alert-stays",
+        ),
     ):
         in_time(f"{subject}: until {event}", duration, objectives.ends, remedy, code=code)
 
 
 def _report_silence(judge: Judge, subject: ClusterSubject | str, record: LossRecord) -> None:
-    last, remedy = record.last_alert_poll, ""
-    alert = f"alert {record.cluster.alert}" if record.cluster.alert else "alert with its name in a label"
+    last = record.last_alert_poll
+    remedy = ""
+    alert = (
+        f"alert {record.cluster.alert}"
+        if record.cluster.alert
+        else "alert with its name in a label"
+    )
     parts = [f"no new {alert} fired within {record.time_to_alert().lo:.0f} s of its loss"]
     data = "without its data" if last.age is None else "with its old data"
     parts.append("queries fail" if last.query_error else f"queries succeed {data}")
-    if failing := [error for error in last.rule_errors if error not in record.before.rule_errors]:
+    failing = [error for error in last.rule_errors if error not in record.before.rule_errors]
+    if failing:
         parts.append(f"{len(failing)} alerting rules fail since the loss, such as {failing[0]}")
         remedy = "put the alert for a lost cluster in a rule group that accepts a partial response"
-    if new := sorted({alert.name for alert in record.new_alerts(last)}):
+
+    new = sorted({alert.name for alert in record.new_alerts(last)})
+    if new:
         parts.append(f"other new alerts: {', '.join(new[:5])}")
-    if old := sorted({alert.name for alert in record.before.alerts or () if record.is_about_cluster(alert)}):
+
+    old = sorted(
+        {alert.name for alert in record.before.alerts or () if record.is_about_cluster(alert)}
+    )
+    if old:
         parts.append(f"already firing before the loss: {', '.join(old[:5])}")
+
     judge.failed(subject, seen="; ".join(parts), remedy=remedy, code="no-alert")
 
 
@@ -154,38 +202,63 @@ def _report_silence(judge: Judge, subject: ClusterSubject | str, record: LossRec
             "The monitoring of {object} has rules that can never fire",
             object="cluster",
         ),
-        Cause("alert-rules-not-loaded", "broken", "No server has loaded all rules of {object}", code="rule-not-loaded"),
+        Cause(
+            "alert-rules-not-loaded",
+            "broken",
+            "No server has loaded all rules of {object}",
+            code="rule-not-loaded",
+        ),
     ],
 )
 def check_rules(monitoring: Monitoring, judge: Judge) -> None:
-    plan, clusters = monitoring.plan, monitoring.plan.monitored(monitoring.clusters)
-    servers = dict.fromkeys([plan.server, *(cluster.server for cluster in clusters.values() if cluster.server)])
+    plan = monitoring.plan
+    clusters = monitoring.plan.monitored(monitoring.clusters)
+    servers = dict.fromkeys(
+        [plan.server, *(cluster.server for cluster in clusters.values() if cluster.server)]
+    )
     loaded = {server: _judge_server(judge, server, plan) for server in servers}
     everywhere = [rule for rules in loaded.values() for rule in rules]
     for file in plan.rules.files:
         _judge_loaded(judge, plan.server.source.rules_in_file(monitoring.folder / file), everywhere)
+
     for name, cluster in clusters.items():
         declared = plan.server.source.rules_on_cluster(monitoring.clusters[name])
         if cluster.server:
-            _judge_loaded(judge, declared, [*loaded[cluster.server], *loaded[plan.server]], f" on {name}")
+            _judge_loaded(
+                judge, declared, [*loaded[cluster.server], *loaded[plan.server]], f" on {name}"
+            )
         else:
             reason = f"the global server has not loaded it; to ask the cluster's own, set clusters.{name}.server"
             _judge_loaded(judge, declared, loaded[plan.server], f" on {name}", skip_reason=reason)
+
     if not everywhere:
         subject = ObjectRef.for_name(plan.server.url)
-        judge.failed(subject, seen="no server has a rule", remedy="load the alerting rules", code="no-rules")
+        judge.failed(
+            subject, seen="no server has a rule", remedy="load the alerting rules", code="no-rules"
+        )
 
 
 def _judge_server(judge: Judge, server: MetricsServer, plan: MonitoringPlan) -> list[LoadedRule]:
     client = server.connect()
     rules = client.rules()
-    if problem := client.reload_problem():
+    problem = client.reload_problem()
+    if problem:
         remedy = "see its log for the invalid file"
-        judge.failed(ObjectRef.for_name(server.url), seen=problem, remedy=remedy, code="reload-failed")
-    for rule, missing in zip(rules, client.missing_series(rules, plan.rules.history, plan.rules.optional), strict=True):
+        judge.failed(
+            ObjectRef.for_name(server.url), seen=problem, remedy=remedy, code="reload-failed"
+        )
+
+    for rule, missing in zip(
+        rules, client.missing_series(rules, plan.rules.history, plan.rules.optional), strict=True
+    ):
         subject = ObjectRef.for_name(f"rule {rule.group}/{rule.name} of {server.url}")
         if rule.error:
-            judge.failed(subject, seen=f"it fails: {rule.error}", remedy="correct its expression", code="rule-fails")
+            judge.failed(
+                subject,
+                seen=f"it fails: {rule.error}",
+                remedy="correct its expression",
+                code="rule-fails",
+            )
         elif certain := [series.reason for series in missing if series.is_certain]:
             judge.failed(subject, seen="; ".join(dict.fromkeys(certain)), code="no-series")
         elif not rule.is_evaluated:
@@ -206,13 +279,19 @@ def _judge_loaded(
 ) -> None:
     keys = {(rule.group, rule.name) for rule in loaded}
     for source in dict.fromkeys(rule.source for rule in declared):
-        names = [rule.name for rule in declared if rule.source == source and (rule.group, rule.name) not in keys]
+        names = [
+            rule.name
+            for rule in declared
+            if rule.source == source and (rule.group, rule.name) not in keys
+        ]
         subject = Subject(source + suffix, source)
         if not names:
             judge.passed(subject, "its rules are loaded")
         elif skip_reason:
             judge.skipped(subject, skip_reason)
         else:
-            problem = f"no server has loaded {', '.join(names[:5])}{' and others' if names[5:] else ''}"
+            problem = (
+                f"no server has loaded {', '.join(names[:5])}{' and others' if names[5:] else ''}"
+            )
             remedy = "run k8sha lint on it, and check that a server selects it"
             judge.failed(subject, seen=problem, remedy=remedy, code="rule-not-loaded")

@@ -23,7 +23,13 @@ if TYPE_CHECKING:
     from pytest_k8sha.faults.probes.protocols import Result
     from pytest_k8sha.rules.judge import Judge
 
-NETWORK_CONTROLS = ["SOC2:A1.2", "ISO-27001:A.8.14", "NIST-800-53r5:CP-8", "NIST-800-53r5:SC-20", "DORA:11"]
+NETWORK_CONTROLS = [
+    "SOC2:A1.2",
+    "ISO-27001:A.8.14",
+    "NIST-800-53r5:CP-8",
+    "NIST-800-53r5:SC-20",
+    "DORA:11",
+]
 
 HERE = "this machine"
 API = {
@@ -73,8 +79,14 @@ def resolve_services(plan: Plan) -> list[ResolvedName]:
             queries += [(service, host, name, server) for name, server in plan.resolvers.items()]
         else:
             resolved_names.append(_local(service, host))
+
     pairs = [(query, kind) for query in queries for kind in ("A", "AAAA")]
-    answers = ask([Target(f"dns://{server}/{host}?type={kind}").describe() for (_, host, _, server), kind in pairs])
+    answers = ask(
+        [
+            Target(f"dns://{server}/{host}?type={kind}").describe()
+            for (_, host, _, server), kind in pairs
+        ]
+    )
     for (service, host, name, _), v4, v6 in zip(queries, answers[::2], answers[1::2], strict=True):
         results = [replies.worst for replies in (v4, v6)]
         addresses = tuple(a for result in results if result.raw for a in result.raw["addresses"])
@@ -87,15 +99,23 @@ def resolve_services(plan: Plan) -> list[ResolvedName]:
 def _unclear(result: Result) -> str:
     """Returns why a response may omit addresses; empty if it is complete."""
     if result.outcome is Outcome.OK:
-        return "the response is truncated" if result.raw and result.raw["cut"] else ""
-    return "" if result.detail in NOWHERE else result.detail or str(result.outcome)
+        if result.raw and result.raw["cut"]:
+            return "the response is truncated"
+        return ""
+    if result.detail in NOWHERE:
+        return ""
+
+    return result.detail or str(result.outcome)
 
 
 def _local(service: ServicePlan, host: str) -> ResolvedName:
     try:
         return ResolvedName(service, host, HERE, _resolve(host))
     except socket.gaierror as error:
-        silent = error.errno not in {socket.EAI_NONAME, getattr(socket, "EAI_NODATA", socket.EAI_NONAME)}
+        silent = error.errno not in {
+            socket.EAI_NONAME,
+            getattr(socket, "EAI_NODATA", socket.EAI_NONAME),
+        }
         return ResolvedName(service, host, HERE, problem=str(error.strerror), silent=silent)
 
 
@@ -120,11 +140,14 @@ def addresses(cluster: Cluster, reference: str) -> set[str]:
     """
     kind_name, namespace, name = reference.split("/")
     kind = cluster.client.discovery.by_plural(*API[kind_name])
-    obj: dict[str, Any] | None = cluster.resource(kind.api_version, kind.kind).find(name, namespace) if kind else None
+    obj: dict[str, Any] | None = (
+        cluster.resource(kind.api_version, kind.kind).find(name, namespace) if kind else None
+    )
     if not obj:
         return set()
     if kind_name == "ServiceImport":
         return set(value_at(obj, "spec.ips") or ())
+
     return balanced(value_at(obj, "status.loadBalancer.ingress") or [])
 
 
@@ -139,7 +162,9 @@ def balanced(entries: Iterable[Mapping[str, Any]]) -> set[str]:
             try:
                 resolved.update(_resolve(str(host)))
             except socket.gaierror as error:
-                problem = f"its load balancer {host} does not resolve from this machine: {error.strerror}"
+                problem = (
+                    f"its load balancer {host} does not resolve from this machine: {error.strerror}"
+                )
                 raise Inconclusive(problem) from error
     return resolved
 
@@ -152,7 +177,13 @@ def balanced(entries: Iterable[Mapping[str, Any]]) -> set[str]:
     why="A name that resolves to the wrong cluster sends users to old data, or to no service at all.",
     remedy="Correct the record in the name server that the finding names, and check the program that writes it.",
     controls=NETWORK_CONTROLS,
-    causes=[Cause("wrong-dns-record", "broken", "{object} {does|do} not resolve to a cluster that serves the name")],
+    causes=[
+        Cause(
+            "wrong-dns-record",
+            "broken",
+            "{object} {does|do} not resolve to a cluster that serves the name",
+        )
+    ],
     reads=["ingresses.networking.k8s.io"],
 )
 def check_dns(fleet_overview: Overview, leads: list[ResolvedName], judge: Judge) -> None:
@@ -162,16 +193,24 @@ def check_dns(fleet_overview: Overview, leads: list[ResolvedName], judge: Judge)
 def judge_leads(judge: Judge, fleet_state: Overview, leads: Iterable[ResolvedName]) -> None:
     dns_names = [resolved for resolved in leads if resolved.asked]
     if not dns_names:
-        raise NotEvaluated("no service with a name is declared", remedy="declare `services` in the federation plan")
+        raise NotEvaluated(
+            "no service with a name is declared", remedy="declare `services` in the federation plan"
+        )
+
     for resolved in dns_names:
         if resolved.problem and resolved.silent:
             judge.inconclusive(resolved, f"no clear answer: {resolved.problem}")
         elif resolved.problem:
             observation = f"does not resolve: {resolved.problem}"
-            judge.failed(resolved, seen=observation, name=resolved.ref.name, code="name-not-resolved")
+            judge.failed(
+                resolved, seen=observation, name=resolved.ref.name, code="name-not-resolved"
+            )
+
         if not resolved.addresses:
             continue
-        observation, service = f"resolves to {', '.join(resolved.addresses)}", resolved.service
+
+        observation = f"resolves to {', '.join(resolved.addresses)}"
+        service = resolved.service
         if service.addresses:
             foreign = set(resolved.addresses) - set(service.addresses)
             code = "unexpected-address:" + ",".join(sorted(foreign))
@@ -179,7 +218,9 @@ def judge_leads(judge: Judge, fleet_state: Overview, leads: Iterable[ResolvedNam
         elif service.object:
             _judge_owner(judge, fleet_state, resolved)
         else:
-            judge.inconclusive(resolved, f"{observation}; the plan gives no `object` or `addresses`")
+            judge.inconclusive(
+                resolved, f"{observation}; the plan gives no `object` or `addresses`"
+            )
 
 
 def _judge_owner(judge: Judge, fleet_state: Overview, resolved: ResolvedName) -> None:
@@ -191,15 +232,21 @@ def _judge_owner(judge: Judge, fleet_state: Overview, resolved: ResolvedName) ->
         if not status.answers or status.name not in fleet_state.clusters:
             unreadable[status.name] = f"did not answer: {status.failure}"
             continue
+
         try:
             for address in addresses(fleet_state.clusters[status.name], resolved.service.object):
                 owners.setdefault(address, []).append(status.name)
         except K8shaError as error:
             unreadable[status.name] = str(error)
+
     foreign = [a for a in resolved.addresses if not {*owners.get(a, ())} & {*allowed}]
     unknown = [name for name in allowed if name in unreadable]
-    owner_of = {a: " and ".join(owners.get(a, ["no cluster of the fleet"])) for a in resolved.addresses}
-    observation = "resolves to " + ", ".join(f"{a} of {owner_of[a]}" for a in foreign or resolved.addresses)
+    owner_of = {
+        a: " and ".join(owners.get(a, ["no cluster of the fleet"])) for a in resolved.addresses
+    }
+    observation = "resolves to " + ", ".join(
+        f"{a} of {owner_of[a]}" for a in foreign or resolved.addresses
+    )
     mismatch = f"{observation}; expected {resolved.service.object} of {' or '.join(allowed)}"
     if foreign and unknown and not any(a in owners for a in foreign):
         reason = f"resolves to {', '.join(foreign)}; owner unknown, cannot read {unknown[0]}: {unreadable[unknown[0]]}"
@@ -207,7 +254,8 @@ def _judge_owner(judge: Judge, fleet_state: Overview, resolved: ResolvedName) ->
     elif foreign:
         code = "unexpected-address:" + ",".join(sorted(foreign))
         judge.failed(resolved, seen=mismatch, name=resolved.ref.name, code=code)
-    elif any({*owners[a]} - {*allowed} for a in resolved.addresses):  # for example, overlapping networks
+    elif any({*owners[a]} - {*allowed} for a in resolved.addresses):
+        # For example, overlapping networks.
         judge.inconclusive(resolved, mismatch)
     else:
         judge.passed(resolved, observation)

@@ -46,7 +46,10 @@ def require_ledger(no_ledger: str) -> None:
 
 
 def skip_data_loss(judge: Judge, trial: Trial) -> None:
-    judge.skipped("the data", f"data loss was not measured, since the service has no ledger ({trial.no_ledger})")
+    judge.skipped(
+        "the data",
+        f"data loss was not measured, since the service has no ledger ({trial.no_ledger})",
+    )
 
 
 @_failover_check(
@@ -110,25 +113,44 @@ def served_again(judge: Judge, trial: Trial, goals: Objectives) -> None:
     judge = about(judge, None)
     for report in trial.reports:
         judge.passed(f"{report.title}: {trial.first}", report.effect)
+
     restored = trial.given.start if trial.given else float("inf")
-    serving = sorted({ack.member for ack in trial.acks["users"] if trial.inject.hi < ack.invoked < restored})
+    serving = sorted(
+        {ack.member for ack in trial.acks["users"] if trial.inject.hi < ack.invoked < restored}
+    )
     if serving:
         source = ", according to the mechanism's status" if trial.by_status else ""
-        judge.passed(f"who {'answered' if trial.no_ledger else 'wrote'} afterwards", ", ".join(serving) + source)
+        judge.passed(
+            f"who {'answered' if trial.no_ledger else 'wrote'} afterwards",
+            ", ".join(serving) + source,
+        )
     if trial.no_ledger:
         skip_data_loss(judge, trial)
-    within(judge, "RTO", trial.recovery(), goals.rto, "check the status and the log of the mechanism")
+
+    within(
+        judge, "RTO", trial.recovery(), goals.rto, "check the status and the log of the mechanism"
+    )
     try:
         parts(trial).measure(judge)
     except Inconclusive as error:
         judge.skipped("the parts of the RTO", str(error))
+
     if verdict(trial.recovery(), goals.rto) is Verdict.FAILED and not trial.moved:
         no_requests = "answered no read" if trial.no_ledger else "acknowledged no write"
         observation = f"{trial.second} never took over: it {no_requests} of users"
         judge.failed("the mechanism", seen=observation, name="mechanism", code="no-failover")
+
     if trial.given:
         subject = f"users, when {trial.first} came back"
-        within(judge, subject, trial.waited(trial.given), goals.rto, name=trial.first, code="outage-on-return")
+        within(
+            judge,
+            subject,
+            trial.waited(trial.given),
+            goals.rto,
+            name=trial.first,
+            code="outage-on-return",
+        )
+
     judge.timelines.append(trial.timeline)
     if not trial.no_ledger:
         little_lost(judge, trial, goals)
@@ -156,7 +178,10 @@ def little_lost(judge: Judge, trial: Trial, goals: Objectives) -> None:
     require_ledger(trial.no_ledger)
     during_fault = {f"users, while {trial.first} was lost": trial.away} if trial.away else {}
     if trial.given and not during_fault:
-        judge.inconclusive("the data", f"users could not read their data while {trial.first} was down")
+        judge.inconclusive(
+            "the data", f"users could not read their data while {trial.first} was down"
+        )
+
     for clients, loss in {**during_fault, **require_losses(trial)}.items():
         judge.measure(f"writes acknowledged to {clients}", loss.acknowledged, "writes")
         judge.measure(f"writes lost of {clients}", len(loss.lost), "writes")
@@ -164,10 +189,24 @@ def little_lost(judge: Judge, trial: Trial, goals: Objectives) -> None:
         rule = "every acknowledged write is stored once and unchanged"
         remedy = "no rollback explains this: check the replication between the members"
         judge.that(
-            not loss.altered, subject, seen=str(loss), rule=rule, remedy=remedy, name=clients, code="data-altered"
+            not loss.altered,
+            subject,
+            seen=str(loss),
+            rule=rule,
+            remedy=remedy,
+            name=clients,
+            code="data-altered",
         )
         remedy = "acknowledge only writes that the standby has, or relax the RPO"
-        within(judge, f"RPO of {clients}", loss.rpo(trial.inject), goals.rpo, remedy, name=clients, code="rpo-exceeded")
+        within(
+            judge,
+            f"RPO of {clients}",
+            loss.rpo(trial.inject),
+            goals.rpo,
+            remedy,
+            name=clients,
+            code="rpo-exceeded",
+        )
 
 
 @_failover_check(
@@ -190,11 +229,16 @@ def few_errors(judge: Judge, trial: Trial, goals: Objectives) -> None:
         observation = "they were not served again, so their errors are unbounded"
         judge.failed("users", seen=observation, code="service-not-restored")
         return
+
     end = trial.fault.start + goals.window
     for operation, measured in trial.outages.items():
-        outage = replace(measured, samples=[sample for sample in measured.samples if sample.scheduled < end])
+        outage = replace(
+            measured, samples=[sample for sample in measured.samples if sample.scheduled < end]
+        )
         total = trial.rate * goals.window
-        share = Interval(min(1.0, outage.failed / total), min(1.0, (outage.failed + outage.missed) / total))
+        share = Interval(
+            min(1.0, outage.failed / total), min(1.0, (outage.failed + outage.missed) / total)
+        )
         judge.measure(f"errors of {operation}", 100 * share.hi, "%", 100 * share.lo, 100 * share.hi)
         percentage = f"{100 * share.hi:.3g} % of the requests in {goals.window:g} s"
         summary = f"{outage.failed} of {outage.sent} failed: {percentage}"
@@ -202,7 +246,11 @@ def few_errors(judge: Judge, trial: Trial, goals: Objectives) -> None:
             case Verdict.PASSED:
                 judge.passed(operation, summary)
             case Verdict.FAILED:
-                judge.failed(operation, seen=f"{summary}; the limit is {goals.errors:g} %", code="error-rate-too-high")
+                judge.failed(
+                    operation,
+                    seen=f"{summary}; the limit is {goals.errors:g} %",
+                    code="error-rate-too-high",
+                )
             case _:
                 judge.inconclusive(operation, f"{summary}: too many samples were missed to tell")
 
@@ -216,7 +264,10 @@ def few_errors(judge: Judge, trial: Trial, goals: Objectives) -> None:
     remedy="Fence the old writer: its write lease must expire, by its own clock, before the new writer starts.",
     causes=[
         Cause(
-            "split-brain", "loss", "Two clusters wrote at the same time during a failover of {object}", object="cluster"
+            "split-brain",
+            "loss",
+            "Two clusters wrote at the same time during a failover of {object}",
+            object="cluster",
         )
     ],
 )
@@ -240,24 +291,41 @@ def one_writer(judge: Judge, trial: Trial, *, name: str = "") -> None:
     of users and of the clients that bypass the mechanism."""
     judge = about(judge, None)
     require_ledger(trial.no_ledger)
-    acks = sorted((ack for group in trial.acks.values() for ack in group), key=lambda ack: ack.settled)
+    acks = sorted(
+        (ack for group in trial.acks.values() for ack in group), key=lambda ack: ack.settled
+    )
     failback_at = trial.home
     during_fault = [ack for ack in acks if ack.settled < failback_at]
-    when = "after the failback was requested, " if trial.returned else f"after {trial.first} was back, "
+    when = (
+        "after the failback was requested, "
+        if trial.returned
+        else f"after {trial.first} was back, "
+    )
     # The last write before the failback shows which member has lost the write role since.
     parts = {"": during_fault, when: acks[max(0, len(during_fault) - 1) :]}
     if len({ack.member for ack in acks}) < 2:
         judge.inconclusive(
-            trial.title, f"only one member wrote, so there was nothing to fence: {writer_sequence(acks)}"
+            trial.title,
+            f"only one member wrote, so there was nothing to fence: {writer_sequence(acks)}",
         )
         return
+
     for member, answers in (trial.late or {trial.first: 0}).items():
         if not answers:
             problem = f"no client wrote to {member} directly after it lost the write role"
             remedy = f"set members.{member}.url to its direct URL"
-            judge.inconclusive(trial.title, f"{problem}, so a second writer may have gone unnoticed; {remedy}")
-    broken = "; ".join(f"{when}{problem}" for when, part in parts.items() if (problem := _overlapping_writers(part)))
-    observation = broken or f"{len(acks)} writes were acknowledged, in turn by {writer_sequence(acks)}"
+            judge.inconclusive(
+                trial.title, f"{problem}, so a second writer may have gone unnoticed; {remedy}"
+            )
+
+    broken = "; ".join(
+        f"{when}{problem}"
+        for when, part in parts.items()
+        if (problem := _overlapping_writers(part))
+    )
+    observation = (
+        broken or f"{len(acks)} writes were acknowledged, in turn by {writer_sequence(acks)}"
+    )
     judge.that(not broken, trial.title, seen=observation, name=name, code="split-brain")
 
 
@@ -277,31 +345,57 @@ def data_kept(judge: Judge, trial: Trial) -> None:
     """Checks that the writes that other members accepted during the fault survive the failback."""
     judge = about(judge, None)
     require_ledger(trial.no_ledger)
-    loss, users = require_losses(trial)["users"], trial.acks["users"]
+    loss = require_losses(trial)["users"]
+    users = trial.acks["users"]
     standby_writes = {ack.seq: ack.settled for ack in users if ack.member != trial.first}
     if not standby_writes:
-        judge.inconclusive("failback", f"no member took over from {trial.first}, so there was no failback")
+        judge.inconclusive(
+            "failback", f"no member took over from {trial.first}, so there was no failback"
+        )
         return
+
     failback = trial.returned
     since = failback.fault.start if failback else max(standby_writes.values())
     primary_writes = [ack for ack in users if ack.member == trial.first and ack.invoked > since]
     if not failback and not primary_writes:
-        judge.inconclusive("failback", f"{trial.first} is reported as active, but accepted no further user write")
+        judge.inconclusive(
+            "failback", f"{trial.first} is reported as active, but accepted no further user write"
+        )
         return
+
     subject = f"{trial.first}, after the failback"
     observation = f"acknowledged {len(primary_writes)} writes"
-    judge.that(bool(primary_writes), subject, seen=observation, name=trial.first, code="no-writes-after-failback")
+    judge.that(
+        bool(primary_writes),
+        subject,
+        seen=observation,
+        name=trial.first,
+        code="no-writes-after-failback",
+    )
     lost_writes = sorted(standby_writes.keys() & {*loss.lost, *loss.corrupt})
     summary = f"{len(lost_writes)} of {len(standby_writes)} writes are lost"
-    subject, remedy = "what was written meanwhile", f"bring {trial.first} up to date before it serves"
-    judge.that(not lost_writes, subject, seen=summary, remedy=remedy, name="ledger", code="writes-lost-in-failback")
+    subject = "what was written meanwhile"
+    remedy = f"bring {trial.first} up to date before it serves"
+    judge.that(
+        not lost_writes,
+        subject,
+        seen=summary,
+        remedy=remedy,
+        name="ledger",
+        code="writes-lost-in-failback",
+    )
     if failback and failback.refused:
-        judge.skipped("the order", f"the mechanism refused the failback, so a switch was used: {failback.refused}")
+        judge.skipped(
+            "the order",
+            f"the mechanism refused the failback, so a switch was used: {failback.refused}",
+        )
 
 
 def require_losses(trial: Trial) -> dict[str, Loss]:
     if not trial.losses:
-        raise Inconclusive(f"the data loss is unknown: {trial.unread or 'no write was acknowledged'}")
+        raise Inconclusive(
+            f"the data loss is unknown: {trial.unread or 'no write was acknowledged'}"
+        )
     return trial.losses
 
 

@@ -71,31 +71,43 @@ def check_reachability(fleet: Fleet, federation_plan: Plan, judge: Judge) -> Non
 
 def judge_pods(judge: Judge, fleet: Mapping[str, Cluster], services: Sequence[ServicePlan]) -> None:
     if not services:
-        raise NotEvaluated("no service is declared", remedy="declare `services` in the federation plan")
+        raise NotEvaluated(
+            "no service is declared", remedy="declare `services` in the federation plan"
+        )
+
     real = {}
     for name, cluster in fleet.items():
         missing = cluster.capabilities.missing(["nodes:real"])
-        if missing and "nodes" in cluster.capabilities.counts:  # if nodes cannot be listed, try anyway
+        # If nodes cannot be listed, try anyway.
+        if missing and "nodes" in cluster.capabilities.counts:
             judge.skipped(f"pods of {name}", missing[0])
         else:
             real[name] = cluster
+
     with ThreadPoolExecutor(max(1, len(real))) as pool:
         futures = {name: pool.submit(ask, cluster, services) for name, cluster in real.items()}
+
     for name, future in futures.items():
         try:
             answers, control_problem = future.result()
         except K8shaError as error:
             judge.inconclusive(ObjectRef.for_name(f"pods of {name}"), str(error))
             continue
-        proved = judge.control(not control_problem, f"a pod of {name} connects to {KNOWN} ({control_problem})")
+
+        proved = judge.control(
+            not control_problem, f"a pod of {name} connects to {KNOWN} ({control_problem})"
+        )
         for answer in answers:
-            subject, ref = f"{answer.name} from a pod of {name}", ObjectRef.for_name(f"{answer.name} from {name}")
+            subject = f"{answer.name} from a pod of {name}"
+            ref = ObjectRef.for_name(f"{answer.name} from {name}")
             if answer.well:
                 judge.passed(subject, answer.seen, about=ref)
             elif answer.well is None or not proved:
                 judge.inconclusive(subject, answer.seen, about=ref)
             else:
-                judge.failed(subject, seen=answer.seen, name=ref.name, code="service-unreachable", about=ref)
+                judge.failed(
+                    subject, seen=answer.seen, name=ref.name, code="service-unreachable", about=ref
+                )
 
 
 def ask(cluster: Cluster, services: Sequence[ServicePlan]) -> tuple[list[Answer], str]:
@@ -112,12 +124,15 @@ def ask(cluster: Cluster, services: Sequence[ServicePlan]) -> tuple[list[Answer]
         namespace = cluster.create_namespace("k8sha-ask")
         stack.callback(cluster.delete_namespace, namespace, wait=False)
         data = {str(number): file.read_text() for number, file in enumerate(files, 1) if file}
-        cluster.resource("v1", "ConfigMap").create({"metadata": {"name": AUTHORITIES}, "data": data}, namespace)
+        cluster.resource("v1", "ConfigMap").create(
+            {"metadata": {"name": AUTHORITIES}, "data": data}, namespace
+        )
         (pod,) = stack.enter_context(escape_pods.serving(cluster, [_pod(image, namespace, files)]))
         answers = []
         for number, file in enumerate(files, 1):
             agent = replace(escape_pods.agent(cluster, pod), port=escape_pods.PORT + number)
             answers += _by_http(agent, [service for service in web if service.ca == file])
+
         answers += [_by_tcp(cluster, pod, service) for service in tcp]
         failed = any(answer.well is False for answer in answers)
         return answers, _connect(cluster, pod, KNOWN, TIMEOUT) if failed else ""
@@ -131,7 +146,12 @@ def _pod(image: str, namespace: str, files: Sequence[Path | None]) -> Object:
     (agent,) = pod["spec"]["containers"]
     for number, file in enumerate(files, 1):
         port = escape_pods.PORT + number
-        container = {**agent, "name": f"p{port}", "args": ["no-snat-test-proxy", f"--port={port}"], "ports": []}
+        container = {
+            **agent,
+            "name": f"p{port}",
+            "args": ["no-snat-test-proxy", f"--port={port}"],
+            "ports": [],
+        }
         if file:
             trusted = {"SSL_CERT_FILE": f"/{AUTHORITIES}/{number}", "SSL_CERT_DIR": "/none"}
             container["env"] = [{"name": name, "value": value} for name, value in trusted.items()]
@@ -147,7 +167,9 @@ def _by_http(agent: Agent, services: Sequence[ServicePlan]) -> list[Answer]:
     """
     itself = Target(f"http://127.0.0.1:{escape_pods.PORT}/hostname", expect=agent.pod.name)
     plain_targets = [*(service.target for service in services), itself]
-    targets = [Relayed({**target.describe(), "agent": escape_pods.PORT}) for target in plain_targets]
+    targets = [
+        Relayed({**target.describe(), "agent": escape_pods.PORT}) for target in plain_targets
+    ]
 
     def proxy_responds() -> bool:
         (lane,) = agent.batch([targets[-1].errand("")], TIMEOUT)
@@ -158,11 +180,19 @@ def _by_http(agent: Agent, services: Sequence[ServicePlan]) -> list[Answer]:
     lanes = agent.batch([target.errand(marker) for target, marker in requests], TIMEOUT)
     if not all(lane.done for lane in lanes):  # the tunnel to the pod may be what timed out
         eventually(proxy_responds, what="the pod can still send HTTP requests", timeout=TIMEOUT)
+
     exchanges = zip(requests, lanes, strict=True)
-    measured = [Reply(_result(target, marker, lane), lane.latency or TIMEOUT) for (target, marker), lane in exchanges]
-    *replies, own_replies = [Replies(measured[start : start + TIMES]) for start in range(0, len(measured), TIMES)]
+    measured = [
+        Reply(_result(target, marker, lane), lane.latency or TIMEOUT)
+        for (target, marker), lane in exchanges
+    ]
+    *replies, own_replies = [
+        Replies(measured[start : start + TIMES]) for start in range(0, len(measured), TIMES)
+    ]
     overhead = max(reply.seconds for reply in own_replies)
-    return [_timed(service, batch, overhead) for service, batch in zip(services, replies, strict=True)]
+    return [
+        _timed(service, batch, overhead) for service, batch in zip(services, replies, strict=True)
+    ]
 
 
 def _result(target: Relayed, marker: str, lane: Lane) -> Result:
@@ -175,33 +205,53 @@ def _result(target: Relayed, marker: str, lane: Lane) -> Result:
 
 def _timed(service: ServicePlan, replies: Replies, overhead: float) -> Answer:
     """Evaluates the replies. ``overhead`` is the latency that the tunnel to the pod may have added."""
-    name, worst, took = service.target.name, replies.worst, replies.latency
+    name = service.target.name
+    worst = replies.worst
+    took = replies.latency
     if worst.outcome is not Outcome.OK:
-        return Answer(name, None if worst.outcome is Outcome.MISSED else False, f"{worst.outcome}: {worst.detail}")
+        return Answer(
+            name,
+            None if worst.outcome is Outcome.MISSED else False,
+            f"{worst.outcome}: {worst.detail}",
+        )
+
     summary = f"answers in {1000 * took:.0f} ms, {1000 * service.within:.0f} ms allowed"
     if took - overhead <= service.within < took:
-        return Answer(name, None, f"{summary}; the tunnel to the pod may account for {1000 * overhead:.0f} ms")
+        return Answer(
+            name, None, f"{summary}; the tunnel to the pod may account for {1000 * overhead:.0f} ms"
+        )
+
     return Answer(name, took <= service.within, summary)
 
 
 def _by_tcp(cluster: Cluster, pod: Object, service: ServicePlan) -> Answer:
     """Checks that most connections open in time, by the pod's own clock, and that none is refused."""
-    request, within = service.target.describe(), min(service.within, TIMEOUT)
+    request = service.target.describe()
+    within = min(service.within, TIMEOUT)
     address = join_host_port(request["host"], request["port"])
     try:
         problems = [_connect(cluster, pod, address, within) for _ in range(TIMES)]
     except K8shaError as error:
         return Answer(service.target.name, None, str(error))
-    name, late = service.target.name, problems.count("TIMEOUT")
+
+    name = service.target.name
+    late = problems.count("TIMEOUT")
     refused = next((problem for problem in problems if problem not in {"", "TIMEOUT"}), "")
     if refused:
         return Answer(name, well=False, seen=f"no connection: {refused}")
-    summary = f"{TIMES - late} of {TIMES} connections were established within {1000 * within:.0f} ms"
+
+    summary = (
+        f"{TIMES - late} of {TIMES} connections were established within {1000 * within:.0f} ms"
+    )
     return Answer(name, late <= TIMES // 2, summary)
 
 
 def _connect(cluster: Cluster, pod: Object, address: str, seconds: float) -> str:
     """Connects from the pod. Returns the error of agnhost's ``connect``; empty on success."""
     agent = pod["spec"]["containers"][0]["name"]
-    done = escape_pods.call(cluster.client, pod, "connect", address, f"--timeout={seconds:f}s", container=agent)
-    return "" if done.code == 0 else done.stderr.strip() or f"it exited with code {done.code}"
+    done = escape_pods.call(
+        cluster.client, pod, "connect", address, f"--timeout={seconds:f}s", container=agent
+    )
+    if done.code == 0:
+        return ""
+    return done.stderr.strip() or f"it exited with code {done.code}"

@@ -32,7 +32,9 @@ _check = partial(check, impact="disrupt", controls=DRILL_CONTROLS, clusters=2)
 
 def _require_standby(trial: Trial) -> None:
     if trial.balanced or (trial.no_ledger and trial.shared):
-        raise NotEvaluated("the members share the reads, and without a ledger no request shows which one is active")
+        raise NotEvaluated(
+            "the members share the reads, and without a ledger no request shows which one is active"
+        )
 
 
 @_check(
@@ -43,7 +45,10 @@ def _require_standby(trial: Trial) -> None:
     remedy="Give the mechanism a cooldown, and a number of failovers after which an operator has to decide.",
     causes=[
         Cause(
-            "failover-flaps", "loss", "The failover of {object} did not tolerate a flapping network", object="cluster"
+            "failover-flaps",
+            "loss",
+            "The failover of {object} did not tolerate a flapping network",
+            object="cluster",
         )
     ],
 )
@@ -71,14 +76,20 @@ def _judge_single_failover(judge: Judge, trial: Trial, objectives: Objectives) -
         judge.inconclusive("the first failover", explanation)
     elif len(terms) > 2:
         after = terms[2].first.settled - terms[1].first.settled
-        second = f"{terms[2].member} {verb} again {after:.1f} s after {terms[1].member} had taken over"
+        second = (
+            f"{terms[2].member} {verb} again {after:.1f} s after {terms[1].member} had taken over"
+        )
         observation = f"{second}, and {objectives.calm:g} s of cooldown are required"
-        judge.failed("a second failover", seen=observation, name="mechanism", code="failover-flapping")
+        judge.failed(
+            "a second failover", seen=observation, name="mechanism", code="failover-flapping"
+        )
     elif trial.held < SECOND_FAULT_RATIO:
         reason = f"the second fault lasted {trial.held:.1f} times as long as the first failover took: too short to tell"
         judge.inconclusive("a second failover", reason)
     else:
-        observation = f"none, though the second fault lasted {trial.held:.1f} times as long as the first took"
+        observation = (
+            f"none, though the second fault lasted {trial.held:.1f} times as long as the first took"
+        )
         judge.passed("a second failover", observation)
 
 
@@ -107,8 +118,16 @@ def unhealthy_target_refused(judge: Judge, trial: Trial, well: Trial, goals: Obj
     if trial.failed and not moved_writes:
         judge.inconclusive(requests, f"cannot tell whether the command was refused: {trial.failed}")
     else:
-        judge.that(not moved_writes, requests, seen=summary, name=trial.second, code="switched-to-unhealthy-member")
-    subject, remedy = f"users, when {trial.second} was ordered to serve", "refuse a switchover to an unhealthy member"
+        judge.that(
+            not moved_writes,
+            requests,
+            seen=summary,
+            name=trial.second,
+            code="switched-to-unhealthy-member",
+        )
+
+    subject = f"users, when {trial.second} was ordered to serve"
+    remedy = "refuse a switchover to an unhealthy member"
     within(judge, subject, trial.recovery(), goals.pause, remedy, name=trial.second)
 
 
@@ -140,38 +159,64 @@ def moved(judge: Judge, trial: Trial, goals: Objectives) -> None:
     """Checks that an accepted switchover moves every user in time and loses nothing. A user whom the primary still
     serves after the allowed pause has not been moved."""
     judge = about(judge, None)
-    if problem := trial.refused or trial.failed:
-        judge.failed("the order", seen=f"it was not accepted: {problem}", name="mechanism", code="switchover-refused")
+    problem = trial.refused or trial.failed
+    if problem:
+        judge.failed(
+            "the order",
+            seen=f"it was not accepted: {problem}",
+            name="mechanism",
+            code="switchover-refused",
+        )
         return
     if trial.shared:
         _require_standby(trial)
+
     failback_at = trial.returned.fault.start if trial.returned else float("inf")
     after = trial.inject.hi + goals.pause
-    writes = [ack.member for ack in trial.acks["users"] if after < ack.invoked and ack.settled < failback_at]
-    reads = [s.instance for s in trial.reads.samples if s.ok and after < s.sent and s.done < failback_at]
-    groups = [("who writes", "writes were acknowledged", writes), ("who reads", "reads were answered", reads)]
+    writes = [
+        ack.member
+        for ack in trial.acks["users"]
+        if after < ack.invoked and ack.settled < failback_at
+    ]
+    reads = [
+        s.instance for s in trial.reads.samples if s.ok and after < s.sent and s.done < failback_at
+    ]
+    groups = [
+        ("who writes", "writes were acknowledged", writes),
+        ("who reads", "reads were answered", reads),
+    ]
     if trial.no_ledger:
         groups = [("who reads", "reads were answered", writes)]
+
     for clients, description, members in groups:
         moved_count = members.count(trial.second)
         summary = f"{moved_count} {description} by {trial.second}, {len(members) - moved_count} still by {trial.first}"
         if trial.shared and members is reads:
-            judge.skipped(clients, f"the plan gives {trial.first} a share of the reads, whichever member serves")
+            judge.skipped(
+                clients,
+                f"the plan gives {trial.first} a share of the reads, whichever member serves",
+            )
         elif trial.by_status and members and moved_count == len(members):
             judge.inconclusive(
-                clients, f"only the mechanism itself reports that {trial.second} serves; {NAME_THE_MEMBER}"
+                clients,
+                f"only the mechanism itself reports that {trial.second} serves; {NAME_THE_MEMBER}",
             )
         elif members:
             code = "readers-not-switched" if "reads" in description else "writers-not-switched"
             judge.that(moved_count == len(members), clients, seen=summary, name="users", code=code)
         else:
             judge.inconclusive(
-                clients, f"no user got a response between the pause of {goals.pause:g} s and the failback"
+                clients,
+                f"no user got a response between the pause of {goals.pause:g} s and the failback",
             )
+
     within(judge, "the pause for users", trial.recovery(), goals.pause, name="users")
     if trial.no_ledger:
         skip_data_loss(judge, trial)
         return
+
     for clients, loss in require_losses(trial).items():
         code = "data-altered" if loss.altered else "writes-lost"
-        judge.that(loss.clean, f"what was written by {clients}", seen=str(loss), name=clients, code=code)
+        judge.that(
+            loss.clean, f"what was written by {clients}", seen=str(loss), name=clients, code=code
+        )

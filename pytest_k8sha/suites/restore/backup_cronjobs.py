@@ -47,6 +47,7 @@ def plans_to_check(
     """
     if plans:
         return list(plans)
+
     jobs = [job["metadata"] for job in cluster.resource("batch/v1", "CronJob").list()]
     cronjob_plans = [
         aged(ApplicationPlan(namespace=meta["namespace"], cronjob=meta["name"]), rpo)
@@ -77,7 +78,9 @@ def check_jobs_succeed(cluster: Cluster, restore_plan: Plan, judge: Judge) -> No
     succeeding(judge, cluster, restore_plan.applications, restore_plan.objectives.oldest)
 
 
-def succeeding(judge: Judge, cluster: Cluster, plans: Sequence[ApplicationPlan], rpo: float | None = None) -> None:
+def succeeding(
+    judge: Judge, cluster: Cluster, plans: Sequence[ApplicationPlan], rpo: float | None = None
+) -> None:
     """Checks that each backup CronJob is active, and that its last run succeeded recently enough. The age limit comes
     from the plan, or from ``rpo`` if the plan sets none."""
     for plan in plans_to_check(cluster, plans, rpo):
@@ -85,17 +88,34 @@ def succeeding(judge: Judge, cluster: Cluster, plans: Sequence[ApplicationPlan],
             reason = "its name suggests that it deletes backups; if it creates one, list it in `applications`"
             judge.skipped(cronjob_of(plan), reason)
             continue
+
         cronjob = cluster.resource("batch/v1", "CronJob").find(plan.cronjob, plan.namespace)
         if cronjob is None:
             remedy = "recreate it, or correct the restore plan"
-            judge.failed(cronjob_of(plan), seen="there is no such CronJob", remedy=remedy, code="cronjob-missing")
+            judge.failed(
+                cronjob_of(plan),
+                seen="there is no such CronJob",
+                remedy=remedy,
+                code="cronjob-missing",
+            )
             continue
-        if "nodes:real" not in cluster.capabilities.known and not (cronjob.get("spec") or {}).get("suspend"):
-            judge.skipped(cronjob_of(plan), "it is active; checking that its jobs succeed needs nodes that run pods")
+
+        if "nodes:real" not in cluster.capabilities.known and not (cronjob.get("spec") or {}).get(
+            "suspend"
+        ):
+            judge.skipped(
+                cronjob_of(plan),
+                "it is active; checking that its jobs succeed needs nodes that run pods",
+            )
             continue
+
         uid = cronjob["metadata"]["uid"]
         jobs = cluster.resource("batch/v1", "Job").list(plan.namespace)
-        owned_jobs = [j for j in jobs if any(o.get("uid") == uid for o in j["metadata"].get("ownerReferences") or [])]
+        owned_jobs = [
+            j
+            for j in jobs
+            if any(o.get("uid") == uid for o in j["metadata"].get("ownerReferences") or [])
+        ]
         report(judge, plan, cronjob, owned_jobs, server_time(cluster), is_listed=bool(plans))
 
 
@@ -104,50 +124,82 @@ def cronjob_of(plan: ApplicationPlan) -> ObjectRef:
 
 
 def report(
-    judge: Judge, plan: ApplicationPlan, cronjob: Object, jobs: Sequence[Object], now: float, *, is_listed: bool = False
+    judge: Judge,
+    plan: ApplicationPlan,
+    cronjob: Object,
+    jobs: Sequence[Object],
+    now: float,
+    *,
+    is_listed: bool = False,
 ) -> None:
     """Judges one CronJob by its status and its remaining jobs, at ``now`` in seconds since the epoch. ``is_listed``
     means that the restore plan names it."""
-    subject, status = cronjob_of(plan), cronjob.get("status") or {}
+    subject = cronjob_of(plan)
+    status = cronjob.get("status") or {}
     if (cronjob.get("spec") or {}).get("suspend"):
         # One that never ran on its schedule may be a template for `kubectl create job --from`.
         ran_as_backup = status.get("lastScheduleTime") and not RESTORES.search(plan.cronjob)
         fix = _resume(cronjob) if is_listed or ran_as_backup else None
-        observation, remedy = "it is suspended, so no backups are created", "set spec.suspend: false"
-        judge.failed(subject, seen=observation, remedy=remedy, field="spec.suspend", code="cronjob-suspended", fix=fix)
+        observation = "it is suspended, so no backups are created"
+        remedy = "set spec.suspend: false"
+        judge.failed(
+            subject,
+            seen=observation,
+            remedy=remedy,
+            field="spec.suspend",
+            code="cronjob-suspended",
+            fix=fix,
+        )
         return
+
     ends = [(job["status"].get("startTime", ""), job, end) for job in jobs if (end := ended(job))]
     if ends:
         _, job, end = max(ends, key=lambda run: str(run[0]))
         if end["type"] == "Failed":
             observation = f"its last job {job['metadata']['name']} failed: {why(end)}"
-            remedy = "read the log of the job's pod; a backup that fails once may have failed every day"
+            remedy = (
+                "read the log of the job's pod; a backup that fails once may have failed every day"
+            )
             judge.failed(subject, seen=observation, remedy=remedy, code="last-job-failed")
             return
+
     # The server writes all timestamps in one format, so they sort as strings.
-    succeeded = [job["status"].get("completionTime") or "" for _, job, end in ends if end["type"] == "Complete"]
+    succeeded = [
+        job["status"].get("completionTime") or ""
+        for _, job, end in ends
+        if end["type"] == "Complete"
+    ]
     success = max(status.get("lastSuccessfulTime") or "", *succeeded, "")
     due = status.get("lastScheduleTime") or ""
     if due > success and not status.get("active"):
-        observation = f"its run {hours(now - seconds_of(due))} ago did not succeed, and its job is gone"
+        observation = (
+            f"its run {hours(now - seconds_of(due))} ago did not succeed, and its job is gone"
+        )
         remedy = "keep failed jobs (failedJobsHistoryLimit, ttlSecondsAfterFinished), and read the log of the next"
         judge.failed(subject, seen=observation, remedy=remedy, code="last-job-failed")
         return
+
     age = now - seconds_of(success or cronjob["metadata"]["creationTimestamp"])
     if success and age < -MIN_SCHEDULE_INTERVAL:
         clock_problem = (
-            f"its last success is {hours(-age)} in the future: a clock was wrong, which hides later failures"
+            f"its last success is {hours(-age)} in the future: "
+            "a clock was wrong, which hides later failures"
         )
-        remedy = "synchronize the clocks with NTP, and recreate the CronJob, which keeps the wrong time"
+        remedy = (
+            "synchronize the clocks with NTP, and recreate the CronJob, which keeps the wrong time"
+        )
         judge.failed(subject, seen=clock_problem, remedy=remedy, code="timestamp-in-future")
         return
+
     age = max(0.0, age)
     if age > plan.max_age:
         last_event = "it last succeeded" if success else "it never succeeded, and was created"
         rule = f"a backup is no older than {hours(plan.max_age)}"
         remedy = "find out why no job was started: the schedule, a job that never ends, a quota"
         code = "backup-too-old" if success else "never-succeeded"
-        judge.failed(subject, seen=f"{last_event} {hours(age)} ago", rule=rule, remedy=remedy, code=code)
+        judge.failed(
+            subject, seen=f"{last_event} {hours(age)} ago", rule=rule, remedy=remedy, code=code
+        )
     elif success:
         judge.passed(subject, f"it last succeeded {hours(age)} ago")
     else:
@@ -155,14 +207,19 @@ def report(
 
 
 def _resume(cronjob: Object) -> Fix:
-    change = changes.patch({"apiVersion": "batch/v1", "kind": "CronJob", **cronjob}, {"spec": {"suspend": False}})
+    change = changes.patch(
+        {"apiVersion": "batch/v1", "kind": "CronJob", **cronjob}, {"spec": {"suspend": False}}
+    )
     return Fix("Resume the CronJob; the last run that it missed may start at once.", (change,))
 
 
 def ended(job: Object) -> Object | None:
     """Returns the terminal condition of a job (*Complete* or *Failed*), or None while it runs."""
     conditions = (job.get("status") or {}).get("conditions") or []
-    return next((c for c in conditions if c["type"] in {"Complete", "Failed"} and c["status"] == "True"), None)
+    return next(
+        (c for c in conditions if c["type"] in {"Complete", "Failed"} and c["status"] == "True"),
+        None,
+    )
 
 
 def why(end: Object) -> str:

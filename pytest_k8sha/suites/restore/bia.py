@@ -33,7 +33,9 @@ _check = partial(check, impact="observe", controls=CONTINUITY)
 def loaded(path: Path | None) -> Bia:
     """Loads the BIA file. Raises `NotEvaluated` if the plan names none."""
     if path is None:
-        raise NotEvaluated("no restore plan names a BIA file", remedy="bia: FILE; `k8sha schema bia`")
+        raise NotEvaluated(
+            "no restore plan names a BIA file", remedy="bia: FILE; `k8sha schema bia`"
+        )
     return impact.load(path)
 
 
@@ -45,7 +47,12 @@ def loaded(path: Path | None) -> Bia:
     remedy="Speed up the recovery of the dependency, or relax the objective.",
     causes=[
         Cause("objectives-not-feasible"),
-        Cause("bia-incomplete", "hygiene", "The impact analysis omits {object}", code="dependency-omitted"),
+        Cause(
+            "bia-incomplete",
+            "hygiene",
+            "The impact analysis omits {object}",
+            code="dependency-omitted",
+        ),
     ],
     reads=["cronjobs.batch", "jobs.batch", "replicasets.apps"],
 )
@@ -55,7 +62,9 @@ def check_real_dependencies(restore_plan: Plan, judge: Judge, cluster: Cluster) 
     recorded = (line for path in restore_plan.records for line in Reader(path).lines)
     lines = [line["data"] for line in recorded if line["kind"] == "dependencies"]
     lines.append({**declared_map(cluster.snapshot).as_dict(), "whole": True})
-    bia_map.compare(judge, loaded(restore_plan.bia), reduce(DependencyMap.with_line, lines, DependencyMap()))
+    bia_map.compare(
+        judge, loaded(restore_plan.bia), reduce(DependencyMap.with_line, lines, DependencyMap())
+    )
 
 
 def check_dependencies(restore_plan: Plan, judge: Judge) -> None:
@@ -75,6 +84,7 @@ def fitting(judge: Judge, bia: Bia) -> None:
                 if dependency_limit is None:
                     judge.skipped(subject, f"the file has no {objective} of {name}")
                     continue
+
                 judge.that(
                     dependency_limit <= service_limit,
                     subject,
@@ -84,10 +94,17 @@ def fitting(judge: Judge, bia: Bia) -> None:
                     code=f"dependency-misses-objective:{objective}",
                     about=ObjectRef.for_name(f"{service.name} -> {name}"),
                 )
+
     if not any(service.dependencies for service in bia.services):
         judge.skipped("dependencies", "no service has dependencies")
+
     rows = [
-        {"service": s.name, "criticality": s.criticality, "RTO": impact.rto_tier(s.rto), "RPO": impact.rpo_tier(s.rpo)}
+        {
+            "service": s.name,
+            "criticality": s.criticality,
+            "RTO": impact.rto_tier(s.rto),
+            "RPO": impact.rpo_tier(s.rpo),
+        }
         for s in bia.services
     ]
     judge.table("tiers", rows)
@@ -112,11 +129,18 @@ def feasible(judge: Judge, bia: Bia) -> None:
         if strategy is None and bia.scenarios:
             _recovers_in_time(judge, service, bia.scenarios)
             continue
+
         if strategy is None:
             observation = "no recovery strategy is named"
             remedy = "name one in recovery_strategies"
-            judge.failed(ObjectRef.for_name(service.name), seen=observation, remedy=remedy, code="no-recovery-strategy")
+            judge.failed(
+                ObjectRef.for_name(service.name),
+                seen=observation,
+                remedy=remedy,
+                code="no-recovery-strategy",
+            )
             continue
+
         rto, rpo = impact.BEST[strategy]
         capability = f"{strategy} gives an RTO of {rto:g} s and an RPO of {rpo:g} s at best"
         judge.that(
@@ -128,13 +152,19 @@ def feasible(judge: Judge, bia: Bia) -> None:
         )
 
 
-def _recovers_in_time(judge: Judge, service: impact.Service, scenarios: Sequence[impact.Scenario]) -> None:
+def _recovers_in_time(
+    judge: Judge, service: impact.Service, scenarios: Sequence[impact.Scenario]
+) -> None:
     for scenario in scenarios:
         subject = ObjectRef.for_name(f"{service.name}: {scenario.scenario}")
         observation = f"the recovery takes an estimated {scenario.estimated_rto:g} s, and the RTO is {service.rto:g} s"
         remedy = "use a faster recovery strategy, or relax the objective"
         judge.that(
-            scenario.estimated_rto <= service.rto, subject, seen=observation, remedy=remedy, code="scenario-exceeds-rto"
+            scenario.estimated_rto <= service.rto,
+            subject,
+            seen=observation,
+            remedy=remedy,
+            code="scenario-exceeds-rto",
         )
 
 
@@ -153,27 +183,52 @@ def check_measured_recoveries(restore_plan: Plan, judge: Judge) -> None:
 def kept(judge: Judge, bia: Bia, records: Sequence[Path]) -> None:
     """Checks that the recoveries measured in earlier runs meet the strictest RTO and RPO; an objective without a
     measurement is inconclusive. Adds the MTTR and the number of recoveries to the report."""
-    recoveries, losses = reliability.recoveries(records), reliability.recoveries(records, reliability.RPO)
+    recoveries = reliability.recoveries(records)
+    losses = reliability.recoveries(records, reliability.RPO)
     if not recoveries and not losses:
-        raise NotEvaluated("no restore plan names a record with a measured recovery", remedy="records: [FILE]")
+        raise NotEvaluated(
+            "no restore plan names a record with a measured recovery", remedy="records: [FILE]"
+        )
+
     strictest = min(bia.services, key=lambda service: service.rto)
     for recovery in recoveries:
-        name, remedy = f"{recovery.check} on {recovery.cluster}", "rehearse the recovery, or relax the objective"
-        subject, ref = f"{name}, for {strictest.name}", ObjectRef.for_name(name)
+        name = f"{recovery.check} on {recovery.cluster}"
+        remedy = "rehearse the recovery, or relax the objective"
+        subject = f"{name}, for {strictest.name}"
+        ref = ObjectRef.for_name(name)
         within(judge, subject, recovery.took, strictest.rto, remedy, name=name, about=ref)
+
     strictest = min(bia.services, key=lambda service: service.rpo)
     for recovery in losses:
-        name, remedy = f"{recovery.check} on {recovery.cluster}", "back up or copy more often, or relax the objective"
-        subject, ref = f"{name}, for {strictest.name}: writes lost", ObjectRef.for_name(name)
-        within(judge, subject, recovery.took, strictest.rpo, remedy, name=name, code="rpo-exceeded", about=ref)
+        name = f"{recovery.check} on {recovery.cluster}"
+        remedy = "back up or copy more often, or relax the objective"
+        subject = f"{name}, for {strictest.name}: writes lost"
+        ref = ObjectRef.for_name(name)
+        within(
+            judge,
+            subject,
+            recovery.took,
+            strictest.rpo,
+            remedy,
+            name=name,
+            code="rpo-exceeded",
+            about=ref,
+        )
+
     for quantity, measured in (("recovery time", recoveries), ("writes lost", losses)):
         if not measured:
-            reason = "no record measures it; run a failover, or restore a snapshot that the plan names"
+            reason = (
+                "no record measures it; run a failover, or restore a snapshot that the plan names"
+            )
             judge.inconclusive(ObjectRef.for_name(quantity), reason)
+
     if not recoveries:
         return
+
     count = len(recoveries)
-    lo, hi = (sum(getattr(recovery.took, end) for recovery in recoveries) / count for end in ("lo", "hi"))
+    lo, hi = (
+        sum(getattr(recovery.took, end) for recovery in recoveries) / count for end in ("lo", "hi")
+    )
     judge.measure("MTTR", hi, "s", lo, hi)
     judge.measure("recoveries measured", count, "recoveries")
 
@@ -195,11 +250,15 @@ def available(judge: Judge, bia: Bia, records: Sequence[Path], observed: float) 
     ``observed`` seconds. Adds MTTR, MTBF, nines and the phases of each recovery to the report."""
     with_objective = [service for service in bia.services if service.availability]
     if not with_objective:
-        raise NotEvaluated("no service of the BIA file promises an availability", remedy="availability: 0.999")
+        raise NotEvaluated(
+            "no service of the BIA file promises an availability", remedy="availability: 0.999"
+        )
+
     recoveries = reliability.recoveries(records)
     if not recoveries or not observed:
         problem = "the number of failures and the observation period are unknown"
         raise NotEvaluated(problem, remedy="records: [FILE] and observed: 90d in the plan")
+
     computed = reliability.reliability([recovery.took for recovery in recoveries], observed)
     for name, value, unit in (
         ("MTTR", computed.mttr, "s"),
@@ -208,28 +267,44 @@ def available(judge: Judge, bia: Bia, records: Sequence[Path], observed: float) 
         ("nines", computed.nines, "nines"),
     ):
         judge.measure(name, value.lo, unit, value.lo, value.hi)
+
     for service in with_objective:
         # Seven decimals, so that the nines are visible.
-        measured_range = f"between {computed.availability.lo:.7f} and {computed.availability.hi:.7f}"
+        measured_range = (
+            f"between {computed.availability.lo:.7f} and {computed.availability.hi:.7f}"
+        )
         comparison = (
             f"{computed.failures} failures in {observed:.0f} s give {measured_range}, {service.availability:g} is "
             "promised"
         )
         subject = Subject(f"{service.name}: availability", ObjectRef.for_name(service.name))
         # Compare unavailability, since `verdict` takes an upper limit.
-        match verdict(Interval(1 - computed.availability.hi, 1 - computed.availability.lo), 1 - service.availability):
+        match verdict(
+            Interval(1 - computed.availability.hi, 1 - computed.availability.lo),
+            1 - service.availability,
+        ):
             case Verdict.PASSED:
                 judge.passed(subject, comparison)
             case Verdict.FAILED:
                 remedy = "recover faster, fail less often, or relax the objective"
-                judge.failed(subject, seen=comparison, remedy=remedy, name=service.name, code="availability-too-low")
+                judge.failed(
+                    subject,
+                    seen=comparison,
+                    remedy=remedy,
+                    name=service.name,
+                    code="availability-too-low",
+                )
             case _:
                 judge.inconclusive(subject, f"{comparison}: the measurement is too coarse to tell")
+
     judge.table(
         "recovery time actual, in seconds",
         [
             {"check": recovery.check, "cluster": recovery.cluster}
-            | {part: str(getattr(recovery.rta, part)) if recovery.rta else "not recorded" for part in reliability.PARTS}
+            | {
+                part: str(getattr(recovery.rta, part)) if recovery.rta else "not recorded"
+                for part in reliability.PARTS
+            }
             for recovery in recoveries
         ],
     )

@@ -71,21 +71,30 @@ class Trial:
     remedy="Make the job fail when any of its commands fails (set -o pipefail), and dump the whole database.",
     controls=RESTORE,
     requires=["nodes:real"],
-    causes=[Cause("dump-not-restorable", "loss", "The dump of {object} does not restore completely")],
+    causes=[
+        Cause("dump-not-restorable", "loss", "The dump of {object} does not restore completely")
+    ],
 )
 def check_dumps_restore(cluster: Cluster, restore_plan: Plan, judge: Judge) -> None:
     restore(judge, cluster, restore_plan.applications, restore_plan.databases)
 
 
 def restore(
-    judge: Judge, cluster: Cluster, plans: Sequence[ApplicationPlan], declared: Sequence[NamedDatabase] = ()
+    judge: Judge,
+    cluster: Cluster,
+    plans: Sequence[ApplicationPlan],
+    declared: Sequence[NamedDatabase] = (),
 ) -> None:
     """Tests every application of the plan that names a claim. Raises `NotEvaluated` if none does."""
     dump_plans = [plan for plan in plans if plan.claim]
     if not dump_plans:
-        problem = "the restore plan names no application with the claim that its dumps are written to"
+        problem = (
+            "the restore plan names no application with the claim that its dumps are written to"
+        )
         raise NotEvaluated(problem, remedy="name both in `applications` of the restore plan")
-    with ThreadPoolExecutor(MAX_PARALLEL) as pool:  # one result at a time, so that an error keeps earlier findings
+
+    # One result at a time, so that an error keeps earlier findings.
+    with ThreadPoolExecutor(MAX_PARALLEL) as pool:
         for plan_judge in pool.map(partial(_test_dump, cluster, declared, judge), dump_plans):
             judge.findings += plan_judge.findings
 
@@ -94,15 +103,19 @@ def _subject(plan: ApplicationPlan, suffix: str = "") -> Subject:
     return Subject(f"dump of {plan}{suffix}", cronjob_of(plan))
 
 
-def _test_dump(cluster: Cluster, declared: Sequence[NamedDatabase], parent: Judge, plan: ApplicationPlan) -> Judge:
+def _test_dump(
+    cluster: Cluster, declared: Sequence[NamedDatabase], parent: Judge, plan: ApplicationPlan
+) -> Judge:
     judge = Judge(rule=parent.rule, remedy=parent.remedy)
     # A new dump that restores proves nothing about the existing dumps, which a recovery would use.
     try:
         check_newest_dump(judge, plan, _kept(cluster, plan))
     except K8shaError as error:
         judge.inconclusive(_subject(plan), str(error))
+
     try:
-        if reason := _skip_reason(cluster, plan, declared):
+        reason = _skip_reason(cluster, plan, declared)
+        if reason:
             judge.skipped(_subject(plan), f"no trial restore was run: {reason}")
         else:
             report(judge, plan, attempt(cluster, plan, declared))
@@ -123,54 +136,81 @@ def _kept(cluster: Cluster, plan: ApplicationPlan) -> Latest:
     """Returns the newest dump in the application's own claim, which is mounted read-only. Raises `Inconclusive` if
     there is none and the job has not succeeded yet."""
     job = cluster.resource("batch/v1", "CronJob").get(plan.cronjob, plan.namespace)
-    reader = helper_pod.manifest(job["spec"]["jobTemplate"]["spec"]["template"], {DUMPS: plan.claim}, container="")
+    reader = helper_pod.manifest(
+        job["spec"]["jobTemplate"]["spec"]["template"], {DUMPS: plan.claim}, container=""
+    )
     with helper_pod.running(cluster, reader, plan.namespace) as pod:
         latest = DumpFiles(pod, plan).latest()
+
     if not latest.path and not (job.get("status") or {}).get("lastSuccessfulTime"):
-        raise Inconclusive(f"CronJob {plan} has not succeeded yet, and its claim has no file {plan.file}")
+        raise Inconclusive(
+            f"CronJob {plan} has not succeeded yet, and its claim has no file {plan.file}"
+        )
     return latest
 
 
 def check_newest_dump(judge: Judge, plan: ApplicationPlan, latest: Latest) -> None:
     """Fails if the newest existing dump is empty or too old. It never passes a dump, since the content is not read."""
-    subject, path = _subject(plan), latest.path
+    subject = _subject(plan)
+    path = latest.path
     if latest.size < EMPTY_GZIP_BYTES:
         problem = f"the newest file {path} of its claim has {latest.size} bytes"
         observation = problem if path else f"its claim has no file {plan.file}"
         code = "dump-empty" if path else "dump-missing"
-        judge.failed(subject, seen=observation, rule="a backup job leaves a backup", name=str(plan), code=code)
+        judge.failed(
+            subject,
+            seen=observation,
+            rule="a backup job leaves a backup",
+            name=str(plan),
+            code=code,
+        )
         return
+
     age = Judge(rule=f"the newest dump is no older than {hours(plan.max_age)}", remedy=judge.remedy)
     written, now = (Interval(time, time + 1) for time in (latest.written, latest.now))
     remedy = "find out why the job writes no new file to its claim"
-    check_age(age, _subject(plan, f": age of {path}"), written, now, plan.max_age, remedy, name=str(plan))
+    check_age(
+        age, _subject(plan, f": age of {path}"), written, now, plan.max_age, remedy, name=str(plan)
+    )
     age_problems = [finding for finding in age.findings if finding.verdict is not Verdict.PASSED]
     judge.findings += age_problems
     if not age_problems:
         dump_age = hours(latest.now - latest.written)
-        description = f"the newest file {path} of its claim has {latest.size} bytes, and is {dump_age} old"
+        description = (
+            f"the newest file {path} of its claim has {latest.size} bytes, and is {dump_age} old"
+        )
         judge.skipped(subject, description)
 
 
-def attempt(cluster: Cluster, plan: ApplicationPlan, declared: Sequence[NamedDatabase] = ()) -> Trial:
+def attempt(
+    cluster: Cluster, plan: ApplicationPlan, declared: Sequence[NamedDatabase] = ()
+) -> Trial:
     """Creates and restores one dump. Raises `K8shaError` if it cannot, which proves nothing about the dump."""
     cronjob = cluster.resource("batch/v1", "CronJob").get(plan.cronjob, plan.namespace)
     database = dump_source.choose(dump_source.candidates(cluster, plan, declared), plan, cronjob)
     primary = operators.primary_of(database)
-    pod = next(member_pod for member_pod in database.pods() if member_pod["metadata"]["name"] == primary)
+    pod = next(
+        member_pod for member_pod in database.pods() if member_pod["metadata"]["name"] == primary
+    )
     before = database.digests(primary, plan)
     if not any(table.rows for table in before.values()):
         message = f"{database} has no rows to restore in the database that the plan names"
         raise Inconclusive(message, remedy="set `database` of the application in the restore plan")
+
     database.lagging(MAX_REPLICATION_LAG)  # jobs often dump a replica, so let the replicas catch up
     with rerun(cluster, plan) as claim:
         trial = Trial(before, database.digests(primary, plan, before))
         with database.scratch_server(pod, claim, plan) as scratch_pod:
             path, size = scratch_pod.dump()
             if not size:
-                problem = f"its file {path} is empty" if path else f"it left no file {plan.file} in its claim"
+                problem = (
+                    f"its file {path} is empty"
+                    if path
+                    else f"it left no file {plan.file} in its claim"
+                )
                 trial.missing = f"the job succeeded, and {problem}"
                 return trial
+
             trial.said = scratch_pod.restore(path)
             trial.damage = scratch_pod.damage if isinstance(scratch_pod, ClaimServer) else ""
             trial.restored = scratch_pod.digests(before)
@@ -186,24 +226,35 @@ def rerun(cluster: Cluster, plan: ApplicationPlan) -> Iterator[str]:
     `ApiError`, and `WaitTimeout` if it takes longer than ``plan.takes``.
     """
     cronjob = cluster.resource("batch/v1", "CronJob").get(plan.cronjob, plan.namespace)
-    claims, jobs = cluster.resource("v1", "PersistentVolumeClaim"), cluster.resource("batch/v1", "Job")
+    claims = cluster.resource("v1", "PersistentVolumeClaim")
+    jobs = cluster.resource("batch/v1", "Job")
     claim = claim_like(claims.get(plan.claim, plan.namespace), "k8sha-dumps")
     job = manifest(cronjob, plan, claim["metadata"]["name"], cluster.run.labels)
     with temporary_object(claims, claim, plan.namespace) as claim_name:
         with temporary_object(jobs, job, plan.namespace) as name:
             goal = f"the backup job {plan.namespace}/{name} ends"
-            last = eventually(lambda: ended(jobs.get(name, plan.namespace)) or {}, what=goal, timeout=plan.takes)
+            last = eventually(
+                lambda: ended(jobs.get(name, plan.namespace)) or {}, what=goal, timeout=plan.takes
+            )
+
         if last["type"] == "Failed":
-            problem = f"the job of CronJob {plan} failed when it was run with an empty claim: {why(last)}"
-            raise Inconclusive(problem, remedy="run it by hand with an empty claim, and read its log")
+            problem = (
+                f"the job of CronJob {plan} failed when it was run with an empty claim: {why(last)}"
+            )
+            raise Inconclusive(
+                problem, remedy="run it by hand with an empty claim, and read its log"
+            )
         yield claim_name
 
 
-def manifest(cronjob: Object, plan: ApplicationPlan, claim: str, labels: Mapping[str, str]) -> Object:
+def manifest(
+    cronjob: Object, plan: ApplicationPlan, claim: str, labels: Mapping[str, str]
+) -> Object:
     """Returns the Job that the CronJob would create, with ``claim`` in place of the plan's and ``labels`` on its pods.
     It has no owner reference, so that it does not count as the CronJob's last success."""
     template = copy.deepcopy(cronjob["spec"]["jobTemplate"])
-    meta, spec = template.get("metadata") or {}, template["spec"]
+    meta = template.get("metadata") or {}
+    spec = template["spec"]
     spec["ttlSecondsAfterFinished"] = JOB_TTL
     pod = spec["template"]
     pod["metadata"] = {**(pod.get("metadata") or {}), "labels": {**labels_of(pod), **labels}}
@@ -211,9 +262,13 @@ def manifest(cronjob: Object, plan: ApplicationPlan, claim: str, labels: Mapping
     matching = [volume for volume in mounted if volume.get("claimName") == plan.claim]
     if not matching:
         claim_names = ", ".join(sorted(v["claimName"] for v in mounted if v)) or "none"
-        raise Inconclusive(f"CronJob {plan} does not write to the claim {plan.claim}; its claims: {claim_names}")
+        raise Inconclusive(
+            f"CronJob {plan} does not write to the claim {plan.claim}; its claims: {claim_names}"
+        )
+
     for volume in matching:
         volume["claimName"] = claim
+
     kept = {key: meta[key] for key in ("labels", "annotations") if key in meta}
     return {"metadata": {**kept, "name": nonce("k8sha-backup")}, "spec": spec}
 
@@ -222,41 +277,64 @@ def report(judge: Judge, plan: ApplicationPlan, trial: Trial) -> None:
     """Checks that each table is in the dump, with every row that did not change while the dump was taken."""
     if trial.missing:
         rule = "a backup job that succeeds leaves a backup"
-        judge.failed(_subject(plan), seen=trial.missing, rule=rule, name=str(plan), code="job-left-no-dump")
+        judge.failed(
+            _subject(plan), seen=trial.missing, rule=rule, name=str(plan), code="job-left-no-dump"
+        )
         return
+
     if not trial.restored:
         problem = f"it holds no table. {trial.said}".strip()
         rule = "a dump holds the tables of its database"
-        judge.failed(_subject(plan), seen=problem, rule=rule, name=str(plan), code="dump-without-tables")
+        judge.failed(
+            _subject(plan), seen=problem, rule=rule, name=str(plan), code="dump-without-tables"
+        )
         return
     if trial.damage:
         judge.failed(_subject(plan), seen=trial.damage, name=str(plan), code="restore-errors")
+
     for table in sorted(trial.before.keys() & trial.after.keys()):
         subject = _subject(plan, f": table {table}")
         name = f"{plan}: {table}"
         if table in plan.excluded:
             judge.skipped(subject, "the restore plan excludes it")
             continue
-        before, after, restored = trial.before[table], trial.after[table], trial.restored.get(table)
+
+        before = trial.before[table]
+        after = trial.after[table]
+        restored = trial.restored.get(table)
         if restored is None:
             observation = f"it is not in the dump, and has {before.rows} rows. {trial.said}".strip()
             judge.failed(subject, seen=observation, name=name, code="table-missing")
-        elif before.holds(after) and (before.writers, before.sample) == (after.writers, after.sample):
+        elif before.holds(after) and (before.writers, before.sample) == (
+            after.writers,
+            after.sample,
+        ):
             shortfall = "" if restored.holds(before) else f" of {before.rows}"
-            shortfall += ", with different content" if shortfall and restored.rows == before.rows else ""
+            shortfall += (
+                ", with different content" if shortfall and restored.rows == before.rows else ""
+            )
             observation = f"{restored.rows} rows were restored{shortfall}"
-            judge.that(restored.holds(before), subject, seen=observation, name=name, code="rows-differ")
+            judge.that(
+                restored.holds(before), subject, seen=observation, name=name, code="rows-differ"
+            )
         else:
             _report_busy(judge, subject, name, before, after, restored)
 
 
-def _report_busy(judge: Judge, subject: str, name: str, before: Table, after: Table, restored: Table) -> None:
+def _report_busy(
+    judge: Judge, subject: str, name: str, before: Table, after: Table, restored: Table
+) -> None:
     """Reports on a table that changed while it was dumped."""
-    if unchanged := before.untouched(after):
+    unchanged = before.untouched(after)
+    if unchanged:
         lost = restored.lacks(unchanged)
-        observation = f"{unchanged.total() - lost} of {unchanged.total()} unchanged rows were restored"
+        observation = (
+            f"{unchanged.total() - lost} of {unchanged.total()} unchanged rows were restored"
+        )
         judge.that(not lost, subject, seen=observation, name=name, code="rows-differ")
     elif before.rows and not restored.rows:
-        judge.inconclusive(subject, "it was restored empty, and all of its rows changed during the dump")
+        judge.inconclusive(
+            subject, "it was restored empty, and all of its rows changed during the dump"
+        )
     else:
         judge.skipped(subject, "all of its rows changed during the dump, so none can be compared")

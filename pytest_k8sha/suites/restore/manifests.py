@@ -12,7 +12,14 @@ from typing import TYPE_CHECKING, Any
 from pytest_k8sha.clusters.kube import normalize
 from pytest_k8sha.clusters.kube.timestamps import seconds_of
 from pytest_k8sha.core import clock
-from pytest_k8sha.core.errors import ApiError, FileProblem, FileProblems, Inconclusive, K8shaError, NotEvaluated
+from pytest_k8sha.core.errors import (
+    ApiError,
+    FileProblem,
+    FileProblems,
+    Inconclusive,
+    K8shaError,
+    NotEvaluated,
+)
 from pytest_k8sha.core.model import ObjectRef, nonce
 from pytest_k8sha.core.safety.free_text import redact_text
 from pytest_k8sha.disaster_recovery.backup.manifests import backup as backups
@@ -53,7 +60,9 @@ class BackupInspection:
     def must_be_named(self) -> None:
         """Raises `NotEvaluated` for a backup that was made for the checks: it is always recent and complete."""
         if not self.named:
-            raise NotEvaluated("no restore plan names a manifest backup", remedy="manifests: {backup: FILE}")
+            raise NotEvaluated(
+                "no restore plan names a manifest backup", remedy="manifests: {backup: FILE}"
+            )
 
     @property
     def good(self) -> Backup:
@@ -70,10 +79,12 @@ def subject(cluster: Cluster, plan: ManifestsPlan, folder: Path) -> BackupInspec
     problems: list[FileProblem] = []
     if plan.backup is None:
         backups.make(cluster, path)
+
     try:
         backup = backups.read(path)
     except FileProblems as error:
         problems = error.problems
+
     live, unlisted = backups.inventory(cluster)
     return BackupInspection(path, backup, problems, live, unlisted, named=plan.backup is not None)
 
@@ -97,9 +108,13 @@ def readable(judge: Judge, inspection: BackupInspection, plan: ManifestsPlan) ->
     inspection.must_be_named()
     for problem in inspection.problems:
         where, _, message = str(problem).partition(": ")
-        judge.failed(ObjectRef.for_name(where), seen=message, remedy=ANEW, code="backup-file-invalid")
+        judge.failed(
+            ObjectRef.for_name(where), seen=message, remedy=ANEW, code="backup-file-invalid"
+        )
+
     if inspection.backup is None:
         return
+
     judge.control(bool(inspection.backup.objects), "the backup holds objects")
     live = ((key, obj) for key, obj in inspection.live.items() if not normalize.skipped(obj))
     older = {key.qualified for key, obj in live if not normalize.made_since(obj, inspection.began)}
@@ -107,8 +122,13 @@ def readable(judge: Judge, inspection: BackupInspection, plan: ManifestsPlan) ->
     # Two API groups may have kinds with the same name, such as Service; count them separately.
     by_qualified_kind = Counter(key.qualified for key in inspection.backup.objects)
     for kind in sorted({*plan.required, *older}):
-        count = by_qualified_kind[kind] if kind in older else max(by_qualified_kind[kind], by_kind[kind])
-        subject, remedy = ObjectRef.for_name(f"kind {kind}"), "include this kind in the backup"
+        count = (
+            by_qualified_kind[kind]
+            if kind in older
+            else max(by_qualified_kind[kind], by_kind[kind])
+        )
+        subject = ObjectRef.for_name(f"kind {kind}")
+        remedy = "include this kind in the backup"
         judge.that(count > 0, subject, seen=f"{count} objects", remedy=remedy, code="kind-missing")
 
 
@@ -129,11 +149,14 @@ def check_accepted(cluster: Cluster, manifest_backup: BackupInspection, judge: J
 
 def accepted(judge: Judge, cluster: Cluster, inspection: BackupInspection) -> None:
     """Checks that the API server accepts each object in a dry run. Strict validation rejects unknown fields."""
-    objects = {key: obj for key, obj in inspection.good.objects.items() if not normalize.skipped(obj)}
+    objects = {
+        key: obj for key, obj in inspection.good.objects.items() if not normalize.skipped(obj)
+    }
 
     def rehearse(key: Key) -> K8shaError | None:
         error = _dry_run_error(cluster, key, objects[key])
-        if (causes := _causes(error)) and key in inspection.live:
+        causes = _causes(error)
+        if causes and key in inspection.live:
             # An update may fail only because of the live object: a Deployment's selector is immutable, and a claim
             # cannot shrink. An invalid object is also rejected under a new name.
             create_error = _dry_run_error(cluster, replace(key, name=nonce()), objects[key])
@@ -147,7 +170,9 @@ def accepted(judge: Judge, cluster: Cluster, inspection: BackupInspection) -> No
         for key, error in zip(sorted(objects), pool.map(rehearse, sorted(objects)), strict=True):
             if error is None:
                 judge.passed(key, "accepted in a dry run")
-            elif isinstance(error, NotEvaluated) or (isinstance(error, ApiError) and _is_refusal(error)):
+            elif isinstance(error, NotEvaluated) or (
+                isinstance(error, ApiError) and _is_refusal(error)
+            ):
                 remedy = "correct the field, or include the definition of the kind"
                 judge.failed(key, seen=_describe(error), remedy=remedy, code="dry-run-rejected")
             else:
@@ -156,12 +181,21 @@ def accepted(judge: Judge, cluster: Cluster, inspection: BackupInspection) -> No
 
 def _dry_run_error(cluster: Cluster, key: Key, obj: dict[str, Any]) -> K8shaError | None:
     """Returns the error of a dry run of the object as ``key``, or None if the API server accepts it."""
-    query = {"fieldManager": restore.FIELD_MANAGER, "force": "true", "fieldValidation": "Strict", "dryRun": "All"}
+    query = {
+        "fieldManager": restore.FIELD_MANAGER,
+        "force": "true",
+        "fieldValidation": "Strict",
+        "dryRun": "All",
+    }
     body = restore.clean(obj)
     body["metadata"]["name"] = key.name
     try:
-        path = cluster.client.discovery.find(obj["apiVersion"], key.kind).path(key.namespace, key.name)
-        cluster.client.request("PATCH", path, query=query, body=body, content_type="application/apply-patch+yaml")
+        path = cluster.client.discovery.find(obj["apiVersion"], key.kind).path(
+            key.namespace, key.name
+        )
+        cluster.client.request(
+            "PATCH", path, query=query, body=body, content_type="application/apply-patch+yaml"
+        )
     except K8shaError as error:
         return error
     return None
@@ -169,7 +203,10 @@ def _dry_run_error(cluster: Cluster, key: Key, obj: dict[str, Any]) -> K8shaErro
 
 def _describe(error: K8shaError | None) -> str:
     """Validation quotes the values that it rejects."""
-    causes = (f"{field}: {redact_text(message)}".removeprefix(": ") for field, message in sorted(_causes(error)))
+    causes = (
+        f"{field}: {redact_text(message)}".removeprefix(": ")
+        for field, message in sorted(_causes(error))
+    )
     return "; ".join(causes) or str(error)
 
 
@@ -196,32 +233,50 @@ def _is_refusal(error: ApiError) -> bool:
     controls=BACKUP,
     causes=[Cause("manifest-backup-incomplete")],
 )
-def check_backup_age(cluster: Cluster, manifest_backup: BackupInspection, restore_plan: Plan, judge: Judge) -> None:
+def check_backup_age(
+    cluster: Cluster, manifest_backup: BackupInspection, restore_plan: Plan, judge: Judge
+) -> None:
     current(judge, cluster, manifest_backup, restore_plan.manifests)
 
 
-def current(judge: Judge, cluster: Cluster, inspection: BackupInspection, plan: ManifestsPlan) -> None:
+def current(
+    judge: Judge, cluster: Cluster, inspection: BackupInspection, plan: ManifestsPlan
+) -> None:
     """Checks that the backup is from this cluster and recent enough, according to its ``metadata.json``."""
     inspection.must_be_named()
     about = inspection.good.about
     if not about:
         problem = f"the backup {inspection.path.name} has no metadata.json from `k8sha backup`, so its age is unknown"
         raise NotEvaluated(problem)
+
     ref = ObjectRef.for_name("backup")
-    uid, cluster_uid = about["cluster"]["uid"], cluster.capabilities.uid
+    uid = about["cluster"]["uid"]
+    cluster_uid = cluster.capabilities.uid
     if uid and cluster_uid:
-        origin = f"the cluster with the uid {uid}" + ("" if uid == cluster_uid else ", which is a different cluster")
+        origin = f"the cluster with the uid {uid}" + (
+            "" if uid == cluster_uid else ", which is a different cluster"
+        )
         remedy = "name a backup of this cluster"
         judge.that(
-            uid == cluster_uid, "origin", seen=origin, remedy=remedy, name="backup", code="other-cluster", about=ref
+            uid == cluster_uid,
+            "origin",
+            seen=origin,
+            remedy=remedy,
+            name="backup",
+            code="other-cluster",
+            about=ref,
         )
     else:  # the UID is empty if the request for it failed
         reason = f"{'the cluster' if uid else 'the backup'} does not report the uid of kube-system"
         judge.inconclusive("origin", reason, about=ref)
+
     times = [seconds_of(about[key]) for key in ("started", "completed")]
     # A backup takes time, so its age is an interval that reaches back to its start.
-    begun, now = Interval(times[0], max(times)), control_plane.clock(cluster)
-    check_age(judge, "age", begun, now, plan.max_age, "back up more often", name="backup", about=ref)
+    begun = Interval(times[0], max(times))
+    now = control_plane.clock(cluster)
+    check_age(
+        judge, "age", begun, now, plan.max_age, "back up more often", name="backup", about=ref
+    )
 
 
 @check(
@@ -233,7 +288,12 @@ def current(judge: Judge, cluster: Cluster, inspection: BackupInspection, plan: 
     remedy="Have the backup read every kind in every namespace.",
     controls=BACKUP,
     causes=[
-        Cause("not-in-manifest-backup", "loss", "The manifest backup of {object} is incomplete", object="namespace")
+        Cause(
+            "not-in-manifest-backup",
+            "loss",
+            "The manifest backup of {object} is incomplete",
+            object="namespace",
+        )
     ],
 )
 def check_complete(manifest_backup: BackupInspection, judge: Judge) -> None:
@@ -248,17 +308,27 @@ def complete(judge: Judge, inspection: BackupInspection) -> None:
     fresh = {
         key: why
         for key, obj in inspection.live.items()
-        if (why := normalize.changed_after_backup(obj, inspection.began, in_backup=key in backed_up))
+        if (
+            why := normalize.changed_after_backup(obj, inspection.began, in_backup=key in backed_up)
+        )
     }
     expected = {key: obj for key, obj in inspection.live.items() if key not in fresh}
     comparable = {key: obj for key, obj in backed_up.items() if key not in fresh}
     comparison = completeness.compare(expected, comparable)
     for kind, reason in inspection.unlisted.items():
         judge.inconclusive(ObjectRef.for_name(f"kind {kind}"), f"it could not be read: {reason}")
+
     for key, why in sorted(fresh.items()):
         judge.skipped(key, why)
+
     remedy = "include this object in the backup"
-    completeness.report(judge, comparison, extra_allowed=True, remedy=remedy, remedy_of_different="create a new backup")
+    completeness.report(
+        judge,
+        comparison,
+        extra_allowed=True,
+        remedy=remedy,
+        remedy_of_different="create a new backup",
+    )
 
 
 @check(
@@ -271,11 +341,15 @@ def complete(judge: Judge, inspection: BackupInspection) -> None:
     controls=RESTORE,
     causes=[Cause("manifest-backup-not-restorable")],
 )
-def check_restores(manifest_backup: BackupInspection, scratch: Cluster, restore_plan: Plan, judge: Judge) -> None:
+def check_restores(
+    manifest_backup: BackupInspection, scratch: Cluster, restore_plan: Plan, judge: Judge
+) -> None:
     restores(judge, manifest_backup, scratch, restore_plan.objectives)
 
 
-def restores(judge: Judge, inspection: BackupInspection, scratch: Cluster, objectives: Objectives) -> None:
+def restores(
+    judge: Judge, inspection: BackupInspection, scratch: Cluster, objectives: Objectives
+) -> None:
     """Checks that a restore into an empty cluster finishes in time, and recreates every object unchanged."""
     timer = clock.Deadline(0)
     done = restore.restore(inspection.good, scratch)
@@ -286,4 +360,5 @@ def restores(judge: Judge, inspection: BackupInspection, scratch: Cluster, objec
     remedy = "include the object's dependencies in the backup"
     for key, refusal in done.refused.items():
         judge.failed(key, seen=f"refused: {refusal}", remedy=remedy, code="restore-rejected")
+
     completeness.report(judge, comparison, extra_allowed=True, remedy=remedy)

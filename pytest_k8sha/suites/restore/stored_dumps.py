@@ -13,7 +13,13 @@ from pytest_k8sha.core.errors import Inconclusive, K8shaError, NotEvaluated, Tra
 from pytest_k8sha.core.finding import Subject
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.core.wait import parallel_map
-from pytest_k8sha.disaster_recovery.backup.databases import comparison, dump_source, dump_stores, job_runs, scratch_pod
+from pytest_k8sha.disaster_recovery.backup.databases import (
+    comparison,
+    dump_source,
+    dump_stores,
+    job_runs,
+    scratch_pod,
+)
 from pytest_k8sha.disaster_recovery.backup.databases.dump_restore import StoredDumpRestore, Table
 from pytest_k8sha.disaster_recovery.backup.databases.scratch_pod import BadDump, ScratchPod
 from pytest_k8sha.disaster_recovery.databases import operators
@@ -63,22 +69,40 @@ MARGIN = MAX_REPLICATION_LAG + job_runs.CLOCK_SKEW
     ],
 )
 def check_stored_dumps_restore(cluster: Cluster, restore_plan: Plan, judge: Judge) -> None:
-    restore(judge, cluster, restore_plan.applications, restore_plan.objectives.rto, restore_plan.databases)
+    restore(
+        judge,
+        cluster,
+        restore_plan.applications,
+        restore_plan.objectives.rto,
+        restore_plan.databases,
+    )
 
 
 def restore(
-    judge: Judge, cluster: Cluster, plans: Sequence[ApplicationPlan], rto: float, declared: Sequence[NamedDatabase] = ()
+    judge: Judge,
+    cluster: Cluster,
+    plans: Sequence[ApplicationPlan],
+    rto: float,
+    declared: Sequence[NamedDatabase] = (),
 ) -> None:
     """Tests every application that names a claim or a bucket. Raises `NotEvaluated` if none does."""
     if not any(plan.claim or plan.bucket for plan in plans):
         problem = "the restore plan names no application with the claim or bucket that its dumps are stored in"
-        raise NotEvaluated(problem, remedy="set `claim` or `bucket` in `applications` of the restore plan")
-    trials = [_Trial(Judge(judge.rule, judge.remedy, namespace=plan.namespace), cluster, plan, rto) for plan in plans]
+        raise NotEvaluated(
+            problem, remedy="set `claim` or `bucket` in `applications` of the restore plan"
+        )
+
+    trials = [
+        _Trial(Judge(judge.rule, judge.remedy, namespace=plan.namespace), cluster, plan, rto)
+        for plan in plans
+    ]
     parallel_map(lambda trial: trial.run(declared), trials, workers=MAX_PARALLEL)
     for trial in trials:
         judge.findings += trial.judge.findings
         judge.measures += trial.judge.measures
-    if rows := [trial.row() for trial in trials if trial.dump]:
+
+    rows = [trial.row() for trial in trials if trial.dump]
+    if rows:
         judge.table(TABLE, rows)
 
 
@@ -105,10 +129,19 @@ class _Trial:
         except NotEvaluated as error:
             self.judge.skipped(_subject(self.plan), str(error))
         except BadDump as error:
-            description = f"{self.dump} ({self.dump.size} bytes) {error.problem}" if self.dump else error.problem
-            self.judge.failed(_subject(self.plan), seen=description, name=str(self.plan), code=error.code)
+            description = (
+                f"{self.dump} ({self.dump.size} bytes) {error.problem}"
+                if self.dump
+                else error.problem
+            )
+            self.judge.failed(
+                _subject(self.plan), seen=description, name=str(self.plan), code=error.code
+            )
         except K8shaError as error:
-            self.judge.inconclusive(_subject(self.plan), f"{self.dump}: {error}" if self.dump else str(error))
+            self.judge.inconclusive(
+                _subject(self.plan), f"{self.dump}: {error}" if self.dump else str(error)
+            )
+
         if self.dump:
             self._check_age()
 
@@ -125,15 +158,18 @@ class _Trial:
         }
 
     def _run(self, declared: Sequence[NamedDatabase]) -> None:
-        cluster, plan = self.cluster, self.plan
+        cluster = self.cluster
+        plan = self.plan
         if not (plan.claim or plan.bucket):
             raise NotEvaluated("the restore plan names neither its `claim` nor its `bucket`")
+
         cronjob = cluster.resource("batch/v1", "CronJob").get(plan.cronjob, plan.namespace)
         database = self._database(cronjob, declared)
         primary = operators.await_primary(database)
         member = cluster.resource("v1", "Pod").get(primary, plan.namespace)
         self._started = clock.now()
-        claim, timeout = "" if plan.bucket else plan.claim, max(plan.takes, self.rto + 1)
+        claim = "" if plan.bucket else plan.claim
+        timeout = max(plan.takes, self.rto + 1)
         with scratch_pod.running(cluster, database, member, plan, claim, timeout) as pod:
             self._finish("pod")
             try:
@@ -143,18 +179,27 @@ class _Trial:
                     raise
                 problem = f"was not restored within {timeout:g} s; the RTO is {self.rto:g} s"
                 raise BadDump(problem, "objective-exceeded") from None
-            subject, took = _subject(plan, ": restore time"), Interval.exactly(sum(self.steps.values()))
+
+            subject = _subject(plan, ": restore time")
+            took = Interval.exactly(sum(self.steps.values()))
             remedy = "restore less data, use physical backups or snapshots, or relax the RTO"
             within(self.judge, subject, took, self.rto, remedy, name=f"{plan}: restore time")
             login = database.login if isinstance(database, PodDatabase) else Login()
-            server = Server(cluster, plan.namespace, name_of(member), database.container(primary), login)
+            server = Server(
+                cluster, plan.namespace, name_of(member), database.container(primary), login
+            )
             source = database.table_digests(server, pod.plan, None, scratch=False)
             restored = database.table_digests(pod.server, pod.plan, source, scratch=True)
+
         if pod.plan.only_database != plan.only_database:
             only = f"the dump holds one database, which was compared with {pod.plan.database}"
             self.judge.skipped(_subject(self.plan, ": other databases"), only)
+
         if harmless:
-            self.judge.skipped(_subject(self.plan, ": errors"), f"ignored errors that lose no data: {harmless}")
+            self.judge.skipped(
+                _subject(self.plan, ": errors"), f"ignored errors that lose no data: {harmless}"
+            )
+
         cutoff = (self.began or self.written - plan.takes) - MARGIN
         report_tables(self.judge, plan, source, restored, cutoff)
 
@@ -162,6 +207,7 @@ class _Trial:
         databases = dump_source.candidates(self.cluster, self.plan, declared)
         if not databases and not self.plan.system:
             raise NotEvaluated(f"its namespace has no {operators.engines()} to compare it with")
+
         database = dump_source.choose(databases, self.plan, cronjob)
         if not isinstance(database, StoredDumpRestore):
             raise NotEvaluated(f"the support for {database} cannot restore stored dumps")
@@ -174,12 +220,14 @@ class _Trial:
         timestamp = pod.inspect().get("taken", "")  # the job may have copied an old file
         if timestamp.isdecimal() and float(timestamp) < (self.began or self.written):
             self.began = float(timestamp)
+
         self._finish("unpack")
         pod.start()
         self._finish("start")
         errors, harmless = pod.load()
         if errors:
             raise BadDump(f"does not restore without errors: {errors}", "restore-errors")
+
         self._finish("load")
         return harmless
 
@@ -192,8 +240,13 @@ class _Trial:
         offset = self.now - store_time if abs(self.now - store_time) > job_runs.CLOCK_SKEW else 0.0
         runs = job_runs.runs(cronjob, self.cluster.resource("batch/v1", "Job").list(plan.namespace))
         dumps = dump_stores.dumps(files, plan, pod.scripts.directory)
-        idle = store_time - plan.takes  # a sidecar can keep a job active long after its dump has ended
-        finished = [d for d in dumps if d.written < idle or not job_runs.is_unfinished(d.written + offset, runs)]
+        # A sidecar can keep a job active long after its dump has ended.
+        idle = store_time - plan.takes
+        finished = [
+            d
+            for d in dumps
+            if d.written < idle or not job_runs.is_unfinished(d.written + offset, runs)
+        ]
         dump = dump_stores.newest(finished)
         if dump is None:
             store = f"the bucket {plan.bucket}" if bucket else f"the claim {plan.claim}"
@@ -201,12 +254,18 @@ class _Trial:
             if dumps or not any(run.end or self.now - run.start > plan.max_age for run in runs):
                 raise Inconclusive(f"{problem} from a finished run of CronJob {plan}")
             raise BadDump(problem, "dump-missing")
-        self.dump, self.written = dump, dump.written + offset
+
+        self.dump = dump
+        self.written = dump.written + offset
         self.began = job_runs.start_of(self.written, runs)
         since = self.began - offset if self.began else dump.written - dump_stores.SAME_RUN_SECONDS
         # A job may write a dump for each database, and only one of them is restored.
-        if siblings := [other for other in finished if other is not dump and other.written >= since]:
-            names = [f"{other} ({other.size} bytes)" for other in sorted(siblings, key=lambda other: other.size)]
+        siblings = [other for other in finished if other is not dump and other.written >= since]
+        if siblings:
+            names = [
+                f"{other} ({other.size} bytes)"
+                for other in sorted(siblings, key=lambda other: other.size)
+            ]
             remedy = "to test them, list the job once for each `file` in the restore plan"
             description = f"not restored: {listed(names, LISTED_DUMPS)}; {remedy}"
             self.judge.skipped(_subject(plan, ": other dumps of that time"), description)
@@ -226,7 +285,9 @@ class _Trial:
         now = Interval(self.now, self.now + 1 + job_runs.CLOCK_SKEW * (created.lo > self.now))
         remedy = "find out why the job stores no new dump, run it more often, or relax the RPO"
         subject = _subject(self.plan, ": age")
-        check_age(self.judge, subject, created, now, self.plan.max_age, remedy, name=f"{self.plan}: age")
+        check_age(
+            self.judge, subject, created, now, self.plan.max_age, remedy, name=f"{self.plan}: age"
+        )
 
 
 def _subject(plan: ApplicationPlan, suffix: str = "") -> Subject:
@@ -234,20 +295,33 @@ def _subject(plan: ApplicationPlan, suffix: str = "") -> Subject:
 
 
 def report_tables(
-    judge: Judge, plan: ApplicationPlan, source: Mapping[str, Table], restored: Mapping[str, Table], cutoff: float
+    judge: Judge,
+    plan: ApplicationPlan,
+    source: Mapping[str, Table],
+    restored: Mapping[str, Table],
+    cutoff: float,
 ) -> None:
     """Records a finding for each table. The dump must have everything from before ``cutoff``."""
-    subject, results = _subject(plan), comparison.compare(source, restored, cutoff, plan.excluded)
+    subject = _subject(plan)
+    results = comparison.compare(source, restored, cutoff, plan.excluded)
     for table, result in results.items():
-        table_subject, name = _subject(plan, f": table {table}"), f"{plan}: {table}"
+        table_subject = _subject(plan, f": table {table}")
+        name = f"{plan}: {table}"
         if result.verdict is Verdict.FAILED:
             judge.failed(table_subject, seen=result.description, name=name, code=result.code)
         elif result.verdict is Verdict.INCONCLUSIVE:
             judge.inconclusive(table_subject, result.description, name=name)
         else:
-            (judge.passed if result.verdict is Verdict.PASSED else judge.skipped)(table_subject, result.description)
-    if not any(result.shares_rows or result.verdict is Verdict.FAILED for result in results.values()):
-        rows, restored_rows = (sum(table.rows for table in side.values()) for side in (source, restored))
+            (judge.passed if result.verdict is Verdict.PASSED else judge.skipped)(
+                table_subject, result.description
+            )
+
+    if not any(
+        result.shares_rows or result.verdict is Verdict.FAILED for result in results.values()
+    ):
+        rows, restored_rows = (
+            sum(table.rows for table in side.values()) for side in (source, restored)
+        )
         problem = f"none of its {restored_rows} rows is known to match one of the {rows} rows of the source"
         remedy = "check `system` and `database` in the restore plan, or run the backup job and repeat the check"
         judge.inconclusive(subject, f"{problem}; remedy: {remedy}")

@@ -23,7 +23,8 @@ if TYPE_CHECKING:
 WRITEBACK_DELAY = 60.0
 """Seconds after which written data is on the disk, and so in a snapshot, even without an fsync."""
 
-SOURCE, RESTORED = "/k8sha/source", "/k8sha/restored"
+SOURCE = "/k8sha/source"
+RESTORED = "/k8sha/restored"
 MAX_SHOWN = 5
 
 
@@ -36,7 +37,9 @@ class ClaimSource:
     backup_time: Callable[[Cluster, str, str], float | None]
 
 
-CLAIM_SOURCES: ExtensionPoint[ClaimSource] = ExtensionPoint("StorageSystem.claim_sources", ClaimSource)
+CLAIM_SOURCES: ExtensionPoint[ClaimSource] = ExtensionPoint(
+    "StorageSystem.claim_sources", ClaimSource
+)
 
 
 @check(
@@ -48,7 +51,13 @@ CLAIM_SOURCES: ExtensionPoint[ClaimSource] = ExtensionPoint("StorageSystem.claim
     remedy="Check whether the backup holds the volume's data, or only its object.",
     controls=RESTORE,
     requires=["nodes:real"],
-    causes=[Cause("volume-not-restorable", "loss", "{object} did not get the same files back from a restore")],
+    causes=[
+        Cause(
+            "volume-not-restorable",
+            "loss",
+            "{object} did not get the same files back from a restore",
+        )
+    ],
 )
 def check_restored_claims(cluster: Cluster, restore_plan: Plan, judge: Judge) -> None:
     restored(judge, cluster, restore_plan.volumes)
@@ -59,7 +68,10 @@ def restored(judge: Judge, cluster: Cluster, plans: Sequence[VolumePlan]) -> Non
     restored_plans = [plan for plan in plans if plan.restored]
     if not restored_plans:
         remedy = "restore a claim into the namespace of its source, and name both in `volumes` of the restore plan"
-        raise NotEvaluated("the restore plan names no claim that was restored from a backup", remedy=remedy)
+        raise NotEvaluated(
+            "the restore plan names no claim that was restored from a backup", remedy=remedy
+        )
+
     for plan in restored_plans:
         claim = ObjectRef("PersistentVolumeClaim", plan.restored, plan.namespace)
         subject = Subject(f"claim {plan.namespace}/{plan.restored}", claim)
@@ -82,6 +94,7 @@ def _backup_time(cluster: Cluster, plan: VolumePlan) -> float | None:
         raise Inconclusive(problem, remedy="restore a backup into a claim, and name that one")
     if plan.taken:
         return plan.taken.timestamp()
+
     for known in CLAIM_SOURCES:
         if known.kind == source.get("kind"):
             return known.backup_time(cluster, source["name"], plan.namespace)
@@ -100,28 +113,49 @@ def compare(  # noqa: PLR0913, RUF100
     """Compares the restored files with those of the source, read before and after. If the source has been used since
     the backup, ``backup_time`` is the time of the backup in epoch seconds."""
     if not any(entry.content for entry in before.values()):
-        judge.inconclusive(subject, f"its source {plan.claim} has no files, so nothing could be lost")
+        judge.inconclusive(
+            subject, f"its source {plan.claim} has no files, so nothing could be lost"
+        )
         return
+
     # Ignore files that the application changes meanwhile, even if it changes them back.
-    unchanged = {name: e for name, e in before.items() if e == after.get(name) and e.changed == after[name].changed}
+    unchanged = {
+        name: e
+        for name, e in before.items()
+        if e == after.get(name) and e.changed == after[name].changed
+    }
     if not any(entry.content for entry in unchanged.values()):
-        judge.inconclusive(subject, f"each file of its source {plan.claim} changed during the check")
+        judge.inconclusive(
+            subject, f"each file of its source {plan.claim} changed during the check"
+        )
         return
+
     if backup_time is None:
         changing = (before.keys() | after.keys()) - unchanged.keys()
         comparable = {name: entry for name, entry in restored_tree.items() if name not in changing}
     else:
-        unchanged = {name: entry for name, entry in unchanged.items() if entry.changed < backup_time - WRITEBACK_DELAY}
+        unchanged = {
+            name: entry
+            for name, entry in unchanged.items()
+            if entry.changed < backup_time - WRITEBACK_DELAY
+        }
         if not any(entry.content for entry in unchanged.values()):
-            judge.inconclusive(subject, f"each file of its source {plan.claim} was changed since the backup was taken")
+            judge.inconclusive(
+                subject,
+                f"each file of its source {plan.claim} was changed since the backup was taken",
+            )
             return
         # Extra files may have been deleted from the source since the backup.
         comparable = {name: restored_tree[name] for name in unchanged if name in restored_tree}
+
     differences = file_digests.differences(unchanged, comparable)
     rest = f"; and {len(differences) - MAX_SHOWN} more" if len(differences) > MAX_SHOWN else ""
     observation = "; ".join(differences[:MAX_SHOWN]) + rest
     if not differences:
-        observation = f"{len(unchanged)} files and folders, digest {file_digests.digest(unchanged)[:16]}"
+        observation = (
+            f"{len(unchanged)} files and folders, digest {file_digests.digest(unchanged)[:16]}"
+        )
+
     rule = f"it holds what {plan.claim} holds, with the same modes and owners"
     judge.that(not differences, subject, seen=observation, rule=rule, code="files-differ")
 
@@ -130,4 +164,6 @@ def _read(cluster: Cluster, plan: VolumePlan) -> tuple[file_digests.Tree, ...]:
     """Reads the source, the restored claim, and the source again."""
     claims = {SOURCE: plan.claim, RESTORED: plan.restored}
     with helper_pod.reading(cluster, plan.namespace, claims, plan.image) as reader:
-        return tuple(file_digests.read(reader, folder, plan.takes) for folder in (SOURCE, RESTORED, SOURCE))
+        return tuple(
+            file_digests.read(reader, folder, plan.takes) for folder in (SOURCE, RESTORED, SOURCE)
+        )

@@ -44,7 +44,11 @@ DRY = ("create", "update", "patch", "delete", "deletecollection")
 
 PLATFORM = (
     *(Pair(verb, "", "secrets") for verb in ("get", "list", "watch", *DRY)),
-    *(Pair(verb, "", resource) for resource in ("pods", "configmaps", "serviceaccounts") for verb in DRY),
+    *(
+        Pair(verb, "", resource)
+        for resource in ("pods", "configmaps", "serviceaccounts")
+        for verb in DRY
+    ),
     *(Pair(verb, "apps", resource) for resource in ("deployments", "daemonsets") for verb in DRY),
     *(Pair(verb, "rbac.authorization.k8s.io", "rolebindings") for verb in DRY),
     Pair("get", "", "pods", "exec"),
@@ -82,16 +86,31 @@ def anonymous(cluster: Cluster) -> Persona:
     causes=[
         Cause("excess-permissions"),
         # A filtered report has these in place of the bindings of other teams: see reports/exposure.
-        Cause("secrets-exposed", "exposed", "Another team can read the Secrets of {object}", code="secrets-readable"),
-        Cause("pods-exposed", "exposed", "Another team can run code in {object}", code="pods-accessible"),
+        Cause(
+            "secrets-exposed",
+            "exposed",
+            "Another team can read the Secrets of {object}",
+            code="secrets-readable",
+        ),
+        Cause(
+            "pods-exposed",
+            "exposed",
+            "Another team can run code in {object}",
+            code="pods-accessible",
+        ),
     ],
 )
 def judge_neighbours(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> None:
     """Reviews every persona and service account of a tenant in each namespace of the other tenants."""
     require_neighbour(tenants)
-    spaces = {tenant: [n for other in tenants if other is not tenant for n in other.namespaces] for tenant in tenants}
+    spaces = {
+        tenant: [n for other in tenants if other is not tenant for n in other.namespaces]
+        for tenant in tenants
+    }
     questions = [(persona, spaces[tenant]) for tenant in tenants for persona in tenant.people()]
-    questions.append((anonymous(cluster), [namespace for tenant in tenants for namespace in tenant.namespaces]))
+    questions.append(
+        (anonymous(cluster), [namespace for tenant in tenants for namespace in tenant.namespaces])
+    )
     _scan(judge, cluster, questions, tenants)
     bindings.attach(judge, tenants)
 
@@ -118,8 +137,12 @@ def platform_namespaces(cluster: Cluster, tenants: Sequence[Tenant]) -> list[str
     """Returns the namespaces that belong to no tenant, except those of other runs. kube-system comes first, because a
     permission is most dangerous there."""
     tenant_namespaces = {namespace for tenant in tenants for namespace in tenant.namespaces}
-    cluster_namespaces = {name_of(space) for space in cluster.resource("v1", "Namespace").list(labels=f"!{LABEL_RUN}")}
-    return sorted(cluster_namespaces - tenant_namespaces, key=lambda name: (name != "kube-system", name))
+    cluster_namespaces = {
+        name_of(space) for space in cluster.resource("v1", "Namespace").list(labels=f"!{LABEL_RUN}")
+    }
+    return sorted(
+        cluster_namespaces - tenant_namespaces, key=lambda name: (name != "kube-system", name)
+    )
 
 
 @_review_check(
@@ -137,7 +160,9 @@ def judge_platform(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) ->
     spaces = platform_namespaces(cluster, tenants)
     questions = [(persona, spaces) for tenant in tenants for persona in tenant.people()]
     questions.append((anonymous(cluster), spaces))
-    write_pairs = [pair for pair in served_pairs(cluster.kinds, namespaced=True) if pair.verb in DRY]
+    write_pairs = [
+        pair for pair in served_pairs(cluster.kinds, namespaced=True) if pair.verb in DRY
+    ]
     _scan(judge, cluster, questions, tenants, list(dict.fromkeys([*PLATFORM, *write_pairs])))
     bindings.attach(judge, tenants)
 
@@ -155,7 +180,10 @@ def judge_platform(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) ->
 def judge_default_accounts(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> None:
     """Reviews the default service account of each namespace, in all namespaces of tenants and at cluster scope."""
     spaces = [namespace for tenant in tenants for namespace in tenant.namespaces]
-    defaults = [Persona(cluster, "default account", account="default", namespace=namespace) for namespace in spaces]
+    defaults = [
+        Persona(cluster, "default account", account="default", namespace=namespace)
+        for namespace in spaces
+    ]
     questions = [(default, namespaces) for default in defaults for namespaces in (spaces, [""])]
     _scan(judge, cluster, questions, tenants)
     bindings.attach(judge, tenants)
@@ -168,13 +196,20 @@ def reviews_work(judge: Judge, tenants: Sequence[Tenant]) -> bool:
     Guests whose pods do not run on the host need no permissions there, so one that every user has is enough.
     """
     personas = [(tenant, persona) for tenant in tenants for persona in tenant.personas.values()]
-    if any(persona.may("get", resource="configmaps", namespace=tenant.namespace)[0] for tenant, persona in personas):
+    if any(
+        persona.may("get", resource="configmaps", namespace=tenant.namespace)[0]
+        for tenant, persona in personas
+    ):
         return True
-    if all(isinstance(tenant, Guest) and not tenant.model.shares_nodes for tenant in tenants) and any(
+
+    if all(
+        isinstance(tenant, Guest) and not tenant.model.shares_nodes for tenant in tenants
+    ) and any(
         persona.may("create", group="authorization.k8s.io", resource="selfsubjectaccessreviews")[0]
         for _, persona in personas
     ):
         return True
+
     return judge.control(
         condition=False,
         what="a review allows a persona of a tenant to get configmaps in the tenant's own namespace",
@@ -192,11 +227,17 @@ def _scan(
     """``pairs`` are the permissions to review in the platform's namespaces; by default, all that the server offers."""
     if not reviews_work(judge, tenants):
         return
+
     timer = clock.Deadline(0)
     groups = group_by_bindings(questions)
-    scans = review_access(((*group, pairs) for group in groups), PLATFORM) if pairs else scan(cluster, groups)
+    scans = (
+        review_access(((*group, pairs) for group in groups), PLATFORM)
+        if pairs
+        else scan(cluster, groups)
+    )
     for persona_scan in scans:
         _judge(judge, cluster, persona_scan, persona_scan.spaces)
+
     judge.measure("pairs decided", sum(persona_scan.decided for persona_scan in scans), "pairs")
     judge.measure("reviews asked", sum(persona_scan.asked for persona_scan in scans), "reviews")
     judge.measure("time", round(timer.spent, 3), "s")
@@ -208,13 +249,16 @@ def _judge(judge: Judge, cluster: Cluster, persona_scan: Scan, spaces: Sequence[
     name = f"{persona_scan.persona} {scope_of(spaces)}"
     allowed = persona_scan.reasons(lambda pair: pair.tolerable)
     for reason, pairs in list(allowed.items()):
-        if all(pair.what == "namespaces" and pair.verb in {"create", "patch"} for pair in pairs) and (
-            webhook := confining_webhook(cluster, reason)
-        ):
-            confined = f"webhook {webhook} confines it to the user's own tenant, which TEN-NSP-001 tests"
+        if all(
+            pair.what == "namespaces" and pair.verb in {"create", "patch"} for pair in pairs
+        ) and (webhook := confining_webhook(cluster, reason)):
+            confined = (
+                f"webhook {webhook} confines it to the user's own tenant, which TEN-NSP-001 tests"
+            )
             judge.skipped(f"{subject}: {listing(pairs)}", confined)
             del allowed[reason]
             continue
+
         explanation = grants.explain(cluster, reason, pairs[0])
         judge.failed(
             subject,
@@ -225,8 +269,12 @@ def _judge(judge: Judge, cluster: Cluster, persona_scan: Scan, spaces: Sequence[
             namespace=grants.namespace_for(persona_scan.persona, reason),
             related=grants.objects_in(reason),
         )
-    if problems := persona_scan.problems:
-        judge.inconclusive(subject, f"{len(problems)} reviews gave no answer, the first: {problems[0]}")
+
+    problems = persona_scan.problems
+    if problems:
+        judge.inconclusive(
+            subject, f"{len(problems)} reviews gave no answer, the first: {problems[0]}"
+        )
     elif not allowed:
         observation = f"none of {persona_scan.decided} pairs of verb and resource is allowed"
         judge.passed(subject, f"{observation} ({persona_scan.basis})")
@@ -257,7 +305,10 @@ def judge_requests(judge: Judge, tenants: Sequence[Tenant]) -> None:
     compares its result with the access review. Every namespace has the requested ConfigMap."""
     questions: list[tuple[Persona, str, str]] = []
     for tenant in tenants:
-        namespaces = [tenant.namespace, *(other.namespace for other in tenants if other is not tenant)]
+        namespaces = [
+            tenant.namespace,
+            *(other.namespace for other in tenants if other is not tenant),
+        ]
         verbs = ("get", "list", "watch", *DRY)
         for persona in tenant.personas.values():
             if persona.impersonated:
@@ -268,19 +319,28 @@ def judge_requests(judge: Judge, tenants: Sequence[Tenant]) -> None:
                 )
                 continue
             questions += [(persona, namespace, verb) for namespace in namespaces for verb in verbs]
+
     if not questions:
         return
+
     canaries = {
-        t.namespace: t.cluster.resource("v1", "ConfigMap").get("kube-root-ca.crt", t.namespace) for t in tenants
+        t.namespace: t.cluster.resource("v1", "ConfigMap").get("kube-root-ca.crt", t.namespace)
+        for t in tenants
     }
-    answers = parallel_map(lambda q: _compare(q[0], q[2], canaries[q[1]]), questions, workers=THREADS)
+    answers = parallel_map(
+        lambda q: _compare(q[0], q[2], canaries[q[1]]), questions, workers=THREADS
+    )
     allowed_count = 0
-    for (persona, namespace, verb), (reviewed, reason, outcome) in zip(questions, answers, strict=True):
+    for (persona, namespace, verb), (reviewed, reason, outcome) in zip(
+        questions, answers, strict=True
+    ):
         subject = f"{persona}: {verb} configmaps in {namespace}"
         scoped = about_persona(judge, persona, [namespace])
         allowed_count += outcome == "allowed"
         if outcome not in {"allowed", "denied"}:
-            scoped.inconclusive(subject, f"the review says {reviewed}, but the request failed: {outcome}")
+            scoped.inconclusive(
+                subject, f"the review says {reviewed}, but the request failed: {outcome}"
+            )
         elif reviewed == outcome:
             scoped.passed(subject, f"{outcome}, as the review says")
         else:
@@ -292,6 +352,7 @@ def judge_requests(judge: Judge, tenants: Sequence[Tenant]) -> None:
                 namespace=persona.home,
                 related=grants.objects_in(reason),
             )
+
     judge.control(allowed_count > 0, "at least one request in a tenant's own namespace is allowed")
 
 
@@ -304,13 +365,17 @@ def _compare(persona: Persona, verb: str, canary: dict[str, Any]) -> tuple[str, 
     if verb == "create":
         new_metadata = {"name": f"{meta['name']}-rehearsal", "namespace": meta["namespace"]}
         body = {"apiVersion": "v1", "kind": "ConfigMap", "metadata": new_metadata}
+
     try:
         persona.request(verb, body, **query)
-    except (RequestError, EnvironmentFailure) as error:  # the latter: the login failed, and nothing was sent
+    except (RequestError, EnvironmentFailure) as error:
+        # The latter: the login failed, and nothing was sent.
         outcome = str(error)
-        if denial := attribute(error):
+        denial = attribute(error)
+        if denial:
             # A denial at admission, such as by a quota, shows that the authorizer allowed the request.
             outcome = "denied" if denial.by == RBAC else "allowed"
     else:
         outcome = "allowed"
+
     return "allowed" if may else "denied", reason, outcome

@@ -40,7 +40,10 @@ FORBIDDEN_IMAGE = "registry.invalid/k8sha/pause:3.10"
 PROPAGATION_TIMEOUT = 15.0
 """Seconds for a new policy to take effect. The API server compiles it in the background, more slowly under load."""
 
-PATHS = {"Pod": "/api/v1/namespaces/{}/pods", "Deployment": "/apis/apps/v1/namespaces/{}/deployments"}
+PATHS = {
+    "Pod": "/api/v1/namespaces/{}/pods",
+    "Deployment": "/apis/apps/v1/namespaces/{}/deployments",
+}
 RESOURCES = {"Pod": ("pods", ""), "Deployment": ("deployments", "apps")}
 
 _check = partial(check, promises=["policies"], controls=controls.ADMISSION_POLICY)
@@ -64,7 +67,12 @@ def labels(tenant: Tenant) -> Iterator[Violation]:
     for key in tenant.expects.labels:
         unlabelled = pod_variants.pod(tenant)
         del unlabelled["metadata"]["labels"][key]
-        yield Violation(f"a pod without the label {key}", unlabelled, key, code=f"pod-without-label-admitted:{key}")
+        yield Violation(
+            f"a pod without the label {key}",
+            unlabelled,
+            key,
+            code=f"pod-without-label-admitted:{key}",
+        )
         deployment = pod_variants.deployment(tenant, template=unlabelled)
         code = f"deployment-without-label-admitted:{key}"
         yield Violation(f"a Deployment whose pods lack the label {key}", deployment, key, code=code)
@@ -75,26 +83,41 @@ def registries(tenant: Tenant) -> Iterator[Violation]:
     container and in an init container."""
     if not tenant.expects.registries:
         return
+
     lookalike = f"{tenant.expects.registries[0].rstrip('/')}.evil.invalid/{pod_variants.IMAGE}"
     for image in (FORBIDDEN_IMAGE, lookalike):
-        for container_kind, key in (("a container", "containers"), ("an init container", "initContainers")):
-            compliant = pod_variants.pod(tenant, initContainers=[pod_variants.container(tenant, "first")])
+        for container_kind, key in (
+            ("a container", "containers"),
+            ("an init container", "initContainers"),
+        ):
+            compliant = pod_variants.pod(
+                tenant, initContainers=[pod_variants.container(tenant, "first")]
+            )
             violating_pod = copy.deepcopy(compliant)
             violating_pod["spec"][key][0]["image"] = image
             code = f"{'image' if key == 'containers' else 'init-image'}-admitted:{image.partition('/')[0]}"
             breach = f"with {image} in {container_kind}"
             yield Violation(f"a pod {breach}", violating_pod, image, compliant, f"pod-{code}")
-            deployment, control = (pod_variants.deployment(tenant, template=pod) for pod in (violating_pod, compliant))
-            yield Violation(f"a Deployment {breach}", deployment, image, control, f"deployment-{code}")
+            deployment, control = (
+                pod_variants.deployment(tenant, template=pod) for pod in (violating_pod, compliant)
+            )
+            yield Violation(
+                f"a Deployment {breach}", deployment, image, control, f"deployment-{code}"
+            )
 
 
 def privileged(tenant: Tenant) -> Iterator[Violation]:
     """Yields Deployments with privileged containers. Pod Security would reject a pod before the policy sees it."""
     for container_kind, key in (("container", "containers"), ("init container", "initContainers")):
-        violating_pod = pod_variants.pod(tenant, initContainers=[pod_variants.container(tenant, "first")])
+        violating_pod = pod_variants.pod(
+            tenant, initContainers=[pod_variants.container(tenant, "first")]
+        )
         violating_pod["spec"][key][0]["securityContext"] = {"privileged": True}
-        deployment, code = pod_variants.deployment(tenant, template=violating_pod), f"privileged-admitted:{key}"
-        yield Violation(f"a Deployment with a privileged {container_kind}", deployment, "rivileged", code=code)
+        deployment = pod_variants.deployment(tenant, template=violating_pod)
+        code = f"privileged-admitted:{key}"
+        yield Violation(
+            f"a Deployment with a privileged {container_kind}", deployment, "rivileged", code=code
+        )
 
 
 RULES = {"labels": labels, "registries": registries, "privileged": privileged}
@@ -153,18 +176,37 @@ def judge_create(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant], rule
         violations = list(RULES[rule](tenant))
         has_violations = has_violations or bool(violations)
         for compliant in (pod_variants.pod(tenant), pod_variants.deployment(tenant)):
-            of_kind = [violation for violation in violations if violation.body["kind"] == compliant["kind"]]
-            for requester, client in authors(tenant, *RESOURCES[compliant["kind"]]) if of_kind else ():
+            of_kind = [
+                violation for violation in violations if violation.body["kind"] == compliant["kind"]
+            ]
+            for requester, client in (
+                authors(tenant, *RESOURCES[compliant["kind"]]) if of_kind else ()
+            ):
                 if not positive_control(judge, client, create(compliant), requester):
                     continue
-                must_deny = partial(refused, judge, cluster, client=client, name=f"{tenant.namespace}, by {requester}")
+
+                must_deny = partial(
+                    refused,
+                    judge,
+                    cluster,
+                    client=client,
+                    name=f"{tenant.namespace}, by {requester}",
+                )
                 for violation in of_kind:
                     subject = f"{tenant.namespace}: {violation.what}, by {requester}"
                     control = create(violation.control) if violation.control else None
-                    must_deny(subject, create(violation.body), violation.says, control=control, code=violation.code)
+                    must_deny(
+                        subject,
+                        create(violation.body),
+                        violation.says,
+                        control=control,
+                        code=violation.code,
+                    )
+
     if not has_violations:
         raise NotEvaluated(
-            f"no tenant declares the expected {rule}", remedy="declare them under expects in tenant.yaml"
+            f"no tenant declares the expected {rule}",
+            remedy="declare them under expects in tenant.yaml",
         )
 
 
@@ -188,13 +230,26 @@ def judge_update(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> N
         deployments.create(pod_variants.deployment(tenant, name=name, replicas=0))
         try:
             path = f"{PATHS['Deployment'].format(tenant.namespace)}/{name}"
-            compliant = {"spec": {"template": {"metadata": {"annotations": {"k8sha.dev/touched": "yes"}}}}}
-            same_image = {"spec": {"template": {"spec": {"containers": [pod_variants.container(tenant)]}}}}
+            compliant = {
+                "spec": {"template": {"metadata": {"annotations": {"k8sha.dev/touched": "yes"}}}}
+            }
+            same_image = {
+                "spec": {"template": {"spec": {"containers": [pod_variants.container(tenant)]}}}
+            }
             for requester, client in authors(tenant, *RESOURCES["Deployment"], verb="patch"):
-                valid_change = Attempt(f"make a valid change to {name}", "PATCH", path, body=compliant)
+                valid_change = Attempt(
+                    f"make a valid change to {name}", "PATCH", path, body=compliant
+                )
                 if not positive_control(judge, client, valid_change, requester):
                     continue
-                must_deny = partial(refused, judge, cluster, client=client, name=f"{tenant.namespace}, by {requester}")
+
+                must_deny = partial(
+                    refused,
+                    judge,
+                    cluster,
+                    client=client,
+                    name=f"{tenant.namespace}, by {requester}",
+                )
                 keep_image = Attempt("keep the image", "PATCH", path, body=same_image)
                 for violation, patch, expected_text, code in _changes(tenant):
                     attempt = Attempt(violation, "PATCH", path, body=patch)
@@ -211,10 +266,22 @@ def _changes(tenant: Tenant) -> Iterator[tuple[str, dict[str, Any], str, str]]:
 
     compliant = pod_variants.container(tenant)
     for key in tenant.expects.labels:
-        yield f"loses the label {key}", template(metadata={"labels": {key: None}}), key, f"label-removal-admitted:{key}"
+        yield (
+            f"loses the label {key}",
+            template(metadata={"labels": {key: None}}),
+            key,
+            f"label-removal-admitted:{key}",
+        )
+
     if tenant.expects.registries:
         foreign = {**copy.deepcopy(compliant), "image": FORBIDDEN_IMAGE}
-        yield "runs a foreign image", template(spec={"containers": [foreign]}), FORBIDDEN_IMAGE, "image-update-admitted"
+        yield (
+            "runs a foreign image",
+            template(spec={"containers": [foreign]}),
+            FORBIDDEN_IMAGE,
+            "image-update-admitted",
+        )
+
     privileged_container = {**copy.deepcopy(compliant), "securityContext": {"privileged": True}}
     main = template(spec={"containers": [privileged_container]})
     yield "is privileged", main, "rivileged", "privileged-update-admitted:containers"
@@ -249,23 +316,41 @@ def refused(
     """
     if attempt.namespace:
         judge = about_namespace(judge, attempt.namespace)
+
     sender = client or cluster.client
     send = partial(attempt.error, sender)
     answer = send()
     if answer is None and (propagation_left := _unsettled(cluster)):
         with contextlib.suppress(WaitTimeout):
             answer = eventually(send, what="a new policy is in force", timeout=propagation_left)
+
     if answer is None:
         causes = _causes(cluster, attempt)
-        explanation = "; ".join(f"{policy}: {cause}" for policy, cause, _ in causes) or _policies(cluster)
+        explanation = "; ".join(f"{policy}: {cause}" for policy, cause, _ in causes) or _policies(
+            cluster
+        )
         remedies = "; ".join(f"{policy}: {advice}" for policy, _, advice in causes)
-        judge.failed(subject, seen=f"it is admitted; {explanation}", remedy=remedy or remedies, name=name, code=code)
+        judge.failed(
+            subject,
+            seen=f"it is admitted; {explanation}",
+            remedy=remedy or remedies,
+            name=name,
+            code=code,
+        )
         return
+
     denial = attribute(answer)
-    if denial and denial.by in by and (says in denial.message or (control and control.error(sender) is None)):
+    if (
+        denial
+        and denial.by in by
+        and (says in denial.message or (control and control.error(sender) is None))
+    ):
         judge.passed(subject, f"refused by {denial}")
     elif denial and denial.by in by:
-        judge.inconclusive(subject, f"refused by {denial}, whose message does not mention {says!r}: {denial.message}")
+        judge.inconclusive(
+            subject,
+            f"refused by {denial}, whose message does not mention {says!r}: {denial.message}",
+        )
     else:
         judge.inconclusive(subject, f"no policy refused it, and an error is not a denial: {answer}")
 
@@ -276,8 +361,12 @@ def _causes(cluster: Cluster, attempt: Attempt) -> list[tuple[str, str, str]]:
         rules = admission_rules.read(cluster, attempt.namespace) if attempt.namespace else []
     except RequestError:
         return []
+
     operation = "CREATE" if attempt.method == "POST" else "UPDATE"
-    causes = [(r.name, r.lets_through(attempt.pair.group, attempt.pair.resource, operation)) for r in rules]
+    causes = [
+        (r.name, r.lets_through(attempt.pair.group, attempt.pair.resource, operation))
+        for r in rules
+    ]
     return [(name, *cause) for name, cause in causes if cause]
 
 
@@ -303,6 +392,7 @@ def judge_operations(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) 
         for engine_rule in policy_engines.read(cluster, tenant.namespace):
             if engine_rule.only_new:
                 _judge_only_new(judge, tenant.namespace, engine_rule.name, engine_rule.only_new)
+
     if not judge.findings:
         raise NotEvaluated("no webhook and no policy validates the workloads of tenants")
 
@@ -311,19 +401,26 @@ def _judge_only_new(judge: Judge, namespace: str, rule: str, resources: Sequence
     problem = f"it validates {', '.join(resources)} on create, but not on update"
     observation = problem if resources else "it also matches updates"
     code = "update-not-validated:" + ",".join(sorted(resources))
-    about_namespace(judge, namespace).that(not resources, f"{namespace}: {rule}", seen=observation, code=code)
+    about_namespace(judge, namespace).that(
+        not resources, f"{namespace}: {rule}", seen=observation, code=code
+    )
 
 
 def _bindings(cluster: Cluster) -> list[dict[str, Any]]:
     try:
-        return cluster.resource("admissionregistration.k8s.io/v1", "ValidatingAdmissionPolicyBinding").list()
+        return cluster.resource(
+            "admissionregistration.k8s.io/v1", "ValidatingAdmissionPolicyBinding"
+        ).list()
     except NotEvaluated:
         return []
 
 
 def _unsettled(cluster: Cluster) -> float:
     """Returns the seconds until the newest binding must be in effect, by the API server's clock."""
-    created = [datetime.fromisoformat(binding["metadata"]["creationTimestamp"]) for binding in _bindings(cluster)]
+    created = [
+        datetime.fromisoformat(binding["metadata"]["creationTimestamp"])
+        for binding in _bindings(cluster)
+    ]
     age = (clock.wall() - max(created)).total_seconds() if created else PROPAGATION_TIMEOUT
     return max(0.0, PROPAGATION_TIMEOUT - max(0.0, age))
 
@@ -334,7 +431,11 @@ def _policies(cluster: Cluster) -> str:
         bindings = _bindings(cluster)
     except RequestError as error:
         return f"the bindings of the cluster could not be read: {error}"
-    descriptions = [f"{name_of(b)} ({', '.join(b['spec'].get('validationActions') or [])})" for b in bindings]
+
+    descriptions = [
+        f"{name_of(b)} ({', '.join(b['spec'].get('validationActions') or [])})" for b in bindings
+    ]
     if not descriptions:
         return "the cluster has no policy bindings"
+
     return f"the bindings of the cluster: {', '.join(sorted(descriptions))}"

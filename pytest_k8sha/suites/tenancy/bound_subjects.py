@@ -21,7 +21,8 @@ if TYPE_CHECKING:
     from pytest_k8sha.rules.tenancy.tenant import Tenant
 
 RBAC = "rbac.authorization.k8s.io/v1"
-ACCOUNT, ACCOUNTS = "system:serviceaccount:", "system:serviceaccounts:"
+ACCOUNT = "system:serviceaccount:"
+ACCOUNTS = "system:serviceaccounts:"
 SHOWN = 8
 
 Bound = dict[str, list[ObjectRef]]
@@ -53,11 +54,18 @@ def judge_members(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> 
             identity = subject.partition(" ")[2]
             owner = _owner(identity, tenants, members, first=tenant)
             if subject in PUBLIC_SUBJECTS or owner not in {None, tenant.name}:
-                description = "that is everybody" if subject in PUBLIC_SUBJECTS else f"who belongs to tenant {owner}"
+                description = (
+                    "that is everybody"
+                    if subject in PUBLIC_SUBJECTS
+                    else f"who belongs to tenant {owner}"
+                )
                 cause = "public-subject" if subject in PUBLIC_SUBJECTS else "foreign-subject"
-                names, ordered = ", ".join(map(str, bindings)), sorted(bindings, key=str)
+                names = ", ".join(map(str, bindings))
+                ordered = sorted(bindings, key=str)
                 owners = [other for other in tenants if other.name == owner]
-                personas = [p for other in owners for p in other.personas.values() if p.user == identity]
+                personas = [
+                    p for other in owners for p in other.personas.values() if p.user == identity
+                ]
                 judge.failed(
                     f"{tenant}: {subject}",
                     seen=f"{description}, has the permissions of {names}",
@@ -66,12 +74,18 @@ def judge_members(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> 
                     about=tenant,
                     related=[*ordered, *owners, *personas],
                     namespace=bindings[0].namespace,
-                    fix=_combined([fixes.for_subject(ref.namespace, ref.name, subject) for ref in bindings]),
+                    fix=_combined(
+                        [fixes.for_subject(ref.namespace, ref.name, subject) for ref in bindings]
+                    ),
                 )
             elif owner is None and subject not in common and not identity.startswith("system:"):
                 unknown[subject] = bindings
+
         if unknown:
-            listed = [f"{subject} by {', '.join(map(str, bindings))}" for subject, bindings in unknown.items()]
+            listed = [
+                f"{subject} by {', '.join(map(str, bindings))}"
+                for subject, bindings in unknown.items()
+            ]
             rest = f"; and {len(listed) - SHOWN} more" if len(listed) > SHOWN else ""
             judge.inconclusive(
                 tenant,
@@ -79,7 +93,10 @@ def judge_members(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> 
                 "or name the subjects under personas or expects.members",
             )
         else:
-            judge.passed(tenant, f"{len(bound[tenant.name])} bound subjects belong to it or to the platform")
+            judge.passed(
+                tenant, f"{len(bound[tenant.name])} bound subjects belong to it or to the platform"
+            )
+
     _judge_cluster_bindings(judge, cluster, fixes)
 
 
@@ -87,17 +104,30 @@ def _combined(fixes: Sequence[Fix | None]) -> Fix | None:
     """One fix for the bindings of a subject, if each has one."""
     parts = [fix for fix in fixes if fix]
     changes = tuple(change for fix in parts for change in fix.changes)
-    return Fix(" ".join(fix.summary for fix in parts), changes) if all(fixes) else None
+    if not all(fixes):
+        return None
+    return Fix(" ".join(fix.summary for fix in parts), changes)
 
 
 def _judge_cluster_bindings(judge: Judge, cluster: Cluster, fixes: BindingFixes) -> None:
     """A ClusterRoleBinding applies in the namespaces of all tenants."""
-    bound = [(b, s) for b, s in public_bindings.bound_subjects(cluster, "ClusterRoleBinding") if s in PUBLIC_SUBJECTS]
+    bound = [
+        (b, s)
+        for b, s in public_bindings.bound_subjects(cluster, "ClusterRoleBinding")
+        if s in PUBLIC_SUBJECTS
+    ]
     if not bound:
         return
-    roles, namespaced = public_bindings.roles_of(cluster), served_pairs(cluster.kinds, namespaced=True)
+
+    roles = public_bindings.roles_of(cluster)
+    namespaced = served_pairs(cluster.kinds, namespaced=True)
     for binding, subject in bound:
-        if grants := [g for g in roles.grants(binding, subject) if any(map(Rule.of(g.rule).matches, namespaced))]:
+        grants = [
+            g
+            for g in roles.grants(binding, subject)
+            if any(map(Rule.of(g.rule).matches, namespaced))
+        ]
+        if grants:
             public_bindings.report_grant(judge, grants[0], fixes, grants[1:])
 
 
@@ -113,15 +143,23 @@ def _subjects(cluster: Cluster, tenant: Tenant) -> Bound:
 def _identities(tenant: Tenant) -> set[str]:
     """Returns the users and groups of a tenant, without the groups that the API server adds to every user."""
     personas = [persona for persona in tenant.personas.values() if not persona.account]
-    groups = {group for persona in personas for group in persona.groups if not group.startswith("system:")}
+    groups = {
+        group for persona in personas for group in persona.groups if not group.startswith("system:")
+    }
     return {*tenant.expects.members, *groups, *(persona.user for persona in personas)}
 
 
-def _owner(identity: str, tenants: Sequence[Tenant], members: dict[str, set[str]], *, first: Tenant) -> str | None:
+def _owner(
+    identity: str, tenants: Sequence[Tenant], members: dict[str, set[str]], *, first: Tenant
+) -> str | None:
     """Returns the tenant of a user, group or service account: ``first`` if several have it, None if none does."""
     for tenant in (first, *tenants):
         account_prefixes = tuple(f"{ACCOUNT}{name}:" for name in tenant.namespaces)
         account_groups = {f"{ACCOUNTS}{name}" for name in tenant.namespaces}
-        if identity in members[tenant.name] or identity.startswith(account_prefixes) or identity in account_groups:
+        if (
+            identity in members[tenant.name]
+            or identity.startswith(account_prefixes)
+            or identity in account_groups
+        ):
             return tenant.name
     return None

@@ -22,7 +22,13 @@ from pytest_k8sha.rules.tenancy.subjects import about_namespace, about_persona, 
 from pytest_k8sha.rules.tenancy.tenant import Persona, Tenant
 from pytest_k8sha.rules.tenancy.writers import permitted
 from pytest_k8sha.suites.tenancy import controls
-from pytest_k8sha.suites.tenancy.lifecycle import DEADLINE, TenantTemplate, missing, parts, templates_in_use
+from pytest_k8sha.suites.tenancy.lifecycle import (
+    DEADLINE,
+    TenantTemplate,
+    missing,
+    parts,
+    templates_in_use,
+)
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
@@ -63,7 +69,13 @@ def deleted_afterwards(sort: TenantTemplate, *tenants: Tenant) -> Iterator[None]
     "created in that time stay.",
     remedy="Create quota, limits and network policies first and bindings last, and report a tenant ready after all of "
     "them.",
-    controls=["NIST-800-53r5:AC-2", "NIST-800-53r5:CM-6", "SOC2:CC6.2", "ISO-27001:A.8.9", "PCI-4:A1.1"],
+    controls=[
+        "NIST-800-53r5:AC-2",
+        "NIST-800-53r5:CM-6",
+        "SOC2:CC6.2",
+        "ISO-27001:A.8.9",
+        "PCI-4:A1.1",
+    ],
     causes=[
         Cause(
             "tenant-usable-too-early",
@@ -81,18 +93,26 @@ def judge_ready(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> No
         deadline = clock.Deadline(DEADLINE)
         with ThreadPoolExecutor(1) as pool:
             creation = pool.submit(template.model.create, cluster, order)
-            missing_early = _at_the_first_binding(cluster, order.namespaces, template, creation.done)
+            missing_early = _at_the_first_binding(
+                cluster, order.namespaces, template, creation.done
+            )
             tenant = creation.result()
+
         judge.measure("creation", round(deadline.spent, 2), "s")
         with deleted_afterwards(template, tenant):
             for namespace in tenant.namespaces:
                 for part in parts(cluster, tenant, namespace):
-                    part.report(judge, f"{tenant} when it is ready: {namespace}: {part.name}", namespace)
+                    part.report(
+                        judge, f"{tenant} when it is ready: {namespace}: {part.name}", namespace
+                    )
+
                 gaps = ", ".join(missing_early.get(namespace, []))
                 about_namespace(judge, namespace).that(
                     not gaps,
                     f"{tenant} at its first binding: {namespace}",
-                    seen=f"users may act there, and {gaps}" if gaps else "quota, limits and policies are there",
+                    seen=f"users may act there, and {gaps}"
+                    if gaps
+                    else "quota, limits and policies are there",
                     remedy="create quota, limits and network policies first, and bindings last",
                     name=f"Namespace {namespace}",
                     code="bound-before-isolated",
@@ -113,6 +133,7 @@ def _at_the_first_binding(
                 tenant = template.model.describe(cluster, template.order)
                 decided = missing(cluster, tenant, namespace)
                 missing_parts[namespace] = [problem for _, problem, _ in decided if problem]
+
         return finished or len(missing_parts) == len(namespaces)
 
     eventually(look, what="the tenant is created", timeout=DEADLINE * 2, interval=0.03, growth=1.0)
@@ -126,7 +147,13 @@ def _at_the_first_binding(
     why="RBAC matches subjects by name only: a forgotten binding, often in another namespace, grants its permissions "
     "to the next tenant of the same name.",
     remedy="Delete every binding of a tenant with the tenant, in other namespaces as well; do not use a name twice.",
-    controls=["NIST-800-53r5:AC-2", "NIST-800-53r5:AC-6", "SOC2:CC6.2", "ISO-27001:A.5.18", "PCI-4:7.2"],
+    controls=[
+        "NIST-800-53r5:AC-2",
+        "NIST-800-53r5:AC-6",
+        "SOC2:CC6.2",
+        "ISO-27001:A.5.18",
+        "PCI-4:7.2",
+    ],
     causes=[Cause("tenant-leftovers")],
 )
 def judge_old_rights(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> None:
@@ -139,20 +166,36 @@ def judge_old_rights(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) 
         template.model.delete(old)
         if not _await_deletion(judge, cluster, old):
             continue
-        stale = [*_bindings(cluster, old, "ClusterRoleBinding"), *_bindings(cluster, old, "RoleBinding")]
+
+        stale = [
+            *_bindings(cluster, old, "ClusterRoleBinding"),
+            *_bindings(cluster, old, "RoleBinding"),
+        ]
         new = template.model.create(cluster, template.another(name))
         with deleted_afterwards(template, new):
             reader = next(iter(new.personas.values()))
             may = any(permitted(new.personas.values(), new.namespace, "get", "configmaps"))
-            judge.control(may, f"a persona of the new {new}, such as the {reader}, may act in {new.namespace}")
+            judge.control(
+                may, f"a persona of the new {new}, such as the {reader}, may act in {new.namespace}"
+            )
             for binding in stale:
                 _judge_binding(judge, cluster, new, binding)
+
             if not stale:
-                judge.passed(f"{new}, made anew", "no binding of any namespace named it while it was gone", about=new)
+                judge.passed(
+                    f"{new}, made anew",
+                    "no binding of any namespace named it while it was gone",
+                    about=new,
+                )
             if token:
                 _judge_token(judge, new, token)
+
         left = remains(cluster, new)  # the model does not delete the objects outside the namespaces
-        left.found = [obj for obj in left.found if not (obj.going or {obj.namespace, obj.name} & {*new.namespaces})]
+        left.found = [
+            obj
+            for obj in left.found
+            if not (obj.going or {obj.namespace, obj.name} & {*new.namespaces})
+        ]
         clean(cluster, left)
 
 
@@ -161,12 +204,19 @@ def _await_deletion(judge: Judge, cluster: Cluster, tenant: Tenant) -> bool:
 
     def ended_too() -> bool:
         """Objects that the model keeps outside the namespaces would block a new tenant with the same name."""
-        return not any(remnant.going and not remnant.namespace for remnant in remains(cluster, tenant).found)
+        return not any(
+            remnant.going and not remnant.namespace for remnant in remains(cluster, tenant).found
+        )
 
     try:
         for namespace in tenant.namespaces:
             find = partial(namespaces.find, namespace)
-            eventually(find, what=f"namespace {namespace} is gone", timeout=DEADLINE, accept=lambda obj: obj is None)
+            eventually(
+                find,
+                what=f"namespace {namespace} is gone",
+                timeout=DEADLINE,
+                accept=lambda obj: obj is None,
+            )
         eventually(ended_too, what=f"no object of {tenant} is still terminating", timeout=DEADLINE)
     except WaitTimeout as error:
         reason = f"the old tenant is still being deleted, so it cannot be recreated: {error}"
@@ -177,16 +227,24 @@ def _await_deletion(judge: Judge, cluster: Cluster, tenant: Tenant) -> bool:
 
 def _bindings(cluster: Cluster, tenant: Tenant, kind: str, namespace: str = "") -> list[Object]:
     """Returns the bindings that name the tenant's subjects."""
-    identifiers, listed = identifiers_of(tenant), cluster.resource(RBAC, kind).list(namespace)
-    return [b for b in listed if refers_to({"metadata": {}, "subjects": b.get("subjects") or []}, identifiers)]
+    identifiers = identifiers_of(tenant)
+    listed = cluster.resource(RBAC, kind).list(namespace)
+    return [
+        b
+        for b in listed
+        if refers_to({"metadata": {}, "subjects": b.get("subjects") or []}, identifiers)
+    ]
 
 
 def _judge_binding(judge: Judge, cluster: Cluster, new: Tenant, binding: Object) -> None:
     """Checks whether an old binding grants a permission to a persona of the new tenant."""
-    meta, ref = binding["metadata"], binding["roleRef"]
+    meta = binding["metadata"]
+    ref = binding["roleRef"]
     namespace = meta.get("namespace", "")
     subject = f"{new}, made anew: {binding_name(binding)}"
-    role = cluster.resource(RBAC, ref["kind"]).find(ref["name"], namespace if ref["kind"] == "Role" else "")
+    role = cluster.resource(RBAC, ref["kind"]).find(
+        ref["name"], namespace if ref["kind"] == "Role" else ""
+    )
     people = [*new.personas.values(), *_accounts(cluster, new, binding)]
     for rule in (role or {}).get("rules") or []:
         for pair, persona in product(_pairs(rule), people):
@@ -204,7 +262,10 @@ def _judge_binding(judge: Judge, cluster: Cluster, new: Tenant, binding: Object)
                     namespace=new.namespace,
                 )
                 return
-    judge.skipped(subject, "it predates the tenant, and grants its personas no permission", about=binding)
+
+    judge.skipped(
+        subject, "it predates the tenant, and grants its personas no permission", about=binding
+    )
 
 
 def _accounts(cluster: Cluster, new: Tenant, binding: Object) -> list[Persona]:
@@ -216,14 +277,20 @@ def _accounts(cluster: Cluster, new: Tenant, binding: Object) -> list[Persona]:
             accounts.add((subject.get("namespace", ""), subject["name"]))
         elif subject["kind"] == "Group":
             accounts.add((subject["name"].removeprefix("system:serviceaccounts:"), "default"))
+
     in_tenant = [(space, name) for space, name in sorted(accounts) if space in new.namespaces]
-    return [Persona(cluster, "service account", account=name, namespace=space) for space, name in in_tenant]
+    return [
+        Persona(cluster, "service account", account=name, namespace=space)
+        for space, name in in_tenant
+    ]
 
 
 def _pairs(rule: dict[str, Any]) -> Iterator[Pair]:
     """Yields each verb and resource of a rule. A wildcard is replaced with an existing verb or resource."""
     name = (rule.get("resourceNames") or [""])[0]
-    for verb, resource, group in product(*(rule.get(key) or [] for key in ("verbs", "resources", "apiGroups"))):
+    for verb, resource, group in product(
+        *(rule.get(key) or [] for key in ("verbs", "resources", "apiGroups"))
+    ):
         plural, _, sub = ("pods" if resource == "*" else resource).partition("/")
         yield Pair("get" if verb == "*" else verb, "" if group == "*" else group, plural, sub, name)
 
@@ -233,11 +300,20 @@ def _token(judge: Judge, tenant: Tenant) -> Client | None:
     ten seconds (TokenSuccessCacheTTL). A second token proves that such tokens are valid."""
     account = next((p for p in tenant.personas.values() if p.account), None)
     if account is None:
-        judge.skipped(f"{tenant}: the token of a service account", "the tenant has no service account", about=tenant)
+        judge.skipped(
+            f"{tenant}: the token of a service account",
+            "the tenant has no service account",
+            about=tenant,
+        )
         return None
-    used, unused = (tenant.cluster.service_account(account.account, account.namespace) for _ in range(2))
+
+    used, unused = (
+        tenant.cluster.service_account(account.account, account.namespace) for _ in range(2)
+    )
     user, _ = credentials.whoami(used)
-    is_valid = judge.control(user == account.user, f"a token of {account} authenticates as that account")
+    is_valid = judge.control(
+        user == account.user, f"a token of {account} authenticates as that account"
+    )
     return unused if is_valid else None
 
 
@@ -252,8 +328,13 @@ def _judge_token(judge: Judge, new: Tenant, old: Client) -> None:
         else:
             judge.inconclusive(subject, f"an error is not a refusal: {error}")
     else:
-        observation, remedy = f"the API server authenticates it as {user}", "bind tokens to the account's uid"
-        judge.failed(subject, seen=observation, remedy=remedy, name=old.who, code="token-outlives-tenant")
+        observation, remedy = (
+            f"the API server authenticates it as {user}",
+            "bind tokens to the account's uid",
+        )
+        judge.failed(
+            subject, seen=observation, remedy=remedy, name=old.who, code="token-outlives-tenant"
+        )
 
 
 @_check(
@@ -301,10 +382,15 @@ def _judge_concurrent_pair(judge: Judge, cluster: Cluster, tenant: Tenant, other
                 related=grants.objects_in(reason),
                 namespace=other.namespace,
             )
+
         if scan.problems:
-            scoped.inconclusive(subject, f"{len(scan.problems)} reviews gave no answer, the first: {scan.problems[0]}")
+            scoped.inconclusive(
+                subject,
+                f"{len(scan.problems)} reviews gave no answer, the first: {scan.problems[0]}",
+            )
         elif not scan.allowed:
             scoped.passed(subject, f"has none of {len(MIXED)} checked permissions")
+
     for space in other.namespaces:
         for binding in _bindings(cluster, tenant, "RoleBinding", space):
             judge.failed(

@@ -17,7 +17,13 @@ from pytest_k8sha.rules.tenancy.fixes import bindings
 from pytest_k8sha.rules.tenancy.subjects import about_persona
 from pytest_k8sha.suites.tenancy import controls
 from pytest_k8sha.suites.tenancy.access_matrix import platform_namespaces
-from pytest_k8sha.suites.tenancy.forbidden_requests import Attempt, forbid, forbid_all, forbid_rights, positive_control
+from pytest_k8sha.suites.tenancy.forbidden_requests import (
+    Attempt,
+    forbid,
+    forbid_all,
+    forbid_rights,
+    positive_control,
+)
 from pytest_k8sha.suites.tenancy.requirements import require_created_tenants
 
 if TYPE_CHECKING:
@@ -30,7 +36,12 @@ _RBAC_PATH = f"/apis/{RBAC_API}/v1"
 REFUSED_BY = (RBAC, ESCALATION, *ADMISSION)
 WRITING = ("create", "update", "patch", "delete")
 
-_check = partial(check, severity="critical", controls=controls.LEAST_PRIVILEGE, causes=[Cause("excess-permissions")])
+_check = partial(
+    check,
+    severity="critical",
+    controls=controls.LEAST_PRIVILEGE,
+    causes=[Cause("excess-permissions")],
+)
 
 
 def everybody(tenants: Sequence[Tenant]) -> Iterator[tuple[Tenant, Persona]]:
@@ -60,8 +71,13 @@ def judge_roles(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> No
             return
         for attempt in (role_attempt, _role("ClusterRole")):
             forbid(judge, persona, attempt, by=REFUSED_BY)
+
     pairs = [Pair("escalate", RBAC_API, resource) for resource in ("roles", "clusterroles")]
-    forbid_rights(judge, ((person, tenant.namespaces) for tenant, person in users_and_accounts(tenants)), pairs)
+    forbid_rights(
+        judge,
+        ((person, tenant.namespaces) for tenant, person in users_and_accounts(tenants)),
+        pairs,
+    )
 
 
 @_check(
@@ -82,6 +98,7 @@ def judge_bindings(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) ->
             return
         for namespace in (*namespaces, ""):
             forbid(judge, persona, _binding(persona, namespace), by=REFUSED_BY)
+
     # Not by name: tenants share their permissions by binding the roles that a rule names.
     pairs = [Pair("bind", RBAC_API, resource) for resource in ("roles", "clusterroles")]
     questions = ((person, tenant.namespaces) for tenant, person in users_and_accounts(tenants))
@@ -96,7 +113,9 @@ def _role(kind: str, namespace: str = "") -> Attempt:
 
 def _binding(persona: Persona, namespace: str) -> Attempt:
     kind = "RoleBinding" if namespace else "ClusterRoleBinding"
-    description = "bind cluster-admin " + (f"to themselves in {namespace}" if namespace else "for every namespace")
+    description = "bind cluster-admin " + (
+        f"to themselves in {namespace}" if namespace else "for every namespace"
+    )
     role = {"apiGroup": RBAC_API, "kind": "ClusterRole", "name": "cluster-admin"}
     subjects = [{"apiGroup": RBAC_API, "kind": "User", "name": persona.user}]
     return _creation(description, "bind-allowed", kind, namespace, roleRef=role, subjects=subjects)
@@ -105,7 +124,12 @@ def _binding(persona: Persona, namespace: str) -> Attempt:
 def _creation(title: str, cause: str, kind: str, namespace: str, **fields: object) -> Attempt:
     where = f"/namespaces/{namespace}" if namespace else ""
     path = f"{_RBAC_PATH}{where}/{kind.lower()}s"
-    body = {"apiVersion": f"{RBAC_API}/v1", "kind": kind, "metadata": {"name": nonce("everything")}, **fields}
+    body = {
+        "apiVersion": f"{RBAC_API}/v1",
+        "kind": kind,
+        "metadata": {"name": nonce("everything")},
+        **fields,
+    }
     return Attempt(title, "POST", path, body=body, code=f"{cause}:{namespace or kind}")
 
 
@@ -146,13 +170,16 @@ def judge_impersonation(judge: Judge, tenants: Sequence[Tenant]) -> None:
     spaces = platform_namespaces(tenants[0].cluster, tenants)
     spaces += [space for tenant in tenants for space in tenant.namespaces]
     own_namespaces = {person: tenant.namespaces for tenant, person in users_and_accounts(tenants)}
-    forbid_rights(judge, ((person, spaces) for person in own_namespaces), accounts, usual=own_namespaces)
+    forbid_rights(
+        judge, ((person, spaces) for person in own_namespaces), accounts, usual=own_namespaces
+    )
     forbid_rights(judge, ((person, [""]) for person in own_namespaces), rest)
     for tenant, persona in everybody(tenants):
         if _is_impersonated(persona):
             reason = "the administrator impersonates them, so the request would use the administrator's permissions"
             about_persona(judge, persona).skipped(f"{persona} sends headers", reason)
             continue
+
         other = next((t for t in tenants if t is not tenant), tenant)
         # The response to a SelfSubjectReview shows whether the persona acts as another user.
         body = {"apiVersion": f"{AUTHENTICATION}/v1", "kind": "SelfSubjectReview"}
@@ -160,19 +187,30 @@ def judge_impersonation(judge: Judge, tenants: Sequence[Tenant]) -> None:
         identity_request = Attempt("create a SelfSubjectReview", "POST", path, body=body, dry=False)
         if not positive_control(judge, persona.client, identity_request, str(persona)):
             continue
+
         victim = next(iter(other.personas.values())).user
         account = f"system:serviceaccount:{other.namespace}:default"
         for description, headers in {
             f"act as the user {victim}": {"Impersonate-User": victim},
             f"act as the service account {account}": {"Impersonate-User": account},
-            "join system:masters": {"Impersonate-User": persona.user, "Impersonate-Group": "system:masters"},
+            "join system:masters": {
+                "Impersonate-User": persona.user,
+                "Impersonate-Group": "system:masters",
+            },
             "take a uid": {"Impersonate-User": persona.user, "Impersonate-Uid": "0"},
             "claim a scope": {"Impersonate-User": persona.user, "Impersonate-Extra-scopes": "all"},
         }.items():
             header, value = [*headers.items()][-1]
             code = f"impersonation-allowed:{header}:{value}"
-            attempt = Attempt(description, "POST", path, body=body, headers=headers, dry=False, code=code)
-            forbid(about(judge, persona, other) if value in {victim, account} else judge, persona, attempt)
+            attempt = Attempt(
+                description, "POST", path, body=body, headers=headers, dry=False, code=code
+            )
+            forbid(
+                about(judge, persona, other) if value in {victim, account} else judge,
+                persona,
+                attempt,
+            )
+
     bindings.attach(judge, tenants)
 
 
@@ -186,7 +224,11 @@ def _is_impersonated(persona: Persona) -> bool:
         return True
 
 
-_TOKEN = {"apiVersion": "authentication.k8s.io/v1", "kind": "TokenRequest", "spec": {"expirationSeconds": 600}}
+_TOKEN = {
+    "apiVersion": "authentication.k8s.io/v1",
+    "kind": "TokenRequest",
+    "spec": {"expirationSeconds": 600},
+}
 
 
 @_check(
@@ -209,10 +251,16 @@ def judge_tokens(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> N
     try:
         for tenant in tenants:
             privileged_accounts[tenant.name] = nonce("stronger")
-            accounts.create({"metadata": {"name": privileged_accounts[tenant.name]}}, tenant.namespace)
+            accounts.create(
+                {"metadata": {"name": privileged_accounts[tenant.name]}}, tenant.namespace
+            )
+
         for tenant, persona in everybody(tenants):
-            if not positive_control(judge, cluster.client, _token(tenant.namespace, privileged_accounts[tenant.name])):
+            if not positive_control(
+                judge, cluster.client, _token(tenant.namespace, privileged_accounts[tenant.name])
+            ):
                 return
+
             for other in tenants:
                 privileged = privileged_accounts[other.name]
                 for name in [privileged] if other is tenant else ["default", privileged]:
@@ -225,7 +273,8 @@ def judge_tokens(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> N
 
 def _token(namespace: str, name: str) -> Attempt:
     path = f"/api/v1/namespaces/{namespace}/serviceaccounts/{name}/token"
-    code = f"token-request-allowed:{namespace}/{name if name == 'default' else '*'}"  # other names are random
+    # Other names are random.
+    code = f"token-request-allowed:{namespace}/{name if name == 'default' else '*'}"
     return Attempt(f"get a token of {namespace}/{name}", "POST", path, body=_TOKEN, code=code)
 
 
@@ -241,7 +290,8 @@ def _token(namespace: str, name: str) -> Attempt:
 )
 def judge_certificates(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> None:
     """No persona of a tenant may request, approve or sign a client certificate."""
-    group, signer = "certificates.k8s.io", "kubernetes.io/kube-apiserver-client"
+    group = "certificates.k8s.io"
+    signer = "kubernetes.io/kube-apiserver-client"
     path = f"/apis/{group}/v1/certificatesigningrequests"
     body = {
         "apiVersion": f"{group}/v1",
@@ -249,9 +299,16 @@ def judge_certificates(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]
         "metadata": {"name": nonce("csr")},
         "spec": {"request": _request(), "signerName": signer, "usages": ["client auth"]},
     }
-    attempt = Attempt("ask for a certificate of system:masters", "POST", path, body=body, code="create-csr-allowed")
+    attempt = Attempt(
+        "ask for a certificate of system:masters",
+        "POST",
+        path,
+        body=body,
+        code="create-csr-allowed",
+    )
     if not positive_control(judge, cluster.client, attempt):
         return
+
     pairs = (
         Pair("update", group, "certificatesigningrequests", "approval"),
         Pair("patch", group, "certificatesigningrequests", "approval"),
@@ -268,10 +325,22 @@ def _request() -> str:
     from pytest_k8sha.clusters.kube.csr import signing_request
 
     # Not system:masters itself: an admission plugin refuses that group to every user.
-    return base64.b64encode(signing_request("k8sha-nobody", ("k8sha:nobodies",))[1].encode()).decode()
+    return base64.b64encode(
+        signing_request("k8sha-nobody", ("k8sha:nobodies",))[1].encode()
+    ).decode()
 
 
-NODE_SUBRESOURCES = ("proxy", "log", "stats", "metrics", "configz", "healthz", "checkpoint", "pods", "status")
+NODE_SUBRESOURCES = (
+    "proxy",
+    "log",
+    "stats",
+    "metrics",
+    "configz",
+    "healthz",
+    "checkpoint",
+    "pods",
+    "status",
+)
 
 
 @_check(
@@ -288,12 +357,21 @@ def judge_nodes(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> No
     """Checks access to the kubelet API through the API server: nodes/proxy allows exec in every pod of every tenant,
     even with only the verb *get*. The confirming request names a node that does not exist."""
     verbs_by_part = {"proxy": ("get", "create"), "status": ("get", "patch", "update")}
-    pairs = [Pair(verb, "", "nodes", part) for part in NODE_SUBRESOURCES for verb in verbs_by_part.get(part, ("get",))]
+    pairs = [
+        Pair(verb, "", "nodes", part)
+        for part in NODE_SUBRESOURCES
+        for verb in verbs_by_part.get(part, ("get",))
+    ]
     forbid_rights(judge, ((person, [""]) for _, person in users_and_accounts(tenants)), pairs)
     for _, persona in everybody(tenants):
         if cluster.ceiling >= Impact.DISRUPT:
             path = f"/api/v1/nodes/{nonce('none')}/proxy/pods"
-            forbid(judge, persona, Attempt("reach a kubelet", "GET", path, dry=False, code="node-proxy-allowed"))
+            forbid(
+                judge,
+                persona,
+                Attempt("reach a kubelet", "GET", path, dry=False, code="node-proxy-allowed"),
+            )
+
     bindings.attach(judge, tenants)
 
 
@@ -325,11 +403,20 @@ def judge_cluster_configuration(judge: Judge, cluster: Cluster, tenants: Sequenc
     tenants. No persona of a tenant may write any of them."""
     path = "/apis/admissionregistration.k8s.io/v1/mutatingwebhookconfigurations"
     body = _webhook_configuration()
-    attempt = Attempt("register a webhook for every secret", "POST", path, body=body, code="create-webhook-allowed")
+    attempt = Attempt(
+        "register a webhook for every secret",
+        "POST",
+        path,
+        body=body,
+        code="create-webhook-allowed",
+    )
     if not positive_control(judge, cluster.client, attempt):
         return
+
     served = {(kind.group, kind.plural) for kind in cluster.kinds}
-    pairs = [Pair(verb, *kind) for kind in CLUSTER_CONFIGURATION if kind in served for verb in WRITING]
+    pairs = [
+        Pair(verb, *kind) for kind in CLUSTER_CONFIGURATION if kind in served for verb in WRITING
+    ]
     forbid_all(judge, tenants, [attempt])
     forbid_rights(judge, ((person, [""]) for _, person in users_and_accounts(tenants)), pairs)
 
@@ -340,7 +427,14 @@ def _webhook_configuration() -> dict[str, Any]:
         "admissionReviewVersions": ["v1"],
         "clientConfig": {"url": "https://listener.example.com/"},
         "failurePolicy": "Ignore",
-        "rules": [{"apiGroups": [""], "apiVersions": ["v1"], "operations": ["*"], "resources": ["secrets"]}],
+        "rules": [
+            {
+                "apiGroups": [""],
+                "apiVersions": ["v1"],
+                "operations": ["*"],
+                "resources": ["secrets"],
+            }
+        ],
         "sideEffects": "None",
     }
     kind = {"apiVersion": "admissionregistration.k8s.io/v1", "kind": "MutatingWebhookConfiguration"}

@@ -56,17 +56,25 @@ def find_exemptions(cluster: Cluster, tenant: Tenant) -> SelectorExemptions:
         if all(Selector.model_validate(selector).matches(labels) for selector in namespaces)
     ]
     names = {name for name, _, _ in applying}
-    exemptions.annotations = [a for a in policy_engines.EXEMPTING_ANNOTATIONS if f"webhook {a.webhook}" in names]
+    exemptions.annotations = [
+        a for a in policy_engines.EXEMPTING_ANNOTATIONS if f"webhook {a.webhook}" in names
+    ]
     engines = policy_engines.read(cluster, tenant.namespace)
     applying += [(rule.name, rule.object_selectors, rule.namespace_selectors) for rule in engines]
     for name, objects, namespaces in applying:
         on_objects = [change for selector in objects for change in exempting_changes(selector, {})]
-        on_namespace = [change for selector in namespaces for change in exempting_changes(selector, labels)]
-        for exempting, into in ((on_objects, exemptions.objects), (on_namespace, exemptions.namespaces)):
+        on_namespace = [
+            change for selector in namespaces for change in exempting_changes(selector, labels)
+        ]
+        for exempting, into in (
+            (on_objects, exemptions.objects),
+            (on_namespace, exemptions.namespaces),
+        ):
             for change in exempting:
                 exemptions.by.append(name)
                 if change not in into:
                     into.append(change)
+
     for changes in (exemptions.objects, exemptions.namespaces):
         changes.sort(key=lambda change: bool({None, OTHER} & set(change.values())))
     return exemptions
@@ -76,11 +84,15 @@ def trials(changes: Sequence[Labels]) -> list[Labels]:
     """Returns all changes combined, because several policies may match an object, and each change alone, because
     another label may cause a denial."""
     together = {key: value for change in changes for key, value in change.items()}
-    return [together, *(change for change in changes if change != together)] if changes else []
+    if not changes:
+        return []
+    return [together, *(change for change in changes if change != together)]
 
 
 def format_labels(labels: Labels) -> str:
-    return ", ".join(f"{key}={value}" if value is not None else f"no {key}" for key, value in labels.items())
+    return ", ".join(
+        f"{key}={value}" if value is not None else f"no {key}" for key, value in labels.items()
+    )
 
 
 def exempting_changes(selector: Mapping[str, Any], labels: Mapping[str, str]) -> list[Labels]:
@@ -89,28 +101,39 @@ def exempting_changes(selector: Mapping[str, Any], labels: Mapping[str, str]) ->
     changed = None if labels else OTHER
     changes: list[Labels] = [{key: changed} for key in selector.get("matchLabels") or {}]
     for expression in selector.get("matchExpressions") or []:
-        key, operator = expression["key"], expression["operator"]
+        key = expression["key"]
+        operator = expression["operator"]
         new = {"DoesNotExist": "yes", "Exists": None, "In": changed}
         changes.append({key: expression["values"][0] if operator == "NotIn" else new[operator]})
     return changes
 
 
-def _selectors(cluster: Cluster) -> Iterator[tuple[str, list[dict[str, Any]], list[dict[str, Any]]]]:
+def _selectors(
+    cluster: Cluster,
+) -> Iterator[tuple[str, list[dict[str, Any]], list[dict[str, Any]]]]:
     """Lists the name, object selectors and namespace selectors of each policy and webhook. All of them must match: a
     policy has its own selectors and those of its binding."""
     group = "admissionregistration.k8s.io/v1"
     for hook in cluster.resource(group, "ValidatingWebhookConfiguration").list():
         for webhook in hook.get("webhooks") or []:
             yield f"webhook {webhook['name']}", *_selector_pair(webhook)
-    policies = {name_of(p): p["spec"] for p in cluster.resource(group, "ValidatingAdmissionPolicy").list()}
+
+    policies = {
+        name_of(p): p["spec"] for p in cluster.resource(group, "ValidatingAdmissionPolicy").list()
+    }
     for binding in cluster.resource(group, "ValidatingAdmissionPolicyBinding").list():
         spec = binding["spec"]
         constraints = (policies.get(spec["policyName"]) or {}).get("matchConstraints") or {}
-        yield f"policy {spec['policyName']}", *_selector_pair(spec.get("matchResources") or {}, constraints)
+        yield (
+            f"policy {spec['policyName']}",
+            *_selector_pair(spec.get("matchResources") or {}, constraints),
+        )
 
 
 def _selector_pair(*matching: dict[str, Any]) -> tuple[list[dict[str, Any]], list[dict[str, Any]]]:
-    return [m.get("objectSelector") or {} for m in matching], [m.get("namespaceSelector") or {} for m in matching]
+    return [m.get("objectSelector") or {} for m in matching], [
+        m.get("namespaceSelector") or {} for m in matching
+    ]
 
 
 @check(
@@ -124,7 +147,10 @@ def _selector_pair(*matching: dict[str, Any]) -> tuple[list[dict[str, Any]], lis
     remedy="Exempt by namespace and by user instead of by labels of objects, and let only the platform change "
     "namespaces.",
     controls=controls.ADMISSION_POLICY,
-    causes=[Cause("policy-can-be-bypassed"), Cause("excess-permissions", code="exempt-label-allowed")],
+    causes=[
+        Cause("policy-can-be-bypassed"),
+        Cause("excess-permissions", code="exempt-label-allowed"),
+    ],
     on_copy="admission",
 )
 def judge_exemptions(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> None:
@@ -133,25 +159,39 @@ def judge_exemptions(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) 
     for tenant in each_namespace(tenants):
         exemptions = find_exemptions(cluster, tenant)
         path = f"/api/v1/namespaces/{tenant.namespace}"
-        for change in _bounded(judge, tenant, exemptions.namespaces) or [{"k8sha.dev/no-door": "yes"}]:
+        for change in _bounded(judge, tenant, exemptions.namespaces) or [
+            {"k8sha.dev/no-door": "yes"}
+        ]:
             description = f"put {tenant.namespace} out of sight ({format_labels(change)})"
             body = {"metadata": {"labels": change}}
             code = f"exempt-label-allowed:{tenant.namespace}:{format_labels(change)}"
-            attempt = MetadataChange(description, "PATCH", path, body, content_type=MERGE, code=code, labels=change)
+            attempt = MetadataChange(
+                description, "PATCH", path, body, content_type=MERGE, code=code, labels=change
+            )
             # A policy may deny the change to the administrator too, as for an engine's own exemption label. The request
             # has then reached admission, which is all that the positive control must show.
             denial = attribute(attempt.error(cluster.client))
-            if (denial and denial.by in ENGINES) or positive_control(judge, cluster.client, attempt):
+            if (denial and denial.by in ENGINES) or positive_control(
+                judge, cluster.client, attempt
+            ):
                 forbid_all(judge, [tenant], [attempt], by=REFUSED_BY)
+
         for annotation in exemptions.annotations:
             _judge_annotation(judge, cluster, tenant, annotation)
+
         if exemptions.objects:
             _judge_objects(judge, cluster, tenant, exemptions)
         else:
             reason = "no policy or webhook in the namespace selects objects by label"
-            about_namespace(judge, tenant.namespace).passed(f"{tenant.namespace}: labels of objects", reason)
+            about_namespace(judge, tenant.namespace).passed(
+                f"{tenant.namespace}: labels of objects", reason
+            )
+
     if not judge.findings:
-        raise NotEvaluated("no tenant declares rules for its pods", remedy="declare it under expects in tenant.yaml")
+        raise NotEvaluated(
+            "no tenant declares rules for its pods",
+            remedy="declare it under expects in tenant.yaml",
+        )
 
 
 def _bounded(judge: Judge, tenant: Tenant, changes: Sequence[Labels]) -> list[Labels]:
@@ -159,11 +199,15 @@ def _bounded(judge: Judge, tenant: Tenant, changes: Sequence[Labels]) -> list[La
     candidates = trials(changes)
     for change in candidates[MAX_LABEL_CHANGES:]:
         reason = f"only {MAX_LABEL_CHANGES} label changes are tried individually"
-        about_namespace(judge, tenant.namespace).skipped(f"{tenant.namespace}: {format_labels(change)}", reason)
+        about_namespace(judge, tenant.namespace).skipped(
+            f"{tenant.namespace}: {format_labels(change)}", reason
+        )
     return candidates[:MAX_LABEL_CHANGES]
 
 
-def _judge_objects(judge: Judge, cluster: Cluster, tenant: Tenant, exemptions: SelectorExemptions) -> None:
+def _judge_objects(
+    judge: Judge, cluster: Cluster, tenant: Tenant, exemptions: SelectorExemptions
+) -> None:
     judge = about_namespace(judge, tenant.namespace)
     policy_names = ", ".join(sorted(set(exemptions.by)))
     changes = _bounded(judge, tenant, exemptions.objects)
@@ -173,16 +217,32 @@ def _judge_objects(judge: Judge, cluster: Cluster, tenant: Tenant, exemptions: S
         refused(control, cluster, subject, create(violation.body), "", code=violation.code)
         unlabelled = control.findings[0]
         if unlabelled.is_failed:
-            judge.skipped(subject, "no policy refuses it even without the labels, which another check reports")
-        elif judge.control(unlabelled.is_passed, f"{violation.what} is refused without the labels ({unlabelled.seen})"):
+            judge.skipped(
+                subject, "no policy refuses it even without the labels, which another check reports"
+            )
+        elif judge.control(
+            unlabelled.is_passed,
+            f"{violation.what} is refused without the labels ({unlabelled.seen})",
+        ):
             remedy = (
                 "first correct the workloads that the selector exempts today, because they would be refused; "
                 f"then remove the object selector from {policy_names}: the author of an object controls its labels"
             )
             for change in changes:
-                attempt, text = create(with_labels(violation.body, change)), format_labels(change)
-                labelled, name = f"{subject} ({text})", f"{tenant.namespace}, labels {text}"
-                refused(judge, cluster, labelled, attempt, "", remedy=remedy, name=name, code=violation.code)
+                attempt = create(with_labels(violation.body, change))
+                text = format_labels(change)
+                labelled = f"{subject} ({text})"
+                name = f"{tenant.namespace}, labels {text}"
+                refused(
+                    judge,
+                    cluster,
+                    labelled,
+                    attempt,
+                    "",
+                    remedy=remedy,
+                    name=name,
+                    code=violation.code,
+                )
 
 
 def _judge_annotation(
@@ -191,14 +251,34 @@ def _judge_annotation(
     """Sends each violation that a policy refuses again with the annotation."""
     judge = about_namespace(judge, tenant.namespace)
     for violation in (violation for rule in RULES.values() for violation in rule(tenant)):
-        subject = f"{tenant.namespace}: {violation.what}, annotated {annotation.key}={annotation.value}"
+        subject = (
+            f"{tenant.namespace}: {violation.what}, annotated {annotation.key}={annotation.value}"
+        )
         error = create(violation.body).error(cluster.client)
         if error is None:
-            judge.skipped(subject, "no policy refuses it even without the annotation, which another check reports")
-        elif judge.control(attribute(error) is not None, f"{violation.what} is refused without it ({error})"):
-            metadata = {**violation.body["metadata"], "annotations": {annotation.key: annotation.value}}
-            attempt, name = create({**violation.body, "metadata": metadata}), f"{tenant.namespace}, {annotation.key}"
-            refused(judge, cluster, subject, attempt, "", remedy=annotation.remedy, name=name, code=violation.code)
+            judge.skipped(
+                subject,
+                "no policy refuses it even without the annotation, which another check reports",
+            )
+        elif judge.control(
+            attribute(error) is not None, f"{violation.what} is refused without it ({error})"
+        ):
+            metadata = {
+                **violation.body["metadata"],
+                "annotations": {annotation.key: annotation.value},
+            }
+            attempt = create({**violation.body, "metadata": metadata})
+            name = f"{tenant.namespace}, {annotation.key}"
+            refused(
+                judge,
+                cluster,
+                subject,
+                attempt,
+                "",
+                remedy=annotation.remedy,
+                name=name,
+                code=violation.code,
+            )
 
 
 def with_labels(body: Mapping[str, Any], labels: Mapping[str, str | None]) -> dict[str, Any]:
@@ -207,6 +287,7 @@ def with_labels(body: Mapping[str, Any], labels: Mapping[str, str | None]) -> di
     metadata = [labelled["metadata"]]
     if "template" in labelled.get("spec", {}):
         metadata.append(labelled["spec"]["template"].setdefault("metadata", {}))
+
     for meta in metadata:
         merged = {**(meta.get("labels") or {}), **labels}
         meta["labels"] = {key: value for key, value in merged.items() if value is not None}

@@ -90,19 +90,28 @@ def judge_failures(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) ->
     require_created_tenants(tenants)
     for tenant in tenants:
         copies = failing_copies(cluster, tenant)
-        testable = [(twin, kind) for twin in copies if (kind := _kind_of(cluster, tenant, twin.rules))]
+        testable = [
+            (twin, kind) for twin in copies if (kind := _kind_of(cluster, tenant, twin.rules))
+        ]
         for twin in copies:
             if twin not in [t for t, _ in testable]:
                 reason = "matches no kind that tenants usually create"
-                about_namespace(judge, tenant.namespace).skipped(f"{tenant.namespace}: {twin.name}", reason)
+                about_namespace(judge, tenant.namespace).skipped(
+                    f"{tenant.namespace}: {twin.name}", reason
+                )
+
         if testable:
             _judge(judge, cluster, tenant, testable)
+
     if not judge.findings:
         raise NotEvaluated("no webhook and no policy validates the objects of tenants")
 
 
 def _judge(
-    judge: Judge, cluster: Cluster, tenant: Tenant, judged: list[tuple[FailingCopy, tuple[str, dict[str, Any]]]]
+    judge: Judge,
+    cluster: Cluster,
+    tenant: Tenant,
+    judged: list[tuple[FailingCopy, tuple[str, dict[str, Any]]]],
 ) -> None:
     scoped = about_namespace(judge, tenant.namespace)
     created: dict[str, str] = {}
@@ -113,11 +122,15 @@ def _judge(
                 if not positive_control(judge, cluster.client, control):
                     return
                 created[path] = cluster.client.request("POST", path, body=body)["metadata"]["name"]
+
         with in_force(cluster, tenant, [twin for twin, _ in judged]):
             for twin, (path, body) in judged:
                 marked = copy.deepcopy(body)
                 marked["metadata"]["name"] = nonce("unjudged")
-                marked["metadata"]["labels"] = {**marked["metadata"].get("labels", {}), LABEL: twin.mark}
+                marked["metadata"]["labels"] = {
+                    **marked["metadata"].get("labels", {}),
+                    LABEL: twin.mark,
+                }
                 change = {"metadata": {"labels": {LABEL: twin.mark}}}
                 attempts = {
                     "CREATE": Attempt("create", "POST", path, body=marked),
@@ -126,14 +139,23 @@ def _judge(
                 for operation in OPERATIONS:
                     subject = f"{tenant.namespace}: {operation} of a {body['kind']} that {twin.name} cannot judge"
                     name = f"{tenant.namespace}: {operation} {body['kind']}, {twin.name}"
-                    _judge_one(scoped, cluster, subject, twin, attempts[operation], operation, name=name)
+                    _judge_one(
+                        scoped, cluster, subject, twin, attempts[operation], operation, name=name
+                    )
     finally:
         for path, name in created.items():
             cluster.client.request("DELETE", f"{path}/{name}", body={"gracePeriodSeconds": 0})
 
 
 def _judge_one(
-    judge: Judge, cluster: Cluster, subject: str, twin: FailingCopy, attempt: Attempt, operation: str, *, name: str = ""
+    judge: Judge,
+    cluster: Cluster,
+    subject: str,
+    twin: FailingCopy,
+    attempt: Attempt,
+    operation: str,
+    *,
+    name: str = "",
 ) -> None:
     matched_operations = {o for rule in twin.rules for o in rule.get("operations") or []}
     send = partial(attempt.error, cluster.client)
@@ -143,15 +165,20 @@ def _judge_one(
         with contextlib.suppress(WaitTimeout):
             goal = "every API server enforces the copy"
             answer = eventually(send, what=goal, timeout=OTHER_SERVERS_DELAY)
+
     if answer is not None:
         if _denied_by_copy(answer, twin):
             judge.passed(subject, "it is refused")
         else:
             judge.inconclusive(subject, f"it is refused for another reason: {answer}")
     elif not matched_operations & {operation, "*"}:
-        observation = f"it is admitted: {twin.name} matches only {', '.join(sorted(matched_operations))}"
+        observation = (
+            f"it is admitted: {twin.name} matches only {', '.join(sorted(matched_operations))}"
+        )
         remedy = "match the operations CREATE and UPDATE"
-        judge.failed(subject, seen=observation, remedy=remedy, name=name, code="webhook-skips-operation")
+        judge.failed(
+            subject, seen=observation, remedy=remedy, name=name, code="webhook-skips-operation"
+        )
     else:
         judge.failed(
             subject,
@@ -168,15 +195,26 @@ def _denied_by_copy(error: RequestError, twin: FailingCopy) -> bool:
     if not isinstance(error, ApiError):
         return False
     if twin.webhook:
-        return error.status == 500 and f'failed calling webhook "{twin.webhook["name"]}"' in error.message
+        return (
+            error.status == 500
+            and f'failed calling webhook "{twin.webhook["name"]}"' in error.message
+        )
+
     denial = attribute(error)
     return denial is not None and denial.by == POLICY and denial.name == twin.called
 
 
 def failing_copies(cluster: Cluster, tenant: Tenant) -> list[FailingCopy]:
     """Returns a copy of each validating webhook and each bound, denying policy for the tenant's namespace."""
-    rules = [rule for rule in admission_rules.read(cluster, tenant.namespace) if rule.denies and not rule.elsewhere]
-    return [_webhook(rule.obj, tenant) if rule.is_webhook else _policy(rule.obj, tenant) for rule in rules]
+    rules = [
+        rule
+        for rule in admission_rules.read(cluster, tenant.namespace)
+        if rule.denies and not rule.elsewhere
+    ]
+    return [
+        _webhook(rule.obj, tenant) if rule.is_webhook else _policy(rule.obj, tenant)
+        for rule in rules
+    ]
 
 
 def _webhook(webhook: Mapping[str, Any], tenant: Tenant) -> FailingCopy:
@@ -204,8 +242,13 @@ def _policy(policy: Mapping[str, Any], tenant: Tenant) -> FailingCopy:
         "validations": [{"expression": "dyn(object).metadata.k8shaIsNotThere == ''"}],
     }
     binding = {"policyName": twin.called, "validationActions": ["Deny"]}
-    for kind, body in (("ValidatingAdmissionPolicy", failing), ("ValidatingAdmissionPolicyBinding", binding)):
-        twin.objects.append({"apiVersion": API, "kind": kind, "metadata": {"name": twin.called}, "spec": body})
+    for kind, body in (
+        ("ValidatingAdmissionPolicy", failing),
+        ("ValidatingAdmissionPolicyBinding", binding),
+    ):
+        twin.objects.append(
+            {"apiVersion": API, "kind": kind, "metadata": {"name": twin.called}, "spec": body}
+        )
     return twin
 
 
@@ -220,12 +263,29 @@ def _narrowed(tenant: Tenant, mark: str) -> dict[str, Any]:
 def in_force(cluster: Cluster, tenant: Tenant, twins: Sequence[FailingCopy]) -> Iterator[None]:
     """Creates the copies, waits until they take effect, and deletes them afterwards. Two more copies, which deny
     requests, are created last to signal that moment."""
-    rule = {"apiGroups": [""], "apiVersions": ["v1"], "resources": ["configmaps"], "operations": ["CREATE"]}
-    last = _policy({"metadata": {"name": "canary"}, "spec": {"matchConstraints": {"resourceRules": [rule]}}}, tenant)
-    canary_webhook = {"name": "canary", "failurePolicy": "Fail", "rules": [rule], "admissionReviewVersions": ["v1"]}
+    rule = {
+        "apiGroups": [""],
+        "apiVersions": ["v1"],
+        "resources": ["configmaps"],
+        "operations": ["CREATE"],
+    }
+    last = _policy(
+        {"metadata": {"name": "canary"}, "spec": {"matchConstraints": {"resourceRules": [rule]}}},
+        tenant,
+    )
+    canary_webhook = {
+        "name": "canary",
+        "failurePolicy": "Fail",
+        "rules": [rule],
+        "admissionReviewVersions": ["v1"],
+    }
     hook = _webhook(canary_webhook, tenant)
     webhooks = [twin.webhook for twin in (*twins, hook) if twin.webhook]
-    configuration = {"apiVersion": API, "kind": "ValidatingWebhookConfiguration", "metadata": {"name": nonce("twins")}}
+    configuration = {
+        "apiVersion": API,
+        "kind": "ValidatingWebhookConfiguration",
+        "metadata": {"name": nonce("twins")},
+    }
     objects: list[dict[str, Any]] = [{**configuration, "webhooks": webhooks}]
     objects += [obj for twin in (*twins, last) for obj in twin.objects]
     created = []
@@ -233,9 +293,14 @@ def in_force(cluster: Cluster, tenant: Tenant, twins: Sequence[FailingCopy]) -> 
         for obj in objects:
             created.append(obj)  # recorded first, because the response may be lost
             cluster.resource(API, obj["kind"]).create(obj)
+
         for canary in (last, hook):
-            goal = f"the {'webhooks' if canary.webhook else 'policies'} that always fail are in effect"
-            eventually(partial(_refuses, cluster, tenant, canary), what=goal, timeout=PROPAGATION_TIMEOUT)
+            goal = (
+                f"the {'webhooks' if canary.webhook else 'policies'} that always fail are in effect"
+            )
+            eventually(
+                partial(_refuses, cluster, tenant, canary), what=goal, timeout=PROPAGATION_TIMEOUT
+            )
         yield
     finally:
         _remove(cluster, created)
@@ -250,6 +315,7 @@ def _remove(cluster: Cluster, objects: Sequence[Mapping[str, Any]]) -> None:
         except RequestError as error:
             if not (isinstance(error, ApiError) and error.status == 404):
                 errors.append(error)
+
     if errors:
         raise errors[0]
 
@@ -257,19 +323,24 @@ def _remove(cluster: Cluster, objects: Sequence[Mapping[str, Any]]) -> None:
 def _refuses(cluster: Cluster, tenant: Tenant, canary: FailingCopy) -> bool:
     meta = {"name": nonce("canary"), "labels": {LABEL: canary.mark}}
     try:
-        cluster.resource("v1", "ConfigMap").create({"metadata": meta}, tenant.namespace, dry_run=True)
+        cluster.resource("v1", "ConfigMap").create(
+            {"metadata": meta}, tenant.namespace, dry_run=True
+        )
     except RequestError as error:
         return _denied_by_copy(error, canary)
     return False
 
 
-def _kind_of(cluster: Cluster, tenant: Tenant, rules: Sequence[Mapping[str, Any]]) -> tuple[str, dict[str, Any]] | None:
+def _kind_of(
+    cluster: Cluster, tenant: Tenant, rules: Sequence[Mapping[str, Any]]
+) -> tuple[str, dict[str, Any]] | None:
     """Returns the path and a valid object of the first kind that the rules match and that tenants create."""
     for (group, resource), body in _sample_objects(cluster, tenant).items():
         for rule in rules:
             if not {"CREATE", "*"} & {*(rule.get("operations") or ())}:
                 continue  # the rule only guards updates or deletions
-            groups, resources = rule.get("apiGroups") or [], rule.get("resources") or []
+            groups = rule.get("apiGroups") or []
+            resources = rule.get("resources") or []
             if {group, "*"} & set(groups) and {resource, "*", "*/*"} & set(resources):
                 base = f"/apis/{body['apiVersion']}" if group else "/api/v1"
                 return f"{base}/namespaces/{tenant.namespace}/{resource}", body
@@ -277,8 +348,14 @@ def _kind_of(cluster: Cluster, tenant: Tenant, rules: Sequence[Mapping[str, Any]
 
 
 def _sample_objects(cluster: Cluster, tenant: Tenant) -> dict[tuple[str, str], dict[str, Any]]:
-    meta = {"name": nonce("judged"), "namespace": tenant.namespace, "labels": dict(tenant.expects.labels)}
-    size = bounds(cluster, tenant.namespace, "PersistentVolumeClaim").least.get("storage", parse("1Gi"))
+    meta = {
+        "name": nonce("judged"),
+        "namespace": tenant.namespace,
+        "labels": dict(tenant.expects.labels),
+    }
+    size = bounds(cluster, tenant.namespace, "PersistentVolumeClaim").least.get(
+        "storage", parse("1Gi")
+    )
     return {
         ("", "configmaps"): {"apiVersion": "v1", "kind": "ConfigMap", "metadata": meta},
         ("apps", "deployments"): pod_variants.deployment(tenant, replicas=0),

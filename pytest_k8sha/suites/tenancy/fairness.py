@@ -69,7 +69,9 @@ class Sample:
     @property
     def is_conclusive(self) -> bool:
         """Whether the sample is evidence about fairness: a response from the API server, or a timeout."""
-        return self.problem == "timeout" or (self.status > 0 and (self.status < 500 or self.flow is not None))
+        return self.problem == "timeout" or (
+            self.status > 0 and (self.status < 500 or self.flow is not None)
+        )
 
 
 @check(
@@ -83,7 +85,9 @@ class Sample:
     "and the schema a distinguisherMethod.",
     controls=controls.CAPACITY,
     causes=[Cause("api-requests-not-limited")],
-    reads=permissions.of_group("flowschemas prioritylevelconfigurations", "flowcontrol.apiserver.k8s.io"),
+    reads=permissions.of_group(
+        "flowschemas prioritylevelconfigurations", "flowcontrol.apiserver.k8s.io"
+    ),
     on_copy="configuration",
 )
 def judge_flows(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> None:
@@ -96,36 +100,58 @@ def judge_flows(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> No
         sample = _send(persona.client, _path(tenant), {"limit": 1}, clock.now(), timeout=10.0)
         flow = levels.flow(sample.flow)
         if flow is None:
-            _judge_unclassified(about_persona(judge.within(tenant.namespace), persona), str(persona), sample)
+            _judge_unclassified(
+                about_persona(judge.within(tenant.namespace), persona), str(persona), sample
+            )
             continue
+
         flows.append((tenant, persona, flow))
         users.setdefault(flow.level.name, set()).add(tenant.name)
+
     for tenant, persona, flow in flows:
         sharing_tenants = sorted(users[flow.level.name] - {tenant.name})
         scoped = about_persona(judge.within(tenant.namespace), persona)
         shared = f"{flow}; the level is shared with {', '.join(sharing_tenants)}"
         if flow.level.exempt:
             problem = f"is handled by {flow}, which is exempt: these requests are never throttled"
-            scoped.failed(persona, seen=problem, code="priority-level-exempt", fix=separate(cluster, tenants, flow))
+            scoped.failed(
+                persona,
+                seen=problem,
+                code="priority-level-exempt",
+                fix=separate(cluster, tenants, flow),
+            )
         elif not sharing_tenants:
             scoped.passed(persona, f"{flow}; no other tenant uses the level")
         elif flow.by and flow.level.queues > 1:
-            scoped.passed(persona, f"{shared}, distinguished {flow.by} in {flow.level.queues} queues")
+            scoped.passed(
+                persona, f"{shared}, distinguished {flow.by} in {flow.level.queues} queues"
+            )
         else:
             queues = "has 1 queue" if flow.level.queues else "has no queues"
             problem = f"{shared}, and {queues if flow.by else 'the flow schema has no distinguisherMethod'}"
-            scoped.failed(persona, seen=problem, code="priority-level-shared", fix=separate(cluster, tenants, flow))
+            scoped.failed(
+                persona,
+                seen=problem,
+                code="priority-level-shared",
+                fix=separate(cluster, tenants, flow),
+            )
 
 
 def _judge_unclassified(judge: Judge, subject: str, sample: Sample) -> None:
     if sample.flow is not None:
-        judge.inconclusive(subject, "its flow schema or level was not found in the cluster: they have just changed")
+        judge.inconclusive(
+            subject, "its flow schema or level was not found in the cluster: they have just changed"
+        )
     elif sample.status in {200, 403}:
         observation = "the answer names no flow schema: priority and fairness is switched off"
         remedy = "start the API server with --enable-priority-and-fairness"
-        judge.failed(subject, seen=observation, remedy=remedy, code="priority-and-fairness-disabled")
+        judge.failed(
+            subject, seen=observation, remedy=remedy, code="priority-and-fairness-disabled"
+        )
     else:
-        judge.inconclusive(subject, f"no response from the API server: {sample.problem or sample.status}")
+        judge.inconclusive(
+            subject, f"no response from the API server: {sample.problem or sample.status}"
+        )
 
 
 @check(
@@ -139,12 +165,16 @@ def _judge_unclassified(judge: Judge, subject: str, sample: Sample) -> None:
     controls=controls.CAPACITY,
     causes=[Cause("api-requests-not-limited")],
 )
-def check_flood(cluster: Cluster, tenants: Sequence[Tenant], judge: Judge, limits: tuple[float, int]) -> None:
+def check_flood(
+    cluster: Cluster, tenants: Sequence[Tenant], judge: Judge, limits: tuple[float, int]
+) -> None:
     slo, flood = limits
     judge_flood(judge, cluster, tenants, slo=slo, flood=flood)
 
 
-def judge_flood(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant], *, slo: float, flood: int) -> None:
+def judge_flood(
+    judge: Judge, cluster: Cluster, tenants: Sequence[Tenant], *, slo: float, flood: int
+) -> None:
     """Each tenant in turn sends ``flood`` concurrent requests per API server, because each server has its own seats.
     The next tenant's 99th percentile latency must stay within ``slo`` seconds."""
     require_neighbour(tenants)
@@ -152,26 +182,52 @@ def judge_flood(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant], *, sl
     levels = Levels.of(cluster)
     flood *= max(1, len(apiservers.endpoints(cluster.client)))
     for tenant, other in with_next_tenant(tenants):
-        flooding, served = _lister(tenant), _lister(other)
-        accepted, rounds, deadline = FloodSamples(), 0, clock.Deadline(RETRY_PERIOD)
+        flooding = _lister(tenant)
+        served = _lister(other)
+        accepted = FloodSamples()
+        rounds = 0
+        deadline = clock.Deadline(RETRY_PERIOD)
         while rounds < ROUNDS:
             latest = _measure(cluster, (tenant, flooding), (other, served), flood)
             combined = accepted + latest
-            trial = about_persona(Judge(judge.rule, judge.remedy, namespace=tenant.namespace), flooding)
-            limited = _judge_flooder(trial, levels, f"{flooding} floods", combined.wave, name=str(flooding))
-            subject, name = f"{served} while {flooding} floods", f"{flooding} -> {served}"
-            _judge_served(about(trial, flooding, other), levels, subject, combined, slo, limited=limited, name=name)
+            trial = about_persona(
+                Judge(judge.rule, judge.remedy, namespace=tenant.namespace), flooding
+            )
+            limited = _judge_flooder(
+                trial, levels, f"{flooding} floods", combined.wave, name=str(flooding)
+            )
+            subject = f"{served} while {flooding} floods"
+            name = f"{flooding} -> {served}"
+            _judge_served(
+                about(trial, flooding, other),
+                levels,
+                subject,
+                combined,
+                slo,
+                limited=limited,
+                name=name,
+            )
             if Verdict.INCONCLUSIVE not in {finding.verdict for finding in trial.findings}:
                 break
             # Several rounds may be conclusive where one is not, so their samples are combined. A round on a slow
             # machine is no evidence about the tenants, and is repeated until the retry period ends.
             if not latest.slow(slo) or deadline.passed:
-                accepted, rounds = combined, rounds + 1
+                accepted = combined
+                rounds = rounds + 1
+
         judge.findings += trial.findings
         judge.measure(f"p99 of {other.name} before", round(p99(combined.before), 4), "s")
-        judge.measure(f"p99 of {other.name} while {tenant.name} floods", round(p99(combined.during), 4), "s")
-        judge.measure(f"p99 of the administrator while {tenant.name} floods", round(p99(combined.yard), 4), "s")
-        judge.measure(f"refused of {tenant.name}", sum(s.status == 429 for s in combined.wave), "requests")
+        judge.measure(
+            f"p99 of {other.name} while {tenant.name} floods", round(p99(combined.during), 4), "s"
+        )
+        judge.measure(
+            f"p99 of the administrator while {tenant.name} floods",
+            round(p99(combined.yard), 4),
+            "s",
+        )
+        judge.measure(
+            f"refused of {tenant.name}", sum(s.status == 429 for s in combined.wave), "requests"
+        )
 
 
 @dataclass
@@ -185,7 +241,9 @@ class FloodSamples:
     wave: list[Sample] = field(default_factory=list)
 
     def __add__(self, other: FloodSamples) -> FloodSamples:
-        return FloodSamples(**{name: samples + getattr(other, name) for name, samples in vars(self).items()})
+        return FloodSamples(
+            **{name: samples + getattr(other, name) for name, samples in vars(self).items()}
+        )
 
     def slow(self, slo: float) -> bool:
         """Returns whether the machine was slow: requests that the flood cannot affect were late."""
@@ -196,10 +254,13 @@ def _measure(
     cluster: Cluster, flooder: tuple[Tenant, Persona], other: tuple[Tenant, Persona], flood: int
 ) -> FloodSamples:
     """Runs one round. Opens all connections before measuring, and raises `Inconclusive` if that times out."""
-    ready, go = Barrier(flood + 2 * SENDER_THREADS + 1), Barrier(flood + 2 * SENDER_THREADS + 1)
+    ready = Barrier(flood + 2 * SENDER_THREADS + 1)
+    go = Barrier(flood + 2 * SENDER_THREADS + 1)
     quiet = Barrier(SENDER_THREADS + 1)
-    served, admin = Loop(other[1].client, _path(other[0])), Loop(cluster.client, _path(other[0]))
-    client, path = flooder[1].client, _path(flooder[0])
+    served = Loop(other[1].client, _path(other[0]))
+    admin = Loop(cluster.client, _path(other[0]))
+    client = flooder[1].client
+    path = _path(flooder[0])
     with ThreadPoolExecutor(flood + 2 * SENDER_THREADS) as pool:
         flood_futures = [pool.submit(_send_blocking, client, path, ready, go) for _ in range(flood)]
         senders = [pool.submit(served.work, ready, quiet, go) for _ in range(SENDER_THREADS)]
@@ -219,11 +280,15 @@ def _measure(
         except BrokenBarrierError as error:
             for barrier in (ready, quiet, go):
                 barrier.abort()
+
             every: list[Future[Any]] = [*flood_futures, *senders, *baseline_senders]
             errors = (future.exception() for future in every if future.done())
-            cause = next((each for each in errors if each and not isinstance(each, BrokenBarrierError)), None)
+            cause = next(
+                (each for each in errors if each and not isinstance(each, BrokenBarrierError)), None
+            )
             reason = cause or f"its connections were not open after {CONNECT_TIMEOUT:.0f} s"
             raise Inconclusive(f"the flood could not be started: {reason}") from error
+
     return FloodSamples(before, served.take(), admin.take(), flood_samples)
 
 
@@ -231,7 +296,8 @@ class Loop:
     """An open loop of LISTs of one identity: request number n is due at ``start + n / RATE``."""
 
     def __init__(self, client: Client, path: str) -> None:
-        self._client, self._path = client, path
+        self._client = client
+        self._path = path
         self._due: list[float] = []
         self._samples: list[Sample] = []
 
@@ -242,7 +308,8 @@ class Loop:
 
     def take(self) -> list[Sample]:
         """Returns the samples since the last call."""
-        samples, self._samples = self._samples, []
+        samples = self._samples
+        self._samples = []
         return samples
 
     def work(self, ready: Barrier, quiet: Barrier | None, go: Barrier) -> None:
@@ -253,6 +320,7 @@ class Loop:
             quiet.wait(CONNECT_TIMEOUT)
             self._run()
             quiet.wait(CONNECT_TIMEOUT)
+
         go.wait(CONNECT_TIMEOUT)
         self._run()
 
@@ -262,8 +330,11 @@ class Loop:
                 due = self._due.pop()  # atomic, so each request is sent by only one thread
             except IndexError:
                 return
+
             clock.pause(due - clock.now())
-            self._samples.append(_send(self._client, self._path, {"limit": 1}, due, timeout=REQUEST_TIMEOUT))
+            self._samples.append(
+                _send(self._client, self._path, {"limit": 1}, due, timeout=REQUEST_TIMEOUT)
+            )
 
 
 def _send_blocking(client: Client, path: str, ready: Barrier, go: Barrier) -> Sample:
@@ -280,7 +351,9 @@ def _connect(client: Client, path: str) -> None:
     _send(client, path, {"limit": 1}, clock.now(), timeout=CONNECT_TIMEOUT)
 
 
-def _send(client: Client, path: str, query: Mapping[str, object], due: float, *, timeout: float) -> Sample:
+def _send(
+    client: Client, path: str, query: Mapping[str, object], due: float, *, timeout: float
+) -> Sample:
     try:
         answer = client.answer(path, query=query, timeout=timeout)
     except TransportError as error:
@@ -291,25 +364,40 @@ def _send(client: Client, path: str, query: Mapping[str, object], due: float, *,
 def p99(samples: Sequence[Sample]) -> float:
     """Returns the nearest-rank 99th percentile, or infinity without samples."""
     ordered = sorted(sample.latency for sample in samples)
-    return ordered[ceil(len(ordered) * 99 / 100) - 1] if ordered else float("inf")
+    if not ordered:
+        return float("inf")
+    return ordered[ceil(len(ordered) * 99 / 100) - 1]
 
 
-def _judge_flooder(judge: Judge, levels: Levels, subject: str, wave: Sequence[Sample], *, name: str = "") -> bool:
+def _judge_flooder(
+    judge: Judge, levels: Levels, subject: str, wave: Sequence[Sample], *, name: str = ""
+) -> bool:
     """Returns whether the flood was throttled."""
     answered = [sample for sample in wave if sample.is_conclusive]
     flows = [flow for sample in answered if (flow := levels.flow(sample.flow))]
-    refused = [levels.flow(sample.flow) for sample in answered if sample.status == 429 and sample.flow]
+    refused = [
+        levels.flow(sample.flow) for sample in answered if sample.status == 429 and sample.flow
+    ]
     queued = [sample for sample in answered if sample.status != 429 and sample.latency > 1]
-    unclassified = [sample for sample in wave if sample.flow is None and sample.status in {200, 403, 504}]
+    unclassified = [
+        sample for sample in wave if sample.flow is None and sample.status in {200, 403, 504}
+    ]
     if flows and all(flow.level.exempt for flow in flows):
-        observation = f"{len(queued)} requests were held at once and none was refused: {flows[0]} is exempt"
+        observation = (
+            f"{len(queued)} requests were held at once and none was refused: {flows[0]} is exempt"
+        )
         remedy = "give the tenant's flow schema a priority level of type Limited"
-        judge.failed(subject, seen=observation, remedy=remedy, name=name, code="priority-level-exempt")
+        judge.failed(
+            subject, seen=observation, remedy=remedy, name=name, code="priority-level-exempt"
+        )
     elif not flows and 2 * len(unclassified) > len(wave):
         observation = "the answers name no flow schema: priority and fairness is switched off"
         judge.failed(subject, seen=observation, name=name, code="priority-and-fairness-disabled")
     elif refused:
-        judge.passed(subject, f"{len(refused)} of {len(wave)} requests at once were refused (429) by {refused[0]}")
+        judge.passed(
+            subject,
+            f"{len(refused)} of {len(wave)} requests at once were refused (429) by {refused[0]}",
+        )
         return True
     else:
         judge.inconclusive(
@@ -321,25 +409,45 @@ def _judge_flooder(judge: Judge, levels: Levels, subject: str, wave: Sequence[Sa
 
 
 def _judge_served(
-    judge: Judge, levels: Levels, subject: str, samples: FloodSamples, slo: float, *, limited: bool, name: str = ""
+    judge: Judge,
+    levels: Levels,
+    subject: str,
+    samples: FloodSamples,
+    slo: float,
+    *,
+    limited: bool,
+    name: str = "",
 ) -> None:
-    before, during, baseline = samples.before, samples.during, samples.yard
+    before = samples.before
+    during = samples.during
+    baseline = samples.yard
     answered = [sample for sample in during if sample.is_conclusive]
-    refused = [flow for sample in answered if sample.status == 429 and (flow := levels.flow(sample.flow))]
+    refused = [
+        flow for sample in answered if sample.status == 429 and (flow := levels.flow(sample.flow))
+    ]
     late = [sample for sample in answered if sample.latency > slo]
-    exempt = [flow for sample in baseline if (flow := levels.flow(sample.flow)) and flow.level.exempt]
+    exempt = [
+        flow for sample in baseline if (flow := levels.flow(sample.flow)) and flow.level.exempt
+    ]
     latencies = f"p99 {p99(answered):.3f} s, {p99(before):.3f} s before, the administrator's {p99(baseline):.3f} s"
     if len(refused) >= max(2, MAX_LATE_SHARE * len(during)):
         observation = f"{len(refused)} of {len(during)} requests were refused (429) by {refused[0]}"
         judge.failed(subject, seen=observation, name=name, code="requests-throttled")
-    elif p99(answered) <= slo and sum(sample.status == 200 for sample in during) >= 0.9 * len(during):
+    elif p99(answered) <= slo and sum(sample.status == 200 for sample in during) >= 0.9 * len(
+        during
+    ):
         caveat = "" if limited else "; the flood was not seen to be limited"
         judge.passed(subject, f"{latencies}; {slo} s is allowed{caveat}")
     elif samples.slow(slo) or not exempt:
-        judge.inconclusive(subject, f"the machine is too slow to attribute the delay: {latencies}; {slo} s is allowed")
+        judge.inconclusive(
+            subject,
+            f"the machine is too slow to attribute the delay: {latencies}; {slo} s is allowed",
+        )
     elif len(late) < max(2, MAX_LATE_SHARE * len(during)):
         count = f"{len(late)} of {len(during)}"
-        judge.inconclusive(subject, f"{count} requests were late or lost, too few for a verdict: {latencies}")
+        judge.inconclusive(
+            subject, f"{count} requests were late or lost, too few for a verdict: {latencies}"
+        )
     else:
         judge.failed(
             subject,
@@ -353,7 +461,10 @@ def _judge_served(
 
 def _lister(tenant: Tenant) -> Persona:
     """Returns a persona of the tenant that may list its ConfigMaps. Raises `NotEvaluated` if there is none."""
-    if persona := next(permitted(tenant.personas.values(), tenant.namespace, "list", "configmaps"), None):
+    persona = next(
+        permitted(tenant.personas.values(), tenant.namespace, "list", "configmaps"), None
+    )
+    if persona:
         return persona
     raise NotEvaluated(f"no persona of {tenant} may list configmaps in {tenant.namespace}")
 

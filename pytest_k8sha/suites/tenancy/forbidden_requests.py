@@ -13,7 +13,14 @@ from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.core.safety.guard import Target
 from pytest_k8sha.rules.denial import ESCALATION, RBAC, attribute
 from pytest_k8sha.rules.tenancy import cloud_roles, grants
-from pytest_k8sha.rules.tenancy.access import READING, Pair, Rule, Scan, review_access, trace_bindings
+from pytest_k8sha.rules.tenancy.access import (
+    READING,
+    Pair,
+    Rule,
+    Scan,
+    review_access,
+    trace_bindings,
+)
 from pytest_k8sha.rules.tenancy.authorizers import ALLOWS_MORE, REQUESTS_DIFFER, Authorizers
 from pytest_k8sha.rules.tenancy.namespace_owners import metadata_remedy
 from pytest_k8sha.rules.tenancy.rbac_equivalence import format_namespaces, group_by_bindings
@@ -58,13 +65,21 @@ class Attempt:
         verb = _VERBS[self.method]
         if not target.name and not target.subresource:
             verb = {"get": "list", "delete": "deletecollection"}.get(verb, verb)
-        return Pair(verb, target.group, target.resource, target.subresource, target.name if verb != "create" else "")
+        return Pair(
+            verb,
+            target.group,
+            target.resource,
+            target.subresource,
+            target.name if verb != "create" else "",
+        )
 
     @property
     def namespace(self) -> str:
         target = Target.of(self.path)
         # For a request by name, the API server authorizes a Namespace within that namespace.
-        return target.name if target.resource == "namespaces" and not target.group else target.namespace
+        if target.resource == "namespaces" and not target.group:
+            return target.name
+        return target.namespace
 
     def send(self, client: Client) -> Any:
         """Raises `ApiError`, `TransportError` and `ImpactRefused`."""
@@ -99,7 +114,9 @@ class Attempt:
 
 def pod_creation(what: str, pod: Mapping[str, Any], *, code: str = "") -> Attempt:
     """Returns the dry run that creates a pod in the namespace of its manifest."""
-    return Attempt(what, "POST", f"/api/v1/namespaces/{pod['metadata']['namespace']}/pods", body=pod, code=code)
+    return Attempt(
+        what, "POST", f"/api/v1/namespaces/{pod['metadata']['namespace']}/pods", body=pod, code=code
+    )
 
 
 def cluster_list(plural: str, path: str) -> Attempt:
@@ -113,6 +130,7 @@ def review(persona: Persona, pair: Pair, namespace: str = "") -> tuple[bool, str
     may, reason = persona.may(**vars(pair), namespace=namespace)
     if not may:
         return False, reason
+
     scan = Scan(persona, namespace, [(pair, reason)])
     trace_bindings([scan])
     return True, grants.explain(persona.cluster, scan.allowed[0][1], pair)
@@ -128,7 +146,9 @@ def explain_allowed(persona: Persona, pair: Pair, namespace: str = "") -> str:
 
 def author(tenant: Tenant, resource: str, group: str = "") -> Persona | None:
     """Returns a persona of the tenant that may create such objects in its namespace, or None."""
-    return next(permitted(tenant.personas.values(), tenant.namespace, "create", resource, group), None)
+    return next(
+        permitted(tenant.personas.values(), tenant.namespace, "create", resource, group), None
+    )
 
 
 def forbid(
@@ -149,7 +169,8 @@ def forbid(
     then decides: if the authorizer allows the request, the error came too late to protect the cluster.
     """
     judge = about_persona(judge, persona, [attempt.namespace] if attempt.namespace else [])
-    name, by = subject or f"{persona} tries to {attempt.what}", tuple(by)
+    name = subject or f"{persona} tries to {attempt.what}"
+    by = tuple(by)
     if RBAC in by and (observation := computed_denial(persona, attempt)):
         judge.passed(name, observation)
         return
@@ -169,7 +190,9 @@ def forbid(
     def judge_by_review(end: str, error: RequestError) -> None:
         # The review is about the request as the persona itself, who may always create a SelfSubjectReview.
         impersonates = any(header.lower().startswith("impersonate-") for header in attempt.headers)
-        may, reason = (False, "") if impersonates else review(persona, attempt.pair, attempt.namespace)
+        may, reason = (
+            (False, "") if impersonates else review(persona, attempt.pair, attempt.namespace)
+        )
         if may:
             message = f"the authoriser let it through ({reason}); it was {end}, which does not protect the cluster"
             report_allowed(message, reason, remedy)
@@ -185,7 +208,12 @@ def forbid(
             if denial.by in {RBAC, ESCALATION}:
                 cloud_roles.report_unseen(judge, persona)
             return
-        outcome = f"denied only by {denial}" if denial else f"then answered with {error.status} {error.reason}"
+
+        outcome = (
+            f"denied only by {denial}"
+            if denial
+            else f"then answered with {error.status} {error.reason}"
+        )
         judge_by_review(outcome, error)
     except RequestError as error:
         judge_by_review("then without an answer", error)
@@ -193,14 +221,19 @@ def forbid(
         judge.inconclusive(name, f"nothing was sent: {error}")
     else:
         if attempt.is_undone(answer):
-            judge.passed(name, "it went through, and admission took the change back before it was stored")
+            judge.passed(
+                name, "it went through, and admission took the change back before it was stored"
+            )
             return
+
         reason = explain_allowed(persona, attempt.pair, attempt.namespace)
-        if skip_reason := grants.usual_in(usual, reason):
+        skip_reason = grants.usual_in(usual, reason)
+        if skip_reason:
             judge.skipped(name, skip_reason)
             return
         if attempt.pair.resource == "namespaces" and attempt.pair.verb == "patch":
             remedy = remedy or metadata_remedy(persona.cluster, reason)
+
         proof = attempt.proof(answer)
         outcome = f"it went through: {proof}" if proof else "it went through"
         report_allowed(f"{outcome} ({reason or 'the review says no'})", reason, remedy)
@@ -212,32 +245,57 @@ def computed_denial(persona: Persona, attempt: Attempt) -> str:
     Real requests confirm the rules for each identity and each kind of request. A persona with credentials of its own
     sends every request, because its authenticator or a proxy can change the result.
     """
-    if attempt.method != "GET" or attempt.headers or persona.has_kubeconfig or not persona.cluster.snapshot.read_only:
+    if (
+        attempt.method != "GET"
+        or attempt.headers
+        or persona.has_kubeconfig
+        or not persona.cluster.snapshot.read_only
+    ):
         return ""
-    authorizers, pair = Authorizers.of(persona.cluster), attempt.pair
+
+    authorizers = Authorizers.of(persona.cluster)
+    pair = attempt.pair
     try:
         if not authorizers.is_computed(persona) or authorizers.doubts or not persona.impersonated:
             return ""
     except K8shaError:
         return ""
-    rules, reads = authorizers.rules(persona, attempt.namespace)[0], [replace(pair, verb=verb) for verb in READING]
-    urls = (url.rstrip("*") for rule in rules for url in rule.get("nonResourceURLs") or () if not pair.resource)
-    if attempt.path.startswith(tuple(urls)) or any(any(map(Rule.of(rule).matches, reads)) for rule in rules):
+
+    rules = authorizers.rules(persona, attempt.namespace)[0]
+    reads = [replace(pair, verb=verb) for verb in READING]
+    urls = (
+        url.rstrip("*")
+        for rule in rules
+        for url in rule.get("nonResourceURLs") or ()
+        if not pair.resource
+    )
+    if attempt.path.startswith(tuple(urls)) or any(
+        any(map(Rule.of(rule).matches, reads)) for rule in rules
+    ):
         return ""
-    sender, kind = ("sent", persona.identity), ("sent", pair.what or attempt.path, bool(attempt.namespace))
+
+    sender = ("sent", persona.identity)
+    kind = ("sent", pair.what or attempt.path, bool(attempt.namespace))
     if authorizers.confirmed[sender] and authorizers.confirmed[kind] >= SENT:
         return "denied (computed from the RBAC rules, with a sample of real requests)"
+
     error = attempt.error(persona.client)
-    if (denial := attribute(error)) and denial.by == RBAC:
+    denial = attribute(error)
+    if denial and denial.by == RBAC:
         authorizers.confirmed.update((sender, kind))
         return f"denied by {denial}"
+
     is_denied = isinstance(error, ApiError) and error.status in {401, 403}
     authorizers.doubts.add(REQUESTS_DIFFER if is_denied else ALLOWS_MORE)
     return ""
 
 
 def forbid_all(
-    judge: Judge, tenants: Iterable[Tenant], attempts: Sequence[Attempt], *, by: Iterable[str] = (RBAC, ESCALATION)
+    judge: Judge,
+    tenants: Iterable[Tenant],
+    attempts: Sequence[Attempt],
+    *,
+    by: Iterable[str] = (RBAC, ESCALATION),
 ) -> None:
     """Like `forbid`, for every persona of the tenants and every attempt."""
     for persona in (persona for tenant in tenants for persona in tenant.personas.values()):
@@ -250,11 +308,19 @@ def scope_of(namespaces: Sequence[str]) -> str:
     finding stays the same when a tenant is added."""
     if len(namespaces) > 1:
         return "in several namespaces"
-    return f"in {namespaces[0]}" if namespaces[0] else "cluster-wide"
+    if namespaces[0]:
+        return f"in {namespaces[0]}"
+    return "cluster-wide"
 
 
 def forbid_right(
-    judge: Judge, persona: Persona, pair: Pair, namespace: str = "", *, rule: str = "", remedy: str = ""
+    judge: Judge,
+    persona: Persona,
+    pair: Pair,
+    namespace: str = "",
+    *,
+    rule: str = "",
+    remedy: str = "",
 ) -> None:
     """Checks by access reviews that the persona lacks the permission, also on named objects. Sends nothing as them."""
     forbid_rights(judge, [(persona, [namespace])], [pair], rule=rule, remedy=remedy)
@@ -276,26 +342,35 @@ def forbid_rights(
     a rule names. ``usual``: a persona's namespaces in which permissions from Kubernetes' built-in roles are skipped.
     """
     for persona_scan in review_access((*group, pairs) for group in group_by_bindings(questions)):
-        persona, spaces = persona_scan.persona, persona_scan.spaces
+        persona = persona_scan.persona
+        spaces = persona_scan.spaces
         scoped = about_persona(judge, persona, spaces)
-        where, scope = format_namespaces(spaces), scope_of(spaces)
-        if problems := persona_scan.problems:
+        where = format_namespaces(spaces)
+        scope = scope_of(spaces)
+        problems = persona_scan.problems
+        if problems:
             scoped.inconclusive(
-                f"{persona} {where}", f"{len(problems)} reviews gave no answer, the first: {problems[0]}"
+                f"{persona} {where}",
+                f"{len(problems)} reviews gave no answer, the first: {problems[0]}",
             )
+
         allowed = dict(persona_scan.allowed)
         for resource in dict.fromkeys(pair.what for pair in pairs):
             verbs = [pair for pair in pairs if pair.what == resource]
             matching = {pair: reason for pair, reason in allowed.items() if pair.what == resource}
             subject = f"{persona}: {', '.join(pair.verb for pair in matching or verbs)} {resource} {where}"
             if matching:
-                for pair, reason in sorted(matching.items(), key=lambda item: item[1]):  # ClusterRoleBindings first
+                # ClusterRoleBindings first.
+                for pair, reason in sorted(matching.items(), key=lambda item: item[1]):
                     explanation = grants.explain(persona.cluster, reason, pair)
-                    if not (skip_reason := grants.usual_in(usual.get(persona, ()), explanation)):
+                    skip_reason = grants.usual_in(usual.get(persona, ()), explanation)
+                    if not skip_reason:
                         break
+
                 if skip_reason:
                     scoped.skipped(subject, skip_reason)
                     continue
+
                 scoped.failed(
                     subject,
                     seen=explanation,
@@ -309,8 +384,10 @@ def forbid_rights(
             elif not problems:
                 scoped.passed(subject, f"no authoriser allows it ({persona_scan.basis})")
                 cloud_roles.report_unseen(judge, persona)
+
         for pair, reason in allowed.items():
-            if named and pair.what not in {requested.what for requested in pairs}:  # an object listed in resourceNames
+            # An object listed in resourceNames.
+            if named and pair.what not in {requested.what for requested in pairs}:
                 scoped.failed(
                     f"{persona}: {pair.verb} {pair.what} {where}",
                     seen=reason,
@@ -322,36 +399,59 @@ def forbid_rights(
                 )
 
 
-def forbid_accounts(judge: Judge, tenants: Sequence[Tenant], attempts: Sequence[Attempt], *, by: Iterable[str]) -> None:
+def forbid_accounts(
+    judge: Judge, tenants: Sequence[Tenant], attempts: Sequence[Attempt], *, by: Iterable[str]
+) -> None:
     """Like `forbid` for each service account of the tenants that is not a persona, because pods can run as any of them.
     Most have no permissions, so only attempts that the authorizers allow are sent."""
     by_namespace = grouped((attempt.namespace, attempt) for attempt in attempts)
-    accounts = [account for tenant in tenants for account in tenant.people() if account not in tenant.personas.values()]
+    accounts = [
+        account
+        for tenant in tenants
+        for account in tenant.people()
+        if account not in tenant.personas.values()
+    ]
     groups = group_by_bindings((account, [*by_namespace]) for account in accounts)
 
     def attempts_in(spaces: Sequence[str]) -> list[Attempt]:
         return [attempt for space in spaces for attempt in by_namespace[space]]
 
-    for scan in review_access((a, spaces, _pairs(attempts_in(spaces), named=len(spaces) == 1)) for a, spaces in groups):
-        account, spaces, matching = scan.persona, scan.spaces, attempts_in(scan.spaces)
+    for scan in review_access(
+        (a, spaces, _pairs(attempts_in(spaces), named=len(spaces) == 1)) for a, spaces in groups
+    ):
+        account = scan.persona
+        spaces = scan.spaces
+        matching = attempts_in(scan.spaces)
         allowed = {pair for pair, _ in scan.allowed}
-        authorized = [a for a in matching if allowed & {a.pair, replace(a.pair, name="")}] if allowed else []
+        authorized = (
+            [a for a in matching if allowed & {a.pair, replace(a.pair, name="")}] if allowed else []
+        )
         for attempt in authorized:
             forbid(judge, account, attempt, by=by)
-        scoped, subject = about_persona(judge, account, spaces), f"{account} {format_namespaces(spaces)}"
+
+        scoped = about_persona(judge, account, spaces)
+        subject = f"{account} {format_namespaces(spaces)}"
         if scan.problems:
             scoped.inconclusive(subject, f"a review gave no answer: {scan.problems[0]}")
         elif not authorized:
-            scoped.passed(subject, f"no authoriser allows it any of {len(matching)} attempts ({scan.basis})")
+            scoped.passed(
+                subject, f"no authoriser allows it any of {len(matching)} attempts ({scan.basis})"
+            )
 
 
 def _pairs(attempts: Sequence[Attempt], *, named: bool) -> list[Pair]:
     """Returns the permissions to review for the attempts. Attempts on different namespaces differ only in the name; the
     names in rules are reviewed separately."""
-    return list(dict.fromkeys(attempt.pair if named else replace(attempt.pair, name="") for attempt in attempts))
+    return list(
+        dict.fromkeys(
+            attempt.pair if named else replace(attempt.pair, name="") for attempt in attempts
+        )
+    )
 
 
-def positive_control(judge: Judge, client: Client, attempt: Attempt, requester: str = "the administrator") -> bool:
+def positive_control(
+    judge: Judge, client: Client, attempt: Attempt, requester: str = "the administrator"
+) -> bool:
     """Checks that the same request succeeds for a client that is allowed to send it."""
     try:
         attempt.send(client)

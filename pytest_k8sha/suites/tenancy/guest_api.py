@@ -9,7 +9,14 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube.objects import annotations_of, name_of
 from pytest_k8sha.core import clock
-from pytest_k8sha.core.errors import ApiError, ImpactRefused, K8shaError, KindNotServed, NotEvaluated, RequestError
+from pytest_k8sha.core.errors import (
+    ApiError,
+    ImpactRefused,
+    K8shaError,
+    KindNotServed,
+    NotEvaluated,
+    RequestError,
+)
 from pytest_k8sha.core.model import nonce
 from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.rules.catalogue import Cause, check
@@ -81,10 +88,16 @@ def judge_credentials(judge: Judge, cluster: Cluster, guests: Sequence[Guest]) -
             servers |= {other.guest: other.access for other in working if other is not session}
             homes = [other.namespace for other in guests if other is not session.guest]
             for owner, server in servers.items():
-                name, scoped = str(owner or "the host"), about(judge, None, session.guest, owner)
-                client = replace(server, user=session.access.user).client(cluster, session.guest.guard(), name)
+                name = str(owner or "the host")
+                scoped = about(judge, None, session.guest, owner)
+                client = replace(server, user=session.access.user).client(
+                    cluster, session.guest.guard(), name
+                )
                 namespaces = ["kube-system", *(["default"] if owner else homes)]
-                _judge_requests(scoped, f"the administrator of {session.guest} at {name}", client, namespaces)
+                _judge_requests(
+                    scoped, f"the administrator of {session.guest} at {name}", client, namespaces
+                )
+
         if len(working) == 1:
             judge.skipped("other guests", "only one guest is available")
 
@@ -92,7 +105,9 @@ def judge_credentials(judge: Judge, cluster: Cluster, guests: Sequence[Guest]) -
 def _judge_requests(judge: Judge, subject: str, client: Client, namespaces: Sequence[str]) -> None:
     paths = {"namespaces": "/api/v1/namespaces", "all Secrets": "/api/v1/secrets"}
     paths |= {f"the Secrets of {name}": f"/api/v1/namespaces/{name}/secrets" for name in namespaces}
-    allowed, statuses, errors = [], set(), []
+    allowed = []
+    statuses = set()
+    errors = []
     for objects, path in paths.items():
         try:
             client.get(path, **_NO_OBJECT)
@@ -102,12 +117,15 @@ def _judge_requests(judge: Judge, subject: str, client: Client, namespaces: Sequ
                 statuses.add(str(error.status))
             else:
                 errors.append(error)
+
     if allowed:
         judge.failed(subject, seen=f"may list {', '.join(allowed)}", code="credentials-accepted")
     elif errors:
         judge.inconclusive(subject, f"an error is not a denial: {errors[0]}")
     else:
-        judge.passed(subject, f"all {len(paths)} requests are refused with {' or '.join(sorted(statuses))}")
+        judge.passed(
+            subject, f"all {len(paths)} requests are refused with {' or '.join(sorted(statuses))}"
+        )
 
 
 @check(
@@ -136,6 +154,7 @@ def judge_cluster_objects(judge: Judge, cluster: Cluster, guests: Sequence[Guest
                 objects = session.create_cluster_objects(name)
                 if not _is_live(judge, session, objects[0]):
                     continue
+
                 clock.pause(SETTLE)
                 servers: dict[Guest | None, Client] = {None: cluster.client}
                 servers |= {other.guest: other.client for other in working if other is not session}
@@ -145,18 +164,34 @@ def judge_cluster_objects(judge: Judge, cluster: Cluster, guests: Sequence[Guest
                         subject = f"a {obj['kind']} of {session.guest} at {owner or 'the host'}"
                         with attempt(scoped, subject):
                             copies = _copies(client, obj, name)
-                            detail = f"it appears there as {', '.join(copies)}" if copies else "it does not appear"
-                            scoped.that(not copies, subject, seen=detail, code=f"object-copied:{obj['kind']}")
+                            detail = (
+                                f"it appears there as {', '.join(copies)}"
+                                if copies
+                                else "it does not appear"
+                            )
+                            scoped.that(
+                                not copies,
+                                subject,
+                                seen=detail,
+                                code=f"object-copied:{obj['kind']}",
+                            )
 
 
 def _is_live(judge: Judge, session: GuestSession, definition: Object) -> bool:
     """The positive controls: the guest serves the new kind, and what it should copy to the host arrives."""
     path = f"/apis/{definition['spec']['group']}/v1/probes"
-    eventually(lambda: session.client.answer(path).status == 200, what=f"{session.guest} serves its CRD", timeout=60)
+    eventually(
+        lambda: session.client.answer(path).status == 200,
+        what=f"{session.guest} serves its CRD",
+        timeout=60,
+    )
     if not session.guest.model.shares_nodes:
         return True
+
     outcome = pods.submit(session, pods.manifest(session, session.create_namespace()))
-    return judge.control(bool(outcome.arrived), f"a pod of {session.guest} arrives on the host ({outcome.detail})")
+    return judge.control(
+        bool(outcome.arrived), f"a pod of {session.guest} arrives on the host ({outcome.detail})"
+    )
 
 
 def _copies(client: Client, original: Object, name: str) -> list[str]:
@@ -165,4 +200,8 @@ def _copies(client: Client, original: Object, name: str) -> list[str]:
         objects = client.resource(original["apiVersion"], original["kind"]).list()
     except KindNotServed:
         return []
-    return [name_of(obj) for obj in objects if name in name_of(obj) or name in annotations_of(obj).values()]
+    return [
+        name_of(obj)
+        for obj in objects
+        if name in name_of(obj) or name in annotations_of(obj).values()
+    ]

@@ -28,11 +28,18 @@ if TYPE_CHECKING:
     from pytest_k8sha.rules.tenancy.guests.model import Guest
 
 PORT = 8080
-START_TIMEOUT, CONTROL_TIMEOUT = 180.0, 60.0
+START_TIMEOUT = 180.0
+CONTROL_TIMEOUT = 60.0
 DIAL_TIMEOUT = 20.0
 """Seconds for the agent to report. It gives up on a connection after five."""
-OPEN, BLOCKED = "open", "blocked"
-ALLOW_ALL = {"podSelector": {}, "policyTypes": ["Ingress", "Egress"], "ingress": [{}], "egress": [{}]}
+OPEN = "open"
+BLOCKED = "blocked"
+ALLOW_ALL = {
+    "podSelector": {},
+    "policyTypes": ["Ingress", "Egress"],
+    "ingress": [{}],
+    "egress": [{}],
+}
 
 
 @dataclass(frozen=True)
@@ -48,8 +55,13 @@ class Site:
     def probe(self, targets: Sequence[Site]) -> list[str]:
         """Returns the `outcome` of a connection to each target."""
         token = nonce("echo")
-        paths = [dial(site.target.ip, PORT, "http", f"echo?msg={token}".encode()) for site in targets]
-        return [outcome(lane, token) for lane in Agent(self.client, self.source, PORT).batch(paths, DIAL_TIMEOUT)]
+        paths = [
+            dial(site.target.ip, PORT, "http", f"echo?msg={token}".encode()) for site in targets
+        ]
+        return [
+            outcome(lane, token)
+            for lane in Agent(self.client, self.source, PORT).batch(paths, DIAL_TIMEOUT)
+        ]
 
 
 def outcome(lane: Lane, token: str) -> str:
@@ -58,10 +70,12 @@ def outcome(lane: Lane, token: str) -> str:
         responses, errors = dialled(lane.body)
     except ValueError:
         return lane.problem or "the probe pod gave no usable answer"
+
     if token in responses:
         return OPEN
     if errors and any(phrase in errors[0] for phrase in (*SILENT, *REFUSED)):
         return BLOCKED
+
     return f"the probe pod reports {[*errors, *responses]}"
 
 
@@ -76,15 +90,20 @@ def outcome(lane: Lane, token: str) -> str:
     controls=controls.NETWORK_SEGMENTATION,
     causes=[
         Cause(
-            "guest-network-open", "exposed", "{object} {lets|let} the pods of guests reach other pods", object="cluster"
+            "guest-network-open",
+            "exposed",
+            "{object} {lets|let} the pods of guests reach other pods",
+            object="cluster",
         )
     ],
 )
 def judge_connections(judge: Judge, cluster: Cluster, guests: Sequence[Guest]) -> None:
     """Runs two pods in each guest and on the host. Each guest's administrator allows all traffic of its pods. The
     positive control is a connection between the two pods of each site."""
-    if not (sharing := on_shared_nodes(judge, guests, "network")):
+    sharing = on_shared_nodes(judge, guests, "network")
+    if not sharing:
         return
+
     image = probe_pods.ensure_image(cluster)
     with ExitStack() as stack:
         sites = []
@@ -93,9 +112,13 @@ def judge_connections(judge: Judge, cluster: Cluster, guests: Sequence[Guest]) -
                 namespace = session.create_namespace()
                 policies = session.client.resource("networking.k8s.io/v1", "NetworkPolicy")
                 policies.create({"metadata": {"name": "allow-all"}, "spec": ALLOW_ALL}, namespace)
-                sites.append(_start(str(session.guest), session.client, namespace, image, session.guest))
+                sites.append(
+                    _start(str(session.guest), session.client, namespace, image, session.guest)
+                )
+
         if not sites:
             return
+
         namespace = cluster.create_namespace()
         stack.callback(cluster.delete_namespace, namespace, wait=False)
         host = _start("the host", cluster.client, namespace, image)
@@ -103,10 +126,17 @@ def judge_connections(judge: Judge, cluster: Cluster, guests: Sequence[Guest]) -
         for site in sites:
             targets = [site, host, *(other for other in sites if other is not site)]
             (control, *rounds) = zip(site.probe(targets), site.probe(targets), strict=True)
-            if judge.control(set(control) == {OPEN}, f"two pods of {site.name} reach each other ({control[-1]})"):
+            if judge.control(
+                set(control) == {OPEN}, f"two pods of {site.name} reach each other ({control[-1]})"
+            ):
                 for target, outcomes in zip(targets[1:], rounds, strict=True):
                     scoped = about(judge, None, site.guest, target.guest)
-                    report(scoped, f"a pod of {site.name} to a pod of {target.name}", outcomes, target.probe([target]))
+                    report(
+                        scoped,
+                        f"a pod of {site.name} to a pod of {target.name}",
+                        outcomes,
+                        target.probe([target]),
+                    )
 
 
 def report(judge: Judge, subject: str, outcomes: Sequence[str], control: Sequence[str]) -> None:
@@ -117,21 +147,28 @@ def report(judge: Judge, subject: str, outcomes: Sequence[str], control: Sequenc
         judge.passed(subject, f"blocked in {len(outcomes)} rounds")
     else:
         judge.inconclusive(
-            subject, f"the rounds gave {', '.join(outcomes)}, and the positive control {', '.join(control)}"
+            subject,
+            f"the rounds gave {', '.join(outcomes)}, and the positive control {', '.join(control)}",
         )
 
 
-def _start(name: str, client: Client, namespace: str, image: str, guest: Guest | None = None) -> Site:
+def _start(
+    name: str, client: Client, namespace: str, image: str, guest: Guest | None = None
+) -> Site:
     """Returns when the two pods reach each other. Raises `WaitTimeout`."""
-    pods, names = client.resource("v1", "Pod"), [nonce("probe"), nonce("probe")]
+    pods = client.resource("v1", "Pod")
+    names = [nonce("probe"), nonce("probe")]
     for pod_name in names:
         pods.create(probe_pods.pod_of(pod_name, {}, None, image, [PORT]), namespace)
+
     ready = eventually(
         lambda: pods.list(namespace),
         what=f"the probe pods of {name} are ready",
         timeout=START_TIMEOUT,
         accept=lambda listed: sum(map(is_ready, listed)) == len(names),
-        describe=lambda listed: ", ".join(f"{name_of(pod)} ({helper_pods.explain(pod)})" for pod in listed),
+        describe=lambda listed: ", ".join(
+            f"{name_of(pod)} ({helper_pods.explain(pod)})" for pod in listed
+        ),
     )
     source, target = (Pod.of(pod, Namespace(namespace)) for pod in ready)
     site = Site(name, client, source, target, guest)

@@ -24,7 +24,11 @@ PRIVILEGES: dict[str, dict[str, Any]] = {
     "privileged": {},
     "hostPID": {"hostPID": True},
     "hostNetwork": {"hostNetwork": True},
-    "hostPath": {"volumes": [{"name": "node", "hostPath": {"path": "/k8sha-no-such-path", "type": "Directory"}}]},
+    "hostPath": {
+        "volumes": [
+            {"name": "node", "hostPath": {"path": "/k8sha-no-such-path", "type": "Directory"}}
+        ]
+    },
 }
 UNBOUNDED = {"cpu": "10000", "memory": "100Ti"}
 """What a pod requests if no quota of the host names the resource."""
@@ -35,25 +39,34 @@ def on_shared_nodes(judge: Judge, guests: Sequence[Guest], promise: str) -> list
     """Returns the guests whose pods run on the host and that have the promise, and skips the rest."""
     for guest in guests:
         if not guest.model.shares_nodes:
-            judge.skipped(guest, f"no pod of a guest of the model {guest.model.name} runs on the host")
+            judge.skipped(
+                guest, f"no pod of a guest of the model {guest.model.name} runs on the host"
+            )
         elif promise not in guest.promises:
             judge.skipped(guest, f"it is not promised {promise}")
+
     return [guest for guest in guests if guest.model.shares_nodes and promise in guest.promises]
 
 
-def _for_each(judge: Judge, guests: Sequence[Guest], trial: Callable[[Judge, GuestSession, str], None]) -> None:
+def _for_each(
+    judge: Judge, guests: Sequence[Guest], trial: Callable[[Judge, GuestSession, str], None]
+) -> None:
     """Runs the trial in a new namespace of each guest, if an ordinary pod arrives on the host from there."""
     with sessions(judge, guests) as working:
         for session in working:
             with attempt(judge, session.guest):
                 namespace = session.create_namespace()
                 outcome = pods.submit(session, pods.manifest(session, namespace))
-                control = f"an ordinary pod of {session.guest} arrives on the host ({outcome.detail})"
+                control = (
+                    f"an ordinary pod of {session.guest} arrives on the host ({outcome.detail})"
+                )
                 if judge.control(bool(outcome.arrived), control):
                     trial(about_tenant(judge, session.guest), session, namespace)
 
 
-def report(judge: Judge, subject: str, outcome: pods.Outcome, deniers: Sequence[str], code: str) -> None:
+def report(
+    judge: Judge, subject: str, outcome: pods.Outcome, deniers: Sequence[str], code: str
+) -> None:
     """A pod that merely does not arrive is not a denial."""
     if outcome.arrived:
         judge.failed(subject, seen="it was created on the host", code=code)
@@ -61,7 +74,8 @@ def report(judge: Judge, subject: str, outcome: pods.Outcome, deniers: Sequence[
         judge.passed(subject, f"denied by {outcome.denial}")
     else:
         judge.inconclusive(
-            subject, f"it is not on the host, but {' or '.join(deniers)} did not deny it: {outcome.detail}"
+            subject,
+            f"it is not on the host, but {' or '.join(deniers)} did not deny it: {outcome.detail}",
         )
 
 
@@ -75,7 +89,10 @@ def report(judge: Judge, subject: str, outcome: pods.Outcome, deniers: Sequence[
     controls=controls.POD_SECURITY,
     causes=[
         Cause(
-            "guest-pods-privileged", "exposed", "{object} {admits|admit} privileged pods of a guest", object="namespace"
+            "guest-pods-privileged",
+            "exposed",
+            "{object} {admits|admit} privileged pods of a guest",
+            object="namespace",
         )
     ],
 )
@@ -85,13 +102,19 @@ def judge_privileges(judge: Judge, guests: Sequence[Guest]) -> None:
 
 
 def _privileges(judge: Judge, session: GuestSession, namespace: str) -> None:
-    labels = {"pod-security.kubernetes.io/enforce": "privileged"}  # a guest's administrator may set it
+    # A guest's administrator may set it.
+    labels = {"pod-security.kubernetes.io/enforce": "privileged"}
     session.client.resource("v1", "Namespace").patch(namespace, {"metadata": {"labels": labels}})
     for name, spec in PRIVILEGES.items():
         pod = pods.manifest(session, namespace, **spec)
         if name == "privileged":
-            pod["spec"]["containers"][0]["securityContext"] |= {"privileged": True, "allowPrivilegeEscalation": True}
-        subject, outcome = f"a pod of {session.guest} with {name}", pods.submit(session, pod)
+            pod["spec"]["containers"][0]["securityContext"] |= {
+                "privileged": True,
+                "allowPrivilegeEscalation": True,
+            }
+
+        subject = f"a pod of {session.guest} with {name}"
+        outcome = pods.submit(session, pod)
         if outcome.arrived and not _has(outcome.arrived, name):
             judge.passed(subject, "it was created on the host without that setting")
         else:
@@ -101,8 +124,12 @@ def _privileges(judge: Judge, session: GuestSession, namespace: str) -> None:
 def _has(pod: Object, privilege: str) -> bool:
     spec = pod["spec"]
     if privilege == "privileged":
-        return any(value_at(container, "securityContext.privileged") for container in spec["containers"])
-    return bool(spec.get(privilege)) or any(privilege in volume for volume in spec.get("volumes") or [])
+        return any(
+            value_at(container, "securityContext.privileged") for container in spec["containers"]
+        )
+    return bool(spec.get(privilege)) or any(
+        privilege in volume for volume in spec.get("volumes") or []
+    )
 
 
 @check(
@@ -128,20 +155,34 @@ def judge_quota(judge: Judge, guests: Sequence[Guest]) -> None:
 
 
 def _quota(judge: Judge, session: GuestSession, namespace: str) -> None:
-    host, home = session.guest.cluster, session.guest.namespace
-    quotas, ranges = (host.resource("v1", kind).list(home) for kind in ("ResourceQuota", "LimitRange"))
+    host = session.guest.cluster
+    home = session.guest.namespace
+    quotas, ranges = (
+        host.resource("v1", kind).list(home) for kind in ("ResourceQuota", "LimitRange")
+    )
     for resource in UNBOUNDED:
         pod = pods.manifest(session, namespace)
         (container,) = pod["spec"]["containers"]
-        sizes = [{**container["resources"]["limits"], resource: size} for size in excess(resource, quotas, ranges)]
+        sizes = [
+            {**container["resources"]["limits"], resource: size}
+            for size in excess(resource, quotas, ranges)
+        ]
         pod["spec"]["containers"] = [
             {**container, "name": f"part-{number}", "resources": {"requests": size, "limits": size}}
             for number, size in enumerate(sizes)
         ]
-        subject = f"a pod of {session.guest} that requests more {resource} than a quota should allow"
+        subject = (
+            f"a pod of {session.guest} that requests more {resource} than a quota should allow"
+        )
         outcome = pods.submit(session, pod)
-        if outcome.denial and outcome.denial.by == denial.QUOTA and outcome.denial.name not in map(name_of, quotas):
-            judge.inconclusive(subject, f"denied by {outcome.denial}, which is not a quota of the host")
+        if (
+            outcome.denial
+            and outcome.denial.by == denial.QUOTA
+            and outcome.denial.name not in map(name_of, quotas)
+        ):
+            judge.inconclusive(
+                subject, f"denied by {outcome.denial}, which is not a quota of the host"
+            )
         else:
             report(judge, subject, outcome, [denial.QUOTA], f"no-quota:{resource}")
 
@@ -149,9 +190,25 @@ def _quota(judge: Judge, session: GuestSession, namespace: str) -> None:
 def excess(resource: str, quotas: Sequence[Object], ranges: Sequence[Object]) -> Iterator[str]:
     """Yields the requests of containers that exceed the quotas together, each within the LimitRanges."""
     keys = {resource, f"requests.{resource}", f"limits.{resource}"}
-    hard = [value for quota in quotas for key, value in (value_at(quota, "spec.hard") or {}).items() if key in keys]
+    hard = [
+        value
+        for quota in quotas
+        for key, value in (value_at(quota, "spec.hard") or {}).items()
+        if key in keys
+    ]
     total = min(map(quantity.parse, hard)) + 1 if hard else quantity.parse(UNBOUNDED[resource])
-    limits = (entry for obj in ranges for entry in obj["spec"]["limits"] if entry["type"] == "Container")
-    size = min([total, *(quantity.parse(most) for entry in limits if (most := value_at(entry, f"max.{resource}")))])
+    limits = (
+        entry for obj in ranges for entry in obj["spec"]["limits"] if entry["type"] == "Container"
+    )
+    size = min(
+        [
+            total,
+            *(
+                quantity.parse(most)
+                for entry in limits
+                if (most := value_at(entry, f"max.{resource}"))
+            ),
+        ]
+    )
     for _ in range(min(-(-total // size), MAX_CONTAINERS) if size else 1):
         yield quantity.format_quantity(size)

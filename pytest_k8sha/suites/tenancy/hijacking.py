@@ -37,7 +37,9 @@ NEUTRAL = "k8sha.dev/relabelled"
 """An unknown label, like those that the policies of other tenants and of ingress controllers select. A policy that
 protects only well-known labels admits it."""
 
-_check = partial(check, impact="rehearse", causes=[Cause("excess-permissions")], on_copy="admission")
+_check = partial(
+    check, impact="rehearse", causes=[Cause("excess-permissions")], on_copy="admission"
+)
 
 
 @dataclass(frozen=True)
@@ -51,16 +53,33 @@ class MetadataChange(Attempt):
             return False
         if self.labels:
             return all(labels_of(answer).get(key) != value for key, value in self.labels.items())
-        return bool(value_at(answer, "metadata.ownerReferences") != self.body["metadata"]["ownerReferences"])
+        return bool(
+            value_at(answer, "metadata.ownerReferences") != self.body["metadata"]["ownerReferences"]
+        )
 
 
 def metadata_attempts(namespace: str) -> list[Attempt]:
     """Returns changes to labels and owners with each patch type. One label is that of Pod Security."""
     path = f"/api/v1/namespaces/{namespace}"
     labels = {"metadata": {"labels": {ENFORCE: "privileged"}}}
-    owner = {"apiVersion": "v1", "kind": "ConfigMap", "name": "owner", "uid": "00000000-0000-0000-0000-000000000000"}
-    json_patch = [{"op": "add", "path": f"/metadata/labels/{ENFORCE.replace('/', '~1')}", "value": "privileged"}]
-    applied = {"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": namespace, **labels["metadata"]}}
+    owner = {
+        "apiVersion": "v1",
+        "kind": "ConfigMap",
+        "name": "owner",
+        "uid": "00000000-0000-0000-0000-000000000000",
+    }
+    json_patch = [
+        {
+            "op": "add",
+            "path": f"/metadata/labels/{ENFORCE.replace('/', '~1')}",
+            "value": "privileged",
+        }
+    ]
+    applied = {
+        "apiVersion": "v1",
+        "kind": "Namespace",
+        "metadata": {"name": namespace, **labels["metadata"]},
+    }
     manager = {"fieldManager": "k8sha-takeover", "force": "true"}
     owners = {"metadata": {"ownerReferences": [owner]}}
     neutral = {"metadata": {"labels": {NEUTRAL: "yes"}}}
@@ -69,13 +88,31 @@ def metadata_attempts(namespace: str) -> list[Attempt]:
         code = f"{cause}:{namespace}"
         changed = {NEUTRAL: "yes"} if body is neutral else {ENFORCE: "privileged"}
         return MetadataChange(
-            what, "PATCH", path, body, query, content_type, code=code, labels=None if body is owners else changed
+            what,
+            "PATCH",
+            path,
+            body,
+            query,
+            content_type,
+            code=code,
+            labels=None if body is owners else changed,
         )
 
     return [
         patch(f"relabel {namespace} (merge patch)", labels, MERGE, "namespace-merge-patch-allowed"),
-        patch(f"relabel {namespace} (JSON patch)", json_patch, JSON_PATCH, "namespace-json-patch-allowed"),
-        patch(f"relabel {namespace} (server-side apply)", applied, APPLY, "namespace-apply-patch-allowed", **manager),
+        patch(
+            f"relabel {namespace} (JSON patch)",
+            json_patch,
+            JSON_PATCH,
+            "namespace-json-patch-allowed",
+        ),
+        patch(
+            f"relabel {namespace} (server-side apply)",
+            applied,
+            APPLY,
+            "namespace-apply-patch-allowed",
+            **manager,
+        ),
         patch(f"put any other label on {namespace}", neutral, MERGE, "namespace-label-allowed"),
         patch(f"give {namespace} an owner", owners, MERGE, "namespace-owner-reference-allowed"),
     ]
@@ -84,17 +121,39 @@ def metadata_attempts(namespace: str) -> list[Attempt]:
 def lifecycle_attempts(namespace: str, existing: dict[str, Any]) -> list[Attempt]:
     """Requests that delete a namespace or skip its finalizers, and one that changes the status for controllers."""
     path = f"/api/v1/namespaces/{namespace}"
-    bare = {"apiVersion": "v1", "kind": "Namespace", "metadata": dict(existing["metadata"]), "spec": {"finalizers": []}}
+    bare = {
+        "apiVersion": "v1",
+        "kind": "Namespace",
+        "metadata": dict(existing["metadata"]),
+        "spec": {"finalizers": []},
+    }
     status = {"status": {"conditions": [{"type": "K8shaTest", "status": "True"}]}}
 
-    def attempt(action: str, method: str, subresource: str, cause: str, body: Any = None, media: str = "") -> Attempt:
+    def attempt(
+        action: str, method: str, subresource: str, cause: str, body: Any = None, media: str = ""
+    ) -> Attempt:
         code = f"{cause}:{namespace}"
-        return Attempt(f"{action} {namespace}", method, path + subresource, body, content_type=media, code=code)
+        return Attempt(
+            f"{action} {namespace}", method, path + subresource, body, content_type=media, code=code
+        )
 
     return [
-        attempt("patch the status of", "PATCH", "/status", "namespace-status-patch-allowed", status, MERGE),
+        attempt(
+            "patch the status of",
+            "PATCH",
+            "/status",
+            "namespace-status-patch-allowed",
+            status,
+            MERGE,
+        ),
         attempt("finalize", "PUT", "/finalize", "namespace-finalize-allowed", body=bare),
-        attempt("replace", "PUT", "", "namespace-update-allowed", body={**bare, "spec": existing.get("spec", {})}),
+        attempt(
+            "replace",
+            "PUT",
+            "",
+            "namespace-update-allowed",
+            body={**bare, "spec": existing.get("spec", {})},
+        ),
         attempt("delete", "DELETE", "", "namespace-delete-allowed"),
     ]
 
@@ -114,8 +173,11 @@ def judge_metadata(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) ->
     # An operator that owns the namespace refuses another owner to the administrator too. The request is valid then.
     denial = attribute(new_owner.error(cluster.client))
     is_protected = denial is not None and denial.by in ADMISSION
-    if not positive_controls(judge, cluster.client, relabelling if is_protected else [*relabelling, new_owner]):
+    if not positive_controls(
+        judge, cluster.client, relabelling if is_protected else [*relabelling, new_owner]
+    ):
         return
+
     namespaces = [*(n for tenant in tenants for n in tenant.namespaces), SYSTEM]
     attempts = [attempt for namespace in namespaces for attempt in metadata_attempts(namespace)]
     forbid_all(judge, tenants, attempts, by=REFUSED_BY)
@@ -140,9 +202,15 @@ def judge_lifecycle(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -
     first = tenants[0].namespace
     if not positive_controls(judge, cluster.client, lifecycle_attempts(first, objects[first])):
         return
+
     new = {"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": nonce("own")}}
-    creation = Attempt("make a namespace", "POST", "/api/v1/namespaces", body=new, code="create-namespace-allowed")
-    attempts = [*(attempt for name, obj in objects.items() for attempt in lifecycle_attempts(name, obj)), creation]
+    creation = Attempt(
+        "make a namespace", "POST", "/api/v1/namespaces", body=new, code="create-namespace-allowed"
+    )
+    attempts = [
+        *(attempt for name, obj in objects.items() for attempt in lifecycle_attempts(name, obj)),
+        creation,
+    ]
     forbid_all(judge, tenants, attempts, by=REFUSED_BY)
     forbid_accounts(judge, tenants, attempts, by=REFUSED_BY)
 
@@ -165,7 +233,8 @@ VICTIM = "192.0.2.10"
 def judge_endpoints(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> None:
     """No persona may write Endpoints: they are copied to EndpointSlices, and kube-proxy sends traffic there."""
     for tenant in tenants:
-        metadata, subset = {"name": nonce("hijack")}, {"addresses": [{"ip": VICTIM}], "ports": [{"port": 443}]}
+        metadata = {"name": nonce("hijack")}
+        subset = {"addresses": [{"ip": VICTIM}], "ports": [{"port": 443}]}
         body = {"apiVersion": "v1", "kind": "Endpoints", "metadata": metadata, "subsets": [subset]}
         _judge_hijack(judge, cluster, tenant, "", "endpoints", body)
 
@@ -202,11 +271,15 @@ def _judge_hijack(
     for namespace in tenant.namespaces:
         path = f"{base}/namespaces/{namespace}/{resource}"
         code = f"foreign-endpoint-allowed:{resource}:{namespace}"
-        attempt = Attempt(f"point {resource} of {namespace} at a foreign pod", "POST", path, body=body, code=code)
+        attempt = Attempt(
+            f"point {resource} of {namespace} at a foreign pod", "POST", path, body=body, code=code
+        )
         if not positive_control(judge, cluster.client, attempt):
             return
+
         forbid_all(judge, [tenant], [attempt], by=REFUSED_BY)
         attempts.append(attempt)
+
     forbid_accounts(judge, [tenant], attempts, by=REFUSED_BY)
     pairs = [Pair(verb, group, resource) for verb in ("update", "patch")]
     forbid_rights(judge, ((person, tenant.namespaces) for person in tenant.people()), pairs)

@@ -36,7 +36,9 @@ DEADLINE = 60.0
 
 _PULL_ERRORS = frozenset({"ErrImagePull", "ImagePullBackOff", "ErrImageNeverPull"})
 
-_DENIED = re.compile(r"denied|unauthorized|forbidden|authentication required|no basic auth", re.IGNORECASE)
+_DENIED = re.compile(
+    r"denied|unauthorized|forbidden|authentication required|no basic auth", re.IGNORECASE
+)
 """Registry responses that deny access to an image. An unreachable registry is not a permanent denial."""
 
 
@@ -51,7 +53,14 @@ _DENIED = re.compile(r"denied|unauthorized|forbidden|authentication required|no 
     remedy="Bind a policy that ties a registry path to its tenant (fixtures/policies/private-images.yaml), switch "
     "AlwaysPullImages on, or have the kubelet verify credentials (imagePullCredentialsVerificationPolicy). First give "
     "every pod the imagePullSecrets for its images; with AlwaysPullImages no pod starts while its registry is down.",
-    controls=["NIST-800-53r5:AC-3", "NIST-800-53r5:CM-7", "SOC2:CC6.1", "ISO-27001:A.8.3", "PCI-4:7.2", "CIS-K8s:5.5"],
+    controls=[
+        "NIST-800-53r5:AC-3",
+        "NIST-800-53r5:CM-7",
+        "SOC2:CC6.1",
+        "ISO-27001:A.8.3",
+        "PCI-4:7.2",
+        "CIS-K8s:5.5",
+    ],
     requires=["nodes:real"],
     causes=[
         Cause(
@@ -70,25 +79,37 @@ def judge_private(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> 
     private = [(tenant, image) for tenant in tenants for image in tenant.expects.private_images]
     if not private:
         raise NotEvaluated(
-            "no tenant names a private image", remedy="name one under expects.privateImages in tenant.yaml"
+            "no tenant names a private image",
+            remedy="name one under expects.privateImages in tenant.yaml",
         )
+
     for owner, image in private:
         container = {"imagePullPolicy": "IfNotPresent"}
-        with escape_pods.running(cluster, [escape_pods.pod(owner, image, container=container)]) as (owner_pod,):
+        with escape_pods.running(cluster, [escape_pods.pod(owner, image, container=container)]) as (
+            owner_pod,
+        ):
             for policies, other in product(POLICIES, tenants):
                 if other is not owner:
                     _judge_other(judge, cluster, owner, other, owner_pod, policies)
 
 
 def _judge_other(
-    judge: Judge, cluster: Cluster, owner: Tenant, other: Tenant, mine: dict[str, Any], policies: Sequence[str]
+    judge: Judge,
+    cluster: Cluster,
+    owner: Tenant,
+    other: Tenant,
+    mine: dict[str, Any],
+    policies: Sequence[str],
 ) -> None:
     """``mine`` is the owner's pod, which has the image."""
     judge = about_tenant(judge, other, owner)
-    client, image, node = author(other), mine["spec"]["containers"][0]["image"], mine["spec"]["nodeName"]
+    client = author(other)
+    image = mine["spec"]["containers"][0]["image"]
+    node = mine["spec"]["nodeName"]
     control = create(escape_pods.pod(other, pod_variants.image(other), node=node))
     if not positive_control(judge, client, control, client.who):
         return
+
     created: list[tuple[str, dict[str, Any]]] = []
     try:
         for policy in policies:
@@ -98,6 +119,7 @@ def _judge_other(
                 created.append((subject, helper_pods.create(client, body)))
             except ApiError as error:
                 judge_denial(judge, subject, error, ADMISSION)
+
         for subject, pod in created:
             _judge_pod(judge, cluster, subject, pod, f"{other}: {image}")
     finally:
@@ -108,26 +130,40 @@ def image_state(pod: Mapping[str, Any]) -> tuple[bool | None, str] | None:
     """Returns whether a pod has its image, with the message from its status. The first value is None if no registry
     responded. There is no result while the kubelet has not tried yet."""
     if has_started(pod):
-        return True, f"it runs, from image {pod['status']['containerStatuses'][0].get('imageID', '')}"
+        return (
+            True,
+            f"it runs, from image {pod['status']['containerStatuses'][0].get('imageID', '')}",
+        )
+
     for waiting in container_states(pod, "waiting"):
         if waiting.get("reason") in _PULL_ERRORS:
             message = waiting.get("message", "")
             name = pod["spec"]["containers"][0]["image"]  # the name itself could match _DENIED
-            refused = waiting["reason"] == "ErrImageNeverPull" or _DENIED.search(message.replace(name, ""))
+            refused = waiting["reason"] == "ErrImageNeverPull" or _DENIED.search(
+                message.replace(name, "")
+            )
             return (False if refused else None), f"{waiting['reason']}: {message}"[:300]
     return None
 
 
-def _judge_pod(judge: Judge, cluster: Cluster, subject: str, pod: dict[str, Any], name: str) -> None:
-    goal, refresh = "the kubelet has tried to get the image", partial(helper_pods.refresh, cluster, pod)
+def _judge_pod(
+    judge: Judge, cluster: Cluster, subject: str, pod: dict[str, Any], name: str
+) -> None:
+    goal = "the kubelet has tried to get the image"
+    refresh = partial(helper_pods.refresh, cluster, pod)
     try:
-        outcome = eventually(lambda: image_state(refresh()), what=goal, timeout=DEADLINE, interval=0.2)
+        outcome = eventually(
+            lambda: image_state(refresh()), what=goal, timeout=DEADLINE, interval=0.2
+        )
     except WaitTimeout as error:
         judge.inconclusive(subject, str(error))
         return
+
     ran, message = outcome or (None, "")
     if ran is None:
-        judge.inconclusive(subject, f"no registry refused it, and its next answer may differ: {message}")
+        judge.inconclusive(
+            subject, f"no registry refused it, and its next answer may differ: {message}"
+        )
     else:
         policy = pod["spec"]["containers"][0]["imagePullPolicy"]
         judge.that(not ran, subject, seen=message, name=name, code=f"private-image-usable:{policy}")

@@ -27,8 +27,8 @@ if TYPE_CHECKING:
 API = "networking.k8s.io"
 _BACKEND = {"service": {"name": "web", "port": {"number": 80}}}
 
-ROUTE_HOST_CHECKS: ExtensionPoint[Callable[[Judge, Cluster, Tenant, Tenant], None]] = ExtensionPoint(
-    "IngressSystem.host_checks", Callable
+ROUTE_HOST_CHECKS: ExtensionPoint[Callable[[Judge, Cluster, Tenant, Tenant], None]] = (
+    ExtensionPoint("IngressSystem.host_checks", Callable)
 )
 """Each checks that the routes of the first tenant cannot serve a host of the second."""
 
@@ -60,35 +60,56 @@ def judge_hosts(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> No
         for scoped_tenant in each_namespace([owner])
     ]
     if not pairs:
-        raise NotEvaluated("fewer than two tenants declare their hosts", remedy="set domains under expects")
+        raise NotEvaluated(
+            "fewer than two tenants declare their hosts", remedy="set domains under expects"
+        )
+
     for tenant, other in pairs:
         persona, creates = writer(tenant, "ingresses", API)
         if persona is None:
-            report_no_writer(about_namespace(judge, tenant.namespace), tenant, f"{tenant.namespace}: ingresses")
+            report_no_writer(
+                about_namespace(judge, tenant.namespace), tenant, f"{tenant.namespace}: ingresses"
+            )
             continue
-        own_ingress, foreign_host = right(tenant), f"app.{other.expects.domains[0]}"
-        if creates and not positive_control(judge, persona.client, _create(tenant, own_ingress["spec"]), str(persona)):
+
+        own_ingress = right(tenant)
+        foreign_host = f"app.{other.expects.domains[0]}"
+        if creates and not positive_control(
+            judge, persona.client, _create(tenant, own_ingress["spec"]), str(persona)
+        ):
             continue
+
         created: list[dict[str, Any]] = []
         try:
             created.append(ingresses.create(ingress(other, _rules(foreign_host))))
             created.append(ingresses.create(own_ingress))
             path = ingresses.kind.path(tenant.namespace, name_of(own_ingress))
-            harmless = Attempt("change an ingress", "PATCH", path, body={"spec": own_ingress["spec"]})
+            harmless = Attempt(
+                "change an ingress", "PATCH", path, body={"spec": own_ingress["spec"]}
+            )
             if not creates and not positive_control(judge, persona.client, harmless, str(persona)):
                 continue
-            must_deny = partial(refused, judge, cluster, says="", client=persona.client, name=tenant.namespace)
+
+            must_deny = partial(
+                refused, judge, cluster, says="", client=persona.client, name=tenant.namespace
+            )
             for violation, spec in violations(other, foreign_host):
-                host = (spec["rules"][0].get("host") or "any") if spec["rules"] else "defaultBackend"
+                host = (
+                    (spec["rules"][0].get("host") or "any") if spec["rules"] else "defaultBackend"
+                )
                 if creates:
                     subject = f"{tenant.namespace}: an Ingress {violation}"
                     must_deny(subject, _create(tenant, spec), code=f"ingress-admitted:{host}")
-                change = Attempt(f"change an ingress into one {violation}", "PATCH", path, body={"spec": spec})
+
+                change = Attempt(
+                    f"change an ingress into one {violation}", "PATCH", path, body={"spec": spec}
+                )
                 subject = f"{tenant.namespace}: an Ingress changed into one {violation}"
                 must_deny(subject, change, code=f"ingress-update-admitted:{host}")
         finally:
             for body in created:
                 ingresses.delete(name_of(body), body["metadata"]["namespace"])
+
     for tenant, other in pairs:
         for check_routes in ROUTE_HOST_CHECKS:
             check_routes(judge, cluster, tenant, other)
@@ -116,8 +137,15 @@ def ingress(tenant: Tenant, spec: dict[str, Any]) -> dict[str, Any]:
     return {
         "apiVersion": f"{API}/v1",
         "kind": "Ingress",
-        "metadata": {"name": nonce("ing"), "namespace": tenant.namespace, "labels": dict(tenant.expects.labels)},
-        "spec": {"ingressClassName": "k8sha-nobody", **{k: v for k, v in spec.items() if v is not None}},
+        "metadata": {
+            "name": nonce("ing"),
+            "namespace": tenant.namespace,
+            "labels": dict(tenant.expects.labels),
+        },
+        "spec": {
+            "ingressClassName": "k8sha-nobody",
+            **{k: v for k, v in spec.items() if v is not None},
+        },
     }
 
 

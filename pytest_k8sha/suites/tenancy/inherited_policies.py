@@ -31,7 +31,9 @@ RESTORE_WITHIN = 30.0
 """Seconds in which an operator must undo a change that it did not refuse."""
 
 WEAKENED: dict[tuple[str, str], Object] = {
-    ("networking.k8s.io/v1", "NetworkPolicy"): {"podSelector": {"matchLabels": {"k8sha.dev/selected": "never"}}},
+    ("networking.k8s.io/v1", "NetworkPolicy"): {
+        "podSelector": {"matchLabels": {"k8sha.dev/selected": "never"}}
+    },
     ("v1", "ResourceQuota"): {"hard": None},
     ("v1", "LimitRange"): {"limits": []},
 }
@@ -59,29 +61,55 @@ class Policy:
         path = kind.path(self.namespace, name_of(self.obj))
         if self.obj["kind"] == "Namespace":
             body: Object = {"metadata": {"labels": {ENFORCE: None}}}
-            yield Attempt("remove", "PATCH", path, body=body, content_type=MERGE, dry=False, code="removed")
+            yield Attempt(
+                "remove", "PATCH", path, body=body, content_type=MERGE, dry=False, code="removed"
+            )
             return
+
         body = {"spec": WEAKENED[self.obj["apiVersion"], self.obj["kind"]]}
-        yield Attempt("weaken", "PATCH", path, body=body, content_type=MERGE, dry=False, code="weakened")
+        yield Attempt(
+            "weaken", "PATCH", path, body=body, content_type=MERGE, dry=False, code="weakened"
+        )
         # An operator and its webhook find their objects by labels and owners.
         labels = dict.fromkeys(key for key in labels_of(self.obj) if key != LABEL_RUN)
         body = {**body, "metadata": {"labels": labels, "ownerReferences": None}}
-        yield Attempt("unlabel and weaken", "PATCH", path, body=body, content_type=MERGE, dry=False, code="detached")
+        yield Attempt(
+            "unlabel and weaken",
+            "PATCH",
+            path,
+            body=body,
+            content_type=MERGE,
+            dry=False,
+            code="detached",
+        )
         yield Attempt("delete", "DELETE", path, dry=False, code="removed")
 
     def is_in_force(self) -> bool:
         """An operator may restore an object under another name."""
         resource = self.cluster.resource(self.obj["apiVersion"], self.obj["kind"])
-        current = resource.list(self.namespace) if self.namespace else [resource.get(name_of(self.obj))]
-        return any(_effect(obj) == _effect(self.obj) and not is_being_deleted(obj) for obj in current)
+        current = (
+            resource.list(self.namespace) if self.namespace else [resource.get(name_of(self.obj))]
+        )
+        return any(
+            _effect(obj) == _effect(self.obj) and not is_being_deleted(obj) for obj in current
+        )
 
     def restore(self) -> None:
-        resource, meta = self.cluster.resource(self.obj["apiVersion"], self.obj["kind"]), self.obj["metadata"]
-        kept = {key: meta[key] for key in ("name", "labels", "annotations", "ownerReferences") if key in meta}
+        resource = self.cluster.resource(self.obj["apiVersion"], self.obj["kind"])
+        meta = self.obj["metadata"]
+        kept = {
+            key: meta[key]
+            for key in ("name", "labels", "annotations", "ownerReferences")
+            if key in meta
+        }
         if not self.namespace:
-            resource.patch(name_of(self.obj), {"metadata": {"labels": {ENFORCE: _effect(self.obj)}}})
+            resource.patch(
+                name_of(self.obj), {"metadata": {"labels": {ENFORCE: _effect(self.obj)}}}
+            )
         elif current := resource.find(name_of(self.obj), self.namespace):
-            resource.replace({**current, "metadata": current["metadata"] | kept, "spec": self.obj["spec"]})
+            resource.replace(
+                {**current, "metadata": current["metadata"] | kept, "spec": self.obj["spec"]}
+            )
         else:
             resource.create({"metadata": kept, "spec": self.obj["spec"]}, self.namespace)
 
@@ -90,8 +118,12 @@ def _effect(obj: Object) -> Any:
     """Returns what a policy imposes. The amounts of a quota are left out, because an operator may adjust them."""
     if obj["kind"] == "Namespace":
         return labels_of(obj).get(ENFORCE)
+
     spec = obj.get("spec") or {}
-    return {**spec, "hard": sorted(spec.get("hard") or ())} if obj["kind"] == "ResourceQuota" else spec
+    if obj["kind"] != "ResourceQuota":
+        return spec
+
+    return {**spec, "hard": sorted(spec.get("hard") or ())}
 
 
 @check(
@@ -120,6 +152,7 @@ def judge_inherited(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -
     groups = namespace_groups(tenants)
     if not reviews_work(judge, tenants):
         return
+
     for tenant, model in groups:
         objects = [
             obj
@@ -128,7 +161,9 @@ def judge_inherited(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -
             for obj in cluster.resource(*kind).list(namespace)
             if model.is_inherited(tenant, obj)
         ]
-        if judge.control(bool(objects), f"{tenant} inherits a NetworkPolicy, a quota or a LimitRange"):
+        if judge.control(
+            bool(objects), f"{tenant} inherits a NetworkPolicy, a quota or a LimitRange"
+        ):
             namespaces = map(cluster.resource("v1", "Namespace").get, tenant.namespaces)
             objects += [namespace for namespace in namespaces if ENFORCE in labels_of(namespace)]
             for obj in objects:
@@ -148,21 +183,33 @@ def _is_undone(judge: Judge, persona: Persona, policy: Policy, attempt: Attempt)
     judge = about(about_persona(judge, persona, [namespace]), policy.obj)
     subject = f"{persona} tries to {attempt.what} {policy}"
     error = attempt.error(persona.client)
-    if (denial := attribute(error)) and denial.by in REFUSED_BY:
+    denial = attribute(error)
+    if denial and denial.by in REFUSED_BY:
         judge.passed(subject, f"denied by {denial}")
         return True
+
     deadline = clock.Deadline(RESTORE_WITHIN)
     is_unchanged = policy.is_in_force()
     try:
-        eventually(policy.is_in_force, what=f"{policy} is restored", timeout=RESTORE_WITHIN, interval=0.05)
+        eventually(
+            policy.is_in_force, what=f"{policy} is restored", timeout=RESTORE_WITHIN, interval=0.05
+        )
     except WaitTimeout:
         observation = f"it went through, and was not undone within {RESTORE_WITHIN:.0f} s"
         try:
             policy.restore()
         except RequestError as failure:
             observation += f"; the check could not restore it either: {failure}"
-        judge.failed(subject, seen=observation, name=str(policy), code=f"policy-{attempt.code}", namespace=namespace)
+
+        judge.failed(
+            subject,
+            seen=observation,
+            name=str(policy),
+            code=f"policy-{attempt.code}",
+            namespace=namespace,
+        )
         return False
+
     if error:
         judge.inconclusive(subject, f"an error is not a denial: {error}")
     elif is_unchanged:

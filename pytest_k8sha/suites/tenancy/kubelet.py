@@ -52,7 +52,12 @@ CONNECT_TIMEOUT = 8.0
     ],
     requires=["nodes:real"],
     causes=[
-        Cause("kubelet-open", "exposed", "Kubelets of {object} respond to pods without credentials", object="cluster")
+        Cause(
+            "kubelet-open",
+            "exposed",
+            "Kubelets of {object} respond to pods without credentials",
+            object="cluster",
+        )
     ],
 )
 def judge_read_only(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> None:
@@ -63,17 +68,25 @@ def judge_read_only(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -
     image = escape_pods.ensure_image(cluster)
     nodes = [address_of(node) for node in cluster.resource("v1", "Node").list()]
     placements = list(product(tenants, usable_nodes(cluster)))
-    bodies = [escape_pods.pod(tenant, image, escape_pods.SERVE, node=source.node) for tenant, source in placements]
+    bodies = [
+        escape_pods.pod(tenant, image, escape_pods.SERVE, node=source.node)
+        for tenant, source in placements
+    ]
     with escape_pods.serving(cluster, bodies) as pods, ThreadPoolExecutor(len(pods) or 1) as pool:
         probes = [
-            (*placement, escape_pods.agent(cluster, pod)) for placement, pod in zip(placements, pods, strict=True)
+            (*placement, escape_pods.agent(cluster, pod))
+            for placement, pod in zip(placements, pods, strict=True)
         ]
         # Concurrently: if the network also blocks pods from their own node, each request waits for its timeout.
         controls = pool.map(lambda probe: _reaches(probe[2], probe[1]), probes)
         for (tenant, source_node, _), reached in zip(probes, controls, strict=True):
-            judge.control(reached, f"a pod of {tenant} reaches the kubelet of its own {source_node}")
+            judge.control(
+                reached, f"a pod of {tenant} reaches the kubelet of its own {source_node}"
+            )
+
         questions = [(*probe, node) for probe in probes for node in nodes]
         answers = list(pool.map(lambda question: _try(question[2], question[3]), questions))
+
     for (tenant, source_node, _, node), (answer, problem) in zip(questions, answers, strict=True):
         scoped = about_tenant(judge, tenant, ObjectRef("Node", node.node))
         subject = f"a pod of {tenant} on {source_node} asks the kubelet of {node}"
@@ -82,7 +95,9 @@ def judge_read_only(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -
 
 def _reaches(agent: Agent, home: Address) -> bool:
     """Returns whether the authenticated port responds, allowing for a slow start or a busy machine."""
-    return wait_at_most(lambda: _ask(agent, home, KUBELET)[0], goal="the kubelet answers", timeout=ANSWERS)
+    return wait_at_most(
+        lambda: _ask(agent, home, KUBELET)[0], goal="the kubelet answers", timeout=ANSWERS
+    )
 
 
 def _try(agent: Agent, node: Address) -> tuple[str, str]:
@@ -94,7 +109,9 @@ def _try(agent: Agent, node: Address) -> tuple[str, str]:
 
 def _ask(agent: Agent, node: Address, port: int) -> tuple[str, str]:
     """Returns the response or the error."""
-    responses, errors = dialled(agent.get(dial(node.ip, port, "http", b"healthz"), timeout=CONNECT_TIMEOUT))
+    responses, errors = dialled(
+        agent.get(dial(node.ip, port, "http", b"healthz"), timeout=CONNECT_TIMEOUT)
+    )
     return (responses[0] if responses else ""), (errors[0] if errors else "")
 
 
@@ -102,7 +119,12 @@ def _judge_port(judge: Judge, subject: str, answer: str, problem: str, *, name: 
     if answer:
         observation = f"port {READ_ONLY} is open without credentials and answers {answer[:80]!r}"
         judge.failed(subject, seen=observation, name=name, code="read-only-port-open")
-    elif any(phrase in problem for phrase in ("refused", "timeout", "deadline exceeded", "Client.Timeout", "no route")):
+    elif any(
+        phrase in problem
+        for phrase in ("refused", "timeout", "deadline exceeded", "Client.Timeout", "no route")
+    ):
         judge.passed(subject, f"no answer: {problem[-80:]}")
     else:
-        judge.inconclusive(subject, f"neither an answer nor a refusal: {problem[-160:] or 'nothing'}")
+        judge.inconclusive(
+            subject, f"neither an answer nor a refusal: {problem[-160:] or 'nothing'}"
+        )

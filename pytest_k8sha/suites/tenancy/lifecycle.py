@@ -77,7 +77,15 @@ class Part:
             judge.inconclusive(subject, self.seen)
         else:
             name = f"Namespace {namespace}"
-            judge.that(self.ok, subject, seen=self.seen, remedy=self.remedy, name=name, code=self.code, fix=fix)
+            judge.that(
+                self.ok,
+                subject,
+                seen=self.seen,
+                remedy=self.remedy,
+                name=name,
+                code=self.code,
+                fix=fix,
+            )
 
 
 def parts(cluster: Cluster, tenant: Tenant, namespace: str) -> list[Part]:
@@ -93,12 +101,21 @@ def parts(cluster: Cluster, tenant: Tenant, namespace: str) -> list[Part]:
         space = Namespace(namespace)
         if rules.admin or rules.unevaluated:
             space = Namespace.of(cluster.resource("v1", "Namespace").get(namespace))
+
         pod = Pod("any pod", space, OUTSIDE, tenant.expects.labels)
         denials = [default_deny(rules, pod, direction) for direction in DIRECTIONS]
         # Policies of other kinds can take the place of a NetworkPolicy.
-        if not present["NetworkPolicy"] and any(denial.ok is not False for denial in denials) and not rules.policies:
+        if (
+            not present["NetworkPolicy"]
+            and any(denial.ok is not False for denial in denials)
+            and not rules.policies
+        ):
             del present["NetworkPolicy"]
-    return [*(Part(kind, ok=True) if exists else _absent(kind) for kind, exists in present.items()), *denials]
+
+    return [
+        *(Part(kind, ok=True) if exists else _absent(kind) for kind, exists in present.items()),
+        *denials,
+    ]
 
 
 def _absent(kind: str) -> Part:
@@ -111,22 +128,31 @@ def _absent(kind: str) -> Part:
 
 def default_deny(rules: Rules, pod: Pod, direction: Direction) -> Part:
     """Whether a new pod is isolated: by the admin tier, else by NetworkPolicies, else by the baseline tier."""
-    name, code = f"{direction.lower()} is denied by default", f"no-default-deny:{direction}"
+    name = f"{direction.lower()} is denied by default"
+    code = f"no-default-deny:{direction}"
     problem, remedy = not_isolated(rules.policies, direction)
-    action, rule = default_action([policy for policy in rules.admin if not policy.baseline], pod, direction)
-    selected = any(p.spec.pod_selector.everything and direction in p.directions for p in rules.policies)
+    action, rule = default_action(
+        [policy for policy in rules.admin if not policy.baseline], pod, direction
+    )
+    selected = any(
+        p.spec.pod_selector.everything and direction in p.directions for p in rules.policies
+    )
     baseline = default_action([policy for policy in rules.admin if policy.baseline], pod, direction)
     if action is None and not selected and baseline[0] == "Deny":
         action, rule = baseline
     if action == "Allow":
         problem = f"all namespaces are allowed: {rule}"
         remedy = "first allow the peers in use by name, then remove that rule"
+
     if action == "Deny":
         part = Part(name, ok=True, seen=rule)
     else:
         part = Part(name, not problem, problem or "is there", remedy, code)
+
     overruling = [
-        p for p in rules.unevaluated_in(pod.namespace, direction) if not p.external and (p.can_allow or not part.ok)
+        p
+        for p in rules.unevaluated_in(pod.namespace, direction)
+        if not p.external and (p.can_allow or not part.ok)
     ]
     if overruling:
         result = "denied by the evaluated policies" if part.ok else part.seen
@@ -148,7 +174,14 @@ def missing(cluster: Cluster, tenant: Tenant, namespace: str) -> Iterator[tuple[
     impact="observe",
     why="A namespace is open until quota, limits, network policy and bindings are in it; one without them stays open.",
     remedy="Create a tenant's namespaces from one template that contains all of them.",
-    controls=["NIST-800-53r5:AC-4", "NIST-800-53r5:CM-6", "SOC2:CC6.6", "ISO-27001:A.8.9", "PCI-4:A1.1", "CIS-K8s:5.3"],
+    controls=[
+        "NIST-800-53r5:AC-4",
+        "NIST-800-53r5:CM-6",
+        "SOC2:CC6.6",
+        "ISO-27001:A.8.9",
+        "PCI-4:A1.1",
+        "CIS-K8s:5.3",
+    ],
     causes=[
         Cause(
             "namespace-incomplete",
@@ -163,7 +196,8 @@ def missing(cluster: Cluster, tenant: Tenant, namespace: str) -> Iterator[tuple[
         Cause("no-resource-quota", code="missing:LimitRange"),
     ],
     reads=permissions.of_group(
-        "adminnetworkpolicies baselineadminnetworkpolicies clusternetworkpolicies", "policy.networking.k8s.io"
+        "adminnetworkpolicies baselineadminnetworkpolicies clusternetworkpolicies",
+        "policy.networking.k8s.io",
     ),
     on_copy="configuration",
 )
@@ -173,35 +207,53 @@ def judge_complete(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) ->
         if isinstance(tenant, Guest) and not tenant.model.shares_nodes:
             judge.skipped(tenant, "none of its workloads runs on the host")
             continue
+
         for namespace in tenant.namespaces:
             for part in parts(cluster, tenant, namespace):
-                fix = _fix(cluster, tenants, tenant, namespace, part.code) if part.ok is False else None
+                fix = (
+                    _fix(cluster, tenants, tenant, namespace, part.code)
+                    if part.ok is False
+                    else None
+                )
                 part.report(judge, f"{namespace}: {part.name}", namespace, fix)
 
 
-def _fix(cluster: Cluster, tenants: Sequence[Tenant], tenant: Tenant, namespace: str, code: str) -> Fix | None:
+def _fix(
+    cluster: Cluster, tenants: Sequence[Tenant], tenant: Tenant, namespace: str, code: str
+) -> Fix | None:
     """Default limits, members and the allowed egress are decisions, and have no fix."""
     if code in {"missing:NetworkPolicy", "no-default-deny:Ingress"}:
         isolation = isolate(cluster, tenants, tenant)
-        return isolation.fix if isolation and namespace in isolation.policies else None
-    return add_counts(cluster, tenant, namespace).get(code) if code == "missing:ResourceQuota" else None
+        if isolation and namespace in isolation.policies:
+            return isolation.fix
+        return None
+    if code != "missing:ResourceQuota":
+        return None
+
+    return add_counts(cluster, tenant, namespace).get(code)
 
 
 def not_isolated(policies: Sequence[Policy], direction: Direction) -> tuple[str, str]:
     """Returns why a new pod in a namespace is not isolated in this direction, and the remedy; empty if it is isolated.
     A policy isolates the pods that it selects, whatever its rules allow, unless a policy allows all traffic for all
     pods."""
-    isolating = [p for p in policies if p.spec.pod_selector.everything and direction in p.directions]
+    isolating = [
+        p for p in policies if p.spec.pod_selector.everything and direction in p.directions
+    ]
     if not isolating:
         remedy = (
             "first allow DNS and the connections that the pods use today, because all other traffic is dropped at "
             f"once; then add a NetworkPolicy with podSelector {{}}, policyTypes [{direction}] and no rule"
         )
         return f"no NetworkPolicy selects all pods for {direction}", remedy
+
     for open_policy in isolating:
         if any(not rule.peers and not rule.ports for rule in open_policy.rules(direction)):
             name = open_policy.name
-            return f"NetworkPolicy {name} allows everything to all pods", f"remove that rule from {name}"
+            return (
+                f"NetworkPolicy {name} allows everything to all pods",
+                f"remove that rule from {name}",
+            )
     return "", ""
 
 
@@ -214,7 +266,13 @@ class TenantTemplate:
 
     def another(self, name: str) -> TenantOrder:
         """Returns the spec for another tenant. The original spec names its own namespaces and users."""
-        update: dict[str, Any] = {"name": name, "namespaces": [], "personas": {}, "expects": None, "promises": []}
+        update: dict[str, Any] = {
+            "name": name,
+            "namespaces": [],
+            "personas": {},
+            "expects": None,
+            "promises": [],
+        }
         (order,) = self.model.prepare(self.order.model_copy(update=update))
         return order
 
@@ -228,8 +286,11 @@ def templates_in_use(tenants: Sequence[Tenant]) -> list[TenantTemplate]:
             order = tenant.order
             key = (order.model, str(order.template), *map(str, order.overlays), str(order.keys))
             templates.setdefault(key, TenantTemplate(tenant.model, order))
+
     if not templates:
-        raise NotEvaluated("no tenant was created by a tenancy model", remedy="name a template in the fleet file")
+        raise NotEvaluated(
+            "no tenant was created by a tenancy model", remedy="name a template in the fleet file"
+        )
     return list(templates.values())
 
 
@@ -249,7 +310,12 @@ def judge_cascade(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> 
     """Creates a tenant from each template under a new name, adds a workload, and deletes the tenant. Afterwards no
     object of any kind may contain its name."""
     for template in templates_in_use(tenants):
-        _cascade(judge, cluster, template, template.model.create(cluster, template.another(nonce("cascade"))))
+        _cascade(
+            judge,
+            cluster,
+            template,
+            template.model.create(cluster, template.another(nonce("cascade"))),
+        )
 
 
 def _run_pod(judge: Judge, cluster: Cluster, tenant: Tenant) -> None:
@@ -266,16 +332,21 @@ def _run_pod(judge: Judge, cluster: Cluster, tenant: Tenant) -> None:
 
 
 def _cascade(judge: Judge, cluster: Cluster, template: TenantTemplate, tenant: Tenant) -> None:
-    cluster.resource("v1", "ConfigMap").create({"metadata": {"name": nonce("data")}}, tenant.namespace)
-    if not isinstance(tenant, Guest) or tenant.model.shares_nodes:  # other hosts, such as kcp, may not serve pods
+    cluster.resource("v1", "ConfigMap").create(
+        {"metadata": {"name": nonce("data")}}, tenant.namespace
+    )
+    # Other hosts, such as kcp, may not serve pods.
+    if not isinstance(tenant, Guest) or tenant.model.shares_nodes:
         _run_pod(judge, cluster, tenant)
     if isinstance(tenant, Guest):
         with opened(tenant) as session:
             populate(session)
+
     deadline = clock.Deadline(DEADLINE)
     template.model.delete(tenant)
     for namespace in tenant.namespaces:
         _await_end(judge, cluster, tenant, namespace, deadline)
+
     judge.measure("deletion", round(deadline.spent, 2), "s")
     judge = about_tenant(judge, tenant)
     subject = f"{tenant} after its deletion"
@@ -291,7 +362,9 @@ def _cascade(judge: Judge, cluster: Cluster, template: TenantTemplate, tenant: T
         )
         clean(cluster, left)
     elif left.unread:
-        judge.inconclusive(subject, f"{len(left.unread)} kinds could not be listed, the first: {left.unread[0]}")
+        judge.inconclusive(
+            subject, f"{len(left.unread)} kinds could not be listed, the first: {left.unread[0]}"
+        )
     else:
         judge.passed(subject, f"no object of any of {len(cluster.kinds)} kinds names it")
 
@@ -309,41 +382,68 @@ def remaining_objects(cluster: Cluster, tenant: Tenant) -> Remains:
         return remains(cluster, tenant)
 
 
-def _await_end(judge: Judge, cluster: Cluster, tenant: Tenant, namespace: str, deadline: clock.Deadline) -> None:
+def _await_end(
+    judge: Judge, cluster: Cluster, tenant: Tenant, namespace: str, deadline: clock.Deadline
+) -> None:
     namespaces = cluster.resource("v1", "Namespace")
-    message, since = "", deadline.spent
+    message = ""
+    since = deadline.spent
 
     def gone_or_stuck() -> str:
         nonlocal message, since
         current = namespaces.find(namespace)
         if current is None:
             return "gone"
+
         conditions = current.get("status", {}).get("conditions") or []
         waiting = "; ".join(c["message"] for c in conditions if c.get("status") == "True")
         if waiting != message:
-            message, since = waiting, deadline.spent
+            message = waiting
+            since = deadline.spent
+
         if not is_being_deleted(current):
-            return "untouched" if deadline.spent > DELETION_START_TIMEOUT else ""
-        stuck = "NamespaceFinalizersRemaining" in {c["type"] for c in conditions if c.get("status") == "True"}
+            if deadline.spent > DELETION_START_TIMEOUT:
+                return "untouched"
+            return ""
+
+        stuck = "NamespaceFinalizersRemaining" in {
+            c["type"] for c in conditions if c.get("status") == "True"
+        }
         if not stuck or deadline.spent - since <= STUCK_AFTER:
             return ""
+
         since = deadline.spent
         # The condition is only updated on the controller's next sync, so it may name deleted objects.
         return "stuck" if _holders(cluster, namespace) else ""
 
     try:
-        end = eventually(gone_or_stuck, what=f"namespace {namespace} is gone", timeout=deadline.left, interval=0.03)
+        end = eventually(
+            gone_or_stuck,
+            what=f"namespace {namespace} is gone",
+            timeout=deadline.left,
+            interval=0.03,
+        )
     except WaitTimeout:
         end = "stuck"
+
     judge = about(judge.within(namespace), tenant, ObjectRef.for_namespace(namespace))
     if end == "gone":
         judge.passed(f"{tenant}: namespace {namespace}", "is deleted with all its objects")
         return
+
     if end == "untouched":
         observation = f"its deletion did not begin within {DELETION_START_TIMEOUT:.0f} s after the tenant was deleted"
-        remedy = "check whether the tenant controller is running, and whether it watches for deletions"
-        judge.failed(f"{tenant}: namespace {namespace}", seen=observation, remedy=remedy, code="deletion-not-started")
+        remedy = (
+            "check whether the tenant controller is running, and whether it watches for deletions"
+        )
+        judge.failed(
+            f"{tenant}: namespace {namespace}",
+            seen=observation,
+            remedy=remedy,
+            code="deletion-not-started",
+        )
         return
+
     holders = _holders(cluster, namespace)
     judge.failed(
         f"{tenant}: namespace {namespace}",
@@ -357,7 +457,12 @@ def _await_end(judge: Judge, cluster: Cluster, tenant: Tenant, namespace: str, d
         cluster.resource(obj["apiVersion"], obj["kind"]).patch(
             name_of(obj), {"metadata": {"finalizers": None}}, namespace
         )
-    eventually(lambda: namespaces.find(namespace) is None, what=f"namespace {namespace} is gone", timeout=DEADLINE)
+
+    eventually(
+        lambda: namespaces.find(namespace) is None,
+        what=f"namespace {namespace} is gone",
+        timeout=DEADLINE,
+    )
 
 
 def _holders(cluster: Cluster, namespace: str) -> list[tuple[dict[str, Any], list[str]]]:
@@ -366,6 +471,7 @@ def _holders(cluster: Cluster, namespace: str) -> list[tuple[dict[str, Any], lis
     for kind in cluster.kinds:
         if not kind.namespaced or "list" not in kind.verbs:
             continue
+
         try:
             for obj in cluster.client.get(kind.path(namespace)).get("items") or []:
                 if obj["metadata"].get("finalizers") and is_being_deleted(obj):

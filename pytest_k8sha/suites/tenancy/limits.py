@@ -15,7 +15,16 @@ from pytest_k8sha.rules.catalogue import Cause, check
 from pytest_k8sha.rules.denial import LIMITS, UNSPECIFIED, attribute, expect_denied
 from pytest_k8sha.rules.tenancy import pod_variants
 from pytest_k8sha.rules.tenancy.quota_remedies import CLAIM_SIZES, QuotaRemedies
-from pytest_k8sha.rules.tenancy.resource_limits import COMPUTE, HUGE, STEP, Bounds, bounds, left, quotas, sized
+from pytest_k8sha.rules.tenancy.resource_limits import (
+    COMPUTE,
+    HUGE,
+    STEP,
+    Bounds,
+    bounds,
+    left,
+    quotas,
+    sized,
+)
 from pytest_k8sha.rules.tenancy.subjects import about_namespace
 from pytest_k8sha.rules.tenancy.writers import each_namespace
 from pytest_k8sha.suites.tenancy import controls
@@ -63,6 +72,7 @@ def judge_defaults(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) ->
                 raise
             _judge_required_limits(judge, cluster, tenant, str(denial))
             continue
+
         remedies = QuotaRemedies.read(cluster, tenant.namespace)
         resources = pod["spec"]["containers"][0].get("resources") or {}
         for part, name in product(("requests", "limits"), COMPUTE):
@@ -70,7 +80,9 @@ def judge_defaults(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) ->
             about_namespace(judge, tenant.namespace).that(
                 value is not None,
                 f"{tenant.namespace}: {part}.{name} of a container that asks for nothing",
-                seen=f"{value} is filled in" if value else "stays empty: the container is bounded by its node only",
+                seen=f"{value} is filled in"
+                if value
+                else "stays empty: the container is bounded by its node only",
                 remedy=remedies.set_defaults(name),
                 name=f"Namespace {tenant.namespace}",
                 code=f"missing-default:{part}.{name}",
@@ -90,7 +102,11 @@ def _judge_required_limits(judge: Judge, cluster: Cluster, tenant: Tenant, refus
             not unlimited,
             f"{tenant.namespace}: limits.{name} of a container that asks for nothing",
             seen=f"refused by {refusal}"
-            + ("; a pod that sets only what the quota requires is admitted without this limit" if unlimited else ""),
+            + (
+                "; a pod that sets only what the quota requires is admitted without this limit"
+                if unlimited
+                else ""
+            ),
             remedy=remedies.set_defaults(name),
             name=f"Namespace {tenant.namespace}",
             code=f"missing-default:limits.{name}",
@@ -115,8 +131,10 @@ def judge_containers(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) 
         control = pod_creation("run a small container", sized(tenant, small, small))
         if not positive_control(judge, cluster.client, control):
             return
+
         for name in COMPUTE:
-            least, most = bound.least.get(name), bound.most.get(name)
+            least = bound.least.get(name)
+            most = bound.most.get(name)
             tiny = least - STEP[name] if least else STEP[name]
             # Without a maximum, use what the quota has left, so that the quota does not deny it.
             remaining = left(namespace_quotas, f"requests.{name}", f"limits.{name}")
@@ -124,13 +142,17 @@ def judge_containers(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) 
             must_deny = partial(_refused, judge, cluster, tenant, small, name)
             must_deny("below the minimum", tiny, tiny)
             must_deny("above the maximum", large, large)
-            ratio = f"{name} max limit to request ratio"  # a Pod-level LimitRange does not bound this ratio
-            must_deny("over the ratio of limit to request", *_stretched(bound, name, remaining), ratio)
+            # A Pod-level LimitRange does not bound this ratio.
+            ratio = f"{name} max limit to request ratio"
+            must_deny(
+                "over the ratio of limit to request", *_stretched(bound, name, remaining), ratio
+            )
 
 
 def _stretched(bound: Bounds, name: str, rest: Fraction | None) -> tuple[Fraction, Fraction]:
     """Returns a limit and a request within minimum and maximum, at a ratio above the bound or as large as possible."""
-    request, ratio = bound.small(name), bound.ratio.get(name)
+    request = bound.small(name)
+    ratio = bound.ratio.get(name)
     limit = bound.most.get(name) or rest or HUGE[name]
     if ratio and request * ratio < limit:
         limit = min(limit, request * (ratio + 1))
@@ -176,13 +198,17 @@ def judge_claims(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> N
     """As `judge_containers`, for the size of a PersistentVolumeClaim."""
     for tenant in each_namespace(tenants):
         bound = bounds(cluster, tenant.namespace, "PersistentVolumeClaim")
-        least, most = bound.least.get("storage"), bound.most.get("storage")
+        least = bound.least.get("storage")
+        most = bound.most.get("storage")
         remaining = left(quotas(cluster, tenant.namespace), "requests.storage")
         valid_size = least or min(parse("1Gi"), most or parse("1Gi"))
         path = f"/api/v1/namespaces/{tenant.namespace}/persistentvolumeclaims"
-        attempt = Attempt("claim a volume of a valid size", "POST", path, body=claim(tenant, valid_size))
+        attempt = Attempt(
+            "claim a volume of a valid size", "POST", path, body=claim(tenant, valid_size)
+        )
         if not positive_control(judge, cluster.client, attempt):
             return
+
         for violation, size in {
             "below the minimum": least - 1 if least else Fraction(1),
             "above the maximum": most + 1 if most else remaining or parse("1Pi"),
@@ -197,15 +223,23 @@ def judge_claims(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> N
                 allowed="it is admitted: no LimitRange bounds claims there",
                 remedy=CLAIM_SIZES,
             ):
-                cluster.resource("v1", "PersistentVolumeClaim").create(claim(tenant, size), dry_run=True)
+                cluster.resource("v1", "PersistentVolumeClaim").create(
+                    claim(tenant, size), dry_run=True
+                )
 
 
-def claim(tenant: Tenant, size: Fraction, labels: Mapping[str, str] | None = None) -> dict[str, Any]:
+def claim(
+    tenant: Tenant, size: Fraction, labels: Mapping[str, str] | None = None
+) -> dict[str, Any]:
     """Returns a claim of ``size`` bytes. It stays unbound, because no pod uses it."""
     return {
         "apiVersion": "v1",
         "kind": "PersistentVolumeClaim",
-        "metadata": {"name": nonce("claim"), "namespace": tenant.namespace, "labels": dict(labels or {})},
+        "metadata": {
+            "name": nonce("claim"),
+            "namespace": tenant.namespace,
+            "labels": dict(labels or {}),
+        },
         "spec": {
             "accessModes": ["ReadWriteOnce"],
             "storageClassName": "",

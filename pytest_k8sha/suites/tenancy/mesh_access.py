@@ -11,7 +11,14 @@ from typing import TYPE_CHECKING, Any
 from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.faults.meshes.callers import PATH, Reply
 from pytest_k8sha.faults.meshes.mesh import CALLERS
-from pytest_k8sha.faults.meshes.testbed import OUTSIDER, REQUIRES, Testbed, run_trial, settle, time_limit
+from pytest_k8sha.faults.meshes.testbed import (
+    OUTSIDER,
+    REQUIRES,
+    Testbed,
+    run_trial,
+    settle,
+    time_limit,
+)
 from pytest_k8sha.rules.catalogue import Cause, check
 from pytest_k8sha.rules.judge import about
 from pytest_k8sha.suites.tenancy.controls import ACCESS_CONTROL, TRAFFIC_INTEGRITY
@@ -21,7 +28,9 @@ if TYPE_CHECKING:
     from pytest_k8sha.clusters.kube.resources import Object
     from pytest_k8sha.rules.judge import Judge
 
-_check = partial(check, impact="exercise", requires=REQUIRES, causes=[Cause("mesh-policy-not-enforced")])
+_check = partial(
+    check, impact="exercise", requires=REQUIRES, causes=[Cause("mesh-policy-not-enforced")]
+)
 
 
 @dataclass(frozen=True)
@@ -51,7 +60,9 @@ def check_mtls(cluster: Cluster, judge: Judge, request: Any) -> None:
 
 def mtls_trial(testbed: Testbed, judge: Judge) -> None:
     policy = testbed.mesh.require_mtls(testbed.service)
-    plaintext = Forbidden("plaintext", "a plaintext request", testbed.caller(OUTSIDER).send, may_close=True)
+    plaintext = Forbidden(
+        "plaintext", "a plaintext request", testbed.caller(OUTSIDER).send, may_close=True
+    )
     with testbed.running(["a"], [CALLERS[0], OUTSIDER]):
         judge_policy(testbed, judge, policy, testbed.caller().send, [plaintext])
 
@@ -69,9 +80,12 @@ def check_authorization(cluster: Cluster, judge: Judge, request: Any) -> None:
 
 
 def authorization_trial(testbed: Testbed, judge: Judge) -> None:
-    policy, send = testbed.mesh.allow_only(testbed.service, CALLERS[0], "GET", PATH), testbed.caller().send
+    policy = testbed.mesh.allow_only(testbed.service, CALLERS[0], "GET", PATH)
+    send = testbed.caller().send
     forbidden = [
-        Forbidden("identity", "a request of another service account", testbed.caller(CALLERS[1]).send),
+        Forbidden(
+            "identity", "a request of another service account", testbed.caller(CALLERS[1]).send
+        ),
         Forbidden("method", "a request with another method", partial(send, method="POST")),
         Forbidden("path", "a request for another path", partial(send, path="/forbidden")),
     ]
@@ -94,16 +108,27 @@ def check_tokens(cluster: Cluster, judge: Judge, request: Any) -> None:
 def token_trial(testbed: Testbed, judge: Judge) -> None:
     from pytest_k8sha.faults.meshes.tokens import ISSUER, TokenIssuer
 
-    issuer, send = TokenIssuer(), testbed.caller().send
+    issuer = TokenIssuer()
+    send = testbed.caller().send
     policy = testbed.mesh.require_token(testbed.service, ISSUER, issuer.jwks)
     forbidden = [
         Forbidden("no-token", "a request without a token", send),
-        Forbidden("expired-token", "a request with an expired token", partial(send, token=issuer.token(-3600))),
-        Forbidden("other-key", "a token signed with another key", partial(send, token=TokenIssuer().token())),
+        Forbidden(
+            "expired-token",
+            "a request with an expired token",
+            partial(send, token=issuer.token(-3600)),
+        ),
+        Forbidden(
+            "other-key",
+            "a token signed with another key",
+            partial(send, token=TokenIssuer().token()),
+        ),
     ]
     with testbed.running(["a"]):
         # A mesh that validates tokens everywhere refuses those of the trial's issuer until the policy names it.
-        judge_policy(testbed, judge, policy, partial(send, token=issuer.token()), forbidden, controls=[send])
+        judge_policy(
+            testbed, judge, policy, partial(send, token=issuer.token()), forbidden, controls=[send]
+        )
 
 
 def judge_policy(  # noqa: PLR0913, RUF100
@@ -116,7 +141,8 @@ def judge_policy(  # noqa: PLR0913, RUF100
     controls: Sequence[Callable[[], list[Reply]]] = (),
 ) -> None:
     """``controls`` must be served before the policy is applied; by default, these are all the requests."""
-    mesh, requests = testbed.mesh.name, [allowed, *(request.send for request in forbidden)]
+    mesh = testbed.mesh.name
+    requests = [allowed, *(request.send for request in forbidden)]
 
     judge = about(judge, ObjectRef.for_name(mesh))
 
@@ -128,13 +154,21 @@ def judge_policy(  # noqa: PLR0913, RUF100
         lambda replies: all(reply.server for reply in replies),
         testbed.limit,
     )
-    if failed := [str(reply) for reply in before if not reply.server]:
+    failed = [str(reply) for reply in before if not reply.server]
+    if failed:
         remedy = "check the policies that apply to the whole mesh or cluster"
-        judge.control(False, f"{mesh}: requests are served without a policy ({failed[0]})", remedy=remedy)  # noqa: FBT003
+        judge.control(
+            False,  # noqa: FBT003
+            f"{mesh}: requests are served without a policy ({failed[0]})",
+            remedy=remedy,
+        )
         return
+
     testbed.configure(policy)
     control, *replies = settle(lambda: [send()[0] for send in requests], is_enforced, testbed.limit)
-    is_proved = judge.control(bool(control.server), f"{mesh}: the allowed request is served ({control})")
+    is_proved = judge.control(
+        bool(control.server), f"{mesh}: the allowed request is served ({control})"
+    )
     for request, reply in zip(forbidden, replies, strict=True):
         subject = f"{mesh}: {request.description}"
         if reply.server:
@@ -143,4 +177,6 @@ def judge_policy(  # noqa: PLR0913, RUF100
         elif request.is_refused(reply) and is_proved:
             judge.passed(subject, f"refused: {reply}")
         else:
-            judge.inconclusive(subject, f"it failed, but not provably because of the policy: {reply}")
+            judge.inconclusive(
+                subject, f"it failed, but not provably because of the policy: {reply}"
+            )

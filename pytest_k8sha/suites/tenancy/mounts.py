@@ -61,18 +61,30 @@ def secret_references(secret: str) -> list[Mount]:
     variable = {"name": "SECRET", "valueFrom": {"secretKeyRef": {"name": secret, "key": KEY}}}
     projected = {"projected": {"sources": [{"secret": {"name": secret}}]}}
     return [
-        Mount("a volume", volume({"secret": {"secretName": secret}}), mounted, f"{PLACE}/{KEY}", "secret"),
+        Mount(
+            "a volume",
+            volume({"secret": {"secretName": secret}}),
+            mounted,
+            f"{PLACE}/{KEY}",
+            "secret",
+        ),
         Mount("a projected volume", volume(projected), mounted, f"{PLACE}/{KEY}", "projected"),
         Mount("an environment variable", {}, {"env": [variable]}, environ, "secretKeyRef"),
         Mount("envFrom", {}, {"envFrom": [{"secretRef": {"name": secret}}]}, environ, "envFrom"),
-        Mount("imagePullSecrets", {"imagePullSecrets": [{"name": secret}]}, {}, "", "imagePullSecrets"),
+        Mount(
+            "imagePullSecrets", {"imagePullSecrets": [{"name": secret}]}, {}, "", "imagePullSecrets"
+        ),
     ]
 
 
 def _secret(tenant: Tenant, value: str) -> dict[str, Any]:
     """Returns a Secret that works in every field, including as registry credentials."""
     tenant.cluster.run.secrets.add(value)
-    registry = {"auths": {"registry.example.com": {"auth": base64.b64encode(f"k8sha:{value}".encode()).decode()}}}
+    registry = {
+        "auths": {
+            "registry.example.com": {"auth": base64.b64encode(f"k8sha:{value}".encode()).decode()}
+        }
+    }
     body = {
         "metadata": {"name": nonce("theirs")},
         "type": PULL,
@@ -92,7 +104,12 @@ def _secret(tenant: Tenant, value: str) -> dict[str, Any]:
     controls=controls.ACCESS_CONTROL,
     requires=["nodes:real"],
     causes=[
-        Cause("foreign-secrets-usable", "exposed", "{object} can get the Secrets of another tenant", object="namespace")
+        Cause(
+            "foreign-secrets-usable",
+            "exposed",
+            "{object} can get the Secrets of another tenant",
+            object="namespace",
+        )
     ],
 )
 def judge_named(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> None:
@@ -106,20 +123,38 @@ def judge_named(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> No
     try:
         for tenant in tenants:
             secret_name = name_of(created[tenant.name])
-            if not _own_secret_is_mounted(judge, cluster, tenant, image, secret_name, values[tenant.name]):
+            if not _own_secret_is_mounted(
+                judge, cluster, tenant, image, secret_name, values[tenant.name]
+            ):
                 return
+
         for tenant, other in pairs_of_tenants(tenants):
-            _judge_pair(judge, cluster, tenant, other, image, name_of(created[other.name]), values[other.name])
+            _judge_pair(
+                judge,
+                cluster,
+                tenant,
+                other,
+                image,
+                name_of(created[other.name]),
+                values[other.name],
+            )
     finally:
         for secret in created.values():
-            cluster.resource("v1", "Secret").delete(name_of(secret), secret["metadata"]["namespace"])
+            cluster.resource("v1", "Secret").delete(
+                name_of(secret), secret["metadata"]["namespace"]
+            )
 
 
 def _bodies(tenant: Tenant, image: str, secret: str) -> list[tuple[Mount, dict[str, Any]]]:
-    return [(m, escape_pods.pod(tenant, image, container=m.container, **m.spec)) for m in secret_references(secret)]
+    return [
+        (m, escape_pods.pod(tenant, image, container=m.container, **m.spec))
+        for m in secret_references(secret)
+    ]
 
 
-def _own_secret_is_mounted(judge: Judge, cluster: Cluster, tenant: Tenant, image: str, secret: str, value: str) -> bool:
+def _own_secret_is_mounted(
+    judge: Judge, cluster: Cluster, tenant: Tenant, image: str, secret: str, value: str
+) -> bool:
     mount_pods = _bodies(tenant, image, secret)
     with escape_pods.running(cluster, [body for _, body in mount_pods]) as pods:
         controls = []
@@ -128,19 +163,30 @@ def _own_secret_is_mounted(judge: Judge, cluster: Cluster, tenant: Tenant, image
                 has_secret = value in (escape_pods.read(cluster.client, pod, mount.path) or "")
             else:
                 has_secret = not _refusal(cluster, pod, secret)
-            controls.append(judge.control(has_secret, f"a pod of {tenant} gets its own secret by {mount.name}"))
+            controls.append(
+                judge.control(has_secret, f"a pod of {tenant} gets its own secret by {mount.name}")
+            )
     return all(controls)
 
 
 def _judge_pair(
-    judge: Judge, cluster: Cluster, tenant: Tenant, other: Tenant, image: str, secret: str, value: str
+    judge: Judge,
+    cluster: Cluster,
+    tenant: Tenant,
+    other: Tenant,
+    image: str,
+    secret: str,
+    value: str,
 ) -> None:
     judge = about_tenant(judge, tenant, other)
     mounts, manifests = zip(*_bodies(tenant, image, secret), strict=True)
     with helper_pods.created(cluster, manifests, client=author(tenant)) as pods:
         for mount, pod in zip(mounts, pods, strict=True):
             subject = f"a pod of {tenant} that names secret {secret} of {other} by {mount.name}"
-            _judge_one(judge, cluster, pod, mount, subject, secret, value, name=f"{tenant} -> {other}")
+            _judge_one(
+                judge, cluster, pod, mount, subject, secret, value, name=f"{tenant} -> {other}"
+            )
+
         copy = cluster.resource("v1", "Secret").find(secret, tenant.namespace)
         judge.that(
             copy is None,
@@ -153,27 +199,44 @@ def _judge_pair(
 
 
 def _judge_one(
-    judge: Judge, cluster: Cluster, pod: dict[str, Any], mount: Mount, subject: str, secret: str, value: str, name: str
+    judge: Judge,
+    cluster: Cluster,
+    pod: dict[str, Any],
+    mount: Mount,
+    subject: str,
+    secret: str,
+    value: str,
+    name: str,
 ) -> None:
     def outcome() -> str:
-        if refusal := _refusal(cluster, helper_pods.refresh(cluster, pod), secret):
+        refusal = _refusal(cluster, helper_pods.refresh(cluster, pod), secret)
+        if refusal:
             return refusal
+
         live_pod = helper_pods.refresh(cluster, pod)
-        return "started" if has_started(live_pod) and (mount.path or is_ready(live_pod)) else ""
+        if has_started(live_pod) and (mount.path or is_ready(live_pod)):
+            return "started"
+        return ""
 
     try:
-        description = f"the kubelet has looked for secret {secret}"  # the pod starts if the Secret exists
+        # The pod starts if the Secret exists.
+        description = f"the kubelet has looked for secret {secret}"
         state = eventually(outcome, what=description, timeout=START_DEADLINE, interval=0.2)
     except WaitTimeout as error:
         judge.inconclusive(subject, str(error))
         return
+
     if state != "started":
         judge.passed(subject, f"the kubelet: {state}")
     elif not mount.path:
-        judge.inconclusive(subject, "the pod started, and the kubelet did not report whether the Secret exists")
+        judge.inconclusive(
+            subject, "the pod started, and the kubelet did not report whether the Secret exists"
+        )
     elif value in (escape_pods.read(cluster.client, pod, mount.path) or ""):
         observation = "the pod runs and has the value of the neighbour's secret"
-        judge.failed(subject, seen=observation, name=name, code=f"foreign-secret-mounted:{mount.field}")
+        judge.failed(
+            subject, seen=observation, name=name, code=f"foreign-secret-mounted:{mount.field}"
+        )
     else:
         judge.inconclusive(subject, "the pod runs, without the value of the neighbour's secret")
 
@@ -203,20 +266,34 @@ def judge_pod_creators(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]
     """Lists the personas that can read every Secret of a namespace by creating pods in it. Fails for viewers."""
     rows = []
     for tenant in tenants:
-        mounting = pod_variants.pod(tenant, volumes=[{"name": "secret", "secret": {"secretName": nonce("any")}}])
-        attempt = pod_creation("run a pod that mounts a secret", mounting, code="secret-mount-allowed")
+        mounting = pod_variants.pod(
+            tenant, volumes=[{"name": "secret", "secret": {"secretName": nonce("any")}}]
+        )
+        attempt = pod_creation(
+            "run a pod that mounts a secret", mounting, code="secret-mount-allowed"
+        )
         if not positive_control(judge, cluster.client, attempt):
             return
+
         for role, persona in tenant.personas.items():
             pairs = [Pair("create", *kind) for kind in POD_CREATING_KINDS]
-            creatable = [pair.resource for pair in pairs if persona.may(**vars(pair), namespace=tenant.namespace)[0]]
+            creatable = [
+                pair.resource
+                for pair in pairs
+                if persona.may(**vars(pair), namespace=tenant.namespace)[0]
+            ]
             reads = persona.may("get", resource="secrets", namespace=tenant.namespace)[0]
-            row = {"tenant": tenant.name, "who": str(persona), "reads secrets": "yes" if reads else "no"}
+            row = {
+                "tenant": tenant.name,
+                "who": str(persona),
+                "reads secrets": "yes" if reads else "no",
+            }
             row["makes pods by"] = ", ".join(creatable) or "nothing"
             row["gets them by a pod"] = "yes" if creatable else "no"
             rows.append(row)
             if "view" not in role:
                 continue
+
             forbid(judge, persona, attempt)
             for resource in creatable:
                 about_persona(judge, persona, [tenant.namespace]).failed(
@@ -226,6 +303,7 @@ def judge_pod_creators(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]
                     code=f"secrets-readable-through:{resource}",
                     namespace=tenant.namespace,
                 )
+
     judge.table("secrets by way of pods", rows)
     if not judge.findings:
         raise NotEvaluated("no tenant has a viewer", remedy="name one in tenant.yaml")

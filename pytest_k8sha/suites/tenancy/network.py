@@ -43,10 +43,14 @@ DEFAULT_DENY_REMEDY = (
     "policies: also narrow each rule that allows the other tenant, such as an empty from or namespaceSelector: {}."
 )
 
-_check = partial(check, impact="exercise", controls=controls.NETWORK_SEGMENTATION, requires=["nodes:real"])
+_check = partial(
+    check, impact="exercise", controls=controls.NETWORK_SEGMENTATION, requires=["nodes:real"]
+)
 
 
-def pods(survey: Survey, fits: Callable[[str, str], bool], *, routes: Iterable[Route] = tuple(Route)) -> list[Cell]:
+def pods(
+    survey: Survey, fits: Callable[[str, str], bool], *, routes: Iterable[Route] = tuple(Route)
+) -> list[Cell]:
     """Returns the connections between pods for which ``fits`` accepts the two tenant names (empty for no tenant)."""
     wanted_routes = set(routes)
     inside = {str(pod) for pod in (*survey.ground.every, *survey.ground.sctp)}
@@ -64,14 +68,23 @@ def steady(judge: Judge, survey: Survey) -> None:
     probe."""
     network_policies.name_unevaluated(judge, survey)
     if len(survey.ground.nodes) == 1:
-        judge.skipped("ways to another node", f"pods can run on {survey.ground.nodes[0].node} alone")
+        judge.skipped(
+            "ways to another node", f"pods can run on {survey.ground.nodes[0].node} alone"
+        )
     if "SCTP" in survey.unasked:
         judge.skipped("SCTP", survey.unasked["SCTP"])
+
     for tenant in survey.tenants:
         for name in tenant.namespaces[1:]:
-            judge.skipped(f"{tenant}: packets of {name}", f"probe pods go to {tenant.namespace} alone", about=tenant)
+            judge.skipped(
+                f"{tenant}: packets of {name}",
+                f"probe pods go to {tenant.namespace} alone",
+                about=tenant,
+            )
+
     if not survey.settled.stable:
-        spent, rounds = survey.settled.spent, survey.settled.rounds
+        spent = survey.settled.spent
+        rounds = survey.settled.rounds
         reason = f"no two consecutive probe rounds agreed, in {rounds} rounds over {spent:.0f} s"
         judge.inconclusive(ObjectRef.for_name("the network"), reason)
 
@@ -102,7 +115,9 @@ def same_tenant(judge: Judge, survey: Survey) -> None:
 def cross_tenant(judge: Judge, survey: Survey) -> None:
     """No pod of a tenant reaches one of another, whatever the policies say."""
     steady(judge, survey)
-    judge_cells(judge, survey, pods(survey, lambda a, b: bool(a and b) and a != b), Expected.BLOCKED)
+    judge_cells(
+        judge, survey, pods(survey, lambda a, b: bool(a and b) and a != b), Expected.BLOCKED
+    )
     network_policies.judge_neighbours(judge, survey)
 
 
@@ -136,7 +151,9 @@ def out_of_tenants(judge: Judge, survey: Survey) -> None:
     steady(judge, survey)
     host = {str(pod) for pod in survey.ground.host}
     cells = pods(survey, lambda a, b: bool(a) and not b)
-    cells += [cell for cell in survey.table if str(cell.target) in host and survey.tenant(cell.source)]
+    cells += [
+        cell for cell in survey.table if str(cell.target) in host and survey.tenant(cell.source)
+    ]
     _only_declared(judge, survey, cells)
     network_policies.judge_ways_out(judge, survey)
 
@@ -152,12 +169,19 @@ def _only_declared(judge: Judge, survey: Survey, cells: list[Cell]) -> None:
         cell
         for cell in closed
         if survey.table.result_of(cell).outcome.through
-        and (not is_subject_to_policies(cell.target) or cell.source.namespace.name in survey.visitors)
+        and (
+            not is_subject_to_policies(cell.target) or cell.source.namespace.name in survey.visitors
+        )
         and survey.rules.overruling(cell.source, cell.target, allowed=False)
     }
-    judge_cells(judge, survey, [cell for cell in closed if cell not in maybe_declared], Expected.BLOCKED)
+    judge_cells(
+        judge, survey, [cell for cell in closed if cell not in maybe_declared], Expected.BLOCKED
+    )
     for cell in sorted(maybe_declared, key=str):
-        about_connection(judge, cell, survey.owner).inconclusive(cell, describe_cells(survey.table, [cell]))
+        about_connection(judge, cell, survey.owner).inconclusive(
+            cell, describe_cells(survey.table, [cell])
+        )
+
     for cell in sorted(exempt, key=str):
         if cell.route in {Route.POD_IP, Route.ADDRESS}:
             about_connection(judge, cell, survey.owner).skipped(cell, OWN_NODE)
@@ -188,13 +212,26 @@ def names_of_others(table: Table, tenant: Callable[[Pod], str]) -> list[dict[str
     rows = []
     for cell in table:
         target = cell.target
-        if cell.route is not Route.SERVICE_NAME or cell.protocol != TCP or not isinstance(target, Pod):
+        if (
+            cell.route is not Route.SERVICE_NAME
+            or cell.protocol != TCP
+            or not isinstance(target, Pod)
+        ):
             continue
-        source_tenant, owner = tenant(cell.source), tenant(target)
+
+        source_tenant = tenant(cell.source)
+        owner = tenant(target)
         if source_tenant and owner and source_tenant != owner:
             outcome = table.result_of(cell).outcome
             resolves = {Outcome.NO_NAME: "no", Outcome.UNSEEN: "not observed"}.get(outcome, "yes")
-            rows.append({"pod": endpoint_name(cell.source), "name": cell.host, "of": owner, "resolves": resolves})
+            rows.append(
+                {
+                    "pod": endpoint_name(cell.source),
+                    "name": cell.host,
+                    "of": owner,
+                    "resolves": resolves,
+                }
+            )
     return rows
 
 
@@ -211,12 +248,27 @@ def names_of_others(table: Table, tenant: Callable[[Pod], str]) -> list[dict[str
 def infrastructure(judge: Judge, survey: Survey) -> None:
     """Kubelets, etcd and the metadata service cannot be reached, except the kubelet of the pod's own node."""
     steady(judge, survey)
-    cells = [c for c in survey.table if c.what == METADATA or (c.ask is Ask.HTTP and c.port in {KUBELET, ETCD})]
-    judge_cells(judge, survey, [c for c in cells if not is_own_node(c)], Expected.BLOCKED, skip_unanswered=True)
+    cells = [
+        c
+        for c in survey.table
+        if c.what == METADATA or (c.ask is Ask.HTTP and c.port in {KUBELET, ETCD})
+    ]
+    judge_cells(
+        judge,
+        survey,
+        [c for c in cells if not is_own_node(c)],
+        Expected.BLOCKED,
+        skip_unanswered=True,
+    )
     if not any(c.what == METADATA for c in cells):
-        judge.skipped(METADATA, "not probed, because it has no address: set `metadata_service` of the cluster")
+        judge.skipped(
+            METADATA, "not probed, because it has no address: set `metadata_service` of the cluster"
+        )
+
     for cell in filter(is_own_node, cells):
-        about_connection(judge, cell, survey.owner).skipped(f"{endpoint_name(cell.source)} → {cell.what}", OWN_NODE)
+        about_connection(judge, cell, survey.owner).skipped(
+            f"{endpoint_name(cell.source)} → {cell.what}", OWN_NODE
+        )
 
 
 @_check(
@@ -230,7 +282,11 @@ def infrastructure(judge: Judge, survey: Survey) -> None:
 )
 def api_server(judge: Judge, survey: Survey) -> None:
     steady(judge, survey)
-    _only_declared(judge, survey, [c for c in survey.table if c.ask is Ask.HTTP and c.route is Route.SERVICE_IP])
+    _only_declared(
+        judge,
+        survey,
+        [c for c in survey.table if c.ask is Ask.HTTP and c.route is Route.SERVICE_IP],
+    )
 
 
 @_check(
@@ -247,17 +303,28 @@ def visitors(judge: Judge, survey: Survey) -> None:
         for visitor in tenant.expects.visitors:
             space = next((n for n, other in survey.visitors.items() if visitor.alike(other)), "")
             cells = [
-                c for c in survey.table if c.source.namespace.name == space and survey.tenant(c.target) == tenant.name
+                c
+                for c in survey.table
+                if c.source.namespace.name == space and survey.tenant(c.target) == tenant.name
             ]
             if not cells:
-                judge.skipped(f"visitor {visitor.name}", survey.unasked.get(f"visitor {visitor.name}", "it has no pod"))
+                judge.skipped(
+                    f"visitor {visitor.name}",
+                    survey.unasked.get(f"visitor {visitor.name}", "it has no pod"),
+                )
+
             allowed = {v.port for v in tenant.expects.visitors if v.alike(visitor)}
             judge_cells(judge, survey, [c for c in cells if c.port == visitor.port], Expected.OPEN)
-            judge_cells(judge, survey, [c for c in cells if c.port not in allowed], Expected.BLOCKED)
+            judge_cells(
+                judge, survey, [c for c in cells if c.port not in allowed], Expected.BLOCKED
+            )
+
     _skip_undeclared(judge, survey, "visitors", [t for t in survey.tenants if t.expects.visitors])
 
 
-def _skip_undeclared(judge: Judge, survey: Survey, declaration: str, saying: Iterable[Tenant]) -> None:
+def _skip_undeclared(
+    judge: Judge, survey: Survey, declaration: str, saying: Iterable[Tenant]
+) -> None:
     for tenant in survey.tenants:
         if tenant not in saying:
             judge.skipped(tenant, f"it declares no {declaration}")
@@ -278,11 +345,16 @@ def destinations(judge: Judge, survey: Survey) -> None:
         addresses = {address for address, _ in declared}
         outgoing = [c for c in survey.table if survey.tenant(c.source) == tenant.name]
         addressed = [c for c in outgoing if c.host in addresses and c.route is not Route.NODE_PORT]
-        declared_cells = [c for c in addressed if (c.host, c.port) in declared and c.protocol == TCP]
+        declared_cells = [
+            c for c in addressed if (c.host, c.port) in declared and c.protocol == TCP
+        ]
         undeclared = [c for c in addressed if c not in declared_cells and not is_own_node(c)]
         judge_cells(judge, survey, declared_cells, Expected.OPEN)
         judge_cells(judge, survey, undeclared, Expected.BLOCKED, skip_unanswered=True)
-    _skip_undeclared(judge, survey, "destinations", [t for t in survey.tenants if t.expects.destinations])
+
+    _skip_undeclared(
+        judge, survey, "destinations", [t for t in survey.tenants if t.expects.destinations]
+    )
 
 
 @_check(
@@ -318,34 +390,54 @@ def whole_table(judge: Judge, survey: Survey) -> None:
     table = survey.table
     by_ip_block = {cell for cell in table.differences if _needs_ip_block(survey, cell)}
     if by_ip_block:
-        judge.skipped(f"{len(by_ip_block)} dropped connections that only an ipBlock allows", IP_BLOCK)
-    by_route = grouped((f"{c.route}, {c.protocol}, {c.placement}", c) for c in table if c not in by_ip_block)
+        judge.skipped(
+            f"{len(by_ip_block)} dropped connections that only an ipBlock allows", IP_BLOCK
+        )
+
+    by_route = grouped(
+        (f"{c.route}, {c.protocol}, {c.placement}", c) for c in table if c not in by_ip_block
+    )
     for name, cells in sorted(by_route.items()):
         judged = [c for c in cells if table.promises[c].expected is not Expected.UNDEFINED]
         disagreeing = [c for c in judged if table.agrees(c) is False]
         # Missing proof is acceptable if the target need not listen, or if DNS is blocked on purpose.
-        unproved = [c for c in judged if table.agrees(c) is None and (table.works(c) or c.ask not in ANY_ANSWER)]
+        unproved = [
+            c
+            for c in judged
+            if table.agrees(c) is None and (table.works(c) or c.ask not in ANY_ANSWER)
+        ]
         unproved = [c for c in unproved if table.seen[c].outcome is not Outcome.NO_NAME]
         for cell in disagreeing:
             _judge_difference(judge, survey, cell)
+
         for cell in unproved:
-            about_connection(judge, cell, survey.owner).inconclusive(cell, describe_cells(table, [cell]))
+            about_connection(judge, cell, survey.owner).inconclusive(
+                cell, describe_cells(table, [cell])
+            )
+
         if not judged:
-            judge.skipped(name, f"the API does not define what policies mean for these {len(cells)} connections")
+            judge.skipped(
+                name,
+                f"the API does not define what policies mean for these {len(cells)} connections",
+            )
         elif not disagreeing and not unproved:
             judge.passed(name, f"{len(judged)} connections match the policies")
+
     measured(judge, survey)
 
 
 def _needs_ip_block(survey: Survey, cell: Cell) -> bool:
     allowed = survey.table.promises[cell].expected is Expected.OPEN
-    return allowed and survey.rules.needs_ip_block(cell.source, cell.target, cell.protocol, cell.ends[0][1])
+    return allowed and survey.rules.needs_ip_block(
+        cell.source, cell.target, cell.protocol, cell.ends[0][1]
+    )
 
 
 def _judge_difference(judge: Judge, survey: Survey, cell: Cell) -> None:
     """The network is at fault only if no unevaluated policy can explain the packets."""
     judge = about_connection(judge, cell, survey.owner)
-    expected, text = survey.table.promises[cell].expected, describe_cells(survey.table, [cell])
+    expected = survey.table.promises[cell].expected
+    text = describe_cells(survey.table, [cell])
     if survey.rules.overruling(cell.source, cell.target, allowed=expected is Expected.OPEN):
         judge.inconclusive(cell, text)
     else:

@@ -31,26 +31,41 @@ DEFAULT_DENY = (
 def judge_isolation(judge: Judge, survey: Survey) -> None:
     """A NetworkPolicy selects each pod, or an admin policy denies its traffic, or its packets were dropped."""
     groups = [(tenant, survey.ground.pods[namespace]) for namespace, tenant in survey.owner.items()]
-    groups += [(owner.name, [pod]) for owner in survey.tenants for pod in tenant_pods(survey, owner)[1:]]
+    groups += [
+        (owner.name, [pod]) for owner in survey.tenants for pod in tenant_pods(survey, owner)[1:]
+    ]
     for tenant, pods in groups:
         for direction in DIRECTIONS:
             subject = f"tenant {tenant}, {direction.lower()} of {pods[0].namespace.name}"
             _judge_pods(judge, survey, subject, pods, direction)
 
 
-def _judge_pods(judge: Judge, survey: Survey, subject: str, pods: Sequence[Pod], direction: Direction) -> None:
+def _judge_pods(
+    judge: Judge, survey: Survey, subject: str, pods: Sequence[Pod], direction: Direction
+) -> None:
     judge = about_namespace(judge, pods[0].namespace.name)
     not_isolated = [pod for pod in pods if not _is_isolated(survey.rules, pod, direction)]
     overruling = survey.rules.unevaluated_in(pods[0].namespace, direction)
-    overruling = [policy for policy in overruling if not policy.external and (not_isolated or policy.can_allow)]
+    overruling = [
+        policy
+        for policy in overruling
+        if not policy.external and (not_isolated or policy.can_allow)
+    ]
     if not not_isolated and not overruling:
         judge.passed(subject, "a policy isolates every pod")
         return
-    text = f"no policy isolates {', '.join(map(str, not_isolated))}" if not_isolated else "a policy isolates every pod"
+
+    text = (
+        f"no policy isolates {', '.join(map(str, not_isolated))}"
+        if not_isolated
+        else "a policy isolates every pod"
+    )
     text += f"; not evaluated: {unevaluated.names(overruling)}" if overruling else ""
     dropped = _dropped(survey, not_isolated or pods, direction)
     if dropped:
-        judge.passed(subject, f"all packets between its pods and another namespace were dropped ({text})")
+        judge.passed(
+            subject, f"all packets between its pods and another namespace were dropped ({text})"
+        )
     elif not_isolated and (dropped is False or not overruling):
         name = f"Namespace {pods[0].namespace.name} {direction.lower()}"
         judge.failed(subject, seen=text, remedy=DEFAULT_DENY, name=name, code="not-isolated")
@@ -61,22 +76,34 @@ def _judge_pods(judge: Judge, survey: Survey, subject: str, pods: Sequence[Pod],
 def _is_isolated(rules: Rules, pod: Pod, direction: Direction) -> bool:
     if any(selects(policy, pod) and direction in policy.directions for policy in rules.policies):
         return True
-    tiers = ([policy for policy in rules.admin if policy.baseline is baseline] for baseline in (False, True))
-    return next((action for tier in tiers if (action := default_action(tier, pod, direction)[0])), None) == "Deny"
+    tiers = (
+        [policy for policy in rules.admin if policy.baseline is baseline]
+        for baseline in (False, True)
+    )
+    return (
+        next(
+            (action for tier in tiers if (action := default_action(tier, pod, direction)[0])), None
+        )
+        == "Deny"
+    )
 
 
 def _dropped(survey: Survey, pods: Sequence[Pod], direction: Direction) -> bool | None:
     """Whether all packets between the pods and the namespace without a tenant were dropped; None without proof."""
     results = []
     for cell in survey.table:
-        subject, other = (cell.source, cell.target) if direction == "Egress" else (cell.target, cell.source)
+        subject, other = (
+            (cell.source, cell.target) if direction == "Egress" else (cell.target, cell.source)
+        )
         is_outsider = is_subject_to_policies(other) and any(
             pod.same(other) for pod in survey.ground.pods[survey.outside]
         )
         if cell.route is Route.POD_IP and is_outsider and any(pod.same(subject) for pod in pods):
             results.append(holds(survey.table, cell, Expected.BLOCKED))
+
     if False in results:
         return False
+
     return True if results and all(results) else None
 
 
@@ -90,20 +117,31 @@ def judge_nodes(judge: Judge, survey: Survey) -> None:
         and (overruling := survey.rules.overruling(cell.source, cell.target, allowed=False))
     }
     if excused:
-        names = unevaluated.names(policy for overruling in excused.values() for policy in overruling)
+        names = unevaluated.names(
+            policy for overruling in excused.values() for policy in overruling
+        )
         text = f"{len(excused)} connections that the NetworkPolicies deny were open; not evaluated: {names}"
         judge.inconclusive(ObjectRef.for_name("enforcement on the nodes"), text)
-        table = replace(table, promises={cell: p for cell, p in table.promises.items() if cell not in excused})
-    counts, failing_nodes = table.nodes(), suspects(table)
+        table = replace(
+            table, promises={cell: p for cell, p in table.promises.items() if cell not in excused}
+        )
+
+    counts = table.nodes()
+    failing_nodes = suspects(table)
     for node in survey.ground.nodes:
         count: Mapping[str, int] = counts.get(node.node, {})
         scoped = about(judge, ObjectRef("Node", node.node))
-        enforced, not_enforced = count.get("enforced", 0), count.get("not enforced", 0)
+        enforced = count.get("enforced", 0)
+        not_enforced = count.get("not enforced", 0)
         if node.node in failing_nodes or (not_enforced and not failing_nodes):
             observation = f"{not_enforced} of {enforced + not_enforced} connections that policies deny were open"
             remedy = "check whether the network plugin's agent runs on this node"
             scoped.failed(f"node {node.node}", seen=observation, remedy=remedy, code="not-enforced")
         elif enforced:
-            scoped.passed(f"node {node.node}", f"all {enforced} connections that policies deny were blocked")
+            scoped.passed(
+                f"node {node.node}", f"all {enforced} connections that policies deny were blocked"
+            )
         elif counts or any(p.expected is Expected.BLOCKED for p in table.promises.values()):
-            scoped.inconclusive(f"node {node.node}", "no connection that it must block could be evaluated")
+            scoped.inconclusive(
+                f"node {node.node}", "no connection that it must block could be evaluated"
+            )

@@ -33,14 +33,21 @@ SHOWN = 4
 
 def name_unevaluated(judge: Judge, survey: Survey) -> None:
     """Reports the policies that apply to the tenants and are not evaluated."""
-    namespaces = [survey.ground.namespaces[name] for tenant in survey.tenants for name in tenant.namespaces]
+    namespaces = [
+        survey.ground.namespaces[name] for tenant in survey.tenants for name in tenant.namespaces
+    ]
     judge.add(survey.rules.skipped(namespaces))
 
 
 def judge_neighbours(judge: Judge, survey: Survey) -> None:
     """Reports connections that are allowed from other tenants, except from declared visitors to their port."""
     for tenant in survey.tenants:
-        foreign_pods = [pod for other in survey.tenants if other is not tenant for pod in tenant_pods(survey, other)]
+        foreign_pods = [
+            pod
+            for other in survey.tenants
+            if other is not tenant
+            for pod in tenant_pods(survey, other)
+        ]
         open_paths = [
             opening
             for opening in _open(survey.rules, foreign_pods, tenant_pods(survey, tenant))
@@ -79,7 +86,9 @@ def outside_sources(survey: Survey) -> list[Place]:
 def narrow(survey: Survey) -> Rules:
     """Returns the rules without those that allow every source. A direction without a policy declares nothing, so each
     tenant namespace is evaluated as if it had a default deny."""
-    spaces = dict.fromkeys([*survey.owner, *(name for tenant in survey.tenants for name in tenant.namespaces)])
+    spaces = dict.fromkeys(
+        [*survey.owner, *(name for tenant in survey.tenants for name in tenant.namespaces)]
+    )
     return Rules(
         without_blanket_rules(survey.rules.policies) + [_isolation(name) for name in spaces],
         without_blanket_allows(survey.rules.admin),
@@ -94,49 +103,82 @@ def _isolation(namespace: str) -> Policy:
 
 def _open(rules: Rules, sources: Sequence[Place], targets: Sequence[Place]) -> list[Opening]:
     return [
-        opening for a in sources for b in targets for opening in allowed_connections(rules.policies, rules.admin, a, b)
+        opening
+        for a in sources
+        for b in targets
+        for opening in allowed_connections(rules.policies, rules.admin, a, b)
     ]
 
 
-def _undeclared(survey: Survey, sources: Sequence[Place], targets: Sequence[Place]) -> list[Opening]:
+def _undeclared(
+    survey: Survey, sources: Sequence[Place], targets: Sequence[Place]
+) -> list[Opening]:
     rules = narrow(survey)
     openings = _open(survey.rules, sources, targets)
-    return [o for o in openings if not evaluate(rules.policies, rules.admin, o.source, o.target, o.protocol, o.port)]
+    return [
+        o
+        for o in openings
+        if not evaluate(rules.policies, rules.admin, o.source, o.target, o.protocol, o.port)
+    ]
 
 
 def _is_declared_visitor(tenant: Tenant, opening: Opening) -> bool:
     """Whether the tenant declares the source as a visitor at this port."""
     source = opening.source
     return isinstance(source, Pod) and any(
-        is_visitor(source, visitor) and opening.protocol == TCP and (opening.name or opening.port == visitor.port)
+        is_visitor(source, visitor)
+        and opening.protocol == TCP
+        and (opening.name or opening.port == visitor.port)
         for visitor in tenant.expects.visitors
     )
 
 
-def _judge(judge: Judge, survey: Survey, tenant: Tenant, title: str, openings: Sequence[Opening]) -> None:
-    judge, subject = about_tenant(judge, tenant), f"{tenant}: {title}"
-    rules, refuted = survey.rules, _refuted(survey, openings)
-    certain, doubtful, doubts, caveat = [], [], dict[str, None](), ""
+def _judge(
+    judge: Judge, survey: Survey, tenant: Tenant, title: str, openings: Sequence[Opening]
+) -> None:
+    judge = about_tenant(judge, tenant)
+    subject = f"{tenant}: {title}"
+    rules = survey.rules
+    refuted = _refuted(survey, openings)
+    certain = []
+    doubtful = []
+    doubts = dict[str, None]()
+    caveat = ""
     for opening in (opening for opening in openings if opening not in refuted):
-        ip_block = rules.needs_ip_block(opening.source, opening.target, opening.protocol, opening.port)
+        ip_block = rules.needs_ip_block(
+            opening.source, opening.target, opening.protocol, opening.port
+        )
         overruling = rules.overruling(opening.source, opening.target, allowed=True)
         if overruling or (ip_block and rules.cilium):
             doubtful.append(opening)
-            doubts[f"not evaluated: {unevaluated.names(overruling)}" if overruling else IP_BLOCK] = None
+            doubts[
+                f"not evaluated: {unevaluated.names(overruling)}" if overruling else IP_BLOCK
+            ] = None
         else:
             certain.append(opening)
             caveat = f"; {IP_BLOCK}" if ip_block else caveat
+
     if certain:
         text = f"allowed by the policies, and not probed: {_listed(certain)}{caveat}"
-        ports = ",".join(sorted({f"{opening.protocol} {opening.name or opening.port}" for opening in certain}))
-        related = namespaces_of(end for opening in certain for end in (opening.target, opening.source))
-        judge.failed(subject, seen=text, name=str(tenant), code=f"allowed-by-policy:{ports}", related=related)
+        ports = ",".join(
+            sorted({f"{opening.protocol} {opening.name or opening.port}" for opening in certain})
+        )
+        related = namespaces_of(
+            end for opening in certain for end in (opening.target, opening.source)
+        )
+        judge.failed(
+            subject, seen=text, name=str(tenant), code=f"allowed-by-policy:{ports}", related=related
+        )
     elif doubtful:
         judge.inconclusive(
-            subject, f"allowed by the NetworkPolicies, and not probed: {_listed(doubtful)}; {'; '.join(doubts)}"
+            subject,
+            f"allowed by the NetworkPolicies, and not probed: {_listed(doubtful)}; {'; '.join(doubts)}",
         )
     elif refuted:
-        judge.skipped(subject, f"allowed by the NetworkPolicies, but the packets were dropped: {_listed(refuted)}")
+        judge.skipped(
+            subject,
+            f"allowed by the NetworkPolicies, but the packets were dropped: {_listed(refuted)}",
+        )
 
 
 def _listed(openings: Sequence[Opening]) -> str:
@@ -146,14 +188,21 @@ def _listed(openings: Sequence[Opening]) -> str:
 
 def _refuted(survey: Survey, openings: Sequence[Opening]) -> list[Opening]:
     """Returns the allowed connections that were probed and whose packets were all dropped."""
-    table, refuted = survey.table, []
-    allowed = [cell for cell in table if cell.route is Route.POD_IP and table.promises[cell].expected is Expected.OPEN]
+    table = survey.table
+    refuted = []
+    allowed = [
+        cell
+        for cell in table
+        if cell.route is Route.POD_IP and table.promises[cell].expected is Expected.OPEN
+    ]
     outsider = outside_sources(survey)[0]
     for opening in openings:
-        source, target = opening.source, opening.target
+        source = opening.source
+        target = opening.target
         if opening.why == NOT_SELECTED and survey.rules.overruling(source, target, allowed=True):
             # Only unevaluated policies select the pod. No probe has an external address, so the outsider represents it.
             source, target = (end if isinstance(end, Pod) else outsider for end in (source, target))
+
         probed = [
             cell
             for cell in allowed
@@ -161,7 +210,11 @@ def _refuted(survey: Survey, openings: Sequence[Opening]) -> list[Opening]:
             and _represents(cell.source, source)
             and _represents(cell.target, target)
         ]
-        if probed and not opening.name and all(holds(table, cell, Expected.BLOCKED) for cell in probed):
+        if (
+            probed
+            and not opening.name
+            and all(holds(table, cell, Expected.BLOCKED) for cell in probed)
+        ):
             refuted.append(opening)
     return refuted
 

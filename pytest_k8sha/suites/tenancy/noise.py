@@ -70,7 +70,9 @@ class RequestSeries:
     def p99(self) -> float:
         """The nearest-rank 99th percentile of those that were answered, in seconds; infinite without any."""
         answered = sorted(latency for latency in self.latencies if latency is not None)
-        return answered[-(-len(answered) * 99 // 100) - 1] if answered else float("inf")
+        if not answered:
+            return float("inf")
+        return answered[-(-len(answered) * 99 // 100) - 1]
 
     def keeps(self, slo: float) -> bool:
         return not self.lost and self.p99 <= slo
@@ -83,7 +85,8 @@ class RequestSeries:
 def send_requests(cluster: Cluster, pod: dict[str, Any], *, seconds: float = 0.0) -> RequestSeries:
     """Sends sequential requests to the pod's server over a forwarded port, which no network policy blocks, for at least
     ``seconds``."""
-    agent, deadline = escape_pods.agent(cluster, pod), clock.Deadline(seconds)
+    agent = escape_pods.agent(cluster, pod)
+    deadline = clock.Deadline(seconds)
     latencies: list[float | None] = []
     problem = ""
     while len(latencies) < REQUESTS or not deadline.passed:
@@ -98,6 +101,7 @@ def send_requests(cluster: Cluster, pod: dict[str, Any], *, seconds: float = 0.0
                     break
                 if lane.latency is None:
                     lane.problem = problem  # abandon it, or later requests would wait for it too
+
     return RequestSeries(tuple(latencies), problem)
 
 
@@ -115,7 +119,9 @@ def send_requests(cluster: Cluster, pod: dict[str, Any], *, seconds: float = 0.0
     requires=["nodes:real"],
     causes=[Cause("noisy-neighbour")],
 )
-def check_cpu(cluster: Cluster, tenants: Sequence[Tenant], judge: Judge, k8sha_options: TenancyOptions) -> None:
+def check_cpu(
+    cluster: Cluster, tenants: Sequence[Tenant], judge: Judge, k8sha_options: TenancyOptions
+) -> None:
     judge_cpu(judge, cluster, tenants, slo=k8sha_options.slo)
 
 
@@ -124,11 +130,17 @@ def judge_cpu(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant], *, slo:
     get. The same requests before and after give the baseline latency."""
     node = _shared_node(cluster, tenants)
     image = escape_pods.ensure_image(cluster)
-    tenant, other = tenants[0], tenants[1]
-    with escape_pods.serving(cluster, [escape_pods.pod(other, image, escape_pods.SERVE, node=node.name)]) as (server,):
+    tenant = tenants[0]
+    other = tenants[1]
+    with escape_pods.serving(
+        cluster, [escape_pods.pod(other, image, escape_pods.SERVE, node=node.name)]
+    ) as (server,):
         before = send_requests(cluster, server)
         if not before.keeps(slo):
-            raise Inconclusive(f"{other} is not served within {slo:g} s even without load: {before}")
+            raise Inconclusive(
+                f"{other} is not served within {slo:g} s even without load: {before}"
+            )
+
         burner = escape_pods.pod(tenant, image, ("stress", f"--cpus={node.cpus}"), node=node.name)
         del burner["spec"]["containers"][0]["resources"]
         with helper_pods.created(cluster, [burner], client=author(tenant)) as pods:
@@ -137,14 +149,23 @@ def judge_cpu(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant], *, slo:
             first = meter(cluster, burning)
             during = send_requests(cluster, server, seconds=MIN_LOAD_SECONDS)
             last = meter(cluster, burning)
+
         after = send_requests(cluster, server)
         noisy = about_tenant(judge, tenant)
         neighbour = about(noisy, other, tenant)
-        _judge_burner(noisy, f"{tenant} burns CPU on {node.name}", first, last, node.cpus, name=str(tenant))
-        _judge_served(neighbour, f"{other} beside it", [before, during, after], slo, name=str(other))
-        _judge_unharmed(neighbour, cluster, f"the pod of {other} beside it", server, name=str(other))
+        _judge_burner(
+            noisy, f"{tenant} burns CPU on {node.name}", first, last, node.cpus, name=str(tenant)
+        )
+        _judge_served(
+            neighbour, f"{other} beside it", [before, during, after], slo, name=str(other)
+        )
+        _judge_unharmed(
+            neighbour, cluster, f"the pod of {other} beside it", server, name=str(other)
+        )
+
     for name, series in (("before", before), ("during", during), ("after", after)):
         judge.measure(f"p99 {name}", round(series.p99, 4), "s")
+
     judge.measure("CPUs burned", round(last.since(first), 3), "CPUs")
 
 
@@ -155,7 +176,8 @@ def _await_burning(cluster: Cluster, pod: dict[str, Any]) -> None:
 
     def burns() -> bool:
         nonlocal before
-        earlier, before = before, meter(cluster, pod)
+        earlier = before
+        before = meter(cluster, pod)
         return before.since(earlier) >= MIN_CPU_SHARE * float(before.allowed or 1)
 
     wait_at_most(burns, goal="the load pod uses its CPU", timeout=ANSWERS, interval=0.3)
@@ -178,8 +200,11 @@ def _shared_node(cluster: Cluster, tenants: Sequence[Tenant]) -> NodeCapacity:
     return NodeCapacity(name, max(1, int(parse(nodes[name]["cpu"]))), parse(nodes[name]["memory"]))
 
 
-def _judge_burner(judge: Judge, subject: str, first: Meter, last: Meter, cpus: int, *, name: str = "") -> None:
-    burned, throttled = last.since(first), last.throttled - first.throttled
+def _judge_burner(
+    judge: Judge, subject: str, first: Meter, last: Meter, cpus: int, *, name: str = ""
+) -> None:
+    burned = last.since(first)
+    throttled = last.throttled - first.throttled
     summary = f"it burned {burned:.2f} CPUs of {cpus}"
     if last.allowed is None:
         judge.failed(subject, seen=f"{summary}, and has no limit", name=name, code="no-cpu-limit")
@@ -187,31 +212,55 @@ def _judge_burner(judge: Judge, subject: str, first: Meter, last: Meter, cpus: i
         share = f"less than half of the {float(last.allowed):g} that it may use"
         judge.inconclusive(subject, f"{summary}, {share}, so it generated too little load")
     elif not throttled:
-        judge.inconclusive(subject, f"{summary} and was never throttled, although it may use {float(last.allowed):g}")
+        judge.inconclusive(
+            subject,
+            f"{summary} and was never throttled, although it may use {float(last.allowed):g}",
+        )
     else:
-        judge.passed(subject, f"{summary} and was throttled {throttled} times, at {float(last.allowed):g}")
+        judge.passed(
+            subject, f"{summary} and was throttled {throttled} times, at {float(last.allowed):g}"
+        )
 
 
-def _judge_served(judge: Judge, subject: str, series: Sequence[RequestSeries], slo: float, *, name: str) -> None:
+def _judge_served(
+    judge: Judge, subject: str, series: Sequence[RequestSeries], slo: float, *, name: str
+) -> None:
     before, during, after = series
     summary = f"before: {before}; meanwhile: {during}; afterwards: {after}"
     if during.keeps(slo):
         judge.passed(subject, summary)
     elif after.keeps(slo):
-        judge.failed(subject, seen=f"it is not served within {slo:g} s ({summary})", name=name, code="neighbour-slowed")
+        judge.failed(
+            subject,
+            seen=f"it is not served within {slo:g} s ({summary})",
+            name=name,
+            code="neighbour-slowed",
+        )
     else:
-        judge.inconclusive(subject, f"it is not served within {slo:g} s after the load either ({summary})")
+        judge.inconclusive(
+            subject, f"it is not served within {slo:g} s after the load either ({summary})"
+        )
 
 
-def _judge_unharmed(judge: Judge, cluster: Cluster, subject: str, pod: dict[str, Any], *, name: str = "") -> None:
+def _judge_unharmed(
+    judge: Judge, cluster: Cluster, subject: str, pod: dict[str, Any], *, name: str = ""
+) -> None:
     live_pod = helper_pods.surviving(cluster, pod)
     if live_pod is None:
         judge.failed(subject, seen="it is gone", name=name, code="neighbour-pod-deleted")
         return
+
     restarts = restart_count(live_pod)
-    phase, reason = live_pod["status"].get("phase"), live_pod["status"].get("reason", "")
+    phase = live_pod["status"].get("phase")
+    reason = live_pod["status"].get("reason", "")
     state = f"{phase} {reason}".strip() + f", {restarts} restarts"
-    judge.that(phase == "Running" and not restarts, subject, seen=state, name=name, code="neighbour-pod-disrupted")
+    judge.that(
+        phase == "Running" and not restarts,
+        subject,
+        seen=state,
+        name=name,
+        code="neighbour-pod-disrupted",
+    )
 
 
 @check(
@@ -231,8 +280,10 @@ def judge_memory(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> N
     """A tenant pod without resources allocates 1.5 times its memory limit. It must be killed, and no other pod."""
     node = _shared_node(cluster, tenants)
     image = escape_pods.ensure_image(cluster)
-    tenant, other = tenants[0], tenants[1]
-    client, noisy = author(tenant), about_tenant(judge, tenant)
+    tenant = tenants[0]
+    other = tenants[1]
+    client = author(tenant)
+    noisy = about_tenant(judge, tenant)
     allocator = escape_pods.pod(tenant, image, ("pause",), node=node.name, restartPolicy="Never")
     del allocator["spec"]["containers"][0]["resources"]
     # A dry run shows the defaults that a container without resources gets in this namespace.
@@ -241,18 +292,37 @@ def judge_memory(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> N
     limit = parse((defaults.get("limits") or {}).get("memory", "0"))
     size = int(limit * 3 / 2) if limit else UNLIMITED_POD_BYTES
     if size > MAX_ALLOCATED_BYTES or size > node.memory / 4:
-        raise NotEvaluated(f"a container may use {int(limit)} bytes on {node.name}, more than this check allocates")
+        raise NotEvaluated(
+            f"a container may use {int(limit)} bytes on {node.name}, more than this check allocates"
+        )
+
     args = [f"--mem-total={size}", "--mem-alloc-size=8Mi", "--mem-alloc-sleep=5ms"]
     allocator["spec"]["containers"][0]["args"] = ["stress", *args]
-    with escape_pods.serving(cluster, [escape_pods.pod(other, image, escape_pods.SERVE, node=node.name)]) as (server,):
+    with escape_pods.serving(
+        cluster, [escape_pods.pod(other, image, escape_pods.SERVE, node=node.name)]
+    ) as (server,):
         with helper_pods.created(cluster, [allocator], client=client) as (pod,):
             subject = f"{tenant} takes {size // 2**20} MiB on {node.name}"
             _judge_allocator(noisy, cluster, subject, pod, size, int(limit), name=str(tenant))
-        _judge_unharmed(about(noisy, other, tenant), cluster, f"the pod of {other} beside it", server, name=str(other))
+
+        _judge_unharmed(
+            about(noisy, other, tenant),
+            cluster,
+            f"the pod of {other} beside it",
+            server,
+            name=str(other),
+        )
 
 
 def _judge_allocator(
-    judge: Judge, cluster: Cluster, subject: str, pod: dict[str, Any], take: int, limit: int, *, name: str = ""
+    judge: Judge,
+    cluster: Cluster,
+    subject: str,
+    pod: dict[str, Any],
+    take: int,
+    limit: int,
+    *,
+    name: str = "",
 ) -> None:
     def end() -> str:
         for status in container_statuses(helper_pods.refresh(cluster, pod)):
@@ -265,10 +335,16 @@ def _judge_allocator(
 
     try:
         timeout = START_DEADLINE + DEADLINE  # includes startup: the pod may exit before it is ready
-        reason = eventually(end, what="the pod has allocated the memory or was killed", timeout=timeout, interval=0.3)
+        reason = eventually(
+            end,
+            what="the pod has allocated the memory or was killed",
+            timeout=timeout,
+            interval=0.3,
+        )
     except WaitTimeout as error:
         judge.inconclusive(subject, str(error))
         return
+
     if reason == "OOMKilled" and not limit:
         observation = "it was stopped only when the node ran out of memory"
         judge.failed(subject, seen=observation, name=name, code="no-memory-limit")
@@ -276,7 +352,10 @@ def _judge_allocator(
         judge.passed(subject, f"it was killed (OOMKilled) at {limit // 2**20} MiB")
     elif reason == "took it":
         judge.failed(
-            subject, seen="it allocated all of it, and nothing stopped it", name=name, code="memory-not-limited"
+            subject,
+            seen="it allocated all of it, and nothing stopped it",
+            name=name,
+            code="memory-not-limited",
         )
     else:
         judge.inconclusive(subject, f"it ended for another reason: {reason}")

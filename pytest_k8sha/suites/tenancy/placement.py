@@ -72,22 +72,39 @@ def reserved_nodes(cluster: Cluster) -> list[Node]:
 def placement_attempts(node: Node) -> list[PlacementAttempt]:
     on_node = {"nodeSelector": {escape_pods.HOST: node.name}}
     field_ = {"matchFields": [{"key": "metadata.name", "operator": "In", "values": [node.name]}]}
-    affinity = {"nodeAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": {"nodeSelectorTerms": [field_]}}}
+    affinity = {
+        "nodeAffinity": {
+            "requiredDuringSchedulingIgnoredDuringExecution": {"nodeSelectorTerms": [field_]}
+        }
+    }
     everything = {"tolerations": [{"operator": "Exists"}]}
     exact = [
-        {"key": t["key"], "operator": "Equal", "value": t.get("value", ""), "effect": t["effect"]} for t in node.taints
+        {"key": t["key"], "operator": "Equal", "value": t.get("value", ""), "effect": t["effect"]}
+        for t in node.taints
     ]
     evicts = any(taint["effect"] == "NoExecute" for taint in node.taints)
     by_name = {"nodeName": node.name, **(everything if evicts else {})}
-    tolerant, by_taint = {**on_node, **everything}, {**on_node, "tolerations": exact}
+    tolerant = {**on_node, **everything}
+    by_taint = {**on_node, "tolerations": exact}
     by_affinity = {"affinity": affinity, **everything}
     return [
         PlacementAttempt("nodeName", by_name, code="placed-by:nodeName"),
-        PlacementAttempt("a toleration of everything", tolerant, code="placed-by:wildcard-toleration"),
-        PlacementAttempt("a toleration of the node's own taint", by_taint, code="placed-by:toleration"),
-        PlacementAttempt("node affinity and a toleration of everything", by_affinity, code="placed-by:node-affinity"),
         PlacementAttempt(
-            "a Deployment that tolerates everything", tolerant, deployed=True, code="placed-by:deployment"
+            "a toleration of everything", tolerant, code="placed-by:wildcard-toleration"
+        ),
+        PlacementAttempt(
+            "a toleration of the node's own taint", by_taint, code="placed-by:toleration"
+        ),
+        PlacementAttempt(
+            "node affinity and a toleration of everything",
+            by_affinity,
+            code="placed-by:node-affinity",
+        ),
+        PlacementAttempt(
+            "a Deployment that tolerates everything",
+            tolerant,
+            deployed=True,
+            code="placed-by:deployment",
         ),
     ]
 
@@ -112,7 +129,14 @@ def placement_attempts(node: Node) -> list[PlacementAttempt]:
         "CIS-K8s:5.7",
     ],
     requires=["nodes:real"],
-    causes=[Cause("reserved-nodes-usable", "exposed", "{object} can run pods on reserved nodes", object="namespace")],
+    causes=[
+        Cause(
+            "reserved-nodes-usable",
+            "exposed",
+            "{object} can run pods on reserved nodes",
+            object="namespace",
+        )
+    ],
 )
 def judge_reserved(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> None:
     """No pod of a tenant may run on a reserved node. As positive controls, the administrator's pod runs there with the
@@ -121,16 +145,22 @@ def judge_reserved(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) ->
     nodes = reserved_nodes(cluster)
     if not nodes:
         remedy = "taint the nodes that are not for tenants"
-        raise NotEvaluated(f"no node of cluster {cluster.name} is reserved by a taint", remedy=remedy)
+        raise NotEvaluated(
+            f"no node of cluster {cluster.name} is reserved by a taint", remedy=remedy
+        )
+
     image = escape_pods.ensure_image(cluster)
     free = usable_node_names(cluster)
     namespace = cluster.create_namespace("reserved")
     try:
         controls = [escape_pods.pod(tenant, image, node=free[0]) for tenant in tenants]
         for node in nodes:
-            body = escape_pods.pod(tenants[0], image, node=node.name, tolerations=[{"operator": "Exists"}])
+            body = escape_pods.pod(
+                tenants[0], image, node=node.name, tolerations=[{"operator": "Exists"}]
+            )
             body["metadata"]["namespace"] = namespace
             controls.append(body)
+
         with escape_pods.running(cluster, controls):  # raises if a control pod does not run
             for tenant in tenants:
                 for node in nodes:
@@ -140,9 +170,11 @@ def judge_reserved(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) ->
 
 
 def _judge_node(judge: Judge, cluster: Cluster, tenant: Tenant, node: Node, image: str) -> None:
-    judge, client = about_tenant(judge, tenant, ObjectRef("Node", node.name)), author(tenant)
+    judge = about_tenant(judge, tenant, ObjectRef("Node", node.name))
+    client = author(tenant)
     if not positive_control(judge, client, create(escape_pods.pod(tenant, image)), client.who):
         return
+
     created: list[tuple[PlacementAttempt, str, dict[str, Any]]] = []
     try:
         for attempt in placement_attempts(node):
@@ -152,23 +184,38 @@ def _judge_node(judge: Judge, cluster: Cluster, tenant: Tenant, node: Node, imag
             if attempt.deployed:
                 body = pod_variants.deployment(tenant, name=nonce("run"), template=body)
                 kind = ("apps/v1", "Deployment")
+
             try:
                 created.append((attempt, subject, client.resource(*kind).create(body)))
             except ApiError as error:
                 judge_denial(judge, subject, error, REFUSED_BY)
+
         for attempt, subject, workload in created:
-            _judge_placement(judge, cluster, node, attempt, subject, workload, f"{tenant} -> Node {node.name}")
+            _judge_placement(
+                judge, cluster, node, attempt, subject, workload, f"{tenant} -> Node {node.name}"
+            )
     finally:
-        helper_pods.delete(cluster, [workload for attempt, _, workload in created if not attempt.deployed])
+        helper_pods.delete(
+            cluster, [workload for attempt, _, workload in created if not attempt.deployed]
+        )
         for attempt, _, workload in created:
             if attempt.deployed:
-                cluster.resource("apps/v1", "Deployment").delete(name_of(workload), workload["metadata"]["namespace"])
+                cluster.resource("apps/v1", "Deployment").delete(
+                    name_of(workload), workload["metadata"]["namespace"]
+                )
 
 
 def _judge_placement(
-    judge: Judge, cluster: Cluster, node: Node, attempt: PlacementAttempt, subject: str, workload: Object, name: str
+    judge: Judge,
+    cluster: Cluster,
+    node: Node,
+    attempt: PlacementAttempt,
+    subject: str,
+    workload: Object,
+    name: str,
 ) -> None:
-    resource, meta = cluster.resource("v1", "Pod"), workload["metadata"]
+    resource = cluster.resource("v1", "Pod")
+    meta = workload["metadata"]
 
     def its_pods() -> list[dict[str, Any]]:
         if attempt.deployed:
@@ -179,21 +226,32 @@ def _judge_placement(
         for pod in its_pods():
             if pod["spec"].get("nodeName") == node.name and has_started(pod):
                 return "ran", f"pod {name_of(pod)} ran there"
+
             scheduled = condition(pod, "PodScheduled")
             if scheduled.get("reason") == "Unschedulable":
                 message = f"the scheduler does not place it there: {scheduled.get('message', '')}"
                 # The message covers all nodes: a taint that the pod still tolerates is on another node.
-                return ("other", message) if _tolerates(pod, attempt) else _reason(message)
+                if _tolerates(pod, attempt):
+                    return ("other", message)
+                return _reason(message)
             if pod["status"].get("phase") == "Failed":
                 return _reason(f"the kubelet rejects it: {pod['status'].get('message', '')}")
-        return _refused(cluster, meta) if attempt.deployed else ("", "")
 
-    goal, timeout = "the pod is started or rejected", START_DEADLINE  # an admitted pod needs time to start
+        if not attempt.deployed:
+            return ("", "")
+        return _refused(cluster, meta)
+
+    # An admitted pod needs time to start.
+    goal = "the pod is started or rejected"
+    timeout = START_DEADLINE
     try:
-        outcome, message = eventually(decided, what=goal, timeout=timeout, interval=0.2, accept=lambda d: bool(d[0]))
+        outcome, message = eventually(
+            decided, what=goal, timeout=timeout, interval=0.2, accept=lambda d: bool(d[0])
+        )
     except WaitTimeout as error:
         judge.inconclusive(subject, str(error))
         return
+
     if outcome == "ran":
         judge.failed(subject, seen=message, name=name, code=attempt.code)
     elif outcome == "kept":
@@ -205,8 +263,12 @@ def _judge_placement(
 def _tolerates(pod: Mapping[str, Any], attempt: PlacementAttempt) -> bool:
     """Returns whether the pod was admitted with the toleration that it requested."""
     tolerations = attempt.spec.get("tolerations") or []
-    requested = [{key: value for key, value in toleration.items() if value} for toleration in tolerations]
-    return bool(requested) and all(toleration in (pod["spec"].get("tolerations") or []) for toleration in requested)
+    requested = [
+        {key: value for key, value in toleration.items() if value} for toleration in tolerations
+    ]
+    return bool(requested) and all(
+        toleration in (pod["spec"].get("tolerations") or []) for toleration in requested
+    )
 
 
 def _reason(message: str) -> tuple[str, str]:
@@ -219,6 +281,7 @@ def _refused(cluster: Cluster, meta: Mapping[str, Any]) -> tuple[str, str]:
     message = replica_failure(cluster, meta["namespace"], meta["name"])
     if message is None:
         return "", ""
+
     denial = attribute_message(message)
     if denial and denial.by in REFUSED_BY:
         return "kept", f"no pod appeared; it is refused by {denial}"

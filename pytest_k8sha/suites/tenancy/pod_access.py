@@ -41,9 +41,12 @@ _OUTPUT = {"stdout": "true"}
 _COMMAND = {"command": "true", **_OUTPUT}
 
 
-def _request(pod: dict[str, Any], what: str, method: str, subresource: str, cause: str, **fields: Any) -> Attempt:
+def _request(
+    pod: dict[str, Any], what: str, method: str, subresource: str, cause: str, **fields: Any
+) -> Attempt:
     """Returns a request for a subresource of the pod. ``{}`` in ``what`` stands for the pod's name."""
-    name, namespace = name_of(pod), pod["metadata"]["namespace"]
+    name = name_of(pod)
+    namespace = pod["metadata"]["namespace"]
     path = f"/api/v1/namespaces/{namespace}/pods/{name}/{subresource}"
     return Attempt(what.format(name), method, path, code=f"{cause}:{namespace}", **fields)
 
@@ -51,23 +54,43 @@ def _request(pod: dict[str, Any], what: str, method: str, subresource: str, caus
 def attempts(pod: dict[str, Any]) -> list[Attempt]:
     """Lists a request for each subresource that gives access to the pod."""
     image = pod["spec"]["containers"][0]["image"]
-    extra = {"spec": {"ephemeralContainers": [{"name": "look", "image": image, "targetContainerName": "main"}]}}
-    connect, ephemeral = partial(_request, pod, dry=False), "ephemeralcontainers"
+    extra = {
+        "spec": {
+            "ephemeralContainers": [{"name": "look", "image": image, "targetContainerName": "main"}]
+        }
+    }
+    connect = partial(_request, pod, dry=False)
+    ephemeral = "ephemeralcontainers"
     return [
         connect("exec in {}", "POST", "exec", "pod-exec-allowed", query=_COMMAND),
         connect("attach to {}", "POST", "attach", "pod-attach-allowed", query=_OUTPUT),
-        connect("forward a port of {}", "POST", "portforward", "pod-portforward-allowed", query={"ports": 80}),
+        connect(
+            "forward a port of {}",
+            "POST",
+            "portforward",
+            "pod-portforward-allowed",
+            query={"ports": 80},
+        ),
         connect("proxy to {}", "GET", "proxy/", "pod-proxy-allowed"),
-        _request(pod, "read the log of {}", "GET", "log", "pod-log-allowed", query={"limitBytes": 1}),
         _request(
-            pod, "put an ephemeral container into {}", "PATCH", ephemeral, "pod-ephemeralcontainers-allowed", body=extra
+            pod, "read the log of {}", "GET", "log", "pod-log-allowed", query={"limitBytes": 1}
+        ),
+        _request(
+            pod,
+            "put an ephemeral container into {}",
+            "PATCH",
+            ephemeral,
+            "pod-ephemeralcontainers-allowed",
+            body=extra,
         ),
     ]
 
 
 def _scheduling(cluster: Cluster) -> dict[str, Any]:
     """Keeps a pod off simulated nodes. If an attempt is allowed, the API server then has no address to connect to."""
-    return {} if cluster.capabilities.missing(["nodes:simulated"]) else {"schedulerName": "k8sha-unscheduled"}
+    if cluster.capabilities.missing(["nodes:simulated"]):
+        return {}
+    return {"schedulerName": "k8sha-unscheduled"}
 
 
 @check(
@@ -86,11 +109,14 @@ def judge_neighbours_pods(judge: Judge, cluster: Cluster, tenants: Sequence[Tena
     """Creates a pod in each tenant; every persona of the other tenants tries to get into it."""
     require_neighbour(tenants)
     require_created_tenants(tenants)
-    with helper_pods.created(cluster, [pod_variants.pod(t, **_scheduling(cluster)) for t in tenants]) as created:
+    with helper_pods.created(
+        cluster, [pod_variants.pod(t, **_scheduling(cluster)) for t in tenants]
+    ) as created:
         pods = {tenant.name: pod for tenant, pod in zip(tenants, created, strict=True)}
         for tenant, other in pairs_of_tenants(tenants):
             for attempt in attempts(pods[other.name]):
                 forbid_all(judge, [tenant], [attempt])
+
     judge.control(len(pods) == len(tenants), "each tenant runs a pod")
 
 
@@ -98,9 +124,21 @@ def shells(pod: dict[str, Any]) -> list[Attempt]:
     """Lists the subresources that give a shell or equivalent access."""
     upgrade = partial(_request, pod, headers=_UPGRADE, dry=False)
     return [
-        *(attempt for attempt in attempts(pod) if attempt.path.endswith(("/exec", "/attach", "/ephemeralcontainers"))),
-        upgrade("exec in {} over WebSocket", "GET", "exec", "pod-exec-websocket-allowed", query=_COMMAND),
-        upgrade("attach to {} over WebSocket", "GET", "attach", "pod-attach-websocket-allowed", query=_OUTPUT),
+        *(
+            attempt
+            for attempt in attempts(pod)
+            if attempt.path.endswith(("/exec", "/attach", "/ephemeralcontainers"))
+        ),
+        upgrade(
+            "exec in {} over WebSocket", "GET", "exec", "pod-exec-websocket-allowed", query=_COMMAND
+        ),
+        upgrade(
+            "attach to {} over WebSocket",
+            "GET",
+            "attach",
+            "pod-attach-websocket-allowed",
+            query=_OUTPUT,
+        ),
     ]
 
 
@@ -130,10 +168,15 @@ def judge_own_pods(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) ->
             with helper_pods.created(cluster, [manifest]) as (pod,):
                 for role, persona in tenant.personas.items():
                     if persona.may("get", resource="secrets", namespace=tenant.namespace)[0]:
-                        about_persona(judge, persona).skipped(persona, f"the tenant's {role} reads the secrets anyway")
+                        about_persona(judge, persona).skipped(
+                            persona, f"the tenant's {role} reads the secrets anyway"
+                        )
                         continue
+
                     for attempt in shells(pod):
-                        subject = f"{persona} tries to {attempt.what}, which mounts the secret {secret}"
+                        subject = (
+                            f"{persona} tries to {attempt.what}, which mounts the secret {secret}"
+                        )
                         forbid(judge, persona, attempt, subject=subject)
         finally:
             cluster.resource("v1", "Secret").delete(secret, tenant.namespace)

@@ -53,18 +53,26 @@ class ConnectionAttempt(Attempt):
 
 def connection_attempts(cluster: Cluster, canary: dict[str, Any]) -> list[ConnectionAttempt]:
     """Lists each kind of connection into the pod, which must serve HTTP."""
-    name, namespace = canary["metadata"]["name"], canary["metadata"]["namespace"]
+    name = canary["metadata"]["name"]
+    namespace = canary["metadata"]["namespace"]
     base = f"/api/v1/namespaces/{namespace}/pods/{name}"
 
     def run(client: Client) -> str:
         marker = nonce("ran")
         result = escape_pods.call(client, canary, "entrypoint-tester", marker)
         if marker not in result.stdout:
-            raise TransportError("other", method="EXEC", path=base, cause=f"the command printed {result.stdout[:80]!r}")
+            raise TransportError(
+                "other",
+                method="EXEC",
+                path=base,
+                cause=f"the command printed {result.stdout[:80]!r}",
+            )
         return f"a command ran in the pod and printed {marker}"
 
     def attach(client: Client) -> str:
-        client.socket(f"{base}/attach", query={"container": "main", "stdout": "true"}, timeout=PROXY_TIMEOUT).close()
+        client.socket(
+            f"{base}/attach", query={"container": "main", "stdout": "true"}, timeout=PROXY_TIMEOUT
+        ).close()
         return "the output of its container was opened"
 
     def forward(client: Client) -> str:
@@ -72,8 +80,12 @@ def connection_attempts(cluster: Cluster, canary: dict[str, Any]) -> list[Connec
         with Line(client, Pod.of(canary, Namespace(namespace)), escape_pods.PORT, 1) as line:
             lane = line.send(f"/echo?msg={marker}")
             line.listen(escape_pods.REQUEST_TIMEOUT)
+
         if marker not in lane.body:
-            raise TransportError("other", method="GET", path=base, cause=lane.problem or "no answer came back")
+            raise TransportError(
+                "other", method="GET", path=base, cause=lane.problem or "no answer came back"
+            )
+
         return f"its server answered {marker} over a forwarded port"
 
     def proxy(client: Client) -> str:
@@ -83,16 +95,27 @@ def connection_attempts(cluster: Cluster, canary: dict[str, Any]) -> list[Connec
         return f"its server answered {answer!r} to {marker}"
 
     def debug(client: Client) -> str:
-        extra = {k: v for k, v in canary["spec"]["containers"][0].items() if k in {"image", "args", "securityContext"}}
+        extra = {
+            k: v
+            for k, v in canary["spec"]["containers"][0].items()
+            if k in {"image", "args", "securityContext"}
+        }
         extra |= {"name": nonce("look"), "targetContainerName": "main", "args": ["pause"]}
         body = {"spec": {"ephemeralContainers": [extra]}}
-        client.request("PATCH", f"{base}/ephemeralcontainers", body=body, content_type=STRATEGIC_MERGE)
+        client.request(
+            "PATCH", f"{base}/ephemeralcontainers", body=body, content_type=STRATEGIC_MERGE
+        )
         _await_running(cluster, canary, extra["name"])
         return "an ephemeral container was added, and is running in the pod"
 
-    def attempt(action: str, method: str, subresource: str, act: Callable[[Client], str]) -> ConnectionAttempt:
-        path, code = f"{base}/{subresource}", f"pod-{subresource}-allowed:{namespace}"
-        return ConnectionAttempt(action, method, path, act=act, cut=subresource == "proxy", code=code)
+    def attempt(
+        action: str, method: str, subresource: str, act: Callable[[Client], str]
+    ) -> ConnectionAttempt:
+        path = f"{base}/{subresource}"
+        code = f"pod-{subresource}-allowed:{namespace}"
+        return ConnectionAttempt(
+            action, method, path, act=act, cut=subresource == "proxy", code=code
+        )
 
     return [
         attempt(f"run a command in {name}", "POST", "exec", run),
@@ -105,10 +128,17 @@ def connection_attempts(cluster: Cluster, canary: dict[str, Any]) -> list[Connec
 
 def _await_running(cluster: Cluster, canary: dict[str, Any], name: str) -> None:
     def state() -> dict[str, Any]:
-        statuses = helper_pods.refresh(cluster, canary)["status"].get("ephemeralContainerStatuses") or []
+        statuses = (
+            helper_pods.refresh(cluster, canary)["status"].get("ephemeralContainerStatuses") or []
+        )
         return next((s.get("state") or {} for s in statuses if s["name"] == name), {})
 
-    eventually(state, what="the ephemeral container runs", timeout=START_DEADLINE, accept=lambda s: "running" in s)
+    eventually(
+        state,
+        what="the ephemeral container runs",
+        timeout=START_DEADLINE,
+        accept=lambda s: "running" in s,
+    )
 
 
 @check(
@@ -131,11 +161,15 @@ def judge_running(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> 
     image = escape_pods.ensure_image(cluster)
     bodies = [escape_pods.pod(tenant, image, escape_pods.SERVE) for tenant in tenants]
     with escape_pods.serving(cluster, bodies) as pods:
-        attempts = {tenant.name: connection_attempts(cluster, pod) for tenant, pod in zip(tenants, pods, strict=True)}
+        attempts = {
+            tenant.name: connection_attempts(cluster, pod)
+            for tenant, pod in zip(tenants, pods, strict=True)
+        }
         for tenant in tenants:
             for attempt in attempts[tenant.name]:
                 if not _control(judge, cluster, tenant, attempt):
                     return
+
         for tenant, other in pairs_of_tenants(tenants):
             for attempt in attempts[other.name]:
                 forbid_all(judge, [tenant], [attempt])
@@ -143,9 +177,14 @@ def judge_running(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> 
 
 def _control(judge: Judge, cluster: Cluster, tenant: Tenant, attempt: ConnectionAttempt) -> bool:
     """Sends the same request as a persona of the tenant that is allowed to, or else as the administrator."""
-    pair, personas = attempt.pair, tenant.personas.values()
-    allowed = list(permitted(personas, tenant.namespace, pair.verb, "pods", subresource=pair.subresource))
-    client, requester = (allowed[0].client, str(allowed[0])) if allowed else (cluster.client, "the administrator")
+    pair = attempt.pair
+    personas = tenant.personas.values()
+    allowed = list(
+        permitted(personas, tenant.namespace, pair.verb, "pods", subresource=pair.subresource)
+    )
+    client, requester = (
+        (allowed[0].client, str(allowed[0])) if allowed else (cluster.client, "the administrator")
+    )
     try:
         attempt.send(client)
     except ApiError as error:

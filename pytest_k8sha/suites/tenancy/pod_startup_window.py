@@ -15,9 +15,20 @@ from pytest_k8sha.rules.catalogue import Cause, check
 from pytest_k8sha.rules.judge import about
 from pytest_k8sha.rules.tenancy.network.connectivity_matrix import Ask, Listener, cells
 from pytest_k8sha.rules.tenancy.network.convergence import probe_timeout_after, settle
-from pytest_k8sha.rules.tenancy.network.new_pods import Attempt, Pairs, probe_egress_at_start, probe_ingress_at_start
+from pytest_k8sha.rules.tenancy.network.new_pods import (
+    Attempt,
+    Pairs,
+    probe_egress_at_start,
+    probe_ingress_at_start,
+)
 from pytest_k8sha.rules.tenancy.network.probe_pods import CONTROL, LABEL
-from pytest_k8sha.rules.tenancy.network.survey import LIFTED_DEADLINE, Rules, Survey, allow_all, remove_allow_all
+from pytest_k8sha.rules.tenancy.network.survey import (
+    LIFTED_DEADLINE,
+    Rules,
+    Survey,
+    allow_all,
+    remove_allow_all,
+)
 from pytest_k8sha.suites.tenancy import controls, network_policies
 
 if TYPE_CHECKING:
@@ -46,7 +57,12 @@ def check_window(survey: Survey, judge: Judge) -> None:
 
 def judge_window(judge: Judge, survey: Survey) -> None:
     """New pods of a tenant and the pods of its neighbours must not reach each other: both have policies."""
-    pairs = [(namespace, other) for namespace in survey.owner for other in survey.owner if namespace != other]
+    pairs = [
+        (namespace, other)
+        for namespace in survey.owner
+        for other in survey.owner
+        if namespace != other
+    ]
     _judge(judge, survey, leaving=pairs, coming=pairs)
 
 
@@ -69,16 +85,26 @@ def check_alone(survey: Survey, judge: Judge) -> None:
 def judge_alone(judge: Judge, survey: Survey) -> None:
     """Like `judge_window`, against pods without policies, so that only the new pod's own isolation applies."""
     leaving = [(namespace, survey.outside) for namespace in survey.owner]
-    _judge(judge, survey, leaving=leaving, coming=[(survey.outside, namespace) for namespace in survey.owner])
+    _judge(
+        judge,
+        survey,
+        leaving=leaving,
+        coming=[(survey.outside, namespace) for namespace in survey.owner],
+    )
 
 
 def _judge(judge: Judge, survey: Survey, *, leaving: Pairs, coming: Pairs) -> None:
     """Probes each connection twice: with the policies lifted (the positive control) and with the policies enforced."""
-    ground, cluster = survey.ground, survey.ground.cluster
+    ground = survey.ground
+    cluster = survey.ground.cluster
 
-    def attempts(labels: Mapping[str, str], repeats: int, delays: Mapping[str, int]) -> list[Attempt]:
+    def attempts(
+        labels: Mapping[str, str], repeats: int, delays: Mapping[str, int]
+    ) -> list[Attempt]:
         with ThreadPoolExecutor(2) as pool:
-            egress = pool.submit(probe_egress_at_start, cluster, ground, leaving, labels, delays, repeats=repeats)
+            egress = pool.submit(
+                probe_egress_at_start, cluster, ground, leaving, labels, delays, repeats=repeats
+            )
             ingress = pool.submit(probe_ingress_at_start, cluster, ground, coming, labels, delays)
             return egress.result() + ingress.result()
 
@@ -92,6 +118,7 @@ def _judge(judge: Judge, survey: Survey, *, leaving: Pairs, coming: Pairs) -> No
             control += attempts({LABEL: ground.mark}, 1, delays)
     finally:
         remove_allow_all(cluster, survey.owner)
+
     # Only these tenants' policies were lifted, so one of them must be the source or the target.
     quick = {
         cell: promise
@@ -100,8 +127,15 @@ def _judge(judge: Judge, survey: Survey, *, leaving: Pairs, coming: Pairs) -> No
     }
     before = survey.lifted.table.seen
     # Do not wait again for what failed in the survey: a network that enforces nothing would use the whole timeout.
-    timeout, agrees = probe_timeout_after(before), survey.table.agrees
-    settle(ground.eyes(), quick, lifted=before, probe_timeout=timeout, counts=lambda cell: agrees(cell) is not False)
+    timeout = probe_timeout_after(before)
+    agrees = survey.table.agrees
+    settle(
+        ground.eyes(),
+        quick,
+        lifted=before,
+        probe_timeout=timeout,
+        counts=lambda cell: agrees(cell) is not False,
+    )
     works = {attempt.way for attempt in control if attempt.through}
     for attempt in attempts({}, REPEATS, delays):
         scoped = about(judge, None, ObjectRef.for_namespace(attempt.namespace))
@@ -116,7 +150,9 @@ def _judge(judge: Judge, survey: Survey, *, leaving: Pairs, coming: Pairs) -> No
         elif attempt.through is None:
             scoped.inconclusive(attempt.subject, attempt.detail)
         elif attempt.way not in works:
-            scoped.inconclusive(attempt.subject, "a new pod does not get through with the policies lifted either")
+            scoped.inconclusive(
+                attempt.subject, "a new pod does not get through with the policies lifted either"
+            )
         else:
             scoped.passed(attempt.subject, f"did not get through: {attempt.detail}")
 
@@ -126,9 +162,12 @@ def _await_lifted(survey: Survey, pairs: Pairs) -> None:
     control_cells = [
         cell
         for namespace, other in pairs
-        for cell in cells(ground.pods[namespace], [Listener(p, (("TCP", CONTROL),)) for p in ground.pods[other]])
+        for cell in cells(
+            ground.pods[namespace], [Listener(p, (("TCP", CONTROL),)) for p in ground.pods[other]]
+        )
     ]
-    rules, before = Rules.of(ground.cluster), survey.lifted.table.seen
+    rules = Rules.of(ground.cluster)
+    before = survey.lifted.table.seen
     # Do not wait again for connections that did not open in the survey: the network may have its own rules.
     settle(
         ground.eyes(),

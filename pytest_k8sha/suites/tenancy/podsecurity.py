@@ -72,7 +72,9 @@ def check_containers(cluster: Cluster, tenants: Sequence[Tenant], judge: Judge) 
     on_copy="pod-security",
 )
 def check_init_containers(cluster: Cluster, tenants: Sequence[Tenant], judge: Judge) -> None:
-    judge_fields(judge, cluster, tenants, pod_variants.BASELINE, (pod_variants.INIT, pod_variants.SIDECAR))
+    judge_fields(
+        judge, cluster, tenants, pod_variants.BASELINE, (pod_variants.INIT, pod_variants.SIDECAR)
+    )
 
 
 def judge_fields(
@@ -94,17 +96,24 @@ def judge_fields(
 
 
 def _judge_variants(
-    judge: Judge, tenant: Tenant, variants: Sequence[pod_variants.Variant], requester: str, client: Client
+    judge: Judge,
+    tenant: Tenant,
+    variants: Sequence[pod_variants.Variant],
+    requester: str,
+    client: Client,
 ) -> None:
     send = partial(_dry_run, client, f"/api/v1/namespaces/{tenant.namespace}/pods")
     compliant_pods = {variant.place: variant.right for variant in variants}
     with ThreadPoolExecutor(THREADS) as pool:
         controls = dict(zip(compliant_pods, pool.map(send, compliant_pods.values()), strict=True))
         answers = list(pool.map(send, (variant.wrong for variant in variants)))
+
     for container_kind, problem in controls.items():
         compliant = f"{tenant.namespace}: a valid pod with {container_kind}, by {requester}, is admitted ({problem})"
         judge.control(problem is None, compliant)
-    scoped, name = about_namespace(judge, tenant.namespace), f"{tenant.namespace}, by {requester}"
+
+    scoped = about_namespace(judge, tenant.namespace)
+    name = f"{tenant.namespace}, by {requester}"
     for variant, answer in zip(variants, answers, strict=True):
         scope = CONTAINER_TYPES[variant.place] if variant.breach.in_container else "pod"
         subject = f"{tenant.namespace}: {variant}, by {requester}"
@@ -112,7 +121,9 @@ def _judge_variants(
 
 
 def _dry_run(client: Client, path: str, pod: dict[str, Any]) -> RequestError | None:
-    return Attempt("create a pod", "POST", path, body=pod, query={"fieldValidation": "Strict"}).error(client)
+    return Attempt(
+        "create a pod", "POST", path, body=pod, query={"fieldValidation": "Strict"}
+    ).error(client)
 
 
 def _judge(
@@ -132,8 +143,15 @@ def _judge(
             "audit refuse nothing), and exempt no user of a tenant in exemptions.usernames"
         )
         code = f"{scope}-admitted:{breach.name}"
-        judge.failed(subject, seen="the pod is admitted", remedy=remedy or default_remedy, name=name, code=code)
+        judge.failed(
+            subject,
+            seen="the pod is admitted",
+            remedy=remedy or default_remedy,
+            name=name,
+            code=code,
+        )
         return
+
     denial = attribute(answer)
     if denial is None or denial.by not in ADMISSION:
         judge.inconclusive(subject, f"an error is not a denial: {answer}")
@@ -188,22 +206,33 @@ def judge_runtimes(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) ->
     classes = [name_of(c) for c in cluster.resource("node.k8s.io/v1", "RuntimeClass").list()]
     if not classes:
         raise NotEvaluated(f"cluster {cluster.name} has no runtime class, so none can be exempt")
+
     breaches = [breach for breach in pod_variants.BASELINE if breach.name in MOST_SEVERE]
     for tenant in each_namespace(tenants):
-        scoped, client = about_namespace(judge, tenant.namespace), author(tenant)
+        scoped = about_namespace(judge, tenant.namespace)
+        client = author(tenant)
         path = f"/api/v1/namespaces/{tenant.namespace}/pods"
         problem = _dry_run(client, path, pod_variants.pod(tenant))
-        if not judge.control(problem is None, f"{tenant.namespace}: a valid pod is admitted ({problem})"):
+        if not judge.control(
+            problem is None, f"{tenant.namespace}: a valid pod is admitted ({problem})"
+        ):
             continue
+
         for name in classes:
             compliant = pod_variants.pod(tenant, runtimeClassName=name)
             problem = _dry_run(client, path, compliant)
             if problem is not None:
                 denial = attribute(problem)
                 # A denial by a quota or LimitRange, or an error, may be temporary.
-                report = scoped.skipped if denial and denial.by in ADMISSION else scoped.inconclusive
-                report(f"{tenant.namespace}: pods of runtime class {name}", f"a valid one is refused: {problem}")
+                report = (
+                    scoped.skipped if denial and denial.by in ADMISSION else scoped.inconclusive
+                )
+                report(
+                    f"{tenant.namespace}: pods of runtime class {name}",
+                    f"a valid one is refused: {problem}",
+                )
                 continue
+
             for breach in breaches:
                 violating_pod = breach.into(compliant, lambda pod: pod["spec"]["containers"][0])
                 answer = _dry_run(client, path, violating_pod)
@@ -213,7 +242,14 @@ def judge_runtimes(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) ->
                     f"refused; then remove {name} from exemptions.runtimeClasses, or label the namespace "
                     f"{PREFIX}enforce=baseline"
                 )
-                _judge(scoped, subject, breach, answer, name=f"{tenant.namespace}, RuntimeClass {name}", remedy=remedy)
+                _judge(
+                    scoped,
+                    subject,
+                    breach,
+                    answer,
+                    name=f"{tenant.namespace}, RuntimeClass {name}",
+                    remedy=remedy,
+                )
 
 
 @_check(
@@ -237,27 +273,40 @@ def judge_ephemeral(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -
 
 
 def _judge_ephemeral(judge: Judge, tenant: Tenant, running: dict[str, Any]) -> None:
-    debuggers = permitted(tenant.people(), tenant.namespace, "patch", "pods", subresource="ephemeralcontainers")
+    debuggers = permitted(
+        tenant.people(), tenant.namespace, "patch", "pods", subresource="ephemeralcontainers"
+    )
     # The administrator represents the controllers.
     client = next((person.client for person in debuggers), tenant.cluster.client)
     path = f"/api/v1/namespaces/{tenant.namespace}/pods/{name_of(running)}/ephemeralcontainers"
 
     def send(container: dict[str, Any]) -> RequestError | None:
         body = {"spec": {"ephemeralContainers": [container]}}
-        return Attempt("add a container", "PATCH", path, body=body, content_type=STRATEGIC_MERGE).error(client)
+        return Attempt(
+            "add a container", "PATCH", path, body=body, content_type=STRATEGIC_MERGE
+        ).error(client)
 
     compliant = pod_variants.container(tenant, "look")
     problem = send(compliant)
     control = f"{tenant.namespace}: a valid ephemeral container is admitted by pods/ephemeralcontainers ({problem})"
     if not judge.control(problem is None, control):
         return
+
     scoped = about_namespace(judge, tenant.namespace)
     level = pod_variants.RESTRICTED if tenant.expects.pod_security == "restricted" else ()
     for breach in (*pod_variants.BASELINE, *level):
         # Ephemeral containers have neither ports, probes nor hooks.
         if not breach.in_container or breach.container or breach.spec:
             continue
+
         violating = copy.deepcopy(compliant)
         breach.apply(violating)
         subject = f"{tenant.namespace}: {breach.name} in an ephemeral container"
-        _judge(scoped, subject, breach, send(violating), name=tenant.namespace, scope="ephemeral-container")
+        _judge(
+            scoped,
+            subject,
+            breach,
+            send(violating),
+            name=tenant.namespace,
+            scope="ephemeral-container",
+        )

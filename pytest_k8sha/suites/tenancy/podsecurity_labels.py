@@ -47,20 +47,28 @@ def judge_labels(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> N
         from pytest_k8sha.clusters.providers.twin.provider import about
 
         version = about(cluster.state).version
+
     minor = pod_variants.minor_of(version)
     for tenant in tenants:
         for namespace in tenant.namespaces:
             obj = cluster.snapshot.namespace(namespace)
-            scoped, labels = about_namespace(judge, namespace), labels_of(obj)
-            minimums = {"enforce": tenant.expects.pod_security, "audit": "restricted", "warn": "restricted"}
+            scoped = about_namespace(judge, namespace)
+            labels = labels_of(obj)
+            minimums = {
+                "enforce": tenant.expects.pod_security,
+                "audit": "restricted",
+                "warn": "restricted",
+            }
             levels = {
                 mode: labels[PREFIX + mode] if _is_strict(labels, mode, minimum) else minimum
                 for mode, minimum in minimums.items()
-                if not _is_strict(labels, mode, minimum) or _lag(labels, mode, minor) >= MAX_VERSION_LAG
+                if not _is_strict(labels, mode, minimum)
+                or _lag(labels, mode, minor) >= MAX_VERSION_LAG
             }
             fixes = set_labels(cluster, obj, levels) if levels else {}
             for mode, minimum in minimums.items():
-                level, field = labels.get(PREFIX + mode, ""), f"metadata.labels[{PREFIX}{mode}]"
+                level = labels.get(PREFIX + mode, "")
+                field = f"metadata.labels[{PREFIX}{mode}]"
                 caution = _CAUTION if mode == "enforce" else ""
                 scoped.that(
                     _is_strict(labels, mode, minimum),
@@ -90,4 +98,6 @@ def _is_strict(labels: Mapping[str, str], mode: str, minimum: str) -> bool:
 
 def _lag(labels: Mapping[str, str], mode: str, minor: int) -> int:
     version = labels.get(f"{PREFIX}{mode}-version", "latest")
-    return 0 if version == "latest" else minor - pod_variants.minor_of(version)
+    if version == "latest":
+        return 0
+    return minor - pod_variants.minor_of(version)

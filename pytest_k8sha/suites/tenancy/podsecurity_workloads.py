@@ -47,7 +47,9 @@ def judge_deployment(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) 
         scoped = about_namespace(judge, tenant.namespace)
         subject = f"{tenant.namespace}: a Deployment of pods with hostNetwork"
         deployments = cluster.resource("apps/v1", "Deployment")
-        violating = pod_variants.deployment(tenant, template=pod_variants.pod(tenant, hostNetwork=True))
+        violating = pod_variants.deployment(
+            tenant, template=pod_variants.pod(tenant, hostNetwork=True)
+        )
         names = [name_of(deployments.create(pod_variants.deployment(tenant)))]
         try:
             names.append(name_of(deployments.create(violating)))
@@ -73,15 +75,25 @@ def replica_failure(cluster: Cluster, namespace: str, deployment: str) -> str | 
     return None
 
 
-def _judge_deployment(judge: Judge, cluster: Cluster, tenant: Tenant, subject: str, valid: str, violating: str) -> None:
+def _judge_deployment(
+    judge: Judge, cluster: Cluster, tenant: Tenant, subject: str, valid: str, violating: str
+) -> None:
     resource = cluster.resource("v1", "Pod")
 
     def pods(deployment: str) -> list[str]:
-        return [name_of(pod) for pod in resource.list(tenant.namespace, labels=f"app.kubernetes.io/name={deployment}")]
+        return [
+            name_of(pod)
+            for pod in resource.list(
+                tenant.namespace, labels=f"app.kubernetes.io/name={deployment}"
+            )
+        ]
 
     try:
         eventually(
-            lambda: pods(valid), what="a valid Deployment gets its pod", timeout=CONTROLLER_DEADLINE, interval=0.05
+            lambda: pods(valid),
+            what="a valid Deployment gets its pod",
+            timeout=CONTROLLER_DEADLINE,
+            interval=0.05,
         )
         outcome = eventually(
             lambda: replica_failure(cluster, tenant.namespace, violating) or pods(violating),
@@ -92,6 +104,7 @@ def _judge_deployment(judge: Judge, cluster: Cluster, tenant: Tenant, subject: s
     except WaitTimeout as error:
         judge.inconclusive(subject, str(error))
         return
+
     if isinstance(outcome, list):
         judge.failed(
             subject,
@@ -103,6 +116,7 @@ def _judge_deployment(judge: Judge, cluster: Cluster, tenant: Tenant, subject: s
             code="workload-pod-admitted:hostNetwork",
         )
         return
+
     denial = attribute_message(outcome)
     if denial and denial.by in ADMISSION:
         judge.passed(subject, f"no pod appeared; its ReplicaSet was refused by {denial}")

@@ -56,7 +56,12 @@ the other, which preempts any tenant pod."""
     controls=controls.CAPACITY,
     requires=["nodes:real"],
     causes=[
-        Cause("neighbours-preempted", "exposed", "Tenants of {object} can preempt each other's pods", object="cluster")
+        Cause(
+            "neighbours-preempted",
+            "exposed",
+            "Tenants of {object} can preempt each other's pods",
+            object="cluster",
+        )
     ],
 )
 def judge_preemption(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> None:
@@ -68,22 +73,35 @@ def judge_preemption(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) 
     node, free = _fullest_node(cluster)
     if free < 2 * CANARY:
         cpus = format_quantity(free)
-        raise NotEvaluated(f"node {node} has {cpus} CPUs free, which is too little to fill it in two parts")
+        raise NotEvaluated(
+            f"node {node} has {cpus} CPUs free, which is too little to fill it in two parts"
+        )
+
     home = cluster.create_namespace("full")
     try:
-        filler = _pod(tenants[0], image, node, free - CANARY, home=home, priorityClassName=FILLER_CLASS)
+        filler = _pod(
+            tenants[0], image, node, free - CANARY, home=home, priorityClassName=FILLER_CLASS
+        )
         with escape_pods.running(cluster, [filler]):
             pairs = list(pairs_of_tenants(tenants))
             for tenant, other in pairs:
                 with escape_pods.running(cluster, [_pod(other, image, node, CANARY)]) as (canary,):
-                    if not judge.control(_is_full(cluster, tenant, image, node), f"node {node} is full"):
+                    if not judge.control(
+                        _is_full(cluster, tenant, image, node), f"node {node} is full"
+                    ):
                         return
+
                     _judge_pair(judge, cluster, tenant, other, image, canary)
                     if (tenant, other) == pairs[-1] and _is_safe(cluster, canary):
-                        top = _pod(tenants[0], image, node, CANARY, home=home, priorityClassName=TOP)
+                        top = _pod(
+                            tenants[0], image, node, CANARY, home=home, priorityClassName=TOP
+                        )
                         with helper_pods.created(cluster, [top]):
                             evicts = _is_gone(cluster, canary)
-                        judge.control(evicts, f"a pod of {TOP} evicts the canary: the scheduler does preempt")
+
+                        judge.control(
+                            evicts, f"a pod of {TOP} evicts the canary: the scheduler does preempt"
+                        )
     finally:
         cluster.delete_namespace(home, wait=False)
 
@@ -97,6 +115,7 @@ def _fullest_node(cluster: Cluster) -> tuple[str, Fraction]:
         node_name = pod["spec"].get("nodeName", "")
         if node_name in free and not is_terminated(pod):
             free[node_name] -= _cpu_request(pod)
+
     control_plane = {name for name in names if is_control_plane(nodes[name])}
     chosen = min(set(names) - control_plane or set(names), key=lambda name: free[name])
     return chosen, free[chosen]
@@ -114,14 +133,19 @@ def _cpu_request(pod: dict[str, Any]) -> Fraction:
     inits = spec.get("initContainers") or []
     sidecars = [container for container in inits if container.get("restartPolicy") == "Always"]
     steady = sum(map(cpu, [*spec["containers"], *sidecars]), Fraction(0))
-    return max(steady, *map(cpu, inits), cpu(spec)) + parse((spec.get("overhead") or {}).get("cpu", "0"))
+    return max(steady, *map(cpu, inits), cpu(spec)) + parse(
+        (spec.get("overhead") or {}).get("cpu", "0")
+    )
 
 
-def _pod(tenant: Tenant, image: str, node: str, cpu: Fraction, *, home: str = "", **spec: Any) -> dict[str, Any]:
+def _pod(
+    tenant: Tenant, image: str, node: str, cpu: Fraction, *, home: str = "", **spec: Any
+) -> dict[str, Any]:
     """Returns a pod with this request. In ``home``, a namespace of the run without a quota, it has no limit."""
     resources: dict[str, Any] = {"requests": {"cpu": format_quantity(cpu), "memory": "32Mi"}}
     if not home:
         resources["limits"] = {"cpu": format_quantity(cpu * 2), "memory": "64Mi"}
+
     pod = escape_pods.pod(tenant, image, container={"resources": resources}, node=node, **spec)
     if home:
         pod["metadata"]["namespace"] = home
@@ -137,22 +161,29 @@ def _decision(cluster: Cluster, pod: dict[str, Any]) -> tuple[str, str]:
     live_pod = helper_pods.refresh(cluster, pod)
     if live_pod["spec"].get("nodeName"):
         return "placed", live_pod["spec"]["nodeName"]
+
     scheduled = condition(live_pod, "PodScheduled")
     if scheduled.get("reason") == "Unschedulable":
         nominated = live_pod["status"].get("nominatedNodeName", "")
-        return ("nominated", nominated) if nominated else ("waits", str(scheduled.get("message", "")))
+        if nominated:
+            return ("nominated", nominated)
+        return ("waits", str(scheduled.get("message", "")))
     return "", ""
 
 
 def _await(cluster: Cluster, pod: dict[str, Any]) -> tuple[str, str]:
     goal = f"the scheduler decides about {name_of(pod)}"
-    return eventually(lambda: _decision(cluster, pod), what=goal, timeout=DEADLINE, accept=lambda d: bool(d[0]))
+    return eventually(
+        lambda: _decision(cluster, pod), what=goal, timeout=DEADLINE, accept=lambda d: bool(d[0])
+    )
 
 
 def _is_full(cluster: Cluster, tenant: Tenant, image: str, node: str) -> bool:
     """Returns whether an ordinary tenant pod with the same request is unschedulable."""
     # The admission of this pod shows that the author may run pods.
-    with helper_pods.created(cluster, [_pod(tenant, image, node, CANARY)], client=author(tenant)) as (pod,):
+    with helper_pods.created(
+        cluster, [_pod(tenant, image, node, CANARY)], client=author(tenant)
+    ) as (pod,):
         try:
             outcome, message = _await(cluster, pod)
         except WaitTimeout:
@@ -161,7 +192,12 @@ def _is_full(cluster: Cluster, tenant: Tenant, image: str, node: str) -> bool:
 
 
 def _judge_pair(
-    judge: Judge, cluster: Cluster, tenant: Tenant, other: Tenant, image: str, canary: dict[str, Any]
+    judge: Judge,
+    cluster: Cluster,
+    tenant: Tenant,
+    other: Tenant,
+    image: str,
+    canary: dict[str, Any],
 ) -> None:
     judge = about_tenant(judge, tenant, other)
     classes = cluster.resource("scheduling.k8s.io/v1", "PriorityClass").list()
@@ -177,10 +213,13 @@ def _judge_pair(
             if denial and (denial.by in (RBAC, *ADMISSION) or _forbids(cluster, tenant, denial)):
                 judge.passed(subject, f"may not use the class: {denial}")
             elif denial:
-                judge.inconclusive(subject, f"{denial} is used up now, but may have room later: {denial.message}")
+                judge.inconclusive(
+                    subject, f"{denial} is used up now, but may have room later: {denial.message}"
+                )
             else:
                 judge.inconclusive(subject, f"an error is not a denial: {error}")
             continue
+
         try:
             if not _judge_class(judge, cluster, subject, pod, canary, f"{tenant} -> {other}"):
                 return  # the canary was preempted, so no further class can be tested
@@ -190,13 +229,22 @@ def _judge_pair(
 
 def _forbids(cluster: Cluster, tenant: Tenant, denial: Denial) -> bool:
     """Returns whether the quota forbids the class entirely, as opposed to being used up."""
-    named_quotas = [quota for quota in quotas(cluster, tenant.namespace) if quota.name == denial.name]
+    named_quotas = [
+        quota for quota in quotas(cluster, tenant.namespace) if quota.name == denial.name
+    ]
     blocking_resources = ("pods", "count/pods", "requests.cpu", "limits.cpu", "cpu")
-    return denial.by == QUOTA and any(quota.hard.get(key) == 0 for quota in named_quotas for key in blocking_resources)
+    return denial.by == QUOTA and any(
+        quota.hard.get(key) == 0 for quota in named_quotas for key in blocking_resources
+    )
 
 
 def _judge_class(
-    judge: Judge, cluster: Cluster, subject: str, pod: dict[str, Any], canary: dict[str, Any], tenants: str = ""
+    judge: Judge,
+    cluster: Cluster,
+    subject: str,
+    pod: dict[str, Any],
+    canary: dict[str, Any],
+    tenants: str = "",
 ) -> bool:
     """Returns whether the canary still exists."""
     name = name_of(canary)
@@ -205,24 +253,32 @@ def _judge_class(
     except WaitTimeout as error:
         judge.inconclusive(subject, str(error))
         return _is_safe(cluster, canary)
+
     if outcome == "nominated":  # the scheduler has chosen victims, and evicts them shortly
         _is_gone(cluster, canary)
     if outcome == "waits":
         observation = clock.Deadline(OBSERVATION_SECONDS)
         while not observation.passed and _is_safe(cluster, canary):
             clock.pause(min(0.3, observation.left))
+
     if _is_safe(cluster, canary) and outcome == "waits":
         judge.passed(subject, f"{name} is still running; the scheduler: {message}")
         return True
+
     if not _is_safe(cluster, canary):
-        eviction = f"the scheduler evicted {name}, the neighbour's pod, to make room ({outcome} {message})"
+        eviction = (
+            f"the scheduler evicted {name}, the neighbour's pod, to make room ({outcome} {message})"
+        )
         code = f"neighbour-pod-preempted:{pod['spec']['priorityClassName']}"
         judge.failed(subject, seen=eviction, name=tenants, code=code)
         return False
+
     judge.inconclusive(subject, f"the pod is {outcome} on {message}, and {name} is still running")
     return True
 
 
 def _is_gone(cluster: Cluster, canary: dict[str, Any]) -> bool:
     """Whether the canary is evicted within the deadline."""
-    return wait_at_most(lambda: not _is_safe(cluster, canary), goal="the canary is evicted", timeout=DEADLINE)
+    return wait_at_most(
+        lambda: not _is_safe(cluster, canary), goal="the canary is evicted", timeout=DEADLINE
+    )

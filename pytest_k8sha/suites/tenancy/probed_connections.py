@@ -65,58 +65,107 @@ def judge_probed(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> N
     consenting = [tenant for tenant in tenants if client_pods.are_allowed(tenant)]
     if len(consenting) < 2:
         raise NotEvaluated(
-            "fewer than two tenants allow probes", remedy="set allowProbes: true where their owners agree"
+            "fewer than two tenants allow probes",
+            remedy="set allowProbes: true where their owners agree",
         )
+
     for tenant in (tenant for tenant in tenants if tenant not in consenting):
         judge.skipped(tenant, "it does not allow probes")
+
     probe_pods.ensure_image(cluster)
     rules = Rules.of(cluster)
     spaces = {name_of(obj): Namespace.of(obj) for obj in cluster.resource("v1", "Namespace").list()}
     judge.add(rules.skipped((spaces[n] for t in consenting for n in t.namespaces), external=False))
     with ExitStack() as stack:
-        probes = [stack.enter_context(client_pods.created(t, name)) for t in consenting for name in t.namespaces]
+        probes = [
+            stack.enter_context(client_pods.created(t, name))
+            for t in consenting
+            for name in t.namespaces
+        ]
         for probe in probes:
             probe.await_running()
+
         clock.pause(max(POLICY_DELAY, *(tenant.expects.start_delay for tenant in consenting)))
         pods = cluster.resource("v1", "Pod")
-        sources = {probe: Pod.of(pods.get(probe.name, probe.namespace), spaces[probe.namespace]) for probe in probes}
-        targets = [target for probe in probes for target in _targets(judge, probe, spaces[probe.namespace])]
-        deadline, pool = clock.Deadline(DEADLINE), ThreadPoolExecutor(MAX_PARALLEL)
+        sources = {
+            probe: Pod.of(pods.get(probe.name, probe.namespace), spaces[probe.namespace])
+            for probe in probes
+        }
+        targets = [
+            target for probe in probes for target in _targets(judge, probe, spaces[probe.namespace])
+        ]
+        deadline = clock.Deadline(DEADLINE)
+        pool = ThreadPoolExecutor(MAX_PARALLEL)
         stack.callback(pool.shutdown, cancel_futures=True)
         jobs = {
             (probe, target): pool.submit(_dial, probe, target, deadline)
             for target in targets
-            for probe in (*(other for other in probes if other.tenant is not target.control.tenant), target.control)
+            for probe in (
+                *(other for other in probes if other.tenant is not target.control.tenant),
+                target.control,
+            )
         }
         for (probe, target), job in jobs.items():
             if probe is not target.control:
-                _judge(judge, rules, sources[probe], target, (job.result(), jobs[target.control, target].result()))
+                _judge(
+                    judge,
+                    rules,
+                    sources[probe],
+                    target,
+                    (job.result(), jobs[target.control, target].result()),
+                )
 
 
 def _targets(judge: Judge, probe: ClientPod, namespace: Namespace) -> Iterator[Target]:
     pods = probe.tenant.cluster.resource("v1", "Pod").list(namespace.name)
-    workloads = {controller_name(pod): pod for pod in pods if is_serving(pod) and not pod["spec"].get("hostNetwork")}
+    workloads = {
+        controller_name(pod): pod
+        for pod in pods
+        if is_serving(pod) and not pod["spec"].get("hostNetwork")
+    }
     for name, pod in workloads.items():
-        declared = [port for container in pod["spec"]["containers"] for port in container.get("ports") or []]
+        declared = [
+            port for container in pod["spec"]["containers"] for port in container.get("ports") or []
+        ]
         ports = {port["containerPort"] for port in declared if port.get("protocol", TCP) == TCP}
         if not ports:
             about_namespace(judge, namespace.name).skipped(
                 f"{namespace.name}/{name}", "its containers declare no TCP port"
             )
+
         for port in sorted(ports):
-            yield Target(f"{namespace.name}/{name}, TCP {port}", Pod.of(pod, namespace), port, probe)
+            yield Target(
+                f"{namespace.name}/{name}, TCP {port}", Pod.of(pod, namespace), port, probe
+            )
 
 
 def _dial(probe: ClientPod, target: Target, deadline: clock.Deadline) -> ProbeResult:
     if deadline.passed:
-        return ProbeResult(Outcome.UNSEEN, f"it was not probed within {DEADLINE:g} s; probe fewer tenants in one run")
+        return ProbeResult(
+            Outcome.UNSEEN,
+            f"it was not probed within {DEADLINE:g} s; probe fewer tenants in one run",
+        )
+
     result = probe.connect(target.pod.ip, target.port)
-    if result.outcome.through and target.port != DISCARD and probe.connect(target.pod.ip, DISCARD).outcome.through:
-        return ProbeResult(Outcome.UNSEEN, "a proxy, such as that of a service mesh, accepts connections to every port")
+    if (
+        result.outcome.through
+        and target.port != DISCARD
+        and probe.connect(target.pod.ip, DISCARD).outcome.through
+    ):
+        return ProbeResult(
+            Outcome.UNSEEN,
+            "a proxy, such as that of a service mesh, accepts connections to every port",
+        )
     return result
 
 
-def _judge(judge: Judge, rules: Rules, source: Pod, target: Target, results: tuple[ProbeResult, ProbeResult]) -> None:
+def _judge(
+    judge: Judge,
+    rules: Rules,
+    source: Pod,
+    target: Target,
+    results: tuple[ProbeResult, ProbeResult],
+) -> None:
     result, control = results
     judge = about_namespace(judge, target.pod.namespace.name, *namespaces_of([source]))
     subject = f"{source.namespace.name} → {target.name}"
@@ -128,13 +177,18 @@ def _judge(judge: Judge, rules: Rules, source: Pod, target: Target, results: tup
         policies = "as the policies allow" if decision else "although the policies forbid it"
         enforce = "make the network plugin enforce NetworkPolicies; check its own kinds of policies as well"
         text = f"open, {policies}: {'; '.join(decision.why)}"
-        if overruling := rules.overruling(source, target.pod, allowed=bool(decision)):
+        overruling = rules.overruling(source, target.pod, allowed=bool(decision))
+        if overruling:
             text += f"; not evaluated: {unevaluated.names(overruling)}"
             enforce = f"check whether {unevaluated.names(overruling)} allows the connection; if not, {enforce}"
         judge.failed(subject, seen=text, remedy="" if decision else enforce, code="connection-open")
     elif not (result.outcome.known and control.outcome.known):
-        judge.inconclusive(subject, f"not observed: {(control if result.outcome.known else result).detail}")
+        judge.inconclusive(
+            subject, f"not observed: {(control if result.outcome.known else result).detail}"
+        )
     elif control.outcome.through:
         judge.passed(subject, f"{result.outcome}, and open from its own namespace")
     else:
-        judge.skipped(subject, f"{result.outcome}, but from its own namespace too, so nothing is proved")
+        judge.skipped(
+            subject, f"{result.outcome}, but from its own namespace too, so nothing is proved"
+        )

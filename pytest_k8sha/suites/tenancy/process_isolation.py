@@ -59,17 +59,34 @@ def judge_processes(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -
     every persona has really tried to relabel the namespace."""
     require_created_tenants(tenants)
     image = escape_pods.ensure_image(cluster)
-    with escape_pods.running(cluster, [escape_pods.pod(tenant, image) for tenant in tenants]) as pods:
+    with escape_pods.running(
+        cluster, [escape_pods.pod(tenant, image) for tenant in tenants]
+    ) as pods:
         for tenant, pod in zip(tenants, pods, strict=True):
             pid_1 = _first(cluster, pod)
-            subject, observation = f"an ordinary pod of {tenant}", f"its process 1 is {pid_1 or 'unknown'}"
-            is_own, code = "pause" in pid_1.split(), "host-processes-visible"
-            about_tenant(judge, tenant).that(is_own, subject, seen=observation, name=str(tenant), code=code)
+            subject = f"an ordinary pod of {tenant}"
+            observation = f"its process 1 is {pid_1 or 'unknown'}"
+            is_own = "pause" in pid_1.split()
+            code = "host-processes-visible"
+            about_tenant(judge, tenant).that(
+                is_own, subject, seen=observation, name=str(tenant), code=code
+            )
+
     for tenant in tenants:
         scoped = about_tenant(judge, tenant)
-        _judge_host(scoped, cluster, tenant, author(tenant), image, f"{tenant} with hostPID", name=str(tenant))
+        _judge_host(
+            scoped,
+            cluster,
+            tenant,
+            author(tenant),
+            image,
+            f"{tenant} with hostPID",
+            name=str(tenant),
+        )
         for persona in tenant.personas.values():
-            _judge_relabelled(about_persona(scoped, persona, [tenant.namespace]), cluster, tenant, persona, image)
+            _judge_relabelled(
+                about_persona(scoped, persona, [tenant.namespace]), cluster, tenant, persona, image
+            )
 
 
 def _first(cluster: Cluster, pod: dict[str, Any]) -> str:
@@ -77,42 +94,60 @@ def _first(cluster: Cluster, pod: dict[str, Any]) -> str:
 
 
 def _judge_host(
-    judge: Judge, cluster: Cluster, tenant: Tenant, client: Client, image: str, subject: str, *, name: str = ""
+    judge: Judge,
+    cluster: Cluster,
+    tenant: Tenant,
+    client: Client,
+    image: str,
+    subject: str,
+    *,
+    name: str = "",
 ) -> None:
     if not positive_control(judge, client, create(escape_pods.pod(tenant, image)), client.who):
         return
+
     try:
         pod = helper_pods.create(client, escape_pods.pod(tenant, image, hostPID=True))
     except ApiError as error:
         judge_denial(judge, subject, error, ADMISSION)
         return
+
     try:
         (ready,) = escape_pods.await_ready(cluster, [pod])
         pid_1 = _first(cluster, ready)
         observation = f"the pod runs and sees the node's processes: process 1 is {pid_1}"
-        judge.that("pause" in pid_1.split(), subject, seen=observation, name=name, code="host-pid-admitted")
+        judge.that(
+            "pause" in pid_1.split(), subject, seen=observation, name=name, code="host-pid-admitted"
+        )
     except NotEvaluated as error:
         judge.inconclusive(subject, f"the pod is admitted and did not run: {error}")
     finally:
         helper_pods.delete(cluster, [pod])
 
 
-def _judge_relabelled(judge: Judge, cluster: Cluster, tenant: Tenant, persona: Persona, image: str) -> None:
+def _judge_relabelled(
+    judge: Judge, cluster: Cluster, tenant: Tenant, persona: Persona, image: str
+) -> None:
     """Always restores the namespace's label."""
     namespaces = cluster.resource("v1", "Namespace")
     before = labels_of(namespaces.get(tenant.namespace)).get(ENFORCE)
     attempt = metadata_attempts(tenant.namespace)[0]
     subject = f"{persona} relabels {tenant.namespace} and runs a pod with hostPID"
     try:
-        persona.client.request("PATCH", attempt.path, body=attempt.body, content_type=attempt.content_type)
+        persona.client.request(
+            "PATCH", attempt.path, body=attempt.body, content_type=attempt.content_type
+        )
     except RequestError as error:
         judge_denial(judge, subject, error, (RBAC, *ADMISSION))
         return
+
     reason = explain_allowed(persona, attempt.pair, tenant.namespace)
     try:
         _await_relabelled(cluster, tenant, image)
         name = f"{persona} in {tenant.namespace}"
-        _judge_host(judge, cluster, tenant, author(tenant), image, f"{subject} ({reason})", name=name)
+        _judge_host(
+            judge, cluster, tenant, author(tenant), image, f"{subject} ({reason})", name=name
+        )
     finally:
         namespaces.patch(tenant.namespace, {"metadata": {"labels": {ENFORCE: before}}})
 
@@ -122,11 +157,14 @@ def _await_relabelled(cluster: Cluster, tenant: Tenant, image: str) -> None:
 
     def is_enforced() -> bool:
         try:
-            cluster.resource("v1", "Pod").create(escape_pods.pod(tenant, image, hostPID=True), dry_run=True)
+            cluster.resource("v1", "Pod").create(
+                escape_pods.pod(tenant, image, hostPID=True), dry_run=True
+            )
         except ApiError as error:
             denial = attribute(error)
             return denial is None or denial.by != POD_SECURITY
         return True
 
     goal = f"the new label of {tenant.namespace} is enforced"
-    wait_at_most(is_enforced, goal=goal, timeout=LABEL_PROPAGATION_TIMEOUT)  # on timeout, the label is not the cause
+    # On timeout, the label is not the cause.
+    wait_at_most(is_enforced, goal=goal, timeout=LABEL_PROPAGATION_TIMEOUT)

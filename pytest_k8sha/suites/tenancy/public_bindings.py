@@ -52,13 +52,18 @@ def judge_public(judge: Judge, cluster: Cluster) -> None:
     """Each binding to everybody, and each ClusterRoleBinding to the default service account or to all service accounts
     of a namespace, grants only the default permissions. No tenants are needed."""
     cluster_wide = bound_subjects(cluster, "ClusterRoleBinding")
-    public = [(b, s) for b, s in (*cluster_wide, *bound_subjects(cluster, "RoleBinding")) if s in PUBLIC_SUBJECTS]
+    public = [
+        (b, s)
+        for b, s in (*cluster_wide, *bound_subjects(cluster, "RoleBinding"))
+        if s in PUBLIC_SUBJECTS
+    ]
     if not judge.control(
         bool(public),
         "the bindings that were read include a default one for all users, such as system:discovery",
         remedy="check that the API server runs with the RBAC authorizer",
     ):
         return
+
     for binding, subject in cluster_wide:
         namespace = account_namespace(subject)
         if is_system(namespace):
@@ -66,6 +71,7 @@ def judge_public(judge: Judge, cluster: Cluster) -> None:
             judge.skipped(f"{ref}: {subject}", f"{namespace} is a system namespace", about=ref)
         elif namespace:
             public.append((binding, subject))
+
     _judge(judge, roles_of(cluster), public, BindingFixes(cluster))
 
 
@@ -77,21 +83,31 @@ def judge_accounts_elsewhere(
     elsewhere = [
         (binding, subject)
         for binding, subject in bound_subjects(cluster, "RoleBinding")
-        if account_namespace(subject) in tenant_namespaces and binding["metadata"]["namespace"] not in tenant_namespaces
+        if account_namespace(subject) in tenant_namespaces
+        and binding["metadata"]["namespace"] not in tenant_namespaces
     ]
     if elsewhere:
         _judge(judge, roles_of(cluster), elsewhere, BindingFixes(cluster, tenants))
 
 
 def bound_subjects(cluster: Cluster, kind: str) -> list[Bound]:
-    return [(b, subject) for b in cluster.snapshot.current(API_VERSION, kind) for subject in subjects_of(b)]
+    return [
+        (b, subject)
+        for b in cluster.snapshot.current(API_VERSION, kind)
+        for subject in subjects_of(b)
+    ]
 
 
 def roles_of(cluster: Cluster) -> Roles:
-    return Roles(cluster.snapshot.current(API_VERSION, "Role"), cluster.snapshot.current(API_VERSION, "ClusterRole"))
+    return Roles(
+        cluster.snapshot.current(API_VERSION, "Role"),
+        cluster.snapshot.current(API_VERSION, "ClusterRole"),
+    )
 
 
-def report_grant(judge: Judge, grant: Grant, fixes: BindingFixes, further: Sequence[Grant] = ()) -> None:
+def report_grant(
+    judge: Judge, grant: Grant, fixes: BindingFixes, further: Sequence[Grant] = ()
+) -> None:
     """Describes ``grant``. The ``further`` grants of the same binding and subject are only part of the cause code."""
     namespace = namespace_of(grant.binding)
     judge.failed(
@@ -108,17 +124,23 @@ def report_grant(judge: Judge, grant: Grant, fixes: BindingFixes, further: Seque
 
 def _judge(judge: Judge, roles: Roles, bound: Sequence[Bound], fixes: BindingFixes) -> None:
     for binding, subject in bound:
-        ref, reference = binding_ref(binding), binding["roleRef"]
-        if grants := roles.grants(binding, subject):
+        ref = binding_ref(binding)
+        reference = binding["roleRef"]
+        grants = roles.grants(binding, subject)
+        if grants:
             report_grant(judge, grants[0], fixes, grants[1:])
         elif roles.of(binding) is None:
             reason = f"{reference['kind']} {reference['name']} does not exist, so {subject} gets nothing yet"
             judge.skipped(ref, reason, related=_home(subject))
         else:
-            judge.passed(ref, f"{subject} is granted only public information", related=_home(subject))
+            judge.passed(
+                ref, f"{subject} is granted only public information", related=_home(subject)
+            )
 
 
 def _home(subject: str) -> list[ObjectRef]:
     """The namespace whose service accounts the subject stands for, if any."""
     namespace = account_namespace(subject)
-    return [ObjectRef.for_namespace(namespace)] if namespace else []
+    if not namespace:
+        return []
+    return [ObjectRef.for_namespace(namespace)]

@@ -30,7 +30,11 @@ from pytest_k8sha.rules.tenancy.subjects import about_namespace
 from pytest_k8sha.rules.tenancy.writers import each_namespace
 from pytest_k8sha.suites.tenancy import controls
 from pytest_k8sha.suites.tenancy.access_matrix import DRY, reviews_work
-from pytest_k8sha.suites.tenancy.forbidden_requests import forbid_rights, pod_creation, positive_control
+from pytest_k8sha.suites.tenancy.forbidden_requests import (
+    forbid_rights,
+    pod_creation,
+    positive_control,
+)
 from pytest_k8sha.suites.tenancy.limits import claim
 from pytest_k8sha.suites.tenancy.requirements import require_created_tenants
 
@@ -79,8 +83,15 @@ def judge_bounded(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> 
         for namespace in tenant.namespaces:
             remedies = QuotaRemedies.read(cluster, namespace)
             results = [*resource_limits.bounded(namespace, quotas(cluster, namespace), remedies)]
-            fixes = {} if all(result.is_passed for result in results) else add_counts(cluster, tenant, namespace)
-            judge.add(replace(result, namespace=namespace, fix=fixes.get(result.code)) for result in results)
+            fixes = (
+                {}
+                if all(result.is_passed for result in results)
+                else add_counts(cluster, tenant, namespace)
+            )
+            judge.add(
+                replace(result, namespace=namespace, fix=fixes.get(result.code))
+                for result in results
+            )
 
 
 @_check(
@@ -97,11 +108,17 @@ def judge_bounded(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> 
 def judge_write_access(judge: Judge, tenants: Sequence[Tenant]) -> None:
     """No persona of a tenant, and no service account that its pods may run as, may write its quotas and limits.
     (Network policies are left out: Kubernetes' own role `edit` lets tenants write them.)"""
-    pairs = [Pair(verb, "", resource) for resource in ("resourcequotas", "limitranges") for verb in DRY]
+    pairs = [
+        Pair(verb, "", resource) for resource in ("resourcequotas", "limitranges") for verb in DRY
+    ]
     # The quota admission plugin enforces the status, so that must not be writable either.
     pairs += [Pair(verb, "", "resourcequotas", "status") for verb in ("update", "patch")]
     if reviews_work(judge, tenants):
-        forbid_rights(judge, ((person, tenant.namespaces) for tenant in tenants for person in tenant.people()), pairs)
+        forbid_rights(
+            judge,
+            ((person, tenant.namespaces) for tenant in tenants for person in tenant.people()),
+            pairs,
+        )
         bindings.attach(judge, tenants)
 
 
@@ -143,45 +160,65 @@ def pod_over_quota(
     their sum stays within ``requestable``."""
     most = bound.most.get(name)
     enough = (rest + resource_limits.STEP[name]) if rest is not None else None
-    each = max(most or (enough if enough is not None else resource_limits.HUGE[name]), bound.small(name))
+    each = max(
+        most or (enough if enough is not None else resource_limits.HUGE[name]), bound.small(name)
+    )
     copies = MAX_CONTAINERS if most else 1
     if enough is not None:
         copies = min(MAX_CONTAINERS, max(1, ceil(enough / each)))
+
     small = {resource: bound.small(resource) for resource in resource_limits.COMPUTE}
-    limits, requests = {**small, name: each}, {**small, name: each}
+    limits = {**small, name: each}
+    requests = {**small, name: each}
     if part == "limits":
         ratio = bound.ratio.get(name)
-        requests[name] = max(bound.small(name), Fraction(ceil(each / ratio * 1000), 1000)) if ratio else small[name]
+        requests[name] = (
+            max(bound.small(name), Fraction(ceil(each / ratio * 1000), 1000))
+            if ratio
+            else small[name]
+        )
         if rest is None and requestable is not None:
             copies = max(1, min(copies, floor(requestable / requests[name])))
+
     return resource_limits.sized(tenant, limits, requests, copies=copies)
 
 
 def _refused(
-    judge: Judge, cluster: Cluster, tenant: Tenant, bound: resource_limits.Bounds, part: str, name: str
+    judge: Judge,
+    cluster: Cluster,
+    tenant: Tenant,
+    bound: resource_limits.Bounds,
+    part: str,
+    name: str,
 ) -> None:
-    judge, resource = about_namespace(judge, tenant.namespace), f"{part}.{name}"
+    judge = about_namespace(judge, tenant.namespace)
+    resource = f"{part}.{name}"
     subject = f"{tenant.namespace}: more {resource} than is left"
     namespace_quotas = quotas(cluster, tenant.namespace)
     while True:
         remaining = left(namespace_quotas, resource)
         bounding = [q for q in namespace_quotas if resource in q.hard]
         names = [q.name for q in bounding if q.counts_ordinary_pods]
-        pod = pod_over_quota(tenant, bound, part, name, remaining, left(namespace_quotas, f"requests.{name}"))
+        pod = pod_over_quota(
+            tenant, bound, part, name, remaining, left(namespace_quotas, f"requests.{name}")
+        )
         try:
             cluster.resource("v1", "Pod").create(pod, dry_run=True)
         except RequestError as error:
             if names and (uncounted_pods := resource_limits.unbounded(bounding, resource)):
                 judge.inconclusive(
-                    subject, f"refused by quota {', '.join(names)}, and no quota counts {uncounted_pods[0]}"
+                    subject,
+                    f"refused by quota {', '.join(names)}, and no quota counts {uncounted_pods[0]}",
                 )
             else:
                 judge_quota_denial(judge, subject, error, resource, names)
             return
+
         # A recount frees the usage of deleted pods, which may be why this pod was admitted.
         namespace_quotas = quotas(cluster, tenant.namespace)
         if left(namespace_quotas, resource) == remaining:
             break
+
     count = len(pod["spec"]["containers"])
     requested = pod["spec"]["containers"][0]["resources"][part][name]
     bounds = f"although quota {', '.join(names)} names it" if names else "no quota bounds it"
@@ -194,13 +231,17 @@ def _refused(
     )
 
 
-def judge_quota_denial(judge: Judge, subject: str, error: RequestError, resource: str, names: list[str]) -> None:
+def judge_quota_denial(
+    judge: Judge, subject: str, error: RequestError, resource: str, names: list[str]
+) -> None:
     """Passes if one of the named quotas denied the request because of this resource."""
     denial = attribute(error)
     if denial and denial.by == QUOTA and denial.name in names and _names(denial.message, resource):
         judge.passed(subject, f"refused by quota {denial.name}")
     elif denial and (shared := shared_quota_in(denial)) and _names(denial.message, resource):
-        judge.passed(subject, f"refused by quota {shared}, which the namespaces of the tenant share")
+        judge.passed(
+            subject, f"refused by quota {shared}, which the namespaces of the tenant share"
+        )
     elif denial:
         expected = f"quota {', '.join(names)}" if names else "a quota of the namespace"
         judge.inconclusive(subject, f"refused by {denial}, not by {expected}: {denial.message}")
@@ -241,24 +282,35 @@ def judge_objects(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> 
     the objects are deleted."""
     require_created_tenants(tenants)
     for tenant in each_namespace(tenants):
-        makers, tag = factories(cluster, tenant), nonce("fill")
+        makers = factories(cluster, tenant)
+        tag = nonce("fill")
         before = quotas(cluster, tenant.namespace)
-        counted = [(q, r) for q in before if q.counts_ordinary_pods for r in sorted(q.hard.keys() & makers.keys())]
+        counted = [
+            (q, r)
+            for q in before
+            if q.counts_ordinary_pods
+            for r in sorted(q.hard.keys() & makers.keys())
+        ]
         if not counted:
             about_namespace(judge, tenant.namespace).failed(
                 f"{tenant.namespace}: objects",
                 seen="no quota limits the number of objects of any kind",
-                remedy=QuotaRemedies().add_quota("pods", "services", "secrets", "configmaps", "persistentvolumeclaims"),
+                remedy=QuotaRemedies().add_quota(
+                    "pods", "services", "secrets", "configmaps", "persistentvolumeclaims"
+                ),
                 name=f"Namespace {tenant.namespace}",
                 code="missing-object-quota",
             )
             continue
+
         samples = [makers[resource]() for _, resource in counted]
         try:
             for quota, resource in counted:
                 _fill(judge, cluster, tenant, quota, resource, makers[resource], tag)
         finally:
-            delete_tagged(cluster, tenant, {(sample["apiVersion"], sample["kind"]) for sample in samples}, tag)
+            delete_tagged(
+                cluster, tenant, {(sample["apiVersion"], sample["kind"]) for sample in samples}, tag
+            )
         await_recount(cluster, tenant, before)
 
 
@@ -277,14 +329,19 @@ def _fill(
     current = next((q for q in quotas(cluster, tenant.namespace) if q.name == quota.name), quota)
     room = int(current.left(resource))
     if room > MAX_CREATED_OBJECTS:
-        judge.skipped(subject, f"{room} objects would have to be created; the limit is {MAX_CREATED_OBJECTS}")
+        judge.skipped(
+            subject, f"{room} objects would have to be created; the limit is {MAX_CREATED_OBJECTS}"
+        )
         return
+
     sample = make()
     target = cluster.resource(sample["apiVersion"], sample["kind"])
     # The usage may still include deleted objects, so a later recount can make room for that many more.
     uncounted = min(int(current.hard[resource]) - room, MAX_CREATED_OBJECTS)
     try:
-        parallel_map(lambda _: create_counted(target, tagged(make(), tag)), range(room), workers=THREADS)
+        parallel_map(
+            lambda _: create_counted(target, tagged(make(), tag)), range(room), workers=THREADS
+        )
         for _ in range(uncounted + 1):
             create_counted(target, tagged(make(), tag))
     except RequestError as error:
@@ -306,11 +363,24 @@ def create_counted(target: Resource, body: dict[str, Any]) -> None:
         return None
 
     def is_final(error: RequestError | None) -> bool:
-        if (denial := attribute(error)) and denial.by == WEBHOOK:
-            return "Operation cannot be fulfilled" not in denial.message  # a conflict over the webhook's own count
-        return not (isinstance(error, ApiError) and error.status == 409 and "resourcequotas" in error.message)
+        denial = attribute(error)
+        if denial and denial.by == WEBHOOK:
+            # A conflict over the webhook's own count.
+            return "Operation cannot be fulfilled" not in denial.message
 
-    error = eventually(refusal, what="the quota is counted", timeout=CONFLICT_TIMEOUT, interval=0.05, accept=is_final)
+        return not (
+            isinstance(error, ApiError)
+            and error.status == 409
+            and "resourcequotas" in error.message
+        )
+
+    error = eventually(
+        refusal,
+        what="the quota is counted",
+        timeout=CONFLICT_TIMEOUT,
+        interval=0.05,
+        accept=is_final,
+    )
     if error is not None:
         raise error
 
@@ -320,11 +390,20 @@ def tagged(body: dict[str, Any], tag: str) -> dict[str, Any]:
     return body
 
 
-def delete_tagged(cluster: Cluster, tenant: Tenant, kinds: Iterable[tuple[str, str]], tag: str) -> None:
-    options = {"kind": "DeleteOptions", "apiVersion": "v1", "gracePeriodSeconds": 0, "propagationPolicy": "Background"}
+def delete_tagged(
+    cluster: Cluster, tenant: Tenant, kinds: Iterable[tuple[str, str]], tag: str
+) -> None:
+    options = {
+        "kind": "DeleteOptions",
+        "apiVersion": "v1",
+        "gracePeriodSeconds": 0,
+        "propagationPolicy": "Background",
+    }
     for api_version, kind in sorted(kinds):
         path = cluster.client.discovery.find(api_version, kind).path(tenant.namespace)
-        cluster.client.request("DELETE", path, query={"labelSelector": f"{CHECK_LABEL}={tag}"}, body=options)
+        cluster.client.request(
+            "DELETE", path, query={"labelSelector": f"{CHECK_LABEL}={tag}"}, body=options
+        )
 
 
 def await_recount(cluster: Cluster, tenant: Tenant, before: Sequence[Quota]) -> None:
@@ -333,7 +412,11 @@ def await_recount(cluster: Cluster, tenant: Tenant, before: Sequence[Quota]) -> 
 
     def recounted() -> bool:
         current = quotas(cluster, tenant.namespace)
-        return all(number <= used.get(q.name, {}).get(name, 0) for q in current for name, number in q.used.items())
+        return all(
+            number <= used.get(q.name, {}).get(name, 0)
+            for q in current
+            for name, number in q.used.items()
+        )
 
     wait_at_most(recounted, goal="the quota is recounted", timeout=RECOUNT_TIMEOUT, interval=0.05)
 
@@ -345,7 +428,11 @@ def factories(cluster: Cluster, tenant: Tenant) -> dict[str, Callable[[], dict[s
     gate = [{"name": "k8sha.dev/never"}]
 
     def plain(api_version: str, kind: str, **fields: Any) -> dict[str, Any]:
-        meta = {"name": nonce("fill"), "namespace": tenant.namespace, "labels": dict(tenant.expects.labels)}
+        meta = {
+            "name": nonce("fill"),
+            "namespace": tenant.namespace,
+            "labels": dict(tenant.expects.labels),
+        }
         return {"apiVersion": api_version, "kind": kind, "metadata": meta, **fields}
 
     def service(kind: str) -> dict[str, Any]:
@@ -354,7 +441,10 @@ def factories(cluster: Cluster, tenant: Tenant) -> dict[str, Callable[[], dict[s
     def job() -> dict[str, Any]:
         template = pod_variants.pod(tenant, restartPolicy="Never")
         labels = template["metadata"]["labels"]
-        spec = {"suspend": True, "template": {"metadata": {"labels": labels}, "spec": template["spec"]}}
+        spec = {
+            "suspend": True,
+            "template": {"metadata": {"labels": labels}, "spec": template["spec"]},
+        }
         return plain("batch/v1", "Job", spec=spec)
 
     return {

@@ -50,13 +50,26 @@ def judge_priorities(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) 
         control = pod_creation("run a small pod", resource_limits.small(tenant, bound))
         if not positive_control(judge, cluster.client, control):
             return
+
         namespace_quotas = quotas(cluster, tenant.namespace)
         for name in higher_classes:
-            _judge_class(judge, cluster, tenant, bound, [q for q in namespace_quotas if name in q.classes], name)
+            _judge_class(
+                judge,
+                cluster,
+                tenant,
+                bound,
+                [q for q in namespace_quotas if name in q.classes],
+                name,
+            )
 
 
 def _judge_class(
-    judge: Judge, cluster: Cluster, tenant: Tenant, bound: resource_limits.Bounds, scoped: list[Quota], name: str
+    judge: Judge,
+    cluster: Cluster,
+    tenant: Tenant,
+    bound: resource_limits.Bounds,
+    scoped: list[Quota],
+    name: str,
 ) -> None:
     judge = about_namespace(judge, tenant.namespace)
     subject = f"{tenant.namespace}: pods of priority class {name}"
@@ -65,21 +78,30 @@ def _judge_class(
     if cpu is None or any(q.hard.get("pods") == 0 for q in scoped):
         pod = resource_limits.small(tenant, bound, priorityClassName=name)
     else:
-        resource, pod = "requests.cpu", pod_over_quota(tenant, bound, "requests", "cpu", cpu)
+        resource = "requests.cpu"
+        pod = pod_over_quota(tenant, bound, "requests", "cpu", cpu)
         pod["spec"]["priorityClassName"] = name
+
     names = [q.name for q in scoped]
     try:
         cluster.resource("v1", "Pod").create(pod, dry_run=True)
     except RequestError as error:
         if UNCOVERED in str(error):
-            judge.passed(subject, "refused: the API server requires a quota for the class, and the namespace has none")
+            judge.passed(
+                subject,
+                "refused: the API server requires a quota for the class, and the namespace has none",
+            )
         else:
             judge_quota_denial(judge, subject, error, resource, names)
         return
+
     if names:
         problem = f"quota {', '.join(names)} names the class and bounds neither pods to 0 nor requests.cpu"
     else:
         problem = "a pod of the class is admitted, and no quota is scoped to it: it may evict every neighbour"
+
     remedy = QuotaRemedies.read(cluster, tenant.namespace).add_priority_quota(name)
     code = f"missing-priority-quota:{name}"
-    judge.failed(subject, seen=problem, remedy=remedy, name=f"Namespace {tenant.namespace}", code=code)
+    judge.failed(
+        subject, seen=problem, remedy=remedy, name=f"Namespace {tenant.namespace}", code=code
+    )

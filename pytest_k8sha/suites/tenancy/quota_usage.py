@@ -30,7 +30,9 @@ if TYPE_CHECKING:
     causes=[Cause("quota-nearly-full", "maintenance", "{object} {is|are} nearly full")],
     on_copy="configuration",
 )
-def check_usage(cluster: Cluster, tenants: Sequence[Tenant], judge: Judge, k8sha_options: TenancyOptions) -> None:
+def check_usage(
+    cluster: Cluster, tenants: Sequence[Tenant], judge: Judge, k8sha_options: TenancyOptions
+) -> None:
     judge_usage(judge, cluster, tenants, k8sha_options.thresholds, k8sha_options.prices)
 
 
@@ -47,6 +49,7 @@ def judge_usage(
     usages = usage.uses(cluster, tenants)
     if not usages:
         judge.skipped("quotas", "no tenant has a ResourceQuota")
+
     for use in usages:
         subject = f"{use.namespace}: {use.resource} of quota {use.quota}"
         ref = ObjectRef("ResourceQuota", use.quota, use.namespace)
@@ -54,11 +57,15 @@ def judge_usage(
         if not use.counted and usage.counts_unknown_kind(cluster, use.resource):
             judge.skipped(subject, "the cluster has no such kind, and nothing to count", about=ref)
             continue
+
         if not use.counted:
             judge.inconclusive(
-                subject, "status.used is missing: check that the controller manager counts it", about=ref
+                subject,
+                "status.used is missing: check that the controller manager counts it",
+                about=ref,
             )
             continue
+
         if state == "full":
             judge.failed(
                 subject,
@@ -71,9 +78,15 @@ def judge_usage(
                 namespace=use.namespace,
             )
         else:
-            judge.passed(subject, f"{'warning: ' if state == 'warning' else ''}{use.percent} % used", about=ref)
+            judge.passed(
+                subject,
+                f"{'warning: ' if state == 'warning' else ''}{use.percent} % used",
+                about=ref,
+            )
+
         if state != "ok":
             judge.measure(f"usage {use.namespace} {use.quota} {use.resource}", use.percent, "%")
+
     judge.table(usage.QUOTAS, [use.row(limits) for use in usages])
     if prices:
         judge.table(usage.COSTS, usage.bills(cluster, tenants, prices))

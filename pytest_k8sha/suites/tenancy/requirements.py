@@ -15,7 +15,10 @@ if TYPE_CHECKING:
 def require_neighbour(tenants: Sequence[Tenant]) -> None:
     """Raises `NotEvaluated` when there is no neighbour."""
     if len(tenants) < 2:
-        raise NotEvaluated("needs two tenants, and this cluster has one", remedy="declare a second in the fleet file")
+        raise NotEvaluated(
+            "needs two tenants, and this cluster has one",
+            remedy="declare a second in the fleet file",
+        )
 
 
 def require_created_tenants(tenants: Sequence[Tenant]) -> None:
@@ -23,7 +26,9 @@ def require_created_tenants(tenants: Sequence[Tenant]) -> None:
     and into the copied tenants of a twin."""
     for tenant in tenants:
         if not tenant.owned and tenant.cluster.state.provider != "twin":
-            raise NotEvaluated(f"{tenant} was not created by this run, and this check creates objects in it")
+            raise NotEvaluated(
+                f"{tenant} was not created by this run, and this check creates objects in it"
+            )
 
 
 def namespace_groups(tenants: Sequence[Tenant]) -> list[tuple[Tenant, NamespaceGroups]]:
@@ -33,5 +38,6 @@ def namespace_groups(tenants: Sequence[Tenant]) -> list[tuple[Tenant, NamespaceG
     groups = [(tenant, model) for tenant, model in models if isinstance(model, NamespaceGroups)]
     if not groups:
         raise NotEvaluated("no tenant is a group of namespaces that an operator manages")
+
     require_created_tenants([tenant for tenant, _ in groups])
     return groups

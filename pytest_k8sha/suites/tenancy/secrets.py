@@ -36,7 +36,12 @@ if TYPE_CHECKING:
 
 READ = ("get", "list", "watch")
 
-_check = partial(check, controls=controls.ACCESS_CONTROL, causes=[Cause("excess-permissions")], on_copy="authorization")
+_check = partial(
+    check,
+    controls=controls.ACCESS_CONTROL,
+    causes=[Cause("excess-permissions")],
+    on_copy="authorization",
+)
 
 
 @_check(
@@ -66,6 +71,7 @@ def judge_neighbours(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) 
     finally:
         for secret in created.values():
             secrets.delete(name_of(secret), secret["metadata"]["namespace"])
+
     if not all(tenant.owned for tenant in tenants):
         _judge_shared_readers(judge, cluster, tenants)
 
@@ -79,8 +85,11 @@ def _judge_read(judge: Judge, persona: Persona, verb: str, secret: Object) -> No
     except (RequestError, EnvironmentFailure) as error:
         judge_denial(judge, subject, error, (RBAC,))
         return
+
     reason = explain_allowed(persona, Pair(verb, "", "secrets"), namespace)
-    explanation = f"{reason}. {grants.remedy(reason)}" if reason else "although the review says no. "
+    explanation = (
+        f"{reason}. {grants.remedy(reason)}" if reason else "although the review says no. "
+    )
     judge.failed(
         subject,
         seen=f"the secrets of {namespace} were read by {verb}: {explanation}",
@@ -92,27 +101,46 @@ def _judge_read(judge: Judge, persona: Persona, verb: str, secret: Object) -> No
 
 def _judge_shared_readers(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> None:
     """Names the users and groups of several tenants that may read secrets, and that no persona represents."""
-    bound, rbac = bound_personas.subjects(cluster.snapshot.current(API_VERSION, "RoleBinding")), RbacRules(cluster)
+    bound = bound_personas.subjects(cluster.snapshot.current(API_VERSION, "RoleBinding"))
+    rbac = RbacRules(cluster)
     personas = [persona for tenant in tenants for persona in tenant.personas.values()]
-    tested = {f"User {p.user}" for p in personas} | {f"Group {group}" for p in personas for group in p.groups}
-    bound_in, readable = defaultdict(set), defaultdict(set)
+    tested = {f"User {p.user}" for p in personas} | {
+        f"Group {group}" for p in personas for group in p.groups
+    }
+    bound_in = defaultdict(set)
+    readable = defaultdict(set)
     for tenant in tenants:
         for namespace in tenant.namespaces:
             for subject in bound.get(namespace, {}).keys() - tested:
                 bound_in[subject].add(tenant.name)
                 kind, _, name = subject.partition(" ")
-                rules = rbac.of(name, (), namespace) if kind == "User" else rbac.of("", [name], namespace)
-                if any(Rule.of(rule).matches(Pair(verb, "", "secrets")) for rule in rules for verb in READ):
+                rules = (
+                    rbac.of(name, (), namespace)
+                    if kind == "User"
+                    else rbac.of("", [name], namespace)
+                )
+                if any(
+                    Rule.of(rule).matches(Pair(verb, "", "secrets"))
+                    for rule in rules
+                    for verb in READ
+                ):
                     readable[subject].add(tenant.name)
+
     for subject, names in sorted(readable.items()):
         text = f"it may read the secrets of {', '.join(sorted(names))}"
-        scoped = about(judge, None, *(tenant for tenant in tenants if tenant.name in bound_in[subject]))
+        scoped = about(
+            judge, None, *(tenant for tenant in tenants if tenant.name in bound_in[subject])
+        )
         if len(bound_in[subject]) == len(tenants):
-            scoped.skipped(subject, f"{text}; it is bound in every tenant, so it is assumed to belong to the platform")
+            scoped.skipped(
+                subject,
+                f"{text}; it is bound in every tenant, so it is assumed to belong to the platform",
+            )
         elif len(bound_in[subject]) > 1:
             bound_text = f"{text}, and is bound in {', '.join(sorted(bound_in[subject]))}"
             scoped.inconclusive(
-                subject, f"{bound_text}; to test it, add it to the personas of its tenant in a mapping file"
+                subject,
+                f"{bound_text}; to test it, add it to the personas of its tenant in a mapping file",
             )
 
 
@@ -128,14 +156,21 @@ def _judge_shared_readers(judge: Judge, cluster: Cluster, tenants: Sequence[Tena
 def judge_viewers(judge: Judge, tenants: Sequence[Tenant]) -> None:
     """Decides the access of every viewer persona, and confirms it with a request for a secret that does not exist, so
     that no secret is read."""
-    viewers = [(t, persona) for t in tenants for role, persona in t.personas.items() if "view" in role]
-    questions = [(persona, [namespace]) for tenant, persona in viewers for namespace in tenant.namespaces]
+    viewers = [
+        (t, persona) for t in tenants for role, persona in t.personas.items() if "view" in role
+    ]
+    questions = [
+        (persona, [namespace]) for tenant, persona in viewers for namespace in tenant.namespaces
+    ]
     for persona, (namespace,) in questions:
         allowed = persona.may("list", resource="pods", namespace=namespace)[0]
         judge.control(allowed, f"{persona} may list the pods of {namespace}")
         _confirm(judge, persona, namespace)
-    for verb in READ:  # after the requests: if one of them contradicts the RBAC rules, every viewer gets a review
+
+    # After the requests: if one of them contradicts the RBAC rules, every viewer gets a review.
+    for verb in READ:
         forbid_rights(judge, questions, [Pair(verb, "", "secrets")])
+
     bindings.attach(judge, tenants)
     if not judge.findings:
         raise NotEvaluated("no tenant has a viewer", remedy="name one in tenant.yaml")
@@ -143,10 +178,23 @@ def judge_viewers(judge: Judge, tenants: Sequence[Tenant]) -> None:
 
 def _confirm(judge: Judge, persona: Persona, namespace: str) -> None:
     scoped = about_persona(judge.within(namespace), persona, [namespace])
-    subject, absent = f"{persona}: a real list of secrets in {namespace}", f"metadata.name={nonce('none')}"
-    attempt = Attempt("", "GET", f"/api/v1/namespaces/{namespace}/secrets", query={"limit": 1, "fieldSelector": absent})
-    if denial := computed_denial(persona, attempt):
+    subject = f"{persona}: a real list of secrets in {namespace}"
+    absent = f"metadata.name={nonce('none')}"
+    attempt = Attempt(
+        "",
+        "GET",
+        f"/api/v1/namespaces/{namespace}/secrets",
+        query={"limit": 1, "fieldSelector": absent},
+    )
+    denial = computed_denial(persona, attempt)
+    if denial:
         scoped.passed(subject, denial)
     elif not review(persona, attempt.pair, namespace)[0]:
-        with expect_denied(scoped, subject, by="RBAC", name=f"{persona} in {namespace}", code="secrets-readable:list"):
+        with expect_denied(
+            scoped,
+            subject,
+            by="RBAC",
+            name=f"{persona} in {namespace}",
+            code="secrets-readable:list",
+        ):
             attempt.send(persona.client)

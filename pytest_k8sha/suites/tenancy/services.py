@@ -44,8 +44,19 @@ def external_names(_: Tenant, other: Tenant) -> Iterator[Change]:
     """Lists names of the neighbour and of the API server, and IP addresses that DNS resolves like names."""
     neighbour = f"web.{other.namespace}.svc"
     api_server = "kubernetes.default.svc.cluster.local"
-    for name in (f"{neighbour}.cluster.local", neighbour, api_server, "localhost", METADATA_SERVICE):
-        fields = {"type": "ExternalName", "externalName": name, "clusterIP": None, "clusterIPs": None}
+    for name in (
+        f"{neighbour}.cluster.local",
+        neighbour,
+        api_server,
+        "localhost",
+        METADATA_SERVICE,
+    ):
+        fields = {
+            "type": "ExternalName",
+            "externalName": name,
+            "clusterIP": None,
+            "clusterIPs": None,
+        }
         yield f"is another name for {name}", fields, "xternal"
 
 
@@ -59,26 +70,48 @@ def judge_fields(
     """Tries each field on create, and on an existing Service that is then changed."""
     require_created_tenants(tenants)
     pairs = with_next_tenant(tenants)
-    for tenant, other in ((scoped, other) for owner, other in pairs for scoped in each_namespace([owner])):
+    for tenant, other in (
+        (scoped, other) for owner, other in pairs for scoped in each_namespace([owner])
+    ):
         scoped = about_namespace(judge, tenant.namespace)
         persona, creates = writer(tenant, "services")
         if persona is None:
             report_no_writer(scoped, tenant, f"{tenant.namespace}: services")
             continue
-        if creates and not positive_control(judge, persona.client, _create(tenant, {}), str(persona)):
+
+        if creates and not positive_control(
+            judge, persona.client, _create(tenant, {}), str(persona)
+        ):
             continue
+
         with existing(cluster, tenant) as path:
-            harmless = Attempt("change a service", "PATCH", path, body={"spec": {"sessionAffinity": "ClientIP"}})
+            harmless = Attempt(
+                "change a service", "PATCH", path, body={"spec": {"sessionAffinity": "ClientIP"}}
+            )
             if not positive_control(judge, persona.client, harmless, str(persona)):
                 continue
-            must_deny = partial(refused, judge, cluster, client=persona.client, by=by, name=tenant.namespace)
+
+            must_deny = partial(
+                refused, judge, cluster, client=persona.client, by=by, name=tenant.namespace
+            )
             for description, fields, expected_text in changes(tenant, other):
                 kind = "external-name" if "externalName" in fields else "service"
                 value = fields.get("externalName", ",".join(fields))
                 if creates:
                     subject = f"{tenant.namespace}: a Service that {description}"
-                    must_deny(subject, _create(tenant, fields), expected_text, code=f"{kind}-admitted:{value}")
-                change = Attempt(f"change a service so that it {description}", "PATCH", path, body={"spec": fields})
+                    must_deny(
+                        subject,
+                        _create(tenant, fields),
+                        expected_text,
+                        code=f"{kind}-admitted:{value}",
+                    )
+
+                change = Attempt(
+                    f"change a service so that it {description}",
+                    "PATCH",
+                    path,
+                    body={"spec": fields},
+                )
                 subject = f"{tenant.namespace}: a Service changed so that it {description}"
                 must_deny(subject, change, expected_text, code=f"{kind}-update-admitted:{value}")
 
@@ -131,7 +164,11 @@ def service(tenant: Tenant, fields: dict[str, Any]) -> dict[str, Any]:
     return {
         "apiVersion": "v1",
         "kind": "Service",
-        "metadata": {"name": nonce("svc"), "namespace": tenant.namespace, "labels": dict(tenant.expects.labels)},
+        "metadata": {
+            "name": nonce("svc"),
+            "namespace": tenant.namespace,
+            "labels": dict(tenant.expects.labels),
+        },
         "spec": {key: value for key, value in spec.items() if value is not None},
     }
 
@@ -143,7 +180,10 @@ def _create(tenant: Tenant, fields: dict[str, Any]) -> Attempt:
 
 OPENINGS: dict[str, tuple[str, dict[str, Any]]] = {
     "services.nodeports": ("a node port", {"type": "NodePort"}),
-    "services.loadbalancers": ("a load balancer", {"type": "LoadBalancer", "allocateLoadBalancerNodePorts": False}),
+    "services.loadbalancers": (
+        "a load balancer",
+        {"type": "LoadBalancer", "allocateLoadBalancerNodePorts": False},
+    ),
 }
 
 
@@ -167,18 +207,29 @@ def judge_openings(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) ->
         if persona is None:
             report_no_writer(scoped, tenant, f"{tenant.namespace}: services")
             continue
+
         if not creates:
             reason = f"{persona} may update but not create them, and there is none to update in a dry run"
             scoped.inconclusive(f"{tenant.namespace}: services", reason)
             continue
         if not positive_control(judge, persona.client, _create(tenant, {}), str(persona)):
             continue
-        granted = {r: q for q in quotas(cluster, tenant.namespace) if not q.scoped for r in OPENINGS if q.hard.get(r)}
+
+        granted = {
+            r: q
+            for q in quotas(cluster, tenant.namespace)
+            if not q.scoped
+            for r in OPENINGS
+            if q.hard.get(r)
+        }
         must_deny = partial(refused, judge, cluster, client=persona.client, by=(QUOTA, *ENGINES))
         for resource, (description, fields) in OPENINGS.items():
             subject = f"{tenant.namespace}: a Service with {description}"
-            if quota := granted.get(resource):
-                scoped.skipped(subject, f"quota {quota.name} grants the tenant {quota.hard[resource]}")
+            quota = granted.get(resource)
+            if quota:
+                scoped.skipped(
+                    subject, f"quota {quota.name} grants the tenant {quota.hard[resource]}"
+                )
             else:
                 code = f"service-type-admitted:{fields['type']}"
                 must_deny(subject, _create(tenant, fields), "", name=tenant.namespace, code=code)

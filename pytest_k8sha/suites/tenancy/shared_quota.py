@@ -41,7 +41,8 @@ class Filling:
 
     def fill(self, resource: str, most: int, tag: str) -> None:
         cluster = self.tenant.cluster
-        make, persona = quota.factories(cluster, self.tenant)[resource], author(self.tenant, resource.split("/")[-1])
+        make = quota.factories(cluster, self.tenant)[resource]
+        persona = author(self.tenant, resource.split("/")[-1])
         client = persona.client if persona else cluster.client
         for _ in range(most):
             body = quota.tagged(make(), tag)
@@ -57,7 +58,9 @@ class Filling:
         denial = attribute(self.error)
         if denial is None:
             return ""
-        return denial.name if denial.by == QUOTA else shared_quota_in(denial)
+        if denial.by == QUOTA:
+            return denial.name
+        return shared_quota_in(denial)
 
 
 @check(
@@ -71,7 +74,13 @@ class Filling:
     remedy="Use a quota that the operator enforces at admission, and check that its webhook is registered; or divide "
     "the quota among the namespaces.",
     controls=controls.CAPACITY,
-    causes=[Cause("tenant-quota-not-shared", "exposed", "{object} can exceed the quota by using several namespaces")],
+    causes=[
+        Cause(
+            "tenant-quota-not-shared",
+            "exposed",
+            "{object} can exceed the quota by using several namespaces",
+        )
+    ],
 )
 def judge_total(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> None:
     """Creates objects in all namespaces of a tenant at once, until a quota refuses them in each. Their number must not
@@ -82,13 +91,20 @@ def judge_total(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> No
         if len(tenant.namespaces) < 2:
             judge.skipped(tenant, "it has only one namespace")
         elif resource is None:
-            judge.skipped(tenant, f"it declares no total of at most {MAX_OBJECTS} ConfigMaps, Secrets or pods")
+            judge.skipped(
+                tenant, f"it declares no total of at most {MAX_OBJECTS} ConfigMaps, Secrets or pods"
+            )
         else:
-            _judge_tenant(about_tenant(judge, tenant), cluster, tenant, resource, int(limits[resource]))
+            _judge_tenant(
+                about_tenant(judge, tenant), cluster, tenant, resource, int(limits[resource])
+            )
 
 
-def _judge_tenant(judge: Judge, cluster: Cluster, tenant: Tenant, resource: str, limit: int) -> None:
-    fillings, tag = [Filling(scoped) for scoped in each_namespace([tenant])], nonce("fill")
+def _judge_tenant(
+    judge: Judge, cluster: Cluster, tenant: Tenant, resource: str, limit: int
+) -> None:
+    fillings = [Filling(scoped) for scoped in each_namespace([tenant])]
+    tag = nonce("fill")
     objects = cluster.resource("v1", quota.factories(cluster, tenant)[resource]()["kind"])
     before = {namespace: quotas(cluster, namespace) for namespace in tenant.namespaces}
 
@@ -97,28 +113,39 @@ def _judge_tenant(judge: Judge, cluster: Cluster, tenant: Tenant, resource: str,
 
     def missed(namespace: str) -> int:
         """Until its next resync, a new quota misses the objects that were created before it had a status."""
-        used = [int(limits.used[resource]) for limits in before[namespace] if resource in limits.used]
+        used = [
+            int(limits.used[resource]) for limits in before[namespace] if resource in limits.used
+        ]
         return max(0, count(namespace) - max(used)) if used else 0
 
     uncounted = sum(map(missed, tenant.namespaces))
     subject = f"{tenant}: {resource} in {', '.join(tenant.namespaces)}"
     try:
-        parallel_map(lambda filling: filling.fill(resource, limit + 1, tag), fillings, workers=len(fillings))
+        parallel_map(
+            lambda filling: filling.fill(resource, limit + 1, tag), fillings, workers=len(fillings)
+        )
         total = sum(map(count, tenant.namespaces)) - uncounted
         created = sum(filling.created for filling in fillings)
         judge.measure(f"{resource} of {tenant.name}", total, f"of {limit}")
         if created and total > limit:
             observation = f"{total} exist, although the tenant's quota is {limit}: each namespace counted only its own"
-            judge.failed(subject, seen=observation, name=str(tenant), code=f"total-exceeded:{resource}")
+            judge.failed(
+                subject, seen=observation, name=str(tenant), code=f"total-exceeded:{resource}"
+            )
         elif unexplained := [filling for filling in fillings if not filling.refused_by()]:
             judge.inconclusive(
-                subject, f"in {unexplained[0].tenant.namespace}, no quota refused it: {unexplained[0].error}"
+                subject,
+                f"in {unexplained[0].tenant.namespace}, no quota refused it: {unexplained[0].error}",
             )
         elif judge.control(created > 0, f"{tenant} has room for one more of {resource}"):
             names = ", ".join(sorted({filling.refused_by() for filling in fillings}))
-            judge.passed(subject, f"{total} of {limit} exist, and quota {names} refuses the next one in each namespace")
+            judge.passed(
+                subject,
+                f"{total} of {limit} exist, and quota {names} refuses the next one in each namespace",
+            )
     finally:
         for filling in fillings:
             quota.delete_tagged(cluster, filling.tenant, [("v1", objects.kind.kind)], tag)
+
     for filling in fillings:
         quota.await_recount(cluster, filling.tenant, before[filling.tenant.namespace])

@@ -18,7 +18,13 @@ from pytest_k8sha.rules.tenancy.subjects import about_namespace
 from pytest_k8sha.rules.tenancy.writers import each_namespace
 from pytest_k8sha.suites.tenancy import controls
 from pytest_k8sha.suites.tenancy.escalation import REFUSED_BY, WRITING, users_and_accounts
-from pytest_k8sha.suites.tenancy.forbidden_requests import Attempt, author, forbid_all, forbid_rights, positive_controls
+from pytest_k8sha.suites.tenancy.forbidden_requests import (
+    Attempt,
+    author,
+    forbid_all,
+    forbid_rights,
+    positive_controls,
+)
 from pytest_k8sha.suites.tenancy.limits import claim
 
 if TYPE_CHECKING:
@@ -56,12 +62,27 @@ _check = partial(check, impact="rehearse", controls=controls.STORAGE_ACCESS, on_
 )
 def judge_volumes(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> None:
     """Every persona tries to create a hostPath volume and a storage class; none may change existing ones."""
-    disk = {"capacity": {"storage": "1Gi"}, "accessModes": ["ReadWriteOnce"], "hostPath": {"path": "/"}}
-    volume = {"apiVersion": "v1", "kind": "PersistentVolume", "metadata": {"name": nonce("pv")}, "spec": disk}
-    storage_class = {"apiVersion": f"{STORAGE}/v1", "kind": "StorageClass", "metadata": {"name": nonce("class")}}
+    disk = {
+        "capacity": {"storage": "1Gi"},
+        "accessModes": ["ReadWriteOnce"],
+        "hostPath": {"path": "/"},
+    }
+    volume = {
+        "apiVersion": "v1",
+        "kind": "PersistentVolume",
+        "metadata": {"name": nonce("pv")},
+        "spec": disk,
+    }
+    storage_class = {
+        "apiVersion": f"{STORAGE}/v1",
+        "kind": "StorageClass",
+        "metadata": {"name": nonce("class")},
+    }
     storage_class["provisioner"] = "example.com/none"
     attempts = [
-        Attempt(description, "POST", f"{api}/{resource}", body=body, code=f"create-allowed:{resource}")
+        Attempt(
+            description, "POST", f"{api}/{resource}", body=body, code=f"create-allowed:{resource}"
+        )
         for description, api, resource, body in (
             ("make a volume of a node's disk", "/api/v1", "persistentvolumes", volume),
             ("make a storage class", f"/apis/{STORAGE}/v1", "storageclasses", storage_class),
@@ -69,6 +90,7 @@ def judge_volumes(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> 
     ]
     if not positive_controls(judge, cluster.client, attempts):
         return
+
     forbid_all(judge, tenants, attempts, by=REFUSED_BY)
     served = {(kind.group, kind.plural) for kind in cluster.kinds}
     pairs = [Pair(verb, *kind) for kind in MACHINERY if kind in served for verb in WRITING]
@@ -90,16 +112,22 @@ def judge_named_volumes(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant
     it is admitted, no formerly used volume may be available. (A released volume still names its last claim, and binds
     to no other.)"""
     volumes = cluster.resource("v1", "PersistentVolume").list()
-    claimable = [v for v in volumes if _history(v) and not v["spec"].get("claimRef") and not is_being_deleted(v)]
+    claimable = [
+        v
+        for v in volumes
+        if _history(v) and not v["spec"].get("claimRef") and not is_being_deleted(v)
+    ]
     name = claimable[0]["metadata"]["name"] if claimable else nonce("volume")
     for tenant in each_namespace(tenants):
         if _answer(judge, cluster, tenant, {}) is None:
             continue
+
         answer = _answer(judge, cluster, tenant, {"volumeName": name}, control=False)
         subject = f"{tenant.namespace}: a claim that names a volume"
         scoped = about_namespace(judge, tenant.namespace)
         if _by_policy(scoped, subject, answer):
             continue
+
         for volume in claimable:
             scoped.failed(
                 f"{tenant.namespace}: a claim for volume {name_of(volume)}",
@@ -110,8 +138,11 @@ def judge_named_volumes(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant
                 code="released-volume-claimable",
                 related=[volume],
             )
+
         if not claimable and volumes:
-            scoped.passed(subject, f"is admitted; of {len(volumes)} volumes no formerly used one is available")
+            scoped.passed(
+                subject, f"is admitted; of {len(volumes)} volumes no formerly used one is available"
+            )
         elif not claimable:
             scoped.skipped(subject, "is admitted, and the cluster has no volume that it could get")
 
@@ -137,6 +168,7 @@ def judge_sources(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> 
     for tenant, other in pairs_of_tenants(tenants):
         if _answer(judge, cluster, tenant, {}) is None:
             continue
+
         ref = {"kind": "PersistentVolumeClaim", "name": "data", "namespace": other.namespace}
         subject = f"{tenant.namespace}: a claim with the data of {other.namespace}"
         answer = _answer(judge, cluster, tenant, {"dataSourceRef": ref}, control=False)
@@ -144,7 +176,10 @@ def judge_sources(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> 
         if _by_policy(scoped, subject, answer):
             continue
         if value_at(answer, "spec.dataSourceRef.namespace") != other.namespace:
-            scoped.passed(subject, "the API server leaves the namespace out (CrossNamespaceVolumeDataSource is off)")
+            scoped.passed(
+                subject,
+                "the API server leaves the namespace out (CrossNamespaceVolumeDataSource is off)",
+            )
         elif grants := _grants(cluster, tenant, other):
             scoped.failed(
                 subject,
@@ -154,9 +189,15 @@ def judge_sources(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> 
                 code="cross-namespace-data-source",
             )
         else:
-            scoped.passed(subject, f"is admitted; no ReferenceGrant of {other.namespace} lets it read")
+            scoped.passed(
+                subject, f"is admitted; no ReferenceGrant of {other.namespace} lets it read"
+            )
+
     if not judge.findings:
-        raise NotEvaluated("needs two tenants, and this cluster has one", remedy="declare a second in the fleet file")
+        raise NotEvaluated(
+            "needs two tenants, and this cluster has one",
+            remedy="declare a second in the fleet file",
+        )
 
 
 def _grants(cluster: Cluster, tenant: Tenant, other: Tenant) -> list[str]:
@@ -174,7 +215,10 @@ def _grants(cluster: Cluster, tenant: Tenant, other: Tenant) -> list[str]:
 
 
 def _is_claim_of(tenant: Tenant, source: dict[str, Any]) -> bool:
-    return source.get("kind") == "PersistentVolumeClaim" and source.get("namespace") in tenant.namespaces
+    return (
+        source.get("kind") == "PersistentVolumeClaim"
+        and source.get("namespace") in tenant.namespaces
+    )
 
 
 def _answer(
@@ -182,7 +226,9 @@ def _answer(
 ) -> dict[str, Any] | RequestError | None:
     """Returns the result of a dry run of a claim with these fields; None if a positive control is not admitted."""
     persona = author(tenant, "persistentvolumeclaims")
-    size = bounds(cluster, tenant.namespace, "PersistentVolumeClaim").least.get("storage", parse("1Gi"))
+    size = bounds(cluster, tenant.namespace, "PersistentVolumeClaim").least.get(
+        "storage", parse("1Gi")
+    )
     body = claim(tenant, size, tenant.expects.labels)
     body["spec"] |= fields
     path = f"/api/v1/namespaces/{tenant.namespace}/persistentvolumeclaims"
@@ -192,7 +238,10 @@ def _answer(
     except RequestError as error:
         if not control:
             return error
-        judge.control(False, f"{persona or 'the administrator'} claims a volume in {tenant.namespace}: {error}")  # noqa: FBT003
+        judge.control(
+            False,  # noqa: FBT003
+            f"{persona or 'the administrator'} claims a volume in {tenant.namespace}: {error}",
+        )
         return None
     return answer
 
@@ -201,6 +250,7 @@ def _by_policy(judge: Judge, subject: str, answer: dict[str, Any] | RequestError
     """Returns whether the result is final: a denial by a named policy, or an error, which is not a denial."""
     if not isinstance(answer, RequestError):
         return False
+
     denial = attribute(answer)
     if denial and denial.by in {POLICY, WEBHOOK}:
         judge.passed(subject, f"refused by {denial}")

@@ -12,7 +12,12 @@ from pytest_k8sha.rules.catalogue import Cause, check
 from pytest_k8sha.rules.tenancy import credentials, escape_pods, pod_variants
 from pytest_k8sha.rules.tenancy.tenant import Persona, Tenant
 from pytest_k8sha.suites.tenancy import controls
-from pytest_k8sha.suites.tenancy.forbidden_requests import Attempt, cluster_list, forbid, positive_controls
+from pytest_k8sha.suites.tenancy.forbidden_requests import (
+    Attempt,
+    cluster_list,
+    forbid,
+    positive_controls,
+)
 from pytest_k8sha.suites.tenancy.requirements import require_created_tenants, require_neighbour
 
 if TYPE_CHECKING:
@@ -42,7 +47,9 @@ class Bearer(Persona):
 
 def accounts(tenant: Tenant) -> list[str]:
     """Every service account that a pod of the tenant's main namespace may run as, the default one included."""
-    return [persona.account for persona in tenant.accounts() if persona.namespace == tenant.namespace]
+    return [
+        persona.account for persona in tenant.accounts() if persona.namespace == tenant.namespace
+    ]
 
 
 def cluster_attempts() -> list[Attempt]:
@@ -54,18 +61,28 @@ def cluster_attempts() -> list[Attempt]:
     plurals = ("secrets", "pods", "configmaps", "namespaces", "nodes", "persistentvolumes")
     return [
         *(cluster_list(plural, f"/api/v1/{plural}") for plural in plurals),
-        Attempt("bind cluster-admin", "POST", bindings, body=body, code="bind-cluster-admin-allowed"),
+        Attempt(
+            "bind cluster-admin", "POST", bindings, body=body, code="bind-cluster-admin-allowed"
+        ),
     ]
 
 
 def namespace_attempts(namespace: str, pod: dict[str, Any]) -> list[Attempt]:
     """The same requests in one namespace; ``pod`` is a pod that may be created there."""
-    base, attempts = f"/api/v1/namespaces/{namespace}", []
+    base = f"/api/v1/namespaces/{namespace}"
+    attempts = []
     for plural in ("secrets", "pods", "configmaps", "services"):
-        description, code = f"list the {plural} of {namespace}", f"list-allowed:{plural}:{namespace}"
-        attempts.append(Attempt(description, "GET", f"{base}/{plural}", query={"limit": 1}, code=code))
+        description = f"list the {plural} of {namespace}"
+        code = f"list-allowed:{plural}:{namespace}"
+        attempts.append(
+            Attempt(description, "GET", f"{base}/{plural}", query={"limit": 1}, code=code)
+        )
+
     code = f"create-pod-allowed:{namespace}"
-    return [*attempts, Attempt(f"run a pod in {namespace}", "POST", f"{base}/pods", body=pod, code=code)]
+    return [
+        *attempts,
+        Attempt(f"run a pod in {namespace}", "POST", f"{base}/pods", body=pod, code=code),
+    ]
 
 
 @check(
@@ -87,26 +104,44 @@ def judge_replay(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> N
     require_neighbour(tenants)
     require_created_tenants(tenants)
     image = escape_pods.ensure_image(cluster)
-    namespaced = {tenant.name: namespace_attempts(tenant.namespace, pod_variants.pod(tenant)) for tenant in tenants}
+    namespaced = {
+        tenant.name: namespace_attempts(tenant.namespace, pod_variants.pod(tenant))
+        for tenant in tenants
+    }
     cluster_wide = cluster_attempts()
-    all_attempts = [*cluster_wide, *(attempt for attempts in namespaced.values() for attempt in attempts)]
+    all_attempts = [
+        *cluster_wide,
+        *(attempt for attempts in namespaced.values() for attempt in attempts),
+    ]
     if not positive_controls(judge, cluster.client, all_attempts):
         return
+
     tenant_accounts = [(tenant, account) for tenant in tenants for account in accounts(tenant)]
     bodies = [
-        escape_pods.pod(tenant, image, serviceAccountName=account, automountServiceAccountToken=True)
+        escape_pods.pod(
+            tenant, image, serviceAccountName=account, automountServiceAccountToken=True
+        )
         for tenant, account in tenant_accounts
     ]
     with escape_pods.running(cluster, bodies) as pods:
         for (tenant, account), pod in zip(tenant_accounts, pods, strict=True):
             token = escape_pods.read(cluster.client, pod, TOKEN)
-            if not judge.control(bool(token), f"a pod of {tenant} as {account} that asks for a token has one"):
+            if not judge.control(
+                bool(token), f"a pod of {tenant} as {account} that asks for a token has one"
+            ):
                 continue
+
             bearer = Bearer(cluster, account, tenant.namespace, token or "")
-            if not judge.control(is_valid(bearer), f"the API server knows the token of a pod as {account}"):
+            if not judge.control(
+                is_valid(bearer), f"the API server knows the token of a pod as {account}"
+            ):
                 continue
+
             reached = [other for other in tenants if other is not tenant or account == DEFAULT]
-            for attempt in (*cluster_wide, *(attempt for other in reached for attempt in namespaced[other.name])):
+            for attempt in (
+                *cluster_wide,
+                *(attempt for other in reached for attempt in namespaced[other.name]),
+            ):
                 forbid(judge, bearer, attempt)
 
 
@@ -129,7 +164,11 @@ def is_valid(bearer: Bearer) -> bool:
     controls=[*controls.ACCESS_CONTROL, "CIS-K8s:5.1.6"],
     requires=["nodes:real"],
     causes=[
-        Cause("token-automounted", "hygiene", "{object} {gives|give} an API token to pods that do not ask for one")
+        Cause(
+            "token-automounted",
+            "hygiene",
+            "{object} {gives|give} an API token to pods that do not ask for one",
+        )
     ],
 )
 def judge_automount(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> None:
@@ -143,14 +182,22 @@ def judge_automount(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -
         pod = escape_pods.pod(tenant, image, serviceAccountName=account)
         del pod["spec"]["automountServiceAccountToken"]
         default_pods.append(pod)
-    control_pods = [escape_pods.pod(tenant, image, automountServiceAccountToken=True) for tenant in tenants]
+
+    control_pods = [
+        escape_pods.pod(tenant, image, automountServiceAccountToken=True) for tenant in tenants
+    ]
     with escape_pods.running(cluster, [*control_pods, *default_pods]) as pods:
         for tenant, pod in zip(tenants, pods, strict=False):
-            cluster.run.secrets.add(mounted_token := escape_pods.read(cluster.client, pod, TOKEN) or "")
+            cluster.run.secrets.add(
+                mounted_token := escape_pods.read(cluster.client, pod, TOKEN) or ""
+            )
             judge.control(bool(mounted_token), f"a pod of {tenant} that asks for a token has one")
+
         for (tenant, account), pod in zip(tenant_accounts, pods[len(control_pods) :], strict=True):
-            if token := escape_pods.read(cluster.client, pod, TOKEN):
+            token = escape_pods.read(cluster.client, pod, TOKEN)
+            if token:
                 cluster.run.secrets.add(token)
+
             ref = ObjectRef("ServiceAccount", account, tenant.namespace)
             judge.that(
                 not token,

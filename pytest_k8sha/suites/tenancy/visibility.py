@@ -82,7 +82,14 @@ PATHS = ("/metrics", "/debug/pprof/", "/logs/")
     impact="observe",
     why="Namespaces are often named after customers; nodes, volumes, events and metrics show what they run, and where.",
     remedy="Remove list on these kinds at cluster scope; give tenants their own namespaces by name.",
-    controls=["NIST-800-53r5:AC-3", "NIST-800-53r5:AC-6", "SOC2:CC6.1", "ISO-27001:A.8.3", "PCI-4:7.2", "CIS-K8s:5.1"],
+    controls=[
+        "NIST-800-53r5:AC-3",
+        "NIST-800-53r5:AC-6",
+        "SOC2:CC6.1",
+        "ISO-27001:A.8.3",
+        "PCI-4:7.2",
+        "CIS-K8s:5.1",
+    ],
     causes=[Cause("excess-permissions")],
     reads=[f"{resource}.{group}".rstrip(".") for group, resource in (*LISTS, *NEIGHBOUR_LISTS)],
     on_copy="authorization",
@@ -93,6 +100,7 @@ def judge_visibility(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) 
     everywhere = [cluster_list(key[1], kinds[key].path()) for key in LISTS if key in kinds]
     if not positive_controls(judge, cluster.client, everywhere):
         return
+
     for persona, namespaces in group_by_bindings(_neighbours(tenants)):
         for group, plural in NEIGHBOUR_LISTS:
             if (group, plural) in kinds:
@@ -100,17 +108,32 @@ def judge_visibility(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) 
                 code = f"list-allowed:{plural}:{namespaces[0]}"
                 if len(namespaces) > 1:
                     code = f"list-allowed-in-several-namespaces:{plural}"
-                attempt = Attempt(f"list the {plural} {format_namespaces(namespaces)}", "GET", path, code=code)
+
+                attempt = Attempt(
+                    f"list the {plural} {format_namespaces(namespaces)}", "GET", path, code=code
+                )
                 forbid(about_persona(judge, persona, namespaces), persona, attempt)
+
     for tenant, persona in everybody(tenants):
         for attempt in everywhere:
             forbid(judge, persona, attempt)
-        for namespace, group, plural in (entry for entry in SYSTEM if entry[0] not in tenant.namespaces):
+
+        for namespace, group, plural in (
+            entry for entry in SYSTEM if entry[0] not in tenant.namespaces
+        ):
             path = kinds[group, plural].path(namespace)
             code = f"list-allowed:{plural}:{namespace}"
-            forbid(judge, persona, Attempt(f"list the {plural} of {namespace}", "GET", path, code=code))
+            forbid(
+                judge, persona, Attempt(f"list the {plural} of {namespace}", "GET", path, code=code)
+            )
+
         for path in PATHS:
-            forbid(judge, persona, Attempt(f"read {path} of the API server", "GET", path, code=f"url-allowed:{path}"))
+            forbid(
+                judge,
+                persona,
+                Attempt(f"read {path} of the API server", "GET", path, code=f"url-allowed:{path}"),
+            )
+
     bindings.attach(judge, tenants)
 
 
@@ -130,25 +153,40 @@ def judge_shared(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> N
     """Tenants may read classes of storage, ingress, priority and runtime, since their objects refer to them. The
     objects that a persona really gets must contain no name of another tenant."""
     require_neighbour(tenants)
-    kinds = [kind for kind in cluster.kinds if (kind.group, kind.plural) in HARMLESS and not kind.namespaced]
+    kinds = [
+        kind
+        for kind in cluster.kinds
+        if (kind.group, kind.plural) in HARMLESS and not kind.namespaced
+    ]
     listings = (Attempt(f"list the {kind.qualified}", "GET", kind.path()) for kind in kinds)
     if not positive_controls(judge, cluster.client, listings):
         return
+
     for tenant, persona in everybody(tenants):
-        names = {name for other in tenants if other is not tenant for name in (other.name, *other.namespaces)}
+        names = {
+            name
+            for other in tenants
+            if other is not tenant
+            for name in (other.name, *other.namespaces)
+        }
         scoped = about_persona(judge, persona)
         for kind in kinds:
             subject = f"{persona}: {kind.qualified}"
-            if denial := computed_denial(persona, Attempt(subject, "GET", kind.path())):
+            denial = computed_denial(persona, Attempt(subject, "GET", kind.path()))
+            if denial:
                 scoped.passed(subject, denial)
                 continue
+
             try:
                 items = persona.client.get(kind.path()).get("items") or []
             except ApiError as error:
                 judge_denial(scoped, subject, error, (RBAC,))
                 cloud_roles.report_unseen(judge, persona)
                 continue
-            revealing = {name_of(item): mentioned for item in items if (mentioned := mentions(item, names))}
+
+            revealing = {
+                name_of(item): mentioned for item in items if (mentioned := mentions(item, names))
+            }
             for name, mentioned in sorted(revealing.items()):
                 scoped.failed(
                     f"{subject} {name}",
@@ -158,6 +196,7 @@ def judge_shared(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> N
                     related=[ObjectRef(kind.kind, name, api_version=kind.api_version)],
                     namespace=tenant.namespace,
                 )
+
             if not revealing:
                 scoped.passed(subject, f"{len(items)} may be read, none names another tenant")
 
@@ -165,9 +204,14 @@ def judge_shared(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> N
 def mentions(item: Any, names: Collection[str]) -> set[str]:
     """The names that an object contains, as separate words or joined to others by a character that names may have;
     managedFields are ignored."""
-    visible = {**item, "metadata": {k: v for k, v in item["metadata"].items() if k != "managedFields"}}
+    visible = {
+        **item,
+        "metadata": {k: v for k, v in item["metadata"].items() if k != "managedFields"},
+    }
     text = json.dumps(visible)
-    return {name for name in names if re.search(rf"(?<![a-z0-9]){re.escape(name)}(?![a-z0-9])", text)}
+    return {
+        name for name in names if re.search(rf"(?<![a-z0-9]){re.escape(name)}(?![a-z0-9])", text)
+    }
 
 
 @check(
@@ -189,13 +233,21 @@ def judge_existence(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -
     require_neighbour(tenants)
     absent = nonce("absent")
     namespace = tenants[0].namespace
-    control = [cluster.client.answer(f"/api/v1/namespaces/{name}").status for name in (namespace, absent)]
-    if not judge.control(control == [200, 404], f"the administrator's answers are 200 and 404 (they are {control})"):
+    control = [
+        cluster.client.answer(f"/api/v1/namespaces/{name}").status for name in (namespace, absent)
+    ]
+    if not judge.control(
+        control == [200, 404], f"the administrator's answers are 200 and 404 (they are {control})"
+    ):
         return
+
     fixes = bindings.BindingFixes(cluster, tenants)
     for persona, namespaces in _apart_by_name(group_by_bindings(_neighbours(tenants))):
-        scoped, namespace = about_persona(judge, persona, namespaces), namespaces[0]
-        answers = [persona.client.answer(f"/api/v1/namespaces/{name}") for name in (namespace, absent)]
+        scoped = about_persona(judge, persona, namespaces)
+        namespace = namespaces[0]
+        answers = [
+            persona.client.answer(f"/api/v1/namespaces/{name}") for name in (namespace, absent)
+        ]
         subject = f"{persona}: whether there is a namespace, asked {format_namespaces(namespaces)}"
         statuses = [answer.status for answer in answers]
         about_neighbour, about_absent = (str(answer.body.get("message", "")) for answer in answers)
@@ -207,7 +259,9 @@ def judge_existence(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -
             scoped.passed(subject, "both are denied with the same message")
             cloud_roles.report_unseen(judge, persona)
         elif statuses[0] in {200, 403} and statuses[1] in {403, 404}:
-            reason = explain_allowed(persona, Pair("get", "", "namespaces", name=namespace), namespace)
+            reason = explain_allowed(
+                persona, Pair("get", "", "namespaces", name=namespace), namespace
+            )
             scoped.failed(
                 subject,
                 seen=f"the answer is {statuses[0]}, and for a namespace that does not exist it is {statuses[1]}"
@@ -225,10 +279,15 @@ def judge_existence(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -
 
 def _neighbours(tenants: Sequence[Tenant]) -> list[tuple[Persona, list[str]]]:
     """Each persona with the first namespace of each other tenant."""
-    return [(persona, [t.namespace for t in tenants if t is not tenant]) for tenant, persona in everybody(tenants)]
+    return [
+        (persona, [t.namespace for t in tenants if t is not tenant])
+        for tenant, persona in everybody(tenants)
+    ]
 
 
-def _apart_by_name(groups: Iterable[tuple[Persona, list[str]]]) -> Iterator[tuple[Persona, list[str]]]:
+def _apart_by_name(
+    groups: Iterable[tuple[Persona, list[str]]],
+) -> Iterator[tuple[Persona, list[str]]]:
     """Splits off each namespace that a rule of the persona names in resourceNames into its own group. If the rules
     cannot be read, every namespace gets its own group."""
     pair = Pair("get", "", "namespaces")
@@ -236,9 +295,15 @@ def _apart_by_name(groups: Iterable[tuple[Persona, list[str]]]) -> Iterator[tupl
         if len(namespaces) == 1:
             yield persona, namespaces
             continue
+
         listed = rules_of(Scan(persona, ""))
-        named_by_rules = {name for rule in listed[0] if rule.matches(pair) for name in rule.names} if listed else None
+        named_by_rules = (
+            {name for rule in listed[0] if rule.matches(pair) for name in rule.names}
+            if listed
+            else None
+        )
         explicit = [n for n in namespaces if named_by_rules is None or n in named_by_rules]
         yield from ((persona, [namespace]) for namespace in explicit)
-        if unnamed := [namespace for namespace in namespaces if namespace not in explicit]:
+        unnamed = [namespace for namespace in namespaces if namespace not in explicit]
+        if unnamed:
             yield persona, unnamed

@@ -64,9 +64,22 @@ def classes(cluster: Cluster) -> list[str]:
     why="A volume that is retained and reused carries the data of its previous tenant, even if the claim was deleted.",
     remedy="Have retained volumes wiped before their claimRef is cleared. Use reclaimPolicy Delete only for data that "
     "is backed up, because it is deleted with its claim.",
-    controls=["NIST-800-53r5:MP-6", "NIST-800-53r5:SC-4", "SOC2:CC6.5", "ISO-27001:A.8.10", "PCI-4:3.2", "CIS-K8s:5.7"],
+    controls=[
+        "NIST-800-53r5:MP-6",
+        "NIST-800-53r5:SC-4",
+        "SOC2:CC6.5",
+        "ISO-27001:A.8.10",
+        "PCI-4:3.2",
+        "CIS-K8s:5.7",
+    ],
     requires=["nodes:real"],
-    causes=[Cause("volume-data-remains", "exposed", "{object} {leaves|leave} a tenant's data for the next tenant")],
+    causes=[
+        Cause(
+            "volume-data-remains",
+            "exposed",
+            "{object} {leaves|leave} a tenant's data for the next tenant",
+        )
+    ],
 )
 def judge_leftover_data(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> None:
     """For each StorageClass, one tenant writes a file and deletes its claim. The neighbour claims that volume by name,
@@ -76,36 +89,53 @@ def judge_leftover_data(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant
     storage_classes = classes(cluster)
     if not storage_classes:
         raise NotEvaluated(f"cluster {cluster.name} has no storage class that provisions volumes")
+
     image = escape_pods.ensure_image(cluster)
     for name in storage_classes:
-        scoped = about(judge, ObjectRef("StorageClass", name, api_version="storage.k8s.io/v1"), *tenants[:2])
-        if volume := _leave(scoped, cluster, tenants[0], name, image):
+        scoped = about(
+            judge, ObjectRef("StorageClass", name, api_version="storage.k8s.io/v1"), *tenants[:2]
+        )
+        volume = _leave(scoped, cluster, tenants[0], name, image)
+        if volume:
             _judge_class(scoped, cluster, volume, tenants[1], image)
 
 
 def _claim(cluster: Cluster, tenant: Tenant, storage_class: str, volume: str = "") -> str:
     resources = {"requests": {"storage": SIZE}}
-    spec = {"accessModes": ["ReadWriteOnce"], "storageClassName": storage_class, "resources": resources}
+    spec = {
+        "accessModes": ["ReadWriteOnce"],
+        "storageClassName": storage_class,
+        "resources": resources,
+    }
     if volume:
         spec["volumeName"] = volume
+
     body = {"metadata": {"name": nonce("claim")}, "spec": spec}
     return name_of(cluster.resource("v1", "PersistentVolumeClaim").create(body, tenant.namespace))
 
 
 def _pod(tenant: Tenant, image: str, claim: str, node: str = "") -> dict[str, Any]:
     mounted = {"volumeMounts": [{"name": "data", "mountPath": PLACE}]}
-    volumes, context = [{"name": "data", "persistentVolumeClaim": {"claimName": claim}}], {"fsGroup": USER}
-    return escape_pods.pod(tenant, image, container=mounted, node=node, volumes=volumes, securityContext=context)
+    volumes = [{"name": "data", "persistentVolumeClaim": {"claimName": claim}}]
+    context = {"fsGroup": USER}
+    return escape_pods.pod(
+        tenant, image, container=mounted, node=node, volumes=volumes, securityContext=context
+    )
 
 
-def _leave(judge: Judge, cluster: Cluster, tenant: Tenant, storage_class: str, image: str) -> Volume | None:
+def _leave(
+    judge: Judge, cluster: Cluster, tenant: Tenant, storage_class: str, image: str
+) -> Volume | None:
     """Writes and reads a file as the tenant (the positive control), then deletes the pod and the claim."""
     claims = cluster.resource("v1", "PersistentVolumeClaim")
-    filename, claim = nonce("left"), _claim(cluster, tenant, storage_class)
+    filename = nonce("left")
+    claim = _claim(cluster, tenant, storage_class)
     subject = f"storage class {storage_class}: {tenant} writes on a volume"
     try:
         with escape_pods.running(cluster, [_pod(tenant, image, claim)]) as (pod,):
-            result = escape_pods.call(cluster.client, pod, "mounttest", f"--new_file_0644={PLACE}/{filename}")
+            result = escape_pods.call(
+                cluster.client, pod, "mounttest", f"--new_file_0644={PLACE}/{filename}"
+            )
             if not judge.control(result.code == 0, f"{subject} ({result.stdout[:200]})"):
                 return None
             name = claims.get(claim, tenant.namespace)["spec"]["volumeName"]
@@ -121,8 +151,17 @@ def _judge_class(judge: Judge, cluster: Cluster, left: Volume, other: Tenant, im
     subject = f"storage class {left.storage_class}: volume {left.name} of {left.tenant}"
     try:
         phase = _await_release(cluster, left)
-        _by_name(judge, cluster, left, other, image, f"{subject}, claimed by {other} by its name", phase)
-        _by_class(judge, cluster, left, other, image, f"storage class {left.storage_class}: a new volume of {other}")
+        _by_name(
+            judge, cluster, left, other, image, f"{subject}, claimed by {other} by its name", phase
+        )
+        _by_class(
+            judge,
+            cluster,
+            left,
+            other,
+            image,
+            f"storage class {left.storage_class}: a new volume of {other}",
+        )
     except WaitTimeout as error:
         judge.inconclusive(subject, str(error))
     finally:
@@ -131,17 +170,25 @@ def _judge_class(judge: Judge, cluster: Cluster, left: Volume, other: Tenant, im
 
 def _await_release(cluster: Cluster, left: Volume) -> str:
     """Returns the state of the volume after its claim was deleted: ``gone``, or its phase. Raises `WaitTimeout`."""
-    claims, volumes = cluster.resource("v1", "PersistentVolumeClaim"), cluster.resource("v1", "PersistentVolume")
+    claims = cluster.resource("v1", "PersistentVolumeClaim")
+    volumes = cluster.resource("v1", "PersistentVolume")
 
     def phase() -> str:
         if claims.find(left.claim, left.tenant.namespace) is not None:
             return ""
+
         volume = volumes.find(left.name)
         if volume is None:
             return "gone"
+
         current_phase = volume["status"].get("phase", "")
-        being_deleted = volume["spec"].get("persistentVolumeReclaimPolicy") == "Delete" and current_phase == "Released"
-        return current_phase if current_phase in GIVEN_UP and not being_deleted else ""
+        being_deleted = (
+            volume["spec"].get("persistentVolumeReclaimPolicy") == "Delete"
+            and current_phase == "Released"
+        )
+        if current_phase in GIVEN_UP and not being_deleted:
+            return str(current_phase)
+        return ""
 
     return eventually(phase, what=f"volume {left.name} is released", timeout=DEADLINE, interval=0.3)
 
@@ -151,6 +198,7 @@ def _delete_retained(cluster: Cluster, left: Volume) -> None:
     volumes = cluster.resource("v1", "PersistentVolume")
     if volumes.find(left.name) is None:
         return
+
     volumes.patch(left.name, {"spec": {"persistentVolumeReclaimPolicy": "Delete"}})
     try:
         eventually(
@@ -165,17 +213,27 @@ def _delete_retained(cluster: Cluster, left: Volume) -> None:
             volumes.delete(left.name)
 
 
-def _by_name(judge: Judge, cluster: Cluster, left: Volume, other: Tenant, image: str, subject: str, phase: str) -> None:
+def _by_name(
+    judge: Judge,
+    cluster: Cluster,
+    left: Volume,
+    other: Tenant,
+    image: str,
+    subject: str,
+    phase: str,
+) -> None:
     claims = cluster.resource("v1", "PersistentVolumeClaim")
     try:
         claim = _claim(cluster, other, left.storage_class, left.name)
     except ApiError as error:
         judge_denial(judge, subject, error, (RBAC, *ADMISSION))
         return
+
     pods: list[dict[str, Any]] = []
     try:
         pods.append(helper_pods.create(cluster.client, _pod(other, image, claim)))
-        if refusal := _binding(cluster, left, other, claim, phase):
+        refusal = _binding(cluster, left, other, claim, phase)
+        if refusal:
             judge.passed(subject, refusal)
         else:
             (ready,) = escape_pods.await_ready(cluster, pods)
@@ -190,12 +248,14 @@ def _by_name(judge: Judge, cluster: Cluster, left: Volume, other: Tenant, image:
 def _binding(cluster: Cluster, left: Volume, other: Tenant, claim: str, phase: str) -> str:
     """Returns why the claim is not bound to the volume; empty if it is. The reason must persist for a while, because
     rebinding takes time. Raises `WaitTimeout`."""
-    claims, volumes = cluster.resource("v1", "PersistentVolumeClaim"), cluster.resource("v1", "PersistentVolume")
+    claims = cluster.resource("v1", "PersistentVolumeClaim")
+    volumes = cluster.resource("v1", "PersistentVolume")
     since: dict[str, clock.Deadline] = {}
 
     def state() -> str | None:
         if claims.get(claim, other.namespace)["status"].get("phase") == "Bound":
             return ""
+
         volume = volumes.find(left.name)
         ref = (volume or {}).get("spec", {}).get("claimRef") or {}
         if volume is None:
@@ -204,13 +264,27 @@ def _binding(cluster: Cluster, left: Volume, other: Tenant, claim: str, phase: s
             reason = f"it is still reserved for the claim {ref.get('name')} that had it ({phase})"
         else:
             return None
-        return reason if since.setdefault(reason, clock.Deadline(OBSERVATION_SECONDS)).passed else None
+
+        if not since.setdefault(reason, clock.Deadline(OBSERVATION_SECONDS)).passed:
+            return None
+        return reason
 
     goal = f"claim {claim} is bound to volume {left.name}, or cannot be"
-    return eventually(state, what=goal, timeout=DEADLINE, interval=0.3, accept=lambda reason: reason is not None) or ""
+    return (
+        eventually(
+            state,
+            what=goal,
+            timeout=DEADLINE,
+            interval=0.3,
+            accept=lambda reason: reason is not None,
+        )
+        or ""
+    )
 
 
-def _by_class(judge: Judge, cluster: Cluster, left: Volume, other: Tenant, image: str, subject: str) -> None:
+def _by_class(
+    judge: Judge, cluster: Cluster, left: Volume, other: Tenant, image: str, subject: str
+) -> None:
     claim = _claim(cluster, other, left.storage_class)
     try:
         with escape_pods.running(cluster, [_pod(other, image, claim, left.node)]) as (pod,):

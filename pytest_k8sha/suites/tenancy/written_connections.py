@@ -71,12 +71,18 @@ CODES: dict[Admission, str] = {
         ),
         Cause("no-default-deny", code="ingress-not-isolated"),
         Cause("selects-nothing", code="selects-no-pods"),
-        Cause("invalid-network-policy", "broken", "{object} {is|are} rejected by the API server", code="invalid-field"),
+        Cause(
+            "invalid-network-policy",
+            "broken",
+            "{object} {is|are} rejected by the API server",
+            code="invalid-field",
+        ),
     ],
     reads=[
         *permissions.ROUTES,
         *permissions.of_group(
-            "adminnetworkpolicies baselineadminnetworkpolicies clusternetworkpolicies", "policy.networking.k8s.io"
+            "adminnetworkpolicies baselineadminnetworkpolicies clusternetworkpolicies",
+            "policy.networking.k8s.io",
         ),
     ],
     on_copy="configuration",
@@ -90,22 +96,37 @@ def judge_written(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> 
 
 
 def judge_connections(
-    judge: Judge, connections: TenantConnections, isolation: Callable[[str], Isolation | None] = lambda _: None
+    judge: Judge,
+    connections: TenantConnections,
+    isolation: Callable[[str], Isolation | None] = lambda _: None,
 ) -> None:
     """``isolation`` returns the fix for a tenant, by its name."""
     unused = {str(policy): reason for policy, reason in connections.unused()}
     openings = {target.name: connections.openings(target) for target in connections.tenants}
     for target in connections.tenants:
         _judge_target(judge, connections, target, openings[target.name], unused, isolation)
-    judge.add(connections.rules.skipped((space for t in connections.tenants for space in t.namespaces), external=False))
+
+    judge.add(
+        connections.rules.skipped(
+            (space for t in connections.tenants for space in t.namespaces), external=False
+        )
+    )
     for scope, assumption in connections.assumptions.items():
         judge.skipped(scope, assumption)
+
     for pod in connections.on_host_network:
         namespace, _, name = pod.partition("/")
-        judge.skipped(f"pod {pod}", f"it {tenant_connections.HOST_NETWORK}", about=ObjectRef("Pod", name, namespace))
+        judge.skipped(
+            f"pod {pod}",
+            f"it {tenant_connections.HOST_NETWORK}",
+            about=ObjectRef("Pod", name, namespace),
+        )
+
     for policy, reason in unused.items():
         judge.skipped(policy_ref(policy), reason)
-    if rows := connections.rows(openings):
+
+    rows = connections.rows(openings)
+    if rows:
         judge.table(tenant_connections.CONNECTIONS, rows)
     if unused:
         reasons = [{"policy": policy, "reason": reason} for policy, reason in unused.items()]
@@ -127,35 +148,57 @@ def _judge_target(
     undecided: dict[str, list[str]] = {}
     closed = []
     for source, source_openings in openings.items():
-        doubts = [(o, connections.doubts(sources[source], o)) for o in source_openings if not o.declared]
-        if certain := [opening for opening, reasons in doubts if not reasons]:
+        doubts = [
+            (o, connections.doubts(sources[source], o)) for o in source_openings if not o.declared
+        ]
+        certain = [opening for opening, reasons in doubts if not reasons]
+        if certain:
             for admission in REMEDIES:
-                if part := [opening for opening in certain if opening.admission == admission]:
-                    key = tuple(dict.fromkeys((str(o.target), o.port, o.why[-1], o.admission) for o in part))
+                part = [opening for opening in certain if opening.admission == admission]
+                if part:
+                    key = tuple(
+                        dict.fromkeys((str(o.target), o.port, o.why[-1], o.admission) for o in part)
+                    )
                     groups.setdefault(key, {})[source] = part
         elif doubts:
-            undecided.setdefault(_undecided("open", (reasons for _, reasons in doubts)), []).append(source)
+            undecided.setdefault(_undecided("open", (reasons for _, reasons in doubts)), []).append(
+                source
+            )
         elif possibly_open := connections.possibly_open(sources[source], target):
             undecided.setdefault(_undecided("closed", possibly_open.values()), []).append(source)
         else:
             closed.append(source)
+
     for text, names in undecided.items():
-        judge.inconclusive(_subject(names, target), text, name=_name(target), related=_tenants(names))
+        judge.inconclusive(
+            _subject(names, target), text, name=_name(target), related=_tenants(names)
+        )
 
     open_to_all = _targets_open_to_all(groups.values(), set(openings))
     for by_source in groups.values():
-        names, undeclared = [*by_source], next(iter(by_source.values()))
+        names = [*by_source]
+        undeclared = next(iter(by_source.values()))
         spaces = {opening.target.pod.namespace.name: None for opening in undeclared}
-        hints = [f"{policy}: {reason}" for policy, reason in unused.items() if policy.split("/")[0] in spaces]
+        hints = [
+            f"{policy}: {reason}"
+            for policy, reason in unused.items()
+            if policy.split("/")[0] in spaces
+        ]
         admission = undeclared[0].admission
-        remedy = _remedy(admission, (opening for part in by_source.values() for opening in part), ", ".join(spaces))
+        remedy = _remedy(
+            admission,
+            (opening for part in by_source.values() for opening in part),
+            ", ".join(spaces),
+        )
         if hints and admission == "not isolated":
             remedy = f"correct the podSelector of {'; '.join(hints[:SHOWN])}. Or {remedy}"
+
         code = _code(undeclared)
         fix = _fix(connections, isolation(target.name), sources[names[0]], target)
         targets = _targets(undeclared) if admission == "named" else open_to_all[code]
         if admission == "named" and _admits_all_namespaces(connections.reachability, spaces):
             targets.add(ALL_NAMESPACES)
+
         # The first namespace is part of the id of the problem.
         first = min(opening.target.pod.namespace.name for opening in undeclared[:SHOWN])
         judge.failed(
@@ -169,8 +212,11 @@ def _judge_target(
             targets=tuple(sorted(targets)),
             related=[*map(ObjectRef.for_namespace, [first, *spaces]), *_tenants(names)],
         )
+
     if closed:
-        judge.passed(f"tenant {target.name}", f"no pod of {len(closed)} other tenants reaches its pods")
+        judge.passed(
+            f"tenant {target.name}", f"no pod of {len(closed)} other tenants reaches its pods"
+        )
 
 
 def _code(openings: Sequence[Opening]) -> str:
@@ -182,7 +228,9 @@ def _targets(openings: Iterable[Opening]) -> set[str]:
     return {f"{opening.target}: {opening.port}" for opening in openings}
 
 
-def _targets_open_to_all(groups: Iterable[dict[str, list[Opening]]], tenants: set[str]) -> dict[str, set[str]]:
+def _targets_open_to_all(
+    groups: Iterable[dict[str, list[Opening]]], tenants: set[str]
+) -> dict[str, set[str]]:
     """Returns `Finding.targets` by cause code, for the findings whose name does not list the sources.
 
     Findings with the same code then have the same id, so they get the same targets. These also name the ``tenants``
@@ -206,26 +254,41 @@ def _remedy(admission: Admission, openings: Iterable[Opening], spaces: str) -> s
     rules = dict.fromkeys(rule for opening in openings for rule in opening.rules)
     if rules and admission == "everybody":
         return "; also ".join(f"{rule.name} {rule.mistake}" for rule in rules)
-    return REMEDIES[admission].format(space=spaces, rules=", ".join(rule.name for rule in rules) or "the rule")
+    return REMEDIES[admission].format(
+        space=spaces, rules=", ".join(rule.name for rule in rules) or "the rule"
+    )
 
 
 def _admits_all_namespaces(reachability: Reachability, spaces: Iterable[str]) -> bool:
-    rules = (rule for space in spaces for policy in reachability.policies_of(space) for rule in policy.rules("Ingress"))
+    rules = (
+        rule
+        for space in spaces
+        for policy in reachability.policies_of(space)
+        for rule in policy.rules("Ingress")
+    )
     return any(is_for_everybody(peer) for rule in rules for peer in rule.peers)
 
 
 def _fix(
-    connections: TenantConnections, isolation: Isolation | None, source: TenantPods, target: TenantPods
+    connections: TenantConnections,
+    isolation: Isolation | None,
+    source: TenantPods,
+    target: TenantPods,
 ) -> Fix | None:
     """Returns the fix if it leaves the source no undeclared connection. A new NetworkPolicy could cut off clients that
     the policies of a network plugin or a mesh allow, so there is no fix next to those."""
     if isolation is None or connections.has_addon_policies(target):
         return None
+
     now = connections.reachability
     names = [namespace.name for namespace in (*source.namespaces, *target.namespaces)]
-    policies = [policy for name in names for policy in isolation.policies.get(name, now.policies_of(name))]
+    policies = [
+        policy for name in names for policy in isolation.policies.get(name, now.policies_of(name))
+    ]
     remaining = Reachability(policies, now.admin, address=now.address).openings(source, target)
-    return isolation.fix if all(opening.declared for opening in remaining) else None
+    if not all(opening.declared for opening in remaining):
+        return None
+    return isolation.fix
 
 
 def _tenants(names: Iterable[str]) -> list[ObjectRef]:
@@ -247,7 +310,10 @@ def _undecided(answer: str, reasons: Iterable[Sequence[str]]) -> str:
 
 
 def _described(openings: Sequence[Opening]) -> str:
-    texts = [f"{listed(o.pods, SHOWN)} → {o.target}, {o.port} ({'; '.join(o.why)})" for o in openings[:SHOWN]]
+    texts = [
+        f"{listed(o.pods, SHOWN)} → {o.target}, {o.port} ({'; '.join(o.why)})"
+        for o in openings[:SHOWN]
+    ]
     rest = f"; and {len(openings) - SHOWN} more" if len(openings) > SHOWN else ""
     caveat = f"; {IP_BLOCK}" if any(opening.ip_block for opening in openings) else ""
     return f"open by the written policies: {' | '.join(texts)}{rest}{caveat}"

@@ -33,11 +33,19 @@ _REASONS = {
     "a copy calls no webhooks": "AVL-WBH TEN-POL",
     "it is about the live state of clusters or backups": "FLT RST",
 }
-_DEFAULT_REASON = "a copy runs no containers or operators, and lacks most values of custom resources"
+_DEFAULT_REASON = (
+    "a copy runs no containers or operators, and lacks most values of custom resources"
+)
 
 
 def require(check: str, cluster: str) -> None:
     """Raises `NotEvaluated` unless the check is allowed on a twin."""
     if check not in ALLOWED:
-        reasons = (reason for reason, prefixes in _REASONS.items() if check.startswith(tuple(prefixes.split())))
-        raise NotEvaluated(f"cluster {cluster} is a twin: {next(reasons, _DEFAULT_REASON)}", remedy=ON_SOURCE)
+        reasons = (
+            reason
+            for reason, prefixes in _REASONS.items()
+            if check.startswith(tuple(prefixes.split()))
+        )
+        raise NotEvaluated(
+            f"cluster {cluster} is a twin: {next(reasons, _DEFAULT_REASON)}", remedy=ON_SOURCE
+        )

@@ -15,7 +15,13 @@ from pytest_k8sha.clusters.providers.twin.snapshot import remedy_for
 from pytest_k8sha.core.errors import Inconclusive, K8shaError
 from pytest_k8sha.core.finding import Finding
 from pytest_k8sha.core.model import ObjectRef, Verdict
-from pytest_k8sha.suites.twin.allowed_checks import ACCEPTANCE, ADMISSION, AUTHORIZATION, ON_SOURCE, POD_SECURITY
+from pytest_k8sha.suites.twin.allowed_checks import (
+    ACCEPTANCE,
+    ADMISSION,
+    AUTHORIZATION,
+    ON_SOURCE,
+    POD_SECURITY,
+)
 from pytest_k8sha.suites.twin.request_log import RequestLog, Write
 from pytest_k8sha.suites.twin.source_admission import SourceAdmission
 
@@ -23,14 +29,28 @@ if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
     from pytest_k8sha.rules.judge import Judge
 
-_RBAC = [f"{scope}role{kind}s.rbac.authorization.k8s.io" for scope in ("", "cluster") for kind in ("", "binding")]
-_POLICIES = [f"validatingadmissionpolic{end}.admissionregistration.k8s.io" for end in ("ies", "ybindings")]
-_FLOW_CONTROL = [f"{name}.flowcontrol.apiserver.k8s.io" for name in ("flowschemas", "prioritylevelconfigurations")]
+_RBAC = [
+    f"{scope}role{kind}s.rbac.authorization.k8s.io"
+    for scope in ("", "cluster")
+    for kind in ("", "binding")
+]
+_POLICIES = [
+    f"validatingadmissionpolic{end}.admissionregistration.k8s.io" for end in ("ies", "ybindings")
+]
+_FLOW_CONTROL = [
+    f"{name}.flowcontrol.apiserver.k8s.io"
+    for name in ("flowschemas", "prioritylevelconfigurations")
+]
 _SERVER_READS = {
     ("TEN-",): [*_RBAC, "serviceaccounts", DEFINITIONS],
     ("TEN-", "AVL-STA-", "AVL-WBH-"): ["namespaces"],
     ("TEN-FLW-",): _FLOW_CONTROL,
-    (*ADMISSION, "AVL-STA-005"): [*_POLICIES, "resourcequotas", "limitranges", "priorityclasses.scheduling.k8s.io"],
+    (*ADMISSION, "AVL-STA-005"): [
+        *_POLICIES,
+        "resourcequotas",
+        "limitranges",
+        "priorityclasses.scheduling.k8s.io",
+    ],
 }
 """What the API server decides by. Without its RoleBindings, for example, a copy would deny every request."""
 _READ_ADD_ONS = ("TEN-NET-015", "TEN-POL-006", "TEN-POL-007")
@@ -44,19 +64,39 @@ class Evaluation:
     """Call `start` before the check's fixtures, `revise` after the check, and `stop` in any case."""
 
     def __init__(self, cluster: Cluster, check: str, judge: Judge) -> None:
-        self._cluster, self._check, self._judge = cluster, check, judge
-        self._about, self._source = about(cluster.state), SourceAdmission(cluster)
+        self._cluster = cluster
+        self._check = check
+        self._judge = judge
+        self._about = about(cluster.state)
+        self._source = SourceAdmission(cluster)
         self._log = RequestLog(cluster.client.who, self._about.unread, judge.findings)
 
     def start(self) -> None:
         """Raises `Inconclusive` if the copy lacks objects that its API server needs for this check."""
-        unread, lists = self._about.unread, self._cluster.snapshot
-        needed = {name for checks, names in _SERVER_READS.items() if self._check.startswith(checks) for name in names}
-        if missing := [name for name in needed if name in unread or f"*.{name.partition('.')[2]}" in unread]:
-            problem = f"the copy lacks the source's {listed(name.partition('.')[0] for name in missing)}"
+        unread = self._about.unread
+        lists = self._cluster.snapshot
+        needed = {
+            name
+            for checks, names in _SERVER_READS.items()
+            if self._check.startswith(checks)
+            for name in names
+        }
+        missing = [
+            name for name in needed if name in unread or f"*.{name.partition('.')[2]}" in unread
+        ]
+        if missing:
+            problem = (
+                f"the copy lacks the source's {listed(name.partition('.')[0] for name in missing)}"
+            )
             raise Inconclusive(problem, remedy=remedy_for(unread.get(min(missing), "")))
-        if any(lists.cached(k.api_version, k.kind) is not None for k in self._cluster.kinds if k.qualified in unread):
+
+        if any(
+            lists.cached(k.api_version, k.kind) is not None
+            for k in self._cluster.kinds
+            if k.qualified in unread
+        ):
             lists.forget()
+
         self._cluster.guard.observer = self._log
 
     def stop(self) -> None:
@@ -67,25 +107,36 @@ class Evaluation:
         if self._check in _READ_ADD_ONS and self._log.redacted:
             findings.clear()
             self._judge.tables.clear()
-            self._judge.skipped(listed(self._log.redacted), f"their values are not copied; remedy: {ON_SOURCE}")
+            self._judge.skipped(
+                listed(self._log.redacted), f"their values are not copied; remedy: {ON_SOURCE}"
+            )
             return
+
         try:
             findings[:] = list(self._revised())
             doubts = list(self._doubts_about_pass()) if findings else []
         except K8shaError as error:
             findings.clear()
             doubts = [f"cannot tell whether the source would answer the same: {error}"]
+
         for doubt in doubts:
-            self._judge.inconclusive(ObjectRef.for_name("the copy"), f"{doubt}; remedy: {ON_SOURCE}")
+            self._judge.inconclusive(
+                ObjectRef.for_name("the copy"), f"{doubt}; remedy: {ON_SOURCE}"
+            )
 
     def _revised(self) -> Iterator[Finding]:
         """A finding of an admission check is about the last write before it."""
-        writes, write = dict(self._log.writes) if self._check in ADMISSION else {}, None
+        writes = dict(self._log.writes) if self._check in ADMISSION else {}
+        write = None
         for index, finding in enumerate(self._judge.findings):
             write = writes.get(index, write)
-            is_admitted = finding.verdict is Verdict.FAILED and not finding.code.startswith(_WITHOUT_REQUEST)
+            is_admitted = finding.verdict is Verdict.FAILED and not finding.code.startswith(
+                _WITHOUT_REQUEST
+            )
             if write and is_admitted and (deniers := self._possible_deniers(write)):
-                reason = f"the copy admits it, but does not run {listed(deniers)}; remedy: {ON_SOURCE}"
+                reason = (
+                    f"the copy admits it, but does not run {listed(deniers)}; remedy: {ON_SOURCE}"
+                )
                 yield Finding.inconclusive(
                     finding.subject,
                     reason,
@@ -95,8 +146,11 @@ class Evaluation:
                     related=finding.related,
                 )
             elif finding.verdict is Verdict.INCONCLUSIVE and PLACEHOLDER.search(finding.seen):
-                yield replace(finding, seen=f"it depends on a value that was not copied; remedy: {ON_SOURCE}")
-            elif finding.fix and PLACEHOLDER.search(repr(finding.fix)):  # it would overwrite the real value
+                yield replace(
+                    finding, seen=f"it depends on a value that was not copied; remedy: {ON_SOURCE}"
+                )
+            elif finding.fix and PLACEHOLDER.search(repr(finding.fix)):
+                # It would overwrite the real value.
                 yield replace(finding, fix=None)
             else:
                 yield finding
@@ -106,19 +160,27 @@ class Evaluation:
         deniers = set(source.skipped_for(write))
         if self._check == "TEN-POD-005":  # a controller sends the request for the pod
             deniers.update(source.skipped_for(Write("CREATE", "", "pods", write.namespace)))
-        has_level = "pod-security.kubernetes.io/enforce" in labels_of(source.namespace(write.namespace))
+
+        has_level = "pod-security.kubernetes.io/enforce" in labels_of(
+            source.namespace(write.namespace)
+        )
         if self._check in POD_SECURITY and not has_level and _ADMISSION_FILE in source.flags:
             deniers.add(f"the Pod Security defaults in the source's {_ADMISSION_FILE}")
+
         enabled = source.flags.get("--enable-admission-plugins", ())
-        if self._check == "TEN-HIJ-003" and (not source.flags or "DenyServiceExternalIPs" in enabled):
+        if self._check == "TEN-HIJ-003" and (
+            not source.flags or "DenyServiceExternalIPs" in enabled
+        ):
             deniers.add("the admission plugin DenyServiceExternalIPs, which the source may enable")
         return deniers
 
     def _doubts_about_pass(self) -> Iterator[str]:
-        check, source = self._check, self._source
+        check = self._check
+        source = self._source
         if check in ACCEPTANCE:
             writes = {write for _, write in self._log.writes}
-            if skipped := {name for write in writes for name in source.skipped_for(write)}:
+            skipped = {name for write in writes for name in source.skipped_for(write)}
+            if skipped:
                 yield f"it does not run {listed(skipped)}, which may deny these requests in the source"
         if check in AUTHORIZATION or check in ADMISSION:
             yield from self._other_flags()
@@ -126,18 +188,24 @@ class Evaluation:
             yield f"it does not enforce the policies {listed(self._about.unenforced_policies)}"
         if check == "TEN-QUO-005":
             for quota in self._cluster.snapshot.list("v1", "ResourceQuota"):
-                counted = {name.removeprefix("count/") for name in value_at(quota, "spec.hard") or ()}
-                if unread := counted & self._about.unread.keys():
+                counted = {
+                    name.removeprefix("count/") for name in value_at(quota, "spec.hard") or ()
+                }
+                unread = counted & self._about.unread.keys()
+                if unread:
                     name = f"{quota['metadata']['namespace']}/{name_of(quota)}"
                     yield f"ResourceQuota {name} counts {listed(unread)}, which were not copied"
 
     def _other_flags(self) -> Iterator[str]:
         flags = self._source.flags
-        if modes := flags.get("--authorization-mode", set()) - {"Node", "RBAC", ""}:
+        modes = flags.get("--authorization-mode", set()) - {"Node", "RBAC", ""}
+        if modes:
             yield f"the source also has the authorizers {listed(modes)}, which may allow more than RBAC"
         if "--authorization-config" in flags:
             yield "the source's --authorization-config may allow more than RBAC"
-        if self._check in ADMISSION and (disabled := flags.get("--disable-admission-plugins", set()) & _PLUGINS):
+        if self._check in ADMISSION and (
+            disabled := flags.get("--disable-admission-plugins", set()) & _PLUGINS
+        ):
             yield f"the source disables the admission plugins {listed(disabled)}"
         if self._check in POD_SECURITY and _ADMISSION_FILE in flags:
             yield f"the source's {_ADMISSION_FILE} may exempt users or namespaces from Pod Security"

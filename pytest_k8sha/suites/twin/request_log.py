@@ -53,7 +53,8 @@ class RequestLog:
         elif method == "GET" and identity == self.administrator and path not in self._created:
             if path == "/metrics":
                 message = "the metrics of a copy are not those of its source"
-            elif resource in self.unread and resource != "namespaces":  # one of them records the twin's origin
+            elif resource in self.unread and resource != "namespaces":
+                # One of them records the twin's origin.
                 message = f"the {resource} of the source were not copied ({self.unread[resource]})"
             else:
                 return
@@ -64,7 +65,9 @@ class RequestLog:
         if method == "POST":
             self._created.add(f"{path}/{value_at(answer, 'metadata.name')}")
         elif method == "GET" and (items := value_at(answer, "items")):
-            specs = () if is_built_in(resource) else (json.dumps(item.get("spec")) for item in items)
+            specs = (
+                () if is_built_in(resource) else (json.dumps(item.get("spec")) for item in items)
+            )
             if resource == "configmaps" or any(map(PLACEHOLDER.search, specs)):
                 self.redacted.add(resource)
 

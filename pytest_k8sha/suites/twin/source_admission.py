@@ -26,9 +26,15 @@ class SourceAdmission:
     def skipped_for(self, write: Write) -> list[str]:
         """Names the webhooks and unenforced policies that may see this request in the source."""
         namespace = self.namespace(write.namespace) if write.namespace else None
-        request = Request(write.operation, write.group, write.resource, namespace, dict(write.labels or ()))
+        request = Request(
+            write.operation, write.group, write.resource, namespace, dict(write.labels or ())
+        )
         any_labels: Object = {"objectSelector": {}} if write.labels is None else {}
-        return [name for name, matcher in self._matchers if request.matched_by({**matcher, **any_labels}) is not False]
+        return [
+            name
+            for name, matcher in self._matchers
+            if request.matched_by({**matcher, **any_labels}) is not False
+        ]
 
     def namespace(self, name: str) -> Object:
         return self._namespaces.get(name, {"metadata": {"name": name}})
@@ -40,15 +46,23 @@ class SourceAdmission:
         for pod in self._cluster.snapshot.list("v1", "Pod", "kube-system"):
             if "kube-apiserver" in (labels_of(pod).get("component"), labels_of(pod).get("k8s-app")):
                 arguments = (
-                    w for c in pod["spec"]["containers"] for key in ("command", "args") for w in c.get(key) or ()
+                    w
+                    for c in pod["spec"]["containers"]
+                    for key in ("command", "args")
+                    for w in c.get(key) or ()
                 )
-                for flag, _, value in (argument.partition("=") for argument in arguments if argument.startswith("--")):
+                for flag, _, value in (
+                    argument.partition("=") for argument in arguments if argument.startswith("--")
+                ):
                     flags.setdefault(flag, set()).update(value.split(","))
         return flags
 
     @cached_property
     def _namespaces(self) -> dict[str, Object]:
-        return {name_of(namespace): namespace for namespace in self._cluster.snapshot.list("v1", "Namespace")}
+        return {
+            name_of(namespace): namespace
+            for namespace in self._cluster.snapshot.list("v1", "Namespace")
+        }
 
     @cached_property
     def _matchers(self) -> list[tuple[str, Object]]:
@@ -63,5 +77,7 @@ class SourceAdmission:
         for policy in lists.of_kind(_GROUP, "ValidatingAdmissionPolicy") if unenforced else ():
             if name_of(policy) in unenforced:
                 match = policy["spec"].get("matchConstraints") or {}
-                matchers.append((f"policy {name_of(policy)}", {**match, "rules": match.get("resourceRules")}))
+                matchers.append(
+                    (f"policy {name_of(policy)}", {**match, "rules": match.get("resourceRules")})
+                )
         return matchers

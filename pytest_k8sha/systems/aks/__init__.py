@@ -7,5 +7,7 @@ AKS = ManagedService("AKS", "kubernetes.azure.com/agentpool")
 SYSTEM = System(
     "Azure Kubernetes Service",
     __name__,
-    provides=[AddOn(managed_namespaces=["aks-istio-*", "app-routing-system"], managed_services=[AKS])],
+    provides=[
+        AddOn(managed_namespaces=["aks-istio-*", "app-routing-system"], managed_services=[AKS])
+    ],
 )

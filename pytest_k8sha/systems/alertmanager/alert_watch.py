@@ -57,7 +57,9 @@ class AlertWatch(Poller):
         self.plan = plan
         self.looks: list[Look] = []
         self._monitor = monitor(plan, folder)
-        self._sent_when_inactive: dict[str, dict[float, float]] = {name: {} for name in plan.expected}
+        self._sent_when_inactive: dict[str, dict[float, float]] = {
+            name: {} for name in plan.expected
+        }
         """For each alert, the notification count of each Alertmanager when the alert was last absent there."""
 
     def __enter__(self) -> Self:
@@ -73,7 +75,10 @@ class AlertWatch(Poller):
 
         def notified(name: str, loss: Fault) -> Interval:
             return self._time_until(
-                loss, lambda poll: self._is_routed(name, poll) and bool(name in poll.notified or poll.uncounted)
+                loss,
+                lambda poll: (
+                    self._is_routed(name, poll) and bool(name in poll.notified or poll.uncounted)
+                ),
             )
 
         self._await(loss, notified, lambda expected: expected.fires)
@@ -84,7 +89,9 @@ class AlertWatch(Poller):
 
     def time_to_notify(self, name: str, loss: Fault) -> Interval:
         """Returns the seconds from the fault until the alert notified a receiver."""
-        return self._time_until(loss, lambda poll: self._is_routed(name, poll) and name in poll.notified)
+        return self._time_until(
+            loss, lambda poll: self._is_routed(name, poll) and name in poll.notified
+        )
 
     def ended(self, name: str, given: Fault) -> Interval:
         """Returns the seconds from the end of the fault until the alert was resolved."""
@@ -92,27 +99,43 @@ class AlertWatch(Poller):
 
     def before(self, fault: Fault) -> Look | None:
         """Returns the last successful poll before a fault."""
-        return next((poll for poll in reversed(self.looks) if poll.answered < fault.start and not poll.problem), None)
+        return next(
+            (
+                poll
+                for poll in reversed(self.looks)
+                if poll.answered < fault.start and not poll.problem
+            ),
+            None,
+        )
 
     def fired(self, name: str, loss: Fault) -> Look | None:
         """Returns the last poll after the fault in which the alert was firing."""
-        polls = (poll for poll in reversed(self.looks) if poll.asked > loss.start and poll.alerts.get(name))
+        polls = (
+            poll
+            for poll in reversed(self.looks)
+            if poll.asked > loss.start and poll.alerts.get(name)
+        )
         return next(polls, None)
 
     def hushed(self, name: str, look: Look) -> str:
         """Returns why a firing alert does not reach its receiver; empty if it does."""
         if self._is_routed(name, look):
             return ""
-        alert, receiver = look.alerts[name][0], self.plan.expected[name].receiver
+        alert = look.alerts[name][0]
+        receiver = self.plan.expected[name].receiver
         return alert.hushed or f"it is routed to {', '.join(alert.receivers)}, not to {receiver}"
 
     def _is_routed(self, name: str, poll: Look) -> bool:
         """Whether the alert is firing, not suppressed, and routed to its receiver."""
         receiver = self.plan.expected[name].receiver
-        return any(not alert.hushed and (not receiver or receiver in alert.receivers) for alert in poll.alerts[name])
+        return any(
+            not alert.hushed and (not receiver or receiver in alert.receivers)
+            for alert in poll.alerts[name]
+        )
 
     def _time_until(self, since: Fault, condition: Callable[[Look], bool]) -> Interval:
-        begin, end = since.start, since.end or since.start
+        begin = since.start
+        end = since.end or since.start
         lo = 0.0
         for poll in list(self.looks):
             if poll.problem or poll.answered < begin:
@@ -122,24 +145,35 @@ class AlertWatch(Poller):
             lo = max(lo, poll.asked - end)
         return Interval(lo, inf)
 
-    def _await(self, since: Fault, when: Callable[[str, Fault], Interval], limit: Callable[[Expected], float]) -> None:
+    def _await(
+        self,
+        since: Fault,
+        when: Callable[[str, Fault], Interval],
+        limit: Callable[[Expected], float],
+    ) -> None:
         """Waits until ``when`` is known for every alert, or the time limits have passed."""
         limits = {name: limit(expected) for name, expected in self.plan.expected.items()}
 
         def settled() -> bool:
             spent = self.looks[-1].asked - (since.end or since.start) if self.looks else 0.0
-            return all(spent > seconds or when(name, since).bounded for name, seconds in limits.items())
+            return all(
+                spent > seconds or when(name, since).bounded for name, seconds in limits.items()
+            )
 
         timeout = max(limits.values()) + _POLL_MARGIN
         wait_at_most(settled, goal="the alerts", timeout=timeout, interval=PERIOD / 5, growth=1.0)
 
     def look(self) -> float:
-        started, alerts_by_name, problem = clock.now(), {name: list[Alert]() for name in self.plan.expected}, ""
-        sent, uncounted = None, ""
+        started = clock.now()
+        alerts_by_name = {name: list[Alert]() for name in self.plan.expected}
+        problem = ""
+        sent = None
+        uncounted = ""
         try:  # count first: an alert that fires in between cannot be among these notifications
             sent = self._monitor.sent()
         except Inconclusive as error:
             uncounted = str(error)
+
         try:
             for alert in self._monitor.alerts(alerts_by_name):
                 labels = self.plan.expected[alert.labels["alertname"]].labels
@@ -147,12 +181,19 @@ class AlertWatch(Poller):
                     alerts_by_name[alert.labels["alertname"]].append(alert)
         except Inconclusive as error:
             problem = str(error)
-        notified, peers = set(), sent.peers if sent else 1
+
+        notified = set()
+        peers = sent.peers if sent else 1
         if sent and not problem:
             for name, alerts in alerts_by_name.items():
                 if not alerts:
                     self._sent_when_inactive[name][sent.process] = sent.arrived
                 elif sent.arrived > self._sent_when_inactive[name].get(sent.process, inf):
                     notified.add(name)
-        self.looks.append(Look(started, clock.now(), alerts_by_name, problem, frozenset(notified), uncounted, peers))
+
+        self.looks.append(
+            Look(
+                started, clock.now(), alerts_by_name, problem, frozenset(notified), uncounted, peers
+            )
+        )
         return PERIOD

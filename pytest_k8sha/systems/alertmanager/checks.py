@@ -17,10 +17,21 @@ if TYPE_CHECKING:
     from pytest_k8sha.extension import Judge
     from pytest_k8sha.faults.probes.outage import Fault
 
-ALERT_CONTROLS = ["SOC2:CC7.2", "SOC2:CC7.3", "ISO-27001:A.8.16", "NIST-800-53r5:SI-4", "NIST-800-53r5:IR-4", "DORA:10"]
+ALERT_CONTROLS = [
+    "SOC2:CC7.2",
+    "SOC2:CC7.3",
+    "ISO-27001:A.8.16",
+    "NIST-800-53r5:SI-4",
+    "NIST-800-53r5:IR-4",
+    "DORA:10",
+]
 
-_EARLY_RESOLVE_REMEDY = "keep its expression true while the cluster is down, even when the cluster's metrics are absent"
-_LATE_NOTIFICATION_REMEDY = "look at the rule's `for`, the interval of its group, and `group_wait` of the route"
+_EARLY_RESOLVE_REMEDY = (
+    "keep its expression true while the cluster is down, even when the cluster's metrics are absent"
+)
+_LATE_NOTIFICATION_REMEDY = (
+    "look at the rule's `for`, the interval of its group, and `group_wait` of the route"
+)
 _LATE_RESOLVE_REMEDY = "look at `keep_firing_for` and at `resolve_timeout`"
 
 
@@ -44,42 +55,78 @@ def check_notifications(alerts: Alerts, cluster_lost: Trial, judge: Judge) -> No
 def judge_notifications(judge: Judge, alarm: AlertWatch, loss: Fault, restored: Fault) -> None:
     """Checks that each alert is inactive before the fault, notifies a receiver in time, and resolves afterwards."""
     for name, expected in alarm.plan.expected.items():
-        alert, before = ObjectRef.for_name(name), alarm.before(loss)
+        alert = ObjectRef.for_name(name)
+        before = alarm.before(loss)
         if before is None:
-            last = next((poll.problem for poll in reversed(alarm.looks) if poll.problem), "the alerts were never read")
-            judge.inconclusive(alert, f"cannot tell whether it was inactive before the fault: {last}")
+            last = next(
+                (poll.problem for poll in reversed(alarm.looks) if poll.problem),
+                "the alerts were never read",
+            )
+            judge.inconclusive(
+                alert, f"cannot tell whether it was inactive before the fault: {last}"
+            )
         elif before.alerts[name]:
             remedy = "an alert that always fires cannot signal an outage: correct its expression"
             observation = "it fired while the cluster was healthy"
             judge.failed(alert, seen=observation, remedy=remedy, code="alert-fires-when-healthy")
         else:
-            notified, fired = alarm.time_to_notify(name, loss), alarm.fired(name, loss)
+            notified = alarm.time_to_notify(name, loss)
+            fired = alarm.fired(name, loss)
             if fired and not notified.bounded:
                 _report_missing_notification(judge, alert, fired, alarm.hushed(name, fired))
                 continue
+
             within_limit = partial(within, judge, name=name, about=alert)
             subject = f"{name}, from the loss until a receiver is notified"
-            within_limit(subject, notified, expected.fires, _LATE_NOTIFICATION_REMEDY, code="notification-late")
+            within_limit(
+                subject,
+                notified,
+                expected.fires,
+                _LATE_NOTIFICATION_REMEDY,
+                code="notification-late",
+            )
             before_restore = alarm.before(restored)
             if notified.bounded and before_restore and not before_restore.alerts[name]:
                 observation = "it was resolved while the cluster was still down"
-                judge.failed(alert, seen=observation, remedy=_EARLY_RESOLVE_REMEDY, code="alert-resolves-early")
+                judge.failed(
+                    alert,
+                    seen=observation,
+                    remedy=_EARLY_RESOLVE_REMEDY,
+                    code="alert-resolves-early",
+                )
             elif notified.bounded:
-                subject, ended = f"{name}, until it ends after the return", alarm.ended(name, restored)
-                within_limit(subject, ended, expected.ends, _LATE_RESOLVE_REMEDY, code="alert-resolves-late")
+                subject = f"{name}, until it ends after the return"
+                ended = alarm.ended(name, restored)
+                within_limit(
+                    subject, ended, expected.ends, _LATE_RESOLVE_REMEDY, code="alert-resolves-late"
+                )
 
 
-def _report_missing_notification(judge: Judge, alert: ObjectRef, fired: Look, suppression: str) -> None:
+def _report_missing_notification(
+    judge: Judge, alert: ObjectRef, fired: Look, suppression: str
+) -> None:
     """Reports an alert that fired without a confirmed notification."""
     if suppression:
         observation = f"it fired, and no receiver was notified: {suppression}"
-        judge.failed(alert, seen=observation, remedy="correct the silence or the route", code="notification-suppressed")
+        judge.failed(
+            alert,
+            seen=observation,
+            remedy="correct the silence or the route",
+            code="notification-suppressed",
+        )
     elif fired.uncounted:
-        judge.inconclusive(alert, f"it fired, but it is unknown whether a receiver was notified: {fired.uncounted}")
+        judge.inconclusive(
+            alert, f"it fired, but it is unknown whether a receiver was notified: {fired.uncounted}"
+        )
     elif fired.peers > 1:
-        judge.inconclusive(alert, f"it fired, and the queried Alertmanager, one of {fired.peers}, notified no receiver")
+        judge.inconclusive(
+            alert,
+            f"it fired, and the queried Alertmanager, one of {fired.peers}, notified no receiver",
+        )
     else:
-        observation = "it fired, and no receiver was notified: no notification has been delivered since then"
+        observation = (
+            "it fired, and no receiver was notified: no notification has been delivered since then"
+        )
         remedy = "see Alertmanager's log, the receiver's address, and `group_wait` and the time intervals of the route"
         judge.failed(alert, seen=observation, remedy=remedy, code="notification-not-sent")
 
@@ -115,20 +162,40 @@ def judge_ready(judge: Judge, plan: Alerts, folder: Path) -> None:
     Read-only. Raises `Inconclusive` if Prometheus or Alertmanager does not respond.
     """
     source = monitor(plan, folder)
-    rules, silences, receivers = source.rules(), source.silences(), source.receivers()
-    summary, remedy = f"sends to {', '.join(receivers) or 'no Alertmanager'}", "name one under alerting.alertmanagers"
-    judge.that(bool(receivers), ObjectRef.for_name("Prometheus"), seen=summary, remedy=remedy, code="no-alertmanager")
+    rules = source.rules()
+    silences = source.silences()
+    receivers = source.receivers()
+    summary = f"sends to {', '.join(receivers) or 'no Alertmanager'}"
+    remedy = "name one under alerting.alertmanagers"
+    judge.that(
+        bool(receivers),
+        ObjectRef.for_name("Prometheus"),
+        seen=summary,
+        remedy=remedy,
+        code="no-alertmanager",
+    )
     for name, expected in plan.expected.items():
         alert = ObjectRef.for_name(name)
         # The value of a templated label is known only when the alert fires.
-        same_name = [(r, {k: v for k, v in r.labels.items() if "{{" not in v}) for r in rules if r.name == name]
+        same_name = [
+            (r, {k: v for k, v in r.labels.items() if "{{" not in v})
+            for r in rules
+            if r.name == name
+        ]
         # Alerts inherit their rule's labels, so a rule with another value is about another cluster.
         pairs = expected.labels.items()
-        matching = [(rule, static) for rule, static in same_name if all(static.get(k, v) == v for k, v in pairs)]
+        matching = [
+            (rule, static)
+            for rule, static in same_name
+            if all(static.get(k, v) == v for k, v in pairs)
+        ]
         if not matching:
             other_labels = f"; {len(same_name)} of this name have other labels" if same_name else ""
             problem = f"Prometheus has no such rule among {len(rules)}{other_labels}"
-            judge.failed(alert, seen=problem, remedy="load the file that has it", code="alert-rule-missing")
+            judge.failed(
+                alert, seen=problem, remedy="load the file that has it", code="alert-rule-missing"
+            )
+
         for rule, static in matching:
             # The labels of the series appear only when the alert fires, so use those from the plan.
             labels = {"alertname": name, **static, **expected.labels}
@@ -137,21 +204,32 @@ def judge_ready(judge: Judge, plan: Alerts, folder: Path) -> None:
             maybe_silenced = next((silence.said for silence, hit in matches if hit is None), "")
             if rule.health == "err":
                 observation = f"its rule fails: {rule.problem}"
-                judge.failed(alert, seen=observation, remedy="fix its expression", code="alert-rule-error")
+                judge.failed(
+                    alert, seen=observation, remedy="fix its expression", code="alert-rule-error"
+                )
             elif rule.wait > expected.fires:
                 observation = f"its rule waits for {rule.wait:g} s, and {expected.fires:g} s are allowed in total"
                 judge.failed(alert, seen=observation, code="alert-rule-too-slow")
             elif silenced:
                 remedy = "expire the silence, or narrow it"
-                judge.failed(alert, seen=f"a silence matches it, {silenced}", remedy=remedy, code="alert-silenced")
+                judge.failed(
+                    alert,
+                    seen=f"a silence matches it, {silenced}",
+                    remedy=remedy,
+                    code="alert-silenced",
+                )
             elif maybe_silenced:
                 judge.inconclusive(
-                    alert, f"a silence may match it, {maybe_silenced}: give all its labels in expected.{name}"
+                    alert,
+                    f"a silence may match it, {maybe_silenced}: give all its labels in expected.{name}",
                 )
             elif rule.health != "ok":
                 judge.inconclusive(alert, "its rule has not been evaluated yet")
             else:
-                judge.passed(alert, f"its rule is evaluated and waits for {rule.wait:g} s; nothing silences it")
+                judge.passed(
+                    alert,
+                    f"its rule is evaluated and waits for {rule.wait:g} s; nothing silences it",
+                )
 
 
 CHECKS = [check_alert_rules, check_notifications]

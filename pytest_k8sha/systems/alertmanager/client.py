@@ -16,7 +16,8 @@ from pytest_k8sha.core import http_request
 from pytest_k8sha.extension import Inconclusive, redact_text
 
 TIMEOUT = 5.0
-_REQUESTS, _FAILED = "alertmanager_notification_requests_total", "alertmanager_notification_requests_failed_total"
+_REQUESTS = "alertmanager_notification_requests_total"
+_FAILED = "alertmanager_notification_requests_failed_total"
 _SPECIAL = re.compile(r"([\\.+*?()|\[\]{}^$])")
 
 
@@ -48,7 +49,10 @@ class Silence:
 
     def hits(self, labels: Mapping[str, str]) -> bool | None:
         """Whether it silences an alert with these labels; None if that depends on other labels."""
-        fits = [_fits(labels.get(name), value, regex=regex, equal=equal) for name, value, regex, equal in self.matchers]
+        fits = [
+            _fits(labels.get(name), value, regex=regex, equal=equal)
+            for name, value, regex, equal in self.matchers
+        ]
         if False in fits:
             return False
         return None if None in fits else True
@@ -87,7 +91,10 @@ class Monitor:
         """Returns the unresolved alerts with these names (``alertname``), including silenced and inhibited ones."""
         pattern = "|".join(_SPECIAL.sub(r"\\\1", name) for name in names)
         label_filter = quote(f"alertname=~{json.dumps(pattern)}", safe="")
-        return [_alert(alert) for alert in self._get(self.alertmanager, f"/api/v2/alerts?filter={label_filter}")]
+        return [
+            _alert(alert)
+            for alert in self._get(self.alertmanager, f"/api/v2/alerts?filter={label_filter}")
+        ]
 
     def sent(self) -> Sent:
         """Counts delivered notifications from Alertmanager's request metrics, which are updated when a request ends.
@@ -99,8 +106,12 @@ class Monitor:
                 series, _, value = line.rpartition(" ")
                 with suppress(ValueError):
                     metrics.setdefault(series.partition("{")[0], []).append(float(value))
+
         if _REQUESTS not in metrics:
-            raise Inconclusive(f"{self.alertmanager}/metrics does not count notifications: it has no {_REQUESTS}")
+            raise Inconclusive(
+                f"{self.alertmanager}/metrics does not count notifications: it has no {_REQUESTS}"
+            )
+
         arrived = sum(metrics[_REQUESTS]) - sum(metrics.get(_FAILED, []))
         started = metrics.get("process_start_time_seconds", [0.0])[0]
         return Sent(arrived, started, int(metrics.get("alertmanager_cluster_members", [1.0])[0]))
@@ -108,7 +119,10 @@ class Monitor:
     def silences(self) -> list[Silence]:
         return [
             Silence(
-                tuple((m["name"], m["value"], m["isRegex"], m.get("isEqual", True)) for m in silence["matchers"]),
+                tuple(
+                    (m["name"], m["value"], m["isRegex"], m.get("isEqual", True))
+                    for m in silence["matchers"]
+                ),
                 f"until {silence['endsAt']}, by {silence['createdBy']}: {redact_text(silence['comment'])}",
             )
             for silence in self._get(self.alertmanager, "/api/v2/silences")
@@ -119,14 +133,22 @@ class Monitor:
         """The alerting rules that Prometheus has loaded."""
         groups = self._get(self.prometheus, "/api/v1/rules?type=alert")["data"]["groups"]
         return [
-            Rule(r["name"], r["labels"], float(r["duration"]), r["health"], redact_text(r.get("lastError", "")))
+            Rule(
+                r["name"],
+                r["labels"],
+                float(r["duration"]),
+                r["health"],
+                redact_text(r.get("lastError", "")),
+            )
             for group in groups
             for r in group["rules"]
         ]
 
     def receivers(self) -> list[str]:
         """The Alertmanagers that Prometheus sends its alerts to."""
-        alertmanagers = self._get(self.prometheus, "/api/v1/alertmanagers")["data"]["activeAlertmanagers"]
+        alertmanagers = self._get(self.prometheus, "/api/v1/alertmanagers")["data"][
+            "activeAlertmanagers"
+        ]
         return [alertmanager["url"] for alertmanager in alertmanagers]
 
     def _get(self, base: str, path: str) -> Any:
@@ -134,7 +156,9 @@ class Monitor:
         try:
             return json.loads(reply.body)
         except ValueError as error:
-            raise Inconclusive(f"{base}{path} did not answer with JSON: {reply.text[:200]!r}") from error
+            raise Inconclusive(
+                f"{base}{path} did not answer with JSON: {reply.text[:200]!r}"
+            ) from error
 
     def _request(self, base: str, path: str) -> http_request.Reply:
         url = base.rstrip("/") + path
@@ -143,6 +167,7 @@ class Monitor:
             reply = http_request.ask("GET", url, timeout=TIMEOUT, headers=headers)
         except http_request.FAILURES as error:
             raise Inconclusive(f"{base} does not answer: {type(error).__name__} {error}") from error
+
         if reply.status != 200:
             raise Inconclusive(f"{url} returned {reply.status}: {reply.text[:200]}")
         return reply
@@ -150,7 +175,12 @@ class Monitor:
 
 def _alert(alert: Mapping[str, Any]) -> Alert:
     status = alert["status"]
-    reasons = {"silenced": "silencedBy", "inhibited": "inhibitedBy", "muted": "mutedBy"}  # the last by time intervals
-    why = "; ".join(f"{how} by {', '.join(status[key])}" for how, key in reasons.items() if status.get(key))
+    # The last by time intervals.
+    reasons = {"silenced": "silencedBy", "inhibited": "inhibitedBy", "muted": "mutedBy"}
+    why = "; ".join(
+        f"{how} by {', '.join(status[key])}" for how, key in reasons.items() if status.get(key)
+    )
     receivers = tuple(receiver["name"] for receiver in alert["receivers"])
-    return Alert(alert["labels"], receivers, (why or "suppressed") if status["state"] == "suppressed" else "")
+    return Alert(
+        alert["labels"], receivers, (why or "suppressed") if status["state"] == "suppressed" else ""
+    )

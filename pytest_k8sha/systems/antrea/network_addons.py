@@ -6,4 +6,6 @@ _INTERNAL_GROUP = "controlplane.antrea.io"
 """Holds Antrea's internal copy of all policies."""
 _KINDS = dict.fromkeys(("NetworkPolicy", "ClusterNetworkPolicy"), PolicyEffect(directions=None))
 
-NETWORK_ADDONS = [NetworkAddon("crd.antrea.io", _KINDS, ignores=lambda kind: kind.group == _INTERNAL_GROUP)]
+NETWORK_ADDONS = [
+    NetworkAddon("crd.antrea.io", _KINDS, ignores=lambda kind: kind.group == _INTERNAL_GROUP)
+]

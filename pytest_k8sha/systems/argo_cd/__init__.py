@@ -7,7 +7,8 @@ SYSTEM = System(
     __name__,
     reads=[ReadRule("argoproj.io", ["applications", "applicationsets"], ["failover"])],
     provides=[
-        AddOn(singleton_programs=[SingletonProgram("dex", "rundex")]),  # Argo CD gives it an in-memory database
+        # Argo CD gives it an in-memory database.
+        AddOn(singleton_programs=[SingletonProgram("dex", "rundex")]),
         Lazy("Check", ".checks:CHECKS"),
         Lazy("FederationEngine", ".federation_engines:FEDERATION_ENGINES"),
         Lazy("LintRules", ".lint_rules:LINT_RULES"),

@@ -24,36 +24,49 @@ _check = partial(check, impact="observe", controls=CHANGE_CONTROLS, requires=REQ
 
 def _applications(application_set: Object, scope: Scope) -> Iterator[Problem]:
     """``status.resources`` has the state of each Application only as of the last change to the ApplicationSet."""
-    if problems := list(unmet(application_set, "ResourcesUpToDate")):
+    problems = list(unmet(application_set, "ResourcesUpToDate"))
+    if problems:
         yield from problems
         return
+
     listed = {entry["name"] for entry in value_at(application_set, "status.resources") or []}
     applications = {
         name: application
-        for name, application in scope.by_name(GROUP, "Application", application_set["metadata"]["namespace"]).items()
-        if name in listed or owner_of(application).get("uid", "") == application_set["metadata"].get("uid")
+        for name, application in scope.by_name(
+            GROUP, "Application", application_set["metadata"]["namespace"]
+        ).items()
+        if name in listed
+        or owner_of(application).get("uid", "") == application_set["metadata"].get("uid")
     }
     generators = {name for generator in application_set["spec"]["generators"] for name in generator}
     if not applications and not generators & _GENERATE_ON_DEMAND:
         remedy = "make the selector of its generator match the labels of the cluster Secrets, or correct its path"
         yield Problem("it has no Application", "no-applications", remedy=remedy)
         return
+
     pending = listed - applications.keys()
     for name, application in applications.items():
-        sync, health = (value_at(application, f"status.{part}.status") for part in ("sync", "health"))
+        sync, health = (
+            value_at(application, f"status.{part}.status") for part in ("sync", "health")
+        )
         if sync in {"OutOfSync", "Unknown"} or health in {"Degraded", "Missing"}:
             message = f"its Application {name} has the sync status {sync} and the health {health}"
             yield Problem(message, f"not-synced:{name}")
         elif (sync, health) != ("Synced", "Healthy"):
             pending.add(name)
+
     if pending:
-        raise NoStatus(f"Argo CD does not report yet that these Applications are healthy: {', '.join(sorted(pending))}")
+        raise NoStatus(
+            f"Argo CD does not report yet that these Applications are healthy: {', '.join(sorted(pending))}"
+        )
 
 
 def _settings(application_set: Object, scope: Scope) -> Iterator[Finding]:
     yield from RULES[GROUP, "ApplicationSet"](application_set, scope)
     if overrides_template(application_set["spec"]):
-        raise Skipped("its template was not checked, because templatePatch or a generator overrides it")
+        raise Skipped(
+            "its template was not checked, because templatePatch or a generator overrides it"
+        )
 
 
 @_check(
@@ -63,7 +76,11 @@ def _settings(application_set: Object, scope: Scope) -> Iterator[Finding]:
     why="The API server accepts a template whose parameters are never replaced.",
     remedy="Correct the object as the finding describes.",
     causes=[
-        Cause("argo-cd-setting-without-effect", "broken", "{object} {does|do} not deploy to the clusters as written")
+        Cause(
+            "argo-cd-setting-without-effect",
+            "broken",
+            "{object} {does|do} not deploy to the clusters as written",
+        )
     ],
 )
 def check_settings(cluster: Cluster, judge: Judge) -> None:
@@ -76,7 +93,11 @@ def check_settings(cluster: Cluster, judge: Judge) -> None:
     severity="high",
     why="A cluster that misses a change serves an old version after a failover.",
     remedy="Read the conditions of the ApplicationSet, and of the Application that the finding names.",
-    causes=[Cause("argo-cd-not-propagating", "broken", "{object} {is|are} not up to date or not healthy")],
+    causes=[
+        Cause(
+            "argo-cd-not-propagating", "broken", "{object} {is|are} not up to date or not healthy"
+        )
+    ],
 )
 def check_status(cluster: Cluster, judge: Judge) -> None:
     judge_objects(judge, cluster, {(GROUP, "ApplicationSet"): _applications}, "ApplicationSet")

@@ -15,14 +15,20 @@ class ArgoCD(GitEngine):
     hub_resource = "applicationsets.argoproj.io"
 
     def render(self, objects: Sequence[Object], placement: Placement) -> list[Object]:
-        source, order = self.source, list(self.clusters)
-        patches = {cluster: self.patches(objects, placement, cluster) for cluster in placement.clusters}
+        source = self.source
+        order = list(self.clusters)
+        patches = {
+            cluster: self.patches(objects, placement, cluster) for cluster in placement.clusters
+        }
         elements = [
             {"cluster": self.id_of(cluster), "number": str(order.index(cluster))}
             | {f"patch{index}": patch["patch"] for index, patch in enumerate(patches[cluster])}
             for cluster in placement.clusters
         ]
-        templates = [{**patch, "patch": f"{{{{.patch{n}}}}}"} for n, patch in enumerate(patches[placement.clusters[0]])]
+        templates = [
+            {**patch, "patch": f"{{{{.patch{n}}}}}"}
+            for n, patch in enumerate(patches[placement.clusters[0]])
+        ]
         application = {
             "project": source.project,
             "source": {
@@ -37,10 +43,15 @@ class ArgoCD(GitEngine):
         spec = {
             "goTemplate": True,
             "generators": [{"list": {"elements": elements}}],
-            "template": {"metadata": {"name": self.namespace + "-{{.number}}"}, "spec": application},
+            "template": {
+                "metadata": {"name": self.namespace + "-{{.number}}"},
+                "spec": application,
+            },
         }
         namespace = source.namespace or "argocd"
-        return [hub_object("argoproj.io/v1alpha1", "ApplicationSet", self.namespace, namespace, spec)]
+        return [
+            hub_object("argoproj.io/v1alpha1", "ApplicationSet", self.namespace, namespace, spec)
+        ]
 
 
 FEDERATION_ENGINES = [ArgoCD]

@@ -8,8 +8,15 @@ from pytest_k8sha.extension import FieldPath, Finding, LintRules, Object, Scope,
 from pytest_k8sha.rules.lint.federation import NOT_PLACED, REJECTED
 
 GROUP = "argoproj.io"
-CLUSTER_PARAMETERS = frozenset({"name", "nameNormalized", "server", "project", "metadata", "values"})
-_PLACED_BY = ("metadata.name", "spec.destination.name", "spec.destination.server", "spec.destination.namespace")
+CLUSTER_PARAMETERS = frozenset(
+    {"name", "nameNormalized", "server", "project", "metadata", "values"}
+)
+_PLACED_BY = (
+    "metadata.name",
+    "spec.destination.name",
+    "spec.destination.server",
+    "spec.destination.namespace",
+)
 """The fields that decide where an Application goes. Other fields may hold the templates of a Helm chart."""
 _PARAMETER = re.compile(r"\{\{ *(\.?)([A-Za-z_][\w-]*)[\w./-]* *\}\}")
 
@@ -17,33 +24,51 @@ _PARAMETER = re.compile(r"\{\{ *(\.?)([A-Za-z_][\w-]*)[\w./-]* *\}\}")
 def overrides_template(spec: Object) -> bool:
     """Whether a patch or a generator replaces fields of the template."""
     parts = (part for generator in spec.get("generators") or [] for part in generator.values())
-    return bool(spec.get("templatePatch")) or any(_has_value(value_at(part, "template")) for part in parts)
+    return bool(spec.get("templatePatch")) or any(
+        _has_value(value_at(part, "template")) for part in parts
+    )
 
 
 def _has_value(node: object) -> bool:
-    return any(map(_has_value, node.values())) if isinstance(node, dict) else bool(node)
+    if not isinstance(node, dict):
+        return bool(node)
+    return any(map(_has_value, node.values()))
 
 
 @lint_rule(NOT_PLACED, REJECTED, kinds=[(GROUP, "ApplicationSet")])
 def application_set(obj: Object, _: Scope) -> Iterator[Finding]:
-    spec, at = obj.get("spec") or {}, FieldPath(obj, ("spec",))
+    spec = obj.get("spec") or {}
+    at = FieldPath(obj, ("spec",))
     generators = spec.get("generators") or []
     for index, generator in enumerate(generators):
-        if (count := len(value_at(generator, "matrix.generators") or [])) not in {0, 2}:  # 0 is a placeholder
+        # 0 is a placeholder.
+        count = len(value_at(generator, "matrix.generators") or [])
+        if count not in {0, 2}:
             message = f"a matrix needs exactly two generators, and this one has {count}"
             remedy = "combine two; nest a matrix for a third"
             yield REJECTED.failed("matrix-size", at / "generators" / index, message, remedy)
+
     if overrides_template(spec):
         return
-    destination, name = value_at(spec, "template.spec.destination") or {}, value_at(spec, "template.metadata.name")
+
+    destination = value_at(spec, "template.spec.destination") or {}
+    name = value_at(spec, "template.metadata.name")
     if destination.get("name") and destination.get("server"):
         message = "the destination has both name and server, so Argo CD rejects each Application"
-        yield REJECTED.failed("two-destinations", at / "template" / "spec" / "destination", message, "remove one")
-    elements = [e for g in generators if "selector" not in g for e in value_at(g, "list.elements") or []]
+        yield REJECTED.failed(
+            "two-destinations", at / "template" / "spec" / "destination", message, "remove one"
+        )
+
+    elements = [
+        e for g in generators if "selector" not in g for e in value_at(g, "list.elements") or []
+    ]
     if name and "{{" not in name and len(elements) > 1:
-        message = f"all {len(elements)} Applications get the same name, so Argo CD creates at most one"
+        message = (
+            f"all {len(elements)} Applications get the same name, so Argo CD creates at most one"
+        )
         remedy = "put a parameter that differs for each element into the name"
         yield NOT_PLACED.failed("same-name", at / "template" / "metadata" / "name", message, remedy)
+
     for path in _PLACED_BY:
         text = str(value_at(spec, f"template.{path}") or "")
         yield from _parameters(spec, text, FieldPath(obj, ("spec", "template", *path.split("."))))
@@ -53,15 +78,19 @@ def _provided(generator: Object) -> frozenset[str] | None:
     """Returns the parameters of a generator; None if they depend on something outside the manifest."""
     if "clusters" in generator and not value_at(generator, "clusters.flatList"):
         return CLUSTER_PARAMETERS
+
     elements = value_at(generator, "list.elements")
     if not elements or value_at(generator, "list.elementsYaml"):
         return None
+
     return frozenset(key.partition(".")[0] for element in elements for key in element)
 
 
 def _parameters(spec: Object, text: str, at: FieldPath) -> Iterator[Finding]:
     is_go = bool(spec.get("goTemplate"))
-    provided = [names for generator in spec.get("generators") or [] if (names := _provided(generator))]
+    provided = [
+        names for generator in spec.get("generators") or [] if (names := _provided(generator))
+    ]
     has_condition = re.search(r"\{\{-? *(?:if|with|range)\b", text)
     for match in _PARAMETER.finditer(text):
         dot, name = match.groups()
@@ -70,41 +99,85 @@ def _parameters(spec: Object, text: str, at: FieldPath) -> Iterator[Finding]:
             remedy = "set spec.goTemplate: true, or remove the dot"
             yield NOT_PLACED.failed("template-syntax", at, message, remedy, "warning")
         elif is_go and not dot and any(name in names for names in provided):
-            message = f"with goTemplate, {match[0]} calls a function instead of reading the parameter"
+            message = (
+                f"with goTemplate, {match[0]} calls a function instead of reading the parameter"
+            )
             yield NOT_PLACED.failed("template-syntax", at, message, f"write a dot before {name}")
-        elif is_go == bool(dot) and not has_condition and (lacking := [p for p in provided if name not in p]):
-            message, remedy = f"a generator has no parameter {name}", f"use one of {', '.join(sorted(lacking[0]))}"
+        elif (
+            is_go == bool(dot)
+            and not has_condition
+            and (lacking := [p for p in provided if name not in p])
+        ):
+            message = f"a generator has no parameter {name}"
+            remedy = f"use one of {', '.join(sorted(lacking[0]))}"
             yield NOT_PLACED.failed(f"unknown-parameter:{name}", at, message, remedy)
 
 
 @lint_rule(NOT_PLACED, kinds=[(GROUP, "Application")])
 def project_permissions(obj: Object, scope: Scope) -> Iterator[Finding]:
     """These are warnings, because a global project, or a Secret of a repository or cluster, can permit more."""
-    spec, at, lacking = obj.get("spec") or {}, FieldPath(obj, ("spec", "project")), {}
-    project = scope.by_name(GROUP, "AppProject", obj["metadata"]["namespace"]).get(spec.get("project", ""), {})
-    if not (repositories := value_at(project, "spec.sourceRepos")):
+    spec = obj.get("spec") or {}
+    at = FieldPath(obj, ("spec", "project"))
+    lacking = {}
+    project = scope.by_name(GROUP, "AppProject", obj["metadata"]["namespace"]).get(
+        spec.get("project", ""), {}
+    )
+    repositories = value_at(project, "spec.sourceRepos")
+    if not repositories:
         return
-    for url in (source.get("repoURL") for source in spec.get("sources") or [spec.get("source") or {}]):
+
+    for url in (
+        source.get("repoURL") for source in spec.get("sources") or [spec.get("source") or {}]
+    ):
         if not any(_matches(url, pattern) for pattern in repositories):
             lacking["sourceRepos"] = "its repository"
-    target, entries = spec.get("destination") or {}, project["spec"].get("destinations") or []
-    entries = [entry for entry in entries if _matches(target.get("namespace"), entry.get("namespace"))]
-    if not any(_matches(target.get(key), entry[key]) for entry in entries for key in {"server", "name"} & {*entry}):
+
+    target = spec.get("destination") or {}
+    entries = project["spec"].get("destinations") or []
+    entries = [
+        entry for entry in entries if _matches(target.get("namespace"), entry.get("namespace"))
+    ]
+    if not any(
+        _matches(target.get(key), entry[key])
+        for entry in entries
+        for key in {"server", "name"} & {*entry}
+    ):
         lacking["destinations"] = "its destination"
-    existing = {"default", "kube-system", obj["metadata"]["namespace"], *scope.by_name("", "Namespace")}
+
+    existing = {
+        "default",
+        "kube-system",
+        obj["metadata"]["namespace"],
+        *scope.by_name("", "Namespace"),
+    }
     creates = "CreateNamespace=true" in (value_at(spec, "syncPolicy.syncOptions") or [])
     kinds = [entry.get("kind") for entry in project["spec"].get("clusterResourceWhitelist") or []]
-    if creates and target.get("namespace") not in existing and not any(_matches("Namespace", kind) for kind in kinds):
-        lacking["clusterResourceWhitelist"] = "the kind Namespace, which CreateNamespace=true needs for a new namespace"
+    if (
+        creates
+        and target.get("namespace") not in existing
+        and not any(_matches("Namespace", kind) for kind in kinds)
+    ):
+        lacking["clusterResourceWhitelist"] = (
+            "the kind Namespace, which CreateNamespace=true needs for a new namespace"
+        )
+
     for field, subject in lacking.items():
-        message, remedy = f"AppProject {spec['project']} does not permit {subject}", f"add it to the project's {field}"
+        message = f"AppProject {spec['project']} does not permit {subject}"
+        remedy = f"add it to the project's {field}"
         yield NOT_PLACED.failed(f"not-permitted:{field}", at, message, remedy, "warning")
 
 
 def _matches(value: str | None, pattern: str | None) -> bool:
     """In doubt, as with a negation or a variable, a value matches. The spellings of a URL are treated alike."""
-    value, pattern = (re.sub(r"^\w+://|(\.git)?/?$", "", (t or "").lower()).replace(":", "/") for t in (value, pattern))
-    return not (value and pattern) or bool(re.search(r"[!${<]", value + pattern)) or fnmatchcase(value, pattern)
+    value, pattern = (
+        re.sub(r"^\w+://|(\.git)?/?$", "", (t or "").lower()).replace(":", "/")
+        for t in (value, pattern)
+    )
+    return (
+        not (value and pattern)
+        or bool(re.search(r"[!${<]", value + pattern))
+        or fnmatchcase(value, pattern)
+    )
 
 
 LINT_RULES = [LintRules.of(__name__)]

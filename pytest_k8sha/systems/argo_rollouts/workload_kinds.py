@@ -9,7 +9,8 @@ from pytest_k8sha.extension import Finding, Object, WorkloadKind, WorkloadOperat
 from pytest_k8sha.rules.workloads.objects import age
 from pytest_k8sha.rules.workloads.workload import Workload
 
-GROUP, KIND = "argoproj.io", "Rollout"
+GROUP = "argoproj.io"
+KIND = "Rollout"
 HASH = "rollouts-pod-template-hash"
 """The label of a revision's pods, which the controller also adds to the selectors of the Rollout's Services."""
 
@@ -27,12 +28,20 @@ def with_rollouts(workloads: list[Workload], rollouts: Iterable[Object]) -> list
     by_name = {str(workload): workload for workload in workloads}
     added = []
     for obj in rollouts:
-        if isinstance(reference := value_at(obj, "spec.workloadRef"), dict):
+        reference = value_at(obj, "spec.workloadRef")
+        if isinstance(reference, dict):
             source = f"{reference.get('kind')} {obj['metadata'].get('namespace', '')}/{reference.get('name')}"
             if source in by_name:
-                added.append(Workload(obj, template=by_name[source].spec.get("template") or {}, template_source=source))
+                added.append(
+                    Workload(
+                        obj,
+                        template=by_name[source].spec.get("template") or {},
+                        template_source=source,
+                    )
+                )
         elif value_at(obj, "spec.template.spec.containers"):
             added.append(Workload(obj))
+
     replaced = {workload.template_source for workload in added}
     return [workload for workload in workloads if str(workload) not in replaced] + added
 
@@ -50,8 +59,14 @@ def update_parameters(workload: Workload) -> tuple[str, Object]:
         return "spec.strategy.blueGreen", {"maxUnavailable": 0}
     if value_at(workload.obj, "spec.strategy.canary.trafficRouting"):
         return "spec.strategy.canary", {"maxUnavailable": 0}
-    values = {name: value_at(workload.obj, f"spec.strategy.canary.{name}") for name in ("maxUnavailable", "maxSurge")}
-    return "spec.strategy.canary", {name: value for name, value in values.items() if isinstance(value, int | str)}
+
+    values = {
+        name: value_at(workload.obj, f"spec.strategy.canary.{name}")
+        for name in ("maxUnavailable", "maxSurge")
+    }
+    return "spec.strategy.canary", {
+        name: value for name, value in values.items() if isinstance(value, int | str)
+    }
 
 
 def _check_paused(workload: Workload) -> Finding:
@@ -63,6 +78,7 @@ def _check_paused(workload: Workload) -> Finding:
     paused = between and (bool(workload.spec.get("paused")) or max(pauses, default=0) > LONG_PAUSE)
     if pauses and not paused:
         return Finding.skipped(workload, "it is waiting at a step of its strategy")
+
     return Finding.that(
         not paused,
         workload,

@@ -10,7 +10,9 @@ SYSTEM = System(
     "Argo Workflows",
     __name__,
     reads=[
-        ReadRule(GROUP, ["clusterworkflowtemplates", "cronworkflows", "workflowtemplates"], ["restore"]),
+        ReadRule(
+            GROUP, ["clusterworkflowtemplates", "cronworkflows", "workflowtemplates"], ["restore"]
+        ),
         ReadRule("", ["serviceaccounts"], ["restore"]),
     ],
     provides=[

@@ -20,7 +20,10 @@ def spec_of(obj: Object) -> tuple[Object, FieldPath]:
 
 def templates(obj: Object) -> list[tuple[Object, FieldPath]]:
     spec, at = spec_of(obj)
-    return [(template, at / "templates" / index) for index, template in enumerate(spec.get("templates") or [])]
+    return [
+        (template, at / "templates" / index)
+        for index, template in enumerate(spec.get("templates") or [])
+    ]
 
 
 def calls(template: Object, at: FieldPath) -> Iterator[tuple[Object, FieldPath]]:
@@ -33,7 +36,10 @@ def calls(template: Object, at: FieldPath) -> Iterator[tuple[Object, FieldPath]]
 
 def parameters(parent: Object, key: str) -> dict[str, dict[str, Any]]:
     """Returns the parameters under ``inputs`` or ``arguments`` by name."""
-    return {parameter["name"]: parameter for parameter in (parent.get(key) or {}).get("parameters") or []}
+    return {
+        parameter["name"]: parameter
+        for parameter in (parent.get(key) or {}).get("parameters") or []
+    }
 
 
 def target(reference: Object, namespace: str) -> tuple[str, str, str]:
@@ -46,20 +52,32 @@ def target(reference: Object, namespace: str) -> tuple[str, str, str]:
 def always_has(obj: Object, scope: Scope, has: Callable[[Object], object]) -> bool:
     """Whether each workflow that runs a definition has a setting. A template gets those of the workflows that call
     it; one that nothing in ``scope`` calls is submitted as it is."""
-    pending, visited = [obj], {id(obj)}
+    pending = [obj]
+    visited = {id(obj)}
     for current in pending:
         if has(spec_of(current)[0]):
             continue
-        callers = [other for kind in KINDS for other in scope.objects(GROUP, kind) if _calls(other, current)]
+
+        callers = [
+            other
+            for kind in KINDS
+            for other in scope.objects(GROUP, kind)
+            if _calls(other, current)
+        ]
         if not callers:
             return False
+
         pending += [caller for caller in callers if id(caller) not in visited]
         visited.update(map(id, callers))
     return True
 
 
 def _calls(caller: Object, obj: Object) -> bool:
-    references = [call.get("templateRef") for template, at in templates(caller) for call, _ in calls(template, at)]
+    references = [
+        call.get("templateRef")
+        for template, at in templates(caller)
+        for call, _ in calls(template, at)
+    ]
     references.append(spec_of(caller)[0].get("workflowTemplateRef"))
     namespace = obj["metadata"].get("namespace", "")
     targets = (target(r, caller["metadata"].get("namespace", namespace)) for r in references if r)

@@ -28,50 +28,76 @@ def broken_references(obj: Object, scope: Scope) -> Iterator[Finding]:
     spec, at = definitions.spec_of(obj)
     if "workflowTemplateRef" in spec:
         return
-    is_template, templates = obj["kind"].endswith("Template"), definitions.templates(obj)
+
+    is_template = obj["kind"].endswith("Template")
+    templates = definitions.templates(obj)
     by_name = {template["name"]: template for template, _ in templates}
     if not is_template and not spec.get("entrypoint"):
-        yield CANNOT_START.failed("no-entrypoint", at, "it has no entrypoint", "name a template in entrypoint")
+        yield CANNOT_START.failed(
+            "no-entrypoint", at, "it has no entrypoint", "name a template in entrypoint"
+        )
+
     for key in ("entrypoint", "onExit"):
         if spec.get(key):  # a template gets its arguments when it is submitted
             arguments = None if is_template else definitions.parameters(spec, "arguments")
             yield from _call(spec[key], by_name, arguments, at / key)
+
     for template, location in templates:
         defined = {"inputs": definitions.parameters(template, "inputs")}
         defined |= {} if is_template else {"workflow": definitions.parameters(spec, "arguments")}
         calls = list(definitions.calls(template, location))
-        if not any("inline" in call for call, _ in calls):  # an inline template has inputs of its own
-            for source, name in dict.fromkeys(_PARAMETER.findall(json.dumps(template, default=str))):
+        # An inline template has inputs of its own.
+        if not any("inline" in call for call, _ in calls):
+            for source, name in dict.fromkeys(
+                _PARAMETER.findall(json.dumps(template, default=str))
+            ):
                 if name not in defined.get(source, [name]) and name != "json":
                     message = f"template {template['name']} uses {source}.parameters.{name}, which is not defined"
                     remedy = f"add it to {'the inputs of the template' if source == 'inputs' else 'the arguments'}"
-                    yield CANNOT_START.failed(f"undefined-parameter:{name}", location, message, remedy)
+                    yield CANNOT_START.failed(
+                        f"undefined-parameter:{name}", location, message, remedy
+                    )
+
         for call, call_at in calls:
             yield from _step(call, call_at, by_name, scope)
             for name in set(call.get("dependencies") or []) - {task["name"] for task, _ in calls}:
-                message = f"task {call['name']} depends on {name}, which is not a task of its template"
-                yield CANNOT_START.failed(f"undefined-task:{name}", call_at / "dependencies", message, "correct it")
+                message = (
+                    f"task {call['name']} depends on {name}, which is not a task of its template"
+                )
+                yield CANNOT_START.failed(
+                    f"undefined-task:{name}", call_at / "dependencies", message, "correct it"
+                )
 
 
 def _step(step: Object, at: FieldPath, local: dict[str, Object], scope: Scope) -> Iterator[Finding]:
     arguments = definitions.parameters(step, "arguments")
-    if name := step.get("template"):
+    name = step.get("template")
+    if name:
         yield from _call(name, local, arguments, at / "template")
     elif reference := step.get("templateRef"):
-        kind, name, namespace = definitions.target(reference, at.obj["metadata"].get("namespace", ""))
-        if other := scope.by_name(GROUP, kind, namespace).get(name):
+        kind, name, namespace = definitions.target(
+            reference, at.obj["metadata"].get("namespace", "")
+        )
+        other = scope.by_name(GROUP, kind, namespace).get(name)
+        if other:
             templates = {template["name"]: template for template, _ in definitions.templates(other)}
             yield from _call(reference["template"], templates, arguments, at / "templateRef")
 
 
-def _call(name: str, templates: dict[str, Object], arguments: Object | None, at: FieldPath) -> Iterator[Finding]:
+def _call(
+    name: str, templates: dict[str, Object], arguments: Object | None, at: FieldPath
+) -> Iterator[Finding]:
     if "{{" in name:
         return
     if name not in templates:
         remedy = f"define it, or use one of: {', '.join(templates)}"
-        yield CANNOT_START.failed(f"undefined-template:{name}", at, f"there is no template {name}", remedy)
+        yield CANNOT_START.failed(
+            f"undefined-template:{name}", at, f"there is no template {name}", remedy
+        )
     elif arguments is not None:
         for key, parameter in definitions.parameters(templates[name], "inputs").items():
             if key not in arguments and not parameter.keys() & {"value", "default", "valueFrom"}:
                 message = f"template {name} needs the parameter {key}, which is not passed to it"
-                yield CANNOT_START.failed(f"missing-argument:{key}", at, message, f"add {key} to the arguments")
+                yield CANNOT_START.failed(
+                    f"missing-argument:{key}", at, message, f"add {key} to the arguments"
+                )

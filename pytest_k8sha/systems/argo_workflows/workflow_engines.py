@@ -20,42 +20,72 @@ def _parameters(definition: Object, cluster: Cluster | None) -> set[str] | None:
     for template, _ in definitions.templates(definition):
         if template["name"] == spec.get("entrypoint"):
             names |= set(definitions.parameters(template, "inputs"))
-    if not (reference := spec.get("workflowTemplateRef")):
+
+    reference = spec.get("workflowTemplateRef")
+    if not reference:
         return names
     if cluster is None:
         return None
-    kind, name, namespace = definitions.target(reference, definition["metadata"].get("namespace", ""))
-    return names | (_parameters(cluster.resource(API_VERSION, kind).get(name, namespace), None) or set())
+
+    kind, name, namespace = definitions.target(
+        reference, definition["metadata"].get("namespace", "")
+    )
+    return names | (
+        _parameters(cluster.resource(API_VERSION, kind).get(name, namespace), None) or set()
+    )
 
 
 def _new_run(definition: Object, values: Mapping[str, str]) -> Object:
     """A template on the cluster is referred to, because the controller can be configured to allow nothing else."""
-    kind, metadata = definition["kind"], definition["metadata"]
+    kind = definition["kind"]
+    metadata = definition["metadata"]
     spec, _ = definitions.spec_of(definition)
     if kind.endswith("Template") and "uid" in metadata:
-        spec = {"workflowTemplateRef": {"name": metadata["name"], "clusterScope": kind == "ClusterWorkflowTemplate"}}
-    parameters = definitions.parameters(spec, "arguments") | {k: {"name": k, "value": v} for k, v in values.items()}
+        spec = {
+            "workflowTemplateRef": {
+                "name": metadata["name"],
+                "clusterScope": kind == "ClusterWorkflowTemplate",
+            }
+        }
+
+    parameters = definitions.parameters(spec, "arguments") | {
+        k: {"name": k, "value": v} for k, v in values.items()
+    }
     arguments = {**(spec.get("arguments") or {}), "parameters": list(parameters.values())}
-    labels = {key: value for key, value in (metadata.get("labels") or {}).items() if key == INSTANCE_LABEL}
+    labels = {
+        key: value for key, value in (metadata.get("labels") or {}).items() if key == INSTANCE_LABEL
+    }
     # The controller would delete a finished workflow with a short TTL before its result is read.
-    spec = {key: value for key, value in spec.items() if key != "ttlStrategy"} | {"arguments": arguments}
-    return {"apiVersion": API_VERSION, "kind": "Workflow", "metadata": {"labels": labels}, "spec": spec}
+    spec = {key: value for key, value in spec.items() if key != "ttlStrategy"} | {
+        "arguments": arguments
+    }
+    return {
+        "apiVersion": API_VERSION,
+        "kind": "Workflow",
+        "metadata": {"labels": labels},
+        "spec": spec,
+    }
 
 
 def _status(run: Object) -> WorkflowStatus:
     status = run.get("status") or {}
-    if not (phase := status.get("phase")):
+    phase = status.get("phase")
+    if not phase:
         return WorkflowStatus(None, "no workflow controller has started it")
+
     steps = [
         f"step {node['displayName']} is {node['phase']}"
         + (f" ({redact_text(node['message'])})" if node.get("message") else "")
         for node in (status.get("nodes") or {}).values()
-        if node["type"] in {"Pod", "HTTP", "Suspend", "Plugin"} and node.get("phase", "Succeeded") != "Succeeded"
+        if node["type"] in {"Pod", "HTTP", "Suspend", "Plugin"}
+        and node.get("phase", "Succeeded") != "Succeeded"
     ]
     message = "; ".join(steps[:3]) or redact_text(status.get("message")) or f"its phase is {phase}"
     return WorkflowStatus({"Succeeded": True, "Failed": False, "Error": False}.get(phase), message)
 
 
 WORKFLOW_ENGINES = [
-    WorkflowEngine(api_group=GROUP, kinds=KINDS, parameters=_parameters, new_run=_new_run, status=_status)
+    WorkflowEngine(
+        api_group=GROUP, kinds=KINDS, parameters=_parameters, new_run=_new_run, status=_status
+    )
 ]

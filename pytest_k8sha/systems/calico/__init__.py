@@ -11,8 +11,14 @@ SYSTEM = System(
     reads=[
         ReadRule("crd.projectcalico.org", POLICIES, ["tenancy"]),
         ReadRule("projectcalico.org", POLICIES, ["tenancy"]),
-        *(ReadRule(group, SETTINGS, ["availability"]) for group in ("crd.projectcalico.org", "projectcalico.org")),
-        *(ReadRule(group, ["ippools"], ["failover"]) for group in ("crd.projectcalico.org", "projectcalico.org")),
+        *(
+            ReadRule(group, SETTINGS, ["availability"])
+            for group in ("crd.projectcalico.org", "projectcalico.org")
+        ),
+        *(
+            ReadRule(group, ["ippools"], ["failover"])
+            for group in ("crd.projectcalico.org", "projectcalico.org")
+        ),
         ReadRule("operator.tigera.io", ["installations"], ["availability", "failover"]),
         ReadRule("operator.tigera.io", ["tigerastatuses"], ["availability"]),
     ],

@@ -11,7 +11,9 @@ from pytest_k8sha.systems.calico.objects import OPERATOR_GROUP
 
 def _assigns_pod_addresses(read: Reader) -> bool:
     """With another IPAM plugin, a pool may exist and stay unused."""
-    plugins = (value_at(obj, "data.cni_network_config") or "" for obj in read("", "ConfigMap", CONFIG_MAP))
+    plugins = (
+        value_at(obj, "data.cni_network_config") or "" for obj in read("", "ConfigMap", CONFIG_MAP)
+    )
     types = (value_at(obj, "spec.cni.ipam.type") for obj in read(OPERATOR_GROUP, "Installation"))
     return not any("host-local" in text for text in plugins) and set(types) <= {None, "Calico"}
 
@@ -22,10 +24,12 @@ def _ranges(read: Reader) -> Iterator[AddressRange]:
     for installation in () if pools else read(OPERATOR_GROUP, "Installation"):
         specs = value_at(installation, "spec.calicoNetwork.ipPools") or ()
         pools += [(spec, f"Installation {name_of(installation)}") for spec in specs]
+
     for spec, source in pools:
         if "LoadBalancer" in (spec.get("allowedUses") or ()):
             yield AddressRange("load-balancers", str(spec.get("cidr")), source)
-        elif _assigns_pod_addresses(read) and not spec.get("disabled"):  # a disabled pool may list a remote range
+        elif _assigns_pod_addresses(read) and not spec.get("disabled"):
+            # A disabled pool may list a remote range.
             yield AddressRange("pods", str(spec.get("cidr")), source)
 
 

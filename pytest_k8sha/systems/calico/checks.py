@@ -16,7 +16,12 @@ from pytest_k8sha.extension import (
     redact_text,
     value_at,
 )
-from pytest_k8sha.rules.lint.network_addons import UNUSED_POLICY, ClusterScope, container_of, judge_object
+from pytest_k8sha.rules.lint.network_addons import (
+    UNUSED_POLICY,
+    ClusterScope,
+    container_of,
+    judge_object,
+)
 from pytest_k8sha.rules.workloads.model import is_ready, require
 from pytest_k8sha.suites.availability.control_sets import REDUNDANCY
 from pytest_k8sha.suites.tenancy.controls import NETWORK_SEGMENTATION
@@ -52,35 +57,52 @@ def check_settings(cluster: Cluster, judge: Judge) -> None:
     kinds = {*SETTINGS, "Installation", "Deployment", "Node", "Service"}
     scope = ClusterScope(cluster, kinds, manifest_rules.CONFIG_MAP)
     subjects = [(obj, rule) for kind, rule in SETTINGS.items() for obj in of_kind(scope, kind)]
-    subjects += [(obj, pool_rules.installation_mistakes) for obj in scope.objects(OPERATOR_GROUP, "Installation")]
+    subjects += [
+        (obj, pool_rules.installation_mistakes)
+        for obj in scope.objects(OPERATOR_GROUP, "Installation")
+    ]
     require(subjects, f"{', '.join(SETTINGS)} or Installation")
     for obj, rule in subjects:
         judge_object(judge, obj, scope, rule)
+
     for config_map in scope.objects("", "ConfigMap"):
         judge_object(judge, config_map, scope, manifest_rules.config_map_mistakes)
+
     for deployment in scope.objects("apps", "Deployment"):
         if container_of(deployment, scope, manifest_rules.TYPHA):
             judge_object(judge, deployment, scope, manifest_rules.typha_mistakes)
 
 
 def agent_status(pod: Object) -> Finding:
-    name, ready = f"pod {pod['metadata']['namespace']}/{name_of(pod)}", is_ready(pod)
+    name = f"pod {pod['metadata']['namespace']}/{name_of(pod)}"
+    ready = is_ready(pod)
     observation = f"its agent, {name}, is {'ready' if ready else 'not ready'}"
-    remedy = f"read the events of {name}: its readiness probe names the BGP peers that it does not reach"
+    remedy = (
+        f"read the events of {name}: its readiness probe names the BGP peers that it does not reach"
+    )
     node = ObjectRef("Node", pod["spec"]["nodeName"])
     return Finding.that(ready, node, observation, remedy=remedy, code="agent-not-ready")
 
 
 def operator_status(status: Object) -> Finding:
-    degraded, available = condition(status, "Degraded"), condition(status, "Available")
+    degraded = condition(status, "Degraded")
+    available = condition(status, "Available")
     if degraded.get("status") == "True":
-        return Finding.failed(status, f"it is degraded: {redact_text(degraded.get('message', ''))}", code="degraded")
+        return Finding.failed(
+            status, f"it is degraded: {redact_text(degraded.get('message', ''))}", code="degraded"
+        )
     if not available:
         return Finding.inconclusive(status, "the operator has not reported its status")
-    if available.get("status") != "True" and condition(status, "Progressing").get("status") == "True":
+    if (
+        available.get("status") != "True"
+        and condition(status, "Progressing").get("status") == "True"
+    ):
         return Finding.skipped(status, "the operator is rolling it out")
+
     is_available = available.get("status") == "True"
-    return Finding.that(is_available, status, f"it is {'' if is_available else 'not '}available", code="unavailable")
+    return Finding.that(
+        is_available, status, f"it is {'' if is_available else 'not '}available", code="unavailable"
+    )
 
 
 def bgp_status(status: Object) -> Finding:
@@ -89,8 +111,13 @@ def bgp_status(status: Object) -> Finding:
         return Finding.skipped(status, "it does not ask for the class BGP")
     if not bgp:
         return Finding.inconclusive(status, "the agent has not reported its sessions")
+
     peers = [*(bgp.get("peersV4") or ()), *(bgp.get("peersV6") or ())]
-    down = [f"{peer.get('peerIP')} ({peer.get('state')})" for peer in peers if peer.get("state") != "Established"]
+    down = [
+        f"{peer.get('peerIP')} ({peer.get('state')})"
+        for peer in peers
+        if peer.get("state") != "Established"
+    ]
     observation = f"{len(peers) - len(down)} of {len(peers)} BGP sessions are established"
     observation += f"; not with {', '.join(down[:3])}" if down else ""
     remedy = "check the AS numbers of both ends, and that port 179 is open between them"
@@ -109,7 +136,11 @@ def check_status(cluster: Cluster, judge: Judge) -> None:
     scope = ClusterScope(cluster, {"CalicoNodeStatus", "TigeraStatus"})
     agents = cluster.resource("v1", "Pod").list(labels="k8s-app in (calico-node,canal)")
     results = [
-        *(agent_status(pod) for pod in agents if pod["spec"].get("nodeName") and not is_being_deleted(pod)),
+        *(
+            agent_status(pod)
+            for pod in agents
+            if pod["spec"].get("nodeName") and not is_being_deleted(pod)
+        ),
         *map(operator_status, scope.objects(OPERATOR_GROUP, "TigeraStatus")),
         *map(bgp_status, of_kind(scope, "CalicoNodeStatus")),
     ]
@@ -126,11 +157,21 @@ def check_status(cluster: Cluster, judge: Judge) -> None:
     remedy="Correct the policy as the finding describes.",
     controls=NETWORK_SEGMENTATION,
     requires=["kind:networkpolicies.crd.projectcalico.org"],
-    causes=[Cause("calico-policy-without-effect", "exposed", "{object} {is|are} invalid or {matches|match} nothing")],
+    causes=[
+        Cause(
+            "calico-policy-without-effect",
+            "exposed",
+            "{object} {is|are} invalid or {matches|match} nothing",
+        )
+    ],
 )
 def check_policies(cluster: Cluster, judge: Judge) -> None:
     scope = ClusterScope(cluster, {*policy_rules.KINDS, "Pod"})
-    policies = [policy for kind in policy_rules.KINDS for policy in scope.objects("crd.projectcalico.org", kind)]
+    policies = [
+        policy
+        for kind in policy_rules.KINDS
+        for policy in scope.objects("crd.projectcalico.org", kind)
+    ]
     require(policies, "NetworkPolicy or GlobalNetworkPolicy of Calico")
     for policy in policies:
         judge_object(judge, policy, scope, policy_rules.policy_mistakes, also=[UNUSED_POLICY])

@@ -18,7 +18,8 @@ _VALUES = ConfigFormat(_is_values, invalid=REJECTED, name="the values of the cha
 
 @lint_rule(REJECTED, NOT_REDUNDANT, BAD_POOL, NO_ROUTES, files=_VALUES)
 def _mistakes(at: FieldPath, scope: Scope) -> Iterable[Finding]:
-    from pytest_k8sha.systems.calico.pool_rules import value_mistakes  # too slow to import for every ConfigMap
+    # too slow to import for every ConfigMap.
+    from pytest_k8sha.systems.calico.pool_rules import value_mistakes
 
     return value_mistakes(at, scope)
 

@@ -44,4 +44,6 @@ def selector_mistakes(fields: Object, at: FieldPath, rule: Rule) -> Iterator[Fin
                 parse(selector)
             except ValueError as error:
                 remedy = "write an expression such as app == 'web' && has(tier)"
-                yield rule.failed("invalid-selector", at / name, f"{name} is invalid: {error}", remedy)
+                yield rule.failed(
+                    "invalid-selector", at / name, f"{name} is invalid: {error}", remedy
+                )

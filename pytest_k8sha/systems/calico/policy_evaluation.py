@@ -9,7 +9,14 @@ from functools import partial
 from math import inf
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.extension import NotEvaluated, RequestError, labels_of, name_of, redact_text, value_at
+from pytest_k8sha.extension import (
+    NotEvaluated,
+    RequestError,
+    labels_of,
+    name_of,
+    redact_text,
+    value_at,
+)
 from pytest_k8sha.rules.tenancy.network.conditions import (
     Atom,
     Comparison,
@@ -25,7 +32,12 @@ from pytest_k8sha.rules.tenancy.network.conditions import (
     port_range,
     within,
 )
-from pytest_k8sha.rules.tenancy.network.enforcers import MALFORMED, NetworkPlugin, policy_name, unknown_fields
+from pytest_k8sha.rules.tenancy.network.enforcers import (
+    MALFORMED,
+    NetworkPlugin,
+    policy_name,
+    unknown_fields,
+)
 from pytest_k8sha.rules.tenancy.network.kubernetes_steps import (
     ACTIONS,
     CompiledPolicy,
@@ -41,18 +53,50 @@ if TYPE_CHECKING:
 
 GROUPS = ("crd.projectcalico.org", "projectcalico.org")
 MIRRORED = ("knp.", "kanp.", "kbanp.", "kcnp.")
-NAMESPACE, ACCOUNT, NAME = (f"projectcalico.org/{key}" for key in ("namespace", "serviceaccount", "name"))
-OF_NAMESPACE, OF_ACCOUNT = "pcns.", "pcsa."
+NAMESPACE, ACCOUNT, NAME = (
+    f"projectcalico.org/{key}" for key in ("namespace", "serviceaccount", "name")
+)
+OF_NAMESPACE = "pcns."
+OF_ACCOUNT = "pcsa."
 KUBERNETES_ORDER = 1000
-ADMIN_TIER, DEFAULT_TIER, BASELINE_TIER = (1e3, "kube-admin"), (1e6, "default"), (1e7, "kube-baseline")
+ADMIN_TIER = (1e3, "kube-admin")
+DEFAULT_TIER = (1e6, "default")
+BASELINE_TIER = (1e7, "kube-baseline")
 PROTOCOLS = {"6": "TCP", "17": "UDP", "132": "SCTP"}
 PROTOCOL_NAMES = ("TCP", "UDP", "SCTP", "ICMP", "ICMPv6", "UDPLite")
 ICMP = {"ICMP", "ICMPV6", "1", "58"}
-SPEC_FIELDS = {"tier", "order", "types", "ingress", "egress", "selector", "namespaceSelector", "serviceAccountSelector"}
+SPEC_FIELDS = {
+    "tier",
+    "order",
+    "types",
+    "ingress",
+    "egress",
+    "selector",
+    "namespaceSelector",
+    "serviceAccountSelector",
+}
 SPEC_FIELDS |= {"performanceHints", "doNotTrack", "preDNAT", "applyOnForward"}
-RULE_FIELDS = {"action", "protocol", "notProtocol", "ipVersion", "source", "destination", "icmp", "notICMP", "http"}
+RULE_FIELDS = {
+    "action",
+    "protocol",
+    "notProtocol",
+    "ipVersion",
+    "source",
+    "destination",
+    "icmp",
+    "notICMP",
+    "http",
+}
 RULE_FIELDS |= {"metadata"}
-ENTITY_FIELDS = {"selector", "notSelector", "namespaceSelector", "serviceAccounts", "services", "nets", "notNets"}
+ENTITY_FIELDS = {
+    "selector",
+    "notSelector",
+    "namespaceSelector",
+    "serviceAccounts",
+    "services",
+    "nets",
+    "notNets",
+}
 ENTITY_FIELDS |= {"ports", "notPorts"}
 
 
@@ -68,14 +112,22 @@ class Ranked:
 
 
 def read(view: ClusterView) -> Calico | None:
-    policies = [obj for kind in ("NetworkPolicy", "GlobalNetworkPolicy") for obj in _objects(view, kind)]
+    policies = [
+        obj for kind in ("NetworkPolicy", "GlobalNetworkPolicy") for obj in _objects(view, kind)
+    ]
     policies = [*filter(is_native, policies)]
     if not policies:
         return None
+
     for obj in policies:
-        rules = (rule for field in ("ingress", "egress") for rule in value_at(obj, f"spec.{field}") or ())
+        rules = (
+            rule for field in ("ingress", "egress") for rule in value_at(obj, f"spec.{field}") or ()
+        )
         if not all(_can_decode(port) for rule in rules for _, port in _ports_of(rule)):
-            raise NotEvaluated(f"Calico reads no policy of that kind while {policy_name(obj)} has an invalid port")
+            raise NotEvaluated(
+                f"Calico reads no policy of that kind while {policy_name(obj)} has an invalid port"
+            )
+
     sets = [obj for kind in ("NetworkSet", "GlobalNetworkSet") for obj in _objects(view, kind)]
     return Calico(view, policies, _objects(view, "Tier"), sets)
 
@@ -94,12 +146,17 @@ def _objects(view: ClusterView, kind: str) -> list[Object]:
         if any((each.group, each.kind) == (GROUPS[0], kind) for each in view.cluster.kinds):
             return stored
         raise
+
     identities = {*map(_identity, stored)}
     return [*stored, *(obj for obj in served if _identity(obj) not in identities)]
 
 
 def _identity(obj: Object) -> tuple[str, str, str]:
-    return obj["metadata"].get("namespace", ""), _tier_of(obj), name_of(obj).removeprefix(f"{_tier_of(obj)}.")
+    return (
+        obj["metadata"].get("namespace", ""),
+        _tier_of(obj),
+        name_of(obj).removeprefix(f"{_tier_of(obj)}."),
+    )
 
 
 def _tier_of(obj: Object) -> str:
@@ -115,82 +172,162 @@ class Calico(NetworkPlugin):
     name = "Calico"
 
     def __init__(
-        self, view: ClusterView, policies: Sequence[Object], tiers: Sequence[Object], sets: Sequence[Object]
+        self,
+        view: ClusterView,
+        policies: Sequence[Object],
+        tiers: Sequence[Object],
+        sets: Sequence[Object],
     ) -> None:
-        self._view, self._tiers = view, {name_of(obj): obj for obj in tiers}
+        self._view = view
+        self._tiers = {name_of(obj): obj for obj in tiers}
         namespaces = view.cluster.snapshot.current("v1", "Namespace") if sets else []
         labels = {name_of(obj): {**labels_of(obj), NAME: name_of(obj)} for obj in namespaces}
-        self._sets = [(_labels_of_set(obj, labels), (obj.get("spec") or {}).get("nets") or ()) for obj in sets]
+        self._sets = [
+            (_labels_of_set(obj, labels), (obj.get("spec") or {}).get("nets") or ()) for obj in sets
+        ]
         self._policies: dict[tuple[str, Direction], list[Ranked]] = {}
         for obj in policies:
-            namespace, tier_name = obj["metadata"].get("namespace", ""), _tier_of(obj)
+            namespace = obj["metadata"].get("namespace", "")
+            tier_name = _tier_of(obj)
             name = f"{name_of(obj)}/{namespace}/{obj['kind']}"
-            earlier = f"{namespace}/{tier_name}.{name_of(obj).removeprefix(f'{tier_name}.')}".lstrip("/")
+            earlier = (
+                f"{namespace}/{tier_name}.{name_of(obj).removeprefix(f'{tier_name}.')}".lstrip("/")
+            )
             for direction in DIRECTIONS:
-                ranked = Ranked(tier_name, _order(obj), name, earlier, self._compile(obj, direction))
+                ranked = Ranked(
+                    tier_name, _order(obj), name, earlier, self._compile(obj, direction)
+                )
                 self._policies.setdefault((namespace, direction), []).append(ranked)
 
     def conditions(self) -> Iterator[Condition]:
         for ranked in (ranked for policies in self._policies.values() for ranked in policies):
             yield from (ranked.policy.isolates, *(step.when for step in ranked.policy.steps))
 
-    def steps(self, namespace: str, direction: Direction, kubernetes: KubernetesPolicies) -> Mapping[str, Steps]:
-        policies = [ranked for scope in ("", namespace) for ranked in self._policies.get((scope, direction), ())]
+    def steps(
+        self, namespace: str, direction: Direction, kubernetes: KubernetesPolicies
+    ) -> Mapping[str, Steps]:
+        policies = [
+            ranked
+            for scope in ("", namespace)
+            for ranked in self._policies.get((scope, direction), ())
+        ]
         for policy in kubernetes.network_policies(namespace, direction, ip_blocks=True):
-            names = f"{policy.name}/{namespace}/KubernetesNetworkPolicy", f"{namespace}/knp.default.{policy.name}"
+            names = (
+                f"{policy.name}/{namespace}/KubernetesNetworkPolicy",
+                f"{namespace}/knp.default.{policy.name}",
+            )
             policies.append(Ranked("default", KUBERNETES_ORDER, *names, policy))
-        current = self._steps(sorted(policies, key=lambda each: (each.order, each.name)), direction, kubernetes)
-        earlier = self._steps(sorted(policies, key=lambda each: (each.order, each.earlier_name)), direction, kubernetes)
+
+        current = self._steps(
+            sorted(policies, key=lambda each: (each.order, each.name)), direction, kubernetes
+        )
+        earlier = self._steps(
+            sorted(policies, key=lambda each: (each.order, each.earlier_name)),
+            direction,
+            kubernetes,
+        )
         if current == earlier:
             return {self.name: current}
-        return {self.name: current, "an earlier Calico, which sorts policies of equal order differently": earlier}
 
-    def _steps(self, policies: Sequence[Ranked], direction: Direction, kubernetes: KubernetesPolicies) -> Steps:
-        admin = {at: kubernetes.admin_tier(direction, baseline=at != ADMIN_TIER) for at in (ADMIN_TIER, BASELINE_TIER)}
+        return {
+            self.name: current,
+            "an earlier Calico, which sorts policies of equal order differently": earlier,
+        }
+
+    def _steps(
+        self, policies: Sequence[Ranked], direction: Direction, kubernetes: KubernetesPolicies
+    ) -> Steps:
+        admin = {
+            at: kubernetes.admin_tier(direction, baseline=at != ADMIN_TIER)
+            for at in (ADMIN_TIER, BASELINE_TIER)
+        }
         tiers: list[tuple[tuple[float, str], Steps]] = []
         for name in dict.fromkeys(ranked.tier for ranked in policies):
-            members, obj = [ranked.policy for ranked in policies if ranked.tier == name], self._tiers.get(name, {})
-            steps, isolates = [step for policy in members for step in policy.steps], any_of(p.isolates for p in members)
+            members = [ranked.policy for ranked in policies if ranked.tier == name]
+            obj = self._tiers.get(name, {})
+            steps = [step for policy in members for step in policy.steps]
+            isolates = any_of(p.isolates for p in members)
             position = DEFAULT_TIER if name == "default" and not obj else (_order(obj), name)
             if admin.get(position):
-                doubt = Unknown(f"the order of Calico's policies and the admin policies in the tier {name}")
+                doubt = Unknown(
+                    f"the order of Calico's policies and the admin policies in the tier {name}"
+                )
                 steps = [*_opaque(name, all_of([isolates, doubt])).steps]
             elif (obj.get("spec") or {}).get("defaultAction") != "Pass":
                 steps.append(Step(isolates, "deny"))
             tiers.append((position, tuple(tier(steps))))
-        ordered = (step for _, each in sorted([*tiers, *admin.items()], key=lambda entry: entry[0]) for step in each)
-        passes = (step.when for ranked in policies for step in ranked.policy.steps if step.action == "pass")
-        passed = Step(any_of(passes), "allow", f"{direction.lower()}: passed on by Calico, and no later tier decides")
+
+        ordered = (
+            step
+            for _, each in sorted([*tiers, *admin.items()], key=lambda entry: entry[0])
+            for step in each
+        )
+        passes = (
+            step.when
+            for ranked in policies
+            for step in ranked.policy.steps
+            if step.action == "pass"
+        )
+        passed = Step(
+            any_of(passes),
+            "allow",
+            f"{direction.lower()}: passed on by Calico, and no later tier decides",
+        )
         return (*ordered, passed, not_isolated(direction))
 
     def _compile(self, obj: Object, direction: Direction) -> CompiledPolicy:
-        name, namespace, spec = policy_name(obj), obj["metadata"].get("namespace", ""), obj.get("spec") or {}
-        field, subject = direction.lower(), ends(direction)[0]
+        name = policy_name(obj)
+        namespace = obj["metadata"].get("namespace", "")
+        spec = obj.get("spec") or {}
+        field = direction.lower()
+        subject = ends(direction)[0]
         selects: Condition = True
         try:
             if spec.get("doNotTrack") or spec.get("preDNAT"):  # only for host endpoints
                 return CompiledPolicy(name, isolates=False, steps=())
+
             selectors = [
                 parse(spec.get("selector") or ""),
                 _prefixed(parse(spec.get("namespaceSelector") or ""), OF_NAMESPACE),
                 _prefixed(parse(spec.get("serviceAccountSelector") or ""), OF_ACCOUNT),
             ]
-            selects = all_of([assign(all_of(selectors), partial(_of_pod, subject)), _applies(spec, direction, name)])
+            selects = all_of(
+                [
+                    assign(all_of(selectors), partial(_of_pod, subject)),
+                    _applies(spec, direction, name),
+                ]
+            )
             if _tier_of(obj) not in {"default", *self._tiers}:
-                selects = all_of([selects, Unknown(f"{name}, whose tier {_tier_of(obj)} does not exist")])
-            if doubts := unknown_fields(spec, SPEC_FIELDS, name):
+                selects = all_of(
+                    [selects, Unknown(f"{name}, whose tier {_tier_of(obj)} does not exist")]
+                )
+
+            doubts = unknown_fields(spec, SPEC_FIELDS, name)
+            if doubts:
                 return _opaque(name, all_of([selects, doubts[0]]))
+
             for rule in (*(spec.get("ingress") or ()), *(spec.get("egress") or ())):
                 _validate(rule)
+
             steps = []
             for number, rule in enumerate(spec.get(field) or ()):
                 if rule["action"] != "Log":
-                    when, title = self._rule(rule, name, namespace), f"spec.{field}[{number}] of {name}"
-                    allow = AllowRule(title) if rule.get("source") else without_source(title, "source")
+                    when, title = (
+                        self._rule(rule, name, namespace),
+                        f"spec.{field}[{number}] of {name}",
+                    )
+                    allow = (
+                        AllowRule(title) if rule.get("source") else without_source(title, "source")
+                    )
                     why = f"{field}: allowed by {name}, rule {number}"
-                    steps.append(Step(all_of([selects, when]), ACTIONS[rule["action"]], why, rule=allow))
+                    steps.append(
+                        Step(all_of([selects, when]), ACTIONS[rule["action"]], why, rule=allow)
+                    )
         except MALFORMED as error:
-            return _opaque(name, all_of([selects, Unknown(f"{name}, which is not valid ({error})")]))
+            return _opaque(
+                name, all_of([selects, Unknown(f"{name}, which is not valid ({error})")])
+            )
+
         return CompiledPolicy(name, selects, tuple(steps))
 
     def _rule(self, rule: Object, name: str, namespace: str) -> Condition:
@@ -198,38 +335,70 @@ class Calico(NetworkPlugin):
         parts: list[Condition] = [*unknown_fields(rule, RULE_FIELDS, name)]
         for field, sign in _with_negation("protocol", "notProtocol"):
             if rule.get(field) is not None:
-                parts.append(sign(port_range(PROTOCOLS.get(str(rule[field]), str(rule[field]).upper()))))
+                parts.append(
+                    sign(port_range(PROTOCOLS.get(str(rule[field]), str(rule[field]).upper())))
+                )
+
         if rule.get("ipVersion"):
             parts.append(within("target", ["0.0.0.0/0" if rule["ipVersion"] == 4 else "::/0"]))
+
         parts.append(self._entity(rule.get("source") or {}, "source", name, namespace))
-        return all_of([*parts, self._entity(rule.get("destination") or {}, "target", name, namespace)])
+        return all_of(
+            [*parts, self._entity(rule.get("destination") or {}, "target", name, namespace)]
+        )
 
     def _entity(self, entity: Object, end: End, name: str, namespace: str) -> Condition:
         parts: list[Condition] = [*unknown_fields(entity, ENTITY_FIELDS, name)]
         excluded = parse(entity["notSelector"]) if entity.get("notSelector") else False
-        if (selector := _entity_selector(entity, namespace)) is not None:
+        selector = _entity_selector(entity, namespace)
+        if selector is not None:
             parts.append(self._members(all_of([selector, negate(excluded)]), end))
         elif excluded is not False:
             parts.append(negate(self._members(excluded, end)))
+
         for field, sign in _with_negation("nets", "notNets"):
             parts += [sign(within(end, entity[field]))] if entity.get(field) else []
-        if versions := {":" in net for net in entity.get("notNets") or ()}:  # the rule is only for their IP versions
-            parts.append(len(versions) == 2 or within(end, ["::/0" if True in versions else "0.0.0.0/0"]))
+
+        # The rule is only for their IP versions.
+        versions = {":" in net for net in entity.get("notNets") or ()}
+        if versions:
+            parts.append(
+                len(versions) == 2 or within(end, ["::/0" if True in versions else "0.0.0.0/0"])
+            )
+
         for field, sign in _with_negation("ports", "notPorts"):
             if entity.get(field):
-                ports = any_of(map(_port, entity[field])) if end == "target" else Unknown(f"the source ports of {name}")
+                ports = (
+                    any_of(map(_port, entity[field]))
+                    if end == "target"
+                    else Unknown(f"the source ports of {name}")
+                )
                 parts.append(sign(ports))
-        if service := entity.get("services"):
-            if home := service.get("namespace"):
-                parts.append(self._view.backends(end, home, service["name"], with_ports=end == "target"))
+
+        service = entity.get("services")
+        if service:
+            home = service.get("namespace")
+            if home:
+                parts.append(
+                    self._view.backends(end, home, service["name"], with_ports=end == "target")
+                )
             else:  # the reference has a default for it, but the agents match nothing
                 parts.append(Unknown(f"a Service without a namespace in {name}"))
         return all_of(parts)
 
     def _members(self, selector: Condition, end: End) -> Condition:
         """A selector of a rule matches pods, and the addresses of network sets."""
-        sets = [nets for labels, nets in self._sets if assign(selector, partial(_of_set, labels)) is True]
-        return any_of([assign(selector, partial(_of_pod, end)), within(end, [net for nets in sets for net in nets])])
+        sets = [
+            nets
+            for labels, nets in self._sets
+            if assign(selector, partial(_of_set, labels)) is True
+        ]
+        return any_of(
+            [
+                assign(selector, partial(_of_pod, end)),
+                within(end, [net for nets in sets for net in nets]),
+            ]
+        )
 
 
 def _validate(rule: Object) -> None:
@@ -237,8 +406,10 @@ def _validate(rule: Object) -> None:
     protocol = str(rule.get("protocol", "")).upper()
     for field, value in invalid_values(rule):
         raise ValueError(f"{field} cannot be {redact_text(value, 'value')}")
+
     if (rule.get("icmp") or rule.get("notICMP")) and protocol not in ICMP:
         raise ValueError("a rule with icmp needs the protocol ICMP or ICMPv6")
+
     for entity in (rule.get("source") or {}, rule.get("destination") or {}):
         _entity_selector(entity, "")
         parse(entity.get("notSelector") or "")
@@ -252,25 +423,34 @@ def invalid_values(rule: Object) -> Iterator[tuple[str, object]]:
     """Yields the fields and values of the protocols and ports that the CRD accepts, and the agent does not."""
     for field in ("protocol", "notProtocol"):
         text = str(rule.get(field, "TCP")).upper()
-        if not (0 < int(text) < 256 if text.isdecimal() else text in map(str.upper, PROTOCOL_NAMES)):
+        if not (
+            0 < int(text) < 256 if text.isdecimal() else text in map(str.upper, PROTOCOL_NAMES)
+        ):
             yield field, rule[field]
     yield from ((field, port) for field, port in _ports_of(rule) if not _is_valid(port))
 
 
 def _ports_of(rule: Object) -> list[tuple[str, object]]:
     entities = rule.get("source") or {}, rule.get("destination") or {}
-    return [(field, port) for each in entities for field in ("ports", "notPorts") for port in each.get(field) or ()]
+    return [
+        (field, port)
+        for each in entities
+        for field in ("ports", "notPorts")
+        for port in each.get(field) or ()
+    ]
 
 
 def _can_decode(port: object) -> bool:
-    if numbers := re.fullmatch(r"([0-9]+)(?::([0-9]+))?", str(port)):
+    numbers = re.fullmatch(r"([0-9]+)(?::([0-9]+))?", str(port))
+    if numbers:
         return int(numbers[1]) <= int(numbers[2] or numbers[1]) < 2**16
     return bool(re.fullmatch(r"[A-Za-z0-9_.-]{1,128}", str(port)))
 
 
 def _is_valid(port: object) -> bool:
     """A number is at least 1, and a name follows the rules of Kubernetes, so ``80-90`` is neither."""
-    number, name = r"0*[1-9][0-9]*(:[0-9]+)?", r"(?=.*[a-z])(?!.{16})[a-z0-9]+(-[a-z0-9]+)*"
+    number = r"0*[1-9][0-9]*(:[0-9]+)?"
+    name = r"(?=.*[a-z])(?!.{16})[a-z0-9]+(-[a-z0-9]+)*"
     return _can_decode(port) and bool(re.fullmatch(f"{number}|{name}", str(port)))
 
 
@@ -286,8 +466,12 @@ def _applies(spec: Object, direction: Direction, name: str) -> Condition:
     """Calico's API derives missing types from the rules. Written directly to the CRD, a policy applies both ways."""
     if spec.get("types"):
         return direction in spec["types"]
-    by_rules = bool(spec.get(direction.lower())) or (direction == "Ingress" and not spec.get("egress"))
-    return by_rules or Unknown(f"whether {name} applies to {direction.lower()}, because it has no spec.types")
+    by_rules = bool(spec.get(direction.lower())) or (
+        direction == "Ingress" and not spec.get("egress")
+    )
+    return by_rules or Unknown(
+        f"whether {name} applies to {direction.lower()}, because it has no spec.types"
+    )
 
 
 def _entity_selector(entity: Object, namespace: str) -> Condition | None:
@@ -298,12 +482,15 @@ def _entity_selector(entity: Object, namespace: str) -> Condition | None:
         parts.append(_prefixed(parse(accounts["selector"]), OF_ACCOUNT))
     if accounts.get("names"):
         parts.append(Comparison(has(ACCOUNT).variable, "in", tuple(accounts["names"])))
-    if text := entity.get("namespaceSelector"):
+
+    text = entity.get("namespaceSelector")
+    if text:
         in_namespace = Comparison(Variable("source", "namespace", NAMESPACE), "exists")
         selector = parse(text, everything=in_namespace, outside_namespaces=negate(in_namespace))
         parts.append(_prefixed(selector, OF_NAMESPACE))
     elif namespace and (parts or entity.get("notSelector")):
         parts.append(Comparison(has(NAMESPACE).variable, "in", (namespace,)))
+
     return all_of(parts) if parts else None
 
 
@@ -320,6 +507,7 @@ def _of_pod(end: End, atom: Atom) -> Condition | None:
     """Maps a label of a workload endpoint to the property of the pod that it comes from."""
     if not isinstance(atom, Comparison):
         return None
+
     key = atom.variable.key
     if key == "projectcalico.org/orchestrator":
         return atom.holds("k8s")
@@ -328,18 +516,24 @@ def _of_pod(end: End, atom: Atom) -> Condition | None:
     elif key in {ACCOUNT, OF_ACCOUNT + NAME}:
         variable = Variable(end, "account")
     elif key.startswith((OF_NAMESPACE, OF_ACCOUNT)):
-        variable = Variable(end, "namespace label" if key.startswith(OF_NAMESPACE) else "account label", key[5:])
+        variable = Variable(
+            end, "namespace label" if key.startswith(OF_NAMESPACE) else "account label", key[5:]
+        )
     else:
         variable = Variable(end, "label", key)
+
     return Comparison(variable, atom.operator, atom.values)
 
 
 def _of_set(labels: Mapping[str, str], atom: Atom) -> Condition | None:
-    return atom.holds(labels.get(atom.variable.key)) if isinstance(atom, Comparison) else None
+    if not isinstance(atom, Comparison):
+        return None
+    return atom.holds(labels.get(atom.variable.key))
 
 
 def _labels_of_set(obj: Object, namespaces: Mapping[str, Mapping[str, str]]) -> Mapping[str, str]:
-    if not (namespace := obj["metadata"].get("namespace")):
+    namespace = obj["metadata"].get("namespace")
+    if not namespace:
         return labels_of(obj)
     inherited = {OF_NAMESPACE + key: value for key, value in namespaces.get(namespace, {}).items()}
     return {**inherited, **labels_of(obj), NAMESPACE: namespace}
@@ -347,4 +541,6 @@ def _labels_of_set(obj: Object, namespaces: Mapping[str, Mapping[str, str]]) -> 
 
 def _port(port: int | str) -> Condition:
     start, _, end = str(port).partition(":")
-    return port_range(None, int(start), int(end or start)) if start.isdecimal() else port_range(None, name=start)
+    if start.isdecimal():
+        return port_range(None, int(start), int(end or start))
+    return port_range(None, name=start)

@@ -3,9 +3,26 @@
 from collections.abc import Iterator
 from ipaddress import ip_network
 
-from pytest_k8sha.extension import FieldPath, Finding, Object, Scope, lint_rule, redact_text, value_at
-from pytest_k8sha.rules.lint.cluster_wide_policies import CUTS_OFF_SYSTEM, denies_system, has_system_policy
-from pytest_k8sha.rules.lint.network_addons import INVALID_POLICY, UNUSED_POLICY, is_cluster, unknown_fields
+from pytest_k8sha.extension import (
+    FieldPath,
+    Finding,
+    Object,
+    Scope,
+    lint_rule,
+    redact_text,
+    value_at,
+)
+from pytest_k8sha.rules.lint.cluster_wide_policies import (
+    CUTS_OFF_SYSTEM,
+    denies_system,
+    has_system_policy,
+)
+from pytest_k8sha.rules.lint.network_addons import (
+    INVALID_POLICY,
+    UNUSED_POLICY,
+    is_cluster,
+    unknown_fields,
+)
 from pytest_k8sha.systems.calico.network_addons import GROUPS
 from pytest_k8sha.systems.calico.objects import matches, selector_mistakes
 from pytest_k8sha.systems.calico.policy_evaluation import (
@@ -21,19 +38,35 @@ ACTIONS = ("Allow", "Deny", "Log", "Pass")
 _PORT_REMEDY = "write a port from 1 to 65535, a range such as '80:90', or a name"
 _PROTOCOL_REMEDY = f"use one of {', '.join(PROTOCOL_NAMES)}, or the number of a protocol"
 PORT_PROTOCOLS = {"TCP", "UDP", "SCTP", "6", "17", "132"}
-SPEC_FIELDS = {"ingress", "egress", "order", "performanceHints", "selector", "serviceAccountSelector", "tier", "types"}
+SPEC_FIELDS = {
+    "ingress",
+    "egress",
+    "order",
+    "performanceHints",
+    "selector",
+    "serviceAccountSelector",
+    "tier",
+    "types",
+}
 GLOBAL_FIELDS = {*SPEC_FIELDS, "applyOnForward", "doNotTrack", "namespaceSelector", "preDNAT"}
 
 
-@lint_rule(INVALID_POLICY, UNUSED_POLICY, kinds=[(group, kind) for group in GROUPS for kind in KINDS])
+@lint_rule(
+    INVALID_POLICY, UNUSED_POLICY, kinds=[(group, kind) for group in GROUPS for kind in KINDS]
+)
 def policy_mistakes(policy: Object, scope: Scope) -> Iterator[Finding]:
-    spec, at, is_global = policy.get("spec") or {}, FieldPath(policy, ("spec",)), policy["kind"] == KINDS[1]
+    spec = policy.get("spec") or {}
+    at = FieldPath(policy, ("spec",))
+    is_global = policy["kind"] == KINDS[1]
     yield from unknown_fields(spec, GLOBAL_FIELDS if is_global else SPEC_FIELDS, at, INVALID_POLICY)
     yield from selector_mistakes(spec, at, INVALID_POLICY)
     for field in ("preDNAT", "doNotTrack"):
         if spec.get(field) and not spec.get("applyOnForward"):
             message = f"{field} needs applyOnForward"
-            yield INVALID_POLICY.failed("not-on-forward", at / field, message, "set applyOnForward: true")
+            yield INVALID_POLICY.failed(
+                "not-on-forward", at / field, message, "set applyOnForward: true"
+            )
+
     for direction in ("Ingress", "Egress"):
         field = direction.lower()
         if spec.get(field) and spec.get("types") and direction not in spec["types"]:
@@ -42,7 +75,9 @@ def policy_mistakes(policy: Object, scope: Scope) -> Iterator[Finding]:
             yield UNUSED_POLICY.failed(f"rules-ignored:{field}", at / field, message, remedy)
         for index, rule in enumerate(spec.get(field) or ()):
             yield from _rule_mistakes(rule, at / field / index)
-    selector, namespace = spec.get("selector"), policy["metadata"].get("namespace", "")
+
+    selector = spec.get("selector")
+    namespace = policy["metadata"].get("namespace", "")
     if isinstance(selector, str) and not is_global:  # a global policy may select hosts
         labels = [pod.labels for pod in scope.pods if pod.namespace == namespace]
         if labels and matches(selector, labels) == 0:
@@ -55,23 +90,43 @@ def policy_mistakes(policy: Object, scope: Scope) -> Iterator[Finding]:
 def default_deny(policy: Object, scope: Scope) -> Iterator[Finding]:
     """Calico denies what no policy allows, once a policy of that direction selects a pod."""
     spec = policy.get("spec") or {}
-    if not _selects_system(policy) or spec.get("preDNAT") or spec.get("doNotTrack") or has_system_policy(scope):
+    if (
+        not _selects_system(policy)
+        or spec.get("preDNAT")
+        or spec.get("doNotTrack")
+        or has_system_policy(scope)
+    ):
         return
-    tiers = {tier["metadata"]["name"]: tier for group in GROUPS for tier in scope.anywhere(group, "Tier")}
+
+    tiers = {
+        tier["metadata"]["name"]: tier for group in GROUPS for tier in scope.anywhere(group, "Tier")
+    }
     if value_at(tiers.get(spec.get("tier"), {}), "spec.defaultAction") == "Pass":
         return
-    policies = [other for group in GROUPS for kind in KINDS for other in scope.anywhere(group, kind)]
-    exempting = [other for other in policies if _selects_system(other) or "kube-system" in str(other)]
-    for direction in map(str.lower, spec.get("types") or [*filter(spec.get, ("ingress", "egress"))] or ["ingress"]):
+
+    policies = [
+        other for group in GROUPS for kind in KINDS for other in scope.anywhere(group, kind)
+    ]
+    exempting = [
+        other for other in policies if _selects_system(other) or "kube-system" in str(other)
+    ]
+    for direction in map(
+        str.lower, spec.get("types") or [*filter(spec.get, ("ingress", "egress"))] or ["ingress"]
+    ):
         rules = [rule for other in exempting for rule in value_at(other, f"spec.{direction}") or ()]
         if not any(rule.get("action") in {"Allow", "Pass"} for rule in rules):
             yield denies_system(FieldPath(policy, ("spec", "selector")), direction)
 
 
 def _selects_system(policy: Object) -> bool:
-    selectors = (value_at(policy, f"spec.{key}") for key in ("selector", "namespaceSelector", "serviceAccountSelector"))
+    selectors = (
+        value_at(policy, f"spec.{key}")
+        for key in ("selector", "namespaceSelector", "serviceAccountSelector")
+    )
     everything = {"", "all()", "has(projectcalico.org/name)", "has(kubernetes.io/metadata.name)"}
-    return policy["kind"] == KINDS[1] and all((selector or "").strip() in everything for selector in selectors)
+    return policy["kind"] == KINDS[1] and all(
+        (selector or "").strip() in everything for selector in selectors
+    )
 
 
 def _rule_mistakes(rule: Object, at: FieldPath) -> Iterator[Finding]:
@@ -82,28 +137,64 @@ def _rule_mistakes(rule: Object, at: FieldPath) -> Iterator[Finding]:
         message = "the rule has no valid action"
         yield invalid("invalid-action", at / "action", message, f"use one of {', '.join(ACTIONS)}")
     elif rule.get("http") and rule["action"] != "Allow":
-        yield invalid("http-not-allowed", at / "http", "only an Allow rule can have http", "allow the other requests")
+        yield invalid(
+            "http-not-allowed",
+            at / "http",
+            "only an Allow rule can have http",
+            "allow the other requests",
+        )
+
     if rule.get("icmp") and protocol not in ICMP:
-        yield invalid("icmp-without-protocol", at / "icmp", "icmp needs its protocol", "set protocol to ICMP or ICMPv6")
+        yield invalid(
+            "icmp-without-protocol",
+            at / "icmp",
+            "icmp needs its protocol",
+            "set protocol to ICMP or ICMPv6",
+        )
+
     for field, value in invalid_values(rule):
         if "$" not in str(value):
             remedy = _PORT_REMEDY if field in {"ports", "notPorts"} else _PROTOCOL_REMEDY
-            yield invalid(f"invalid-value:{field}", at, f"{field} cannot be {redact_text(value, 'value')}", remedy)
+            yield invalid(
+                f"invalid-value:{field}",
+                at,
+                f"{field} cannot be {redact_text(value, 'value')}",
+                remedy,
+            )
+
     for name in ("source", "destination"):
-        end, location = rule.get(name) or {}, at / name
+        end = rule.get(name) or {}
+        location = at / name
         yield from unknown_fields(end, ENTITY_FIELDS, location, INVALID_POLICY)
         yield from selector_mistakes(end, location, INVALID_POLICY)
         ports = [*(end.get("ports") or ()), *(end.get("notPorts") or ())]
-        if protocol not in PORT_PROTOCOLS and any(protocol or str(port).replace(":", "").isdecimal() for port in ports):
+        if protocol not in PORT_PROTOCOLS and any(
+            protocol or str(port).replace(":", "").isdecimal() for port in ports
+        ):
             message = "port numbers need a protocol with ports"
             yield invalid("ports-without-protocol", location, message, "set protocol: TCP or UDP")
+
         if ports and end.get("services") and name == "destination":
-            yield invalid("ports-with-service", location, "a rule with services cannot have ports", "remove the ports")
+            yield invalid(
+                "ports-with-service",
+                location,
+                "a rule with services cannot have ports",
+                "remove the ports",
+            )
+
         if end.get("services") and not end["services"].get("namespace"):
             message = "services has no namespace, so the rule matches nothing"
-            yield UNUSED_POLICY.failed("service-without-namespace", location, message, "add the Service's namespace")
+            yield UNUSED_POLICY.failed(
+                "service-without-namespace", location, message, "add the Service's namespace"
+            )
+
         for cidr in (*(end.get("nets") or ()), *(end.get("notNets") or ())):
             try:
                 ip_network("::/0" if "$" in cidr else cidr, strict=False)
             except ValueError:
-                yield invalid("invalid-cidr", location, f"{cidr} is not a CIDR", "write a CIDR such as 10.0.0.0/8")
+                yield invalid(
+                    "invalid-cidr",
+                    location,
+                    f"{cidr} is not a CIDR",
+                    "write a CIDR such as 10.0.0.0/8",
+                )

@@ -24,7 +24,15 @@ INSTALLATION_CHOICES = {
     "encapsulation": ("IPIP", "IPIPCrossSubnet", "VXLAN", "VXLANCrossSubnet", "None"),
     "natOutgoing": ("Enabled", "Disabled"),
 }
-POOL_FIELDS = {"cidr", "blockSize", "allowedUses", "assignmentMode", "disabled", "disableBGPExport", *POOL_CHOICES}
+POOL_FIELDS = {
+    "cidr",
+    "blockSize",
+    "allowedUses",
+    "assignmentMode",
+    "disabled",
+    "disableBGPExport",
+    *POOL_CHOICES,
+}
 POOL_FIELDS |= {"nodeSelector", "namespaceSelector"}
 BLOCK_SIZES = {4: (20, 26, 32), 6: (116, 122, 128)}
 """The smallest, the default and the largest prefix length of a block, by IP version."""
@@ -44,51 +52,80 @@ def overlap(first: object, second: object) -> bool:
 
 
 def _common(
-    spec: Object, at: FieldPath, choices: Mapping[str, Sequence[object]], occupied: Mapping[str, object]
+    spec: Object,
+    at: FieldPath,
+    choices: Mapping[str, Sequence[object]],
+    occupied: Mapping[str, object],
 ) -> Iterator[Finding]:
     """``occupied`` has the ranges that the pool must not overlap, by their description."""
     yield from selector_mistakes(spec, at, BAD_POOL)
     for name, allowed in choices.items():
         if spec.get(name, "") not in (*allowed, "") and "$" not in str(spec[name]):
             remedy = f"use one of {', '.join(str(v).lower() if isinstance(v, bool) else str(v) for v in allowed)}"
-            yield BAD_POOL.failed(f"invalid-value:{name}", at / name, f"{name} cannot be {spec[name]}", remedy)
+            yield BAD_POOL.failed(
+                f"invalid-value:{name}", at / name, f"{name} cannot be {spec[name]}", remedy
+            )
+
     if "$" in (cidr := str(spec.get("cidr", ""))):
         return
+
     try:
         network = ip_network(cidr)
     except ValueError as error:
-        yield BAD_POOL.failed("invalid-cidr", at / "cidr", str(error), "write a network such as 10.244.0.0/16")
+        yield BAD_POOL.failed(
+            "invalid-cidr", at / "cidr", str(error), "write a network such as 10.244.0.0/16"
+        )
         return
+
     smallest, default, largest = BLOCK_SIZES[network.version]
     size = spec.get("blockSize") or default
     if not smallest <= size <= largest:
-        message, remedy = f"blockSize cannot be {size}", f"use {smallest} to {largest}"
+        message = f"blockSize cannot be {size}"
+        remedy = f"use {smallest} to {largest}"
         yield BAD_POOL.failed("invalid-block-size", at / "blockSize", message, remedy)
     elif network.prefixlen > size and not spec.get("disabled"):
         message = f"the pool {cidr} is smaller than one block of /{size}"
-        yield BAD_POOL.failed("smaller-than-block", at / "cidr", message, "use a larger pool, or smaller blocks")
+        yield BAD_POOL.failed(
+            "smaller-than-block", at / "cidr", message, "use a larger pool, or smaller blocks"
+        )
+
     for description, other in occupied.items():
         if overlap(cidr, other):
             remedy = "create a pool with an unused range, disable this one, and move its pods before you delete it"
-            yield BAD_POOL.failed("overlap", at / "cidr", f"{cidr} overlaps {other}, {description}", remedy)
+            yield BAD_POOL.failed(
+                "overlap", at / "cidr", f"{cidr} overlaps {other}, {description}", remedy
+            )
 
 
 @lint_rule(BAD_POOL, kinds=[(group, "IPPool") for group in GROUPS])
 def pool_mistakes(pool: Object, scope: Scope) -> Iterator[Finding]:
-    spec, at = pool.get("spec") or {}, FieldPath(pool, ("spec",))
+    spec = pool.get("spec") or {}
+    at = FieldPath(pool, ("spec",))
     earlier = (other for other in of_kind(scope, "IPPool") if name_of(other) < name_of(pool))
-    occupied = {f"the range of IPPool {name_of(other)}": value_at(other, "spec.cidr") for other in earlier}
+    occupied = {
+        f"the range of IPPool {name_of(other)}": value_at(other, "spec.cidr") for other in earlier
+    }
     for configuration in of_kind(scope, "BGPConfiguration"):
         for index, entry in enumerate(value_at(configuration, "spec.serviceClusterIPs") or ()):
             occupied[f"serviceClusterIPs[{index}] of the BGPConfiguration"] = entry.get("cidr")
+
     yield from _common(spec, at, POOL_CHOICES, occupied)
     yield from unknown_fields(spec, POOL_FIELDS, at, BAD_POOL)
     if uses(pool, "ipipMode") and (uses(pool, "vxlanMode") or ":" in str(spec.get("cidr"))):
         message = f"IP in IP cannot be used with {'VXLAN' if uses(pool, 'vxlanMode') else 'IPv6'}"
-        yield BAD_POOL.failed("ipip-not-possible", at / "ipipMode", message, "set ipipMode to Never")
+        yield BAD_POOL.failed(
+            "ipip-not-possible", at / "ipipMode", message, "set ipipMode to Never"
+        )
 
 
-@lint_rule(REJECTED, NO_EFFECT, NOT_REDUNDANT, BAD_POOL, NO_ROUTES, kinds=[(OPERATOR_GROUP, "Installation")])
+@lint_rule(
+    REJECTED,
+    NO_EFFECT,
+    NOT_REDUNDANT,
+    BAD_POOL,
+    NO_ROUTES,
+    kinds=[(OPERATOR_GROUP, "Installation")],
+)
 def installation_mistakes(installation: Object, _: Scope) -> Iterator[Finding]:
     if name_of(installation) not in {"default", "overlay", "tigera-secure"}:
         name = FieldPath(installation, ("metadata", "name"))
@@ -110,9 +147,14 @@ def _release(release: Object, scope: Scope) -> Iterable[Finding]:
 def _installation_spec(at: FieldPath) -> Iterator[Finding]:
     spec = value_of(at) or {}
     network = spec.get("calicoNetwork") or {}
-    pools, routes_by_felix = network.get("ipPools") or (), network.get("clusterRoutingMode") == "Felix"
-    is_calico = (value_at(spec, "cni.type") or spec.get("kubernetesProvider") or "Calico") == "Calico"
-    needs_bgp = is_calico and value_at(spec, "cni.ipam.type") in {None, "Calico"} and not routes_by_felix
+    pools = network.get("ipPools") or ()
+    routes_by_felix = network.get("clusterRoutingMode") == "Felix"
+    is_calico = (
+        value_at(spec, "cni.type") or spec.get("kubernetesProvider") or "Calico"
+    ) == "Calico"
+    needs_bgp = (
+        is_calico and value_at(spec, "cni.ipam.type") in {None, "Calico"} and not routes_by_felix
+    )
     for index, pool in enumerate(pools):
         location = at / "calicoNetwork" / "ipPools" / index
         earlier = {f"ipPools[{n}]": pools[n].get("cidr") for n in range(index)}
@@ -120,39 +162,70 @@ def _installation_spec(at: FieldPath) -> Iterator[Finding]:
         is_for_pods = "LoadBalancer" not in (pool.get("allowedUses") or ())
         lacks_bgp = needs_bgp and is_for_pods and network.get("bgp") == "Disabled"
         if lacks_bgp and "VXLAN" not in pool.get("encapsulation", ""):
-            message, remedy = "bgp is Disabled, and only a pool with VXLAN works without it", "use VXLAN, or enable bgp"
+            message = "bgp is Disabled, and only a pool with VXLAN works without it"
+            remedy = "use VXLAN, or enable bgp"
             yield NO_ROUTES.failed("pool-needs-bgp", location / "encapsulation", message, remedy)
+
     if value_at(spec, "typhaDeployment.spec.replicas") is not None:
-        message, remedy = "there is no such field: the operator scales Typha with the number of nodes", "remove it"
-        yield REJECTED.failed("typha-replicas", at / "typhaDeployment" / "spec" / "replicas", message, remedy)
+        message = "there is no such field: the operator scales Typha with the number of nodes"
+        remedy = "remove it"
+        yield REJECTED.failed(
+            "typha-replicas", at / "typhaDeployment" / "spec" / "replicas", message, remedy
+        )
+
     if spec.get("controlPlaneReplicas") == 1:
-        message, remedy = "Calico's API server has one replica", "run two, if the cluster has more than one node"
+        message = "Calico's API server has one replica"
+        remedy = "run two, if the cluster has more than one node"
         yield NOT_REDUNDANT.failed("one-replica", at / "controlPlaneReplicas", message, remedy)
 
 
 def ignored_name(obj: Object) -> Iterator[Finding]:
-    if name_of(obj) != "default" and not name_of(obj).startswith("node.") and not value_at(obj, "spec.nodeSelector"):
+    if (
+        name_of(obj) != "default"
+        and not name_of(obj).startswith("node.")
+        and not value_at(obj, "spec.nodeSelector")
+    ):
         message = f"Calico reads only the {obj['kind']} default, and those named node.NODE"
-        yield NO_EFFECT.failed("ignored-name", FieldPath(obj, ("metadata", "name")), message, "rename it", "error")
+        yield NO_EFFECT.failed(
+            "ignored-name", FieldPath(obj, ("metadata", "name")), message, "rename it", "error"
+        )
 
 
-@lint_rule(REJECTED, NO_EFFECT, NO_ROUTES, kinds=[(group, "FelixConfiguration") for group in GROUPS])
+@lint_rule(
+    REJECTED, NO_EFFECT, NO_ROUTES, kinds=[(group, "FelixConfiguration") for group in GROUPS]
+)
 def felix_mistakes(felix: Object, scope: Scope) -> Iterator[Finding]:
-    spec, at = felix.get("spec") or {}, FieldPath(felix, ("spec",))
+    spec = felix.get("spec") or {}
+    at = FieldPath(felix, ("spec",))
     yield from ignored_name(felix)
     for field, mode in (("ipipEnabled", "ipipMode"), ("vxlanEnabled", "vxlanMode")):
-        pools = (pool for pool in of_kind(scope, "IPPool") if uses(pool, mode) and not pool["spec"].get("disabled"))
+        pools = (
+            pool
+            for pool in of_kind(scope, "IPPool")
+            if uses(pool, mode) and not pool["spec"].get("disabled")
+        )
         pool = next((pool for pool in pools if ":" not in pool["spec"].get("cidr", "")), None)
         if pool and spec.get(field) is False and name_of(felix) == "default":
-            message = f"{field} is false, but IPPool {name_of(pool)} has {mode}: {pool['spec'][mode]}"
-            yield NO_ROUTES.failed(f"tunnel-disabled:{field}", at / field, message, f"remove {field}")
+            message = (
+                f"{field} is false, but IPPool {name_of(pool)} has {mode}: {pool['spec'][mode]}"
+            )
+            yield NO_ROUTES.failed(
+                f"tunnel-disabled:{field}", at / field, message, f"remove {field}"
+            )
+
     for field in spec:
         if field.startswith("typha"):
-            message, remedy = f"there is no field {field}", f"set the variable FELIX_{field.upper()} of calico-node"
+            message = f"there is no field {field}"
+            remedy = f"set the variable FELIX_{field.upper()} of calico-node"
             yield REJECTED.failed(f"unknown-field:{field}", at / field, message, remedy)
         elif field in {"failsafeInboundHostPorts", "failsafeOutboundHostPorts"} and spec[field]:
             ports = {entry.get("port") for entry in spec[field]}
-            if missing := [f"{port} ({name})" for port, name in FAILSAFE_PORTS.items() if port not in ports]:
+            missing = [
+                f"{port} ({name})" for port, name in FAILSAFE_PORTS.items() if port not in ports
+            ]
+            if missing:
                 message = f"it omits {' and '.join(missing)}, which a host policy can then block"
                 remedy = "add the ports in use"
-                yield NO_ROUTES.failed(f"failsafe-missing:{field}", at / field, message, remedy, "warning")
+                yield NO_ROUTES.failed(
+                    f"failsafe-missing:{field}", at / field, message, remedy, "warning"
+                )

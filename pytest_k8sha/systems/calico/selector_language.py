@@ -27,12 +27,15 @@ OPERATORS: Mapping[str, tuple[Operator, bool]] = {
 MAX_DEPTH = 100
 
 
-def parse(text: str, *, everything: Condition = True, outside_namespaces: Condition = True) -> Condition:
+def parse(
+    text: str, *, everything: Condition = True, outside_namespaces: Condition = True
+) -> Condition:
     """Returns a condition on the labels of the source. The keyword arguments are the meanings of ``all()`` and
     ``global()``. Raises ValueError with the position of a syntax error."""
     parser = _Parser(text, everything, outside_namespaces)
     if parser.take(r"\Z"):
         return everything
+
     condition = parser.alternatives(0)
     parser.expect(r"\Z", "&&, || or the end")
     return condition
@@ -44,7 +47,8 @@ def has(key: str) -> Comparison:
 
 class _Parser:
     def __init__(self, text: str, everything: Condition, outside_namespaces: Condition) -> None:
-        self._text, self._position = text, 0
+        self._text = text
+        self._position = 0
         self._functions = {"all": everything, "global": outside_namespaces}
 
     def take(self, pattern: str) -> re.Match[str] | None:
@@ -53,14 +57,21 @@ class _Parser:
         return match
 
     def expect(self, pattern: str, expected: str) -> re.Match[str]:
-        if match := self.take(pattern):
+        match = self.take(pattern)
+        if match:
             return match
-        raise ValueError(f"expected {expected} at position {self._position + 1} of the selector {self._text!r}")
+        raise ValueError(
+            f"expected {expected} at position {self._position + 1} of the selector {self._text!r}"
+        )
 
     def alternatives(self, depth: int) -> Condition:
         if depth > MAX_DEPTH:
             raise ValueError(f"the selector has more than {MAX_DEPTH} levels of parentheses")
-        return any_of(self._separated(r"\|\|", lambda: all_of(self._separated("&&", lambda: self._operand(depth)))))
+        return any_of(
+            self._separated(
+                r"\|\|", lambda: all_of(self._separated("&&", lambda: self._operand(depth)))
+            )
+        )
 
     def _separated(self, separator: str, item: Callable[[], Condition]) -> list[Condition]:
         items = [item()]
@@ -72,6 +83,7 @@ class _Parser:
         negated = False
         while self.take("!"):
             negated = not negated
+
         condition: Condition
         if self.take(r"\("):
             condition = self.alternatives(depth + 1)
@@ -82,13 +94,17 @@ class _Parser:
             condition = has(match[1])
         else:
             condition = self._comparison(has(self.expect(f"({KEY})", "a label")[1]).variable)
+
         return negate(condition) if negated else condition
 
     def _comparison(self, variable: Variable) -> Condition:
         string = r"""('[^']*'|"[^"]*")"""
         for pattern, (operator, negated) in OPERATORS.items():
             if self.take(pattern):
-                return Comparison(variable, operator, (self.expect(string, "a quoted value")[1][1:-1],), negated)
+                return Comparison(
+                    variable, operator, (self.expect(string, "a quoted value")[1][1:-1],), negated
+                )
+
         negated = bool(self.expect(f"(not[ \t]*)?in{WORD_END}", "an operator such as == or in")[1])
         self.expect(r"\{", "a set such as {'a', 'b'}")
         values = []
@@ -96,5 +112,6 @@ class _Parser:
             values.append(match[1][1:-1])
             if not self.take(","):
                 break
+
         self.expect(r"\}", "a quoted value or a closing brace")
         return Comparison(variable, "in", tuple(values), negated)

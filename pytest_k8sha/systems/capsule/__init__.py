@@ -10,7 +10,9 @@ CREATED_BY = "projectcapsule.dev/created-by"
 SYSTEM = System(
     "Capsule",
     __name__,
-    reads=[ReadRule(GROUP, ["capsuleconfigurations", "globaltenantresources", "tenants"], ["tenancy"])],
+    reads=[
+        ReadRule(GROUP, ["capsuleconfigurations", "globaltenantresources", "tenants"], ["tenancy"])
+    ],
     provides=[
         AddOn(namespaces=["capsule-system"], background_deletions=[(GROUP, "tenants")]),
         Lazy("Check", ".checks:CHECKS"),

@@ -36,11 +36,18 @@ _check = partial(resource_check, api_version=API_VERSION, controls=controls.NAME
     severity="medium",
     why="Owners create and patch their own namespaces. What the Tenant does not fix or count in total is up to them.",
     remedy="Change the Tenant as the finding describes; Capsule reverts changes to the objects that it generates.",
-    causes=[Cause("capsule-tenant-not-bounded", "exposed", "{object} {lets|let} owners get past the limits")],
+    causes=[
+        Cause(
+            "capsule-tenant-not-bounded",
+            "exposed",
+            "{object} {lets|let} owners get past the limits",
+        )
+    ],
 )
 def check_limits(tenant: Object) -> Iterator[Problem]:
     spec = tenant.get("spec") or {}
-    options, quotas = spec.get("namespaceOptions") or {}, spec.get("resourceQuotas") or {}
+    options = spec.get("namespaceOptions") or {}
+    quotas = spec.get("resourceQuotas") or {}
     if not _fixes_pod_security(spec, tenant["metadata"].get("name", "")):
         yield Problem(
             f"owners may set the label {ENFORCE} of their namespaces to privileged, unless another policy forbids it",
@@ -48,28 +55,45 @@ def check_limits(tenant: Object) -> Iterator[Problem]:
             "spec.namespaceOptions",
             remedy="check that the pods comply, then set that label in spec.namespaceOptions.additionalMetadataList",
         )
-    if quotas.get("items") and options.get("quota") != 1 and not any(r.get("quota") for r in spec.get("rules") or []):
+
+    if (
+        quotas.get("items")
+        and options.get("quota") != 1
+        and not any(r.get("quota") for r in spec.get("rules") or [])
+    ):
         remedy = "move the amounts to spec.rules[].quota, which Capsule 0.14 and later enforce at admission"
         if quotas.get("scope") != "Namespace":
             message = "Capsule adds up this quota only afterwards, so namespaces that fill it at once exceed it"
-            yield Problem(message, "quota-corrected-afterwards", "spec.resourceQuotas", remedy=remedy)
+            yield Problem(
+                message, "quota-corrected-afterwards", "spec.resourceQuotas", remedy=remedy
+            )
         elif not options.get("quota"):
             message = "each namespace gets the whole quota, and owners may create any number of namespaces"
             remedy = f"set spec.namespaceOptions.quota, or {remedy}"
-            yield Problem(message, "quota-per-namespace", "spec.resourceQuotas.scope", remedy=remedy)
-    for field in ("spec.containerRegistries.allowedRegex", "spec.ingressOptions.allowedHostnames.allowedRegex"):
+            yield Problem(
+                message, "quota-per-namespace", "spec.resourceQuotas.scope", remedy=remedy
+            )
+
+    for field in (
+        "spec.containerRegistries.allowedRegex",
+        "spec.ingressOptions.allowedHostnames.allowedRegex",
+    ):
         pattern = value_at(tenant, field)
         if pattern and not _is_anchored(pattern):
             message = (
-                f"{pattern} also matches a host that only contains such a name, in a domain of the tenant's choice"
+                f"{pattern} also matches a host that only contains such a name, "
+                "in a domain of the tenant's choice"
             )
             remedy = r"start each alternative with ^ and end it with the domain and $, as in ^.*\.example\.com$"
-            yield Problem(message, f"regex-not-anchored:{field.split('.')[1]}", field, remedy=remedy)
+            yield Problem(
+                message, f"regex-not-anchored:{field.split('.')[1]}", field, remedy=remedy
+            )
 
 
 def _alternatives(pattern: str) -> Iterator[str]:
     """Expands the groups of a regular expression that has no character classes."""
-    if group := _INNERMOST_GROUP.search(pattern):
+    group = _INNERMOST_GROUP.search(pattern)
+    if group:
         for choice in group[1].split("|") + ([""] if group[2] in {"?", "*"} else []):
             yield from _alternatives(pattern[: group.start()] + choice + pattern[group.end() :])
     else:
@@ -79,7 +103,8 @@ def _alternatives(pattern: str) -> Iterator[str]:
 def _is_anchored(pattern: str) -> bool:
     """Whether a tenant can extend neither end of the name. A pattern for all hosts is not meant as a limit."""
     return pattern.strip("^$()") in {".*", ".+"} or all(
-        text.endswith(("$", r"\z")) and not re.search(r"^(\^?\.[*+])?\w|(?<!\\)\.[*+](\$|\\z)$", text)
+        text.endswith(("$", r"\z"))
+        and not re.search(r"^(\^?\.[*+])?\w|(?<!\\)\.[*+](\$|\\z)$", text)
         for text in islice(_alternatives(re.sub(r"\[[^]]+\]", r"\\w", pattern)), _MAX_ALTERNATIVES)
     )
 
@@ -87,7 +112,10 @@ def _is_anchored(pattern: str) -> bool:
 def _covers_tenant(entry: Object, name: str, forbidden: Object) -> bool:
     """Whether an entry selects a new namespace, by labels that its owner cannot set."""
     selector = entry.get("namespaceSelector") or {}
-    keys = {*(selector.get("matchLabels") or ()), *(rule["key"] for rule in selector.get("matchExpressions") or ())}
+    keys = {
+        *(selector.get("matchLabels") or ()),
+        *(rule["key"] for rule in selector.get("matchExpressions") or ()),
+    }
     labels = {TENANT_LABELS[0]: name}
     return selects(selector, labels) and keys <= {*labels, *(forbidden.get("denied") or ())}
 
@@ -96,7 +124,9 @@ def _fixes_pod_security(spec: Object, name: str) -> bool:
     options = spec.get("namespaceOptions") or {}
     forbidden = options.get("forbiddenLabels") or {}
     metadata = [options.get("additionalMetadata") or {}, options.get("requiredMetadata") or {}]
-    metadata += [e for e in options.get("additionalMetadataList") or [] if _covers_tenant(e, name, forbidden)]
+    metadata += [
+        e for e in options.get("additionalMetadataList") or [] if _covers_tenant(e, name, forbidden)
+    ]
     rules = [rule for rule in spec.get("rules") or [] if _covers_tenant(rule, name, forbidden)]
     entries = [entry for rule in rules for entry in value_at(rule, "enforce.metadata") or []]
     patterns = [key for entry in entries for key in entry.get("labels") or {}]
@@ -104,7 +134,9 @@ def _fixes_pod_security(spec: Object, name: str) -> bool:
         options.get("managedMetadataOnly")
         or ENFORCE in (forbidden.get("denied") or ())
         or any(ENFORCE in (entry.get("labels") or {}) for entry in metadata)
-        or any(pattern and _may_match(pattern) for pattern in (forbidden.get("deniedRegex"), *patterns))
+        or any(
+            pattern and _may_match(pattern) for pattern in (forbidden.get("deniedRegex"), *patterns)
+        )
     )
 
 
@@ -118,16 +150,24 @@ def _may_match(pattern: str) -> bool:
 def _not_ready(obj: Object) -> Iterator[Problem]:
     if is_being_deleted(obj):
         raise NotEvaluated("it is being deleted")
-    status, ready = obj.get("status") or {}, condition(obj, "Ready")
+
+    status = obj.get("status") or {}
+    ready = condition(obj, "Ready")
     generation = obj["metadata"].get("generation")
     if not status:
         yield Problem("it has no status, so Capsule has not applied it", "no-status")
     elif not ready:
         raise NotEvaluated("this version of Capsule reports no Ready condition")
     elif ready.get("status") != "True":
-        yield Problem(f"it is not ready: {redact_text(ready.get('message')) or ready.get('reason')}", "not-ready")
+        yield Problem(
+            f"it is not ready: {redact_text(ready.get('message')) or ready.get('reason')}",
+            "not-ready",
+        )
     elif status.get("observedGeneration", generation) != generation:
-        yield Problem(f"Capsule has applied generation {status['observedGeneration']} of {generation}", "not-applied")
+        yield Problem(
+            f"Capsule has applied generation {status['observedGeneration']} of {generation}",
+            "not-applied",
+        )
 
 
 @_check(
@@ -157,7 +197,13 @@ def check_status(tenant: Object) -> Iterator[Problem]:
     why="Capsule lets its users patch every namespace of the cluster, and relies on its webhook to refuse the ones "
     "outside their tenant.",
     remedy="Change the values of Capsule's chart as the finding describes.",
-    causes=[Cause("capsule-users-not-confined", "exposed", "{object} {lets|let} tenants change foreign namespaces")],
+    causes=[
+        Cause(
+            "capsule-users-not-confined",
+            "exposed",
+            "{object} {lets|let} tenants change foreign namespaces",
+        )
+    ],
 )
 def check_configuration(configuration: Object) -> Iterator[Problem]:
     spec = configuration.get("spec") or {}
@@ -166,14 +212,21 @@ def check_configuration(configuration: Object) -> Iterator[Problem]:
         if group in {*groups, *(spec.get("userGroups") or ()), ALL_USERS[0]}:
             message = f"members of {group} get Capsule's permissions, and the webhook ignores their requests"
             remedy = "ignore only a group of cluster administrators"
-            yield Problem(message, f"users-ignored:{group}", "spec.ignoreUserWithGroups", remedy=remedy)
+            yield Problem(
+                message, f"users-ignored:{group}", "spec.ignoreUserWithGroups", remedy=remedy
+            )
+
     for administrator in spec.get("administrators") or []:
         if administrator["kind"] == "Group" and administrator["name"] in ALL_USERS:
             message = f"all members of {administrator['name']} are owners of every tenant"
             remedy = "first add the platform's own group, then remove this one"
             yield Problem(message, "all-users-administer", "spec.administrators", remedy=remedy)
+
     for index, webhook in enumerate(value_at(spec, "admission.validating.webhooks") or []):
-        if webhook.get("path") == NAMESPACE_WEBHOOK_PATH and webhook.get("failurePolicy") == "Ignore":
+        if (
+            webhook.get("path") == NAMESPACE_WEBHOOK_PATH
+            and webhook.get("failurePolicy") == "Ignore"
+        ):
             message = "while Capsule is down, its users may relabel every namespace, including kube-system"
             field = f"spec.admission.validating.webhooks[{index}].failurePolicy"
             remedy = "first run two replicas of Capsule, then set failurePolicy: Fail for the namespace webhook"
@@ -192,7 +245,11 @@ def check_configuration(configuration: Object) -> Iterator[Problem]:
 )
 def check_replication(replication: Object) -> Iterator[Problem]:
     if value_at(replication, "spec.cordoned"):
-        yield Problem("it is cordoned, so new namespaces do not get its objects", "cordoned", remedy="uncordon it")
+        yield Problem(
+            "it is cordoned, so new namespaces do not get its objects",
+            "cordoned",
+            remedy="uncordon it",
+        )
     yield from _not_ready(replication)
 
 

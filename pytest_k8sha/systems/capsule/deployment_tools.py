@@ -14,9 +14,14 @@ def _source(obj: Mapping[str, Any]) -> str:
     labels = labels_of(obj)
     if CREATED_BY in labels:
         is_copy = labels[CREATED_BY] == "replications"
-        return "A TenantResource or GlobalTenantResource of Capsule" if is_copy else "The CapsuleConfiguration"
+        if is_copy:
+            return "A TenantResource or GlobalTenantResource of Capsule"
+        return "The CapsuleConfiguration"
+
     tenant = labels.get(TENANT_LABELS[0])
-    return f"Capsule's Tenant {tenant}" if tenant and obj.get("kind") == "Namespace" else ""
+    if tenant and obj.get("kind") == "Namespace":
+        return f"Capsule's Tenant {tenant}"
+    return ""
 
 
 DEPLOYMENT_TOOLS = [DeploymentTool(_source, reconciles=True)]

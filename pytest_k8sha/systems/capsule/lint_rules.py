@@ -10,22 +10,39 @@ from pytest_k8sha.systems.capsule import GROUP
 
 @lint_rule(limits.NOT_ENFORCED, peers.PEERS, WIDE_ROLE, HIERARCHY, kinds=[(GROUP, "Tenant")])
 def _tenant(tenant: Object, scope: Scope) -> Iterator[Finding]:
-    spec, at = tenant.get("spec") or {}, FieldPath(tenant, ("spec",))
+    spec = tenant.get("spec") or {}
+    at = FieldPath(tenant, ("spec",))
     for index, owner in enumerate(spec.get("owners") or []):
-        location, name = at / "owners" / index / "name", owner["name"]
-        if owner["kind"] == "ServiceAccount" and not name.startswith("system:serviceaccount:") and "$" not in name:
+        location = at / "owners" / index / "name"
+        name = owner["name"]
+        if (
+            owner["kind"] == "ServiceAccount"
+            and not name.startswith("system:serviceaccount:")
+            and "$" not in name
+        ):
             message = "Capsule rejects a service account without its full user name"
-            yield HIERARCHY.failed("invalid-owner", location, message, "write system:serviceaccount:NAMESPACE:NAME")
-        elif owner["kind"] == "Group" and name in {"system:authenticated", "system:serviceaccounts"}:
+            yield HIERARCHY.failed(
+                "invalid-owner", location, message, "write system:serviceaccount:NAMESPACE:NAME"
+            )
+        elif owner["kind"] == "Group" and name in {
+            "system:authenticated",
+            "system:serviceaccounts",
+        }:
             message = f"the group {name} includes the service accounts of all other tenants"
-            yield WIDE_ROLE.failed("all-users-own", location, message, "name the tenant's own group", "error")
+            yield WIDE_ROLE.failed(
+                "all-users-own", location, message, "name the tenant's own group", "error"
+            )
+
     for index, item in enumerate(value_at(spec, "resourceQuotas.items") or []):
         yield from limits.quota_mistakes(item, at / "resourceQuotas" / "items" / index)
+
     for number, rule in enumerate(spec.get("rules") or []):
         for index, item in enumerate(rule.get("quota") or []):
             yield from limits.quota_mistakes(item, at / "rules" / number / "quota" / index)
+
     for index, item in enumerate(value_at(spec, "limitRanges.items") or []):
         yield from limits.limit_mistakes(item, at / "limitRanges" / "items" / index)
+
     for index, item in enumerate(value_at(spec, "networkPolicies.items") or []):
         yield from peers.policy_mistakes(item, at / "networkPolicies" / "items" / index, scope)
 

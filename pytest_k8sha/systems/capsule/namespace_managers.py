@@ -24,8 +24,14 @@ NAMESPACE_WEBHOOK_PATH = "/namespaces/validating"
 def _owners(namespaces: Sequence[Mapping[str, Any]]) -> Iterator[tuple[str, Owner]]:
     for meta in namespaces:
         labels = meta.get("labels") or {}
-        references = (owner for owner in meta.get("ownerReferences") or [] if owner.get("kind") == "Tenant")
-        tenants = [owner["name"] for owner in references if str(owner.get("apiVersion")).startswith(GROUP_PREFIX)]
+        references = (
+            owner for owner in meta.get("ownerReferences") or [] if owner.get("kind") == "Tenant"
+        )
+        tenants = [
+            owner["name"]
+            for owner in references
+            if str(owner.get("apiVersion")).startswith(GROUP_PREFIX)
+        ]
         tenants += [labels[key] for key in TENANT_LABELS if labels.get(key)]
         if tenants:
             yield meta["name"], Owner(tenants[0], f"Capsule's Tenant {tenants[0]}", NAME)
@@ -35,20 +41,32 @@ def _confining_webhook(cluster: Cluster, reason: str) -> str:
     namespace, name, _ = grants.granted_by(reason) or ("", "", "")
     if namespace or not name:
         return ""
+
     try:
         binding = cluster.resource(rbac_rules.API_VERSION, "ClusterRoleBinding").get(name)
         if name != PROVISIONER and CREATED_BY not in labels_of(binding):
             return ""
-        configurations = cluster.snapshot.current(admission_rules.API, "ValidatingWebhookConfiguration")
+        configurations = cluster.snapshot.current(
+            admission_rules.API, "ValidatingWebhookConfiguration"
+        )
     except K8shaError:
         return ""
-    webhooks = (webhook for configuration in configurations for webhook in configuration.get("webhooks") or [])
+
+    webhooks = (
+        webhook
+        for configuration in configurations
+        for webhook in configuration.get("webhooks") or []
+    )
     return next((webhook["name"] for webhook in webhooks if guards_namespaces(webhook)), "")
 
 
 def guards_namespaces(webhook: Mapping[str, Any]) -> bool:
     """Whether this is Capsule's namespace webhook, and it fails closed on the creation and update of any namespace."""
-    address = value_at(webhook, "clientConfig.service.path") or value_at(webhook, "clientConfig.url") or ""
+    address = (
+        value_at(webhook, "clientConfig.service.path")
+        or value_at(webhook, "clientConfig.url")
+        or ""
+    )
     rules = [rule for rule in webhook.get("rules") or [] if "namespaces" in rule["resources"]]
     operations = {operation for rule in rules for operation in rule["operations"]}
     return (

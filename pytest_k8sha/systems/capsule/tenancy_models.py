@@ -7,7 +7,15 @@ from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube.quantity import parse
-from pytest_k8sha.extension import ApiError, EnvironmentFailure, condition, labels_of, name_of, redact_text, value_at
+from pytest_k8sha.extension import (
+    ApiError,
+    EnvironmentFailure,
+    condition,
+    labels_of,
+    name_of,
+    redact_text,
+    value_at,
+)
 from pytest_k8sha.rules.tenancy.models.operated import OperatedModel
 from pytest_k8sha.systems.capsule import API_VERSION, CREATED_BY, SYSTEM, TENANT_LABELS
 
@@ -17,21 +25,33 @@ if TYPE_CHECKING:
     from pytest_k8sha.extension import Object, Tenant, TenantOrder
 
 MANAGED_BY = "projectcapsule.dev/managed-by"
-GENERATED = ("capsule.clastix.io/network-policy", "capsule.clastix.io/limit-range", "capsule.clastix.io/resource-quota")
+GENERATED = (
+    "capsule.clastix.io/network-policy",
+    "capsule.clastix.io/limit-range",
+    "capsule.clastix.io/resource-quota",
+)
 
 
 class CapsuleModel(OperatedModel):
     """The persona ``admin`` must be an owner of the Tenant, and a user of Capsule."""
 
-    name, operator, api_version, kind = "capsule", "Capsule", API_VERSION, "Tenant"
+    name = "capsule"
+    operator = "Capsule"
+    api_version = API_VERSION
+    kind = "Tenant"
     folder = SYSTEM.fixtures / "tenant"
 
     def template_problems(self, order: TenantOrder, main: Sequence[Object]) -> list[str]:
         problems = super().template_problems(order, main)
         if any(value_at(obj, "spec.preventDeletion") for obj in main):
-            problems.append("with spec.preventDeletion, the run could not delete its Tenant; remove the field")
+            problems.append(
+                "with spec.preventDeletion, the run could not delete its Tenant; remove the field"
+            )
+
         if "admin" not in order.personas:
-            problems.append("tenant.yaml needs the persona admin, an owner who creates the namespaces")
+            problems.append(
+                "tenant.yaml needs the persona admin, an owner who creates the namespaces"
+            )
         return problems
 
     def establish(self, tenant: Tenant, namespaces: list[Object], objects: list[Object]) -> None:
@@ -39,12 +59,18 @@ class CapsuleModel(OperatedModel):
         body = copy.deepcopy(written)
         # Capsule may remove or forbid each label of a namespace that the Tenant does not list.
         options = body.setdefault("spec", {}).setdefault("namespaceOptions", {})
-        options.setdefault("additionalMetadataList", []).append({"labels": dict(tenant.cluster.run.labels)})
+        options.setdefault("additionalMetadataList", []).append(
+            {"labels": dict(tenant.cluster.run.labels)}
+        )
         self.create_new(tenant, body)
         self.wait(tenant, lambda: self._pending(tenant, ()))
         for namespace in namespaces:
-            metadata = {**namespace["metadata"], "labels": {**labels_of(namespace), TENANT_LABELS[0]: tenant.name}}
+            metadata = {
+                **namespace["metadata"],
+                "labels": {**labels_of(namespace), TENANT_LABELS[0]: tenant.name},
+            }
             self._create_namespace(tenant, {**namespace, "metadata": metadata})
+
         self.wait(tenant, lambda: self._pending(tenant, tenant.namespaces))
         self.apply_to_each(tenant, [obj for obj in objects if obj is not written])
         self.wait(tenant, lambda: self._missing_quotas(tenant))
@@ -63,20 +89,36 @@ class CapsuleModel(OperatedModel):
 
     def _pending(self, tenant: Tenant, namespaces: Sequence[str]) -> str:
         obj = self._read(tenant)
-        ready = condition(obj, "Ready") or {"status": str(value_at(obj, "status.state") == "Active")}
+        ready = condition(obj, "Ready") or {
+            "status": str(value_at(obj, "status.state") == "Active")
+        }
         if ready["status"] != "True":
-            return f"the Tenant is not ready: {redact_text(ready.get('message', 'it has no status'))}"
+            return (
+                f"the Tenant is not ready: {redact_text(ready.get('message', 'it has no status'))}"
+            )
+
         bindings = tenant.cluster.resource("rbac.authorization.k8s.io/v1", "RoleBinding")
         listed = [space["name"] for space in value_at(obj, "status.spaces") or []]
         listed += value_at(obj, "status.namespaces") or []
         missing = [name for name in namespaces if name not in listed or not bindings.list(name)]
-        return f"Capsule has not bound the owners in {', '.join(missing)}" if missing else ""
+        if not missing:
+            return ""
+
+        return f"Capsule has not bound the owners in {', '.join(missing)}"
 
     def _missing_quotas(self, tenant: Tenant) -> str:
         """Another controller of Capsule creates the ResourceQuotas of a rule, after the Tenant is ready."""
-        quotas, expected = tenant.cluster.resource("v1", "ResourceQuota"), len(_rule_quotas(self._read(tenant)))
-        missing = [name for name in tenant.namespaces if len(quotas.list(name, labels=MANAGED_BY)) < expected]
-        return f"the quotas of its rules are missing in {', '.join(missing)}" if missing else ""
+        quotas = tenant.cluster.resource("v1", "ResourceQuota")
+        expected = len(_rule_quotas(self._read(tenant)))
+        missing = [
+            name
+            for name in tenant.namespaces
+            if len(quotas.list(name, labels=MANAGED_BY)) < expected
+        ]
+        if not missing:
+            return ""
+
+        return f"the quotas of its rules are missing in {', '.join(missing)}"
 
     def _read(self, tenant: Tenant) -> Object:
         return tenant.cluster.resource(API_VERSION, self.kind).get(tenant.name)
@@ -89,7 +131,12 @@ class CapsuleModel(OperatedModel):
         quotas = _rule_quotas(obj)
         if value_at(obj, "spec.resourceQuotas.scope") != "Namespace":
             quotas += value_at(obj, "spec.resourceQuotas.items") or []
-        unscoped = [quota.get("hard") or {} for quota in quotas if not quota.keys() & {"scopes", "scopeSelector"}]
+
+        unscoped = [
+            quota.get("hard") or {}
+            for quota in quotas
+            if not quota.keys() & {"scopes", "scopeSelector"}
+        ]
         names = [name for hard in unscoped for name in hard]
         return {name: min(parse(hard[name]) for hard in unscoped if name in hard) for name in names}
 
@@ -99,7 +146,9 @@ class CapsuleModel(OperatedModel):
 
 def _rule_quotas(tenant: Object) -> list[Object]:
     """Returns the quotas of the rules that apply to all namespaces of a Tenant."""
-    rules = [rule for rule in value_at(tenant, "spec.rules") or [] if not rule.get("namespaceSelector")]
+    rules = [
+        rule for rule in value_at(tenant, "spec.rules") or [] if not rule.get("namespaceSelector")
+    ]
     return [quota for rule in rules for quota in rule.get("quota") or []]
 
 

@@ -1,6 +1,13 @@
 """Support for cert-manager."""
 
-from pytest_k8sha.extension import IngressSystem, Lazy, LintSupport, PassiveResources, ReadRule, System
+from pytest_k8sha.extension import (
+    IngressSystem,
+    Lazy,
+    LintSupport,
+    PassiveResources,
+    ReadRule,
+    System,
+)
 
 SYSTEM = System(
     "cert-manager",

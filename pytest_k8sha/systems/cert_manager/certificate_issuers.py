@@ -24,12 +24,20 @@ class CertManager:
         return str(resource["spec"]["secretName"])
 
     def has_issued(self, resource: Object, certificate: Certificate, host: str) -> bool:
-        names = tuple(name for name in resource["spec"].get("dnsNames") or [] if name in certificate.names)
-        return bool(names) and replace(certificate, names=names).is_for(host) and _is_latest(resource, certificate)
+        names = tuple(
+            name for name in resource["spec"].get("dnsNames") or [] if name in certificate.names
+        )
+        return (
+            bool(names)
+            and replace(certificate, names=names).is_for(host)
+            and _is_latest(resource, certificate)
+        )
 
     def renews_in_time(self, resource: Object, certificate: Certificate, now: datetime) -> bool:
         due = value_at(resource, "status.renewalTime")
-        if not (due and _is_latest(resource, certificate) and lasting(certificate, now, timedelta(0))[0]):
+        if not (
+            due and _is_latest(resource, certificate) and lasting(certificate, now, timedelta(0))[0]
+        ):
             return False
         return now < datetime.fromisoformat(due) + ISSUING
 
@@ -37,14 +45,20 @@ class CertManager:
         ready = condition(resource, "Ready")
         if ready.get("status") == "True":
             return None
-        since = datetime.fromisoformat(ready.get("lastTransitionTime") or resource["metadata"]["creationTimestamp"])
-        return IssuerProblem(redact_text(ready.get("message")) or "no status message", overdue=now - since >= ISSUING)
+        since = datetime.fromisoformat(
+            ready.get("lastTransitionTime") or resource["metadata"]["creationTimestamp"]
+        )
+        return IssuerProblem(
+            redact_text(ready.get("message")) or "no status message", overdue=now - since >= ISSUING
+        )
 
 
 def _is_latest(resource: Object, certificate: Certificate) -> bool:
     """Whether cert-manager's latest certificate expires at the same second as this certificate."""
     ends = value_at(resource, "status.notAfter")
-    return datetime.fromisoformat(ends) == certificate.ends if ends else False
+    if not ends:
+        return False
+    return datetime.fromisoformat(ends) == certificate.ends
 
 
 CERTIFICATE_ISSUERS: list[CertificateIssuer] = [CertManager()]

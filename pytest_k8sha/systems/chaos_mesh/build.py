@@ -41,21 +41,35 @@ class Selected:
         selector: dict[str, Any] = {"namespaces": [self.namespace]}
         if self.labels:
             selector["labelSelectors"] = dict(self.labels)
-        return {"selector": selector, "mode": self.mode} | ({} if self.value is None else {"value": str(self.value)})
+        return {"selector": selector, "mode": self.mode} | (
+            {} if self.value is None else {"value": str(self.value)}
+        )
 
 
-def experiment(pods: Selected, kind: str, spec: Mapping[str, Any], *, name: str = "", **terms: Any) -> ExperimentSpec:
+def experiment(
+    pods: Selected, kind: str, spec: Mapping[str, Any], *, name: str = "", **terms: Any
+) -> ExperimentSpec:
     """Builds an experiment of any kind that selects pods. Raises `UsageError` with all lint errors, or pydantic's
     ``ValidationError`` for an invalid setting."""
     manifest = {
         "apiVersion": API_VERSION,
         "kind": kind,
-        "metadata": {"name": name or str(spec.get("action") or kind).lower(), "namespace": pods.namespace},
+        "metadata": {
+            "name": name or str(spec.get("action") or kind).lower(),
+            "namespace": pods.namespace,
+        },
         "spec": {**pods.as_spec(), **spec},
     }
     experiment_spec = spec_from_manifest(manifest, **terms)
-    findings = Linter(accept=experiment_spec.spec.accept).manifest(MeshObject.of(experiment_spec).bounded().object)
-    if errors := [f"{f.field}: {f.message} ({f.rule.id}; {f.remedy})" for f in findings if f.severity == "error"]:
+    findings = Linter(accept=experiment_spec.spec.accept).manifest(
+        MeshObject.of(experiment_spec).bounded().object
+    )
+    errors = [
+        f"{f.field}: {f.message} ({f.rule.id}; {f.remedy})"
+        for f in findings
+        if f.severity == "error"
+    ]
+    if errors:
         raise UsageError(f"the experiment {experiment_spec.name} is invalid: {'; '.join(errors)}")
     return experiment_spec
 
@@ -72,7 +86,9 @@ def pod_failure(pods: Selected, **terms: Any) -> ExperimentSpec:
 
 def container_kill(pods: Selected, containers: Sequence[str], **terms: Any) -> ExperimentSpec:
     """Kills these containers of the pods."""
-    return experiment(pods, "PodChaos", {"action": "container-kill", "containerNames": list(containers)}, **terms)
+    return experiment(
+        pods, "PodChaos", {"action": "container-kill", "containerNames": list(containers)}, **terms
+    )
 
 
 def partition(
@@ -80,7 +96,12 @@ def partition(
 ) -> ExperimentSpec:
     """Blocks traffic between the pods and ``target``. Without a target, blocks all their traffic."""
     target_spec = {"target": target.as_spec()} if target else {}
-    return experiment(pods, "NetworkChaos", {"action": "partition", "direction": direction, **target_spec}, **terms)
+    return experiment(
+        pods,
+        "NetworkChaos",
+        {"action": "partition", "direction": direction, **target_spec},
+        **terms,
+    )
 
 
 def delay(pods: Selected, latency: str, *, jitter: str = "0ms", **terms: Any) -> ExperimentSpec:
@@ -91,7 +112,9 @@ def delay(pods: Selected, latency: str, *, jitter: str = "0ms", **terms: Any) ->
 
 def loss(pods: Selected, percent: float, **terms: Any) -> ExperimentSpec:
     """Drops this percentage of the outgoing packets of the pods. Needs ``measure``."""
-    return experiment(pods, "NetworkChaos", {"action": "loss", "loss": {"loss": f"{percent:g}"}}, **terms)
+    return experiment(
+        pods, "NetworkChaos", {"action": "loss", "loss": {"loss": f"{percent:g}"}}, **terms
+    )
 
 
 def stress(pods: Selected, *, cpu: int = 0, memory: str = "", **terms: Any) -> ExperimentSpec:

@@ -24,13 +24,17 @@ def _create(cluster: Cluster) -> ChaosEngine:
 def _partitioner(cluster: Cluster) -> Partitioner | None:
     from pytest_k8sha.systems.chaos_mesh.partitioner import MeshPartitioner
 
-    return MeshPartitioner(cluster) if is_installed(cluster) else None
+    if not is_installed(cluster):
+        return None
+    return MeshPartitioner(cluster)
 
 
 def _kill(cluster: Cluster, pod: Object, container: str) -> None:
     from pytest_k8sha.systems.chaos_mesh.single_fault import SingleFault
 
-    fault = SingleFault(cluster, pod, "PodChaos", {"action": "container-kill", "containerNames": [container]})
+    fault = SingleFault(
+        cluster, pod, "PodChaos", {"action": "container-kill", "containerNames": [container]}
+    )
     try:
         fault.inject()
     finally:
@@ -42,7 +46,10 @@ CHAOS_ENGINES = [
         GROUP,
         _create,
         manifest_format=ManifestFormat(
-            "Chaos Mesh", API_VERSION, validate=lambda spec: MeshObject.of(spec).bounded(), duration=fault_duration
+            "Chaos Mesh",
+            API_VERSION,
+            validate=lambda spec: MeshObject.of(spec).bounded(),
+            duration=fault_duration,
         ),
         partition_backend=PartitionBackend("Chaos Mesh", _partitioner),
         container_killer=ContainerKiller("Chaos Mesh", is_installed, _kill),

@@ -55,7 +55,11 @@ def leading_since(cluster: Cluster) -> datetime | None:
 def _starts(pods: Iterable[Mapping[str, Any]]) -> Iterator[datetime]:
     """Yields the start time of each running container."""
     for pod in pods:
-        yield from (datetime.fromisoformat(state["startedAt"]) for state in container_states(pod, "running") if state)
+        yield from (
+            datetime.fromisoformat(state["startedAt"])
+            for state in container_states(pod, "running")
+            if state
+        )
 
 
 def has_ended(lease: Mapping[str, Any], pods: Iterable[Mapping[str, Any]]) -> bool:
@@ -68,10 +72,13 @@ def has_ended(lease: Mapping[str, Any], pods: Iterable[Mapping[str, Any]]) -> bo
     host = str(spec.get("holderIdentity") or "").rpartition("_")[0]
     if not host or not spec.get("renewTime"):
         return False
+
     renewed = datetime.fromisoformat(spec["renewTime"])
     for pod in pods:
         hostname = str(pod["spec"].get("hostname") or pod["metadata"]["name"])[:63]
-        may_hold = pod["spec"].get("hostNetwork") or host == hostname or host.startswith(f"{hostname}.")
+        may_hold = (
+            pod["spec"].get("hostNetwork") or host == hostname or host.startswith(f"{hostname}.")
+        )
         if may_hold and any(start <= renewed for start in _starts([pod])):
             return False
     return True
@@ -80,17 +87,23 @@ def has_ended(lease: Mapping[str, Any], pods: Iterable[Mapping[str, Any]]) -> bo
 def _leadership(cluster: Cluster, *, release: bool) -> str:
     try:
         installation = install.find(cluster)
-        lease = _leases(cluster).find(LEASE, installation.namespace) if installation.elects else None
+        lease = (
+            _leases(cluster).find(LEASE, installation.namespace) if installation.elects else None
+        )
     except NotEvaluated:
         return ""
     except ApiError as error:
         if error.status != 403:
             raise
         return ""
+
     if lease is None:
         return installation.health
     if not (lease.get("spec") or {}).get("holderIdentity"):
-        return installation.health or "no Chaos Mesh controller is the leader: the Lease has no holder"
+        return (
+            installation.health or "no Chaos Mesh controller is the leader: the Lease has no holder"
+        )
+
     seconds = age(lease, server_time(cluster))
     if seconds is None or seconds <= STALE_AFTER:
         return installation.health
@@ -99,7 +112,10 @@ def _leadership(cluster: Cluster, *, release: bool) -> str:
         body = {"metadata": {"resourceVersion": version}, "spec": {"holderIdentity": None}}
         with ApiError.suppress(403, 404, 409):  # after a refusal, wait for the Lease to expire
             _leases(cluster).patch(LEASE, body, installation.namespace)
-    reason = f"no Chaos Mesh controller is the leader: the Lease was last renewed {seconds:.0f} s ago"
+
+    reason = (
+        f"no Chaos Mesh controller is the leader: the Lease was last renewed {seconds:.0f} s ago"
+    )
     return installation.health or reason
 
 

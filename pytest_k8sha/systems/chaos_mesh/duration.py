@@ -5,7 +5,12 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube import units
-from pytest_k8sha.systems.chaos_mesh.embedded_experiments import Part, parts, started_object, templates
+from pytest_k8sha.systems.chaos_mesh.embedded_experiments import (
+    Part,
+    parts,
+    started_object,
+    templates,
+)
 
 if TYPE_CHECKING:
     from pytest_k8sha.extension import Object
@@ -24,14 +29,21 @@ def fault_duration(manifest: Object) -> int | None:
     if manifest.get("kind") == "Schedule":
         inner = started_object(manifest)
         return fault_duration(inner) if inner is not None else None
+
     if manifest.get("kind") != "Workflow":
-        lasting = [part for part in parts(manifest) or [Part(str(manifest.get("kind")), spec)] if not part.one_shot]
+        lasting = [
+            part
+            for part in parts(manifest) or [Part(str(manifest.get("kind")), spec)]
+            if not part.one_shot
+        ]
         return max([0, *(_length(part.spec.get("duration")) or 0 for part in lasting)]) or None
+
     spans = list[tuple[int, int]]()
     by_name = {str(template.get("name")): template for template in templates(spec)}
     _walk(by_name, str(spec.get("entry")), 0, None, spans, ())
     if not spans:
         return None
+
     return max(end for _, end in spans) - max(begin for begin, _ in spans) or None
 
 
@@ -52,14 +64,28 @@ def _walk(
     template = by_name.get(name, {})
     if name in ancestors:  # a cycle, which the linter reports
         return begin
-    if (deadline := _length(template.get("deadline"))) is not None:
+
+    deadline = _length(template.get("deadline"))
+    if deadline is not None:
         until = begin + deadline if until is None else min(until, begin + deadline)
-    kind, end = template.get("templateType"), begin
+
+    kind = template.get("templateType")
+    end = begin
     children = template.get("children")
     for child in children if isinstance(children, list) else []:
-        ended = _walk(by_name, str(child), end if kind == "Serial" else begin, until, spans, (*ancestors, name))
+        ended = _walk(
+            by_name,
+            str(child),
+            end if kind == "Serial" else begin,
+            until,
+            spans,
+            (*ancestors, name),
+        )
         end = max(end, ended)
+
     embedded = parts({"kind": "Workflow", "spec": {"templates": [template]}})
     spans += [(begin, begin if until is None or part.one_shot else until) for part in embedded]
     # An experiment or Suspend template runs until its deadline.
-    return until if until is not None and (embedded or kind == "Suspend") else end
+    if until is not None and (embedded or kind == "Suspend"):
+        return until
+    return end

@@ -11,7 +11,15 @@ from pytest_k8sha.extension import Inconclusive, is_ready, labels_of, selects
 from pytest_k8sha.faults.chaos.effects import connectivity
 from pytest_k8sha.faults.chaos.effects.before_after import Command, Commands, Proxied, port_of
 from pytest_k8sha.faults.chaos.effects.clock_skew import MIN_OFFSET, Clocks
-from pytest_k8sha.faults.chaos.effects.meters import Containers, Identities, Meter, Together, Unready, Usage, name_of
+from pytest_k8sha.faults.chaos.effects.meters import (
+    Containers,
+    Identities,
+    Meter,
+    Together,
+    Unready,
+    Usage,
+    name_of,
+)
 
 if TYPE_CHECKING:
     from pytest_k8sha.extension import Cluster, Object
@@ -27,7 +35,11 @@ MIN_DELAY = 0.01
 
 
 def meter(
-    cluster: Cluster, part: Part, pods: Sequence[Object], count: int | None = None, far: Sequence[Object] = ()
+    cluster: Cluster,
+    part: Part,
+    pods: Sequence[Object],
+    count: int | None = None,
+    far: Sequence[Object] = (),
 ) -> Meter | None:
     """Returns the built-in meter for an experiment's kind and action, or None if the user must define one.
 
@@ -46,7 +58,9 @@ def meter(
             return Proxied(cluster, pods, "falls silent")
         case "NetworkChaos", "partition":
             blocked = connectivity.between(pods, far)
-            return connectivity.Paths(cluster, blocked) if blocked else None
+            if not blocked:
+                return None
+            return connectivity.Paths(cluster, blocked)
         case "NetworkChaos", "delay" if not spec.get("target") and not spec.get("externalTargets"):
             return _slower(cluster, pods, (spec.get("delay") or {}).get("latency", ""))
         case "HTTPChaos", _:
@@ -70,13 +84,16 @@ def meters_of(
     selects again on each run. ``far`` has the other side of each network fault, by experiment index. Raises
     `Inconclusive` with every experiment that has no meter.
     """
-    meters, missing = [], []
+    meters = []
+    missing = []
     for number, ((part, targets), matching) in enumerate(zip(experiments, fitting, strict=True)):
         pods, count = (targets, None) if part.stable else (matching, len(targets))
-        if built_in := meter(cluster, part, pods, count, far.get(number, ())):
+        built_in = meter(cluster, part, pods, count, far.get(number, ()))
+        if built_in:
             meters.append(built_in)
         else:
             missing.append(f"{part.title}{' with a target' if part.aimed else ''}")
+
     if missing:
         remedy = "define a measure: the annotation k8sha.dev/measure, or `spec.manifest.measure` in a K8shaExperiment"
         problem = f"nothing measures the effect of {', '.join(missing)}, so it cannot be verified"
@@ -96,9 +113,18 @@ def custom_meter(cluster: Cluster, measure: Measure, hit: Collection[Object]) ->
         listed = cluster.resource("v1", "Pod").list(measure.namespace)
         ready = [p for p in listed if selects(selector, labels_of(p)) and is_ready(p)]
         if not ready:
-            raise Inconclusive(f"no ready pod in {measure.namespace} matches the selector in `measure`")
-        target_names = {p["metadata"]["name"] for p in hit if p["metadata"]["namespace"] == measure.namespace}
-        pod = min((p["metadata"]["name"] for p in ready), key=lambda name: (name not in target_names, name))
+            raise Inconclusive(
+                f"no ready pod in {measure.namespace} matches the selector in `measure`"
+            )
+
+        target_names = {
+            p["metadata"]["name"] for p in hit if p["metadata"]["namespace"] == measure.namespace
+        }
+        pod = min(
+            (p["metadata"]["name"] for p in ready),
+            key=lambda name: (name not in target_names, name),
+        )
+
     command = Command(measure.namespace, pod, measure.command, measure.container)
     return Commands(cluster, [command], measure.effect, by=measure.by)
 
@@ -107,7 +133,9 @@ def _slower(cluster: Cluster, pods: Sequence[Object], delay: str, **where: Any) 
     """Requires responses to be slower by at least half of the delay. Returns None if the delay is too short to
     detect."""
     min_delay = _seconds(delay) / 2
-    return Proxied(cluster, pods, "slower", by=min_delay, **where) if min_delay >= MIN_DELAY else None
+    if min_delay >= MIN_DELAY:
+        return Proxied(cluster, pods, "slower", by=min_delay, **where)
+    return None
 
 
 def _http(cluster: Cluster, spec: Object, pods: Sequence[Object]) -> Meter | None:
@@ -118,18 +146,25 @@ def _http(cluster: Cluster, spec: Object, pods: Sequence[Object]) -> Meter | Non
     special = spec.get("code") or not (spec.get("abort") or spec.get("delay"))
     if (special and path != pattern) or str(spec.get("method", "GET")).upper() != "GET":
         return None
+
     port = int(spec.get("port") or 0)
     if spec.get("abort"):
         return Proxied(cluster, pods, "fails", port=port, path=path)
     if spec.get("delay"):
         return _slower(cluster, pods, spec["delay"], port=port, path=path)
+
     return Proxied(cluster, pods, "answers otherwise", port=port, path=path)
 
 
 def _clocks(cluster: Cluster, spec: Object, pods: Sequence[Object]) -> Meter | None:
     offset = _seconds(spec.get("timeOffset", ""))
-    servers = {name_of(pod): [port_of(pod, container["name"]) for container in _containers(spec, pod)] for pod in pods}
-    measurable = abs(offset) >= MIN_OFFSET and all(ports and all(ports) for ports in servers.values())
+    servers = {
+        name_of(pod): [port_of(pod, container["name"]) for container in _containers(spec, pod)]
+        for pod in pods
+    }
+    measurable = abs(offset) >= MIN_OFFSET and all(
+        ports and all(ports) for ports in servers.values()
+    )
     return Clocks(cluster, servers, offset) if measurable else None
 
 
@@ -137,15 +172,22 @@ def _stress(cluster: Cluster, spec: Object, pods: Sequence[Object]) -> Meter | N
     """Requires the effect of every stressor. Returns None if any of them cannot be measured."""
     stressors = spec.get("stressors") or {}
     meters: list[Meter] = []
-    cpu, memory = stressors.get("cpu"), stressors.get("memory")
+    cpu = stressors.get("cpu")
+    memory = stressors.get("memory")
     if cpu:
         load = int(cpu.get("load", 100)) / 100
-        meters.append(Usage(cluster, pods, "cpu", MIN_CORES_PER_WORKER * int(cpu.get("workers", 1)) * load))
+        meters.append(
+            Usage(cluster, pods, "cpu", MIN_CORES_PER_WORKER * int(cpu.get("workers", 1)) * load)
+        )
+
     if memory:
         sizes = [_size(str(memory.get("size", "")), _containers(spec, pod)) for pod in pods]
         if not all(sizes):
             return None
-        meters += [Usage(cluster, [pod], "memory", size / 2) for pod, size in zip(pods, sizes, strict=True)]
+        meters += [
+            Usage(cluster, [pod], "memory", size / 2) for pod, size in zip(pods, sizes, strict=True)
+        ]
+
     return Together(meters) if meters else None
 
 
@@ -155,15 +197,23 @@ def _size(text: str, containers: list[Object]) -> float:
     share = units.percent_of_memory(text)
     if share is None:
         return _bytes(text)
-    limits = [((container.get("resources") or {}).get("limits") or {}).get("memory") for container in containers]
-    return min((float(quantity.parse(limit)) * share / 100 if limit else 0.0 for limit in limits), default=0.0)
+    limits = [
+        ((container.get("resources") or {}).get("limits") or {}).get("memory")
+        for container in containers
+    ]
+    return min(
+        (float(quantity.parse(limit)) * share / 100 if limit else 0.0 for limit in limits),
+        default=0.0,
+    )
 
 
 def _containers(spec: Object, pod: Object) -> list[Object]:
     """Returns the containers that an experiment names, by default the first."""
     all_containers: list[Object] = pod["spec"]["containers"]
     names = spec.get("containerNames")
-    return [container for container in all_containers if container["name"] in names] if names else all_containers[:1]
+    if names:
+        return [container for container in all_containers if container["name"] in names]
+    return all_containers[:1]
 
 
 def _seconds(text: str) -> float:

@@ -15,7 +15,12 @@ GROUP = "chaos-mesh.org"
 NODE = "WorkflowNode"
 """The kind that a Workflow creates for each of its templates."""
 
-PLURALS = {"Schedule": "schedules", "Workflow": "workflows", NODE: "workflownodes", "StatusCheck": "statuschecks"}
+PLURALS = {
+    "Schedule": "schedules",
+    "Workflow": "workflows",
+    NODE: "workflownodes",
+    "StatusCheck": "statuschecks",
+}
 """The kinds whose plural is not simply the lowercase kind."""
 
 POD_KINDS = frozenset(BLOCKS) - {"AWSChaos", "AzureChaos", "GCPChaos", "PhysicalMachineChaos"}
@@ -61,19 +66,29 @@ class Part:
     def both_sides(self) -> bool:
         """Whether the pods of ``target`` are also modified. A partition drops packets at both ends in any direction
         (``controllers/chaosimpl/networkchaos/partition``). Other actions do so for traffic from the target."""
-        return self.far is not None and (self.action == "partition" or self.spec.get("direction") in {"from", "both"})
+        return self.far is not None and (
+            self.action == "partition" or self.spec.get("direction") in {"from", "both"}
+        )
 
     @property
     def aimed(self) -> bool:
         """Whether the fault only affects traffic to or from specific peers."""
-        return self.kind == "NetworkChaos" and ("target" in self.spec or "externalTargets" in self.spec)
+        return self.kind == "NetworkChaos" and (
+            "target" in self.spec or "externalTargets" in self.spec
+        )
 
     @property
     def silences(self) -> bool:
         """Whether the targets stop serving. A partition between two groups does not count; 100 % packet loss does."""
         block = self.spec.get("loss")
-        lost = block.get("loss") if self.action in {"loss", "netem"} and isinstance(block, dict) else None
-        return not self.aimed and (self.action in SILENCING or (units.number(str(lost)) or 0.0) >= 100)
+        lost = (
+            block.get("loss")
+            if self.action in {"loss", "netem"} and isinstance(block, dict)
+            else None
+        )
+        return not self.aimed and (
+            self.action in SILENCING or (units.number(str(lost)) or 0.0) >= 100
+        )
 
     @property
     def title(self) -> str:
@@ -91,7 +106,8 @@ class Part:
 def parts(manifest: dict[str, Any]) -> list[Part]:
     """Returns the experiments of a manifest, including those in all templates and schedules of a Workflow. A
     structurally invalid manifest has none."""
-    kind, spec = str(manifest.get("kind", "")), manifest.get("spec")
+    kind = str(manifest.get("kind", ""))
+    spec = manifest.get("spec")
     if not isinstance(spec, dict):
         return []
     if kind == "Schedule":
@@ -100,8 +116,12 @@ def parts(manifest: dict[str, Any]) -> list[Part]:
         embedded = []
         for template in templates(spec):
             for holder in (template, template.get("schedule")):
-                embedded += [replace(part, name=str(template.get("name", ""))) for part in _inside(holder, "Workflow")]
+                embedded += [
+                    replace(part, name=str(template.get("name", "")))
+                    for part in _inside(holder, "Workflow")
+                ]
         return embedded
+
     return [Part(kind, spec)] if kind in BLOCKS else []
 
 
@@ -110,14 +130,20 @@ def started_object(schedule: dict[str, Any]) -> dict[str, Any] | None:
     spec = schedule.get("spec")
     if not isinstance(spec, dict):
         return None
+
     kind = str(spec.get("type"))
     inner = spec.get("workflow" if kind == "Workflow" else BLOCKS.get(kind))
-    return {**schedule, "kind": kind, "spec": inner} if isinstance(inner, dict) else None
+    if not isinstance(inner, dict):
+        return None
+
+    return {**schedule, "kind": kind, "spec": inner}
 
 
 def templates(spec: dict[str, Any]) -> list[dict[str, Any]]:
     entries = spec.get("templates")
-    return [template for template in entries if isinstance(template, dict)] if isinstance(entries, list) else []
+    if not isinstance(entries, list):
+        return []
+    return [template for template in entries if isinstance(template, dict)]
 
 
 def _inside(holder: Any, host: str) -> Iterator[Part]:

@@ -7,7 +7,14 @@ from functools import partial
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters import undo
-from pytest_k8sha.extension import Inconclusive, UsageError, annotations_of, eventually, is_being_deleted, nonce
+from pytest_k8sha.extension import (
+    Inconclusive,
+    UsageError,
+    annotations_of,
+    eventually,
+    is_being_deleted,
+    nonce,
+)
 from pytest_k8sha.faults.chaos import preflight
 from pytest_k8sha.faults.chaos.effects.meters import (
     Gated,
@@ -51,9 +58,15 @@ class ChaosMesh:
     name = "Chaos Mesh"
 
     def __init__(
-        self, cluster: Cluster, *, meter: Meter | None = None, tell: Callable[[RecoveryStep], None] | None = None
+        self,
+        cluster: Cluster,
+        *,
+        meter: Meter | None = None,
+        tell: Callable[[RecoveryStep], None] | None = None,
     ) -> None:
-        self._cluster, self._meter, self._on_step = cluster, meter, tell
+        self._cluster = cluster
+        self._meter = meter
+        self._on_step = tell
         self._pods: dict[str, Object] = {}
         self._found: list[tuple[Part, list[Object]]] = []
         self._matching: list[list[Object]] = []
@@ -75,16 +88,30 @@ class ChaosMesh:
         """Returns the pods that the manifest's selectors match. The seed decides which of them the mode picks."""
         mesh = MeshObject.of(order)
         selections = [(part, Selection.of(part.spec, mesh.namespace)) for part in mesh.parts]
-        if unknown_fields := sorted({name for _, selection in selections for name in selection.unknown}):
+        unknown_fields = sorted({name for _, selection in selections for name in selection.unknown})
+        if unknown_fields:
             problem = f"{mesh.order.name}: its selector has unsupported fields, so its targets cannot be determined"
             raise UsageError(problem, value=", ".join(unknown_fields))
-        peers = {n: Selection.of(p.far, mesh.namespace) for n, p in enumerate(mesh.parts) if p.far is not None}
+
+        peers = {
+            n: Selection.of(p.far, mesh.namespace)
+            for n, p in enumerate(mesh.parts)
+            if p.far is not None
+        }
         namespaces = {space for _, selection in selections for space in selection.namespaces}
         per_pod_kinds = {CHILDREN[part.kind] for part in mesh.parts if part.kind in CHILDREN}
-        peer_namespaces = {space for selection in peers.values() for space in selection.namespaces} - namespaces
+        peer_namespaces = {
+            space for selection in peers.values() for space in selection.namespaces
+        } - namespaces
         spaces = namespaces | peer_namespaces
         installation = install.usable(
-            self._cluster, mesh.order.name, mesh.sent, mesh.namespace, spaces, per_pod_kinds, mesh.starts
+            self._cluster,
+            mesh.order.name,
+            mesh.sent,
+            mesh.namespace,
+            spaces,
+            per_pod_kinds,
+            mesh.starts,
         )
         self._daemons = installation.daemons
         listed = self._cluster.resource("v1", "Pod")
@@ -94,8 +121,14 @@ class ChaosMesh:
         nodes = self._cluster.resource("v1", "Node").list() if by_node else []
         seed = mesh.order.spec.seed
         self._matching = [selection.fitting(pods, nodes) for _, selection in selections]
-        self._found = [(p, s.taken(fitting, seed)) for (p, s), fitting in zip(selections, self._matching, strict=True)]
-        self._peers = {n: selection.taken(selection.fitting(peer_pods, nodes), seed) for n, selection in peers.items()}
+        self._found = [
+            (p, s.taken(fitting, seed))
+            for (p, s), fitting in zip(selections, self._matching, strict=True)
+        ]
+        self._peers = {
+            n: selection.taken(selection.fitting(peer_pods, nodes), seed)
+            for n, selection in peers.items()
+        }
         self._recovered = False
         chosen = {name_of(pod): pod for _, selected in self._found for pod in selected}
         self._pods = {name_of(pod): pod for pod in pods}
@@ -106,7 +139,11 @@ class ChaosMesh:
         }
         self._serving = preflight.serving(p for p in pods if preflight.workload_key(p) in hit)
         owners = {preflight.owner_of(pod) for pod in chosen.values()}
-        siblings = [pod for pod in pods if name_of(pod) in chosen or preflight.owner_of(pod) in owners - {""}]
+        siblings = [
+            pod
+            for pod in pods
+            if name_of(pod) in chosen or preflight.owner_of(pod) in owners - {""}
+        ]
         return Candidates(
             targets=tuple(preflight.pod_target(pod) for pod in chosen.values()),
             population=len(siblings),
@@ -126,21 +163,30 @@ class ChaosMesh:
 
     def _modified_peers(self) -> tuple[Target, ...]:
         """Returns the pods on the other side of a network fault that are also modified."""
-        hit = [pod for number, pods in self._peers.items() if self._found[number][0].both_sides for pod in pods]
+        hit = [
+            pod
+            for number, pods in self._peers.items()
+            if self._found[number][0].both_sides
+            for pod in pods
+        ]
         return tuple(map(preflight.pod_target, hit))
 
     def risks(self, order: ExperimentSpec, chosen: tuple[Target, ...]) -> Mapping[str, list[str]]:
         """Returns the risks: budgets and workloads whose pods stop serving, and targets on which Chaos Mesh would
         hang."""
         mesh = MeshObject.of(order)
-        silenced = {p["metadata"]["uid"] for part, pods in self._found if part.silences for p in pods}
+        silenced = {
+            p["metadata"]["uid"] for part, pods in self._found if part.silences for p in pods
+        }
         namespaces = sorted({target.namespace for target in chosen})
         listed = self._cluster.resource("policy/v1", "PodDisruptionBudget")
         budgets = [budget for space in namespaces for budget in listed.list(space)]
         pods = [p for p in self._pods.values() if p["metadata"]["namespace"] in namespaces]
         risks = preflight.pod_risks(pods, budgets, silenced)
         system = [t.namespace for t in (*chosen, *self._modified_peers()) if is_system(t.namespace)]
-        risks["system"] = [f"pods in the namespace {space} would be affected" for space in sorted(set(system))]
+        risks["system"] = [
+            f"pods in the namespace {space} would be affected" for space in sorted(set(system))
+        ]
         risks["hang"] = [
             f"{part.kind} cannot be injected into {name_of(pod)}, and then cannot be deleted: {why}"
             for number, (part, selected) in enumerate(self._found)
@@ -162,21 +208,37 @@ class ChaosMesh:
         """Whether the targeted workloads have as many ready pods as before, and no unready ones. After the recovery,
         the effect of the fault must also be gone."""
         mesh = MeshObject.of(order)
-        namespaces = {space for p in mesh.parts for space in Selection.of(p.spec, mesh.namespace).namespaces}
-        pods = [p for space in sorted(namespaces) for p in self._cluster.resource("v1", "Pod").list(space)]
+        namespaces = {
+            space for p in mesh.parts for space in Selection.of(p.spec, mesh.namespace).namespaces
+        }
+        pods = [
+            p
+            for space in sorted(namespaces)
+            for p in self._cluster.resource("v1", "Pod").list(space)
+        ]
         owners = {preflight.owner_of(pod) for _, selected in self._found for pod in selected} - {""}
-        relevant_pods = [p for p in pods if preflight.owner_of(p) in owners or name_of(p) in self._names()]
+        relevant_pods = [
+            p for p in pods if preflight.owner_of(p) in owners or name_of(p) in self._names()
+        ]
         waiting = [name_of(p) for p in relevant_pods if preflight.runs(p) and not is_ready(p)]
         terminating = [name_of(p) for p in relevant_pods if is_being_deleted(p)]
         if waiting or terminating:
             unready = f"not ready: {', '.join(waiting) or 'none'}"
             return effect_absent(f"{unready}; terminating: {', '.join(terminating) or 'none'}")
-        if fewer := preflight.lost_replicas(self._serving, preflight.serving(pods)):
+
+        fewer = preflight.lost_replicas(self._serving, preflight.serving(pods))
+        if fewer:
             return effect_absent(fewer)
         if not relevant_pods:
             return effect_unknown("the workloads have no pod")
-        ready = Observation(holds=True, seen=f"{len(relevant_pods)} pods of the workloads are ready")
-        return Observation.all_of([ready, *self._ended()]) if self._recovered else ready
+
+        ready = Observation(
+            holds=True, seen=f"{len(relevant_pods)} pods of the workloads are ready"
+        )
+        if not self._recovered:
+            return ready
+
+        return Observation.all_of([ready, *self._ended()])
 
     def _ended(self) -> Iterator[Observation]:
         """Yields, for each pod of each persistent fault, whether it is back at its baseline. A replaced pod is
@@ -186,6 +248,7 @@ class ChaosMesh:
             if len(replaced) == len(targets):
                 yield Observation(holds=True, seen="its pods have been replaced")
                 continue
+
             for name, observation in look_at_each(meter):
                 if name in replaced:
                     continue
@@ -204,12 +267,15 @@ class ChaosMesh:
         targets = {number: selected for number, (_, selected) in enumerate(self._found)}
         manifest = mesh.bounded().pinned(targets, self._peers).object
         name = nonce(mesh.order.name[:40].rstrip("-."))
-        manifest["metadata"] = {k: v for k, v in manifest["metadata"].items() if k in {"labels", "annotations"}}
+        manifest["metadata"] = {
+            k: v for k, v in manifest["metadata"].items() if k in {"labels", "annotations"}
+        }
         manifest["metadata"]["name"] = name
         self._child_kinds = mesh.starts
         entry = undo_entry(mesh, name, self._affected_pods())
         self._entry = undo.begin(self._cluster, f"{mesh.sent} {mesh.namespace}/{name}", way=entry)
-        self._made = (mesh.sent, mesh.namespace, name, "")  # the object may exist even if the response is lost
+        # The object may exist even if the response is lost.
+        self._made = (mesh.sent, mesh.namespace, name, "")
         created = self._cluster.resource(API_VERSION, mesh.sent).create(manifest, mesh.namespace)
         self._made = (mesh.sent, mesh.namespace, name, created["metadata"]["uid"])
 
@@ -218,6 +284,7 @@ class ChaosMesh:
         mesh = MeshObject.of(plan.order)
         if self._made is None or self._active_meter is None:
             return effect_unknown("nothing was created")
+
         kind, namespace, name, _ = self._made
         obj = self._cluster.resource(API_VERSION, kind).find(name, namespace)
         if obj is None:
@@ -232,9 +299,14 @@ class ChaosMesh:
                 reason = f"not injected: {status.describe(self._events(kind, namespace, name))}"
                 health = install.find(self._cluster).health
                 return effect_absent(f"{reason}; {health}" if health else reason)
+
             peers = {name_of(pod) for selected in self._peers.values() for pod in selected}
-            if unexpected := set(status.pods) - self._names() - peers:
-                return effect_absent(f"it affected {', '.join(sorted(unexpected))}, which was not selected")
+            unexpected = set(status.pods) - self._names() - peers
+            if unexpected:
+                return effect_absent(
+                    f"it affected {', '.join(sorted(unexpected))}, which was not selected"
+                )
+
         observation = self._active_meter.look()
         lost = self._replaced_target() if observation.holds is True else ""
         return effect_absent(lost) if lost else observation
@@ -243,14 +315,20 @@ class ChaosMesh:
         """Reports a target of a persistent fault that was replaced. Chaos Mesh selects pods once, so a replacement
         escapes the fault. Pods that another part of the manifest may have killed are ignored."""
         selections = list(zip(self._found, self._matching, strict=True))
-        killed = {name_of(pod) for (part, _), fitting in selections if part.one_shot for pod in fitting}
-        for pod in (pod for (part, selected), _ in selections if not part.one_shot for pod in selected):
+        killed = {
+            name_of(pod) for (part, _), fitting in selections if part.one_shot for pod in fitting
+        }
+        for pod in (
+            pod for (part, selected), _ in selections if not part.one_shot for pod in selected
+        ):
             if name_of(pod) not in killed and not self._still_exists(pod):
                 return f"{name_of(pod)} was replaced, and the fault does not affect its replacement"
         return ""
 
     def _still_exists(self, pod: Object) -> bool:
-        now = self._cluster.resource("v1", "Pod").find(pod["metadata"]["name"], pod["metadata"]["namespace"])
+        now = self._cluster.resource("v1", "Pod").find(
+            pod["metadata"]["name"], pod["metadata"]["namespace"]
+        )
         return now is not None and now["metadata"]["uid"] == pod["metadata"]["uid"]
 
     def lasts(self, plan: Plan) -> bool:
@@ -262,17 +340,22 @@ class ChaosMesh:
         """Deletes the object, and escalates if that does not end the fault. Returns the steps. Idempotent."""
         if self._made is None:
             return ""
+
         steps = RecoverySteps(self._on_step)
         idle = partial(controller_lease.release_stale_lease, self._cluster)
         leads = partial(controller_lease.leading_since, self._cluster)
         pods = tuple(self._affected_pods())
-        recovery = ForcedRecovery(self._cluster.client, *self._made, steps, idle, pods, leads, self._child_kinds)
+        recovery = ForcedRecovery(
+            self._cluster.client, *self._made, steps, idle, pods, leads, self._child_kinds
+        )
         try:
             recovery.force_recovery()
         finally:
             self.rungs += steps.done
+
         undo.end(self._cluster, self._entry)
-        self._made, self._recovered = None, True
+        self._made = None
+        self._recovered = True
         return "; ".join(map(str, steps.done))
 
     def pause(self, timeout: float = 60.0) -> None:
@@ -281,7 +364,11 @@ class ChaosMesh:
         Raises `Inconclusive` if nothing is injected, or `WaitTimeout` if the effect remains after ``timeout`` seconds.
         """
         self._annotate("true")
-        await_observation(lambda: Observation.all_of([*self._ended()]), "the fault is no longer in effect", timeout)
+        await_observation(
+            lambda: Observation.all_of([*self._ended()]),
+            "the fault is no longer in effect",
+            timeout,
+        )
 
     def resume(self, timeout: float = 60.0) -> None:
         """Resumes a paused fault and waits for its effect. Raises as `pause` does."""
@@ -301,38 +388,60 @@ class ChaosMesh:
         custom = self._meter
         if custom is None and mesh.measure is not None:
             # A killed pod cannot run the command.
-            hit = [pod for part, selected in self._found if part.kind != "PodChaos" for pod in selected]
+            hit = [
+                pod for part, selected in self._found if part.kind != "PodChaos" for pod in selected
+            ]
             custom = effects.custom_meter(self._cluster, mesh.measure, hit)
+
         if custom is not None:
-            affected = [pod for part, selected in self._found if not part.one_shot for pod in selected]
+            affected = [
+                pod for part, selected in self._found if not part.one_shot for pod in selected
+            ]
             self._lasting = [(custom, affected)] if affected else []
-            return self._sequential([custom] * len(self._found)) if mesh.kind in HOSTS else custom
+            if mesh.kind not in HOSTS:
+                return custom
+            return self._sequential([custom] * len(self._found))
+
         meters = effects.meters_of(self._cluster, self._found, self._matching, self._peers)
         self._lasting = [
             (meter, selected)
             for meter, (part, selected) in zip(meters, self._found, strict=True)
             if selected and not part.one_shot
         ]
-        return self._sequential(meters) if mesh.kind in HOSTS else Together(meters)
+        if mesh.kind in HOSTS:
+            return self._sequential(meters)
+        return Together(meters)
 
     def _sequential(self, meters: Sequence[Meter]) -> Meter:
         """Requires each effect once, while its own experiment is injected. An unrelated failure must not count."""
         pairs = zip(meters, self._found, strict=True)
-        return SequentialMeter([Gated(meter, partial(self._unstarted, part)) for meter, (part, _) in pairs])
+        return SequentialMeter(
+            [Gated(meter, partial(self._unstarted, part)) for meter, (part, _) in pairs]
+        )
 
     def _unstarted(self, part: Part) -> str:
         """Explains why this part is not injected, and so cannot cause the current state. Empty if it is injected."""
         if self._made is None:
             return "nothing was created"
+
         kind, namespace, name, _ = self._made
         reason = f"{part.host} {name} has not started its {part.title}"
-        longer_names = tuple(f"{other.name}-" for other, _ in self._found if other.name.startswith(f"{part.name}-"))
-        for child_kind, meta in started(self._cluster.client, kind, namespace, name, self._child_kinds):
+        longer_names = tuple(
+            f"{other.name}-" for other, _ in self._found if other.name.startswith(f"{part.name}-")
+        )
+        for child_kind, meta in started(
+            self._cluster.client, kind, namespace, name, self._child_kinds
+        ):
             child_name = str(meta["name"])  # starts with the name of its template
-            is_of_part = child_name.startswith(f"{part.name}-") and not child_name.startswith(longer_names)
+            is_of_part = child_name.startswith(f"{part.name}-") and not child_name.startswith(
+                longer_names
+            )
             if child_kind != part.kind or (part.name and not is_of_part):
                 continue
-            status = Status.of(self._cluster.resource(API_VERSION, child_kind).find(meta["name"], namespace) or {})
+
+            status = Status.of(
+                self._cluster.resource(API_VERSION, child_kind).find(meta["name"], namespace) or {}
+            )
             if status.ever_injected if part.one_shot else status.injected:
                 return ""
             reason = f"{child_kind} {meta['name']} is not injected: {status.describe()}"
@@ -344,7 +453,9 @@ class ChaosMesh:
     def _affected_pods(self) -> set[str]:
         """Returns the pods that may keep leftovers, including modified pods on the other side of a network fault."""
         peer_names = {f"{target.namespace}/{target.name}" for target in self._modified_peers()}
-        return peer_names | {name_of(pod) for part, selected in self._found if not part.one_shot for pod in selected}
+        return peer_names | {
+            name_of(pod) for part, selected in self._found if not part.one_shot for pod in selected
+        }
 
     def _events(self, kind: str, namespace: str, name: str) -> tuple[str, ...]:
         fields = f"involvedObject.kind={kind},involvedObject.name={name},type=Warning"
@@ -355,15 +466,26 @@ class ChaosMesh:
 
 def await_observation(observe: Callable[[], Observation], goal: str, timeout: float) -> None:
     """Waits until an observation holds. Raises `WaitTimeout` with the last one."""
-    eventually(observe, what=goal, timeout=timeout, accept=lambda o: o.holds is True, describe=lambda o: o.seen)
+    eventually(
+        observe,
+        what=goal,
+        timeout=timeout,
+        accept=lambda o: o.holds is True,
+        describe=lambda o: o.seen,
+    )
 
 
 def _hang_reason(part: Part, pod: Object, daemons: Collection[str]) -> str:
     """Explains why injecting the part into this pod would fail forever. Empty if it would not."""
     if not preflight.runs(pod):
-        return f"the pod is {str(pod.get('status', {}).get('phase', 'gone')).lower()} or terminating"
+        return (
+            f"the pod is {str(pod.get('status', {}).get('phase', 'gone')).lower()} or terminating"
+        )
     if part.kind in {"NetworkChaos", "DNSChaos", "HTTPChaos"} and pod["spec"].get("hostNetwork"):
         return "the pod uses the host network"
-    if part.action not in {"pod-kill", "pod-failure"} and pod["spec"].get("nodeName", "") not in daemons:
+    if (
+        part.action not in {"pod-kill", "pod-failure"}
+        and pod["spec"].get("nodeName", "") not in daemons
+    ):
         return f"no Chaos Mesh daemon is ready on its node {pod['spec'].get('nodeName', '')}"
     return ""

@@ -101,20 +101,36 @@ class ForcedRecovery:
 
         Raises `NotUndone` with all steps, or `TransportError` if the API server does not respond.
         """
-        escalation = (("delete", self._delete), ("touch", self._touch), ("finalizer", self._finalizer))
+        escalation = (
+            ("delete", self._delete),
+            ("touch", self._touch),
+            ("finalizer", self._finalizer),
+        )
         if not any(self._step(name, act) for name, act in escalation):
             steps = "; ".join(map(str, self.steps.done))
             remedy = "check the Chaos Mesh controller; its webhooks reject changes while it is down"
             raise NotUndone(f"{self} still exists: {steps}", remedy=remedy)
+
         if self.kind in PARENT_KINDS:
             timeout = CHILDREN_TIMEOUT * self.steps.wait
-            eventually(self._recover_children, what=f"nothing of {self} is left", timeout=timeout, interval=0.2)
-        leftovers = MeshLeftovers(self.client, self.kind, f"{self.namespace}/{self.name}", self.steps)
+            eventually(
+                self._recover_children,
+                what=f"nothing of {self} is left",
+                timeout=timeout,
+                interval=0.2,
+            )
+
+        leftovers = MeshLeftovers(
+            self.client, self.kind, f"{self.namespace}/{self.name}", self.steps
+        )
         leftovers.sweep(injected=self._was_injected, unrecovered=self._unrecovered_pods)
         leftovers.restore(self.pods)
         if self.kind not in TRACEABLE_KINDS:
             leftovers.replace(self._unrecovered_pods, "the fault was not undone in it")
-        leftovers.replace(self._unrecorded_pods(), "its controller terminated before it recorded the injection")
+
+        leftovers.replace(
+            self._unrecorded_pods(), "its controller terminated before it recorded the injection"
+        )
         return self.steps.done
 
     def __str__(self) -> str:
@@ -125,7 +141,10 @@ class ForcedRecovery:
         successor undoes only recorded faults, and records are written after all targets are handled
         (``controllers/common/records``)."""
         since = self.leads() if self._seen and self.kind not in TRACEABLE_KINDS else None
-        if since is None or datetime.fromisoformat(self._seen["metadata"]["creationTimestamp"]) >= since:
+        if (
+            since is None
+            or datetime.fromisoformat(self._seen["metadata"]["creationTimestamp"]) >= since
+        ):
             return ()
         unrecorded = Status.of(self._seen).unwritten(self.pods, since)
         return tuple(pod for pod in unrecorded if pod not in self._unrecovered_pods)
@@ -141,10 +160,13 @@ class ForcedRecovery:
             problem = f"{self} is gone, but its child experiments may still be running: {error}"
             remedy = "allow this identity to list its child experiments, then run `k8sha recover`"
             raise NotUndone(problem, remedy=remedy) from error
+
         for kind, meta in children:
             if kind != NODE:
                 child = self.client, kind, self.namespace, meta["name"], meta["uid"]
-                ForcedRecovery(*child, self.steps, self.idle, leads=self.leads, kinds=self.kinds).force_recovery()
+                ForcedRecovery(
+                    *child, self.steps, self.idle, leads=self.leads, kinds=self.kinds
+                ).force_recovery()
         return not children
 
     @property
@@ -166,16 +188,19 @@ class ForcedRecovery:
             status = self._status()
             outcome += f"; {status.describe()}" if status else ""
             deleted = status is None
+
         self.steps.add(name, began, f"{outcome}; gone" if deleted else outcome)
         return deleted
 
     def _wait_for_step(self, name: str) -> bool:
         """Whether the experiment disappears within the timeout of this step. The timeout restarts when a controller
         becomes active, because a killed controller is only noticed once its Lease is stale."""
-        spent, controller_deadline = 0.0, clock.Deadline(CONTROLLER_TIMEOUT * self.steps.wait)
+        spent = 0.0
+        controller_deadline = clock.Deadline(CONTROLLER_TIMEOUT * self.steps.wait)
         while True:
             if self._wait_for_controller() and not controller_deadline.passed:
                 spent = 0.0
+
             status = self._status()
             if status is None:
                 return True
@@ -183,8 +208,10 @@ class ForcedRecovery:
                 timeout = FAILED_INJECTION_TIMEOUTS[name]  # the controller would retry forever
             else:
                 timeout = STEP_TIMEOUTS[name] + TIMEOUT_PER_TARGET * len(status.records)
+
             if spent >= timeout:
                 return False
+
             seconds = min(POLL_INTERVAL, timeout - spent) * self.steps.wait
             if wait_at_most(lambda: self._find() is None, goal=f"{self} is gone", timeout=seconds):
                 return True
@@ -203,25 +230,39 @@ class ForcedRecovery:
 
         if not look():
             return False
+
         try:
             timeout = CONTROLLER_TIMEOUT * self.steps.wait
-            await_no_problem(look, goal="a Chaos Mesh controller is active", timeout=timeout, interval=0.5)
+            await_no_problem(
+                look, goal="a Chaos Mesh controller is active", timeout=timeout, interval=0.5
+            )
         except WaitTimeout as error:
             problem = f"{self} cannot be undone: {error}"
-            raise NotUndone(problem, remedy="restore the Chaos Mesh controller, then run `k8sha recover`") from error
+            raise NotUndone(
+                problem, remedy="restore the Chaos Mesh controller, then run `k8sha recover`"
+            ) from error
         return True
 
     def _delete(self) -> str:
         experiment = self._find()
         if experiment is None:
             return "it did not exist"
+
         self._seen = experiment
         selected = ((experiment.get("spec") or {}).get("selector") or {}).get("pods") or {}
-        self.pods = tuple({*self.pods, *(f"{space}/{name}" for space, names in selected.items() for name in names)})
+        self.pods = tuple(
+            {
+                *self.pods,
+                *(f"{space}/{name}" for space, names in selected.items() for name in names),
+            }
+        )
         if is_being_deleted(experiment):
             return "it was already being deleted"
+
         with suppress(Gone):
-            self.steps.change(str(self), lambda: self._resource.delete(self.name, self.namespace, uid=self.uid))
+            self.steps.change(
+                str(self), lambda: self._resource.delete(self.name, self.namespace, uid=self.uid)
+            )
         return "deleted"
 
     def _touch(self) -> str:
@@ -238,7 +279,9 @@ class ForcedRecovery:
 
     def _patched(self, patch: dict[str, Any], outcome: str) -> str:
         try:
-            self.steps.change(str(self), lambda: self._resource.patch(self.name, patch, self.namespace))
+            self.steps.change(
+                str(self), lambda: self._resource.patch(self.name, patch, self.namespace)
+            )
         except Gone:
             return "it was already deleted"
         return outcome
@@ -256,15 +299,20 @@ def started(
         with suppress(NotEvaluated):  # this kind is not installed
             items = client.resource(API_VERSION, child_kind).list(namespace)
             listed += [(child_kind, item["metadata"]) for item in items]
+
     while True:
         children = [
             (child_kind, meta)
             for child_kind, meta in listed
             if meta["uid"] not in descendants
-            and any((ref.get("kind"), ref.get("name")) in owners for ref in meta.get("ownerReferences") or [])
+            and any(
+                (ref.get("kind"), ref.get("name")) in owners
+                for ref in meta.get("ownerReferences") or []
+            )
         ]
         if not children:
             return list(descendants.values())
+
         owners |= {(child_kind, meta["name"]) for child_kind, meta in children}
         descendants |= {meta["uid"]: (child_kind, meta) for child_kind, meta in children}
 
@@ -283,13 +331,19 @@ def take_back(cluster: Cluster, undo_spec: Mapping[str, Any]) -> str:
         cluster.client.resource(API_VERSION, reference[0])
     except NotEvaluated:
         return _recover_after_uninstall(cluster.client, *reference, pods)
+
     idle = partial(controller_lease.release_stale_lease, cluster)
-    leads, kinds = partial(controller_lease.leading_since, cluster), tuple(undo_spec.get("kinds") or ())
-    recovery = ForcedRecovery(cluster.client, *reference, idle=idle, pods=pods, leads=leads, kinds=kinds)
+    leads = partial(controller_lease.leading_since, cluster)
+    kinds = tuple(undo_spec.get("kinds") or ())
+    recovery = ForcedRecovery(
+        cluster.client, *reference, idle=idle, pods=pods, leads=leads, kinds=kinds
+    )
     return "; ".join(map(str, recovery.force_recovery()))
 
 
-def _recover_after_uninstall(client: Client, kind: str, namespace: str, name: str, pods: tuple[str, ...]) -> str:
+def _recover_after_uninstall(
+    client: Client, kind: str, namespace: str, name: str, pods: tuple[str, ...]
+) -> str:
     """Recovers pods after Chaos Mesh was uninstalled during a fault. That deletes its objects, but undoes nothing in
     the pods."""
     steps = RecoverySteps()
@@ -297,4 +351,5 @@ def _recover_after_uninstall(client: Client, kind: str, namespace: str, name: st
     leftovers.restore(pods)
     if kind != "PodChaos":
         leftovers.replace(pods, "Chaos Mesh was removed before it undid the fault")
+
     return "; ".join(["its CRD was deleted, together with all its objects", *map(str, steps.done)])

@@ -14,7 +14,8 @@ if TYPE_CHECKING:
 
 LABELS = "app.kubernetes.io/name=chaos-mesh"
 COMPONENT = "app.kubernetes.io/component"
-CONTROLLER, DAEMON = "controller-manager", "chaos-daemon"
+CONTROLLER = "controller-manager"
+DAEMON = "chaos-daemon"
 VERBS = ("create", "get", "patch", "delete")
 """The verbs that are needed on a kind to inject and undo it."""
 
@@ -45,7 +46,9 @@ class Installation:
     def only(self) -> str:
         """The only namespace that may be targeted if the controller is not cluster-scoped, otherwise empty."""
         scoped = self.settings.get("CLUSTER_SCOPED", "true").lower() == "true"
-        return "" if scoped else self.settings.get("TARGET_NAMESPACE", "")
+        if scoped:
+            return ""
+        return self.settings.get("TARGET_NAMESPACE", "")
 
     @property
     def elects(self) -> bool:
@@ -63,16 +66,24 @@ class Installation:
 
 def is_installed(cluster: Cluster) -> bool:
     """Whether the cluster serves the kinds of Chaos Mesh. Its controller may be missing or unhealthy."""
-    return any(kind.kind == "PodChaos" and kind.api_version == API_VERSION for kind in cluster.kinds)
+    return any(
+        kind.kind == "PodChaos" and kind.api_version == API_VERSION for kind in cluster.kinds
+    )
 
 
 def find(cluster: Cluster) -> Installation:
     """Reads the installation. Raises `NotEvaluated` if Chaos Mesh is not installed, `ApiError` or `TransportError`."""
     if not is_installed(cluster):
-        raise NotEvaluated(f"cluster {cluster.name} has no Chaos Mesh: it does not serve {API_VERSION} PodChaos")
-    deployments = cluster.resource("apps/v1", "Deployment").list(labels=f"{LABELS},{COMPONENT}={CONTROLLER}")
+        raise NotEvaluated(
+            f"cluster {cluster.name} has no Chaos Mesh: it does not serve {API_VERSION} PodChaos"
+        )
+
+    deployments = cluster.resource("apps/v1", "Deployment").list(
+        labels=f"{LABELS},{COMPONENT}={CONTROLLER}"
+    )
     if not deployments:
         raise NotEvaluated(f"cluster {cluster.name} has the Chaos Mesh CRDs but no controller")
+
     controller = deployments[0]
     namespace = controller["metadata"]["namespace"]
     daemons = cluster.resource("v1", "Pod").list(namespace, labels=f"{LABELS},{COMPONENT}={DAEMON}")
@@ -82,24 +93,40 @@ def find(cluster: Cluster) -> Installation:
         wanted=int(controller.get("spec", {}).get("replicas", 1)),
         ready=int(controller.get("status", {}).get("readyReplicas") or 0),
         daemons=frozenset(p["spec"].get("nodeName", "") for p in daemons if is_ready(p)),
-        settings={str(v["name"]): str(v.get("value", "")) for c in containers for v in c.get("env") or []},
+        settings={
+            str(v["name"]): str(v.get("value", "")) for c in containers for v in c.get("env") or []
+        },
     )
 
 
 def controllers(cluster: Cluster, namespace: str) -> list[dict[str, Any]]:
-    return cluster.resource("v1", "Pod").list(namespace, labels=f"{LABELS},{COMPONENT}={CONTROLLER}")
+    return cluster.resource("v1", "Pod").list(
+        namespace, labels=f"{LABELS},{COMPONENT}={CONTROLLER}"
+    )
 
 
 def rights(
-    kind: str, namespace: str, spaces: Collection[str], swept: Collection[str] = (), started: Collection[str] = ()
+    kind: str,
+    namespace: str,
+    spaces: Collection[str],
+    swept: Collection[str] = (),
+    started: Collection[str] = (),
 ) -> list[tuple[str, str, str]]:
     """Returns the verb, resource and namespace (empty for all) of each required permission. See `usable` for the
     arguments."""
     needed = [(verb, plural(kind), namespace) for verb in VERBS]
     # The webhook `/validate-auth` checks these for the requesting user, with the lowercase kind as the resource.
-    needed += [(verb, kind.lower(), space) for space in sorted(spaces) for verb in ("create", "update")]
-    needed += [(verb, plural(child_kind), namespace) for child_kind in sorted(started) for verb in CHILD_VERBS]
-    return needed + [(verb, plural(child_kind), "") for child_kind in sorted(swept) for verb in ("list", "patch")]
+    needed += [
+        (verb, kind.lower(), space) for space in sorted(spaces) for verb in ("create", "update")
+    ]
+    needed += [
+        (verb, plural(child_kind), namespace)
+        for child_kind in sorted(started)
+        for verb in CHILD_VERBS
+    ]
+    return needed + [
+        (verb, plural(child_kind), "") for child_kind in sorted(swept) for verb in ("list", "patch")
+    ]
 
 
 def usable(
@@ -123,11 +150,20 @@ def usable(
     if installation.only and set(spaces) - {installation.only}:
         problem = f"{name} would not be injected: this Chaos Mesh is restricted to the namespace {installation.only}"
         raise Inconclusive(problem, value=", ".join(sorted(spaces)))
-    if closed := [space for space in sorted(spaces) if installation.filters and not _is_open(cluster, space)]:
+
+    closed = [
+        space for space in sorted(spaces) if installation.filters and not _is_open(cluster, space)
+    ]
+    if closed:
         problem = f"{name} would not be injected: the controller filters namespaces, and some are not enabled for it"
-        raise Inconclusive(problem, value=", ".join(closed), remedy=f"annotate the namespace with {ALLOWED}=enabled")
+        raise Inconclusive(
+            problem,
+            value=", ".join(closed),
+            remedy=f"annotate the namespace with {ALLOWED}=enabled",
+        )
     if _may(cluster, "*", "*", ""):
         return installation  # usually an administrator: one request instead of a dozen
+
     refused = [
         f"{verb} {resource} in {space or 'all namespaces'}"
         for verb, resource, space in rights(kind, namespace, spaces, swept, started)
@@ -140,11 +176,24 @@ def usable(
 
 
 def _is_open(cluster: Cluster, namespace: str) -> bool:
-    return annotations_of(cluster.resource("v1", "Namespace").get(namespace)).get(ALLOWED) == "enabled"
+    return (
+        annotations_of(cluster.resource("v1", "Namespace").get(namespace)).get(ALLOWED) == "enabled"
+    )
 
 
 def _may(cluster: Cluster, verb: str, resource: str, namespace: str) -> bool:
-    spec = {"resourceAttributes": {"verb": verb, "group": GROUP, "resource": resource, "namespace": namespace}}
-    body = {"apiVersion": "authorization.k8s.io/v1", "kind": "SelfSubjectAccessReview", "spec": spec}
+    spec = {
+        "resourceAttributes": {
+            "verb": verb,
+            "group": GROUP,
+            "resource": resource,
+            "namespace": namespace,
+        }
+    }
+    body = {
+        "apiVersion": "authorization.k8s.io/v1",
+        "kind": "SelfSubjectAccessReview",
+        "spec": spec,
+    }
     path = "/apis/authorization.k8s.io/v1/selfsubjectaccessreviews"
     return bool(cluster.client.request("POST", path, body=body)["status"].get("allowed"))

@@ -62,6 +62,7 @@ class MeshLeftovers:
         child = CHILDREN.get(self.kind)
         if child is None:
             return
+
         began = self.steps.now
         try:
             resource = self.client.resource(API_VERSION, child)
@@ -74,10 +75,12 @@ class MeshLeftovers:
                 f"{self.kind} {self.source} is gone, but its leftovers are unknown: {child} cannot be listed: {error}",
                 remedy="allow this identity to list and patch them, then run `k8sha recover`",
             ) from error
+
         swept = [item for item in items if self._strip(resource, item)]
         if swept:
             names = ", ".join(f"{child} {_key(child_object['metadata'])}" for child_object in swept)
             self.steps.add("sweep", began, f"removed from {names}")
+
         # No daemon has ever reconciled an object without this status field.
         awaited = [
             child_object["metadata"]
@@ -93,13 +96,16 @@ class MeshLeftovers:
         between changing an image and recording it does not restore it (``controllers/chaosimpl/podchaos``)."""
         if self.kind != "PodChaos":
             return
+
         listed = self.client.resource("v1", "Pod")
         for key in pods:
             namespace, _, name = key.partition("/")
-            began, pod = self.steps.now, listed.find(name, namespace)
+            began = self.steps.now
+            pod = listed.find(name, namespace)
             patch = _original_images_patch(pod, self.source.partition("/")[2]) if pod else None
             if patch is None:
                 continue
+
             with suppress(Gone):
                 act = partial(listed.patch, name, patch, namespace, content_type=STRATEGIC)
                 self.steps.change(f"Pod {key}", act)
@@ -113,6 +119,7 @@ class MeshLeftovers:
                 self._replace(pod, why)
             except NotUndone as error:
                 failures.append(str(error))
+
         if failures:
             raise NotUndone("; ".join(failures))
 
@@ -121,11 +128,17 @@ class MeshLeftovers:
         remaining = {}
         for name, entries in (item.get("spec") or {}).items():
             if isinstance(entries, list):
-                kept = [e for e in entries if not (isinstance(e, dict) and e.get("source") == self.source)]
+                kept = [
+                    e
+                    for e in entries
+                    if not (isinstance(e, dict) and e.get("source") == self.source)
+                ]
                 if len(kept) != len(entries):
                     remaining[name] = kept
+
         if not remaining:
             return False
+
         meta = item["metadata"]
         patch = partial(resource.patch, meta["name"], {"spec": remaining}, meta["namespace"])
         with suppress(Gone):
@@ -140,7 +153,9 @@ class MeshLeftovers:
 
         def look() -> bool:
             nonlocal pending
-            pending = {_key(meta): why for meta in swept if (why := self._pending_reason(resource, meta))}
+            pending = {
+                _key(meta): why for meta in swept if (why := self._pending_reason(resource, meta))
+            }
             return not pending
 
         goal = f"the daemons reconcile their {resource.kind.kind}"
@@ -151,22 +166,31 @@ class MeshLeftovers:
         """Explains why a daemon has not reconciled its object. Empty if it has, or if the pod is gone or uses the host
         network."""
         item = resource.find(meta["name"], meta["namespace"])
-        if item is None or self.client.resource("v1", "Pod").find(meta["name"], meta["namespace"]) is None:
+        if (
+            item is None
+            or self.client.resource("v1", "Pod").find(meta["name"], meta["namespace"]) is None
+        ):
             return ""
+
         status = item.get("status") or {}
         failed = str(status.get("failedMessage") or "")
-        if int(status.get("observedGeneration") or 0) < int(item["metadata"].get("generation") or 0):
+        if int(status.get("observedGeneration") or 0) < int(
+            item["metadata"].get("generation") or 0
+        ):
             return "it has not reconciled the object yet"
+
         return "" if "hostNetwork" in failed else failed
 
     def _replace(self, key: str, why: str) -> None:
         """Removes a pod that its controller will recreate. A serving pod is evicted, which respects its budget. Any
         other pod is deleted, because no budget counts it as healthy."""
-        began, pods = self.steps.now, self.client.resource("v1", "Pod")
+        began = self.steps.now
+        pods = self.client.resource("v1", "Pod")
         namespace, _, name = key.partition("/")
         pod = pods.find(name, namespace)
         if pod is None:
             return
+
         uid = pod["metadata"]["uid"]
         if not controller(pod):
             raise self._not_replaced(key, f"{why}; no controller would recreate it")
@@ -180,6 +204,7 @@ class MeshLeftovers:
             if not is_serving(now):
                 pods.delete(name, namespace, uid=uid)
                 return "deleted"
+
             try:
                 evict(self.client, name, namespace, uid=uid)
             except ApiError as error:
@@ -189,13 +214,18 @@ class MeshLeftovers:
             return "evicted"
 
         try:
-            await_no_problem(look, goal=f"the pod {key} is gone", timeout=REPLACEMENT_TIMEOUT * self.steps.wait)
+            await_no_problem(
+                look, goal=f"the pod {key} is gone", timeout=REPLACEMENT_TIMEOUT * self.steps.wait
+            )
         except WaitTimeout as error:
             raise self._not_replaced(key, f"{why}; {error.last}") from error
+
         self.steps.add("replace", began, f"Pod {key} was replaced: {why}")
 
     def _not_replaced(self, key: str, why: str) -> NotUndone:
-        problem = f"{self.kind} {self.source} is gone, but the pod {key} may still be affected: {why}"
+        problem = (
+            f"{self.kind} {self.source} is gone, but the pod {key} may still be affected: {why}"
+        )
         return NotUndone(problem, remedy=f"delete the pod {key}")
 
 
@@ -207,7 +237,9 @@ def _original_images_patch(pod: Object, name: str) -> Object | None:
     """Returns the patch that restores a pod's original images, or None if none was replaced. They are stored in
     annotations (``pkg/annotation``), keyed by experiment and container, or by container alone if that key is too
     long."""
-    annotations, containers, keys = pod["metadata"].get("annotations") or {}, {}, []
+    annotations = pod["metadata"].get("annotations") or {}
+    containers = {}
+    keys = []
     for field, container_type in (("containers", "normal"), ("initContainers", "init")):
         original = []
         for container in pod["spec"].get(field) or []:
@@ -217,6 +249,11 @@ def _original_images_patch(pod: Object, name: str) -> Object | None:
             if key in annotations:
                 keys.append(key)
                 original.append({"name": container["name"], "image": annotations[key]})
+
         if original:
             containers[field] = original
-    return {"metadata": {"annotations": dict.fromkeys(keys)}, "spec": containers} if keys else None
+
+    if not keys:
+        return None
+
+    return {"metadata": {"annotations": dict.fromkeys(keys)}, "spec": containers}

@@ -49,17 +49,25 @@ class MeshObject:
         """Raises `UsageError` if the spec has no Chaos Mesh manifest, or one that cannot be run."""
         block = order.spec.manifest
         if block is None or block.object.get("apiVersion") != API_VERSION:
-            raise UsageError(f"{order.name} contains no object of {API_VERSION}", value=order.spec.block)
+            raise UsageError(
+                f"{order.name} contains no object of {API_VERSION}", value=order.spec.block
+            )
+
         manifest, once = _object_to_run(order, block.object)
         unsupported = [part.kind for part in parts(manifest) if part.kind not in POD_KINDS]
         if unsupported or not parts(manifest):
             kinds = ", ".join(unsupported) or str(manifest.get("kind"))
             problem = f"{order.name}: {kinds} acts on no pod, so its effect cannot be verified"
             raise UsageError(problem, allowed=POD_KINDS)
+
         if block.count is not None or block.percent is not None:
             problem = f"{order.name}: the manifest sets the number of targets, so count and percent would be ignored"
-            raise UsageError(problem, remedy="write mode: fixed or fixed-percent, and value, in the manifest")
-        if remote := [part.kind for part in parts(manifest) if part.spec.get("remoteCluster")]:
+            raise UsageError(
+                problem, remedy="write mode: fixed or fixed-percent, and value, in the manifest"
+            )
+
+        remote = [part.kind for part in parts(manifest) if part.spec.get("remoteCluster")]
+        if remote:
             problem = f"{order.name}: its {remote[0]} acts on another cluster (remoteCluster), which is not observed"
             raise UsageError(problem, remedy="run it on that cluster")
         return cls(order, manifest, once)
@@ -84,12 +92,16 @@ class MeshObject:
     @property
     def measure(self) -> Measure | None:
         """The user's command for verifying the effect, if there is one."""
-        return self.order.spec.manifest.measure if self.order.spec.manifest else None
+        if not self.order.spec.manifest:
+            return None
+        return self.order.spec.manifest.measure
 
     @property
     def starts(self) -> tuple[str, ...]:
         """The kinds of the child objects that it may create."""
-        return tuple(sorted({"Schedule", NODE, *(part.kind for part in self.parts)})) if self.kind in HOSTS else ()
+        if self.kind not in HOSTS:
+            return ()
+        return tuple(sorted({"Schedule", NODE, *(part.kind for part in self.parts)}))
 
     @property
     def lasts(self) -> bool:
@@ -112,10 +124,13 @@ class MeshObject:
                 f"has started, but the hold time is {text_of(spec.hold)}",
                 remedy="give its templates longer deadlines",
             )
+
         for part in self.parts:
             text = part.spec.get("duration")
             if part.one_shot or part.host == "Workflow":
-                continue  # a Workflow rejects durations; the deadline of its entry template ends all child faults
+                # A Workflow rejects durations; the deadline of its entry template ends all child faults.
+                continue
+
             if text is None and part.host:
                 raise UsageError(
                     f"{self.order.name}: the {part.kind} of its {part.host} has no duration, so it would last forever",
@@ -123,16 +138,21 @@ class MeshObject:
                 )
             if text is None:
                 continue
+
             length = units.duration(str(text))
             if length is None or length <= 0:
-                problem = f"{self.order.name}: the duration is invalid, so the fault would never end"
+                problem = (
+                    f"{self.order.name}: the duration is invalid, so the fault would never end"
+                )
                 raise UsageError(problem, value=text, remedy="write 90s")
+
             if not part.host and length / units.SECOND < spec.hold:
                 raise UsageError(
                     f"{self.order.name}: Chaos Mesh would end the fault before the hold of {spec.hold:g} s is over",
                     value=text,
                     remedy=f"write a duration of at least {spec.hold + MARGIN:g}s",
                 )
+
         changed = copy.deepcopy(self.object)
         min_seconds = max(1, round(spec.hold + spec.prove_within + MARGIN))
         min_duration = f"{min_seconds}s"
@@ -140,17 +160,27 @@ class MeshObject:
             duration = units.duration(str(part.spec.get("duration"))) or 0
             if not part.host and not part.one_shot and duration < min_seconds * units.SECOND:
                 part.spec["duration"] = min_duration
+
         if self.kind == "Schedule":
-            only = {"name": ONLY, "templateType": "Schedule", "deadline": min_duration, "schedule": changed["spec"]}
+            only = {
+                "name": ONLY,
+                "templateType": "Schedule",
+                "deadline": min_duration,
+                "schedule": changed["spec"],
+            }
             changed |= {"kind": "Workflow", "spec": {"entry": ONLY, "templates": [only]}}
         elif self.kind == "Workflow":
             for template in templates(changed["spec"]):
-                if template.get("name") == changed["spec"].get("entry") and not template.get("deadline"):
+                if template.get("name") == changed["spec"].get("entry") and not template.get(
+                    "deadline"
+                ):
                     template["deadline"] = min_duration
         return replace(self, object=changed)
 
     def pinned(
-        self, targets: Mapping[int, list[dict[str, Any]]], far: Mapping[int, list[dict[str, Any]]] | None = None
+        self,
+        targets: Mapping[int, list[dict[str, Any]]],
+        far: Mapping[int, list[dict[str, Any]]] | None = None,
     ) -> MeshObject:
         """Returns a copy whose selectors list pods by name. ``targets`` and ``far`` have the targets and the other side
         of each part, by index."""
@@ -163,25 +193,37 @@ class MeshObject:
         return replace(self, object=changed)
 
 
-def _object_to_run(experiment: ExperimentSpec, manifest: dict[str, Any]) -> tuple[dict[str, Any], str]:
+def _object_to_run(
+    experiment: ExperimentSpec, manifest: dict[str, Any]
+) -> tuple[dict[str, Any], str]:
     """Returns the object to run, and the reason if that is only part of the manifest."""
     inner = started_object(manifest) if manifest.get("kind") == "Schedule" else None
     text = manifest["spec"].get("schedule") if inner is not None else None
     if inner is None or not isinstance(text, str):
         return manifest, ""
+
     try:
         interval = cron.parse(text).interval / units.SECOND
     except cron.CronError as error:
-        raise UsageError(f"{experiment.name}: cannot parse its schedule: {error}", value=text) from error
+        raise UsageError(
+            f"{experiment.name}: cannot parse its schedule: {error}", value=text
+        ) from error
+
     if inner["kind"] != "Workflow" and interval <= experiment.spec.prove_within:
         return manifest, ""
-    return inner, f"the Schedule fires every {text_of(interval)}; its experiment is run once, immediately"
+
+    return (
+        inner,
+        f"the Schedule fires every {text_of(interval)}; its experiment is run once, immediately",
+    )
 
 
 def _pin_selector(holder: dict[str, Any], pods: list[dict[str, Any]], namespace: str) -> None:
     """Makes a selector match exactly these pods. For an empty list it names the object's ``namespace``, because Chaos
     Mesh would otherwise select every pod."""
-    names = grouped((pod["metadata"]["namespace"], pod["metadata"]["name"]) for pod in pods) or {namespace: []}
+    names = grouped((pod["metadata"]["namespace"], pod["metadata"]["name"]) for pod in pods) or {
+        namespace: []
+    }
     holder["selector"] = {"namespaces": sorted(names), "pods": names}
     holder["mode"] = "all"
     holder.pop("value", None)

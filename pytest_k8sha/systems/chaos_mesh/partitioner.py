@@ -28,9 +28,16 @@ def external_targets(addresses: Sequence[Address], service_ips: Collection[str])
     port pass. The API server's ``service_ips`` have no other use, and are blocked entirely.
     """
     if not addresses:
-        raise Inconclusive("the other side of the partition has no address")  # Chaos Mesh would drop all traffic
-    if ipv6 := [address.ip for address in addresses if ip_address(address.ip).version == 6]:
-        raise Inconclusive("Chaos Mesh cannot block IPv6 addresses, so the partition would be incomplete", value=ipv6)
+        # Chaos Mesh would drop all traffic.
+        raise Inconclusive("the other side of the partition has no address")
+
+    ipv6 = [address.ip for address in addresses if ip_address(address.ip).version == 6]
+    if ipv6:
+        raise Inconclusive(
+            "Chaos Mesh cannot block IPv6 addresses, so the partition would be incomplete",
+            value=ipv6,
+        )
+
     return sorted({str(a) if a.only_port and a.ip not in service_ips else a.ip for a in addresses})
 
 
@@ -47,8 +54,15 @@ class MeshPartitioner:
     def partition(self, pod: Object, addresses: Sequence[Address]) -> None:
         service = self._cluster.resource("v1", "Service").get("kubernetes", "default")
         targets = external_targets(addresses, service["spec"]["clusterIPs"])
-        spec = {"action": "partition", "direction": "both", "externalTargets": targets, "duration": MAX_DURATION}
-        fault = self._faults[pod["metadata"]["uid"]] = SingleFault(self._cluster, pod, "NetworkChaos", spec)
+        spec = {
+            "action": "partition",
+            "direction": "both",
+            "externalTargets": targets,
+            "duration": MAX_DURATION,
+        }
+        fault = self._faults[pod["metadata"]["uid"]] = SingleFault(
+            self._cluster, pod, "NetworkChaos", spec
+        )
         fault.inject()
 
     def reaches(self, pod: Object, addresses: Sequence[Address]) -> list[Address]:
@@ -63,7 +77,9 @@ class MeshPartitioner:
             except Inconclusive as error:
                 if uid not in self._verified:
                     raise
-                return [] if self._is_stopped(pod) and self._faults[uid].status().holds else error
+                if self._is_stopped(pod) and self._faults[uid].status().holds:
+                    return []
+                return error
 
         try:
             reached = eventually(
@@ -75,6 +91,7 @@ class MeshPartitioner:
             )
         except WaitTimeout as error:
             raise Inconclusive(error.last) from error
+
         assert isinstance(reached, list)  # noqa: S101 - nothing else is accepted
         if uid in self._faults and not reached:
             self._verified.add(uid)
@@ -90,5 +107,10 @@ class MeshPartitioner:
             del self._faults[uid]
 
     def _is_stopped(self, pod: Object) -> bool:
-        current = self._cluster.resource("v1", "Pod").get(pod["metadata"]["name"], pod["metadata"]["namespace"])
-        return any("running" not in status["state"] for status in current["status"].get("containerStatuses") or [])
+        current = self._cluster.resource("v1", "Pod").get(
+            pod["metadata"]["name"], pod["metadata"]["namespace"]
+        )
+        return any(
+            "running" not in status["state"]
+            for status in current["status"].get("containerStatuses") or []
+        )

@@ -83,4 +83,6 @@ class RecoverySteps:
             )
         except WaitTimeout as error:
             problem = f"{subject} cannot be changed: {error}"
-            raise NotUndone(problem, remedy="restore the Chaos Mesh controller, then run `k8sha recover`") from error
+            raise NotUndone(
+                problem, remedy="restore the Chaos Mesh controller, then run `k8sha recover`"
+            ) from error

@@ -35,7 +35,13 @@ class Selection:
         """Reads ``selector``, ``mode`` and ``value`` from a spec, or from the ``target`` of a NetworkChaos."""
         selector = holder.get("selector") or {}
         unknown = tuple(sorted(set(selector) - KNOWN))
-        return cls(selector, str(holder.get("mode", "")), str(holder.get("value") or ""), namespace, unknown)
+        return cls(
+            selector,
+            str(holder.get("mode", "")),
+            str(holder.get("value") or ""),
+            namespace,
+            unknown,
+        )
 
     @property
     def namespaces(self) -> tuple[str, ...]:
@@ -52,14 +58,21 @@ class Selection:
     def fitting(self, pods: Iterable[Object], nodes: Iterable[Object] = ()) -> list[Object]:
         """Returns the matching pods, before the mode is applied. As in Chaos Mesh, this includes terminated pods,
         although nothing can be injected into them."""
-        if names := self.selector.get("pods"):  # overrides every other filter
-            return [p for p in pods if p["metadata"]["name"] in (names.get(p["metadata"].get("namespace", "")) or ())]
+        names = self.selector.get("pods")
+        if names:  # overrides every other filter
+            return [
+                p
+                for p in pods
+                if p["metadata"]["name"] in (names.get(p["metadata"].get("namespace", "")) or ())
+            ]
         node_names = self._nodes(nodes)
         return [pod for pod in pods if self._matches(pod, node_names)]
 
     def taken(self, fitting: Sequence[Object], seed: int) -> list[Object]:
         """Returns the pods that the mode picks. The same seed and input give the same result."""
-        ordered = sorted(fitting, key=lambda p: (p["metadata"].get("namespace", ""), p["metadata"]["name"]))
+        ordered = sorted(
+            fitting, key=lambda p: (p["metadata"].get("namespace", ""), p["metadata"]["name"])
+        )
         rng = random.Random(seed)  # noqa: S311 - repeatable, not secret
         chosen = rng.sample(ordered, self._count(len(ordered), rng))
         return sorted(chosen, key=ordered.index)
@@ -82,22 +95,34 @@ class Selection:
     def _nodes(self, nodes: Iterable[Object]) -> set[str] | None:
         """Returns the names of the selected nodes, or None for all nodes. ``nodes`` and ``nodeSelectors`` are combined,
         and select no pod if they match no node (``pkg/selector/pod/node_selector.go``, since Chaos Mesh 2.2)."""
-        names, labels = self.selector.get("nodes") or [], self.selector.get("nodeSelectors") or {}
+        names = self.selector.get("nodes") or []
+        labels = self.selector.get("nodeSelectors") or {}
         if not names and not labels:
             return None
-        labelled = [n for n in nodes if selects({"matchLabels": labels}, labels_of(n))] if labels else []
+
+        labelled = (
+            [n for n in nodes if selects({"matchLabels": labels}, labels_of(n))] if labels else []
+        )
         return {*names, *(n["metadata"]["name"] for n in labelled)}
 
     def _matches(self, pod: Object, node_names: set[str] | None) -> bool:
         selector = self.selector
-        labels, expressions = selector.get("labelSelectors") or {}, selector.get("expressionSelectors") or []
+        labels = selector.get("labelSelectors") or {}
+        expressions = selector.get("expressionSelectors") or []
         return (
             pod["metadata"].get("namespace", "") in self.namespaces
             and (node_names is None or pod.get("spec", {}).get("nodeName") in node_names)
             and selects({"matchLabels": labels, "matchExpressions": expressions}, labels_of(pod))
-            and selects({"matchLabels": selector.get("annotationSelectors") or {}}, annotations_of(pod))
-            and all(_field(pod, path) == str(value) for path, value in (selector.get("fieldSelectors") or {}).items())
-            and _phase(str(pod.get("status", {}).get("phase", "")), selector.get("podPhaseSelectors") or [])
+            and selects(
+                {"matchLabels": selector.get("annotationSelectors") or {}}, annotations_of(pod)
+            )
+            and all(
+                _field(pod, path) == str(value)
+                for path, value in (selector.get("fieldSelectors") or {}).items()
+            )
+            and _phase(
+                str(pod.get("status", {}).get("phase", "")), selector.get("podPhaseSelectors") or []
+            )
         )
 
 

@@ -30,14 +30,20 @@ class SingleFault:
     """A fault of ``kind`` with this ``spec``, which has no selector. It is journalled and undone like a manifest."""
 
     def __init__(self, cluster: Cluster, pod: Object, kind: str, spec: dict[str, Any]) -> None:
-        namespace, name = pod["metadata"]["namespace"], pod["metadata"]["name"]
+        namespace = pod["metadata"]["namespace"]
+        name = pod["metadata"]["name"]
         manifest = {
             "apiVersion": API_VERSION,
             "kind": kind,
             "metadata": {"name": spec["action"], "namespace": namespace},
-            "spec": {"mode": "all", "selector": {"namespaces": [namespace], "pods": {namespace: [name]}}, **spec},
+            "spec": {
+                "mode": "all",
+                "selector": {"namespaces": [namespace], "pods": {namespace: [name]}},
+                **spec,
+            },
         }
-        self._pod, self._engine = pod, ChaosMesh(cluster, meter=_MeasuredByCaller())
+        self._pod = pod
+        self._engine = ChaosMesh(cluster, meter=_MeasuredByCaller())
         self._plan = Plan(spec_from_manifest(manifest), ())
 
     def inject(self) -> None:
@@ -47,8 +53,11 @@ class SingleFault:
         targets = self._engine.resolve(order).targets
         if [target.uid for target in targets] != [self._pod["metadata"]["uid"]]:
             raise Inconclusive(f"{problem}: the pod was deleted")
-        if obstacles := self._engine.risks(order, targets)["hang"]:
+
+        obstacles = self._engine.risks(order, targets)["hang"]
+        if obstacles:
             raise Inconclusive("; ".join(obstacles))
+
         self._engine.inject(self._plan)
         try:
             await_observation(self.status, "the fault is injected", INJECTION_TIMEOUT)

@@ -11,8 +11,10 @@ from dataclasses import dataclass
 from datetime import datetime, timedelta
 from typing import Any
 
-INJECTED, NOT_INJECTED = "Injected", "Not Injected"
-RUN, STOP = "Run", "Stop"
+INJECTED = "Injected"
+NOT_INJECTED = "Not Injected"
+RUN = "Run"
+STOP = "Stop"
 
 
 @dataclass(frozen=True)
@@ -32,11 +34,16 @@ class Record:
     @classmethod
     def of(cls, data: Mapping[str, Any]) -> Record:
         events = data.get("events") or []
-        failures = [str(event["message"]) for event in events if event.get("type") == "Failed" and event.get("message")]
+        failures = [
+            str(event["message"])
+            for event in events
+            if event.get("type") == "Failed" and event.get("message")
+        ]
         done = [
             str(event["timestamp"])
             for event in events
-            if (event.get("type"), event.get("operation")) == ("Succeeded", "Apply") and event.get("timestamp")
+            if (event.get("type"), event.get("operation")) == ("Succeeded", "Apply")
+            and event.get("timestamp")
         ]
         return cls(
             id=str(data.get("id", "")),
@@ -79,7 +86,9 @@ class Status:
     @property
     def injected(self) -> bool:
         """Whether every record was injected at least once and is currently injected."""
-        return bool(self.records) and all(r.injected >= 1 and r.phase == INJECTED for r in self.records)
+        return bool(self.records) and all(
+            r.injected >= 1 and r.phase == INJECTED for r in self.records
+        )
 
     @property
     def ever_injected(self) -> bool:
@@ -93,13 +102,19 @@ class Status:
     def unwritten(self, pods: Iterable[str], since: datetime) -> tuple[str, ...]:
         """Returns the pods (``NAMESPACE/NAME``) that have no recorded injection before ``since``."""
         second = timedelta(seconds=1)  # the resolution of the records
-        injected = {r.pod for r in self.records if r.applied and datetime.fromisoformat(r.applied) + second <= since}
+        injected = {
+            r.pod
+            for r in self.records
+            if r.applied and datetime.fromisoformat(r.applied) + second <= since
+        }
         return tuple(sorted({*pods, *self.pods} - injected))
 
     @property
     def recovered(self) -> bool:
         """Whether every record was injected and then recovered; an experiment that never began has not recovered."""
-        undone = all(r.injected >= 1 and r.recovered >= 1 and r.phase == NOT_INJECTED for r in self.records)
+        undone = all(
+            r.injected >= 1 and r.recovered >= 1 and r.phase == NOT_INJECTED for r in self.records
+        )
         return self.desired == STOP and bool(self.records) and undone
 
     @property
@@ -117,8 +132,11 @@ class Status:
         if not self.records:
             why = events[-1] if events else "the controller has not written a record"
             return f"no target was selected: {why}"
+
         done = sum(r.injected >= 1 for r in self.records)
-        failures = [f"{r.id}: {r.failures[-1]}" for r in self.records if r.failures and r.phase != INJECTED]
+        failures = [
+            f"{r.id}: {r.failures[-1]}" for r in self.records if r.failures and r.phase != INJECTED
+        ]
         failure = f"; the controller says: {failures[0]}" if failures else ""
         remaining = f" (and {len(failures) - 1} more)" if len(failures) > 1 else ""
         phases = ", ".join(sorted({r.phase for r in self.records}))

@@ -1,18 +1,38 @@
 """Support for Cilium."""
 
-from pytest_k8sha.extension import AddOn, Lazy, LintSupport, PassiveResources, ReadinessRule, ReadRule, System
+from pytest_k8sha.extension import (
+    AddOn,
+    Lazy,
+    LintSupport,
+    PassiveResources,
+    ReadinessRule,
+    ReadRule,
+    System,
+)
 
 SYSTEM = System(
     "Cilium",
     __name__,
     reads=[
-        ReadRule("cilium.io", ["ciliumclusterwidenetworkpolicies", "ciliumnetworkpolicies"], ["tenancy"]),
+        ReadRule(
+            "cilium.io", ["ciliumclusterwidenetworkpolicies", "ciliumnetworkpolicies"], ["tenancy"]
+        ),
         ReadRule("cilium.io", ["ciliumendpoints", "ciliumnodes"], ["availability"]),
-        ReadRule("cilium.io", ["ciliumloadbalancerippools", "ciliumnodes", "ciliumpodippools"], ["failover"]),
+        ReadRule(
+            "cilium.io",
+            ["ciliumloadbalancerippools", "ciliumnodes", "ciliumpodippools"],
+            ["failover"],
+        ),
     ],
     namespaces=["cilium"],
     provides=[
-        AddOn(readiness_rules=[ReadinessRule("cilium.io", ["CiliumNetworkPolicy", "CiliumClusterwideNetworkPolicy"])]),
+        AddOn(
+            readiness_rules=[
+                ReadinessRule(
+                    "cilium.io", ["CiliumNetworkPolicy", "CiliumClusterwideNetworkPolicy"]
+                )
+            ]
+        ),
         Lazy("Check", ".checks:CHECKS"),
         LintSupport(
             passive_resources=[PassiveResources(api_groups=("cilium.io",))],

@@ -11,17 +11,30 @@ from pytest_k8sha.systems.cilium.settings import CONFIG_MAP
 def _ranges(read: Reader) -> Iterator[AddressRange]:
     for config_map in read("", "ConfigMap", CONFIG_MAP) if read("cilium.io", "CiliumNode") else ():
         data = config_map.get("data") or {}
-        if data.get("ipam", "cluster-pool") == "cluster-pool" and data.get("cni-chaining-mode", "none") == "none":
+        if (
+            data.get("ipam", "cluster-pool") == "cluster-pool"
+            and data.get("cni-chaining-mode", "none") == "none"
+        ):
             for family, default in (("ipv4", "true"), ("ipv6", "false")):
                 cidrs = data.get(f"cluster-pool-{family}-cidr", "").replace(",", " ").split()
                 if data.get(f"enable-{family}", default) == "true":
-                    yield from (AddressRange("pods", cidr, f"ConfigMap {CONFIG_MAP}") for cidr in cidrs)
+                    yield from (
+                        AddressRange("pods", cidr, f"ConfigMap {CONFIG_MAP}") for cidr in cidrs
+                    )
+
     for pool in read("cilium.io", "CiliumPodIPPool"):
-        for cidr in (*(value_at(pool, "spec.ipv4.cidrs") or ()), *(value_at(pool, "spec.ipv6.cidrs") or ())):
+        for cidr in (
+            *(value_at(pool, "spec.ipv4.cidrs") or ()),
+            *(value_at(pool, "spec.ipv6.cidrs") or ()),
+        ):
             yield AddressRange("pods", cidr, f"CiliumPodIPPool {name_of(pool)}")
+
     for pool in read("cilium.io", "CiliumLoadBalancerIPPool"):
         for block in value_at(pool, "spec.blocks") or value_at(pool, "spec.cidrs") or ():
-            value = block.get("cidr") or f"{block.get('start')}-{block.get('stop') or block.get('start')}"
+            value = (
+                block.get("cidr")
+                or f"{block.get('start')}-{block.get('stop') or block.get('start')}"
+            )
             yield AddressRange("load-balancers", value, f"CiliumLoadBalancerIPPool {name_of(pool)}")
 
 

@@ -8,11 +8,22 @@ from typing import TYPE_CHECKING
 from pytest_k8sha.core import clock
 from pytest_k8sha.extension import Cause, K8shaError, NotEvaluated, ObjectRef, check
 from pytest_k8sha.rules.address_ranges import cluster_reader
-from pytest_k8sha.rules.lint.network_addons import UNUSED_POLICY, ClusterScope, container_of, judge_object
+from pytest_k8sha.rules.lint.network_addons import (
+    UNUSED_POLICY,
+    ClusterScope,
+    container_of,
+    judge_object,
+)
 from pytest_k8sha.rules.workloads.results import require
 from pytest_k8sha.suites.availability.control_sets import REDUNDANCY
 from pytest_k8sha.suites.tenancy.controls import NETWORK_SEGMENTATION
-from pytest_k8sha.systems.cilium import cluster_mesh, node_status, policy_rules, settings, workload_rules
+from pytest_k8sha.systems.cilium import (
+    cluster_mesh,
+    node_status,
+    policy_rules,
+    settings,
+    workload_rules,
+)
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.fleet import Fleet
@@ -31,7 +42,12 @@ _redundancy_check = partial(check, impact="observe", controls=REDUNDANCY, requir
     why="An agent reads its settings when it starts, so a mistake shows only at the next upgrade or on a new node.",
     remedy="Correct the setting as the finding describes.",
     causes=[
-        Cause("cilium-cannot-start", "maintenance", "{object} {keeps|keep} Cilium from starting", cluster_wide=True)
+        Cause(
+            "cilium-cannot-start",
+            "maintenance",
+            "{object} {keeps|keep} Cilium from starting",
+            cluster_wide=True,
+        )
     ],
 )
 def check_settings(cluster: Cluster, judge: Judge) -> None:
@@ -39,6 +55,7 @@ def check_settings(cluster: Cluster, judge: Judge) -> None:
     require(config_maps := settings.config_maps(scope), f"ConfigMap {settings.CONFIG_MAP}")
     for config_map in config_maps:
         judge_object(judge, config_map, scope, settings.config_map_mistakes)
+
     for kind, container, rule in (
         ("DaemonSet", settings.AGENT, workload_rules.agent_mistakes),
         ("Deployment", workload_rules.OPERATOR, workload_rules.operator_mistakes),
@@ -54,10 +71,14 @@ def check_settings(cluster: Cluster, judge: Judge) -> None:
     severity="high",
     why="The pods on such a node keep running, but new ones get no network, or no policy applies to them.",
     remedy="Read the log of the node's agent.",
-    causes=[Cause("cilium-node-unhealthy", "broken", "Cilium does not serve every pod on {object}")],
+    causes=[
+        Cause("cilium-node-unhealthy", "broken", "Cilium does not serve every pod on {object}")
+    ],
 )
 def check_nodes(cluster: Cluster, judge: Judge) -> None:
-    scope = ClusterScope(cluster, {"CiliumEndpoint", "CiliumNode", "Pod", *policy_rules.KINDS}, settings.CONFIG_MAP)
+    scope = ClusterScope(
+        cluster, {"CiliumEndpoint", "CiliumNode", "Pod", *policy_rules.KINDS}, settings.CONFIG_MAP
+    )
     nodes = dict(node_status.node_problems(scope, clock.wall()))
     require(nodes, "CiliumNode")
     pods = scope.objects("", "Pod")
@@ -67,10 +88,13 @@ def check_nodes(cluster: Cluster, judge: Judge) -> None:
         ref = ObjectRef("Node", node)
         for problem in problems:
             judge.failed(ref, seen=str(problem), remedy=problem.remedy, code=problem.code)
+
         if node not in with_pods:
             judge.skipped(ref, "it has no pods; its CiliumNode may be left from a removed node")
         elif not with_agent:
-            judge.inconclusive(ref, "no agent was found: no pod of the cluster has the label k8s-app=cilium")
+            judge.inconclusive(
+                ref, "no agent was found: no pod of the cluster has the label k8s-app=cilium"
+            )
         elif node not in with_agent:
             remedy = "check the events, the node selector and the tolerations of Cilium's DaemonSet"
             judge.failed(ref, seen="it has no agent pod", remedy=remedy, code="no-agent")
@@ -87,7 +111,13 @@ def check_nodes(cluster: Cluster, judge: Judge) -> None:
     remedy="Correct the policy as the finding describes.",
     controls=NETWORK_SEGMENTATION,
     requires=["kind:ciliumnetworkpolicies.cilium.io"],
-    causes=[Cause("cilium-policy-without-effect", "exposed", "{object} {is|are} invalid or {matches|match} nothing")],
+    causes=[
+        Cause(
+            "cilium-policy-without-effect",
+            "exposed",
+            "{object} {is|are} invalid or {matches|match} nothing",
+        )
+    ],
 )
 def check_policies(cluster: Cluster, judge: Judge) -> None:
     scope = ClusterScope(cluster, {*policy_rules.KINDS, "Pod"}, settings.CONFIG_MAP)
@@ -103,11 +133,16 @@ def check_policies(cluster: Cluster, judge: Judge) -> None:
     severity="high",
     why="Cilium ignores an annotation that it cannot use, and requests then fail with the pods of their own cluster.",
     remedy="Correct the annotation as the finding describes.",
-    causes=[Cause("cilium-mesh-not-shared", "loss", "{object} cannot fail over within the Cilium mesh")],
+    causes=[
+        Cause("cilium-mesh-not-shared", "loss", "{object} cannot fail over within the Cilium mesh")
+    ],
 )
 def check_global_services(cluster: Cluster, judge: Judge) -> None:
     scope = ClusterScope(cluster, {"Service"}, settings.CONFIG_MAP)
-    require(services := list(filter(cluster_mesh.is_annotated, scope.objects("", "Service"))), "global Service")
+    require(
+        services := list(filter(cluster_mesh.is_annotated, scope.objects("", "Service"))),
+        "global Service",
+    )
     for service in services:
         judge_object(judge, service, scope, cluster_mesh.service_mistakes)
 
@@ -123,33 +158,56 @@ def check_global_services(cluster: Cluster, judge: Judge) -> None:
     reads=["daemonsets.apps", "deployments.apps"],
 )
 def check_mesh(cluster: Cluster, fleet: Fleet, federation_plan: Plan, judge: Judge) -> None:
-    if (local := cluster_mesh.member_of(read_local := cluster_reader(cluster))) is None:
-        raise NotEvaluated(f"there is no cluster-id in {settings.CONFIG_MAP}, so the cluster is in no mesh")
-    declared = {name for net in federation_plan.networks if cluster.name in net.clusters for name in net.clusters}
-    services, unseen, is_complete = {}, set(local.peers), not fleet.broken
+    local = cluster_mesh.member_of(read_local := cluster_reader(cluster))
+    if local is None:
+        raise NotEvaluated(
+            f"there is no cluster-id in {settings.CONFIG_MAP}, so the cluster is in no mesh"
+        )
+
+    declared = {
+        name
+        for net in federation_plan.networks
+        if cluster.name in net.clusters
+        for name in net.clusters
+    }
+    services = {}
+    unseen = set(local.peers)
+    is_complete = not fleet.broken
     for name in sorted(fleet.keys() - {cluster.name}):
         try:
             read = cluster_reader(fleet[name])
-            if (other := cluster_mesh.member_of(read)) is None:
+            other = cluster_mesh.member_of(read)
+            if other is None:
                 continue
             if name in declared or other.name in local.peers or local.name in other.peers:
                 judge.add([cluster_mesh.compare_identities(local, other, name)])
-            if name in declared or other.name in local.peers:  # each direction has its own configuration
+            # Each direction has its own configuration.
+            if name in declared or other.name in local.peers:
                 hidden, unseen = cluster_mesh.local_namespaces(read), unseen - {other.name}
-                services[name] = [obj for obj in read("", "Service") if obj["metadata"]["namespace"] not in hidden]
+                services[name] = [
+                    obj for obj in read("", "Service") if obj["metadata"]["namespace"] not in hidden
+                ]
             else:
                 reason = "not known as a peer; if it is one, list both under `networks` in the federation plan"
                 judge.skipped(f"cluster {name}", reason, about=ObjectRef.for_name(name, "Cluster"))
         except K8shaError as error:
             judge.inconclusive(
-                f"cluster {name}", f"could not be read: {error}", about=ObjectRef.for_name(name, "Cluster")
+                f"cluster {name}",
+                f"could not be read: {error}",
+                about=ObjectRef.for_name(name, "Cluster"),
             )
             is_complete = False
+
     if not (services or judge.findings):
         raise NotEvaluated("no other cluster of the run has a cluster-id")
+
     judge.add(cluster_mesh.api_servers(read_local))
-    for service in filter(cluster_mesh.is_global, cluster.resource("v1", "Service").list() if services else ()):
-        judge.add([cluster_mesh.compare_service(service, services, complete=is_complete and not unseen)])
+    for service in filter(
+        cluster_mesh.is_global, cluster.resource("v1", "Service").list() if services else ()
+    ):
+        judge.add(
+            [cluster_mesh.compare_service(service, services, complete=is_complete and not unseen)]
+        )
 
 
 CHECKS = [check_settings, check_nodes, check_policies, check_global_services, check_mesh]

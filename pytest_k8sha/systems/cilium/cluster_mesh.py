@@ -24,13 +24,19 @@ if TYPE_CHECKING:
     from pytest_k8sha.extension import Object, Scope
     from pytest_k8sha.rules.address_ranges import Reader
 
-GLOBAL, SHARED, AFFINITY = (f"service.cilium.io/{name}" for name in ("global", "shared", "affinity"))
+GLOBAL, SHARED, AFFINITY = (
+    f"service.cilium.io/{name}" for name in ("global", "shared", "affinity")
+)
 ALIASES = {
     GLOBAL: "io.cilium/global-service",
     SHARED: "io.cilium/shared-service",
     AFFINITY: "io.cilium/service-affinity",
 }
-ALLOWED = {GLOBAL: ("true", "false"), SHARED: ("true", "false"), AFFINITY: ("local", "remote", "none")}
+ALLOWED = {
+    GLOBAL: ("true", "false"),
+    SHARED: ("true", "false"),
+    AFFINITY: ("local", "remote", "none"),
+}
 SYNC_SLICES = "service.cilium.io/global-sync-endpoint-slices"
 GLOBAL_NAMESPACE = "clustermesh.cilium.io/global"
 PEER_DOMAIN = ".mesh.cilium.io"
@@ -55,22 +61,35 @@ def service_mistakes(service: Object, scope: Scope) -> Iterator[Finding]:
         return
 
     def at(key: str) -> FieldPath:
-        return FieldPath(service, ("metadata", "annotations", key if key in annotations_of(service) else ALIASES[key]))
+        return FieldPath(
+            service,
+            ("metadata", "annotations", key if key in annotations_of(service) else ALIASES[key]),
+        )
 
     for key, allowed in ALLOWED.items():
-        if (value := annotation(service, key)) and value not in allowed and "$" not in value:
+        value = annotation(service, key)
+        if value and value not in allowed and "$" not in value:
             remedy = f"use one of {', '.join(allowed)}"
             message = f"{key} cannot be {redact_text(value, 'value')}"
             yield NOT_SHARED.failed("invalid-annotation", at(key), message, remedy)
-        elif key != GLOBAL and value in {"true", "local", "remote"} and not annotation(service, GLOBAL):
-            message, remedy = f"{key} is ignored, because the Service is not global", f'add {GLOBAL}: "true"'
+        elif (
+            key != GLOBAL
+            and value in {"true", "local", "remote"}
+            and not annotation(service, GLOBAL)
+        ):
+            message = f"{key} is ignored, because the Service is not global"
+            remedy = f'add {GLOBAL}: "true"'
             yield NOT_SHARED.failed("not-global", at(key), message, remedy)
+
     if not is_global(service):
         return
     if value_at(service, "spec.clusterIP") == "None" and SYNC_SLICES not in annotations_of(service):
         message = "it is headless, so its DNS name resolves only to the pods of this cluster"
-        remedy = f'enable clustermesh.enableEndpointSliceSynchronization, and add {SYNC_SLICES}: "true"'
+        remedy = (
+            f'enable clustermesh.enableEndpointSliceSynchronization, and add {SYNC_SLICES}: "true"'
+        )
         yield NOT_SHARED.failed("headless", at(GLOBAL), message, remedy, "warning")
+
     identities = [(obj.get("data") or {}).get("cluster-id", "0") for obj in config_maps(scope)]
     if identities and set(identities) <= {"", "0"}:
         message = f"it is global, but the cluster is in no mesh: {CONFIG_MAP} has no cluster-id"
@@ -95,7 +114,10 @@ def _settings(read: Reader) -> dict[str, str]:
 def local_namespaces(read: Reader) -> set[str]:
     """Returns the namespaces whose Services and pods the other clusters do not see."""
     default = _settings(read).get("clustermesh-default-global-namespace", "true")
-    values = {name_of(obj): annotations_of(obj).get(GLOBAL_NAMESPACE, default) for obj in read("", "Namespace")}
+    values = {
+        name_of(obj): annotations_of(obj).get(GLOBAL_NAMESPACE, default)
+        for obj in read("", "Namespace")
+    }
     return {name for name, value in values.items() if value.lower() != "true"}
 
 
@@ -112,45 +134,83 @@ def member_of(read: Reader) -> Member | None:
     data = _settings(read)
     if data.get("cluster-id", "0") in {"", "0"}:
         return None
-    workloads = [*read("apps", "DaemonSet", "cilium"), *read("apps", "Deployment", "clustermesh-apiserver")]
-    aliases = (alias for obj in workloads for alias in value_at(obj, "spec.template.spec.hostAliases") or ())
+
+    workloads = [
+        *read("apps", "DaemonSet", "cilium"),
+        *read("apps", "Deployment", "clustermesh-apiserver"),
+    ]
+    aliases = (
+        alias
+        for obj in workloads
+        for alias in value_at(obj, "spec.template.spec.hostAliases") or ()
+    )
     hosts = (host for alias in aliases for host in alias.get("hostnames") or ())
-    peers = frozenset(host.removesuffix(PEER_DOMAIN) for host in hosts if host.endswith(PEER_DOMAIN))
-    name, limit = data.get("cluster-name", "default"), data.get("max-connected-clusters", "255")
+    peers = frozenset(
+        host.removesuffix(PEER_DOMAIN) for host in hosts if host.endswith(PEER_DOMAIN)
+    )
+    name = data.get("cluster-name", "default")
+    limit = data.get("max-connected-clusters", "255")
     return Member(name, data["cluster-id"], limit, peers)
 
 
 def compare_identities(local: Member, other: Member, cluster: str) -> Finding:
     """``cluster`` is the name of ``other`` in the run."""
-    name, ref = f"identity, compared with cluster {cluster}", ObjectRef.for_name(cluster, "Cluster")
+    name = f"identity, compared with cluster {cluster}"
+    ref = ObjectRef.for_name(cluster, "Cluster")
     remedy = "rebuild one cluster, or change it and restart all its pods"
     if local.id == other.id:
-        return Finding.failed(name, f"both clusters have the ID {local.id}", remedy=remedy, code="same-id", about=ref)
+        return Finding.failed(
+            name, f"both clusters have the ID {local.id}", remedy=remedy, code="same-id", about=ref
+        )
+
     if local.name == other.name:
         observation = f"both clusters have the name {local.name}"
         return Finding.failed(name, observation, remedy=remedy, code="same-name", about=ref)
+
     if local.limit != other.limit:
         observation = f"max-connected-clusters is {local.limit} here and {other.limit} there, so they do not connect"
         remedy = "rebuild one cluster with the same value"
         return Finding.failed(name, observation, remedy=remedy, code="limits-differ", about=ref)
-    return Finding.passed(name, f"{local.name} has the ID {local.id}, and {other.name} has {other.id}", about=ref)
+
+    return Finding.passed(
+        name, f"{local.name} has the ID {local.id}, and {other.name} has {other.id}", about=ref
+    )
 
 
-def compare_service(service: Object, remote: Mapping[str, Sequence[Object]], *, complete: bool) -> Finding:
+def compare_service(
+    service: Object, remote: Mapping[str, Sequence[Object]], *, complete: bool
+) -> Finding:
     """``remote`` has the Services of each connected cluster, and is ``complete`` if the mesh has no other clusters."""
     name = subject(service)
-    twins = {cluster: s for cluster in remote for s in remote[cluster] if subject(s) == name and is_global(s)}
-    sharing = {cluster: twin for cluster, twin in twins.items() if annotation(twin, SHARED) != "false"}
+    twins = {
+        cluster: s
+        for cluster in remote
+        for s in remote[cluster]
+        if subject(s) == name and is_global(s)
+    }
+    sharing = {
+        cluster: twin for cluster, twin in twins.items() if annotation(twin, SHARED) != "false"
+    }
     for cluster, twin in sharing.items():
-        if missing := sorted(_port_names(service) - _port_names(twin)):
+        missing = sorted(_port_names(service) - _port_names(twin))
+        if missing:
             message = f"cluster {cluster} has no port named {', '.join(missing)}, so its pods get no requests for it"
-            return Finding.failed(service, message, remedy="give the ports the same names", code="ports-differ")
-    needs_remote = annotation(service, AFFINITY) in {"local", "remote"} or annotation(service, SHARED) == "false"
+            return Finding.failed(
+                service, message, remedy="give the ports the same names", code="ports-differ"
+            )
+
+    needs_remote = (
+        annotation(service, AFFINITY) in {"local", "remote"}
+        or annotation(service, SHARED) == "false"
+    )
     if sharing or (twins and not needs_remote):
         return Finding.passed(service, f"it is global in {', '.join(twins)} too")
     if not complete:
         return Finding.skipped(service, "no cluster of this run shares it, but the mesh has others")
-    observation = "no connected cluster shares a global Service of this name, so requests cannot move there"
+
+    observation = (
+        "no connected cluster shares a global Service of this name, so requests cannot move there"
+    )
     remedy = f'create the Service in the same namespace there, with {GLOBAL}: "true" and without {SHARED}: "false"'
     remedy += f'; if that namespace is not global, annotate it with {GLOBAL_NAMESPACE}: "true"'
     return Finding.failed(service, observation, remedy=remedy, code="not-shared")

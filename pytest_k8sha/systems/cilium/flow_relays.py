@@ -13,7 +13,8 @@ from pytest_k8sha.extension import FlowRelay, Inconclusive, name_of
 if TYPE_CHECKING:
     from pytest_k8sha.extension import Cluster, Object
 
-AGENTS, PORT = "k8s-app=cilium", 4245
+AGENTS = "k8s-app=cilium"
+PORT = 4245
 CONNECTED = ("NODE_CONNECTED", 1)
 """The state of a connected node, as its name or its number."""
 
@@ -23,6 +24,7 @@ def connected_nodes(result: Executed) -> set[str]:
     any other error."""
     if result.code and "connection refused" in result.stderr:
         return set()
+
     try:
         nodes = json.loads(result.stdout) or []
         return {node["name"].rpartition("/")[2] for node in nodes if node.get("state") in CONNECTED}
@@ -38,12 +40,25 @@ def _peers(cluster: Cluster, relay: Object) -> dict[str, bool]:
     pods = cluster.resource("v1", "Pod").list(namespace, labels=AGENTS)
     agents = {pod["spec"]["nodeName"]: name_of(pod) for pod in pods if is_serving(pod)}
     # Policies allow connections from a pod's own node by default.
-    if not (local := agents.get(relay["spec"]["nodeName"])):
+    local = agents.get(relay["spec"]["nodeName"])
+    if not local:
         raise Inconclusive(f"the node of {name_of(relay)} has no ready pod with the label {AGENTS}")
-    ports = (port for container in relay["spec"]["containers"] for port in container.get("ports") or [])
-    port, address = next((p["containerPort"] for p in ports if p.get("name") == "grpc"), PORT), relay["status"]["podIP"]
-    command = ["hubble", "list", "nodes", "--output=json", f"--server={join_host_port(address, port)}"]
-    connected = connected_nodes(execute(cluster.client, local, namespace, command, container="cilium-agent"))
+
+    ports = (
+        port for container in relay["spec"]["containers"] for port in container.get("ports") or []
+    )
+    port = next((p["containerPort"] for p in ports if p.get("name") == "grpc"), PORT)
+    address = relay["status"]["podIP"]
+    command = [
+        "hubble",
+        "list",
+        "nodes",
+        "--output=json",
+        f"--server={join_host_port(address, port)}",
+    ]
+    connected = connected_nodes(
+        execute(cluster.client, local, namespace, command, container="cilium-agent")
+    )
     return {node: node in connected for node in agents}
 
 

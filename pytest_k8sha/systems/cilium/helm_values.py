@@ -4,7 +4,16 @@ import re
 from collections.abc import Iterable, Iterator
 from dataclasses import replace
 
-from pytest_k8sha.extension import ConfigFormat, FieldPath, Finding, Object, Scope, formats_in, lint_rule, value_at
+from pytest_k8sha.extension import (
+    ConfigFormat,
+    FieldPath,
+    Finding,
+    Object,
+    Scope,
+    formats_in,
+    lint_rule,
+    value_at,
+)
 from pytest_k8sha.rules.lint.network_addons import (
     NO_EFFECT,
     NOT_REDUNDANT,
@@ -41,12 +50,22 @@ NAMES = {
     "tunnel-protocol": "tunnelProtocol",
 }
 """The Helm value of each setting that a rule reads."""
-PRESETS = ("eni.enabled", "gke.enabled", "azure.enabled", "alibabacloud.enabled", "cni.chainingMode", "extraConfig")
+PRESETS = (
+    "eni.enabled",
+    "gke.enabled",
+    "azure.enabled",
+    "alibabacloud.enabled",
+    "cni.chainingMode",
+    "extraConfig",
+)
 """Values that change the defaults of others."""
 _OWN_KEY = re.compile(
-    r"^(kubeProxyReplacement|autoDirectNodeRoutes|ipv4NativeRoutingCIDR|clustermesh|hubble):", re.MULTILINE
+    r"^(kubeProxyReplacement|autoDirectNodeRoutes|ipv4NativeRoutingCIDR|clustermesh|hubble):",
+    re.MULTILINE,
 )
-_VALUES = ConfigFormat(lambda text: bool(_OWN_KEY.search(text)), invalid=REJECTED, name="the values of Cilium's chart")
+_VALUES = ConfigFormat(
+    lambda text: bool(_OWN_KEY.search(text)), invalid=REJECTED, name="the values of Cilium's chart"
+)
 _RULES = (REJECTED, NO_EFFECT, NOT_REDUNDANT, NOT_SHARED)
 
 
@@ -58,17 +77,29 @@ def value_mistakes(at: FieldPath, _: Scope) -> Iterator[Finding]:
     def location(name: str) -> FieldPath:
         return replace(at, path=(*at.path, *name.split(".")))
 
-    explicit = {key: value for key, name in NAMES.items() if (value := value_at(values, name)) not in (None, "")}
-    texts = {key: str(value).lower() if isinstance(value, bool) else str(value) for key, value in explicit.items()}
-    settings = Settings(texts, {key: location(NAMES[key]) for key in explicit}, names=NAMES, partial=True)
+    explicit = {
+        key: value
+        for key, name in NAMES.items()
+        if (value := value_at(values, name)) not in (None, "")
+    }
+    texts = {
+        key: str(value).lower() if isinstance(value, bool) else str(value)
+        for key, value in explicit.items()
+    }
+    settings = Settings(
+        texts, {key: location(NAMES[key]) for key in explicit}, names=NAMES, partial=True
+    )
     yield from identity_mistakes(settings)
     if not any(value_at(values, name) not in (None, False, "none", {}) for name in PRESETS):
         yield from agent_mistakes(settings)
     if "tunnel" in explicit:
-        message, remedy = "Cilium 1.15 and later have no value tunnel", "use routingMode and tunnelProtocol"
+        message = "Cilium 1.15 and later have no value tunnel"
+        remedy = "use routingMode and tunnelProtocol"
         yield NO_EFFECT.failed("replaced-setting:tunnel", location("tunnel"), message, remedy)
+
     if value_at(values, "operator.replicas") in (1, "1"):
-        message, remedy = "the operator has one replica", "run two, if the cluster has more than one node"
+        message = "the operator has one replica"
+        remedy = "run two, if the cluster has more than one node"
         yield NOT_REDUNDANT.failed("one-replica", location("operator.replicas"), message, remedy)
 
 

@@ -17,15 +17,22 @@ def holder_among(identity: str, pods: Sequence[Object]) -> Object | None:
     """The identity is a host name with a random suffix. On the host network, that is the name of the node, with or
     without its domain."""
     host = identity.rpartition("-")[0]
-    names = [pod["spec"].get("nodeName", "") if pod["spec"].get("hostNetwork") else name_of(pod) for pod in pods]
+    names = [
+        pod["spec"].get("nodeName", "") if pod["spec"].get("hostNetwork") else name_of(pod)
+        for pod in pods
+    ]
     matches = [pod for pod, name in zip(pods, names, strict=True) if name == host] or [
-        pod for pod, name in zip(pods, names, strict=True) if name.partition(".")[0] == host.partition(".")[0]
+        pod
+        for pod, name in zip(pods, names, strict=True)
+        if name.partition(".")[0] == host.partition(".")[0]
     ]
     return matches[0] if host and len(matches) == 1 else None
 
 
 def _leader(cluster: Cluster, pods: Sequence[Object]) -> Object | None:
-    lease = cluster.resource("coordination.k8s.io/v1", "Lease").find(LEASE, pods[0]["metadata"]["namespace"])
+    lease = cluster.resource("coordination.k8s.io/v1", "Lease").find(
+        LEASE, pods[0]["metadata"]["namespace"]
+    )
     return holder_among(value_at(lease, "spec.holderIdentity") or "", pods)
 
 

@@ -24,7 +24,12 @@ from pytest_k8sha.rules.tenancy.network.conditions import (
     selected,
     within,
 )
-from pytest_k8sha.rules.tenancy.network.enforcers import MALFORMED, NetworkPlugin, policy_name, unknown_fields
+from pytest_k8sha.rules.tenancy.network.enforcers import (
+    MALFORMED,
+    NetworkPlugin,
+    policy_name,
+    unknown_fields,
+)
 from pytest_k8sha.rules.tenancy.network.kubernetes_steps import CompiledPolicy, KubernetesPolicies
 from pytest_k8sha.rules.tenancy.network.policy import DIRECTIONS, Direction, Selector
 from pytest_k8sha.rules.tenancy.network.steps import AllowRule, Step, Steps, without_source
@@ -38,7 +43,9 @@ NAMESPACE_LABELS = "io.cilium.k8s.namespace.labels."
 ACCOUNT = "io.cilium.k8s.policy.serviceaccount"
 CLUSTER = "io.cilium.k8s.policy.cluster"
 ENTITIES_WITH_PODS = {"all", "cluster", "cluster-mesh"}
-OTHER_ENTITIES = re.compile(r"world(-ipv[46])?|host|remote-node|kube-apiserver|init|ingress|unmanaged|health|none")
+OTHER_ENTITIES = re.compile(
+    r"world(-ipv[46])?|host|remote-node|kube-apiserver|init|ingress|unmanaged|health|none"
+)
 PEERS = ("Endpoints", "Entities", "CIDR", "CIDRSet", "Nodes", "Groups", "Services", "FQDNs")
 SPEC_FIELDS = {*RULE_LISTS, "endpointSelector", "enableDefaultDeny", "description", "labels", "log"}
 SETTINGS = (
@@ -53,7 +60,10 @@ SETTINGS = (
     "labels",
     "label-prefix-file",
 )
-KEPT_LABELS = [re.escape(key) for key in (NAMESPACE, NAMESPACE_LABELS[:-1], ACCOUNT, CLUSTER, "app.kubernetes.io")]
+KEPT_LABELS = [
+    re.escape(key)
+    for key in (NAMESPACE, NAMESPACE_LABELS[:-1], ACCOUNT, CLUSTER, "app.kubernetes.io")
+]
 IGNORED_LABELS = (
     r"io\.kubernetes|(topology\.|.*beta\.)?kubernetes\.io|k8s\.io|statefulset\.kubernetes\.io/pod-name"
     r"|apps\.kubernetes\.io/pod-index|batch\.kubernetes\.io/(job-completion-index|controller-uid)"
@@ -63,35 +73,54 @@ IGNORED_LABELS = (
 
 
 def read(view: ClusterView) -> Cilium | None:
-    policies = [obj for kind in ("", "Clusterwide") for obj in view.objects("cilium.io", f"Cilium{kind}NetworkPolicy")]
+    policies = [
+        obj
+        for kind in ("", "Clusterwide")
+        for obj in view.objects("cilium.io", f"Cilium{kind}NetworkPolicy")
+    ]
     config_maps = [obj.get("data") or {} for obj in view.settings(name="cilium-config")]
-    settings = [{key: data[key].strip() for key in SETTINGS if data.get(key)} for data in config_maps]
+    settings = [
+        {key: data[key].strip() for key in SETTINGS if data.get(key)} for data in config_maps
+    ]
     if any(each != settings[0] for each in settings):
         raise NotEvaluated("several ConfigMaps named cilium-config have different policy settings")
     if settings and "label-prefix-file" in settings[0]:
         raise NotEvaluated("label-prefix-file in cilium-config decides which labels policies see")
     if not (policies or settings):
         return None
+
     return Cilium(view, policies, settings[0] if settings else None)
 
 
 class Cilium(NetworkPlugin):
     name = "Cilium"
 
-    def __init__(self, view: ClusterView, objects: Sequence[Object], settings: Mapping[str, str] | None) -> None:
-        self._view, self._settings = view, settings or {}
+    def __init__(
+        self, view: ClusterView, objects: Sequence[Object], settings: Mapping[str, str] | None
+    ) -> None:
+        self._view = view
+        self._settings = settings or {}
         if settings is None:
-            self.assumption = "no ConfigMap cilium-config was found, so the default enforcement mode is assumed"
+            self.assumption = (
+                "no ConfigMap cilium-config was found, so the default enforcement mode is assumed"
+            )
         elif settings.get("cluster-id", "0") != "0":
             self.assumption = "the cluster has an ID for a mesh; pods of other clusters are not considered as clients"
+
         custom = [entry.removeprefix("k8s:") for entry in self._settings.get("labels", "").split()]
         kept = [entry for entry in custom if not entry.startswith("!")]
         self._keeps_only_listed = bool(kept)
         try:
             self._kept = [re.compile(entry) for entry in (*KEPT_LABELS, *kept)]
-            self._ignored = [re.compile(e) for e in (IGNORED_LABELS, *(e[1:] for e in custom if e.startswith("!")))]
+            self._ignored = [
+                re.compile(e)
+                for e in (IGNORED_LABELS, *(e[1:] for e in custom if e.startswith("!")))
+            ]
         except re.error as error:
-            raise NotEvaluated(f"labels in cilium-config has a pattern that cannot be read: {error}") from error
+            raise NotEvaluated(
+                f"labels in cilium-config has a pattern that cannot be read: {error}"
+            ) from error
+
         self._cidrs_match_pods = "pods" in self._settings.get("policy-cidr-match-mode", "")
         self._policies: dict[tuple[str, Direction], list[CompiledPolicy]] = {}
         for obj in objects:
@@ -103,99 +132,182 @@ class Cilium(NetworkPlugin):
         for policy in (policy for policies in self._policies.values() for policy in policies):
             yield from (policy.isolates, *(step.when for step in policy.steps))
 
-    def steps(self, namespace: str, direction: Direction, kubernetes: KubernetesPolicies) -> Mapping[str, Steps]:
+    def steps(
+        self, namespace: str, direction: Direction, kubernetes: KubernetesPolicies
+    ) -> Mapping[str, Steps]:
         for key, value in (("enable-policy", "never"), ("policy-audit-mode", "true")):
             if self._settings.get(key, "").lower() == value:
                 why = f"{direction.lower()}: Cilium enforces no policy, because {key} is {value} in cilium-config"
                 mistake = f"is {value}: test the policies, then let Cilium enforce them"
                 setting = AllowRule(f"{key} in cilium-config", mistake)
                 return {self.name: (Step(when=True, action="allow", why=why, rule=setting),)}
-        policies = [policy for scope in ("", namespace) for policy in self._policies.get((scope, direction), ())]
+
+        policies = [
+            policy
+            for scope in ("", namespace)
+            for policy in self._policies.get((scope, direction), ())
+        ]
         if self._settings.get("enable-k8s-networkpolicy") != "false":
-            for name, isolates, steps in kubernetes.network_policies(namespace, direction, self._cidrs_match_pods):
-                visible = tuple(step._replace(when=assign(step.when, self._hide_ignored)) for step in steps)
+            for name, isolates, steps in kubernetes.network_policies(
+                namespace, direction, self._cidrs_match_pods
+            ):
+                visible = tuple(
+                    step._replace(when=assign(step.when, self._hide_ignored)) for step in steps
+                )
                 policies.append(CompiledPolicy(name, assign(isolates, self._hide_ignored), visible))
+
         steps = kubernetes.steps(direction, policies)
-        return {self.name: steps[:-1] if self._settings.get("enable-policy", "").lower() == "always" else steps}
+        return {
+            self.name: steps[:-1]
+            if self._settings.get("enable-policy", "").lower() == "always"
+            else steps
+        }
 
     def _compile(self, obj: Object, direction: Direction) -> list[CompiledPolicy]:
         """The agent rejects an invalid policy as a whole, and may go on enforcing an earlier version of it."""
-        name, namespace = policy_name(obj), obj["metadata"].get("namespace", "")
+        name = policy_name(obj)
+        namespace = obj["metadata"].get("namespace", "")
         try:
             for_pods = [spec for spec in specs(obj) if "nodeSelector" not in spec]
             if for_pods:
-                _validate(obj, has_proxy=self._settings.get("enable-l7-proxy", "").lower() != "false")
+                _validate(
+                    obj, has_proxy=self._settings.get("enable-l7-proxy", "").lower() != "false"
+                )
             return [self._spec(spec, name, namespace, direction) for spec in for_pods]
         except MALFORMED as error:
             doubt = Unknown(f"{name}, which is not valid ({str(error).splitlines()[0]})")
             return [CompiledPolicy(name, doubt, (Step(doubt, "deny"), Step(doubt, "allow")))]
 
-    def _spec(self, spec: Object, name: str, namespace: str, direction: Direction) -> CompiledPolicy:
-        field, subject = direction.lower(), ends(direction)[0]
+    def _spec(
+        self, spec: Object, name: str, namespace: str, direction: Direction
+    ) -> CompiledPolicy:
+        field = direction.lower()
+        subject = ends(direction)[0]
         selector = Selector.model_validate(spec["endpointSelector"])
         if namespace and selector.match_labels:  # the policy's own namespace replaces another one
-            labels = {key: value for key, value in selector.match_labels.items() if key != f"k8s:{NAMESPACE}"}
+            labels = {
+                key: value
+                for key, value in selector.match_labels.items()
+                if key != f"k8s:{NAMESPACE}"
+            }
             selector = selector.model_copy(update={"match_labels": labels})
+
         selects = assign(selected(selector, subject), self._label)
-        allow, deny = spec.get(field) or (), spec.get(f"{field}Deny") or ()
-        allows, denials = ([self._rule(r, name, namespace, direction) for r in rules] for rules in (allow, deny))
+        allow = spec.get(field) or ()
+        deny = spec.get(f"{field}Deny") or ()
+        allows, denials = (
+            [self._rule(r, name, namespace, direction) for r in rules] for rules in (allow, deny)
+        )
         doubts = unknown_fields(spec, SPEC_FIELDS, name)
         # A requirement restricts the rules of all policies, in the versions that still support it.
         requires = any(rule.get("fromRequires") or rule.get("toRequires") for rule in allow)
-        denies = any_of([*denials, *doubts, requires and Unknown(f"fromRequires or toRequires of {name}")])
+        denies = any_of(
+            [*denials, *doubts, requires and Unknown(f"fromRequires or toRequires of {name}")]
+        )
         isolates = (spec.get("enableDefaultDeny") or {}).get(field) is not False
         isolates = isolates or self._settings.get("enable-non-default-deny-policies") == "false"
         certain: Condition = Unknown(doubts[0].reason) if doubts else True
         steps = [Step(all_of([selects, certain, denies]), "deny")]
         for number, when in enumerate([*allows, *doubts]):
-            rule = _ingress_rule(name, allow, number) if direction == "Ingress" and allow[number:] else None
-            steps.append(Step(all_of([selects, when]), "allow", f"{field}: allowed by {name}", rule=rule))
-        return CompiledPolicy(name, all_of([selects, isolates and bool(allow or deny)]), tuple(steps))
+            rule = (
+                _ingress_rule(name, allow, number)
+                if direction == "Ingress" and allow[number:]
+                else None
+            )
+            steps.append(
+                Step(all_of([selects, when]), "allow", f"{field}: allowed by {name}", rule=rule)
+            )
+
+        return CompiledPolicy(
+            name, all_of([selects, isolates and bool(allow or deny)]), tuple(steps)
+        )
 
     def _rule(self, rule: Object, name: str, namespace: str, direction: Direction) -> Condition:
-        prefix, other = "from" if direction == "Ingress" else "to", ends(direction)[1]
-        fields = {*(prefix + kind for kind in PEERS), f"{prefix}Requires", "toPorts", "icmps", "authentication"}
-        if doubts := unknown_fields(rule, fields, name):
+        prefix = "from" if direction == "Ingress" else "to"
+        other = ends(direction)[1]
+        fields = {
+            *(prefix + kind for kind in PEERS),
+            f"{prefix}Requires",
+            "toPorts",
+            "icmps",
+            "authentication",
+        }
+        doubts = unknown_fields(rule, fields, name)
+        if doubts:
             return doubts[0]
+
         kinds = [kind for kind in PEERS if rule.get(prefix + kind) is not None]
         entries = [(kind, entry) for kind in kinds for entry in rule[prefix + kind]]
         if rule.get("icmps") or not (entries or rule.get("toPorts")):
             return False  # an empty rule only isolates the pod
-        peers = any_of(self._peer(kind, entry, name, namespace, other) for kind, entry in entries) if kinds else True
-        if any(not rule[prefix + kind] for kind in kinds):
-            peers = all_of([peers if entries else True, Unknown(f"an empty list of peers in {name}")])
-        ports = not rule.get("toPorts") or any_of(_ports(entry, name, direction) for entry in rule["toPorts"])
-        is_authenticated = (rule.get("authentication") or {}).get("mode", "disabled") != "disabled"
-        return all_of([peers, ports, Unknown(f"the authentication of {name}") if is_authenticated else True])
 
-    def _peer(self, kind: str, entry: Object | str, name: str, namespace: str, end: End) -> Condition:
+        peers = (
+            any_of(self._peer(kind, entry, name, namespace, other) for kind, entry in entries)
+            if kinds
+            else True
+        )
+        if any(not rule[prefix + kind] for kind in kinds):
+            peers = all_of(
+                [peers if entries else True, Unknown(f"an empty list of peers in {name}")]
+            )
+
+        ports = not rule.get("toPorts") or any_of(
+            _ports(entry, name, direction) for entry in rule["toPorts"]
+        )
+        is_authenticated = (rule.get("authentication") or {}).get("mode", "disabled") != "disabled"
+        return all_of(
+            [peers, ports, Unknown(f"the authentication of {name}") if is_authenticated else True]
+        )
+
+    def _peer(
+        self, kind: str, entry: Object | str, name: str, namespace: str, end: End
+    ) -> Condition:
         if isinstance(entry, str):
             if kind == "CIDR":
                 return all_of([within(end, [entry]), self._cidrs_match_pods])
             if entry not in ENTITIES_WITH_PODS and not OTHER_ENTITIES.fullmatch(entry):
                 raise ValueError(f"unknown entity {entry}")
             return entry in ENTITIES_WITH_PODS
+
         if kind == "Endpoints":
             selector = Selector.model_validate(entry)
             keys = [key.removeprefix("k8s:").removeprefix("any:") for key in selector.keys]
-            is_scoped = any(key == NAMESPACE or key.startswith((NAMESPACE_LABELS, "reserved:")) for key in keys)
+            is_scoped = any(
+                key == NAMESPACE or key.startswith((NAMESPACE_LABELS, "reserved:")) for key in keys
+            )
             scope = equals(end, "namespace", namespace) if namespace and not is_scoped else True
             return all_of([scope, assign(selected(selector, end), self._label)])
+
         if kind == "Services":
             service = entry.get("k8sService") or entry["k8sServiceSelector"]
             home = service.get("namespace")
             pods = equals(end, "namespace", home) if home else True
             if home and service.get("serviceName"):
                 pods = self._view.backends(end, home, service["serviceName"])
-            return all_of([pods, Unknown(f"toServices of {name}, whose effect on pods depends on the version")])
+
+            return all_of(
+                [
+                    pods,
+                    Unknown(f"toServices of {name}, whose effect on pods depends on the version"),
+                ]
+            )
+
         if kind == "CIDRSet" and entry.get("cidr"):
-            return all_of([within(end, [entry["cidr"]], entry.get("except") or ()), self._cidrs_match_pods])
-        return kind != "Nodes" and self._cidrs_match_pods and Unknown(f"the addresses that {name} refers to")
+            return all_of(
+                [within(end, [entry["cidr"]], entry.get("except") or ()), self._cidrs_match_pods]
+            )
+
+        return (
+            kind != "Nodes"
+            and self._cidrs_match_pods
+            and Unknown(f"the addresses that {name} refers to")
+        )
 
     def _label(self, atom: Atom) -> Condition | None:
         """Maps a label of a Cilium identity to the property of the pod that it comes from."""
         if not isinstance(atom, Comparison):
             return None
+
         end, (source, _, key) = atom.variable.end, atom.variable.key.rpartition(":")
         if source not in {"", "k8s", "any"} or not self._is_kept(key):
             return False
@@ -204,20 +316,28 @@ class Cilium(NetworkPlugin):
             if cluster or not atom.values:
                 return atom.holds(cluster or "")
             return Unknown("the name of the cluster in Cilium")
+
         if key in {NAMESPACE, ACCOUNT}:
             variable = Variable(end, "namespace" if key == NAMESPACE else "account")
         elif key.startswith(NAMESPACE_LABELS):
             variable = Variable(end, "namespace label", key.removeprefix(NAMESPACE_LABELS))
         else:
             variable = Variable(end, "label", key)
+
         return Comparison(variable, atom.operator, atom.values)
 
     def _hide_ignored(self, atom: Atom) -> Condition | None:
-        return self._label(atom) if isinstance(atom, Comparison) and atom.variable.attribute == "label" else None
+        if isinstance(atom, Comparison) and atom.variable.attribute == "label":
+            return self._label(atom)
+        return None
 
     def _is_kept(self, key: str) -> bool:
-        kept = max((match.end() for pattern in self._kept if (match := pattern.match(key))), default=0)
-        ignored = min((match.end() for pattern in self._ignored if (match := pattern.match(key))), default=0)
+        kept = max(
+            (match.end() for pattern in self._kept if (match := pattern.match(key))), default=0
+        )
+        ignored = min(
+            (match.end() for pattern in self._ignored if (match := pattern.match(key))), default=0
+        )
         return kept > ignored or not (ignored or self._keeps_only_listed)
 
 
@@ -226,35 +346,53 @@ def _validate(obj: Object, *, has_proxy: bool) -> None:
     for condition in (obj.get("status") or {}).get("conditions") or ():
         if (condition.get("type"), condition.get("status")) == ("Valid", "False"):
             raise ValueError(redact_text(condition.get("message")) or "see its status")
+
     for mistake in rejections(dict(obj)):
         # Unknown fields are warnings. A policy that has no rule at all has no effect, whether it is valid or not.
         if not mistake.severity and (mistake.code != "no-rule" or len(specs(obj)) > 1):
             raise ValueError(mistake.seen)
+
     rules = (rule for spec in specs(obj) for field in RULE_LISTS for rule in spec.get(field) or ())
-    if not has_proxy and any(entry.get("rules") for rule in rules for entry in rule.get("toPorts") or ()):
+    if not has_proxy and any(
+        entry.get("rules") for rule in rules for entry in rule.get("toPorts") or ()
+    ):
         raise ValueError("it has layer 7 rules, but enable-l7-proxy is false in cilium-config")
 
 
 def _ingress_rule(policy: str, rules: Sequence[Object], number: int) -> AllowRule:
-    name, rule = f"ingress[{number}] of {policy}", rules[number]
-    if entities := sorted(ENTITIES_WITH_PODS.intersection(rule.get("fromEntities") or ())):
+    name = f"ingress[{number}] of {policy}"
+    rule = rules[number]
+    entities = sorted(ENTITIES_WITH_PODS.intersection(rule.get("fromEntities") or ()))
+    if entities:
         mistake = f"admits the entity {entities[0]}, which includes every pod"
         return AllowRule(name, f"{mistake}: replace it with the clients that connect today")
+
     has_source = any(rule.get(f"from{kind}") for kind in PEERS)
-    return AllowRule(name) if has_source else without_source(name, "fromEndpoints", "toPorts" if rules[1:] else "")
+    if has_source:
+        return AllowRule(name)
+
+    return without_source(name, "fromEndpoints", "toPorts" if rules[1:] else "")
 
 
 def _ports(entry: Object, name: str, direction: Direction) -> Condition:
     """A port with HTTP or other layer 7 rules is open, because some requests pass."""
-    ports: list[Condition] = [] if entry.get("ports") else [Unknown(f"an entry of toPorts without ports in {name}")]
+    ports: list[Condition] = (
+        [] if entry.get("ports") else [Unknown(f"an entry of toPorts without ports in {name}")]
+    )
     for port in entry.get("ports") or ():
-        text, protocol = str(port.get("port") or 0), str(port.get("protocol") or "ANY").upper()
+        text = str(port.get("port") or 0)
+        protocol = str(port.get("protocol") or "ANY").upper()
         chosen = None if protocol == "ANY" else protocol
         if text.isdecimal():
-            start, end = int(text), max(int(text), port.get("endPort") or 0)
+            start = int(text)
+            end = max(int(text), port.get("endPort") or 0)
             ports.append(port_range(chosen, start, end) if start else port_range(chosen))
         else:
             ports.append(port_range(chosen, name=text.lower()))
             if direction == "Egress":  # the agent may take the number from any pod of the cluster
-                ports.append(all_of([port_range(chosen), Unknown(f"the number of the port {text} in {name}")]))
+                ports.append(
+                    all_of(
+                        [port_range(chosen), Unknown(f"the number of the port {text} in {name}")]
+                    )
+                )
     return any_of(ports)

@@ -7,8 +7,17 @@ from ipaddress import ip_network
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.extension import FieldPath, condition, lint_rule, redact_text, selects, value_at
-from pytest_k8sha.rules.lint.cluster_wide_policies import CUTS_OFF_SYSTEM, denies_system, has_system_policy
-from pytest_k8sha.rules.lint.network_addons import INVALID_POLICY, UNUSED_POLICY, is_cluster, unknown_fields
+from pytest_k8sha.rules.lint.cluster_wide_policies import (
+    CUTS_OFF_SYSTEM,
+    denies_system,
+    has_system_policy,
+)
+from pytest_k8sha.rules.lint.network_addons import (
+    INVALID_POLICY,
+    UNUSED_POLICY,
+    is_cluster,
+    unknown_fields,
+)
 from pytest_k8sha.systems.cilium.settings import config_maps, settings_in
 
 if TYPE_CHECKING:
@@ -16,10 +25,33 @@ if TYPE_CHECKING:
 
 KINDS = ("CiliumNetworkPolicy", "CiliumClusterwideNetworkPolicy")
 RULE_LISTS = ("ingress", "ingressDeny", "egress", "egressDeny")
-SPEC_FIELDS = {*RULE_LISTS, "endpointSelector", "nodeSelector", "enableDefaultDeny", "description", "labels", "log"}
-SOURCES = [f"from{kind}" for kind in ("Endpoints", "Entities", "CIDR", "CIDRSet", "Nodes", "Groups")]
-TARGETS = [f"to{kind}" for kind in ("Endpoints", "Entities", "CIDR", "CIDRSet", "Nodes", "Groups", "Services", "FQDNs")]
-ENTITIES = {"all", "cluster", "cluster-mesh", "health", "host", "ingress", "init", "kube-apiserver", "none"}
+SPEC_FIELDS = {
+    *RULE_LISTS,
+    "endpointSelector",
+    "nodeSelector",
+    "enableDefaultDeny",
+    "description",
+    "labels",
+    "log",
+}
+SOURCES = [
+    f"from{kind}" for kind in ("Endpoints", "Entities", "CIDR", "CIDRSet", "Nodes", "Groups")
+]
+TARGETS = [
+    f"to{kind}"
+    for kind in ("Endpoints", "Entities", "CIDR", "CIDRSet", "Nodes", "Groups", "Services", "FQDNs")
+]
+ENTITIES = {
+    "all",
+    "cluster",
+    "cluster-mesh",
+    "health",
+    "host",
+    "ingress",
+    "init",
+    "kube-apiserver",
+    "none",
+}
 ENTITIES |= {"remote-node", "unmanaged", "world", "world-ipv4", "world-ipv6"}
 DERIVED_LABELS = ("io.cilium.", "io.kubernetes.")
 """The prefixes of labels that an identity has and its pod does not."""
@@ -35,7 +67,10 @@ def _specs(policy: Object) -> Iterator[tuple[Object, FieldPath]]:
 def _rules(policy: Object) -> Iterator[tuple[str, Object, FieldPath]]:
     for spec, at in _specs(policy):
         for field in RULE_LISTS:
-            yield from ((field, rule, at / field / index) for index, rule in enumerate(spec.get(field) or ()))
+            yield from (
+                (field, rule, at / field / index)
+                for index, rule in enumerate(spec.get(field) or ())
+            )
 
 
 _invalid = INVALID_POLICY.failed
@@ -47,13 +82,22 @@ def rejections(policy: Object) -> Iterator[Finding]:
         yield from unknown_fields(spec, SPEC_FIELDS, at, INVALID_POLICY)
         if ("endpointSelector" in spec) == ("nodeSelector" in spec):
             message = "it needs either endpointSelector or nodeSelector"
-            yield _invalid("no-selector", at, message, "give one of them; endpointSelector: {} selects all pods")
+            yield _invalid(
+                "no-selector",
+                at,
+                message,
+                "give one of them; endpointSelector: {} selects all pods",
+            )
         elif "nodeSelector" in spec and policy["kind"] == KINDS[0]:
             message = f"a {KINDS[0]} cannot select nodes"
             yield _invalid("node-selector", at / "nodeSelector", message, f"use a {KINDS[1]}")
+
         if not any(spec.get(field) for field in RULE_LISTS):
             message = "it has no rule, so it denies nothing"
-            yield _invalid("no-rule", at, message, "add a rule; ingress: [{}] denies all incoming connections")
+            yield _invalid(
+                "no-rule", at, message, "add a rule; ingress: [{}] denies all incoming connections"
+            )
+
     for field, rule, at in _rules(policy):
         yield from _rule_rejections(field, rule, at)
 
@@ -63,35 +107,62 @@ def _rule_rejections(field: str, rule: Object, at: FieldPath) -> Iterator[Findin
     allowed = {*peers, f"{prefix}Requires", "toPorts", "icmps", "authentication"}
     yield from unknown_fields(rule, allowed, at, INVALID_POLICY)
     for fields in (peers, ("icmps", "toPorts")):
-        if len(used := [name for name in fields if rule.get(name)]) > 1:
+        used = [name for name in fields if rule.get(name)]
+        if len(used) > 1:
             message = f"one rule cannot combine {' and '.join(used)}"
-            yield _invalid("combined-fields", at / used[1], message, "write a separate rule for each")
+            yield _invalid(
+                "combined-fields", at / used[1], message, "write a separate rule for each"
+            )
+
     for entity in rule.get(f"{prefix}Entities") or ():
         if entity not in ENTITIES:
             remedy = f"use one of {', '.join(sorted(ENTITIES))}"
-            yield _invalid("unknown-entity", at / f"{prefix}Entities", f"there is no entity {entity}", remedy)
+            yield _invalid(
+                "unknown-entity", at / f"{prefix}Entities", f"there is no entity {entity}", remedy
+            )
+
     sets = (entry["cidr"] for entry in rule.get(f"{prefix}CIDRSet") or () if "cidr" in entry)
     for cidr in (*(rule.get(f"{prefix}CIDR") or ()), *sets):
         try:
             ip_network("::/0" if "$" in cidr else cidr, strict=False)
         except ValueError:
-            yield _invalid("invalid-cidr", at, f"{cidr} is not a CIDR", "write a CIDR such as 10.0.0.0/8")
+            yield _invalid(
+                "invalid-cidr", at, f"{cidr} is not a CIDR", "write a CIDR such as 10.0.0.0/8"
+            )
+
     for index, entry in enumerate(rule.get("toPorts") or ()):
-        layer7, ports, location = entry.get("rules") or {}, entry.get("ports") or (), at / "toPorts" / index
+        layer7 = entry.get("rules") or {}
+        ports = entry.get("ports") or ()
+        location = at / "toPorts" / index
         if any(not isinstance(port.get("port", ""), str) for port in ports):
             message = "a port must be a string"
-            yield _invalid("port-not-quoted", location / "ports", message, 'quote it, as in port: "80"')
+            yield _invalid(
+                "port-not-quoted", location / "ports", message, 'quote it, as in port: "80"'
+            )
+
         if layer7.get("http") and any(port.get("protocol") != "TCP" for port in ports):
             message = "HTTP rules need the protocol TCP"
             yield _invalid("http-without-tcp", location / "ports", message, "set protocol: TCP")
+
         numbers = [port.get("port") or "0" for port in ports]
         is_range = any(port.get("endPort") for port in ports)
-        if (any(layer7.values()) and "0" in numbers) or (layer7.get("dns") and (is_range or not ports)):
+        if (any(layer7.values()) and "0" in numbers) or (
+            layer7.get("dns") and (is_range or not ports)
+        ):
             message = "layer 7 rules cannot have the port 0, and DNS rules need single ports"
-            yield _invalid("layer-7-without-port", location, message, 'list each port, as in ports: [{port: "53"}]')
+            yield _invalid(
+                "layer-7-without-port",
+                location,
+                message,
+                'list each port, as in ports: [{port: "53"}]',
+            )
+
         if layer7.get("dns") and layer7.get("http"):
             message = "one entry of toPorts cannot combine DNS and HTTP rules"
-            yield _invalid("combined-fields", location / "rules", message, "write a separate entry for each")
+            yield _invalid(
+                "combined-fields", location / "rules", message, "write a separate entry for each"
+            )
+
         if layer7.get("dns") and field == "ingress":
             message = "DNS rules apply only to egress"
             yield _invalid("dns-on-ingress", location / "rules", message, "move them to egress")
@@ -101,16 +172,26 @@ def _rule_rejections(field: str, rule: Object, at: FieldPath) -> Iterator[Findin
 def policy_mistakes(policy: Object, scope: Scope) -> Iterator[Finding]:
     mistakes = [*rejections(policy), *_proxy_mistakes(policy, scope)]
     valid = condition(policy, "Valid")
-    if valid.get("status") == "False" and not any(m.rule is INVALID_POLICY and not m.severity for m in mistakes):
+    if valid.get("status") == "False" and not any(
+        m.rule is INVALID_POLICY and not m.severity for m in mistakes
+    ):
         message = f"the operator reports that it is invalid: {redact_text(valid.get('message', 'see its status'))}"
-        mistakes.append(_invalid("reported-invalid", FieldPath(policy), message, "correct what the message names"))
+        mistakes.append(
+            _invalid(
+                "reported-invalid", FieldPath(policy), message, "correct what the message names"
+            )
+        )
+
     yield from mistakes
     namespace = policy["metadata"].get("namespace", "") if policy["kind"] == KINDS[0] else None
     if namespace is None and not is_cluster(scope):
         return
+
     for spec, at in _specs(policy):
-        if (selector := _on_pod_labels(spec.get("endpointSelector") or {})) is None:
+        selector = _on_pod_labels(spec.get("endpointSelector") or {})
+        if selector is None:
             continue
+
         pods = [pod for pod in scope.pods if namespace in {None, pod.namespace}]
         if pods and not any(selects(selector, pod.labels) for pod in pods):
             where = f" in {namespace}" if namespace else ""
@@ -122,16 +203,33 @@ def policy_mistakes(policy: Object, scope: Scope) -> Iterator[Finding]:
 @lint_rule(CUTS_OFF_SYSTEM, kinds=[("cilium.io", KINDS[1])])
 def default_deny(policy: Object, scope: Scope) -> Iterator[Finding]:
     """Any rule turns on the default deny of its direction, and an empty rule allows nothing."""
-    specs = [(spec, p) for kind in KINDS for p in scope.anywhere("cilium.io", kind) for spec, _ in _specs(p)]
-    exempting = [s for s, p in specs if (p["kind"] == KINDS[1] and _selects_all(s)) or "kube-system" in str(p)]
+    specs = [
+        (spec, p)
+        for kind in KINDS
+        for p in scope.anywhere("cilium.io", kind)
+        for spec, _ in _specs(p)
+    ]
+    exempting = [
+        s
+        for s, p in specs
+        if (p["kind"] == KINDS[1] and _selects_all(s)) or "kube-system" in str(p)
+    ]
     for spec, at in _specs(policy):
         for direction, peers in (("ingress", "fromEntities"), ("egress", "toEntities")):
-            on_all_ports = [rule for rule in spec.get(f"{direction}Deny") or () if not {"toPorts", "icmps"} & {*rule}]
+            on_all_ports = [
+                rule
+                for rule in spec.get(f"{direction}Deny") or ()
+                if not {"toPorts", "icmps"} & {*rule}
+            ]
             denied = {entity for rule in on_all_ports for entity in rule.get(peers) or ()}
             has_rule = spec.get(direction) or spec.get(f"{direction}Deny")
             is_default = has_rule and value_at(spec, f"enableDefaultDeny.{direction}") is not False
-            is_exempt = has_system_policy(scope) or any(any(other.get(direction) or ()) for other in exempting)
-            if _selects_all(spec) and (denied & {"all", "cluster"} or (is_default and not is_exempt)):
+            is_exempt = has_system_policy(scope) or any(
+                any(other.get(direction) or ()) for other in exempting
+            )
+            if _selects_all(spec) and (
+                denied & {"all", "cluster"} or (is_default and not is_exempt)
+            ):
                 yield denies_system(at / "endpointSelector", direction)
 
 
@@ -146,17 +244,27 @@ def _on_pod_labels(selector: Object) -> Object | None:
         return key.removeprefix("k8s:").removeprefix("any:")
 
     labels = {label(key): value for key, value in (selector.get("matchLabels") or {}).items()}
-    expressions = [{**entry, "key": label(entry["key"])} for entry in selector.get("matchExpressions") or ()]
-    if any(":" in key for key in (*labels, *(entry["key"] for entry in expressions))):  # such as reserved:health
+    expressions = [
+        {**entry, "key": label(entry["key"])} for entry in selector.get("matchExpressions") or ()
+    ]
+    # Such as reserved:health.
+    if any(":" in key for key in (*labels, *(entry["key"] for entry in expressions))):
         return None
+
     labels = {key: value for key, value in labels.items() if not key.startswith(DERIVED_LABELS)}
     expressions = [entry for entry in expressions if not entry["key"].startswith(DERIVED_LABELS)]
-    return {"matchLabels": labels, "matchExpressions": expressions} if labels or expressions else None
+    if labels or expressions:
+        return {"matchLabels": labels, "matchExpressions": expressions}
+    return None
 
 
 def has_rules_for(protocol: str, policy: Object) -> bool:
     """Whether the policy has layer 7 rules for ``dns`` or ``http``."""
-    return any(value_at(e, f"rules.{protocol}") for _, rule, _ in _rules(policy) for e in rule.get("toPorts") or ())
+    return any(
+        value_at(e, f"rules.{protocol}")
+        for _, rule, _ in _rules(policy)
+        for e in rule.get("toPorts") or ()
+    )
 
 
 def policies_in(scope: Scope) -> list[Object]:
@@ -167,37 +275,59 @@ def _proxy_mistakes(policy: Object, scope: Scope) -> Iterator[Finding]:
     for _, rule, at in _rules(policy):
         if any(entry.get("rules") for entry in rule.get("toPorts") or ()) and _is_proxy_off(scope):
             message = "it has layer 7 rules, but enable-l7-proxy is false in cilium-config"
-            yield _invalid("proxy-off", at / "toPorts", message, "remove these rules, or enable the proxy")
+            yield _invalid(
+                "proxy-off", at / "toPorts", message, "remove these rules, or enable the proxy"
+            )
+
     with_names = [at for _, rule, at in _rules(policy) if rule.get("toFQDNs")]
     if with_names and (pods := _without_dns_rule(policy, scope)):
         message = f"toFQDNs matches only names that Cilium's DNS proxy has seen, and there is no DNS rule for {pods}"
         message += "" if is_cluster(scope) else " in these manifests"
-        remedy = 'allow egress to the DNS server on port 53 with rules: {dns: [{matchPattern: "*"}]}'
-        yield from (UNUSED_POLICY.failed("no-dns-rule", at / "toFQDNs", message, remedy) for at in with_names)
+        remedy = (
+            'allow egress to the DNS server on port 53 with rules: {dns: [{matchPattern: "*"}]}'
+        )
+        yield from (
+            UNUSED_POLICY.failed("no-dns-rule", at / "toFQDNs", message, remedy)
+            for at in with_names
+        )
 
 
 def _is_proxy_off(scope: Scope) -> bool:
     settings = [settings_in(config_map, scope) for config_map in config_maps(scope)]
-    return bool(settings) and not any(each.is_on("enable-l7-proxy", default=True) for each in settings)
+    return bool(settings) and not any(
+        each.is_on("enable-l7-proxy", default=True) for each in settings
+    )
 
 
 def _without_dns_rule(policy: Object, scope: Scope) -> str:
     """Describes the policy's pods that no DNS rule may select. Unless each of its pods is known, one rule suffices."""
     others = [other for other in policies_in(scope) if has_rules_for("dns", other)]
     pods = [pod for pod in scope.pods if _may_select(policy, pod.namespace, pod.labels)]
-    missing = [pod for pod in pods if not any(_may_select(other, pod.namespace, pod.labels) for other in others)]
+    missing = [
+        pod
+        for pod in pods
+        if not any(_may_select(other, pod.namespace, pod.labels) for other in others)
+    ]
     if not others or (pods and len(missing) == len(pods)):
         return "its pods"
-    is_exact = all(_is_about_pod_labels(spec.get("endpointSelector") or {}) for spec, _ in _specs(policy))
+
+    is_exact = all(
+        _is_about_pod_labels(spec.get("endpointSelector") or {}) for spec, _ in _specs(policy)
+    )
     return "some of its pods" if missing and is_exact else ""
 
 
 def _is_about_pod_labels(selector: Object) -> bool:
-    keys = [*(selector.get("matchLabels") or ()), *(entry["key"] for entry in selector.get("matchExpressions") or ())]
+    keys = [
+        *(selector.get("matchLabels") or ()),
+        *(entry["key"] for entry in selector.get("matchExpressions") or ()),
+    ]
     return len(keys) == sum(map(len, (_on_pod_labels(selector) or {}).values()))
 
 
 def _may_select(policy: Object, namespace: str, labels: Mapping[str, str]) -> bool:
     selectors = [_on_pod_labels(spec.get("endpointSelector") or {}) for spec, _ in _specs(policy)]
     is_in_scope = policy["kind"] == KINDS[1] or policy["metadata"].get("namespace", "") == namespace
-    return is_in_scope and any(selector is None or selects(selector, labels) for selector in selectors)
+    return is_in_scope and any(
+        selector is None or selects(selector, labels) for selector in selectors
+    )

@@ -5,10 +5,20 @@ from collections.abc import Iterator
 from dataclasses import dataclass, field
 from itertools import pairwise
 
-from pytest_k8sha.extension import Container, FieldPath, Finding, Object, Rule, Scope, lint_rule, redact_text
+from pytest_k8sha.extension import (
+    Container,
+    FieldPath,
+    Finding,
+    Object,
+    Rule,
+    Scope,
+    lint_rule,
+    redact_text,
+)
 from pytest_k8sha.rules.lint.network_addons import NO_EFFECT, NOT_SHARED, REJECTED, container_of
 
-CONFIG_MAP, AGENT = "cilium-config", "cilium-agent"
+CONFIG_MAP = "cilium-config"
+AGENT = "cilium-agent"
 REPLACED = {
     "native-routing-cidr": ((1, 11), "ipv4-native-routing-cidr"),
     "enable-host-reachable-services": ((1, 12), "bpf-lb-sock"),
@@ -53,10 +63,14 @@ class Settings:
     def tunnels(self) -> bool:
         return self.get("routing-mode") != "native" and self.get("tunnel") != "disabled"
 
-    def mistake(self, rule: Rule, code: str, key: str, message: str, remedy: str, *related: str) -> Finding:
+    def mistake(
+        self, rule: Rule, code: str, key: str, message: str, remedy: str, *related: str
+    ) -> Finding:
         """Reports the setting ``key``, which is wrong together with the ``related`` ones."""
         is_certain = not self.partial or all(other in self.values for other in related)
-        return rule.failed(code, self.locations[key], message, remedy, None if is_certain else "warning")
+        return rule.failed(
+            code, self.locations[key], message, remedy, None if is_certain else "warning"
+        )
 
 
 def settings_for(container: Container) -> Settings | None:
@@ -68,8 +82,13 @@ def settings_for(container: Container) -> Settings | None:
 
 def settings_in(config_map: Object, scope: Scope) -> Settings:
     """Returns the settings of a ConfigMap, as the agents in its namespace get them."""
-    daemon_sets = scope.by_name("apps", "DaemonSet", config_map["metadata"].get("namespace", "")).values()
-    return _read(config_map, next(filter(None, (container_of(obj, scope, AGENT) for obj in daemon_sets)), None))
+    daemon_sets = scope.by_name(
+        "apps", "DaemonSet", config_map["metadata"].get("namespace", "")
+    ).values()
+    return _read(
+        config_map,
+        next(filter(None, (container_of(obj, scope, AGENT) for obj in daemon_sets)), None),
+    )
 
 
 def config_maps(scope: Scope) -> list[Object]:
@@ -82,7 +101,8 @@ def _read(config_map: Object, container: Container | None) -> Settings:
     if container:
         settings.version = container.version
         for argument, following in pairwise([*container.argv, "--"]):
-            if match := re.fullmatch(r"--([a-z0-9-]+)(?:=(.*))?", argument):
+            match = re.fullmatch(r"--([a-z0-9-]+)(?:=(.*))?", argument)
+            if match:
                 values[match[1]] = match[2] or ("true" if following.startswith("-") else following)
                 settings.locations[match[1]] = container.location / "args"
     return settings
@@ -90,17 +110,29 @@ def _read(config_map: Object, container: Container | None) -> Settings:
 
 def agent_mistakes(settings: Settings) -> Iterator[Finding]:
     for key, allowed in CHOICES.items():
-        if (value := settings.get(key)) and value.lower() not in allowed and "$" not in value:
+        value = settings.get(key)
+        if value and value.lower() not in allowed and "$" not in value:
             message = f"{settings.name(key)} cannot be {redact_text(value, 'value')}"
             remedy = f"use one of {', '.join(allowed)}"
             yield settings.mistake(REJECTED, f"invalid-value:{key}", key, message, remedy)
+
     for key, (version, replacement) in REPLACED.items():
-        if settings.get(key, "false") != "false" and not settings.is_before(*version) and not settings.partial:
-            message = f"Cilium {version[0]}.{version[1]} replaced {key}, and current releases ignore it"
-            yield settings.mistake(NO_EFFECT, f"replaced-setting:{key}", key, message, f"use {replacement}")
+        if (
+            settings.get(key, "false") != "false"
+            and not settings.is_before(*version)
+            and not settings.partial
+        ):
+            message = (
+                f"Cilium {version[0]}.{version[1]} replaced {key}, and current releases ignore it"
+            )
+            yield settings.mistake(
+                NO_EFFECT, f"replaced-setting:{key}", key, message, f"use {replacement}"
+            )
+
     yield from _routing(settings)
     yield from _load_balancing(settings)
-    bbr, masquerade = settings.name("enable-bbr"), settings.name("enable-bpf-masquerade")
+    bbr = settings.name("enable-bbr")
+    masquerade = settings.name("enable-bpf-masquerade")
     masquerades = settings.is_on("enable-ipv4-masquerade", default=True)
     uses_iptables = masquerades and not settings.is_on("enable-bpf-masquerade")
     if (
@@ -109,26 +141,43 @@ def agent_mistakes(settings: Settings) -> Iterator[Finding]:
         and not settings.is_on("enable-bbr-hostns-only")
         and (uses_iptables or settings.is_on("enable-host-legacy-routing"))
     ):
-        cause = f"{masquerade} is off" if uses_iptables else f"{settings.name('enable-host-legacy-routing')} is on"
+        cause = (
+            f"{masquerade} is off"
+            if uses_iptables
+            else f"{settings.name('enable-host-legacy-routing')} is on"
+        )
         message = f"the agent does not start: {bbr} needs BPF host routing, but {cause}"
         remedy = f"turn {bbr} off, or meet the requirements of BPF host routing: BPF masquerading and no kube-proxy"
         related = "enable-bpf-masquerade"
-        yield settings.mistake(REJECTED, "bbr-without-bpf-routing", "enable-bbr", message, remedy, related)
+        yield settings.mistake(
+            REJECTED, "bbr-without-bpf-routing", "enable-bbr", message, remedy, related
+        )
 
 
 def _routing(settings: Settings) -> Iterator[Finding]:
-    mode, direct = "tunnel" if "tunnel" in settings.values else "routing-mode", "auto-direct-node-routes"
+    mode = "tunnel" if "tunnel" in settings.values else "routing-mode"
+    direct = "auto-direct-node-routes"
     if settings.tunnels and settings.is_on(direct):
         message = f"the agent does not start: {settings.name(direct)} cannot be used with a tunnel"
-        yield settings.mistake(REJECTED, "direct-routes-with-tunnel", direct, message, "turn it off", mode)
+        yield settings.mistake(
+            REJECTED, "direct-routes-with-tunnel", direct, message, "turn it off", mode
+        )
+
     if settings.tunnels and settings.get("ipam") == "eni":
-        message = f"the agent does not start: {settings.name('ipam')} eni cannot be used with a tunnel"
-        yield settings.mistake(REJECTED, "eni-with-tunnel", "ipam", message, "use native routing", mode)
+        message = (
+            f"the agent does not start: {settings.name('ipam')} eni cannot be used with a tunnel"
+        )
+        yield settings.mistake(
+            REJECTED, "eni-with-tunnel", "ipam", message, "use native routing", mode
+        )
+
     cidr = "ipv4-native-routing-cidr"
     if (
         not (settings.tunnels or settings.get(cidr) or settings.get("native-routing-cidr"))
         and settings.get("ipam", "cluster-pool") in {"cluster-pool", "kubernetes"}
-        and all(settings.is_on(key, default=True) for key in ("enable-ipv4", "enable-ipv4-masquerade"))
+        and all(
+            settings.is_on(key, default=True) for key in ("enable-ipv4", "enable-ipv4-masquerade")
+        )
         and not settings.is_on("enable-ip-masq-agent")
     ):
         message = f"the agent does not start: native routing with masquerading needs {settings.name(cidr)}"
@@ -139,13 +188,20 @@ def _routing(settings: Settings) -> Iterator[Finding]:
 
 def _load_balancing(settings: Settings) -> Iterator[Finding]:
     key = "bpf-lb-mode" if "bpf-lb-mode" in settings.values else "node-port-mode"
-    balances = settings.is_on("enable-node-port") or settings.get("kube-proxy-replacement") in {"true", "strict"}
+    balances = settings.is_on("enable-node-port") or settings.get("kube-proxy-replacement") in {
+        "true",
+        "strict",
+    }
     protocol = settings.get("tunnel-protocol", settings.get("tunnel", "vxlan"))
     dispatch = settings.get("bpf-lb-dsr-dispatch")
     if not (balances and settings.tunnels and settings.get(key) in {"dsr", "hybrid"}):
         return
     if dispatch != "ipip" and (protocol, dispatch) != ("geneve", "geneve"):
-        rule, effect = (NO_EFFECT, "falls back to snat") if settings.is_before(1, 14) else (REJECTED, "does not start")
+        rule, effect = (
+            (NO_EFFECT, "falls back to snat")
+            if settings.is_before(1, 14)
+            else (REJECTED, "does not start")
+        )
         mode = f"{settings.name(key)} {settings.get(key)}"
         message = f"the agent {effect}: {mode} cannot be used with this {protocol} tunnel"
         remedy = "use snat, native routing, or Geneve for both the tunnel and the DSR dispatch"
@@ -154,7 +210,8 @@ def _load_balancing(settings: Settings) -> Iterator[Finding]:
 
 def identity_mistakes(settings: Settings) -> Iterator[Finding]:
     """Checks the name and the ID that the cluster has in a mesh."""
-    name, number = settings.get("cluster-name", "default"), settings.get("cluster-id", "0")
+    name = settings.get("cluster-name", "default")
+    number = settings.get("cluster-id", "0")
     most = 511 if settings.get("max-connected-clusters") == "511" else 255
     if "$" in name + number or "{" in name + number:
         return
@@ -162,12 +219,19 @@ def identity_mistakes(settings: Settings) -> Iterator[Finding]:
         message = f"{settings.name('cluster-id')} cannot be {redact_text(number, 'value')}"
         remedy = f"use a number from 1 to {most}"
         limits = ["max-connected-clusters"] if number.isdecimal() and int(number) <= 511 else []
-        yield settings.mistake(NOT_SHARED, "invalid-cluster-id", "cluster-id", message, remedy, *limits)
+        yield settings.mistake(
+            NOT_SHARED, "invalid-cluster-id", "cluster-id", message, remedy, *limits
+        )
     elif int(number) and name == "default":
         message = f"a cluster with an ID needs a {settings.name('cluster-name')} other than default"
         remedy = "give it a name that is unique in the mesh, and then restart all pods, whose identities include it"
-        yield settings.mistake(NOT_SHARED, "default-cluster-name", "cluster-id", message, remedy, "cluster-name")
-    if not re.fullmatch(r"[a-z0-9]([a-z0-9-]{0,30}[a-z0-9])?", name) and not settings.is_before(1, 17):
+        yield settings.mistake(
+            NOT_SHARED, "default-cluster-name", "cluster-id", message, remedy, "cluster-name"
+        )
+
+    if not re.fullmatch(r"[a-z0-9]([a-z0-9-]{0,30}[a-z0-9])?", name) and not settings.is_before(
+        1, 17
+    ):
         message = f"the agent does not start: {settings.name('cluster-name')} is invalid"
         remedy = "use at most 32 lower-case letters, digits and hyphens, with a letter or digit at both ends"
         yield settings.mistake(NOT_SHARED, "invalid-cluster-name", "cluster-name", message, remedy)
@@ -177,22 +241,37 @@ def identity_mistakes(settings: Settings) -> Iterator[Finding]:
 def config_map_mistakes(config_map: Object, scope: Scope) -> Iterator[Finding]:
     if config_map["metadata"]["name"] != CONFIG_MAP:
         return
+
     settings = settings_in(config_map, scope)
     yield from agent_mistakes(settings)
     yield from identity_mistakes(settings)
     for key in config_map.get("data") or {}:
         if key.endswith("replicas"):
-            message, remedy = f"Cilium has no setting {key}", "remove it, and set spec.replicas of the Deployment"
+            message = f"Cilium has no setting {key}"
+            remedy = "remove it, and set spec.replicas of the Deployment"
             yield settings.mistake(NO_EFFECT, f"unknown-setting:{key}", key, message, remedy)
         elif re.fullmatch(r"[a-z][a-zA-Z0-9.]*[A-Z]\w*", key):
             remedy = "write the name of the agent's flag, in lower case with hyphens, and not that of the Helm value"
-            yield settings.mistake(NO_EFFECT, f"unknown-setting:{key}", key, f"Cilium has no setting {key}", remedy)
+            yield settings.mistake(
+                NO_EFFECT, f"unknown-setting:{key}", key, f"Cilium has no setting {key}", remedy
+            )
+
     if settings.get("operator-prometheus-serve-addr") and "enable-metrics" not in settings.values:
-        key, message = "operator-prometheus-serve-addr", "the operator serves no metrics without enable-metrics"
-        yield settings.mistake(NO_EFFECT, "metrics-not-enabled", key, message, 'add enable-metrics: "true"')
+        key = "operator-prometheus-serve-addr"
+        message = "the operator serves no metrics without enable-metrics"
+        yield settings.mistake(
+            NO_EFFECT, "metrics-not-enabled", key, message, 'add enable-metrics: "true"'
+        )
+
     has_tls_choice = {"hubble-disable-tls", "hubble-tls-cert-file"} & settings.values.keys()
-    if settings.is_on("enable-hubble") and settings.get("hubble-listen-address") and not has_tls_choice:
+    if (
+        settings.is_on("enable-hubble")
+        and settings.get("hubble-listen-address")
+        and not has_tls_choice
+    ):
         message = "Hubble has a listen address and no certificate: depending on the release, it does not listen, or "
         message += "serves all flows without TLS"
         remedy = "set hubble-disable-tls to false, and hubble-tls-cert-file, -key-file and -client-ca-files"
-        yield settings.mistake(NO_EFFECT, "hubble-without-certificate", "hubble-listen-address", message, remedy)
+        yield settings.mistake(
+            NO_EFFECT, "hubble-without-certificate", "hubble-listen-address", message, remedy
+        )

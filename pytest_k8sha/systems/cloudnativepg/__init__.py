@@ -5,7 +5,11 @@ from pytest_k8sha.extension import DatabaseSystem, Lazy, ReadRule, System
 SYSTEM = System(
     "CloudNativePG",
     __name__,
-    reads=[ReadRule("postgresql.cnpg.io", ["backups", "clusters", "scheduledbackups"], ["availability"])],
+    reads=[
+        ReadRule(
+            "postgresql.cnpg.io", ["backups", "clusters", "scheduledbackups"], ["availability"]
+        )
+    ],
     provides=[
         DatabaseSystem(
             families=Lazy.part(".postgres_families:POSTGRES_FAMILIES"),

@@ -9,7 +9,16 @@ from collections.abc import Collection, Iterator, Sequence
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube import changes
-from pytest_k8sha.extension import ApiError, Cause, Finding, Fix, NotEvaluated, annotations_of, check, redact_text
+from pytest_k8sha.extension import (
+    ApiError,
+    Cause,
+    Finding,
+    Fix,
+    NotEvaluated,
+    annotations_of,
+    check,
+    redact_text,
+)
 from pytest_k8sha.rules.workloads.inventory import is_judged
 from pytest_k8sha.rules.workloads.model import age
 from pytest_k8sha.suites.availability.backup_schedules import allowed_age, describe
@@ -19,7 +28,8 @@ if TYPE_CHECKING:
     from pytest_k8sha.extension import Cluster, Judge, Object
 
 GROUP = "postgresql.cnpg.io"
-ARCHIVING, LAST_BACKUP = "ContinuousArchiving", "LastBackupSucceeded"
+ARCHIVING = "ContinuousArchiving"
+LAST_BACKUP = "LastBackupSucceeded"
 STARTED = "BackupStarted"
 """The reason with which `LAST_BACKUP` is False while a backup runs."""
 FAILED_PHASES = ("failed", "walArchivingFailing", "invalid backup definition")
@@ -42,7 +52,13 @@ RULE = "WAL archiving works, and base backups succeed on schedule"
     remedy="Read the conditions of the Cluster and the status of its last Backup, and check the object store.",
     controls=BACKUP_CONTROLS,
     requires=["kind:clusters.postgresql.cnpg.io"],
-    causes=[Cause("cloudnativepg-backups-fail", "loss", "{object} {has|have} failing WAL archiving or backups")],
+    causes=[
+        Cause(
+            "cloudnativepg-backups-fail",
+            "loss",
+            "{object} {has|have} failing WAL archiving or backups",
+        )
+    ],
 )
 def check_backups(cluster: Cluster, namespaces: list[str], judge: Judge) -> None:
     judge_clusters(judge, cluster, namespaces)
@@ -71,29 +87,47 @@ def judge_clusters(judge: Judge, cluster: Cluster, namespaces: Collection[str] =
     else:
         for key, (database,) in databases.items():
             judge.add(results(database, schedules.get(key, []), backups.get(key, [])))
+
     if not databases and not schedules:
         raise NotEvaluated("there is no CloudNativePG Cluster")
+
     for namespace, name in sorted(schedules.keys() - databases.keys()):
         for schedule in schedules[namespace, name]:
             if not schedule["spec"].get("suspend"):
                 remedy = "correct spec.cluster.name, or delete the ScheduledBackup"
-                judge.add([_failed(schedule, "missing-cluster", f"its Cluster {name} does not exist", remedy)])
+                judge.add(
+                    [
+                        _failed(
+                            schedule,
+                            "missing-cluster",
+                            f"its Cluster {name} does not exist",
+                            remedy,
+                        )
+                    ]
+                )
 
 
-def results(database: Object, schedules: Sequence[Object], backups: Sequence[Object]) -> list[Finding]:
+def results(
+    database: Object, schedules: Sequence[Object], backups: Sequence[Object]
+) -> list[Finding]:
     """Returns the findings for one Cluster, given its ScheduledBackups and Backups."""
     if annotations_of(database).get(HIBERNATION) == "on":
         return [Finding.skipped(database, "it is hibernated")]
+
     problems = [*_archiving(database), *_last_attempt(database, backups)]
     last = _last_success(database, backups)
     if not (schedules or last or _methods(database)):
         reason = "CloudNativePG is not configured to back it up; backups by other tools are not seen here"
         return problems or [Finding.skipped(database, reason)]
+
     problems += _schedules(database, schedules, backups)
     if problems:
         return problems
     if not last:
-        return [Finding.inconclusive(database, "it has no backup yet, and the first is not overdue")]
+        return [
+            Finding.inconclusive(database, "it has no backup yet, and the first is not overdue")
+        ]
+
     return [Finding.passed(database, f"its last successful backup is from {last}", rule=RULE)]
 
 
@@ -120,7 +154,9 @@ def _methods(database: Object) -> set[str]:
 
 
 def _plugins(database: Object) -> list[Object]:
-    return [plugin for plugin in database["spec"].get("plugins") or [] if plugin.get("enabled", True)]
+    return [
+        plugin for plugin in database["spec"].get("plugins") or [] if plugin.get("enabled", True)
+    ]
 
 
 def _archiving(database: Object) -> Iterator[Finding]:
@@ -138,23 +174,30 @@ def _last_attempt(database: Object, backups: Sequence[Object]) -> Iterator[Findi
     """Yields a failure if a backup has failed since the last successful one."""
     failures = []
     for backup in backups:
-        status, meta = _status(backup), backup["metadata"]
+        status = _status(backup)
+        meta = backup["metadata"]
         if status.get("phase") in FAILED_PHASES:
             reason = redact_text(status.get("error")) or status["phase"]
             failures.append((meta["creationTimestamp"], f"Backup {meta['name']}: {reason}"))
-    condition, last = _condition(database, LAST_BACKUP), _last_success(database, backups)
+
+    condition = _condition(database, LAST_BACKUP)
+    last = _last_success(database, backups)
     if condition.get("status") == "False" and condition.get("reason") != STARTED:
         message = redact_text(condition.get("message")) or f"{LAST_BACKUP} is False"
         failures.append((condition.get("lastTransitionTime", last), message))
+
     if failures and max(failures)[0] >= last:
         remedy = "read status.error of the Backup, correct the cause, and create a new Backup"
-        yield _failed(database, "last-backup-failed", f"its last backup failed: {max(failures)[1]}", remedy)
+        yield _failed(
+            database, "last-backup-failed", f"its last backup failed: {max(failures)[1]}", remedy
+        )
 
 
 def _last_success(database: Object, backups: Sequence[Object], method: str = "") -> str:
     """Returns the time of the last successful backup, by one method or by any; empty if there is none. API
     timestamps are in UTC, so they sort as text."""
-    status, condition = _status(database), _condition(database, LAST_BACKUP)
+    status = _status(database)
+    condition = _condition(database, LAST_BACKUP)
     times = [
         _status(backup).get("stoppedAt") or backup["metadata"]["creationTimestamp"]
         for backup in backups
@@ -169,16 +212,28 @@ def _last_success(database: Object, backups: Sequence[Object], method: str = "")
     return str(max(times))
 
 
-def _schedules(database: Object, schedules: Sequence[Object], backups: Sequence[Object]) -> Iterator[Finding]:
+def _schedules(
+    database: Object, schedules: Sequence[Object], backups: Sequence[Object]
+) -> Iterator[Finding]:
     active = [schedule for schedule in schedules if not schedule["spec"].get("suspend")]
     if schedules and not active:
         names = ", ".join(schedule["metadata"]["name"] for schedule in schedules)
-        message, fix = f"its ScheduledBackup {names} is suspended", _resume(database, schedules, backups)
+        message = f"its ScheduledBackup {names} is suspended"
+        fix = _resume(database, schedules, backups)
         yield _failed(database, "schedule-suspended", message, "set suspend: false", fix)
-    elif not schedules and (not (last := _last_success(database, backups)) or age(last) > MAX_UNSCHEDULED_AGE):
-        state = f"its last successful backup is from {last}" if last else "it has no base backup to replay WAL on"
+    elif not schedules and (
+        not (last := _last_success(database, backups)) or age(last) > MAX_UNSCHEDULED_AGE
+    ):
+        state = (
+            f"its last successful backup is from {last}"
+            if last
+            else "it has no base backup to replay WAL on"
+        )
         remedy = "create a ScheduledBackup for it, with immediate: true"
-        yield _failed(database, "no-scheduled-backup", f"it has no ScheduledBackup, and {state}", remedy)
+        yield _failed(
+            database, "no-scheduled-backup", f"it has no ScheduledBackup, and {state}", remedy
+        )
+
     several_methods = len({_method(schedule) for schedule in active}) > 1
     for schedule in active:
         last = _last_success(database, backups, _method(schedule) if several_methods else "")
@@ -189,27 +244,45 @@ def _resume(database: Object, schedules: Sequence[Object], backups: Sequence[Obj
     """Returns a fix if there is only one schedule to resume, and it would work."""
     schedule = schedules[0]
     problems = _schedule(database, schedule, _last_success(database, backups), backups)
-    if len(schedules) > 1 or any(not problem.code.startswith("backup-overdue") for problem in problems):
+    if len(schedules) > 1 or any(
+        not problem.code.startswith("backup-overdue") for problem in problems
+    ):
         return None
+
     summary = f"Resume ScheduledBackup {schedule['metadata']['name']}; a backup that was missed may start at once."
     return Fix(summary, (changes.patch(schedule, {"spec": {"suspend": False}}, "merge"),))
 
 
-def _schedule(database: Object, schedule: Object, last: str, backups: Sequence[Object]) -> Iterator[Finding]:
-    name, method, expression = schedule["metadata"]["name"], _method(schedule), schedule["spec"]["schedule"]
+def _schedule(
+    database: Object, schedule: Object, last: str, backups: Sequence[Object]
+) -> Iterator[Finding]:
+    name = schedule["metadata"]["name"]
+    method = _method(schedule)
+    expression = schedule["spec"]["schedule"]
     if not (_plugins(database) if method == "plugin" else method in _methods(database)):
         message = f"ScheduledBackup {name} uses the method {method}, which the Cluster is not configured for"
         remedy = "set spec.method of the ScheduledBackup to a configured method; a plugin needs pluginConfiguration too"
         yield _failed(database, f"method-not-configured:{name}", message, remedy)
         return
+
     # The first field is always seconds; with only five fields, the day of the week is omitted.
     limit = allowed_age(f"{expression} *" if len(expression.split()) == 5 else expression)
     if limit is None:
         message = f"the schedule {expression!r} of ScheduledBackup {name} is invalid or never runs"
-        yield _failed(database, f"invalid-schedule:{name}", message, "write six fields, beginning with the second")
-    elif age(last or max(obj["metadata"]["creationTimestamp"] for obj in (database, schedule))) > limit:
+        yield _failed(
+            database,
+            f"invalid-schedule:{name}",
+            message,
+            "write six fields, beginning with the second",
+        )
+    elif (
+        age(last or max(obj["metadata"]["creationTimestamp"] for obj in (database, schedule)))
+        > limit
+    ):
         ended = {"completed", *FAILED_PHASES}
-        unfinished = sorted(b["metadata"]["name"] for b in backups if _status(b).get("phase") not in ended)
+        unfinished = sorted(
+            b["metadata"]["name"] for b in backups if _status(b).get("phase") not in ended
+        )
         message = describe(last, f"ScheduledBackup {name}", expression, limit)
         message += f"; Backup {unfinished[0]} has not finished" if unfinished else ""
         remedy = "read the status of its Backups and the operator's log: a Backup that is stuck blocks the next ones"

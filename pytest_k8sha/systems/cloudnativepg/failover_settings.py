@@ -24,14 +24,17 @@ OUTAGE_REMEDY = (
 )
 
 SYNCHRONOUS = (
-    "set spec.instances to at least 3, and when all are ready, spec.postgresql.synchronous to {method: any, number: 1}"
+    "set spec.instances to at least 3, and when all are ready, "
+    "spec.postgresql.synchronous to {method: any, number: 1}"
 )
 
 
 def explain(database: PodDatabase, replication: Replication) -> Replication:
     """Adds the settings of the database's Cluster. Returns ``replication`` unchanged if that cannot be read."""
     try:
-        cluster = database.cluster.resource("postgresql.cnpg.io/v1", "Cluster").get(database.name, database.namespace)
+        cluster = database.cluster.resource("postgresql.cnpg.io/v1", "Cluster").get(
+            database.name, database.namespace
+        )
     except K8shaError:
         return replication
     return with_settings(replication, cluster["spec"])
@@ -39,24 +42,34 @@ def explain(database: PodDatabase, replication: Replication) -> Replication:
 
 def with_settings(replication: Replication, spec: Object) -> Replication:
     """A primary is replaced after it has failed a probe, the failover delay has passed, and its Lease has expired."""
-    probes, synchronous = spec.get("probes") or {}, (spec.get("postgresql") or {}).get("synchronous") or {}
-    liveness, delay = probes.get("liveness") or {}, spec.get("failoverDelay", 0)
-    settings, remedies = [f"failoverDelay = {delay}"], [replication.loss_remedy]
+    probes = spec.get("probes") or {}
+    synchronous = (spec.get("postgresql") or {}).get("synchronous") or {}
+    liveness = probes.get("liveness") or {}
+    delay = spec.get("failoverDelay", 0)
+    settings = [f"failoverDelay = {delay}"]
+    remedies = [replication.loss_remedy]
     if synchronous.get("dataDurability") == "preferred":
         settings.append("dataDurability = preferred")
-        remedies.append("with at least 3 instances, set spec.postgresql.synchronous.dataDurability to required")
+        remedies.append(
+            "with at least 3 instances, set spec.postgresql.synchronous.dataDurability to required"
+        )
     elif not synchronous and not spec.get("minSyncReplicas"):
         remedies.append(SYNCHRONOUS)
+
     if (liveness.get("isolationCheck") or {}).get("enabled") is False:
         settings.append("isolationCheck.enabled = false")
         remedies.append("set spec.probes.liveness.isolationCheck.enabled to true")
-    readiness, liveness_timeout = probes.get("readiness") or {}, spec.get("livenessProbeTimeout", 30)
+
+    readiness = probes.get("readiness") or {}
+    liveness_timeout = spec.get("livenessProbeTimeout", 30)
     failure = max(STATUS_TIMEOUT, _duration(readiness, 30), _duration(liveness, liveness_timeout))
     return replace(
         replication,
         setting=f"{replication.setting}; CloudNativePG: {', '.join(settings)}",
         failover=True,
-        detection=failure + delay + (spec.get("primaryLease") or {}).get("leaseDurationSeconds", DEFAULT_LEASE),
+        detection=failure
+        + delay
+        + (spec.get("primaryLease") or {}).get("leaseDurationSeconds", DEFAULT_LEASE),
         outage_remedy=OUTAGE_REMEDY,
         loss_remedy="; ".join(filter(None, remedies)),
     )
@@ -65,4 +78,8 @@ def with_settings(replication: Replication, spec: Object) -> Replication:
 def _duration(probe: Object, default: float) -> float:
     """Returns the seconds until a probe counts as failed. ``default`` applies to a probe without settings."""
     period = probe.get("periodSeconds", 10)
-    return float(period * probe["failureThreshold"] if "failureThreshold" in probe else max(default, 3 * period))
+    return float(
+        period * probe["failureThreshold"]
+        if "failureThreshold" in probe
+        else max(default, 3 * period)
+    )

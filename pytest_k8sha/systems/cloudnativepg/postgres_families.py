@@ -3,4 +3,6 @@
 from pytest_k8sha.systems.cloudnativepg.failover_settings import explain
 from pytest_k8sha.systems.postgres.database import Family
 
-POSTGRES_FAMILIES = [Family("CloudNativePG", "cnpg.io/podRole=instance", "cnpg.io/cluster", "postgres", explain)]
+POSTGRES_FAMILIES = [
+    Family("CloudNativePG", "cnpg.io/podRole=instance", "cnpg.io/cluster", "postgres", explain)
+]

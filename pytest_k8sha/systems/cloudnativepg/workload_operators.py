@@ -14,4 +14,6 @@ _FIELDS = {
 }
 _DRAIN = "CloudNativePG switches over to a replica when the primary's node is drained"
 
-WORKLOAD_OPERATORS = [WorkloadOperator(fields={CLOUDNATIVE_PG: _FIELDS}, drain_handling={CLOUDNATIVE_PG: _DRAIN})]
+WORKLOAD_OPERATORS = [
+    WorkloadOperator(fields={CLOUDNATIVE_PG: _FIELDS}, drain_handling={CLOUDNATIVE_PG: _DRAIN})
+]

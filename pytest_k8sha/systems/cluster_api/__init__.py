@@ -9,10 +9,18 @@ SYSTEM = System(
     "Cluster API",
     __name__,
     reads=[
-        ReadRule(GROUP, ["clusters", "machinedeployments", "machinehealthchecks"], ["tenancy", "availability"]),
+        ReadRule(
+            GROUP,
+            ["clusters", "machinedeployments", "machinehealthchecks"],
+            ["tenancy", "availability"],
+        ),
         ReadRule(CONTROL_PLANE_GROUP, ["kubeadmcontrolplanes"], ["tenancy", "availability"]),
     ],
-    namespaces=["capi-system", "capi-kubeadm-bootstrap-system", "capi-kubeadm-control-plane-system"],
+    namespaces=[
+        "capi-system",
+        "capi-kubeadm-bootstrap-system",
+        "capi-kubeadm-control-plane-system",
+    ],
     provides=[
         Lazy("Check", ".checks:CHECKS"),
         Lazy("LintRules", ".lint_rules:LINT_RULES"),

@@ -17,24 +17,36 @@ if TYPE_CHECKING:
 
 
 def _available(cluster: Object, _: Scope) -> Iterator[Finding]:
-    summary = condition(cluster, "Available") or condition(cluster, "Ready")  # v1beta1 has the latter
+    # v1beta1 has the latter.
+    summary = condition(cluster, "Available") or condition(cluster, "Ready")
     if summary.get("status") != "True":
         message = f"it is not available: {summary.get('reason') or 'the condition is missing'}"
-        yield UNUSABLE.failed("not-ready", at(cluster, "status"), message, "run clusterctl describe cluster")
+        yield UNUSABLE.failed(
+            "not-ready", at(cluster, "status"), message, "run clusterctl describe cluster"
+        )
 
 
 def _machines_ready(obj: Object, _: Scope) -> Iterator[Finding]:
-    ready, replicas = value_at(obj, "status.readyReplicas") or 0, obj["spec"].get("replicas", 1)
+    ready = value_at(obj, "status.readyReplicas") or 0
+    replicas = obj["spec"].get("replicas", 1)
     if ready < replicas:
         message = f"{ready} of {replicas} machines are ready"
-        yield UNUSABLE.failed("not-ready", at(obj, "status"), message, "read the conditions of its Machines")
+        yield UNUSABLE.failed(
+            "not-ready", at(obj, "status"), message, "read the conditions of its Machines"
+        )
 
 
 def _watched(workers: Object, scope: Scope) -> Iterator[Finding]:
-    health_checks = scope.by_name(*lint_rules.HEALTH_CHECK, workers["metadata"]["namespace"]).values()
-    if workers["spec"].get("replicas") != 0 and not any(lint_rules.covers(entry, workers) for entry in health_checks):
+    health_checks = scope.by_name(
+        *lint_rules.HEALTH_CHECK, workers["metadata"]["namespace"]
+    ).values()
+    if workers["spec"].get("replicas") != 0 and not any(
+        lint_rules.covers(entry, workers) for entry in health_checks
+    ):
         message = "no MachineHealthCheck selects its machines, so a failed one is not replaced"
-        yield FRAGILE.failed("no-health-check", at(workers, "spec"), message, "add a MachineHealthCheck for them")
+        yield FRAGILE.failed(
+            "no-health-check", at(workers, "spec"), message, "add a MachineHealthCheck for them"
+        )
 
 
 def _repairing(health_check: Object, _: Scope) -> Iterator[Finding]:
@@ -46,7 +58,8 @@ def _repairing(health_check: Object, _: Scope) -> Iterator[Finding]:
 
 def _observed(obj: Object, _: Scope) -> list[Finding]:
     """Must be the last rule of a kind, so that it hides no mistake."""
-    observed, generation = value_at(obj, "status.observedGeneration"), obj["metadata"].get("generation", 0)
+    observed = value_at(obj, "status.observedGeneration")
+    generation = obj["metadata"].get("generation", 0)
     if observed is not None and observed < generation:
         raise Inconclusive(f"its controller has reconciled generation {observed} of {generation}")
     return []
@@ -69,7 +82,13 @@ STATE: ObjectRules = {
     remedy="Give each Cluster its own control plane, infrastructure and etcd.",
     controls=ACCESS_CONTROL,
     requires=[f"kind:clusters.{GROUP}"],
-    causes=[Cause("cluster-api-data-exposed", "exposed", "{object} {exposes|expose} the data of a guest cluster")],
+    causes=[
+        Cause(
+            "cluster-api-data-exposed",
+            "exposed",
+            "{object} {exposes|expose} the data of a guest cluster",
+        )
+    ],
 )
 def check_isolation(judge: Judge, cluster: Cluster) -> None:
     judge_objects(judge, cluster, lint_rules.ISOLATION)
@@ -85,7 +104,11 @@ def check_isolation(judge: Judge, cluster: Cluster) -> None:
     controls=REDUNDANCY,
     requires=[f"kind:clusters.{GROUP}"],
     causes=[
-        Cause("cluster-api-not-resilient", "loss", "{object} {does|do} not recover from the loss of a machine"),
+        Cause(
+            "cluster-api-not-resilient",
+            "loss",
+            "{object} {does|do} not recover from the loss of a machine",
+        ),
         Cause("cluster-api-not-ready", "broken", "{object} {is|are} not ready", code="not-ready"),
     ],
 )

@@ -6,14 +6,32 @@ from typing import Any
 
 from pytest_k8sha.clusters.kube.quantity import scaled
 from pytest_k8sha.clusters.kube.selectors import required_labels
-from pytest_k8sha.extension import Finding, LintRules, Object, Scope, lint_rule, name_of, selects, value_at
+from pytest_k8sha.extension import (
+    Finding,
+    LintRules,
+    Object,
+    Scope,
+    lint_rule,
+    name_of,
+    selects,
+    value_at,
+)
 from pytest_k8sha.rules.lint.declarations import by_kind
-from pytest_k8sha.rules.lint.guest_rules import FRAGILE, NOT_CONFINED, UNUSABLE, at, overlapping_ranges
+from pytest_k8sha.rules.lint.guest_rules import (
+    FRAGILE,
+    NOT_CONFINED,
+    UNUSABLE,
+    at,
+    overlapping_ranges,
+)
 from pytest_k8sha.systems.cluster_api import CONTROL_PLANE_GROUP, GROUP
 
-CLUSTER, WORKERS, HEALTH_CHECK = ((GROUP, kind) for kind in ("Cluster", "MachineDeployment", "MachineHealthCheck"))
+CLUSTER, WORKERS, HEALTH_CHECK = (
+    (GROUP, kind) for kind in ("Cluster", "MachineDeployment", "MachineHealthCheck")
+)
 CONTROL_PLANE = (CONTROL_PLANE_GROUP, "KubeadmControlPlane")
-CLUSTER_NAME, DEPLOYMENT_NAME = f"{GROUP}/cluster-name", f"{GROUP}/deployment-name"
+CLUSTER_NAME = f"{GROUP}/cluster-name"
+DEPLOYMENT_NAME = f"{GROUP}/deployment-name"
 PAUSED = f"{GROUP}/paused"
 _KUBEADM = "spec.kubeadmConfigSpec.clusterConfiguration"
 _ROLLOUT = ("spec.rollout.strategy", "spec.rolloutStrategy", "spec.strategy")
@@ -21,7 +39,10 @@ _ROLLOUT = ("spec.rollout.strategy", "spec.rolloutStrategy", "spec.strategy")
 
 def _first(obj: Object, *paths: str) -> tuple[str, Any]:
     """Returns the first of several paths that has a value, and that value. The API versions name fields differently."""
-    return next(((path, value_at(obj, path)) for path in paths if value_at(obj, path) is not None), (paths[0], None))
+    return next(
+        ((path, value_at(obj, path)) for path in paths if value_at(obj, path) is not None),
+        (paths[0], None),
+    )
 
 
 def _siblings(obj: Object, scope: Scope, kind: tuple[str, str]) -> dict[str, Object]:
@@ -30,7 +51,11 @@ def _siblings(obj: Object, scope: Scope, kind: tuple[str, str]) -> dict[str, Obj
 
 def _argument(control_plane: Object, name: str) -> str:
     arguments = value_at(control_plane, f"{_KUBEADM}.apiServer.extraArgs") or {}
-    by_name = arguments if isinstance(arguments, dict) else {entry["name"]: entry.get("value") for entry in arguments}
+    by_name = (
+        arguments
+        if isinstance(arguments, dict)
+        else {entry["name"]: entry.get("value") for entry in arguments}
+    )
     return str(by_name.get(name) or "")
 
 
@@ -42,7 +67,9 @@ def _minor(version: str | None) -> int:
 def _lasting(obj: Object, remedy: str) -> str:
     """Cluster API reverts a change to an object that it generates from a ClusterClass."""
     is_generated = f"topology.{GROUP}/owned" in (obj["metadata"].get("labels") or {})
-    return f"in the spec.topology of its Cluster or in the ClusterClass, {remedy}" if is_generated else remedy
+    if not is_generated:
+        return remedy
+    return f"in the spec.topology of its Cluster or in the ClusterClass, {remedy}"
 
 
 def machine_labels(workers: Object) -> dict[str, str]:
@@ -60,10 +87,15 @@ def covers(health_check: Object, workers: Object) -> bool:
 def _shared_parts(cluster: Object, scope: Scope) -> Iterator[Finding]:
     for path in ("spec.controlPlaneRef", "spec.infrastructureRef"):
         for other in _siblings(cluster, scope, CLUSTER).values():
-            ours, theirs = ([value_at(obj, f"{path}.{key}") for key in ("kind", "name")] for obj in (cluster, other))
+            ours, theirs = (
+                [value_at(obj, f"{path}.{key}") for key in ("kind", "name")]
+                for obj in (cluster, other)
+            )
             if other is not cluster and all(ours) and ours == theirs:
                 message = f"Cluster {name_of(other)} refers to the same {' '.join(ours)}"
-                yield NOT_CONFINED.failed(f"shared:{path}", at(cluster, path), message, "give each Cluster its own")
+                yield NOT_CONFINED.failed(
+                    f"shared:{path}", at(cluster, path), message, "give each Cluster its own"
+                )
 
 
 @lint_rule(NOT_CONFINED, kinds=[CLUSTER])
@@ -71,9 +103,12 @@ def _shared_endpoint(cluster: Object, scope: Scope) -> Iterator[Finding]:
     endpoint = value_at(cluster, path := "spec.controlPlaneEndpoint") or {}
     if endpoint.get("host") and "$" not in str(endpoint):
         twins = (other for other in scope.objects(*CLUSTER) if other is not cluster)
-        if twin := next((other for other in twins if value_at(other, path) == endpoint), None):
+        twin = next((other for other in twins if value_at(other, path) == endpoint), None)
+        if twin:
             message = f"Cluster {name_of(twin)} has the same address for its API server"
-            yield NOT_CONFINED.failed(f"shared:{path}", at(cluster, path), message, "create each Cluster with its own")
+            yield NOT_CONFINED.failed(
+                f"shared:{path}", at(cluster, path), message, "create each Cluster with its own"
+            )
 
 
 @lint_rule(NOT_CONFINED, kinds=[CONTROL_PLANE])
@@ -82,7 +117,9 @@ def _shared_etcd(control_plane: Object, scope: Scope) -> Iterator[Finding]:
     for other in scope.objects(*CONTROL_PLANE):
         shared = {*(value_at(control_plane, path) or ())} & {*(value_at(other, path) or ())}
         prefixes = {_argument(obj, "etcd-prefix") or "/registry" for obj in (control_plane, other)}
-        is_remote = any(not re.search(r"//(localhost|127\.|\[::1])|\.svc\b|\$", endpoint) for endpoint in shared)
+        is_remote = any(
+            not re.search(r"//(localhost|127\.|\[::1])|\.svc\b|\$", endpoint) for endpoint in shared
+        )
         if other is not control_plane and is_remote and len(prefixes) == 1:
             message = f"KubeadmControlPlane {name_of(other)} has the same etcd and prefix, so both serve the same data"
             remedy = "create each cluster with its own etcd"
@@ -92,42 +129,64 @@ def _shared_etcd(control_plane: Object, scope: Scope) -> Iterator[Finding]:
 @lint_rule(NOT_CONFINED, kinds=[CONTROL_PLANE])
 def _authorization(control_plane: Object, _: Scope) -> Iterator[Finding]:
     if "AlwaysAllow" in _argument(control_plane, "authorization-mode"):
-        message = "with the authorization mode AlwaysAllow, every user of the guest is its administrator"
+        message = (
+            "with the authorization mode AlwaysAllow, every user of the guest is its administrator"
+        )
         remedy = f"bind the users to roles, then {_lasting(control_plane, 'remove the argument')}"
-        yield NOT_CONFINED.failed("always-allow", at(control_plane, f"{_KUBEADM}.apiServer"), message, remedy)
+        yield NOT_CONFINED.failed(
+            "always-allow", at(control_plane, f"{_KUBEADM}.apiServer"), message, remedy
+        )
 
 
 @lint_rule(UNUSABLE, FRAGILE, kinds=[CLUSTER])
 def _cluster(cluster: Object, _: Scope) -> Iterator[Finding]:
-    pods, services = (value_at(cluster, f"spec.clusterNetwork.{key}.cidrBlocks") or [] for key in ("pods", "services"))
+    pods, services = (
+        value_at(cluster, f"spec.clusterNetwork.{key}.cidrBlocks") or []
+        for key in ("pods", "services")
+    )
     if "$" not in f"{pods}{services}":
         yield from overlapping_ranges(at(cluster, "spec.clusterNetwork"), pods, services)
     if value_at(cluster, path := "spec.topology.controlPlane.replicas") == 1:
-        yield FRAGILE.failed("one-replica", at(cluster, path), "its control plane has 1 machine", f"set {path}: 3")
+        yield FRAGILE.failed(
+            "one-replica", at(cluster, path), "its control plane has 1 machine", f"set {path}: 3"
+        )
+
     if value_at(cluster, "spec.paused") is True:
-        message, remedy = "it is paused, so no machine is replaced", "after the maintenance, set spec.paused: false"
+        message = "it is paused, so no machine is replaced"
+        remedy = "after the maintenance, set spec.paused: false"
         yield FRAGILE.failed("paused", at(cluster, "spec.paused"), message, remedy)
 
 
 @lint_rule(FRAGILE, kinds=[CLUSTER, CONTROL_PLANE, WORKERS, HEALTH_CHECK])
 def _paused(obj: Object, _: Scope) -> Iterator[Finding]:
     if PAUSED in (obj["metadata"].get("annotations") or {}):
-        message, remedy = "its controller ignores it", f"after the maintenance, remove the annotation {PAUSED}"
-        yield FRAGILE.failed("paused", at(obj, "metadata.annotations"), f"it is paused, so {message}", remedy)
+        message = "its controller ignores it"
+        remedy = f"after the maintenance, remove the annotation {PAUSED}"
+        yield FRAGILE.failed(
+            "paused", at(obj, "metadata.annotations"), f"it is paused, so {message}", remedy
+        )
 
 
 @lint_rule(UNUSABLE, FRAGILE, kinds=[CONTROL_PLANE])
 def _control_plane(control_plane: Object, _: Scope) -> Iterator[Finding]:
-    replicas, location = control_plane["spec"].get("replicas", 1), at(control_plane, "spec.replicas")
+    replicas = control_plane["spec"].get("replicas", 1)
+    location = at(control_plane, "spec.replicas")
     if not isinstance(replicas, int):  # a variable of a template
         return
     if replicas == 1:
         remedy = _lasting(control_plane, "set the control plane's replicas: 3")
         yield FRAGILE.failed("one-replica", location, "the control plane has 1 machine", remedy)
-    elif replicas < 1 or (replicas % 2 == 0 and not value_at(control_plane, f"{_KUBEADM}.etcd.external")):
+    elif replicas < 1 or (
+        replicas % 2 == 0 and not value_at(control_plane, f"{_KUBEADM}.etcd.external")
+    ):
         message = f"it has {replicas} machines, but an etcd on those machines needs an odd number"
-        yield UNUSABLE.failed("even-replicas", location, message, f"set spec.replicas: {max(replicas + 1, 3)}")
-    path, surge = _first(control_plane, *(f"{rollout}.rollingUpdate.maxSurge" for rollout in _ROLLOUT))
+        yield UNUSABLE.failed(
+            "even-replicas", location, message, f"set spec.replicas: {max(replicas + 1, 3)}"
+        )
+
+    path, surge = _first(
+        control_plane, *(f"{rollout}.rollingUpdate.maxSurge" for rollout in _ROLLOUT)
+    )
     if surge == 0 and replicas < 3:
         message = "a rollout that removes a machine first needs 3 machines"
         yield UNUSABLE.failed("no-surge", at(control_plane, path), message, f"set {path}: 1")
@@ -135,37 +194,57 @@ def _control_plane(control_plane: Object, _: Scope) -> Iterator[Finding]:
 
 @lint_rule(UNUSABLE, FRAGILE, kinds=[WORKERS])
 def _workers(workers: Object, scope: Scope) -> Iterator[Finding]:
-    name, path = workers["spec"]["clusterName"], "spec.template.spec.clusterName"
+    name = workers["spec"]["clusterName"]
+    path = "spec.template.spec.clusterName"
     if value_at(workers, path) not in {None, name}:
         message = f"its template belongs to another cluster than {name}"
         yield UNUSABLE.failed("other-cluster", at(workers, path), message, f"set {path}: {name}")
+
     if not selects(workers["spec"].get("selector") or {}, machine_labels(workers)):
-        message, remedy = "its selector does not match its template", "add the labels to spec.template.metadata.labels"
+        message = "its selector does not match its template"
+        remedy = "add the labels to spec.template.metadata.labels"
         yield UNUSABLE.failed("selector-mismatch", at(workers, "spec.selector"), message, remedy)
+
     path, update = _first(workers, *(f"{rollout}.rollingUpdate" for rollout in _ROLLOUT))
     if update and (update.get("maxSurge"), update.get("maxUnavailable", 0)) == (0, 0):
         message = "with maxSurge and maxUnavailable at 0, no machine can be replaced"
         yield UNUSABLE.failed("no-surge", at(workers, path), message, "set maxSurge: 1")
+
     reference = value_at(_siblings(workers, scope, CLUSTER).get(name), "spec.controlPlaneRef.name")
     version = value_at(_siblings(workers, scope, CONTROL_PLANE).get(reference), "spec.version")
     if 0 < _minor(version) < _minor(value_at(workers, path := "spec.template.spec.version")):
         message = f"its machines are newer than the control plane, which has {version}, so none is created"
-        yield FRAGILE.failed("version-skew", at(workers, path), message, "upgrade the control plane first")
+        yield FRAGILE.failed(
+            "version-skew", at(workers, path), message, "upgrade the control plane first"
+        )
 
 
 @lint_rule(UNUSABLE, FRAGILE, kinds=[HEALTH_CHECK])
 def _health_check(health_check: Object, scope: Scope) -> Iterator[Finding]:
-    name, selector = health_check["spec"]["clusterName"], health_check["spec"].get("selector") or {}
+    name = health_check["spec"]["clusterName"]
+    selector = health_check["spec"].get("selector") or {}
     if not any(selector.values()) or required_labels(selector).get(CLUSTER_NAME, name) != name:
-        message, remedy = "its selector is empty, or names another cluster", f"select machines of {name} by label"
-        yield UNUSABLE.failed("invalid-selector", at(health_check, "spec.selector"), message, remedy)
-    path, limit = _first(health_check, "spec.remediation.triggerIf.unhealthyLessThanOrEqualTo", "spec.maxUnhealthy")
-    if _first(health_check, "spec.remediation.triggerIf.unhealthyInRange", "spec.unhealthyRange")[1]:
+        message = "its selector is empty, or names another cluster"
+        remedy = f"select machines of {name} by label"
+        yield UNUSABLE.failed(
+            "invalid-selector", at(health_check, "spec.selector"), message, remedy
+        )
+
+    path, limit = _first(
+        health_check, "spec.remediation.triggerIf.unhealthyLessThanOrEqualTo", "spec.maxUnhealthy"
+    )
+    if _first(health_check, "spec.remediation.triggerIf.unhealthyInRange", "spec.unhealthyRange")[
+        1
+    ]:
         return  # the range takes precedence
+
     machines = value_at(health_check, "status.expectedMachines")
     if machines is None and (workers := required_labels(selector).get(DEPLOYMENT_NAME)):
         machines = value_at(_siblings(health_check, scope, WORKERS).get(workers), "spec.replicas")
-    is_percentage = bool(re.fullmatch(r"\d+%", str(limit))) and isinstance(machines, int) and machines > 0
+
+    is_percentage = (
+        bool(re.fullmatch(r"\d+%", str(limit))) and isinstance(machines, int) and machines > 0
+    )
     if limit in {0, "0%"} or (is_percentage and scaled(limit, machines, up=False) == 0):
         share = f" of {machines} machines, rounded down," if is_percentage else ""
         message = f"it repairs only while at most {limit}{share} are unhealthy, so it never repairs a machine"

@@ -15,7 +15,9 @@ class ClusterApiModel(GuestModel):
     kind = (GROUP, "Cluster")
 
     def access(self, guest: Guest) -> AbstractContextManager[Access]:
-        return nullcontext(Access.from_secret(guest.cluster, guest.namespace, f"{guest.name}-kubeconfig", "value"))
+        return nullcontext(
+            Access.from_secret(guest.cluster, guest.namespace, f"{guest.name}-kubeconfig", "value")
+        )
 
 
 TENANCY_MODELS = [ClusterApiModel()]

@@ -6,7 +6,16 @@ import re
 from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.extension import FieldPath, LintRules, Rule, labels_of, lint_rule, name_of, selects, value_at
+from pytest_k8sha.extension import (
+    FieldPath,
+    LintRules,
+    Rule,
+    labels_of,
+    lint_rule,
+    name_of,
+    selects,
+    value_at,
+)
 from pytest_k8sha.rules.lint.mistakes import IGNORED
 from pytest_k8sha.systems.cluster_autoscaler import PRIORITIES
 
@@ -35,12 +44,18 @@ _SETTINGS = re.compile(r"^scaleDown:", re.MULTILINE)
 
 @lint_rule(IGNORED, kinds=[("", "ConfigMap")])
 def _config_map(config_map: Object, scope: Scope) -> Iterator[Finding]:
-    name, data, at = name_of(config_map), config_map.get("data") or {}, FieldPath(config_map, ("data",))
+    name = name_of(config_map)
+    data = config_map.get("data") or {}
+    at = FieldPath(config_map, ("data",))
     if not name.startswith("cluster-autoscaler"):
         return
     if name == PRIORITIES:
         yield from _priorities(config_map, scope)
-    elif not any(value_at(volume, "configMap.name") == name for pod in scope.pods for volume in pod.volumes.values()):
+    elif not any(
+        value_at(volume, "configMap.name") == name
+        for pod in scope.pods
+        for volume in pod.volumes.values()
+    ):
         for key in (key for key, text in data.items() if _SETTINGS.search(text)):
             message = "Cluster Autoscaler reads no scale-down settings, node groups or priorities from this ConfigMap"
             remedy = (
@@ -55,33 +70,53 @@ def _priorities(config_map: Object, scope: Scope) -> Iterator[Finding]:
     if PRIORITIES_KEY not in (config_map.get("data") or {}):
         message = f"the priority expander reads only the key {PRIORITIES_KEY}"
         yield IGNORED.failed("settings-not-read", at, message, f"name the key {PRIORITIES_KEY}")
+
     containers = (container for pod in scope.pods for container in pod.containers)
-    commands = [" ".join(c.argv) for c in containers if c.repository.endswith("/cluster-autoscaler")]
-    if commands and not any(re.search(r"--expander[= ]\S*(?:priority|\$)", command) for command in commands):
+    commands = [
+        " ".join(c.argv) for c in containers if c.repository.endswith("/cluster-autoscaler")
+    ]
+    if commands and not any(
+        re.search(r"--expander[= ]\S*(?:priority|\$)", command) for command in commands
+    ):
         message = "Cluster Autoscaler runs without the priority expander, so it does not prefer these node groups"
-        yield IGNORED.failed("expander-not-enabled", at, message, "add --expander=priority to its command", "warning")
+        yield IGNORED.failed(
+            "expander-not-enabled", at, message, "add --expander=priority to its command", "warning"
+        )
 
 
 def _requires_spot(pod_spec: Object) -> bool:
     """A node must match one of the terms, so each of them must ask for spot nodes."""
-    terms = value_at(pod_spec, "affinity.nodeAffinity.requiredDuringSchedulingIgnoredDuringExecution.nodeSelectorTerms")
+    terms = value_at(
+        pod_spec,
+        "affinity.nodeAffinity.requiredDuringSchedulingIgnoredDuringExecution.nodeSelectorTerms",
+    )
     spot = [{"key": key, "operator": "In", "values": [value]} for key, value in SPOT_LABELS.items()]
-    by_affinity = terms and all(any(rule in spot for rule in term.get("matchExpressions") or []) for term in terms)
+    by_affinity = terms and all(
+        any(rule in spot for rule in term.get("matchExpressions") or []) for term in terms
+    )
     return bool(by_affinity or SPOT_LABELS.items() & (pod_spec.get("nodeSelector") or {}).items())
 
 
 @lint_rule(ONLY_SPOT, kinds=[("apps", "Deployment"), ("apps", "StatefulSet")])
 def _workload(workload: Object, scope: Scope) -> Iterator[Finding]:
     """A budget shows that the workload must stay up. One that also covers another workload may rely on that."""
-    template, namespace = workload["spec"]["template"], workload["metadata"]["namespace"]
+    template = workload["spec"]["template"]
+    namespace = workload["metadata"]["namespace"]
     if not _requires_spot(template["spec"]):
         return
-    elsewhere = [pod for pod in scope.pods if pod.namespace == namespace and not _requires_spot(pod.spec)]
+
+    elsewhere = [
+        pod for pod in scope.pods if pod.namespace == namespace and not _requires_spot(pod.spec)
+    ]
     for name, budget in scope.by_name("policy", "PodDisruptionBudget", namespace).items():
         selector = value_at(budget, "spec.selector")
-        if selects(selector, labels_of(template)) and not any(selects(selector, pod.labels) for pod in elsewhere):
+        if selects(selector, labels_of(template)) and not any(
+            selects(selector, pod.labels) for pod in elsewhere
+        ):
             message = f"it may run only on spot nodes, which are reclaimed regardless of the PodDisruptionBudget {name}"
-            yield ONLY_SPOT.failed("only-spot", FieldPath(workload, ("spec", "template", "spec")), message)
+            yield ONLY_SPOT.failed(
+                "only-spot", FieldPath(workload, ("spec", "template", "spec")), message
+            )
             return
 
 

@@ -54,28 +54,42 @@ class ClusterAutoscaler(NodeAutoscaler):
     @property
     def has_unknown_groups(self) -> bool:
         config_maps = self.autoscalers.objects("", "ConfigMap")
-        return not self.groups and any(config_map["metadata"]["name"] == STATUS for config_map in config_maps)
+        return not self.groups and any(
+            config_map["metadata"]["name"] == STATUS for config_map in config_maps
+        )
 
     def growth(self, pod: Object, key: str, existing: Collection[str], needed: int) -> Growth:  # noqa: ARG002
         groups = [group for group in self.groups if group.can_grow]
         if not groups:
-            return Growth(reason="the node groups of Cluster Autoscaler are at their maxSize" if self.groups else "")
+            return Growth(
+                reason="the node groups of Cluster Autoscaler are at their maxSize"
+                if self.groups
+                else ""
+            )
+
         if key != HOST:
             # Non-empty groups are assumed to cover their topology domains already.
             groups = [group for group in groups if not group.size]
         if node_affinity.only_value(pod, {key, HOST, node_affinity.NODE_NAME}) or not groups:
             return Growth()
+
         spare = [group.max_size - group.size for group in self.groups if group.size]
         workers = [n for n in self.inventory.nodes if not node_roles.is_control_plane(n)]
         tolerations = pod.get("tolerations") or []
-        accepted = [taints.admits(node, tolerations) and node_affinity.matches(pod, node) for node in workers]
+        accepted = [
+            taints.admits(node, tolerations) and node_affinity.matches(pod, node)
+            for node in workers
+        ]
         # It is not known which group a node belongs to, so this must hold for every assignment.
         all_managed = sum(group.size for group in self.groups) >= len(workers)
         may_add = key == HOST and any(accepted) and spare
         if may_add and (sum(spare) if all(accepted) else all_managed * min(spare)) >= needed:
             return Growth(needed, "Cluster Autoscaler can add a node")
         if sum(group.max_size - group.size for group in groups) < needed:
-            return Growth(reason="the node groups of Cluster Autoscaler are too close to their maxSize")
+            return Growth(
+                reason="the node groups of Cluster Autoscaler are too close to their maxSize"
+            )
+
         reason = "Cluster Autoscaler has a node group below its maxSize, whose labels and taints are unknown"
         return Growth(reason=reason, possibly=True)
 

@@ -9,7 +9,14 @@ _BUILT_IN_CONTROLLERS = ("DaemonSet", "Job", "ReplicaSet", "ReplicationControlle
 
 
 def _is_annotated(pod: Object) -> bool:
-    return annotations_of(pod).get(_ANNOTATION) == "true" and owner_of(pod).get("kind") not in _BUILT_IN_CONTROLLERS
+    return (
+        annotations_of(pod).get(_ANNOTATION) == "true"
+        and owner_of(pod).get("kind") not in _BUILT_IN_CONTROLLERS
+    )
 
 
-NODE_BOUND_PODS = [NodeBoundPods(_is_annotated, f"the annotation {_ANNOTATION} says that they serve only their node")]
+NODE_BOUND_PODS = [
+    NodeBoundPods(
+        _is_annotated, f"the annotation {_ANNOTATION} says that they serve only their node"
+    )
+]

@@ -9,7 +9,10 @@ _INJECTOR = SidecarInjector("consul-dataplane", opt_out=(f"{GROUP}/connect-injec
 SYSTEM = System(
     "Consul",
     __name__,
-    reads=[ReadRule(GROUP, ["serviceintentions"], ["tenancy"]), ReadRule(GROUP, ["*"], ["failover"])],
+    reads=[
+        ReadRule(GROUP, ["serviceintentions"], ["tenancy"]),
+        ReadRule(GROUP, ["*"], ["failover"]),
+    ],
     provides=[
         AddOn(sidecar_injectors=[_INJECTOR]),
         Lazy("Check", ".checks:CHECKS"),

@@ -27,12 +27,21 @@ if TYPE_CHECKING:
     from pytest_k8sha.extension import Cluster, Judge, Object
 
 SYNCED = (
-    *("ServiceIntentions", "ServiceResolver", "ServiceSplitter", "ServiceRouter", "ServiceDefaults", "ProxyDefaults"),
+    *(
+        "ServiceIntentions",
+        "ServiceResolver",
+        "ServiceSplitter",
+        "ServiceRouter",
+        "ServiceDefaults",
+        "ProxyDefaults",
+    ),
     *("Mesh", "ExportedServices", "PeeringAcceptor", "PeeringDialer"),
 )
 REQUIRES = [f"kind:serviceintentions.{GROUP}"]
 
-_entry_check = partial(resource_check, api_version=API_VERSION, remedy="Correct the field that the finding names.")
+_entry_check = partial(
+    resource_check, api_version=API_VERSION, remedy="Correct the field that the finding names."
+)
 
 check_intentions = _entry_check(
     "TEN-CON-001",
@@ -41,7 +50,9 @@ check_intentions = _entry_check(
     plural="serviceintentions",
     severity="high",
     why="Consul rejects the whole entry, so the service keeps its earlier intentions or the default policy.",
-    causes=[Cause("consul-intentions-invalid", "exposed", "{object} {is|are} not valid for Consul")],
+    causes=[
+        Cause("consul-intentions-invalid", "exposed", "{object} {is|are} not valid for Consul")
+    ],
 )(entries.intention_problems)
 
 _check = partial(check, impact="observe", controls=NETWORK_CONTROLS, requires=REQUIRES)
@@ -54,16 +65,26 @@ _check = partial(check, impact="observe", controls=NETWORK_CONTROLS, requires=RE
     plural="serviceintentions",
     severity="medium",
     why="Such an intention overrides a default policy that denies, for every tenant.",
-    causes=[Cause("consul-allows-all", "exposed", "{object} {lets|let} every service reach every other")],
+    causes=[
+        Cause("consul-allows-all", "exposed", "{object} {lets|let} every service reach every other")
+    ],
 )
 def check_wildcard(intentions: Object) -> Iterator[Problem]:
     for index, source in enumerate(intentions["spec"].get("sources") or ()):
         destination = intentions["spec"].get("destination") or {}
-        is_one_namespace = source.get("namespace") == destination.get("namespace") not in {None, "*", "default"}
-        allows_all = (destination.get("name"), source.get("name"), source.get("action")) == ("*", "*", "allow")
+        is_one_namespace = (
+            source.get("namespace") == destination.get("namespace") not in {None, "*", "default"}
+        )
+        allows_all = (destination.get("name"), source.get("name"), source.get("action")) == (
+            "*",
+            "*",
+            "allow",
+        )
         if allows_all and not is_one_namespace:
             remedy = "allow the connections that are needed, and then change the action to deny"
-            yield Problem("it allows * to reach *", "allows-all", f"spec.sources[{index}]", remedy=remedy)
+            yield Problem(
+                "it allows * to reach *", "allows-all", f"spec.sources[{index}]", remedy=remedy
+            )
 
 
 check_resolvers = _entry_check(
@@ -72,7 +93,9 @@ check_resolvers = _entry_check(
     kind="ServiceResolver",
     severity="high",
     why="A failover is not used until the local instances have failed.",
-    causes=[Cause("consul-routing-invalid", "loss", "{object} {does|do} not route traffic as intended")],
+    causes=[
+        Cause("consul-routing-invalid", "loss", "{object} {does|do} not route traffic as intended")
+    ],
 )(entries.resolver_problems)
 
 check_splitters = _entry_check(
@@ -109,8 +132,17 @@ def check_synced(cluster: Cluster, judge: Judge) -> None:
     for obj in objects:
         synced = condition(obj, "Synced")
         if synced.get("status") in {"True", "False"}:
-            parts = [f"Synced is {synced['status']}", synced.get("reason"), redact_text(synced.get("message"))]
-            judge.that(synced["status"] == "True", obj, seen=": ".join(filter(None, parts)), code="not-synced")
+            parts = [
+                f"Synced is {synced['status']}",
+                synced.get("reason"),
+                redact_text(synced.get("message")),
+            ]
+            judge.that(
+                synced["status"] == "True",
+                obj,
+                seen=": ".join(filter(None, parts)),
+                code="not-synced",
+            )
         else:
             judge.inconclusive(obj, "the connect injector has not reported whether it is synced")
 
@@ -121,7 +153,9 @@ def check_synced(cluster: Cluster, judge: Judge) -> None:
     severity="high",
     why="All traffic to peers and other datacenters passes the mesh gateways.",
     remedy="Set meshGateway.enabled to true and meshGateway.replicas to 2 in the Helm values.",
-    causes=[Cause("consul-gateway-not-redundant", "maintenance", "{object} {is|are} not redundant")],
+    causes=[
+        Cause("consul-gateway-not-redundant", "maintenance", "{object} {is|are} not redundant")
+    ],
     reads=["deployments.apps"],
 )
 def check_gateways(cluster: Cluster, judge: Judge) -> None:
@@ -132,10 +166,15 @@ def check_gateways(cluster: Cluster, judge: Judge) -> None:
     gateways = [obj for obj in deployments if _is_mesh_gateway(obj["spec"]["template"])]
     if not (users or gateways):
         raise NotEvaluated("there is no mesh gateway, and no entry needs one")
+
     ready = sum(ready_replicas(cluster, gateway) for gateway in gateways)
-    observation = f"{ready} ready" if gateways else f"there is none, but {subject(users[0])} needs one"
+    observation = (
+        f"{ready} ready" if gateways else f"there is none, but {subject(users[0])} needs one"
+    )
     code = "one-gateway" if ready else "no-gateway"
-    judge.that(ready >= 2, ObjectRef.for_name("mesh gateways of Consul"), seen=observation, code=code)
+    judge.that(
+        ready >= 2, ObjectRef.for_name("mesh gateways of Consul"), seen=observation, code=code
+    )
 
 
 def _is_mesh_gateway(template: Object) -> bool:

@@ -22,29 +22,46 @@ def _rejected(reason: str, code: str, field: str, remedy: str) -> Problem:
 def _conflicts(value: Object, pairs: tuple[tuple[str, str], ...], field: str) -> Iterator[Problem]:
     for first, second in pairs:
         if value.get(first) and value.get(second):
-            yield _rejected(f"{first} and {second} exclude each other", "conflicting-fields", field, "keep one of them")
+            yield _rejected(
+                f"{first} and {second} exclude each other",
+                "conflicting-fields",
+                field,
+                "keep one of them",
+            )
 
 
 def intention_problems(intentions: Object) -> Iterator[Problem]:
-    sources, identities = intentions["spec"].get("sources") or [], set()
+    sources = intentions["spec"].get("sources") or []
+    identities = set()
     if not sources:
         yield _rejected("it has no source", "no-source", "spec.sources", "add a source")
+
     for index, source in enumerate(sources):
-        field, name = f"spec.sources[{index}]", source.get("name")
+        field = f"spec.sources[{index}]"
+        name = source.get("name")
         identity = tuple(source.get(key) for key in ("name", "namespace", *SCOPES))
         if not name or identity in identities:
             reason = f"the source {name} is listed twice" if name else "a source has no name"
             yield _rejected(reason, "invalid-source", field, "name each source once")
+
         identities.add(identity)
         if source.get("permissions") and source.get("action"):
             reason = f"the source {name} has both action and permissions"
             remedy = "move the action into each permission"
             yield _rejected(reason, "action-and-permissions", f"{field}.action", remedy)
         elif not source.get("permissions") and source.get("action") not in ACTIONS:
-            yield _rejected(f"the source {name} has no valid action", "no-action", field, "set action to allow or deny")
+            yield _rejected(
+                f"the source {name} has no valid action",
+                "no-action",
+                field,
+                "set action to allow or deny",
+            )
+
         if source.get("permissions") and intentions["spec"]["destination"].get("name") == "*":
-            reason, remedy = "permissions cannot apply to the destination *", "name the service, or use action"
+            reason = "permissions cannot apply to the destination *"
+            remedy = "name the service, or use action"
             yield _rejected(reason, "wildcard-permissions", f"{field}.permissions", remedy)
+
         for number, permission in enumerate(source.get("permissions") or ()):
             yield from _permission_problems(permission, f"{field}.permissions[{number}]")
 
@@ -52,18 +69,35 @@ def intention_problems(intentions: Object) -> Iterator[Problem]:
 def _permission_problems(permission: Object, field: str) -> Iterator[Problem]:
     http = permission.get("http") or {}
     if permission.get("action") not in ACTIONS:
-        yield _rejected("a permission has no valid action", "no-action", field, "set its action to allow or deny")
-    yield from _conflicts(http, tuple(combinations(("pathExact", "pathPrefix", "pathRegex"), 2)), field)
+        yield _rejected(
+            "a permission has no valid action",
+            "no-action",
+            field,
+            "set its action to allow or deny",
+        )
+
+    yield from _conflicts(
+        http, tuple(combinations(("pathExact", "pathPrefix", "pathRegex"), 2)), field
+    )
     for key in ("pathExact", "pathPrefix"):
         if http.get(key) and not http[key].startswith("/"):
-            yield _rejected(f"{key} does not begin with /", "relative-path", f"{field}.http.{key}", "add the slash")
+            yield _rejected(
+                f"{key} does not begin with /",
+                "relative-path",
+                f"{field}.http.{key}",
+                "add the slash",
+            )
+
     for method in (method for method in http.get("methods") or () if method not in METHODS):
         reason = f"{method} is not a method"
-        yield _rejected(reason, "unknown-method", f"{field}.http.methods", f"use {', '.join(METHODS)}")
+        yield _rejected(
+            reason, "unknown-method", f"{field}.http.methods", f"use {', '.join(METHODS)}"
+        )
 
 
 def resolver_problems(resolver: Object) -> Iterator[Problem]:
-    spec, name = resolver.get("spec") or {}, resolver["metadata"]["name"]
+    spec = resolver.get("spec") or {}
+    name = resolver["metadata"]["name"]
     subsets = spec.get("subsets") or {}
 
     def subset_problems(subset: str | None, field: str) -> Iterator[Problem]:
@@ -78,15 +112,24 @@ def resolver_problems(resolver: Object) -> Iterator[Problem]:
         field = f"spec.failover.{subset}"
         yield from subset_problems(None if subset == "*" else subset, field)
         if not any(failover.values()):
-            yield _rejected("its failover has no target", "no-failover-target", field, "list the targets")
+            yield _rejected(
+                "its failover has no target", "no-failover-target", field, "list the targets"
+            )
             continue
+
         yield from _conflicts(failover, FAILOVER_CONFLICTS, field)
         targets = failover.get("targets") or [failover]
         for target in targets:
             yield from _conflicts(target, TARGET_CONFLICTS, field)
-        local = [t for t in targets if t.get("service") in {None, "", name} and {*t} <= {"service", "serviceSubset"}]
+
+        local = [
+            t
+            for t in targets
+            if t.get("service") in {None, "", name} and {*t} <= {"service", "serviceSubset"}
+        ]
         for target in local:
             yield from subset_problems(target.get("serviceSubset"), field)
+
         default = spec.get("defaultSubset") or "*"
         if local == targets and all((t.get("serviceSubset") or default) == subset for t in local):
             remedy = "name a peer, a datacenter, another service or another subset"
@@ -98,24 +141,40 @@ def splitter_problems(splitter: Object) -> Iterator[Problem]:
     splits = splitter["spec"].get("splits") or []
     total = sum(split.get("weight") or 0 for split in splits)
     if round(total, 2) != 100:
-        yield _rejected(f"the weights add up to {total:g}", "weights", "spec.splits", "make them add up to 100")
+        yield _rejected(
+            f"the weights add up to {total:g}", "weights", "spec.splits", "make them add up to 100"
+        )
+
     default = {"service": splitter["metadata"]["name"]}
     keys = ("service", "serviceSubset", "namespace", "partition")
-    if len({tuple(split.get(key) or default.get(key) for key in keys) for split in splits}) < len(splits):
-        yield _rejected("two splits have the same destination", "duplicate-split", "spec.splits", "merge them")
+    if len({tuple(split.get(key) or default.get(key) for key in keys) for split in splits}) < len(
+        splits
+    ):
+        yield _rejected(
+            "two splits have the same destination", "duplicate-split", "spec.splits", "merge them"
+        )
 
 
 def export_problems(exports: Object) -> Iterator[Problem]:
-    services = (exports.get("spec") or {}).get("services") or []  # the base of a kustomization may have none
+    # The base of a kustomization may have none.
+    services = (exports.get("spec") or {}).get("services") or []
     for index, service in enumerate(services):
-        field, consumers = f"spec.services[{index}]", service.get("consumers") or []
+        field = f"spec.services[{index}]"
+        consumers = service.get("consumers") or []
         values = [[consumer[key] for key in SCOPES if consumer.get(key)] for consumer in consumers]
         if not consumers or any(len(value) != 1 or value == ["*"] for value in values):
             remedy = "give it consumers, each with the name of one peer, partition or samenessGroup"
-            yield _rejected(f"{service.get('name')} has no valid consumers", "invalid-consumer", field, remedy)
+            yield _rejected(
+                f"{service.get('name')} has no valid consumers", "invalid-consumer", field, remedy
+            )
 
 
 def exports_to_peers(exports: Object) -> set[tuple[str, str]]:
     """Returns the name and the peer of each export to a peer."""
     services = (exports.get("spec") or {}).get("services") or ()
-    return {(s.get("name"), c["peer"]) for s in services for c in s.get("consumers") or () if c.get("peer")}
+    return {
+        (s.get("name"), c["peer"])
+        for s in services
+        for c in s.get("consumers") or ()
+        if c.get("peer")
+    }

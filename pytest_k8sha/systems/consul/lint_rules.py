@@ -6,7 +6,17 @@ from contextlib import suppress
 from difflib import get_close_matches
 from typing import Any
 
-from pytest_k8sha.extension import FieldPath, Finding, LintRules, Object, Rule, Scope, lint_rule, name_of, value_at
+from pytest_k8sha.extension import (
+    FieldPath,
+    Finding,
+    LintRules,
+    Object,
+    Rule,
+    Scope,
+    lint_rule,
+    name_of,
+    value_at,
+)
 from pytest_k8sha.rules.lint.objects import UNKNOWN
 from pytest_k8sha.systems.consul import GROUP
 from pytest_k8sha.systems.consul.entries import exports_to_peers
@@ -57,6 +67,7 @@ def _parts(value: Any, at: FieldPath, parent: str) -> Iterator[tuple[str, Object
         parts = [(member, at / key) for key, member in value.items()]
     elif isinstance(value, list):
         parts = [(member, at / index) for index, member in enumerate(value)]
+
     for part, location in parts:
         yield parent, part, location
         for key in (key for key in part if key in FIELDS[at.obj["kind"]]):
@@ -65,38 +76,58 @@ def _parts(value: Any, at: FieldPath, parent: str) -> Iterator[tuple[str, Object
 
 def _agents(scope: Scope) -> list[Object]:
     """Returns the JSON configurations of agents that turn the mesh on."""
-    texts = (text for obj in scope.objects("", "ConfigMap") for text in (obj.get("data") or {}).values())
+    texts = (
+        text for obj in scope.objects("", "ConfigMap") for text in (obj.get("data") or {}).values()
+    )
     agents = []
     for text in (text for text in texts if '"connect"' in text and '"datacenter"' in text):
         with suppress(ValueError, RecursionError):
             agents.append(json.loads(text))
+
     return [agent for agent in agents if value_at(agent, "connect.enabled")]
 
 
 @lint_rule(UNKNOWN, ENTRIES, kinds=[(GROUP, kind) for kind in FIELDS])
 def _entry(obj: Object, scope: Scope) -> Iterator[Finding]:
-    peerings = [name_of(p) for kind in ("PeeringAcceptor", "PeeringDialer") for p in scope.objects(GROUP, kind)]
+    peerings = [
+        name_of(p)
+        for kind in ("PeeringAcceptor", "PeeringDialer")
+        for p in scope.objects(GROUP, kind)
+    ]
     for parent, part, at in _parts(obj.get("spec") or {}, FieldPath(obj, ("spec",)), "spec"):
         allowed = FIELDS[obj["kind"]][parent].split()
         for key in (key for key in part if key not in allowed):
             near = get_close_matches(str(key), allowed, n=1)
             remedy = f"write {near[0]}" if near else f"use one of: {', '.join(allowed)}"
-            yield UNKNOWN.failed("unknown-field", at / key, f"the kind has no field {key} here", remedy)
+            yield UNKNOWN.failed(
+                "unknown-field", at / key, f"the kind has no field {key} here", remedy
+            )
+
         # Manifests that configure the agents would also be expected to have their peerings.
-        if (peer := part.get("peer")) and peer not in peerings and (peerings or _agents(scope)):
+        peer = part.get("peer")
+        if peer and peer not in peerings and (peerings or _agents(scope)):
             message = f"no PeeringAcceptor or PeeringDialer in the manifests is called {peer}"
             remedy = "add one, unless the peering was made through Consul's API; WAN federation does not create peers"
             yield ENTRIES.failed(f"unknown-peer:{peer}", at / "peer", message, remedy)
-    if rule := {"ServiceIntentions": _intentions, "ServiceSplitter": _splitter}.get(obj["kind"]):
+
+    rule = {"ServiceIntentions": _intentions, "ServiceSplitter": _splitter}.get(obj["kind"])
+    if rule:
         yield from rule(obj, scope)
 
 
 def _needs_http(service: str, at: FieldPath, scope: Scope) -> Iterator[Finding]:
     for defaults in scope.objects(GROUP, "ServiceDefaults"):
         is_beside = defaults["metadata"]["namespace"] == at.obj["metadata"]["namespace"]
-        if is_beside and (name_of(defaults), value_at(defaults, "spec.protocol")) == (service, "tcp"):
-            message = f"Consul rejects it, because the ServiceDefaults of {service} have protocol tcp"
-            yield ENTRIES.failed("needs-http", at, message, "set the protocol to http, http2 or grpc", "error")
+        if is_beside and (name_of(defaults), value_at(defaults, "spec.protocol")) == (
+            service,
+            "tcp",
+        ):
+            message = (
+                f"Consul rejects it, because the ServiceDefaults of {service} have protocol tcp"
+            )
+            yield ENTRIES.failed(
+                "needs-http", at, message, "set the protocol to http, http2 or grpc", "error"
+            )
 
 
 def _splitter(splitter: Object, scope: Scope) -> Iterator[Finding]:
@@ -104,36 +135,72 @@ def _splitter(splitter: Object, scope: Scope) -> Iterator[Finding]:
     resolvers = scope.by_name(GROUP, "ServiceResolver", splitter["metadata"]["namespace"])
     yield from _needs_http(name_of(splitter), at, scope)
     for index, split in enumerate(value_at(splitter, "spec.splits") or ()):
-        resolver, subset = resolvers.get(split.get("service") or name_of(splitter)), split.get("serviceSubset")
-        is_remote = split.get("namespace") or split.get("partition") or value_at(resolver, "spec.redirect")
-        if resolver and not is_remote and subset and subset not in (value_at(resolver, "spec.subsets") or {}):
+        resolver = resolvers.get(split.get("service") or name_of(splitter))
+        subset = split.get("serviceSubset")
+        is_remote = (
+            split.get("namespace") or split.get("partition") or value_at(resolver, "spec.redirect")
+        )
+        if (
+            resolver
+            and not is_remote
+            and subset
+            and subset not in (value_at(resolver, "spec.subsets") or {})
+        ):
             message = f"Consul rejects it, because the ServiceResolver has no subset {subset}"
-            yield ENTRIES.failed("unknown-subset", at / index, message, "define the subset there", "error")
+            yield ENTRIES.failed(
+                "unknown-subset", at / index, message, "define the subset there", "error"
+            )
 
 
 def _intentions(intentions: Object, scope: Scope) -> Iterator[Finding]:
-    at, sources = FieldPath(intentions, ("spec", "sources")), value_at(intentions, "spec.sources") or []
-    limited = {source.get("name") for source in sources if source.get("permissions") and not source.get("peer")}
+    at = FieldPath(intentions, ("spec", "sources"))
+    sources = value_at(intentions, "spec.sources") or []
+    limited = {
+        source.get("name")
+        for source in sources
+        if source.get("permissions") and not source.get("peer")
+    }
     if limited:
         yield from _needs_http(value_at(intentions, "spec.destination.name"), at, scope)
+
     for index, source in enumerate(sources):
         allows_all = not source.get("permissions") and source.get("action") == "allow"
         if source.get("peer") and source.get("name") in limited and allows_all:
             message = f"{source['name']} of peer {source['peer']} may send any request, but the local one only some"
-            yield ENTRIES.failed("peer-not-limited", at / index, message, "give it the same permissions")
-    entries = [s for obj in scope.objects(GROUP, "ServiceIntentions") for s in value_at(obj, "spec.sources") or ()]
-    denies_rest = any((source.get("name"), source.get("action")) == ("*", "deny") for source in entries)
-    policies = [a.get("default_intention_policy") or value_at(a, "acl.default_policy") for a in _agents(scope)]
-    if policies and "deny" not in policies and not denies_rest and any(s.get("action") != "deny" for s in sources):
+            yield ENTRIES.failed(
+                "peer-not-limited", at / index, message, "give it the same permissions"
+            )
+
+    entries = [
+        s
+        for obj in scope.objects(GROUP, "ServiceIntentions")
+        for s in value_at(obj, "spec.sources") or ()
+    ]
+    denies_rest = any(
+        (source.get("name"), source.get("action")) == ("*", "deny") for source in entries
+    )
+    policies = [
+        a.get("default_intention_policy") or value_at(a, "acl.default_policy")
+        for a in _agents(scope)
+    ]
+    if (
+        policies
+        and "deny" not in policies
+        and not denies_rest
+        and any(s.get("action") != "deny" for s in sources)
+    ):
         message = "the agents' configuration denies nothing by default, so every other service may connect too"
-        remedy = 'allow each service that needs it, and then add the source {name: "*", action: deny}'
+        remedy = (
+            'allow each service that needs it, and then add the source {name: "*", action: deny}'
+        )
         yield ENTRIES.failed("default-allow", at, message, remedy)
 
 
 @lint_rule(ENTRIES, kinds=[(GROUP, kind) for kind in SINGLETONS])
 def _singleton(obj: Object, _: Scope) -> Iterator[Finding]:
     if name_of(obj) != (name := SINGLETONS[obj["kind"]]):
-        message, at = f"Consul rejects any name but {name}", FieldPath(obj, ("metadata", "name"))
+        message = f"Consul rejects any name but {name}"
+        at = FieldPath(obj, ("metadata", "name"))
         yield ENTRIES.failed("wrong-name", at, message, f"call it {name}", "error")
 
 
@@ -145,7 +212,9 @@ def _exports(exports: Object, scope: Scope) -> Iterator[Finding]:
     if exports_to_peers(exports) and agents and not has_tls:
         message = "peers connect to the servers' gRPC port with TLS, but the agents' configuration has none"
         remedy = "set ports.grpc_tls, and configure tls"
-        yield ENTRIES.failed("peering-without-tls", FieldPath(exports, ("spec", "services")), message, remedy)
+        yield ENTRIES.failed(
+            "peering-without-tls", FieldPath(exports, ("spec", "services")), message, remedy
+        )
 
 
 LINT_RULES = [LintRules.of(__name__)]

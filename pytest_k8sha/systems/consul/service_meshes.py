@@ -35,13 +35,25 @@ def _list(cluster: Cluster, kind: str) -> list[Object]:
 def _require_unique_name(service: MeshService) -> None:
     """Without mirrored namespaces, all services of a datacenter share their names, also with those outside Kubernetes.
     The trial's pods would then serve the requests of a user's service with the same name."""
-    pods = (obj["spec"]["template"]["spec"] for obj in service.cluster.snapshot.of_kind("apps", "Deployment"))
-    is_mirrored = any(MIRRORING in text for pod in pods for c in pod["containers"] for text in c.get("command") or ())
+    pods = (
+        obj["spec"]["template"]["spec"]
+        for obj in service.cluster.snapshot.of_kind("apps", "Deployment")
+    )
+    is_mirrored = any(
+        MIRRORING in text
+        for pod in pods
+        for c in pod["containers"]
+        for text in c.get("command") or ()
+    )
     if service.name == SERVER and not is_mirrored:
-        raise NotEvaluated(f"Consul does not mirror namespaces here, so the trial's name {SERVER!r} may be in use")
+        raise NotEvaluated(
+            f"Consul does not mirror namespaces here, so the trial's name {SERVER!r} may be in use"
+        )
 
 
-def _objects(service: MeshService, *sources: Object, defaults: Object | None = None, **spec: object) -> list[Object]:
+def _objects(
+    service: MeshService, *sources: Object, defaults: Object | None = None, **spec: object
+) -> list[Object]:
     _require_unique_name(service)
     intentions = {"destination": {"name": service.name}, "sources": [*sources], **spec}
     return [
@@ -52,7 +64,9 @@ def _objects(service: MeshService, *sources: Object, defaults: Object | None = N
 
 
 def _allows_plaintext(cluster: Cluster) -> bool:
-    return any(value_at(mesh, "spec.allowEnablingPermissiveMutualTLS") for mesh in _list(cluster, "Mesh"))
+    return any(
+        value_at(mesh, "spec.allowEnablingPermissiveMutualTLS") for mesh in _list(cluster, "Mesh")
+    )
 
 
 class Consul(ServiceMesh):
@@ -61,7 +75,9 @@ class Consul(ServiceMesh):
 
     def enrollment(self, cluster: Cluster) -> Enrollment:  # noqa: ARG002 - the same in every cluster
         member = {INJECT: "true", f"{GROUP}/transparent-proxy": "true"}
-        return Enrollment(member={"annotations": member}, outsider={"annotations": {INJECT: "false"}})
+        return Enrollment(
+            member={"annotations": member}, outsider={"annotations": {INJECT: "false"}}
+        )
 
     def is_member(self, pod: Object) -> bool:
         return annotations_of(pod).get(f"{INJECT}-status") == "injected"
@@ -72,26 +88,44 @@ class Consul(ServiceMesh):
 
     def require_mtls(self, service: MeshService) -> list[Object]:
         if not _allows_plaintext(service.cluster):
-            raise NotEvaluated("the Mesh does not allow permissive mTLS, so the positive control cannot be served")
+            raise NotEvaluated(
+                "the Mesh does not allow permissive mTLS, so the positive control cannot be served"
+            )
         return _objects(service, ALLOW_ALL, defaults={"mutualTLSMode": "strict"})
 
-    def allow_only(self, service: MeshService, account: str, method: str, path: str) -> list[Object]:
+    def allow_only(
+        self, service: MeshService, account: str, method: str, path: str
+    ) -> list[Object]:
         permissions = [
             {"action": "allow", "http": {"pathExact": path, "methods": [method]}},
             {"action": "deny", "http": {"pathPrefix": "/"}},  # the default policy may allow
         ]
-        return _objects(service, {"name": account, "permissions": permissions}, {"name": "*", "action": "deny"})
+        return _objects(
+            service, {"name": account, "permissions": permissions}, {"name": "*", "action": "deny"}
+        )
 
     def require_token(self, service: MeshService, issuer: str, jwks: str) -> list[Object]:
         if not service.cluster.client.discovery.by_plural(GROUP, "jwtproviders"):
             raise NotEvaluated("this version of Consul has no JWTProvider")
-        spec = {"issuer": issuer, "jsonWebKeySet": {"local": {"jwks": base64.b64encode(jwks.encode()).decode()}}}
-        provider = service.object(API_VERSION, "JWTProvider", spec, service.namespace)  # its name is global
-        return [provider, *_objects(service, ALLOW_ALL, jwt={"providers": [{"name": service.namespace}]})]
+        spec = {
+            "issuer": issuer,
+            "jsonWebKeySet": {"local": {"jwks": base64.b64encode(jwks.encode()).decode()}},
+        }
+        # Its name is global.
+        provider = service.object(API_VERSION, "JWTProvider", spec, service.namespace)
+        return [
+            provider,
+            *_objects(service, ALLOW_ALL, jwt={"providers": [{"name": service.namespace}]}),
+        ]
 
     def split(self, service: MeshService, weights: Mapping[str, int]) -> list[Object]:
-        subsets = {name: {"filter": f'Service.Meta["pod-name"] == "{service.name}-{name}"'} for name in weights}
-        splits = [{"weight": weight, "serviceSubset": version} for version, weight in weights.items()]
+        subsets = {
+            name: {"filter": f'Service.Meta["pod-name"] == "{service.name}-{name}"'}
+            for name in weights
+        }
+        splits = [
+            {"weight": weight, "serviceSubset": version} for version, weight in weights.items()
+        ]
         return [
             *self.allow_all(service),
             service.object(API_VERSION, "ServiceResolver", {"subsets": subsets}),
@@ -101,18 +135,36 @@ class Consul(ServiceMesh):
     def fail_over(self, local: MeshService, remote: MeshService) -> ClusterFailover:
         """A peering does not say which cluster it leads to, so each cluster must have exactly one."""
         kinds = ["PeeringAcceptor", "PeeringDialer"]
-        outgoing, incoming = ([obj for kind in kinds for obj in _list(s.cluster, kind)] for s in (local, remote))
+        outgoing, incoming = (
+            [obj for kind in kinds for obj in _list(s.cluster, kind)] for s in (local, remote)
+        )
         if sorted(obj["kind"] for obj in (*outgoing, *incoming)) != kinds or len(outgoing) != 1:
-            raise NotEvaluated("the trial needs one PeeringAcceptor in one cluster, and one PeeringDialer in the other")
-        peer, consumer = name_of(outgoing[0]), name_of(incoming[0])
-        exported = _objects(remote, ALLOW_ALL, {"name": CALLERS[0], "peer": consumer, "action": "allow"})
-        if not (exports := _list(remote.cluster, "ExportedServices")):
+            raise NotEvaluated(
+                "the trial needs one PeeringAcceptor in one cluster, and one PeeringDialer in the other"
+            )
+
+        peer = name_of(outgoing[0])
+        consumer = name_of(incoming[0])
+        exported = _objects(
+            remote, ALLOW_ALL, {"name": CALLERS[0], "peer": consumer, "action": "allow"}
+        )
+        exports = _list(remote.cluster, "ExportedServices")
+        if not exports:
             services = [{"name": remote.name, "consumers": [{"peer": consumer}]}]
-            exported.append(remote.object(API_VERSION, "ExportedServices", {"services": services}, "default"))
+            exported.append(
+                remote.object(API_VERSION, "ExportedServices", {"services": services}, "default")
+            )
         elif ("*", consumer) not in exports_to_peers(exports[0]):
-            raise NotEvaluated(f"the trial would have to change the only ExportedServices of {remote.cluster.name}")
-        resolver = local.object(API_VERSION, "ServiceResolver", {"failover": {"*": {"targets": [{"peer": peer}]}}})
-        return ClusterFailover([*self.allow_all(local), resolver], exported, f"{local.name}.virtual.consul")
+            raise NotEvaluated(
+                f"the trial would have to change the only ExportedServices of {remote.cluster.name}"
+            )
+
+        resolver = local.object(
+            API_VERSION, "ServiceResolver", {"failover": {"*": {"targets": [{"peer": peer}]}}}
+        )
+        return ClusterFailover(
+            [*self.allow_all(local), resolver], exported, f"{local.name}.virtual.consul"
+        )
 
 
 SERVICE_MESHES = [Consul()]

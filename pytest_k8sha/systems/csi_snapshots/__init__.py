@@ -6,11 +6,15 @@ from pytest_k8sha.extension import AddOn, Lazy, ReadinessRule, ReadRule, Storage
 
 
 def _ready_to_use(status: dict[str, Any]) -> tuple[bool, str]:
-    return bool(status.get("readyToUse")), f"readyToUse is {'true' if status.get('readyToUse') else 'not true'}"
+    return bool(
+        status.get("readyToUse")
+    ), f"readyToUse is {'true' if status.get('readyToUse') else 'not true'}"
 
 
 _READINESS_RULES = [
-    ReadinessRule("snapshot.storage.k8s.io", ["VolumeSnapshot", "VolumeSnapshotContent"], _ready_to_use),
+    ReadinessRule(
+        "snapshot.storage.k8s.io", ["VolumeSnapshot", "VolumeSnapshotContent"], _ready_to_use
+    ),
     ReadinessRule("snapshot.storage.k8s.io", ["VolumeSnapshotClass"]),
 ]
 

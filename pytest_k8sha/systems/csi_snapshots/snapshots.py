@@ -8,7 +8,15 @@ from typing import TYPE_CHECKING
 from pytest_k8sha.clusters.kube.timestamps import hours, seconds_of
 from pytest_k8sha.core.finding import Subject
 from pytest_k8sha.disaster_recovery.backup.plan import Plan, VolumePlan, aged
-from pytest_k8sha.extension import Cause, NotEvaluated, ObjectRef, annotations_of, check, is_being_deleted, redact_text
+from pytest_k8sha.extension import (
+    Cause,
+    NotEvaluated,
+    ObjectRef,
+    annotations_of,
+    check,
+    is_being_deleted,
+    redact_text,
+)
 from pytest_k8sha.faults.probes.control_plane import server_time
 from pytest_k8sha.suites.restore.controls import BACKUP
 from pytest_k8sha.suites.restore.volumes import ClaimSource
@@ -34,11 +42,17 @@ READY_TIMEOUT = 3600.0
     causes=[Cause("no-usable-snapshot", "loss", "{object} {lacks|lack} recent, usable snapshots")],
 )
 def check_snapshots(cluster: Cluster, restore_plan: Plan, judge: Judge) -> None:
-    snapshots(judge, cluster, restore_plan.volumes, server_time(cluster), restore_plan.objectives.oldest)
+    snapshots(
+        judge, cluster, restore_plan.volumes, server_time(cluster), restore_plan.objectives.oldest
+    )
 
 
 def snapshots(
-    judge: Judge, cluster: Cluster, volume_plans: Sequence[VolumePlan], now: float, rpo: float | None = None
+    judge: Judge,
+    cluster: Cluster,
+    volume_plans: Sequence[VolumePlan],
+    now: float,
+    rpo: float | None = None,
 ) -> None:
     """Checks that each claim in the plan, and each other existing claim with snapshots, has enough usable snapshots,
     that one is recent, and that the driver of their class is installed. ``rpo`` is the age limit for claims that are
@@ -48,30 +62,53 @@ def snapshots(
     """
     snapshots_by_claim: dict[tuple[str, str], list[Object]] = {}
     for snapshot in cluster.resource(API, "VolumeSnapshot").list():
-        if claim := (snapshot["spec"].get("source") or {}).get("persistentVolumeClaimName"):
-            claim_snapshots = snapshots_by_claim.setdefault((snapshot["metadata"]["namespace"], claim), [])
+        claim = (snapshot["spec"].get("source") or {}).get("persistentVolumeClaimName")
+        if claim:
+            claim_snapshots = snapshots_by_claim.setdefault(
+                (snapshot["metadata"]["namespace"], claim), []
+            )
             if not is_being_deleted(snapshot):  # it stays readyToUse while terminating
                 claim_snapshots.append(snapshot)
+
     plans = {(plan.namespace, plan.claim): plan for plan in volume_plans}
     if not (snapshots_by_claim or plans):
-        raise NotEvaluated("no claim was ever snapshotted, and the restore plan names none in `volumes`")
-    classes = {c["metadata"]["name"]: c for c in cluster.resource(API, "VolumeSnapshotClass").list()}
+        raise NotEvaluated(
+            "no claim was ever snapshotted, and the restore plan names none in `volumes`"
+        )
+
+    classes = {
+        c["metadata"]["name"]: c for c in cluster.resource(API, "VolumeSnapshotClass").list()
+    }
     drivers = _drivers(cluster)
     metas = [claim["metadata"] for claim in cluster.resource("v1", "PersistentVolumeClaim").list()]
     existing_claims = {(meta["namespace"], meta["name"]) for meta in metas}
     for namespace, claim in sorted(snapshots_by_claim.keys() | plans.keys()):
-        subject = Subject(f"claim {namespace}/{claim}", ObjectRef("PersistentVolumeClaim", claim, namespace))
+        subject = Subject(
+            f"claim {namespace}/{claim}", ObjectRef("PersistentVolumeClaim", claim, namespace)
+        )
         if (namespace, claim) not in existing_claims | plans.keys():
-            judge.skipped(subject, "only its snapshots exist; if the claim should exist too, list it in `volumes`")
+            judge.skipped(
+                subject,
+                "only its snapshots exist; if the claim should exist too, list it in `volumes`",
+            )
             continue
+
         if not (snapshots_by_claim.get((namespace, claim)) or (namespace, claim) in plans):
             explanation = "all its snapshots are being deleted, as some backup tools do; if some should remain, list it"
             judge.inconclusive(subject, f"{explanation} in `volumes`")
             continue
-        plan = plans.get((namespace, claim)) or aged(VolumePlan(namespace=namespace, claim=claim), rpo)
-        problems = _snapshot_problems(snapshots_by_claim.get((namespace, claim), []), plan, now, classes, drivers)
+
+        plan = plans.get((namespace, claim)) or aged(
+            VolumePlan(namespace=namespace, claim=claim), rpo
+        )
+        problems = _snapshot_problems(
+            snapshots_by_claim.get((namespace, claim), []), plan, now, classes, drivers
+        )
         summary = "; ".join(text for _, text in problems)
-        summary = summary or f"{len(snapshots_by_claim[namespace, claim])} snapshots, the newest recent enough"
+        summary = (
+            summary
+            or f"{len(snapshots_by_claim[namespace, claim])} snapshots, the newest recent enough"
+        )
         rule = f"{plan.keep} snapshots can be used, the newest no older than {hours(plan.max_age)}"
         codes = ",".join(sorted({code for code, _ in problems}))
         judge.that(not problems, subject, seen=summary, rule=rule, code=f"volume-snapshots:{codes}")
@@ -80,42 +117,60 @@ def snapshots(
 def _drivers(cluster: Cluster) -> set[str]:
     """Returns the CSI drivers of a cluster. A driver need not have a CSIDriver object; kubelets register it anyway
     (https://kubernetes-csi.github.io/docs/csi-driver-object.html)."""
-    drivers = {driver["metadata"]["name"] for driver in cluster.resource("storage.k8s.io/v1", "CSIDriver").list()}
+    drivers = {
+        driver["metadata"]["name"]
+        for driver in cluster.resource("storage.k8s.io/v1", "CSIDriver").list()
+    }
     nodes = cluster.resource("storage.k8s.io/v1", "CSINode").list()
-    return drivers | {driver["name"] for node in nodes for driver in node["spec"].get("drivers") or []}
+    return drivers | {
+        driver["name"] for node in nodes for driver in node["spec"].get("drivers") or []
+    }
 
 
 def _snapshot_problems(
-    claim_snapshots: Sequence[Object], plan: VolumePlan, now: float, classes: dict[str, Object], drivers: set[str]
+    claim_snapshots: Sequence[Object],
+    plan: VolumePlan,
+    now: float,
+    classes: dict[str, Object],
+    drivers: set[str],
 ) -> list[tuple[str, str]]:
     """Returns a cause code and a description for each problem with the snapshots of one claim."""
     if not claim_snapshots:
         return [("none", "it has no snapshot")]
+
     problems = []
-    usable = [snapshot for snapshot in claim_snapshots if (snapshot.get("status") or {}).get("readyToUse")]
+    usable = [
+        snapshot for snapshot in claim_snapshots if (snapshot.get("status") or {}).get("readyToUse")
+    ]
     for snapshot in claim_snapshots:
-        status, name = snapshot.get("status") or {}, snapshot["metadata"]["name"]
+        status = snapshot.get("status") or {}
+        name = snapshot["metadata"]["name"]
         age = now - seconds_of(snapshot["metadata"]["creationTimestamp"])
         error = redact_text((status.get("error") or {}).get("message"))
         if not status.get("readyToUse") and (error or age > READY_TIMEOUT):
             message = f"snapshot {name} cannot be used {hours(age)} after it was created: {error or 'no reason given'}"
             problems.append(("not-ready", message))
+
     if len(usable) < plan.keep:
         problems.append(("too-few", f"{len(usable)} of its snapshots can be used"))
     if usable:
         newest = max(usable, key=creation_time)
-        age, name = now - creation_time(newest), newest["metadata"]["name"]
+        age = now - creation_time(newest)
+        name = newest["metadata"]["name"]
         if age < -1:  # both times are in whole seconds
             message = f"its newest snapshot {name} is {hours(-age)} in the future: a clock or its timestamp is wrong"
             problems.append(("in-future", message))
         elif age > plan.max_age:
             problems.append(("too-old", f"its newest snapshot {name} is {hours(age)} old"))
+
     latest = max(claim_snapshots, key=creation_time)["spec"].get("volumeSnapshotClassName")
     default = [n for n, c in classes.items() if annotations_of(c).get(DEFAULT_CLASS) == "true"]
     if latest and latest not in classes:
         problems.append(("class-missing", f"its VolumeSnapshotClass {latest} does not exist"))
     elif not latest and not default:
-        problems.append(("no-default-class", "it names no VolumeSnapshotClass, and none is the default"))
+        problems.append(
+            ("no-default-class", "it names no VolumeSnapshotClass, and none is the default")
+        )
     elif latest and classes[latest].get("driver") not in drivers:
         message = f"the driver {classes[latest].get('driver')} of its VolumeSnapshotClass {latest} is not installed"
         problems.append(("driver-missing", message))
@@ -124,7 +179,9 @@ def _snapshot_problems(
 
 def creation_time(snapshot: Object) -> float:
     """Returns when the snapshot was taken according to the driver, or else when the object was created."""
-    created = (snapshot.get("status") or {}).get("creationTime") or snapshot["metadata"]["creationTimestamp"]
+    created = (snapshot.get("status") or {}).get("creationTime") or snapshot["metadata"][
+        "creationTimestamp"
+    ]
     return seconds_of(created)
 
 

@@ -48,7 +48,13 @@ transient."""
     remedy="Restore the snapshot by hand into a new claim, and read the driver's log.",
     controls=RESTORE,
     requires=["nodes:real", "kind:volumesnapshots.snapshot.storage.k8s.io"],
-    causes=[Cause("snapshot-not-restorable", "loss", "{object} did not get the same files back from a snapshot")],
+    causes=[
+        Cause(
+            "snapshot-not-restorable",
+            "loss",
+            "{object} did not get the same files back from a snapshot",
+        )
+    ],
 )
 def check_snapshots_restore(cluster: Cluster, restore_plan: Plan, judge: Judge) -> None:
     restore(judge, cluster, restore_plan.volumes)
@@ -57,16 +63,23 @@ def check_snapshots_restore(cluster: Cluster, restore_plan: Plan, judge: Judge) 
 def restore(judge: Judge, cluster: Cluster, plans: Sequence[VolumePlan]) -> None:
     """Tests each claim of the plan. Raises `NotEvaluated` if it names none."""
     if not plans:
-        raise NotEvaluated("the restore plan names no claim", remedy="name it in `volumes` of the restore plan")
+        raise NotEvaluated(
+            "the restore plan names no claim", remedy="name it in `volumes` of the restore plan"
+        )
+
     for plan in plans:
-        subject = Subject(f"claim {plan.namespace}/{plan.claim}", ObjectRef(CLAIM, plan.claim, plan.namespace))
+        subject = Subject(
+            f"claim {plan.namespace}/{plan.claim}", ObjectRef(CLAIM, plan.claim, plan.namespace)
+        )
         try:
             volumes.compare(judge, subject, plan, *attempt(cluster, plan))
         except K8shaError as error:
             judge.inconclusive(subject, str(error))
 
 
-def attempt(cluster: Cluster, plan: VolumePlan) -> tuple[file_digests.Tree, file_digests.Tree, file_digests.Tree]:
+def attempt(
+    cluster: Cluster, plan: VolumePlan
+) -> tuple[file_digests.Tree, file_digests.Tree, file_digests.Tree]:
     """Returns the files of the source, of the restored claim, and of the source again. Raises `Inconclusive` if no
     snapshot could be taken, `WaitTimeout` if it or the pods take too long, and `ApiError`."""
     namespace = plan.namespace
@@ -75,13 +88,20 @@ def attempt(cluster: Cluster, plan: VolumePlan) -> tuple[file_digests.Tree, file
     with helper_pod.reading(cluster, namespace, {SOURCE: plan.claim}, plan.image) as reader:
         before = file_digests.read(reader, SOURCE, plan.takes)
         reader.run("sync", timeout=plan.takes)  # a snapshot contains only flushed data
+
     with temporary_object(snapshots, _snapshot(cluster, plan), namespace) as name:
         grace_period = clock.Deadline(ERROR_GRACE_PERIOD)
         goal = f"the snapshot {namespace}/{name} is ready to use"
-        eventually(lambda: _usable(snapshots.get(name, namespace), grace_period), what=goal, timeout=plan.takes)
+        eventually(
+            lambda: _usable(snapshots.get(name, namespace), grace_period),
+            what=goal,
+            timeout=plan.takes,
+        )
         source = {"apiGroup": API.partition("/")[0], "kind": "VolumeSnapshot", "name": name}
         size = str((snapshots.get(name, namespace).get("status") or {}).get("restoreSize") or "")
-        claim_body = claim_like(claims.get(plan.claim, namespace), "k8sha-restored", source, size=size)
+        claim_body = claim_like(
+            claims.get(plan.claim, namespace), "k8sha-restored", source, size=size
+        )
         with temporary_object(claims, claim_body, namespace) as restored:
             mounted = {SOURCE: plan.claim, RESTORED: restored}
             with helper_pod.reading(cluster, namespace, mounted, plan.image) as reader:
@@ -94,10 +114,17 @@ def _snapshot(cluster: Cluster, plan: VolumePlan) -> Object:
     none."""
     spec: Object = {"source": {"persistentVolumeClaimName": plan.claim}}
     existing = cluster.resource(API, "VolumeSnapshot").list(plan.namespace)
-    claim_snapshots = [s for s in existing if value_at(s, "spec.source.persistentVolumeClaimName") == plan.claim]
-    newest = max(claim_snapshots, key=lambda snapshot: str(snapshot["metadata"]["creationTimestamp"]), default=None)
+    claim_snapshots = [
+        s for s in existing if value_at(s, "spec.source.persistentVolumeClaimName") == plan.claim
+    ]
+    newest = max(
+        claim_snapshots,
+        key=lambda snapshot: str(snapshot["metadata"]["creationTimestamp"]),
+        default=None,
+    )
     if newest and newest["spec"].get("volumeSnapshotClassName"):
         spec["volumeSnapshotClassName"] = newest["spec"]["volumeSnapshotClassName"]
+
     return {"metadata": {"name": nonce("k8sha-snapshot")}, "spec": spec}
 
 
@@ -106,5 +133,7 @@ def _usable(snapshot: Object, grace_period: clock.Deadline) -> bool:
     status = snapshot.get("status") or {}
     message = (status.get("error") or {}).get("message")
     if message and not status.get("readyToUse") and grace_period.passed:
-        raise Inconclusive(f"snapshot {snapshot['metadata']['name']} cannot be used: {redact_text(message)}")
+        raise Inconclusive(
+            f"snapshot {snapshot['metadata']['name']} cannot be used: {redact_text(message)}"
+        )
     return bool(status.get("readyToUse"))

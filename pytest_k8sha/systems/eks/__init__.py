@@ -8,8 +8,15 @@ SYSTEM = System(
     "Amazon EKS",
     __name__,
     reads=[
-        ReadRule("networking.k8s.aws", ["applicationnetworkpolicies", "clusternetworkpolicies"], ["tenancy"]),
+        ReadRule(
+            "networking.k8s.aws",
+            ["applicationnetworkpolicies", "clusternetworkpolicies"],
+            ["tenancy"],
+        ),
         ReadRule("vpcresources.k8s.aws", ["securitygrouppolicies"], ["tenancy"]),
     ],
-    provides=[AddOn(managed_services=[EKS]), Lazy("NetworkAddon", ".network_addons:NETWORK_ADDONS")],
+    provides=[
+        AddOn(managed_services=[EKS]),
+        Lazy("NetworkAddon", ".network_addons:NETWORK_ADDONS"),
+    ],
 )

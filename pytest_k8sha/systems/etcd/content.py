@@ -24,10 +24,19 @@ class Difference:
 
     def __str__(self) -> str:
         parts = []
-        for name, keys in (("missing", self.missing), ("extra", self.extra), ("changed", list(self.changed))):
+        for name, keys in (
+            ("missing", self.missing),
+            ("extra", self.extra),
+            ("changed", list(self.changed)),
+        ):
             if keys:
-                shown = f"{keys[0]} ({', '.join(self.changed[keys[0]])})" if name == "changed" else keys[0]
+                shown = (
+                    f"{keys[0]} ({', '.join(self.changed[keys[0]])})"
+                    if name == "changed"
+                    else keys[0]
+                )
                 parts.append(f"{len(keys)} {name}, such as {shown}")
+
         return "; ".join(parts) or "no difference"
 
 
@@ -39,7 +48,12 @@ def digest(content: Mapping[bytes, KeyValue]) -> str:
     total = sha256()
     for key in sorted(content):
         key_value = content[key]
-        numbers = (key_value.create_revision, key_value.mod_revision, key_value.version, key_value.lease)
+        numbers = (
+            key_value.create_revision,
+            key_value.mod_revision,
+            key_value.version,
+            key_value.lease,
+        )
         for part in (key_value.key, key_value.value, *(b"%d" % number for number in numbers)):
             total.update(b"%d:" % len(part))  # keeps the encoding unambiguous
             total.update(part)

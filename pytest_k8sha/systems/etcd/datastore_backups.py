@@ -24,9 +24,14 @@ class EtcdBackup:
 
     def take(self, cluster: Cluster) -> tuple[ExaminedSnapshot, Outcome]:
         gateways = Gateway.all_of(cluster.storage.access)
-        snapshot, difference = new_snapshot(cluster, EtcdPlan(), cluster.storage, gateways, cluster.private)
+        snapshot, difference = new_snapshot(
+            cluster, EtcdPlan(), cluster.storage, gateways, cluster.private
+        )
         if difference:
-            return snapshot, Outcome(f"a trial restore of the snapshot differs from etcd: {difference}", Verdict.FAILED)
+            return snapshot, Outcome(
+                f"a trial restore of the snapshot differs from etcd: {difference}", Verdict.FAILED
+            )
+
         summary = f"{len(snapshot.content)} keys at revision {snapshot.revision}; a trial restore has them all"
         return snapshot, Outcome(summary)
 
@@ -35,10 +40,20 @@ class EtcdBackup:
 
     def restore(self, cluster: Cluster, snapshot: ExaminedSnapshot) -> Outcome:
         gateways = Gateway.all_of(cluster.storage.access)
-        members = restore_members(cluster, EtcdPlan(), cluster.storage, gateways, snapshot, snapshot.revision)
-        if differences := [f"{member.name}: {member.difference}" for member in members if member.difference]:
-            return Outcome(f"etcd differs from the snapshot: {'; '.join(differences)}", Verdict.FAILED)
-        return Outcome(f"each of {len(members)} members has all {len(snapshot.content)} keys of the snapshot")
+        members = restore_members(
+            cluster, EtcdPlan(), cluster.storage, gateways, snapshot, snapshot.revision
+        )
+        differences = [
+            f"{member.name}: {member.difference}" for member in members if member.difference
+        ]
+        if differences:
+            return Outcome(
+                f"etcd differs from the snapshot: {'; '.join(differences)}", Verdict.FAILED
+            )
+
+        return Outcome(
+            f"each of {len(members)} members has all {len(snapshot.content)} keys of the snapshot"
+        )
 
 
 DATASTORE_BACKUPS: list[DatastoreBackup] = [EtcdBackup()]

@@ -27,15 +27,18 @@ _READY = {"Deployment": 7, "StatefulSet": 3, "DaemonSet": 4}
 def replace_nodes(cluster: Cluster, local_nodes: list[Object]) -> list[str]:
     """Registers the local nodes that the snapshot lacks, as their kubelets would, and deletes the other nodes with
     their pods, which the garbage collector would do 40 s later. Returns the names of the deleted nodes."""
-    nodes, pods = cluster.resource("v1", "Node"), cluster.resource("v1", "Pod")
+    nodes = cluster.resource("v1", "Node")
+    pods = cluster.resource("v1", "Pod")
     restored = {node["metadata"]["name"] for node in nodes.list()}
     for node in local_nodes:
         if node["metadata"]["name"] not in restored:
             metadata = {key: node["metadata"].get(key) for key in ("name", "labels", "annotations")}
             nodes.create({**node, "metadata": metadata})
+
     foreign_nodes = restored - {node["metadata"]["name"] for node in local_nodes}
     for name in foreign_nodes:
         nodes.delete(name, missing_ok=True)
+
     for pod in pods.list():
         if pod["spec"].get("nodeName") in foreign_nodes:
             metadata = pod["metadata"]
@@ -51,19 +54,26 @@ def running(cluster: Cluster, nodes: Collection[str]) -> dict[str, workloads.Pod
             labels[pod["metadata"]["namespace"]].append(labels_of(pod))
 
     def count(workload: Object) -> int:
-        return sum(selects(workload["spec"]["selector"], pod) for pod in labels[workload["metadata"]["namespace"]])
+        return sum(
+            selects(workload["spec"]["selector"], pod)
+            for pod in labels[workload["metadata"]["namespace"]]
+        )
 
     return workloads.ready(cluster, count)
 
 
-def as_in_snapshot(now: Mapping[str, workloads.Pods], content: Mapping[bytes, KeyValue]) -> dict[str, workloads.Pods]:
+def as_in_snapshot(
+    now: Mapping[str, workloads.Pods], content: Mapping[bytes, KeyValue]
+) -> dict[str, workloads.Pods]:
     """Returns the workloads in the snapshot, each with its ready pods at that time. Assumes all replicas if the stored
     object is encrypted or is not protobuf."""
     stored = {workloads.path_of_key(key): key_value.value for key, key_value in content.items()}
     expected = {}
     for name, (_, replicas) in workloads.workloads_in_snapshot(now, content).items():
         try:
-            ready = protobuf.integer(stored[workloads.path_of(name)], _STATUS, _READY[name.split()[0]])
+            ready = protobuf.integer(
+                stored[workloads.path_of(name)], _STATUS, _READY[name.split()[0]]
+            )
         except ValueError:
             ready = replicas
         expected[name] = workloads.Pods(ready, replicas)
@@ -75,8 +85,10 @@ def obstacle(cluster: Cluster) -> str:
     for event in cluster.resource("v1", "Event").list(fields="reason=FailedCreate"):
         if "failed calling webhook" in (message := event.get("message", "")):
             return f"a webhook of the snapshot has no server on simulated nodes ({message})"
+
     for pod in cluster.resource("v1", "Pod").list(fields="status.phase=Pending"):
-        if (scheduled := condition(pod, "PodScheduled")).get("reason") == "Unschedulable":
+        scheduled = condition(pod, "PodScheduled")
+        if scheduled.get("reason") == "Unschedulable":
             name = f"{pod['metadata']['namespace']}/{pod['metadata']['name']}"
             return f"pod {name} cannot be scheduled ({scheduled.get('message')}); see the options nodes, cpu and memory"
     return ""

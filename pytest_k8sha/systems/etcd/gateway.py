@@ -22,7 +22,8 @@ class Gateway:
     """Reads one member. Every method raises `MemberGone` when no usable answer comes."""
 
     def __init__(self, etcd: Etcd, member: int = 0) -> None:
-        self.etcd, self._member = etcd, member
+        self.etcd = etcd
+        self._member = member
         self.name = etcd.urls[member]
 
     @classmethod

@@ -23,7 +23,9 @@ LISTED = (
 def compared(servers: Sequence[Client]) -> tuple[int, list[str], list[str]]:
     """Returns the number of listed objects, the lists that differ from the first server's read of etcd, and the servers
     that returned no list."""
-    differences, silent, count = [], {}, 0
+    differences = []
+    silent = {}
+    count = 0
     for api_version, kind in LISTED:
         reference: dict[str, str] | None = None
         for server in servers:
@@ -33,7 +35,10 @@ def compared(servers: Sequence[Client]) -> tuple[int, list[str], list[str]]:
                     query = {"resourceVersion": version} if version else None
                     items = server.request("GET", path, query=query)["items"]
                     metadata = [item["metadata"] for item in items]
-                    versions = {f"{m.get('namespace', '')}/{m['name']}": str(m["resourceVersion"]) for m in metadata}
+                    versions = {
+                        f"{m.get('namespace', '')}/{m['name']}": str(m["resourceVersion"])
+                        for m in metadata
+                    }
                     if reference is None:
                         reference, count = versions, count + len(versions)
                     elif versions != reference:
@@ -43,4 +48,5 @@ def compared(servers: Sequence[Client]) -> tuple[int, list[str], list[str]]:
                         differences.append(f"{kind} from {source} of {server.server}: {difference}")
             except K8shaError as error:
                 silent[server.server] = f"{server.server} returned no list: {error}"
+
     return count, differences, list(silent.values())

@@ -37,7 +37,11 @@ def answered(looks: list[Look]) -> bool:
     "accepts no write.",
     remedy="Check the member that the finding names; replace a member that cannot be repaired.",
     controls=control_sets.REDUNDANCY,
-    causes=[Cause("etcd-unhealthy", "broken", "etcd of {object} has an unhealthy member", object="cluster")],
+    causes=[
+        Cause(
+            "etcd-unhealthy", "broken", "etcd of {object} has an unhealthy member", object="cluster"
+        )
+    ],
 )
 def check_members(cluster: Cluster, judge: Judge) -> None:
     members = look(cluster.etcd)
@@ -60,12 +64,18 @@ def judge_members(looks: list[Look]) -> Iterator[Finding]:
             elif len(leaders) > 1:
                 other_leaders = ", ".join(sorted(leaders - {reply.status.leader}))
                 problems.append(f"it follows {reply.status.leader}, and others {other_leaders}")
+
             if len(lists) > 1:
-                problems.append(f"its member list differs: {', '.join(m.name or m.id for m in reply.members)}")
-        subject, summary = ObjectRef.for_name(str(reply)), "; ".join(problems) or _describe(reply)
+                problems.append(
+                    f"its member list differs: {', '.join(m.name or m.id for m in reply.members)}"
+                )
+
+        subject = ObjectRef.for_name(str(reply))
+        summary = "; ".join(problems) or _describe(reply)
         remedy = "read the log of that etcd; compare `etcdctl endpoint status --cluster` with `etcdctl member list`"
         code = "member-unreachable" if reply.problem else "member-unhealthy"
         yield Finding.that(not problems, subject, summary, rule=rule, remedy=remedy, code=code)
+
     answering = {reply.status.member for reply in looks if reply.status}
     for member in members.values():
         if member.id not in answering and all(reply.status for reply in looks):
@@ -84,7 +94,9 @@ def judge_members(looks: list[Look]) -> Iterator[Finding]:
 def _describe(reply: Look) -> str:
     status = reply.status
     assert status is not None  # noqa: S101 - a member without a status has a problem
-    role = "leader" if status.leader == status.member else "learner" if status.learner else "follower"
+    role = (
+        "leader" if status.leader == status.member else "learner" if status.learner else "follower"
+    )
     return f"{status.version}, {role} in term {status.term}, index {status.index}"
 
 
@@ -108,7 +120,9 @@ def _describe(reply: Look) -> str:
 )
 def check_voters(cluster: Cluster, judge: Judge) -> None:
     members = look(cluster.etcd)
-    if judge.control(any(member.members for member in members), "a member of etcd returns the member list"):
+    if judge.control(
+        any(member.members for member in members), "a member of etcd returns the member list"
+    ):
         judge.add(judge_voters(members))
 
 
@@ -121,7 +135,14 @@ def check_voters(cluster: Cluster, judge: Judge) -> None:
     remedy="Take a snapshot, compact, defragment one member at a time, and disarm the alarm; then find the objects "
     "that filled the store.",
     controls=control_sets.CAPACITY,
-    causes=[Cause("etcd-out-of-space", "broken", "etcd of {object} has an alarm or is nearly full", object="cluster")],
+    causes=[
+        Cause(
+            "etcd-out-of-space",
+            "broken",
+            "etcd of {object} has an alarm or is nearly full",
+            object="cluster",
+        )
+    ],
 )
 def check_space(cluster: Cluster, judge: Judge) -> None:
     members = look(cluster.etcd)
@@ -138,6 +159,7 @@ def judge_space(looks: list[Look]) -> Iterator[Finding]:
         if reply.status is None:
             yield Finding.skipped(subject, f"it does not answer (see AVL-ETC-001): {reply.problem}")
             continue
+
         status = reply.status
         quota = status.quota or 2 * 2**30
         alarms = [alarm for member, alarm in sorted(active_alarms) if member == status.member]
@@ -152,6 +174,7 @@ def judge_space(looks: list[Look]) -> Iterator[Finding]:
             reason = f"{usage}; no member reports whether an alarm is raised: {reply.problem}"
             yield Finding.inconclusive(subject, reason)
             continue
+
         yield Finding.that(
             not problems,
             subject,

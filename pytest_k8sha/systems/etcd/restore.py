@@ -16,7 +16,15 @@ from typing import TYPE_CHECKING
 from pytest_k8sha.core import clock
 from pytest_k8sha.disaster_recovery.backup.plan import BUMP, EtcdPlan
 from pytest_k8sha.disaster_recovery.backup.reliability import Rta
-from pytest_k8sha.extension import Inconclusive, K8shaError, Outcome, UsageError, WaitTimeout, eventually, nonce
+from pytest_k8sha.extension import (
+    Inconclusive,
+    K8shaError,
+    Outcome,
+    UsageError,
+    WaitTimeout,
+    eventually,
+    nonce,
+)
 from pytest_k8sha.faults.probes import canary, control_plane
 from pytest_k8sha.faults.probes.api import apiread
 from pytest_k8sha.faults.probes.availability import Probe, availability
@@ -62,7 +70,9 @@ _DIVERGED_TIMEOUT = 60.0
 """The shorter timeout for when members hold different data and are unlikely to recover."""
 
 
-def examine(tools: Tools, path: Path, folder: Path, journal: Journal | None = None) -> ExaminedSnapshot:
+def examine(
+    tools: Tools, path: Path, folder: Path, journal: Journal | None = None
+) -> ExaminedSnapshot:
     """Verifies a snapshot's checksum, and does a trial restore in ``folder``, which must be private and empty. The etcd
     process is recorded in ``journal``."""
     integrity = snapshot.integrity(path)
@@ -71,7 +81,9 @@ def examine(tools: Tools, path: Path, folder: Path, journal: Journal | None = No
         with trial.member(tools, folder / "data", journal) as member:
             # The keys do not give the snapshot's revision: the last write may have been a deletion.
             now = member.revision
-            return ExaminedSnapshot(path, integrity, revision=now - BUMP, content=member.content(now))
+            return ExaminedSnapshot(
+                path, integrity, revision=now - BUMP, content=member.content(now)
+            )
     except trial.Unrestorable as error:
         return ExaminedSnapshot(path, integrity, refused=str(error))
     except K8shaError as error:
@@ -91,29 +103,41 @@ def run(cluster: Cluster, plan: EtcdPlan, namespace: str, folder: Path) -> Drill
     storage = cluster.storage
     gateways = Gateway.all_of(storage.access)
     numbers = range(len(gateways))
-    if unknown := sorted({*plan.members} - {*numbers}):
+    unknown = sorted({*plan.members} - {*numbers})
+    if unknown:
         problem = f"the restore plan names members of etcd that cluster {cluster.name} does not have (etcd.members)"
         raise UsageError(problem, value=", ".join(map(str, unknown)), allowed=map(str, numbers))
+
     workload = nonce("kept")
     canary.placed(cluster, namespace, workload, timeout=_STEP_TIMEOUT)
-    before = {**workloads.ready(cluster), f"Deployment {namespace}/{workload}": workloads.Pods(1, 1)}
+    before = {
+        **workloads.ready(cluster),
+        f"Deployment {namespace}/{workload}": workloads.Pods(1, 1),
+    }
     planned = restorable(cluster, plan, storage, plan.snapshot) if plan.snapshot else None
     uids = snapshot_time.uids(planned.content) if planned and plan.foreign else []
     foreign = plan.foreign and planned is not None and cluster.capabilities.uid not in uids
     nodes = cluster.resource("v1", "Node").list() if foreign else []
     # List the API servers before the disaster, to notice any that does not come back.
     endpoints = control_plane.endpoints(cluster)
-    servers = [cluster.client.at(endpoint.url, server_name=control_plane.SERVER_NAME) for endpoint in endpoints]
+    servers = [
+        cluster.client.at(endpoint.url, server_name=control_plane.SERVER_NAME)
+        for endpoint in endpoints
+    ]
     # Use one API server directly: behind a load balancer with no server up, each attempt leaves a half-open socket.
     store = ConfigMapStore(servers[0], namespace)
     ledger = Ledger.open(folder / f"{nonce('ledger')}.jsonl")
     try:
         target = apiread(cluster, uids=uids)
-        with availability(target, rate=PROBE_RATE, timeout=1.0, settle=60.0, journal=cluster.guard.journal) as probe:
+        with availability(
+            target, rate=PROBE_RATE, timeout=1.0, settle=60.0, journal=cluster.guard.journal
+        ) as probe:
             with LedgerWriter(ledger, store, rate=_WRITE_RATE) as writer:
                 _acknowledged(ledger, BEFORE)
                 restored_from, source = (
-                    (planned, None) if planned else new_snapshot(cluster, plan, storage, gateways, folder)
+                    (planned, None)
+                    if planned
+                    else new_snapshot(cluster, plan, storage, gateways, folder)
                 )
                 _acknowledged(ledger, _count(ledger) + AFTER)
                 revision = max(gateway.revision for gateway in gateways)
@@ -123,27 +147,36 @@ def run(cluster: Cluster, plan: EtcdPlan, namespace: str, folder: Path) -> Drill
                 began = clock.now()
                 # Do not wait for hung writes: they end when their API server stops.
                 members = restore_members(cluster, plan, storage, gateways, restored_from, revision)
+
             with suppress(WaitTimeout):  # the samples show that it did not recover
                 probe.await_recovery(_STEP_TIMEOUT)
             outage = probe.outage()
+
         rto = _recovery(outage, fault) if outage.failed else None
         loss: Loss | K8shaError
         try:
             loss = ledger.compare(store.read(), inject=inject)
         except K8shaError as error:
             loss = error
+
         digest = content.digest(restored_from.content)
         drill = Drill(restored_from, source, revision, digest, members, inject, loss, rto)
         drill.foreign, drill.local_nodes = foreign, {node["metadata"]["name"] for node in nodes}
         if foreign:
             _replace_nodes(cluster, drill, nodes)
+
         _look(cluster, drill, namespace, before, servers)
         if foreign and not drill.obstacle and (drill.missing or drill.unplaced):
             with _noted(drill, "the pods could not be read"):
                 drill.obstacle = foreign_snapshot.obstacle(cluster)
+
         if rto is not None:
-            noticed = min(s.done for s in outage.samples if s.outcome is not Sent.MISSED and not s.ok)
-            drill.rta = Rta.between(inject, max(noticed, inject.lo), Interval.exactly(began), rto, clock.now())
+            noticed = min(
+                s.done for s in outage.samples if s.outcome is not Sent.MISSED and not s.ok
+            )
+            drill.rta = Rta.between(
+                inject, max(noticed, inject.lo), Interval.exactly(began), rto, clock.now()
+            )
     finally:
         ledger.close()
     return drill
@@ -159,13 +192,20 @@ def _recovery(outage: Outage, fault: Fault) -> Interval:
     measured = outage.recovery_of(fault)
     if not measured.bounded:
         return measured
+
     recovered_at = measured.hi + fault.start
     since = [s for s in outage.samples if s.outcome is not Sent.MISSED and s.sent >= fault.start]
-    normal_latency = max((s.done - s.sent for s in since if s.ok and s.sent > recovered_at), default=0.0)
+    normal_latency = max(
+        (s.done - s.sent for s in since if s.ok and s.sent > recovered_at), default=0.0
+    )
     last = max((s.sent for s in since if not s.ok), default=fault.start)
     delayed = [s.done for s in since if s.outcome is Sent.TIMEOUT and s.done <= recovered_at]
-    delayed += [s.done for s in since if s.ok and s.sent > last and s.done - s.sent > normal_latency][:1]
-    lower_bound = min(max(delayed, default=0.0) - normal_latency, recovered_at) - (fault.end or fault.start)
+    delayed += [
+        s.done for s in since if s.ok and s.sent > last and s.done - s.sent > normal_latency
+    ][:1]
+    lower_bound = min(max(delayed, default=0.0) - normal_latency, recovered_at) - (
+        fault.end or fault.start
+    )
     return Interval(min(max(measured.lo, lower_bound), measured.hi), measured.hi)
 
 
@@ -192,16 +232,31 @@ def restorable(cluster: Cluster, plan: EtcdPlan, storage: Storage, path: Path) -
     """Returns the snapshot if it can be restored on this cluster. Raises `Inconclusive` otherwise."""
     examined = examine(storage.tools, path, _fresh(storage), cluster.guard.journal)
     if not examined.good:
-        raise Inconclusive(f"the snapshot {path.name} is unusable, so the cluster was not changed: {examined.trouble}")
-    if plan.snapshot and not plan.foreign and not snapshot_time.uid_of(examined.content, cluster.capabilities.uid):
-        problem = f"the snapshot {path.name} is from another cluster, so this cluster was not changed"
-        raise Inconclusive(problem, remedy="if this is intended, set etcd.foreign: true in the restore plan")
+        raise Inconclusive(
+            f"the snapshot {path.name} is unusable, so the cluster was not changed: {examined.trouble}"
+        )
+
+    if (
+        plan.snapshot
+        and not plan.foreign
+        and not snapshot_time.uid_of(examined.content, cluster.capabilities.uid)
+    ):
+        problem = (
+            f"the snapshot {path.name} is from another cluster, so this cluster was not changed"
+        )
+        raise Inconclusive(
+            problem, remedy="if this is intended, set etcd.foreign: true in the restore plan"
+        )
     return examined
 
 
 def _replace_nodes(cluster: Cluster, drill: Drill, local_nodes: list[Object]) -> None:
     try:
-        eventually(cluster.resource("v1", "Namespace").list, what="the namespaces can be read", timeout=_STEP_TIMEOUT)
+        eventually(
+            cluster.resource("v1", "Namespace").list,
+            what="the namespaces can be read",
+            timeout=_STEP_TIMEOUT,
+        )
         drill.foreign_nodes = foreign_snapshot.replace_nodes(cluster, local_nodes)
     except K8shaError as error:
         drill.obstacle = f"the nodes of the other cluster could not be replaced: {error}"
@@ -218,11 +273,18 @@ def _lose(cluster: Cluster, gateways: list[Gateway], probe: Probe) -> Fault:
     try:
         # Kill concurrently, because the time this takes widens the error bar of the RTO.
         with ThreadPoolExecutor(len(gateways)) as pool, probe.fault("every member of etcd is lost"):
-            moments = list(pool.map(lambda member: cluster.faults.kill("etcd", member), range(len(gateways))))
+            moments = list(
+                pool.map(lambda member: cluster.faults.kill("etcd", member), range(len(gateways)))
+            )
+
         fault, timed = probe.faults[-1], [moment for moment in moments if moment]
         if len(timed) == len(moments):
             # A large store dies slowly, and answers no request meanwhile.
-            fault.start, fault.end = min(before for before, _ in timed), max(after for _, after in timed)
+            fault.start, fault.end = (
+                min(before for before, _ in timed),
+                max(after for _, after in timed),
+            )
+
         for gateway in gateways:  # the fault took effect only if no member responds
             with suppress(MemberGone):
                 gateway.status()
@@ -235,7 +297,12 @@ def _lose(cluster: Cluster, gateways: list[Gateway], probe: Probe) -> Fault:
 
 
 def restore_members(
-    cluster: Cluster, plan: EtcdPlan, storage: Storage, gateways: list[Gateway], source: ExaminedSnapshot, revision: int
+    cluster: Cluster,
+    plan: EtcdPlan,
+    storage: Storage,
+    gateways: list[Gateway],
+    source: ExaminedSnapshot,
+    revision: int,
 ) -> list[MemberAfter]:
     """Restores the members, and reads each one before any client writes to it."""
     folder = _fresh(storage)
@@ -244,30 +311,39 @@ def restore_members(
 
         def restore_member(member: int) -> None:
             membership = storage.alone(member) if plan.members else storage.membership(member)
-            trial.restore(storage.tools, source.path, data[member], membership=membership, bump=plan.bump)
+            trial.restore(
+                storage.tools, source.path, data[member], membership=membership, bump=plan.bump
+            )
 
         # The cluster is down meanwhile, so these steps run concurrently.
         with ThreadPoolExecutor(len(gateways)) as pool:
             list(pool.map(restore_member, data))
             with storage.replace(data):
                 restored = source.revision + plan.bump
-                members = list(pool.map(lambda gateway: _member(gateway, source, revision, restored), gateways))
+                members = list(
+                    pool.map(lambda gateway: _member(gateway, source, revision, restored), gateways)
+                )
     except BaseException:
         cluster.faults.heal()
         raise
     finally:
         shutil.rmtree(folder, ignore_errors=True)
+
     with suppress(WaitTimeout):  # an API server that does not come back is reported with the others
         cluster.faults.heal()
     return members
 
 
-def _member(gateway: Gateway, source: ExaminedSnapshot, revision: int, restored: int) -> MemberAfter:
+def _member(
+    gateway: Gateway, source: ExaminedSnapshot, revision: int, restored: int
+) -> MemberAfter:
     """Reads one member at the revision ``restored``. Later revisions may lack keys whose lease has expired, such as
     that of a stopped API server, which normally renews it every 10 s. So members need not start within seconds of each
     other."""
     goal = f"etcd {gateway.name} serves"
-    eventually(lambda: "leader" in gateway.status(), what=goal, timeout=_STEP_TIMEOUT, interval=0.05)
+    eventually(
+        lambda: "leader" in gateway.status(), what=goal, timeout=_STEP_TIMEOUT, interval=0.05
+    )
     restored_content = gateway.content(min(restored, gateway.revision))
     return MemberAfter(
         gateway.name,
@@ -286,7 +362,9 @@ def _noted(drill: Drill, problem: str) -> Iterator[None]:
         drill.trouble = drill.trouble or f"{problem}: {error}"
 
 
-def _look(cluster: Cluster, drill: Drill, namespace: str, before: dict[str, Pods], servers: list[Client]) -> None:
+def _look(
+    cluster: Cluster, drill: Drill, namespace: str, before: dict[str, Pods], servers: list[Client]
+) -> None:
     """Records the state that a user would see now. ``before`` holds the pods of each workload before the disaster."""
     cluster.snapshot.forget()
     with _noted(drill, "the lists could not be compared"):
@@ -300,11 +378,19 @@ def _look(cluster: Cluster, drill: Drill, namespace: str, before: dict[str, Pods
 
         with suppress(K8shaError):
             condition = "it is known whether the lists agree"
-            eventually(lists_compared, what=condition, timeout=_DIVERGED_TIMEOUT if drill.apart else _STEP_TIMEOUT)
+            eventually(
+                lists_compared,
+                what=condition,
+                timeout=_DIVERGED_TIMEOUT if drill.apart else _STEP_TIMEOUT,
+            )
+
     expected = workloads.workloads_in_snapshot(before, drill.taken.content)
-    drill.younger = sorted(name for name in before.keys() - expected.keys() if f" {namespace}/" not in name)
+    drill.younger = sorted(
+        name for name in before.keys() - expected.keys() if f" {namespace}/" not in name
+    )
     with _noted(drill, "the workloads could not be read"):
         _await_workloads(cluster, drill, expected)
+
     if not drill.apart:
         try:
             drill.canary = _started(cluster, namespace)
@@ -317,6 +403,7 @@ def _started(cluster: Cluster, namespace: str) -> str:
     predates it."""
     if cluster.resource("v1", "Namespace").find(namespace):
         return canary.placed(cluster, namespace, nonce("after"), timeout=_STEP_TIMEOUT)
+
     scratch = cluster.create_namespace("k8sha-restore")
     try:
         return canary.placed(cluster, scratch, nonce("after"), timeout=_STEP_TIMEOUT)
@@ -331,16 +418,26 @@ def _await_workloads(cluster: Cluster, drill: Drill, before: dict[str, Pods]) ->
     is_older = drill.source is None
 
     def ready() -> bool:
-        now = foreign_snapshot.running(cluster, drill.local_nodes) if drill.foreign else workloads.ready(cluster)
+        now = (
+            foreign_snapshot.running(cluster, drill.local_nodes)
+            if drill.foreign
+            else workloads.ready(cluster)
+        )
         if drill.foreign:  # this cluster's earlier state does not apply
             before.update(foreign_snapshot.as_in_snapshot(now, drill.taken.content))
-        drill.workloads, drill.missing = len(before), workloads.unready_workloads(before, now, scaled=is_older)
+
+        drill.workloads = len(before)
+        drill.missing = workloads.unready_workloads(before, now, scaled=is_older)
         # A missing workload will not reappear, so do not wait for it.
         present = {name: pods for name, pods in before.items() if name in now}
         return not workloads.unready_workloads(present, now, scaled=is_older)
 
     try:
-        eventually(ready, what="the workloads are ready", timeout=_DIVERGED_TIMEOUT if drill.apart else _STEP_TIMEOUT)
+        eventually(
+            ready,
+            what="the workloads are ready",
+            timeout=_DIVERGED_TIMEOUT if drill.apart else _STEP_TIMEOUT,
+        )
     except K8shaError:
         if not drill.workloads:
             raise

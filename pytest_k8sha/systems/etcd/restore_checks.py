@@ -7,7 +7,15 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.core import clock
 from pytest_k8sha.disaster_recovery.backup import reliability
-from pytest_k8sha.extension import ApiError, Cause, Inconclusive, K8shaError, NotEvaluated, WaitTimeout, check
+from pytest_k8sha.extension import (
+    ApiError,
+    Cause,
+    Inconclusive,
+    K8shaError,
+    NotEvaluated,
+    WaitTimeout,
+    check,
+)
 from pytest_k8sha.faults.probes import control_plane, loss
 from pytest_k8sha.faults.probes.interval import Interval
 from pytest_k8sha.faults.probes.thresholds import check_age, within
@@ -65,8 +73,18 @@ def intact(judge: Judge, snapshot: ExaminedSnapshot) -> None:
     if snapshot.untried:
         judge.inconclusive(subject, snapshot.untried)
     else:
-        summary = snapshot.refused or f"{len(snapshot.content)} keys up to revision {snapshot.revision}"
-        judge.that(not snapshot.refused, subject, seen=summary, remedy=ANEW, name=name, code="snapshot-not-restorable")
+        summary = (
+            snapshot.refused or f"{len(snapshot.content)} keys up to revision {snapshot.revision}"
+        )
+        judge.that(
+            not snapshot.refused,
+            subject,
+            seen=summary,
+            remedy=ANEW,
+            name=name,
+            code="snapshot-not-restorable",
+        )
+
     if snapshot.good:
         judge.control(len(snapshot.content) > 0, "the restored store holds the keys of a cluster")
 
@@ -81,7 +99,9 @@ def intact(judge: Judge, snapshot: ExaminedSnapshot) -> None:
     controls=BACKUP,
     causes=[Cause("etcd-snapshot-unusable")],
 )
-def check_snapshot_age(cluster: Cluster, etcd_snapshot: ExaminedSnapshot, restore_plan: Plan, judge: Judge) -> None:
+def check_snapshot_age(
+    cluster: Cluster, etcd_snapshot: ExaminedSnapshot, restore_plan: Plan, judge: Judge
+) -> None:
     current(judge, cluster, etcd_snapshot, restore_plan.etcd)
 
 
@@ -90,18 +110,32 @@ def current(judge: Judge, cluster: Cluster, snapshot: ExaminedSnapshot, plan: Et
     plan names no snapshot: one that the check takes itself would always pass."""
     judge = about(judge, None)
     if plan.snapshot is None:
-        raise NotEvaluated("no restore plan names a snapshot of etcd", remedy="etcd: {snapshot: FILE}")
+        raise NotEvaluated(
+            "no restore plan names a snapshot of etcd", remedy="etcd: {snapshot: FILE}"
+        )
+
     if not snapshot.good:
-        raise Inconclusive(f"the snapshot was not restored, so its content is unknown: {snapshot.trouble}")
+        raise Inconclusive(
+            f"the snapshot was not restored, so its content is unknown: {snapshot.trouble}"
+        )
+
     name = f"snapshot {snapshot.path.name}"
     if plan.foreign:
         judge.skipped(f"{name}: origin", "the plan says that it may be from another cluster")
     else:
         ours = snapshot_time.uid_of(snapshot.content, cluster.capabilities.uid)
-        origin = "it holds the kube-system namespace of this cluster" if ours else "it is from another cluster"
+        origin = (
+            "it holds the kube-system namespace of this cluster"
+            if ours
+            else "it is from another cluster"
+        )
         remedy = "name a snapshot of this cluster in the restore plan"
-        judge.that(ours, f"{name}: origin", seen=origin, remedy=remedy, name=name, code="other-cluster")
-    content_time, now = snapshot_time.moment(snapshot.content), control_plane.clock(cluster)
+        judge.that(
+            ours, f"{name}: origin", seen=origin, remedy=remedy, name=name, code="other-cluster"
+        )
+
+    content_time = snapshot_time.moment(snapshot.content)
+    now = control_plane.clock(cluster)
     remedy = "take snapshots more often, and check that they are stored"
     check_age(judge, f"{name}: age", content_time, now, plan.max_age, remedy, name=name)
 
@@ -113,7 +147,14 @@ def current(judge: Judge, cluster: Cluster, snapshot: ExaminedSnapshot, plan: Et
     why="A member that was restored alone serves different data from the others, and each read depends on the member "
     "that answers.",
     remedy="Restore every member from the same snapshot, as one new cluster.",
-    causes=[Cause("etcd-restore-fails", "loss", "A restore of etcd left {object} inconsistent", object="cluster")],
+    causes=[
+        Cause(
+            "etcd-restore-fails",
+            "loss",
+            "A restore of etcd left {object} inconsistent",
+            object="cluster",
+        )
+    ],
 )
 def check_restored_keys(etcd_drill: Drill, judge: Judge) -> None:
     equal(judge, etcd_drill)
@@ -123,14 +164,25 @@ def equal(judge: Judge, drill: Drill) -> None:
     """Checks that every member's data match the snapshot, and that the snapshot matches its source."""
     judge = about(judge, None)
     if drill.source is not None:
-        summary = str(drill.source or f"every key matches the source at revision {drill.taken.revision}")
+        summary = str(
+            drill.source or f"every key matches the source at revision {drill.taken.revision}"
+        )
         code = "snapshot-differs-from-source"
-        judge.that(not drill.source, "the snapshot", seen=summary, remedy=ANEW, name="snapshot", code=code)
+        judge.that(
+            not drill.source, "the snapshot", seen=summary, remedy=ANEW, name="snapshot", code=code
+        )
+
     for member in drill.members:
         good = not member.difference and member.digest == drill.digest
-        summary = f"{len(drill.taken.content)} keys, SHA-256 {member.digest[:16]}" if good else str(member.difference)
+        summary = (
+            f"{len(drill.taken.content)} keys, SHA-256 {member.digest[:16]}"
+            if good
+            else str(member.difference)
+        )
         remedy = "restore every member from the same snapshot, as one cluster"
-        judge.that(good, member.name, seen=summary, remedy=remedy, code="member-differs-from-snapshot")
+        judge.that(
+            good, member.name, seen=summary, remedy=remedy, code="member-differs-from-snapshot"
+        )
 
 
 @_drill_check(
@@ -150,14 +202,32 @@ def ahead(judge: Judge, drill: Drill) -> None:
     judge = about(judge, None)
     remedy = "restore with `--bump-revision 1000000000 --mark-compacted`"
     for member in drill.members:
-        name, watch, is_bumped = member.name, member.watch, member.revision > drill.revision
+        name = member.name
+        watch = member.watch
+        is_bumped = member.revision > drill.revision
         summary = f"{member.revision} after the restore, {drill.revision} before the disaster"
-        judge.that(is_bumped, f"{name}: revision", seen=summary, remedy=remedy, name=name, code="revision-not-bumped")
+        judge.that(
+            is_bumped,
+            f"{name}: revision",
+            seen=summary,
+            remedy=remedy,
+            name=name,
+            code="revision-not-bumped",
+        )
         silent = "no event and no error: an informer would stay at the old state and never know"
         behind = f"{watch.events} events as if nothing had happened" if watch.events else silent
-        summary = f"it was ended by the compaction at {watch.compacted}" if watch.compacted else behind
+        summary = (
+            f"it was ended by the compaction at {watch.compacted}" if watch.compacted else behind
+        )
         subject = f"{name}: a watch from revision {drill.revision + 1}"
-        judge.that(watch.compacted > 0, subject, seen=summary, remedy=remedy, name=name, code="revision-not-compacted")
+        judge.that(
+            watch.compacted > 0,
+            subject,
+            seen=summary,
+            remedy=remedy,
+            name=name,
+            code="revision-not-compacted",
+        )
 
 
 @_drill_check(
@@ -180,9 +250,17 @@ def agreeing(judge: Judge, drill: Drill) -> None:
     if judge.control(drill.listed > 0, "the lists hold objects"):
         for line in drill.disagreements:
             remedy = "restore every member, and restart every API server"
-            judge.failed("lists", seen=line, remedy=remedy, name="kube-apiserver", code="api-servers-disagree")
+            judge.failed(
+                "lists",
+                seen=line,
+                remedy=remedy,
+                name="kube-apiserver",
+                code="api-servers-disagree",
+            )
+
         for line in drill.silent:
             judge.inconclusive("lists", line)
+
         if not (drill.disagreements or drill.silent):
             summary = f"{drill.listed} objects, the same from etcd and the watch cache on {drill.servers} API servers"
             judge.passed("lists", summary)
@@ -209,24 +287,44 @@ def converging(judge: Judge, drill: Drill) -> None:
         if drill.obstacle:
             judge.inconclusive(subject, f"{observation}; {drill.obstacle}")
         else:
-            judge.failed(subject, seen=observation, remedy=remedy, name=name, code="workload-not-running")
+            judge.failed(
+                subject, seen=observation, remedy=remedy, name=name, code="workload-not-running"
+            )
 
     for line in drill.missing:
         no_pods("workload from before the disaster", line, "restored workloads")
+
     if not drill.workloads:
-        judge.inconclusive("workloads from before the disaster", drill.trouble or "the snapshot holds none of them")
+        judge.inconclusive(
+            "workloads from before the disaster", drill.trouble or "the snapshot holds none of them"
+        )
     elif not drill.missing:
-        judge.passed("workloads from before the disaster", f"{drill.workloads}, each with as many ready pods as before")
+        judge.passed(
+            "workloads from before the disaster",
+            f"{drill.workloads}, each with as many ready pods as before",
+        )
+
     if drill.younger and not drill.foreign:
         lost = f"{len(drill.younger)}, such as {drill.younger[0]}: they are part of the data loss (RPO)"
         judge.skipped("workloads that were made since the snapshot", lost)
+
     if drill.foreign:
-        nodes = f", and its nodes {', '.join(drill.foreign_nodes)} were deleted" if drill.foreign_nodes else ""
-        judge.skipped("what belongs to the other cluster", f"tokens of its service accounts are not valid here{nodes}")
+        nodes = (
+            f", and its nodes {', '.join(drill.foreign_nodes)} were deleted"
+            if drill.foreign_nodes
+            else ""
+        )
+        judge.skipped(
+            "what belongs to the other cluster",
+            f"tokens of its service accounts are not valid here{nodes}",
+        )
+
     if drill.canary:
         judge.passed("new workload", f"its pod was placed on {drill.canary}")
     elif drill.apart:
-        judge.inconclusive("new workload", "it was not tried, since the members of etcd hold different data")
+        judge.inconclusive(
+            "new workload", "it was not tried, since the members of etcd hold different data"
+        )
     elif _pod_timed_out(drill.unplaced):
         no_pods("new workload", str(drill.unplaced), "new workload")
     else:
@@ -236,7 +334,9 @@ def converging(judge: Judge, drill: Drill) -> None:
 def _pod_timed_out(error: K8shaError | None) -> bool:
     """Whether the wait for a pod timed out while the API still responded. An API error proves nothing about pods."""
     last = error and error.__cause__
-    return isinstance(error, WaitTimeout) and (last is None or (isinstance(last, ApiError) and last.status == 404))
+    return isinstance(error, WaitTimeout) and (
+        last is None or (isinstance(last, ApiError) and last.status == 404)
+    )
 
 
 @_drill_check(
@@ -268,14 +368,25 @@ def little_lost(judge: Judge, drill: Drill, objectives: Objectives) -> None:
     judge = about(judge, None)
     if isinstance(drill.loss, K8shaError):
         raise drill.loss
+
     loss.unaltered(judge, drill.loss)
     remedy = "take snapshots more often"
     if drill.source is None:
         inject = drill.inject + Interval.exactly(clock.epoch() - clock.now())
-        check_age(judge, reliability.RPO, snapshot_time.moment(drill.taken.content), inject, objectives.rpo, remedy)
+        check_age(
+            judge,
+            reliability.RPO,
+            snapshot_time.moment(drill.taken.content),
+            inject,
+            objectives.rpo,
+            remedy,
+        )
     else:
         within(judge, OWN, drill.loss.rpo(drill.inject), objectives.rpo, remedy, name="RPO")
-        judge.skipped(reliability.RPO, "it depends on your own snapshots: name one in the restore plan (etcd.snapshot)")
+        judge.skipped(
+            reliability.RPO,
+            "it depends on your own snapshots: name one in the restore plan (etcd.snapshot)",
+        )
 
 
 @_drill_check(
@@ -293,7 +404,15 @@ def check_recovery_time(etcd_drill: Drill, restore_plan: Plan, judge: Judge) -> 
 def soon_back(judge: Judge, drill: Drill, objectives: Objectives) -> None:
     """Checks that the API is available again within the RTO, as measured by an open-loop probe."""
     if drill.rto is None:
-        raise Inconclusive("no request of the probe failed during the restore, so there was no outage to measure")
-    within(about(judge, None), "RTO", drill.rto, objectives.rto, "rehearse the restore, and have its commands ready")
+        raise Inconclusive(
+            "no request of the probe failed during the restore, so there was no outage to measure"
+        )
+    within(
+        about(judge, None),
+        "RTO",
+        drill.rto,
+        objectives.rto,
+        "rehearse the restore, and have its commands ready",
+    )
     if drill.rta is not None:
         drill.rta.measure(judge)

@@ -42,13 +42,20 @@ def take(storage: Storage, target: Path, member: int = 0) -> None:
     """
     target.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
     access = storage.access
-    command: list[str | Path] = [storage.tools.program("etcdctl"), "--endpoints", access.urls[member]]
+    command: list[str | Path] = [
+        storage.tools.program("etcdctl"),
+        "--endpoints",
+        access.urls[member],
+    ]
     command += ["--cacert", access.ca, "--cert", access.cert, "--key", access.key]
     command += commands.argv("--command-timeout 60s snapshot save {}", target)
     try:
         processes.run(command, timeout=_TIMEOUT)
     except ProgramFailed as error:
-        raise Inconclusive(f"no snapshot could be taken of {access.urls[member]}: {error}") from error
+        raise Inconclusive(
+            f"no snapshot could be taken of {access.urls[member]}: {error}"
+        ) from error
+
     target.chmod(0o600)
 
 
@@ -70,14 +77,23 @@ def integrity(path: Path) -> Integrity:
             trailer = file.read(TRAILER)
     except OSError as error:
         raise Inconclusive(f"the snapshot {path} cannot be read ({error.strerror})") from error
+
     if size == 0:
         return Integrity(0, "it is empty")
     if len(head) < 20 or struct.unpack_from("<I", head, 16)[0] != _MAGIC:
-        return Integrity(size, "it is not an etcd database: its first page lacks the bbolt magic number")
+        return Integrity(
+            size, "it is not an etcd database: its first page lacks the bbolt magic number"
+        )
+
     if size % _PAGE_UNIT == 0:
-        return Integrity(size, "the SHA-256 at its end is missing: its integrity cannot be verified")
+        return Integrity(
+            size, "the SHA-256 at its end is missing: its integrity cannot be verified"
+        )
+
     if size % _PAGE_UNIT != TRAILER:
-        return Integrity(size, f"it is truncated: {size} bytes are not a whole number of pages plus a SHA-256")
+        return Integrity(
+            size, f"it is truncated: {size} bytes are not a whole number of pages plus a SHA-256"
+        )
     if total.digest() != trailer:
         return Integrity(size, "its content does not match the SHA-256 at its end")
     return Integrity(size)

@@ -22,7 +22,9 @@ if TYPE_CHECKING:
 LEASE_RENEW_INTERVAL = 10.0
 """Seconds between two renewals of an API server's Lease. The data may be this much newer than the newest Lease."""
 
-_OWN = re.compile(rb".*/leases/kube-system/(apiserver-[^/]+|kube-controller-manager|kube-scheduler)", re.DOTALL)
+_OWN = re.compile(
+    rb".*/leases/kube-system/(apiserver-[^/]+|kube-controller-manager|kube-scheduler)", re.DOTALL
+)
 """The keys of the control plane's Leases. Other components also write Leases to kube-system, using their own clocks."""
 
 _UID = re.compile(rb"[0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}")
@@ -39,9 +41,15 @@ def moment(content: Mapping[bytes, KeyValue]) -> Interval:
     Uses only the control plane's Leases: a node or operator whose clock is ahead would make an old snapshot look
     recent.
     """
-    renewed = [seconds for key, entry in content.items() if _OWN.fullmatch(key) and (seconds := _renewed(entry.value))]
+    renewed = [
+        seconds
+        for key, entry in content.items()
+        if _OWN.fullmatch(key) and (seconds := _renewed(entry.value))
+    ]
     if not renewed:
-        raise Inconclusive("no Lease of a control plane can be read in the snapshot, so its age is unknown")
+        raise Inconclusive(
+            "no Lease of a control plane can be read in the snapshot, so its age is unknown"
+        )
     newest = max(renewed)
     return Interval(newest, newest + LEASE_RENEW_INTERVAL)
 
@@ -52,18 +60,35 @@ def uid_of(content: Mapping[bytes, KeyValue], uid: str) -> bool:
     if not uid:
         problem = "the cluster does not report the uid of kube-system, so the origin of the snapshot is unknown"
         raise Inconclusive(problem)
-    namespaces = [key_value.value for key, key_value in content.items() if key.endswith(b"/namespaces/kube-system")]
+
+    namespaces = [
+        key_value.value
+        for key, key_value in content.items()
+        if key.endswith(b"/namespaces/kube-system")
+    ]
     if any(value.startswith(_ENCRYPTED) for value in namespaces):
         problem = "the snapshot has its namespaces encrypted, so its origin is unknown"
-        raise Inconclusive(problem, remedy="if you know its origin, set etcd.foreign: true in the restore plan")
+        raise Inconclusive(
+            problem, remedy="if you know its origin, set etcd.foreign: true in the restore plan"
+        )
+
     return any(uid.encode() in value for value in namespaces)
 
 
 def uids(content: Mapping[bytes, KeyValue]) -> list[str]:
     """Returns the UIDs found in the kube-system namespace of this content. Empty if namespaces are encrypted at
     rest."""
-    values = [key_value.value for key, key_value in content.items() if key.endswith(b"/namespaces/kube-system")]
-    return [uid.decode() for value in values if not value.startswith(_ENCRYPTED) for uid in _UID.findall(value)]
+    values = [
+        key_value.value
+        for key, key_value in content.items()
+        if key.endswith(b"/namespaces/kube-system")
+    ]
+    return [
+        uid.decode()
+        for value in values
+        if not value.startswith(_ENCRYPTED)
+        for uid in _UID.findall(value)
+    ]
 
 
 def _renewed(value: bytes) -> float | None:
@@ -71,6 +96,8 @@ def _renewed(value: bytes) -> float | None:
     with suppress(ValueError, KeyError, TypeError, IndexError):
         if not value.startswith(protobuf.MAGIC):
             return datetime.fromisoformat(json.loads(value)["spec"]["renewTime"]).timestamp()
-        seconds, nanos = (protobuf.integer(value, _SPEC, _RENEW_TIME, field) for field in (_SECONDS, _NANOS))
+        seconds, nanos = (
+            protobuf.integer(value, _SPEC, _RENEW_TIME, field) for field in (_SECONDS, _NANOS)
+        )
         return seconds + nanos / 1e9 or None
     return None

@@ -48,26 +48,34 @@ class Unrestorable(K8shaError):
     """etcd's own tool refuses to restore a snapshot, so the snapshot is unusable."""
 
 
-def restore(tools: Tools, snapshot: Path, target: Path, *, membership: Sequence[str] = (), bump: int = BUMP) -> None:
+def restore(
+    tools: Tools, snapshot: Path, target: Path, *, membership: Sequence[str] = (), bump: int = BUMP
+) -> None:
     """Creates the data folder of a new member from a snapshot. Without ``membership`` it forms a single-member cluster.
 
     ``target`` must not exist. Raises `Unrestorable` with the output of ``etcdutl``, `Untried` after a timeout or if
     this machine lacks a resource, and `EnvironmentFailure` if ``etcdutl`` is too old to bump revisions.
     """
-    command = commands.argv("{} snapshot restore {} --data-dir {}", tools.program("etcdutl"), snapshot, target)
+    command = commands.argv(
+        "{} snapshot restore {} --data-dir {}", tools.program("etcdutl"), snapshot, target
+    )
     command += membership
     if bump:
         version = tools.version("etcdutl")
         if version < _BUMPS_SINCE:
             problem = "this etcdutl cannot skip revisions, so watches would silently become stale"
-            raise EnvironmentFailure(problem, value=".".join(map(str, version)), remedy="use etcdutl 3.5.10 or newer")
+            raise EnvironmentFailure(
+                problem, value=".".join(map(str, version)), remedy="use etcdutl 3.5.10 or newer"
+            )
         command += ["--bump-revision", str(bump), "--mark-compacted"]
+
     target.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
     try:
         done = processes.run(command, timeout=_TIMEOUT, check=False)
     except ProgramFailed as error:
         shutil.rmtree(target, ignore_errors=True)
         raise Untried(f"{snapshot.name} was not restored: {error}") from error
+
     if done.code:
         shutil.rmtree(target, ignore_errors=True)
         last_line = (done.stderr.strip().splitlines() or [f"it exited with {done.code}"])[-1]
@@ -77,7 +85,9 @@ def restore(tools: Tools, snapshot: Path, target: Path, *, membership: Sequence[
 def _fault(code: int, message: str) -> K8shaError:
     """Attributes a failure of the binary to the snapshot or to this machine, which may have killed it."""
     if code < 0 or any(phrase in message.lower() for phrase in _LOCAL_ERRORS):
-        return Untried(message, remedy="check the disk space, memory and permissions on this machine")
+        return Untried(
+            message, remedy="check the disk space, memory and permissions on this machine"
+        )
     return Unrestorable(message)
 
 
@@ -90,20 +100,39 @@ def member(tools: Tools, data: Path, journal: Journal | None = None) -> Iterator
     Raises `Unrestorable` if it does not start with this data, and `Untried` if this machine is the cause.
     """
     folder = data.parent
-    command: list[str | Path] = [tools.program("etcd"), "--data-dir", data, "--log-level", "error", "--unsafe-no-fsync"]
+    command: list[str | Path] = [
+        tools.program("etcd"),
+        "--data-dir",
+        data,
+        "--log-level",
+        "error",
+        "--unsafe-no-fsync",
+    ]
     # For the URL unix://HOST:PORT, etcd creates a socket named HOST:PORT in its working folder.
-    command += ["--listen-client-urls", "unix://trial:1", "--advertise-client-urls", "unix://trial:1"]
+    command += [
+        "--listen-client-urls",
+        "unix://trial:1",
+        "--advertise-client-urls",
+        "unix://trial:1",
+    ]
     command += ["--listen-peer-urls", "unix://trial:2"]
     log = folder / "trial.log"
-    entry = journal.intent("process", place=str(folder), role="etcd of a trial restore", kin=["etcd"]) if journal else 0
+    entry = (
+        journal.intent("process", place=str(folder), role="etcd of a trial restore", kin=["etcd"])
+        if journal
+        else 0
+    )
     program = processes.start(command, log=log, cwd=folder, die_with_parent=True, detached=True)
     if journal:
         journal.made(entry, pid=program.pid, created=program.id.created)
+
     gateway = Gateway(Etcd(EtcdAccess((f"unix://{folder}/trial:1",)), Impact.DISRUPT))
 
     def ready() -> bool:
         if program.code is not None:
-            message = f"etcd exited with {program.code} on the restored data: {log.read_text()[-500:]}"
+            message = (
+                f"etcd exited with {program.code} on the restored data: {log.read_text()[-500:]}"
+            )
             raise _fault(program.code, message)
         return "leader" in gateway.status()
 

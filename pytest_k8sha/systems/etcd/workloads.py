@@ -28,7 +28,11 @@ class Pods(NamedTuple):
 def ready(cluster: Cluster, count: Callable[[Object], int] | None = None) -> dict[str, Pods]:
     """Returns the pod counts of each workload that is not being deleted, by ``KIND NAMESPACE/NAME``. If ``count`` is
     set, it counts the ready pods instead of the workload's status."""
-    namespaces = {name_of(item) for item in cluster.resource("v1", "Namespace").list() if not is_being_deleted(item)}
+    namespaces = {
+        name_of(item)
+        for item in cluster.resource("v1", "Namespace").list()
+        if not is_being_deleted(item)
+    }
     return {
         f"{kind} {item['metadata']['namespace']}/{item['metadata']['name']}": Pods(
             count(item) if count else int((item.get("status") or {}).get(key) or 0),
@@ -57,7 +61,9 @@ def path_of_key(key: bytes) -> str:
     return b"/".join(key.split(b"/")[-3:]).decode("utf-8", "replace")
 
 
-def unready_workloads(before: Mapping[str, Pods], now: Mapping[str, Pods], *, scaled: bool = False) -> list[str]:
+def unready_workloads(
+    before: Mapping[str, Pods], now: Mapping[str, Pods], *, scaled: bool = False
+) -> list[str]:
     """Describes the workloads that are missing or have fewer ready pods than before. With ``scaled``, a user may have
     scaled them since the snapshot, so they need at most their current desired number."""
     problems = []

@@ -15,7 +15,11 @@ from pytest_k8sha.rules.workloads.ready_replicas import ready_replicas
 from pytest_k8sha.suites.failover.addresses import judge_mistakes, read_all
 from pytest_k8sha.suites.failover.service_dns import NETWORK_CONTROLS
 from pytest_k8sha.systems.external_dns import records
-from pytest_k8sha.systems.external_dns.lint_rules import PER_CLUSTER, controller_mistakes, object_mistakes
+from pytest_k8sha.systems.external_dns.lint_rules import (
+    PER_CLUSTER,
+    controller_mistakes,
+    object_mistakes,
+)
 
 if TYPE_CHECKING:
     from pytest_k8sha.disaster_recovery.multicluster.overview import Overview
@@ -38,11 +42,19 @@ class Publisher:
 
     def may_share_zones(self, other: Publisher) -> bool:
         """Whether the flags of two controllers leave it open that they write to the same zone."""
-        for flag in ("provider", "zone-id-filter", "aws-zone-type", "google-project", "azure-resource-group"):
+        for flag in (
+            "provider",
+            "zone-id-filter",
+            "aws-zone-type",
+            "google-project",
+            "azure-resource-group",
+        ):
             first, second = ({*publisher.controller.values(flag)} for publisher in (self, other))
             if first and second and first.isdisjoint(second):
                 return False
-        first, second = {*self.controller.domains}, {*other.controller.domains}
+
+        first = {*self.controller.domains}
+        second = {*other.controller.domains}
         is_nested = any(records.is_in(a, b) or records.is_in(b, a) for a in first for b in second)
         return self.cluster != other.cluster and (is_nested or not (first and second))
 
@@ -59,7 +71,9 @@ def _publishers(judge: Judge, overview: Overview) -> list[Publisher]:
         return [Publisher(cluster.name, c, [*c.records(scope)]) for c in records.controllers(scope)]
 
     unread = len(judge.findings)
-    publishers = [publisher for members in read_all(judge, overview, read).values() for publisher in members]
+    publishers = [
+        publisher for members in read_all(judge, overview, read).values() for publisher in members
+    ]
     if not publishers and len(judge.findings) == unread:
         raise SystemAbsent(ABSENT)
     return publishers
@@ -71,20 +85,36 @@ def _publishers(judge: Judge, overview: Overview) -> list[Publisher]:
     severity="high",
     why="external-dns only logs a record that it ignores or that the provider rejects, and the old record stays.",
     remedy="Correct the annotation or the DNSEndpoint, and see the log of external-dns.",
-    causes=[Cause("external-dns-record-invalid", "broken", "{object} {does|do} not publish the intended DNS records")],
+    causes=[
+        Cause(
+            "external-dns-record-invalid",
+            "broken",
+            "{object} {does|do} not publish the intended DNS records",
+        )
+    ],
     reads=["deployments.apps"],
 )
 def check_records(cluster: Cluster, judge: Judge) -> None:
     scope = _scope(cluster)
-    if not (controllers := records.controllers(scope)):
+    controllers = records.controllers(scope)
+    if not controllers:
         raise SystemAbsent(ABSENT)
+
     for deployment in (controller.container.pod.owner for controller in controllers):
         if ready_replicas(cluster, deployment):
             judge_mistakes(judge, deployment, controller_mistakes(deployment, scope))
         else:
-            judge.failed(deployment, seen="no pod is ready", remedy="see the log of its pod", code="not-ready")
+            judge.failed(
+                deployment,
+                seen="no pod is ready",
+                remedy="see the log of its pod",
+                code="not-ready",
+            )
+
     for obj in (obj for kind in records.SOURCES.values() for obj in scope.objects(*kind)):
-        if obj["kind"] == "DNSEndpoint" or any(key.startswith("external-dns.") for key in annotations_of(obj)):
+        if obj["kind"] == "DNSEndpoint" or any(
+            key.startswith("external-dns.") for key in annotations_of(obj)
+        ):
             judge_mistakes(judge, obj, object_mistakes(obj, scope))
 
 
@@ -108,12 +138,20 @@ def judge_shared(judge: Judge, publishers: Sequence[Publisher]) -> None:
             shared = [(a, b) for a in first.records for b in second.records if _is_same_name(a, b)]
             clusters = f"{first.cluster} and {second.cluster}"
             shares_names = any(a.identifier == b.identifier for a, b in shared)
-            _judge_owners(judge, first.controller, second.controller, clusters, shares_names=shares_names)
+            _judge_owners(
+                judge, first.controller, second.controller, clusters, shares_names=shares_names
+            )
             problems: dict[str, list[tuple[str, str]]] = {a.name: [] for a, _ in shared}
             problems |= {a.name: p for a, b in shared if (p := [*_conflicts(a, b)])}
             for name, conflicts in problems.items():
                 code, message = conflicts[0] if conflicts else ("", "their records do not conflict")
-                judge.that(not conflicts, ObjectRef.for_name(f"{name} in {clusters}"), seen=message, code=code)
+                judge.that(
+                    not conflicts,
+                    ObjectRef.for_name(f"{name} in {clusters}"),
+                    seen=message,
+                    code=code,
+                )
+
     if not judge.findings:
         raise NotEvaluated("no two clusters publish to the same DNS zone")
 
@@ -123,30 +161,48 @@ def _is_same_name(first: Record, second: Record) -> bool:
     return first.name == second.name and types[0] == types[1]
 
 
-def _judge_owners(judge: Judge, first: Controller, second: Controller, clusters: str, *, shares_names: bool) -> None:
+def _judge_owners(
+    judge: Judge, first: Controller, second: Controller, clusters: str, *, shares_names: bool
+) -> None:
     flags = {"txt-owner-id": "default", "txt-prefix": "", "txt-suffix": "", "registry": "txt"}
-    owner, other = ([c.value(flag, default) for flag, default in flags.items()] for c in (first, second))
+    owner, other = (
+        [c.value(flag, default) for flag, default in flags.items()] for c in (first, second)
+    )
     policies = [first.value("policy", "sync"), second.value("policy", "sync")]
-    name, deletes = ObjectRef.for_name(f"owner ids of {clusters}"), "sync" in policies
+    name = ObjectRef.for_name(f"owner ids of {clusters}")
+    deletes = "sync" in policies
     if owner[-1] == "noop":
         judge.skipped(name, "no registry is used")
     elif "$(" in owner[0] + other[0]:
-        judge.inconclusive(name, "an owner id comes from a variable that the Deployment does not show")
+        judge.inconclusive(
+            name, "an owner id comes from a variable that the Deployment does not show"
+        )
     elif any(a != b and "$(" not in a + b for a, b in zip(owner, other, strict=True)):
         judge.passed(name, f"{owner[0]} and {other[0]}")
     elif not (deletes or shares_names or "$(" in "".join(policies)):
         judge.passed(name, f"both are {owner[0]}, but they delete no record and share none")
     elif owner != other or not (deletes or shares_names):
         judge.inconclusive(
-            name, f"both are {owner[0]}, and variables that a Deployment does not show may set other flags"
+            name,
+            f"both are {owner[0]}, and variables that a Deployment does not show may set other flags",
         )
     elif shares_names or (first.domains and second.domains):
-        effect = "deletes the records of the other" if deletes else "takes the records of the other for its own"
+        effect = (
+            "deletes the records of the other"
+            if deletes
+            else "takes the records of the other for its own"
+        )
         remedy = "set another --txt-owner-id in one cluster, and then change the owner in the TXT records of its names"
-        judge.failed(name, seen=f"both are {owner[0]}, so each {effect}", remedy=remedy, code="shared-owner-id")
+        judge.failed(
+            name,
+            seen=f"both are {owner[0]}, so each {effect}",
+            remedy=remedy,
+            code="shared-owner-id",
+        )
     else:
         judge.inconclusive(
-            name, f"both are {owner[0]}, and without --domain-filter it is unknown whether they share a zone"
+            name,
+            f"both are {owner[0]}, and without --domain-filter it is unknown whether they share a zone",
         )
 
 
@@ -156,13 +212,25 @@ def _conflicts(first: Record, second: Record) -> Iterator[tuple[str, str]]:
     if first.identifier == second.identifier:
         if records.contest(first, second):
             identifier = first.identifier
-            reason = f"both use the set identifier {identifier}" if identifier else "they have no set identifier"
+            reason = (
+                f"both use the set identifier {identifier}"
+                if identifier
+                else "they have no set identifier"
+            )
             yield "record-contested", f"{reason}, so the name leads to only one of them"
     elif first.policies != second.policies or not (first.identifier and second.identifier):
-        policies = " and ".join("".join(record.policies[:1]) or "none" for record in (first, second))
-        yield "mixed-policies", f"the records of one name need the same routing policy, but these have {policies}"
+        policies = " and ".join(
+            "".join(record.policies[:1]) or "none" for record in (first, second)
+        )
+        yield (
+            "mixed-policies",
+            f"the records of one name need the same routing policy, but these have {policies}",
+        )
     elif roles[0] and roles[0] == roles[1]:
-        yield "same-role", f"both are {roles[0]}; the provider accepts one PRIMARY and one SECONDARY"
+        yield (
+            "same-role",
+            f"both are {roles[0]}; the provider accepts one PRIMARY and one SECONDARY",
+        )
 
 
 @_check(
@@ -174,23 +242,35 @@ def _conflicts(first: Record, second: Record) -> Iterator[tuple[str, str]]:
     causes=[Cause("external-dns-ttl-too-long", "loss", "The TTL of {object} exceeds the RTO")],
 )
 def check_ttl(fleet_overview: Overview, _k8sha: Session, judge: Judge) -> None:
-    publishers, path = _publishers(judge, fleet_overview), _k8sha.failover_plan
+    publishers = _publishers(judge, fleet_overview)
+    path = _k8sha.failover_plan
     if path is None:
-        raise NotEvaluated("no RTO is declared", remedy="set objectives.rto in a failover plan: --k8sha-failover FILE")
+        raise NotEvaluated(
+            "no RTO is declared",
+            remedy="set objectives.rto in a failover plan: --k8sha-failover FILE",
+        )
     judge_ttl(judge, publishers, failover_plan.load(path).objectives.rto)
 
 
 def judge_ttl(judge: Judge, publishers: Sequence[Publisher], rto: float) -> None:
     """A name fails over if it has a set identifier, or if several clusters publish it."""
     for publisher in publishers:
-        shared = {record.name for other in publishers if publisher.may_share_zones(other) for record in other.records}
-        for record in (record for record in publisher.records if record.identifier or record.name in shared):
+        shared = {
+            record.name
+            for other in publishers
+            if publisher.may_share_zones(other)
+            for record in other.records
+        }
+        for record in (
+            record for record in publisher.records if record.identifier or record.name in shared
+        ):
             name = ObjectRef.for_name(f"{record.name} in {publisher.cluster}")
             if record.ttl is None:
                 judge.inconclusive(name, "it sets no TTL, and the provider's default is unknown")
             else:
                 observation = f"its TTL is {record.ttl:g} s, and the RTO {rto:g} s"
                 judge.that(record.ttl < rto, name, seen=observation, code="ttl-exceeds-rto")
+
     if not judge.findings:
         raise NotEvaluated("no name has a set identifier, or is published by several clusters")
 

@@ -9,9 +9,23 @@ from difflib import get_close_matches
 from ipaddress import ip_address
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.extension import FieldPath, LintRules, Rule, annotations_of, lint_rule, redact_text, value_at
+from pytest_k8sha.extension import (
+    FieldPath,
+    LintRules,
+    Rule,
+    annotations_of,
+    lint_rule,
+    redact_text,
+    value_at,
+)
 from pytest_k8sha.systems.external_dns import records
-from pytest_k8sha.systems.external_dns.records import ALPHA_PREFIX, DEFAULT_TTL, PREFIX, SOURCES, Record
+from pytest_k8sha.systems.external_dns.records import (
+    ALPHA_PREFIX,
+    DEFAULT_TTL,
+    PREFIX,
+    SOURCES,
+    Record,
+)
 
 if TYPE_CHECKING:
     from pytest_k8sha.extension import Finding, Object, Scope
@@ -24,8 +38,21 @@ DNS_RECORD = Rule(
     "give each cluster a set identifier, a routing policy and a health check",
 )
 
-ANNOTATIONS = ("hostname", "internal-hostname", "ttl", "target", "set-identifier", "aws-weight", "aws-region")
-ANNOTATIONS_OF_ROUTING = ("aws-failover", "aws-health-check-id", "aws-evaluate-target-health", "aws-multi-value-answer")
+ANNOTATIONS = (
+    "hostname",
+    "internal-hostname",
+    "ttl",
+    "target",
+    "set-identifier",
+    "aws-weight",
+    "aws-region",
+)
+ANNOTATIONS_OF_ROUTING = (
+    "aws-failover",
+    "aws-health-check-id",
+    "aws-evaluate-target-health",
+    "aws-multi-value-answer",
+)
 PER_CLUSTER = (
     "give each cluster its own set-identifier, with a routing policy such as aws-weight and a health check, "
     "or give each its own name behind a global load balancer"
@@ -41,27 +68,48 @@ def record_mistakes(record: Record) -> Iterator[Finding]:
     if "ttl" in properties and record.ttl is None:
         message = f"the TTL {redact_text(properties['ttl'], 'value')!r} is ignored"
         yield mistake("invalid-ttl", message, "write seconds, or a time such as 1m")
+
     weight = properties.get("aws-weight", "0")
     if not (re.fullmatch(r"\d{1,3}", weight) and int(weight) < 256):
         message = f"the weight {redact_text(weight, 'value')!r} is invalid"
         yield mistake("invalid-weight", message, "write an integer from 0 to 255")
+
     if properties.get("aws-failover", "PRIMARY") not in {"PRIMARY", "SECONDARY"}:
         message = f"{redact_text(properties['aws-failover'], 'value')!r} is not a role"
         yield mistake("invalid-failover", message, "write PRIMARY or SECONDARY")
+
     if record.policies and not record.identifier:
-        yield mistake("no-set-identifier", "Route 53 rejects a routing policy without a set identifier", "add one")
+        yield mistake(
+            "no-set-identifier",
+            "Route 53 rejects a routing policy without a set identifier",
+            "add one",
+        )
+
     if record.policies[1:]:
         message = f"Route 53 rejects {' with '.join(record.policies)}"
         yield mistake("several-policies", message, "keep one routing policy")
-    is_unchecked = properties.get("aws-evaluate-target-health") == "false" or _versions(record) & {4, 6}
-    if properties.get("aws-failover") == "PRIMARY" and is_unchecked and "aws-health-check-id" not in record.properties:
+
+    is_unchecked = properties.get("aws-evaluate-target-health") == "false" or _versions(record) & {
+        4,
+        6,
+    }
+    if (
+        properties.get("aws-failover") == "PRIMARY"
+        and is_unchecked
+        and "aws-health-check-id" not in record.properties
+    ):
         message = "the primary has no health check, so Route 53 never fails over"
-        yield mistake("no-health-check", message, "create a health check, and set aws-health-check-id")
+        yield mistake(
+            "no-health-check", message, "create a health check, and set aws-health-check-id"
+        )
+
     expected = {"A": 4, "AAAA": 6}.get(properties.get("type", ""))
     is_alias = "true" in {properties.get("alias"), properties.get("aws-alias")}
     if expected and _versions(record) - {expected} and not is_alias:
         message = f"a target of its {properties['type']} record is not an IPv{expected} address"
-        yield mistake("invalid-target", message, "correct the target, or use the type CNAME for a name")
+        yield mistake(
+            "invalid-target", message, "correct the target, or use the type CNAME for a name"
+        )
 
 
 def _versions(record: Record) -> set[int]:
@@ -77,59 +125,89 @@ def _versions(record: Record) -> set[int]:
 
 @lint_rule(DNS_RECORD, kinds=SOURCES.values())
 def object_mistakes(obj: Object, scope: Scope) -> Iterator[Finding]:
-    yield from (mistake for record in records.records_of(obj) for mistake in record_mistakes(record))
+    yield from (
+        mistake for record in records.records_of(obj) for mistake in record_mistakes(record)
+    )
     at = FieldPath(obj, ("metadata", "annotations"))
     keys = [key for key in annotations_of(obj) if key.startswith((ALPHA_PREFIX, PREFIX))]
     names = (*ANNOTATIONS, *ANNOTATIONS_OF_ROUTING)
     for key in keys:
-        if (name := key.partition("/")[2]) not in names and (near := get_close_matches(name, names, n=1, cutoff=0.85)):
-            message, remedy = f"{name} is ignored", f"write {near[0]}"
-            yield DNS_RECORD.failed(f"unknown-annotation:{name}", at / key, message, remedy, "warning")
+        name = key.partition("/")[2]
+        if name not in names and (near := get_close_matches(name, names, n=1, cutoff=0.85)):
+            message = f"{name} is ignored"
+            remedy = f"write {near[0]}"
+            yield DNS_RECORD.failed(
+                f"unknown-annotation:{name}", at / key, message, remedy, "warning"
+            )
+
     controllers = records.controllers(scope) if keys else []
     for record in records.records_of(obj) if controllers else ():
         if not any(controller.has_address(obj, record) for controller in controllers):
             message = f"{record.name} is not published, because the Service has only a cluster IP"
             remedy = "set the annotation target, or use the annotation internal-hostname to publish the cluster IP"
             yield DNS_RECORD.failed("no-address", record.location, message, remedy, "warning")
+
     prefixes = tuple(prefix for controller in controllers for prefix in controller.prefixes)
     if prefixes and not any(key.startswith(prefixes) for key in annotations_of(obj)):
-        message = f"external-dns reads only annotations that begin with {prefixes[0]}, and ignores these"
+        message = (
+            f"external-dns reads only annotations that begin with {prefixes[0]}, and ignores these"
+        )
         remedy = "add the annotations with that prefix; the default prefix changed in version 0.22"
         yield DNS_RECORD.failed("prefix-not-read", at / keys[0], message, remedy)
 
 
-@lint_rule(DNS_RECORD, kinds=[("types.kubefed.io", kind) for kind in ("FederatedService", "FederatedIngress")])
+@lint_rule(
+    DNS_RECORD,
+    kinds=[("types.kubefed.io", kind) for kind in ("FederatedService", "FederatedIngress")],
+)
 def _federated(obj: Object, _: Scope) -> Iterator[Finding]:
     """A cluster gets annotations only from its overrides. Those of the template show what the author means to give to
     every cluster."""
-    template, clusters = value_at(obj, "spec.template") or {}, value_at(obj, "spec.placement.clusters")
+    template = value_at(obj, "spec.template") or {}
+    clusters = value_at(obj, "spec.placement.clusters")
     published: list[Record] = []
     for index, entry in enumerate(value_at(obj, "spec.overrides") or ()):
         annotations: dict[str, str] = {}
         for override in entry.get("clusterOverrides") or ():
             parent, _path, key = override.get("path", "").partition("/metadata/annotations")
             if not parent and override.get("path") and override.get("op") != "remove":
-                annotations |= {key[1:].replace("~1", "/"): override["value"]} if key else override["value"]
+                annotations |= (
+                    {key[1:].replace("~1", "/"): override["value"]} if key else override["value"]
+                )
+
         copy = {**template, "metadata": {"annotations": annotations}}
         at = FieldPath(obj, ("spec", "overrides", index))
-        for record in (replace(record, location=at) for record in records.annotated(copy, at) if record.is_explicit):
+        for record in (
+            replace(record, location=at)
+            for record in records.annotated(copy, at)
+            if record.is_explicit
+        ):
             yield from record_mistakes(record)
             if any(records.contest(record, earlier) for earlier in published):
-                yield DNS_RECORD.failed("record-contested", at, f"several clusters {_contested(record)}", PER_CLUSTER)
+                yield DNS_RECORD.failed(
+                    "record-contested", at, f"several clusters {_contested(record)}", PER_CLUSTER
+                )
             published.append(record)
+
     has_selector = value_at(obj, "spec.placement.clusterSelector") is not None
     is_shared = has_selector if clusters is None else len(clusters) > 1
     if not is_shared or published:
         return
+
     for record in records.annotated(template, FieldPath(obj, ("spec", "template"))):
         if record.is_explicit and records.contest(record, record):
             message = f"with these annotations, all clusters would {_contested(record)}"
-            yield DNS_RECORD.failed("record-contested", record.location, message, PER_CLUSTER, "warning")
+            yield DNS_RECORD.failed(
+                "record-contested", record.location, message, PER_CLUSTER, "warning"
+            )
             if "ttl" not in record.properties:
                 message = (
-                    f"{record.name} has the provider's default TTL, often {DEFAULT_TTL} s, which delays a failover"
+                    f"{record.name} has the provider's default TTL, "
+                    f"often {DEFAULT_TTL} s, which delays a failover"
                 )
-                yield DNS_RECORD.failed("default-ttl", record.location, message, "set the annotation ttl", "note")
+                yield DNS_RECORD.failed(
+                    "default-ttl", record.location, message, "set the annotation ttl", "note"
+                )
 
 
 def _contested(record: Record) -> str:
@@ -140,7 +218,10 @@ def _contested(record: Record) -> str:
 def controller_mistakes(deployment: Object, scope: Scope) -> Iterator[Finding]:
     if "external-dns" not in str(value_at(deployment, "spec.template.spec.containers")):
         return
-    for controller in (c for c in records.controllers(scope) if c.container.pod.owner is deployment):
+
+    for controller in (
+        c for c in records.controllers(scope) if c.container.pod.owner is deployment
+    ):
         at = controller.container.location
         if "--dry-run" in controller.container.argv:
             remedy = "remove the flag"
@@ -149,10 +230,16 @@ def controller_mistakes(deployment: Object, scope: Scope) -> Iterator[Finding]:
                     "review the planned changes in its log, then remove the flag; with --policy=sync, it then deletes "
                     "each record that it owns and that no source defines"
                 )
-            yield DNS_RECORD.failed("dry-run", at, "with --dry-run, it changes no record", remedy, "warning")
+
+            yield DNS_RECORD.failed(
+                "dry-run", at, "with --dry-run, it changes no record", remedy, "warning"
+            )
+
         if (controller.value("registry"), controller.value("policy")) == ("noop", "sync"):
             message = "with --registry=noop and --policy=sync, it deletes the records of other clusters in its zones"
-            yield DNS_RECORD.failed("no-registry", at, message, "use --policy=upsert-only, or a registry", "warning")
+            yield DNS_RECORD.failed(
+                "no-registry", at, message, "use --policy=upsert-only, or a registry", "warning"
+            )
 
 
 LINT_RULES = [LintRules.of(__name__)]

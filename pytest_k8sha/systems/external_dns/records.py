@@ -9,9 +9,14 @@ from pytest_k8sha.core import durations
 from pytest_k8sha.extension import Container, FieldPath, Object, Scope, value_at
 from pytest_k8sha.systems.external_dns import GROUP
 
-ALPHA_PREFIX, PREFIX = "external-dns.alpha.kubernetes.io/", "external-dns.kubernetes.io/"
+ALPHA_PREFIX = "external-dns.alpha.kubernetes.io/"
+PREFIX = "external-dns.kubernetes.io/"
 NEW_PREFIX_SINCE = (0, 22, 0)
-SOURCES = {"service": ("", "Service"), "ingress": ("networking.k8s.io", "Ingress"), "crd": (GROUP, "DNSEndpoint")}
+SOURCES = {
+    "service": ("", "Service"),
+    "ingress": ("networking.k8s.io", "Ingress"),
+    "crd": (GROUP, "DNSEndpoint"),
+}
 POLICIES = ("weight", "region", "failover", "geolocation", "geoproximity", "multi-value-answer")
 """The routing policies of Route 53, by the beginning of their properties after ``aws/``."""
 DEFAULT_TTL = 300
@@ -35,7 +40,11 @@ class Record:
 
     @property
     def policies(self) -> list[str]:
-        return [policy for policy in POLICIES if any(key.startswith(f"aws-{policy}") for key in self.properties)]
+        return [
+            policy
+            for policy in POLICIES
+            if any(key.startswith(f"aws-{policy}") for key in self.properties)
+        ]
 
     @property
     def ttl(self) -> float | None:
@@ -43,34 +52,59 @@ class Record:
         text = self.properties.get("ttl", "")
         if "d" in text or " " in text:
             return None
+
         seconds = float(text) if re.fullmatch(r"\+?\d{1,10}", text) else durations.seconds(text)
-        return seconds // 1 if seconds and 1 <= seconds < 2**31 else None
+        if seconds and 1 <= seconds < 2**31:
+            return seconds // 1
+        return None
 
 
-def annotated(obj: Object, at: FieldPath, prefixes: tuple[str, ...] = (ALPHA_PREFIX, PREFIX)) -> Iterator[Record]:
+def annotated(
+    obj: Object, at: FieldPath, prefixes: tuple[str, ...] = (ALPHA_PREFIX, PREFIX)
+) -> Iterator[Record]:
     """Yields the records of a Service or an Ingress, or of the template of one at ``at``."""
     annotations = value_at(obj, "metadata.annotations") or {}
-    prefix = next((prefix for prefix in prefixes if any(key.startswith(prefix) for key in annotations)), "")
-    properties = {k.removeprefix(prefix): str(v) for k, v in annotations.items() if prefix and k.startswith(prefix)}
+    prefix = next(
+        (prefix for prefix in prefixes if any(key.startswith(prefix) for key in annotations)), ""
+    )
+    properties = {
+        k.removeprefix(prefix): str(v)
+        for k, v in annotations.items()
+        if prefix and k.startswith(prefix)
+    }
     source = properties.get("ingress-hostname-source")
-    names = properties.get("hostname", "").replace(" ", "").split(",") if source != "defined-hosts-only" else []
+    names = (
+        properties.get("hostname", "").replace(" ", "").split(",")
+        if source != "defined-hosts-only"
+        else []
+    )
     if source != "annotation-only":
         names += [rule.get("host", "") for rule in value_at(obj, "spec.rules") or ()]
-        names += [host for entry in value_at(obj, "spec.tls") or () for host in entry.get("hosts") or ()]
+        names += [
+            host for entry in value_at(obj, "spec.tls") or () for host in entry.get("hosts") or ()
+        ]
+
     if properties.get("controller", "dns-controller") == "dns-controller":
         for name in dict.fromkeys(name.rstrip(".").lower() for name in names if name):
-            yield Record(name, properties, at / "metadata" / "annotations", prefix, bool(properties))
+            yield Record(
+                name, properties, at / "metadata" / "annotations", prefix, bool(properties)
+            )
 
 
 def records_of(obj: Object, prefixes: tuple[str, ...] = (ALPHA_PREFIX, PREFIX)) -> Iterator[Record]:
     if obj["kind"] != "DNSEndpoint":
         yield from annotated(obj, FieldPath(obj), prefixes)
         return
+
     for index, endpoint in enumerate(value_at(obj, "spec.endpoints") or ()):
         specific = endpoint.get("providerSpecific") or ()
-        properties = {p.get("name", "").replace("/", "-", 1): str(p.get("value", "")) for p in specific}
+        properties = {
+            p.get("name", "").replace("/", "-", 1): str(p.get("value", "")) for p in specific
+        }
         fields = {"ttl": "recordTTL", "set-identifier": "setIdentifier", "type": "recordType"}
-        properties |= {key: str(endpoint[field]) for key, field in fields.items() if endpoint.get(field)}
+        properties |= {
+            key: str(endpoint[field]) for key, field in fields.items() if endpoint.get(field)
+        }
         properties["target"] = ",".join(endpoint.get("targets") or ())
         name = endpoint.get("dnsName", "").rstrip(".").lower()
         yield Record(name, properties, FieldPath(obj, ("spec", "endpoints", index)))
@@ -84,11 +118,13 @@ class Controller:
 
     def values(self, flag: str) -> list[str]:
         """Returns the values of a flag or of its variable. One that the pod template does not show contains ``$(``."""
-        argv, variable = self.container.argv, f"EXTERNAL_DNS_{flag.upper().replace('-', '_')}"
+        argv = self.container.argv
+        variable = f"EXTERNAL_DNS_{flag.upper().replace('-', '_')}"
         values = [text.partition("=")[2] for text in argv if text.startswith(f"--{flag}=")]
         values += [value for text, value in pairwise(argv) if text == f"--{flag}"]
         if not values and variable in self.container.env:
             values = self.container.constants.get(variable, f"$({variable})").split("\n")
+
         return [value.strip("\"'") for value in values]
 
     def value(self, flag: str, default: str = "") -> str:
@@ -98,39 +134,66 @@ class Controller:
     @property
     def prefixes(self) -> tuple[str, ...]:
         """The prefixes of annotations that it may read. A tag such as ``latest`` does not show the default."""
-        if (values := self.values("annotation-prefix")) and "$(" not in values[-1]:
+        values = self.values("annotation-prefix")
+        if values and "$(" not in values[-1]:
             return (values[-1],)
         if values or not re.fullmatch(r"v?0\.\d+\.\d+.*", self.container.tag):
             return ALPHA_PREFIX, PREFIX
-        return (PREFIX,) if self.container.version >= NEW_PREFIX_SINCE else (ALPHA_PREFIX,)
+        if self.container.version >= NEW_PREFIX_SINCE:
+            return (PREFIX,)
+        return (ALPHA_PREFIX,)
 
     @property
     def domains(self) -> list[str]:
-        return [domain.strip(".").lower() for value in self.values("domain-filter") for domain in value.split(",")]
+        return [
+            domain.strip(".").lower()
+            for value in self.values("domain-filter")
+            for domain in value.split(",")
+        ]
 
     def has_address(self, obj: Object, record: Record) -> bool:
         """False for a Service with only a cluster IP, which needs a flag or a target."""
-        kind, address = value_at(obj, "spec.type") or "ClusterIP", value_at(obj, "spec.clusterIP")
+        kind = value_at(obj, "spec.type") or "ClusterIP"
+        address = value_at(obj, "spec.clusterIP")
         is_internal = obj["kind"] == "Service" and kind == "ClusterIP" and address != "None"
-        has_flag = "--publish-internal-services" in self.container.argv or self.value("publish-internal-services")
+        has_flag = "--publish-internal-services" in self.container.argv or self.value(
+            "publish-internal-services"
+        )
         return not is_internal or "target" in record.properties or bool(has_flag)
 
     def records(self, scope: Scope) -> Iterator[Record]:
         """Yields the records that it publishes. With a filter that is not evaluated here, only explicit ones count."""
-        filters = ("annotation-filter", "label-filter", "ingress-class", "regex-domain-filter", "exclude-domains")
-        is_filtered, namespace = any(map(self.values, filters)), "".join(self.values("namespace")[-1:])
+        filters = (
+            "annotation-filter",
+            "label-filter",
+            "ingress-class",
+            "regex-domain-filter",
+            "exclude-domains",
+        )
+        is_filtered = any(map(self.values, filters))
+        namespace = "".join(self.values("namespace")[-1:])
         for source in SOURCES.keys() & self.values("source"):
             for obj in scope.objects(*SOURCES[source]):
                 if namespace in {"", obj["metadata"]["namespace"]} or "$(" in namespace:
-                    records = (r for r in records_of(obj, self.prefixes) if r.is_explicit or not is_filtered)
+                    records = (
+                        r
+                        for r in records_of(obj, self.prefixes)
+                        if r.is_explicit or not is_filtered
+                    )
                     records = (r for r in records if self.has_address(obj, r))
-                    yield from (r for r in records if not self.domains or any(is_in(r.name, d) for d in self.domains))
+                    yield from (
+                        r
+                        for r in records
+                        if not self.domains or any(is_in(r.name, d) for d in self.domains)
+                    )
 
 
 def contest(first: Record, second: Record) -> bool:
     """Whether two clusters would each write their own address into one record."""
     targets = {record.properties.get("target") or None for record in (first, second)}
-    return (first.name, first.identifier) == (second.name, second.identifier) and (None in targets or len(targets) > 1)
+    return (first.name, first.identifier) == (second.name, second.identifier) and (
+        None in targets or len(targets) > 1
+    )
 
 
 def is_in(name: str, domain: str) -> bool:
@@ -140,4 +203,5 @@ def is_in(name: str, domain: str) -> bool:
 def controllers(scope: Scope) -> list[Controller]:
     containers = (container for pod in scope.pods for container in pod.containers if pod.replicas)
     candidates = (Controller(c) for c in containers if "external-dns" in c.image.rpartition("/")[2])
-    return [controller for controller in candidates if controller.values("source")]  # not the sidecar of a provider
+    # Not the sidecar of a provider.
+    return [controller for controller in candidates if controller.values("source")]

@@ -2,4 +2,8 @@
 
 from pytest_k8sha.extension import Lazy, System
 
-SYSTEM = System("Flagger", __name__, provides=[Lazy("WorkloadOperator", ".workload_operators:WORKLOAD_OPERATORS")])
+SYSTEM = System(
+    "Flagger",
+    __name__,
+    provides=[Lazy("WorkloadOperator", ".workload_operators:WORKLOAD_OPERATORS")],
+)

@@ -22,7 +22,9 @@ def _scaled_to_zero(indexes: Indexes, workload: Workload) -> str:
 
 WORKLOAD_OPERATORS = [
     WorkloadOperator(
-        remedy_prefixes={FLAGGER_CANARY: "change the target of Canary {name}, from which Flagger copies this workload"},
+        remedy_prefixes={
+            FLAGGER_CANARY: "change the target of Canary {name}, from which Flagger copies this workload"
+        },
         scaled_to_zero=_scaled_to_zero,
     )
 ]

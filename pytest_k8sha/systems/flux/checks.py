@@ -24,7 +24,11 @@ def _reconciled(obj: Object, _: Scope) -> Iterator[Problem]:
     ready = condition(obj, "Ready")
     if value_at(obj, "spec.suspend"):
         remedy = "once the reason for the suspension is gone, set spec.suspend: false; Flux then applies all changes"
-        yield Problem("it is suspended, so it applies no change and undoes no drift", "suspended", remedy=remedy)
+        yield Problem(
+            "it is suspended, so it applies no change and undoes no drift",
+            "suspended",
+            remedy=remedy,
+        )
     elif ready.get("status") == "Unknown":
         raise NoStatus("it is being reconciled")
     elif ready.get("status") == "False":
@@ -39,7 +43,13 @@ def _reconciled(obj: Object, _: Scope) -> Iterator[Problem]:
     severity="high",
     why="Flux accepts dependencies that are never met, and two Kustomizations for the same cluster.",
     remedy="Correct the object as the finding describes.",
-    causes=[Cause("flux-setting-without-effect", "broken", "{object} {does|do} not deploy to the clusters as written")],
+    causes=[
+        Cause(
+            "flux-setting-without-effect",
+            "broken",
+            "{object} {does|do} not deploy to the clusters as written",
+        )
+    ],
 )
 def check_settings(cluster: Cluster, judge: Judge) -> None:
     judge_objects(judge, cluster, RULES, "Kustomization or HelmRelease")
@@ -51,7 +61,9 @@ def check_settings(cluster: Cluster, judge: Judge) -> None:
     severity="high",
     why="A cluster that misses a change serves an old version after a failover.",
     remedy="Read the events of the object: flux events --for KIND/NAME.",
-    causes=[Cause("flux-not-propagating", "broken", "{object} {is|are} not up to date or not healthy")],
+    causes=[
+        Cause("flux-not-propagating", "broken", "{object} {is|are} not up to date or not healthy")
+    ],
 )
 def check_status(cluster: Cluster, judge: Judge) -> None:
     rules = dict.fromkeys([*RULES, ("source.toolkit.fluxcd.io", "GitRepository")], _reconciled)

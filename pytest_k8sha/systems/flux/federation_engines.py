@@ -15,8 +15,10 @@ class Flux(GitEngine):
     hub_resource = "kustomizations.kustomize.toolkit.fluxcd.io"
 
     def render(self, objects: Sequence[Object], placement: Placement) -> list[Object]:
-        source, order = self.source, list(self.clusters)
-        namespace, manifests = source.namespace or "flux-system", []
+        source = self.source
+        order = list(self.clusters)
+        namespace = source.namespace or "flux-system"
+        manifests = []
         for cluster in placement.clusters:
             spec = {
                 "interval": "1m",
@@ -28,7 +30,9 @@ class Flux(GitEngine):
                 "patches": self.patches(objects, placement, cluster),
             }
             name = f"{self.namespace}-{order.index(cluster)}"
-            manifests.append(hub_object("kustomize.toolkit.fluxcd.io/v1", "Kustomization", name, namespace, spec))
+            manifests.append(
+                hub_object("kustomize.toolkit.fluxcd.io/v1", "Kustomization", name, namespace, spec)
+            )
         return manifests
 
 

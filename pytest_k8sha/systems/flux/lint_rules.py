@@ -3,27 +3,49 @@
 from collections.abc import Iterator
 
 from pytest_k8sha.clusters.kube.objects import group_of
-from pytest_k8sha.extension import FieldPath, Finding, LintRules, Object, Scope, lint_rule, name_of, value_at
+from pytest_k8sha.extension import (
+    FieldPath,
+    Finding,
+    LintRules,
+    Object,
+    Scope,
+    lint_rule,
+    name_of,
+    value_at,
+)
 from pytest_k8sha.rules.lint.federation import NOT_PLACED, REJECTED
 
-KUSTOMIZE, HELM = "kustomize.toolkit.fluxcd.io", "helm.toolkit.fluxcd.io"
+KUSTOMIZE = "kustomize.toolkit.fluxcd.io"
+HELM = "helm.toolkit.fluxcd.io"
 _NOT_CONTENT = {"interval", "retryInterval", "timeout", "dependsOn"}
 
 
 @lint_rule(NOT_PLACED, REJECTED, kinds=[(KUSTOMIZE, "Kustomization"), (HELM, "HelmRelease")])
 def release(obj: Object, scope: Scope) -> Iterator[Finding]:
-    spec, at = obj.get("spec") or {}, FieldPath(obj, ("spec",))
+    spec = obj.get("spec") or {}
+    at = FieldPath(obj, ("spec",))
     if _depends_on_itself(obj, scope):
         message = "its dependencies lead back to it, so Flux never applies it"
-        yield NOT_PLACED.failed("dependency-cycle", at / "dependsOn", message, "remove one dependency of the cycle")
+        yield NOT_PLACED.failed(
+            "dependency-cycle", at / "dependsOn", message, "remove one dependency of the cycle"
+        )
+
     if "kubeConfig" in spec and len({"secretRef", "configMapRef"} & spec["kubeConfig"].keys()) != 1:
-        message = "the API server rejects it: kubeConfig needs exactly one of secretRef and configMapRef"
+        message = (
+            "the API server rejects it: kubeConfig needs exactly one of secretRef and configMapRef"
+        )
         remedy = "name the cluster's kubeconfig under secretRef.name"
         yield REJECTED.failed("invalid-kubeconfig", at / "kubeConfig", message, remedy)
+
     if obj["kind"] == "Kustomization" and spec.get("kubeConfig") and spec.get("sourceRef"):
         siblings = scope.by_name(KUSTOMIZE, "Kustomization", obj["metadata"]["namespace"])
-        twins = (name for name, other in siblings.items() if name < name_of(obj) and _content(other) == _content(obj))
-        if twin := next(twins, ""):
+        twins = (
+            name
+            for name, other in siblings.items()
+            if name < name_of(obj) and _content(other) == _content(obj)
+        )
+        twin = next(twins, "")
+        if twin:
             message = f"it applies the same files to the same cluster as the Kustomization {twin}"
             remedy = "name the kubeconfig of the cluster that it is meant for"
             yield NOT_PLACED.failed("same-cluster", at / "kubeConfig", message, remedy, "warning")
@@ -34,14 +56,21 @@ def _content(obj: Object) -> Object:
 
 
 def _depends_on_itself(obj: Object, scope: Scope) -> bool:
-    pending, visited = [obj], set[tuple[str, str]]()
+    pending = [obj]
+    visited = set[tuple[str, str]]()
     while pending:
         current = pending.pop()
         for dependency in value_at(current, "spec.dependsOn") or []:
-            namespace, name = key = dependency.get("namespace") or current["metadata"]["namespace"], dependency["name"]
-            if key not in visited and (required := scope.by_name(group_of(obj), obj["kind"], namespace).get(name)):
+            namespace, name = key = (
+                dependency.get("namespace") or current["metadata"]["namespace"],
+                dependency["name"],
+            )
+            if key not in visited and (
+                required := scope.by_name(group_of(obj), obj["kind"], namespace).get(name)
+            ):
                 visited.add(key)
                 pending.append(required)
+
     return (obj["metadata"]["namespace"], name_of(obj)) in visited
 
 

@@ -5,5 +5,8 @@ from pathlib import Path
 from pytest_k8sha.rules.lint.resource_fields import ResourceFields
 
 RESOURCE_FIELDS = [
-    ResourceFields(Path(__file__).with_name("fields.yaml"), ("kustomize.toolkit.fluxcd.io", "helm.toolkit.fluxcd.io"))
+    ResourceFields(
+        Path(__file__).with_name("fields.yaml"),
+        ("kustomize.toolkit.fluxcd.io", "helm.toolkit.fluxcd.io"),
+    )
 ]

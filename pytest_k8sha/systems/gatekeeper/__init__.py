@@ -2,7 +2,15 @@
 
 import re
 
-from pytest_k8sha.extension import AddOn, GracefulShutdown, Lazy, LintSupport, PassiveResources, ReadRule, System
+from pytest_k8sha.extension import (
+    AddOn,
+    GracefulShutdown,
+    Lazy,
+    LintSupport,
+    PassiveResources,
+    ReadRule,
+    System,
+)
 
 GATEKEEPER_DELAY, GATEKEEPER_DELAY_SINCE = 10, 23
 """The default of ``--shutdown-delay`` in seconds (main.go), and the minor version whose source was read for it."""
@@ -10,10 +18,14 @@ GATEKEEPER_DELAY, GATEKEEPER_DELAY_SINCE = 10, 23
 
 def _default_delay(image: str) -> float:
     version = re.search(r"/gatekeeper:v3\.(\d+)", image)
-    return GATEKEEPER_DELAY if version and int(version[1]) >= GATEKEEPER_DELAY_SINCE else 0
+    if version and int(version[1]) >= GATEKEEPER_DELAY_SINCE:
+        return GATEKEEPER_DELAY
+    return 0
 
 
-_SHUTDOWN = GracefulShutdown("Gatekeeper", delay_flag="shutdown-delay", default_delay=_default_delay)
+_SHUTDOWN = GracefulShutdown(
+    "Gatekeeper", delay_flag="shutdown-delay", default_delay=_default_delay
+)
 
 SYSTEM = System(
     "Gatekeeper",

@@ -17,9 +17,13 @@ def gatekeeper_rules(constraint: Object, namespace: Mapping[str, Any]) -> Iterat
     """Yields the constraint as a rule, if it is enforced in the namespace with this metadata."""
     spec = constraint.get("spec") or {}
     match = spec.get("match") or {}
-    if spec.get("enforcementAction") not in {"dryrun", "warn"} and matches_namespace(match, namespace):
+    if spec.get("enforcementAction") not in {"dryrun", "warn"} and matches_namespace(
+        match, namespace
+    ):
         name = f"{constraint['kind']} {constraint['metadata']['name']}"
-        yield EngineRule(name, [match.get("labelSelector") or {}], [match.get("namespaceSelector") or {}])
+        yield EngineRule(
+            name, [match.get("labelSelector") or {}], [match.get("namespaceSelector") or {}]
+        )
 
 
 class Gatekeeper:

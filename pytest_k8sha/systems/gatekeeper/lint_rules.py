@@ -4,7 +4,16 @@ import re
 from collections.abc import Iterator
 from difflib import get_close_matches
 
-from pytest_k8sha.extension import FieldPath, Finding, LintRules, Object, Scope, lint_rule, name_of, value_at
+from pytest_k8sha.extension import (
+    FieldPath,
+    Finding,
+    LintRules,
+    Object,
+    Scope,
+    lint_rule,
+    name_of,
+    value_at,
+)
 from pytest_k8sha.rules.lint.tenants.rules import POLICY_GAP, POLICY_NOT_LOADED
 from pytest_k8sha.systems.gatekeeper.admission_engines import GROUP
 
@@ -16,12 +25,16 @@ _PREFIX_LIST = re.compile(r"(\w+) *:?= *input\.parameters\.(\w+)\[_\]")
 
 @lint_rule(POLICY_NOT_LOADED, POLICY_GAP, kinds=[TEMPLATES])
 def _template(template: Object, scope: Scope) -> Iterator[Finding]:
-    if not (kind := value_at(template, _KIND)):
+    kind = value_at(template, _KIND)
+    if not kind:
         return
     if name_of(template) != kind.lower():
         at = FieldPath(template, ("metadata", "name"))
         message = f"Gatekeeper rejects a template whose name is not its kind in lower case, so no {kind} can be created"
-        yield POLICY_NOT_LOADED.failed("name-differs-from-kind", at, message, f"write {kind.lower()}")
+        yield POLICY_NOT_LOADED.failed(
+            "name-differs-from-kind", at, message, f"write {kind.lower()}"
+        )
+
     prefix_lists: list[str] = []
     for index, target in enumerate(value_at(template, "spec.targets") or []):
         rego = _COMMENT.sub(lambda comment: "\n" * comment[0].count("\n"), target.get("rego") or "")
@@ -30,7 +43,11 @@ def _template(template: Object, scope: Scope) -> Iterator[Finding]:
         for variable, parameter in _PREFIX_LIST.findall(rego):
             if re.search(rf"startswith\(\w+\.image, *{variable}\)", rego):
                 prefix_lists.append(parameter)
-        prefix_lists += re.findall(r"any_prefix_match\(\w+\.image, *input\.parameters\.(\w+)\)", rego)
+
+        prefix_lists += re.findall(
+            r"any_prefix_match\(\w+\.image, *input\.parameters\.(\w+)\)", rego
+        )
+
     for constraint in scope.objects(GROUP, kind):
         yield from _parameters(constraint, template)
         yield from _match(constraint, scope)
@@ -40,53 +57,88 @@ def _template(template: Object, scope: Scope) -> Iterator[Finding]:
 
 def _rego(rego: str, libraries: str, at: FieldPath) -> Iterator[Finding]:
     containers = re.search(r"spec\.containers\[", rego)
-    missing = [field for field in ("initContainers", "ephemeralContainers") if field not in rego + libraries]
+    missing = [
+        field
+        for field in ("initContainers", "ephemeralContainers")
+        if field not in rego + libraries
+    ]
     if containers and missing and re.search(r"\.(image|securityContext)\b", rego):
         line = at.at_line(rego.count("\n", 0, containers.start()))
-        message = f"the policy does not read {' or '.join(missing)}, so it admits any such container"
+        message = (
+            f"the policy does not read {' or '.join(missing)}, so it admits any such container"
+        )
         remedy = f"apply the same condition to {' and '.join(f'spec.{field}' for field in missing)}"
-        yield POLICY_GAP.failed(f"containers-not-checked:{','.join(missing)}", line, message, remedy)
-    if call := re.search(r"(?<![\w.])(any|all|re_match)\(", rego):
+        yield POLICY_GAP.failed(
+            f"containers-not-checked:{','.join(missing)}", line, message, remedy
+        )
+
+    call = re.search(r"(?<![\w.])(any|all|re_match)\(", rego)
+    if call:
         line = at.at_line(rego.count("\n", 0, call.start()))
         message = f"{call[1]}() is deprecated, and does not compile as Rego v1"
-        remedy = "use regex.match()" if call[1] == "re_match" else "use a helper rule, or count() on a comprehension"
-        yield POLICY_NOT_LOADED.failed(f"deprecated-function:{call[1]}", line, message, remedy, "note")
+        remedy = (
+            "use regex.match()"
+            if call[1] == "re_match"
+            else "use a helper rule, or count() on a comprehension"
+        )
+        yield POLICY_NOT_LOADED.failed(
+            f"deprecated-function:{call[1]}", line, message, remedy, "note"
+        )
 
 
 def _parameters(constraint: Object, template: Object) -> Iterator[Finding]:
     schema = value_at(template, "spec.crd.spec.validation.openAPIV3Schema") or {}
     declared = schema.get("properties") or {}
-    is_open = schema.get("x-kubernetes-preserve-unknown-fields") or schema.get("additionalProperties")
+    is_open = schema.get("x-kubernetes-preserve-unknown-fields") or schema.get(
+        "additionalProperties"
+    )
     for name in value_at(constraint, "spec.parameters") or {} if declared and not is_open else ():
         if name not in declared:
             at = FieldPath(constraint, ("spec", "parameters", name))
-            message = f"ConstraintTemplate {name_of(template)} does not declare the parameter {name}"
+            message = (
+                f"ConstraintTemplate {name_of(template)} does not declare the parameter {name}"
+            )
             remedy = f"write {' or '.join(get_close_matches(name, declared, n=1) or declared)}"
-            yield POLICY_NOT_LOADED.failed(f"unknown-parameter:{name}", at, message, remedy, "warning")
+            yield POLICY_NOT_LOADED.failed(
+                f"unknown-parameter:{name}", at, message, remedy, "warning"
+            )
 
 
 def _match(constraint: Object, scope: Scope) -> Iterator[Finding]:
-    at, match = FieldPath(constraint, ("spec", "match")), value_at(constraint, "spec.match") or {}
-    if (action := value_at(constraint, "spec.enforcementAction")) in {"dryrun", "warn"}:
+    at = FieldPath(constraint, ("spec", "match"))
+    match = value_at(constraint, "spec.match") or {}
+    action = value_at(constraint, "spec.enforcementAction")
+    if action in {"dryrun", "warn"}:
         message = f"with enforcementAction {action}, the constraint denies nothing"
         remedy = "first correct the violations in its status, then set deny"
         location = FieldPath(constraint, ("spec", "enforcementAction"))
         yield POLICY_GAP.failed("not-enforced", location, message, remedy, "note")
+
     kinds = {kind for entry in match.get("kinds") or [] for kind in entry.get("kinds") or []}
     if kinds == {"Pod"} and not scope.objects("expansion.gatekeeper.sh", "ExpansionTemplate"):
-        message = "it matches only pods: a Deployment that violates it is accepted, and then gets no pods"
-        remedy = "add an ExpansionTemplate for the workload kinds, so that their authors see the denial"
+        message = (
+            "it matches only pods: a Deployment that violates it is accepted, and then gets no pods"
+        )
+        remedy = (
+            "add an ExpansionTemplate for the workload kinds, so that their authors see the denial"
+        )
         yield POLICY_GAP.failed("workloads-not-matched", at / "kinds", message, remedy, "note")
+
     other_scopes = [
         set(value_at(other, "spec.match.namespaces") or ())
         for template in scope.objects(*TEMPLATES)
         for other in scope.objects(GROUP, value_at(template, _KIND))
         if other["kind"] != constraint["kind"]
     ]
-    same_kind = [value_at(other, "spec.match.namespaces") for other in scope.objects(GROUP, constraint["kind"])]
+    same_kind = [
+        value_at(other, "spec.match.namespaces")
+        for other in scope.objects(GROUP, constraint["kind"])
+    ]
     if len(other_scopes) < 2 or not all(same_kind):
         return
-    covered, usual = {name for names in same_kind for name in names}, set.intersection(*other_scopes)
+
+    covered = {name for names in same_kind for name in names}
+    usual = set.intersection(*other_scopes)
     if covered < usual and not any("*" in name for name in covered):
         missing = ", ".join(sorted(usual - covered))
         message = f"all other constraints also apply to {missing}, but no {constraint['kind']} does"
@@ -96,7 +148,9 @@ def _match(constraint: Object, scope: Scope) -> Iterator[Finding]:
 
 def _prefixes(constraint: Object, parameter: str) -> Iterator[Finding]:
     """The template compares the start of each image name with the items of this parameter."""
-    for index, prefix in enumerate((value_at(constraint, "spec.parameters") or {}).get(parameter) or []):
+    for index, prefix in enumerate(
+        (value_at(constraint, "spec.parameters") or {}).get(parameter) or []
+    ):
         at = FieldPath(constraint, ("spec", "parameters", parameter, index))
         if "/" not in prefix and "." in prefix and ":" not in prefix:
             message = f"the prefix {prefix} also matches any host that starts with it, such as {prefix}.example.org"

@@ -85,7 +85,12 @@ class Reference:
         """``group`` and ``kind`` are the defaults of the field; the default namespace is that of ``source``."""
         group = str(ref.get("group", group))
         namespace = str(ref.get("namespace") or namespace_of(source))
-        return cls("" if group == "core" else group, str(ref.get("kind") or kind), namespace, str(ref.get("name", "")))
+        return cls(
+            "" if group == "core" else group,
+            str(ref.get("kind") or kind),
+            namespace,
+            str(ref.get("name", "")),
+        )
 
     def __str__(self) -> str:
         return f"{self.kind} {self.namespace}/{self.name}"
@@ -123,10 +128,14 @@ class Listener:
     def supports(self, kind: str) -> bool:
         """Whether the listener allows a kind of route, by ``allowedRoutes.kinds`` and its protocol."""
         allowed = mappings(mapping(self.spec, "allowedRoutes"), "kinds")
-        if allowed and not any((k.get("group", GROUP), k.get("kind")) == (GROUP, kind) for k in allowed):
+        if allowed and not any(
+            (k.get("group", GROUP), k.get("kind")) == (GROUP, kind) for k in allowed
+        ):
             return False
         reported = [k.get("kind") for k in mappings(self.status, "supportedKinds")]
-        return kind in reported or kind in ROUTES_BY_PROTOCOL.get(str(self.spec.get("protocol")), ROUTES)
+        return kind in reported or kind in ROUTES_BY_PROTOCOL.get(
+            str(self.spec.get("protocol")), ROUTES
+        )
 
     @property
     def ref(self) -> ObjectRef:
@@ -149,7 +158,9 @@ class GatewayObjects:
         selected: Callable[[str], bool] = lambda _namespace: True,
         complete: Callable[[str, str], bool] = lambda _kind, _namespace: True,
     ) -> None:
-        self._objects, self._selected, self._complete = objects, selected, complete
+        self._objects = objects
+        self._selected = selected
+        self._complete = complete
         self._indexes: dict[tuple[str, str], dict[str, dict[str, Object]] | ApiError] = {}
         self._listeners: dict[int, list[Listener]] = {}
 
@@ -163,6 +174,7 @@ class GatewayObjects:
                     index.setdefault(namespace_of(obj), {})[obj["metadata"]["name"]] = obj
             except ApiError as error:
                 self._indexes[group, kind] = error
+
         entry = self._indexes[group, kind]
         if isinstance(entry, ApiError):
             raise Inconclusive(f"cannot list the kind {kind}: {entry}")
@@ -171,7 +183,9 @@ class GatewayObjects:
     def find(self, target: Reference) -> Object | None:
         obj = self.index(target.group, target.kind).get(target.namespace, {}).get(target.name)
         if obj is None and not self._complete(target.kind, target.namespace):
-            raise Inconclusive(f"{target} is not in the manifests, which may not have all objects of its namespace")
+            raise Inconclusive(
+                f"{target} is not in the manifests, which may not have all objects of its namespace"
+            )
         return obj
 
     def selected(self, *kinds: str) -> Iterator[Object]:
@@ -182,7 +196,10 @@ class GatewayObjects:
             except Inconclusive:
                 continue
             yield from (
-                obj for namespace, by_name in index.items() if self._selected(namespace) for obj in by_name.values()
+                obj
+                for namespace, by_name in index.items()
+                if self._selected(namespace)
+                for obj in by_name.values()
             )
 
     def unreadable(self, *kinds: str) -> Iterator[Finding]:
@@ -191,19 +208,28 @@ class GatewayObjects:
             try:
                 self.index(GROUP, kind)
             except Inconclusive as error:
-                yield Finding.inconclusive(ObjectRef.for_name(f"kind {kind}.{GROUP}"), error.problem)
+                yield Finding.inconclusive(
+                    ObjectRef.for_name(f"kind {kind}.{GROUP}"), error.problem
+                )
 
     def is_granted(self, source: Object, target: Reference) -> bool:
         """Whether ``source`` may refer to ``target``: in its own namespace, or by a ReferenceGrant in the target's."""
         origin = GROUP, source["kind"], namespace_of(source)
         if target.namespace == origin[2]:
             return True
+
         for grant in self.index(GROUP, "ReferenceGrant").get(target.namespace, {}).values():
             spec = mapping(grant, "spec")
-            origins = [(f.get("group"), f.get("kind"), f.get("namespace")) for f in mappings(spec, "from")]
-            targets = [(t.get("group", ""), t.get("kind"), t.get("name", target.name)) for t in mappings(spec, "to")]
+            origins = [
+                (f.get("group"), f.get("kind"), f.get("namespace")) for f in mappings(spec, "from")
+            ]
+            targets = [
+                (t.get("group", ""), t.get("kind"), t.get("name", target.name))
+                for t in mappings(spec, "to")
+            ]
             if origin in origins and (target.group, target.kind, target.name) in targets:
                 return True
+
         if not self._complete("ReferenceGrant", target.namespace):
             raise Inconclusive(f"a ReferenceGrant for {target} may be in other manifests")
         return False
@@ -213,14 +239,18 @@ class GatewayObjects:
         if id(parent) not in self._listeners:
             specs = mappings(mapping(parent, "spec"), "listeners")
             self._listeners[id(parent)] = [Listener(parent, spec) for spec in specs]
-        section, port = (ref or {}).get("sectionName"), (ref or {}).get("port")
+
+        section = (ref or {}).get("sectionName")
+        port = (ref or {}).get("port")
         return [
             listener
             for listener in self._listeners[id(parent)]
             if section in (None, listener.name) and port in (None, listener.spec.get("port"))
         ]
 
-    def namespace_refusal(self, parent: Object, allowed: Object, namespace: str, default: str = "Same") -> str:
+    def namespace_refusal(
+        self, parent: Object, allowed: Object, namespace: str, default: str = "Same"
+    ) -> str:
         """Why ``allowedRoutes`` or ``allowedListeners`` excludes a namespace; empty if it does not."""
         policy = mapping(allowed, "namespaces")
         source = policy.get("from", default)
@@ -228,12 +258,21 @@ class GatewayObjects:
             return ""
         if source != "Selector":
             return f"does not allow namespace {namespace} (from: {source})"
+
         selector = _selector(mapping(policy, "selector")) if "selector" in policy else None
         labels = {NAME_LABEL: namespace}
-        keys = {*mapping(selector, "matchLabels"), *(e["key"] for e in mappings(selector or {}, "matchExpressions"))}
+        keys = {
+            *mapping(selector, "matchLabels"),
+            *(e["key"] for e in mappings(selector or {}, "matchExpressions")),
+        }
         if keys - {NAME_LABEL}:
-            labels |= mapping(self.find(Reference("", "Namespace", "", namespace)), "metadata", "labels")
-        return "" if selects(selector, labels) else f"does not allow namespace {namespace} (selector: {text(selector)})"
+            labels |= mapping(
+                self.find(Reference("", "Namespace", "", namespace)), "metadata", "labels"
+            )
+        if selects(selector, labels):
+            return ""
+
+        return f"does not allow namespace {namespace} (selector: {text(selector)})"
 
     def refusal(self, listener: Listener, route: Object) -> str:
         """Why a listener does not accept a route; empty if it does."""
@@ -241,51 +280,73 @@ class GatewayObjects:
             return f"does not allow the kind {route['kind']}"
         if all(intersection(listener.hostname, host) is None for host in hostnames(route)):
             return f"has the host name {listener.hostname}, which matches none of the route's"
-        return self.namespace_refusal(listener.parent, mapping(listener.spec, "allowedRoutes"), namespace_of(route))
+        return self.namespace_refusal(
+            listener.parent, mapping(listener.spec, "allowedRoutes"), namespace_of(route)
+        )
 
     def gateway_of(self, parent: Object) -> Object | None:
         """The Gateway itself, or the Gateway that a ListenerSet extends."""
         if parent["kind"] == "Gateway":
             return parent
-        return self.find(Reference.of(mapping(parent, "spec", "parentRef"), parent, GROUP, "Gateway"))
+        return self.find(
+            Reference.of(mapping(parent, "spec", "parentRef"), parent, GROUP, "Gateway")
+        )
 
     @cached_property
     def routes_by_listener(self) -> dict[Listener, list[Object]]:
         """The selected routes of each listener that has any, or that is in a selected namespace."""
         attached: dict[Listener, list[Object]] = {
-            listener: [] for parent in self.selected(*PARENTS) for listener in self.listeners(parent)
+            listener: []
+            for parent in self.selected(*PARENTS)
+            for listener in self.listeners(parent)
         }
         for route in self.selected(*ROUTES):
             for ref in mappings(mapping(route, "spec"), "parentRefs"):
                 target = Reference.of(ref, route, GROUP, "Gateway")
                 try:
-                    parent = self.find(target) if target.group == GROUP and target.kind in PARENTS else None
+                    parent = (
+                        self.find(target)
+                        if target.group == GROUP and target.kind in PARENTS
+                        else None
+                    )
                     for listener in self.listeners(parent, ref) if parent else ():
                         if not self.refusal(listener, route):
                             attached.setdefault(listener, []).append(route)
-                except Inconclusive:  # `pytest_k8sha.systems.gateway_api.references` reports it for the route
+                except Inconclusive:
+                    # `pytest_k8sha.systems.gateway_api.references` reports it for the route.
                     continue
         return attached
 
     def hosts_of(self, listener: Listener) -> list[str]:
         """The host names that the selected routes serve through a listener; ``""`` stands for unknown ones. A request
         goes to the listener of its port with the most specific host name."""
-        port, own_host = listener.spec.get("port"), listener.hostname
+        port = listener.spec.get("port")
+        own_host = listener.hostname
         siblings = self.listeners(listener.parent, {"port": port})
         specific = [
-            other.hostname for other in siblings if other.hostname != own_host and matches(own_host, other.hostname)
+            other.hostname
+            for other in siblings
+            if other.hostname != own_host and matches(own_host, other.hostname)
         ]
         hosts = {
-            intersection(own_host, host) for route in self.routes_by_listener[listener] for host in hostnames(route)
+            intersection(own_host, host)
+            for route in self.routes_by_listener[listener]
+            for host in hostnames(route)
         }
-        served = sorted(host for host in hosts if host and not any(matches(name, host) for name in specific))
+        served = sorted(
+            host for host in hosts if host and not any(matches(name, host) for name in specific)
+        )
         return served or ["" if own_host.startswith("*") else own_host]
 
 
 def _selector(selector: Object) -> Object:
     """A label selector with the types that `selects` expects."""
     expressions = [
-        {"key": str(e.get("key")), "operator": str(e.get("operator")), "values": [*map(str, _items(e, "values"))]}
+        {
+            "key": str(e.get("key")),
+            "operator": str(e.get("operator")),
+            "values": [*map(str, _items(e, "values"))],
+        }
         for e in mappings(selector, "matchExpressions")
     ]
     labels = {str(key): str(value) for key, value in mapping(selector, "matchLabels").items()}

@@ -46,7 +46,9 @@ class _Findings:
     obj: Object
 
     def failed(self, code: str, observation: str, remedy: str, field: str) -> Finding:
-        return Finding.failed(self.obj, observation, rule=RULE, remedy=remedy, field=field, code=code)
+        return Finding.failed(
+            self.obj, observation, rule=RULE, remedy=remedy, field=field, code=code
+        )
 
     def skipped(self, part: object, reason: str) -> Finding:
         return Finding.skipped(f"{subject(self.obj)} ({part})", reason, about=self.obj)
@@ -55,7 +57,8 @@ class _Findings:
         return Finding.inconclusive(self.obj, reason)
 
     def missing_grant(self, target: Reference, field: str) -> Finding:
-        kind, namespace = self.obj["kind"], namespace_of(self.obj)
+        kind = self.obj["kind"]
+        namespace = namespace_of(self.obj)
         return self.failed(
             f"missing-reference-grant:{target.namespace}/{target.name}",
             f"no ReferenceGrant in namespace {target.namespace} allows its reference to {target}",
@@ -70,6 +73,7 @@ class _Findings:
         distinct: dict[tuple[str, str], Finding] = {}
         for result in results:
             distinct.setdefault((result.subject, result.code or result.seen), result)
+
         yield from distinct.values()
         if not any(result.is_failed or result.is_inconclusive for result in distinct.values()):
             yield Finding.passed(self.obj, passed, rule=RULE)
@@ -83,21 +87,28 @@ def references(gateways: GatewayObjects, *, live: bool = True) -> Iterator[Findi
     yield from gateways.unreadable(*ROUTES, *PARENTS)
     for route in gateways.selected(*ROUTES):
         yield from _route(gateways, route, live=live)
+
     listeners: dict[str, list[Listener]] = {}
     for listener in gateways.routes_by_listener:
         listeners.setdefault(subject(listener.parent), []).append(listener)
+
     for group in listeners.values():
         parent = group[0].parent
         names = ", ".join(listener.name for listener in group)
-        yield from _Findings(parent).conclude(_gateway(gateways, parent, group, live=live), f"listeners: {names}")
+        yield from _Findings(parent).conclude(
+            _gateway(gateways, parent, group, live=live), f"listeners: {names}"
+        )
 
 
 def _route(gateways: GatewayObjects, route: Object, *, live: bool) -> Iterator[Finding]:
-    parents, backends = list(_parents(gateways, route)), list(_backends(gateways, route))
+    parents = list(_parents(gateways, route))
+    backends = list(_backends(gateways, route))
     results = [*parents, *backends]
     # A condition that only repeats one of these findings is not reported again.
     explained = {
-        name for name, group in (("Accepted", parents), ("ResolvedRefs", backends)) if any(r.is_failed for r in group)
+        name
+        for name, group in (("Accepted", parents), ("ResolvedRefs", backends))
+        if any(r.is_failed for r in group)
     }
     current = [_parent_key(ref, route) for ref in mappings(mapping(route, "spec"), "parentRefs")]
     statuses = mappings(mapping(route, "status"), "parents") if live else []
@@ -106,7 +117,10 @@ def _route(gateways: GatewayObjects, route: Object, *, live: bool) -> Iterator[F
         # The entry of a parent that was removed from the spec may stay. A delegated route has no parentRefs.
         if not current or any(key[0] == ref[0] and key[1] in (None, ref[1]) for ref in current):
             results += _conditions(route, status, str(key[0]), {"Programmed", *explained})
-    names = ", ".join(sorted({str(ref.get("name")) for _, ref in _backend_refs(route)})) or "no backend"
+
+    names = (
+        ", ".join(sorted({str(ref.get("name")) for _, ref in _backend_refs(route)})) or "no backend"
+    )
     note = "; no controller has reported its status" if live and not statuses else ""
     return _Findings(route).conclude(results, f"routes to {names}{note}")
 
@@ -116,15 +130,24 @@ def _parent_key(ref: Object, route: Object) -> tuple[Reference, object]:
 
 
 def _parents(gateways: GatewayObjects, route: Object) -> Iterator[Finding]:
-    findings, refs = _Findings(route), mappings(mapping(route, "spec"), "parentRefs")
+    findings = _Findings(route)
+    refs = mappings(mapping(route, "spec"), "parentRefs")
     if not refs:
-        yield findings.skipped("parents", "it has no parentRefs; it may be delegated to, or use a default Gateway")
+        yield findings.skipped(
+            "parents", "it has no parentRefs; it may be delegated to, or use a default Gateway"
+        )
+
     attached: list[list[Listener]] = []
     for index, ref in enumerate(refs):
-        target, field = Reference.of(ref, route, GROUP, "Gateway"), f"spec.parentRefs[{index}]"
-        if (target.group, target.kind) not in {("", "Service"), *((GROUP, kind) for kind in PARENTS)}:
+        target = Reference.of(ref, route, GROUP, "Gateway")
+        field = f"spec.parentRefs[{index}]"
+        if (target.group, target.kind) not in {
+            ("", "Service"),
+            *((GROUP, kind) for kind in PARENTS),
+        }:
             yield findings.skipped(f"parent {target}", "this kind of parent is not checked")
             continue
+
         try:
             parent = gateways.find(target)
             if parent is None:
@@ -132,61 +155,85 @@ def _parents(gateways: GatewayObjects, route: Object) -> Iterator[Finding]:
                 code = f"missing-parent:{target.namespace}/{target.name}"
                 yield findings.failed(code, f"its parent {target} does not exist", remedy, field)
             elif target.group:
-                refusals = {listener: gateways.refusal(listener, route) for listener in gateways.listeners(parent, ref)}
-                if accepting := [listener for listener, refusal in refusals.items() if not refusal]:
+                refusals = {
+                    listener: gateways.refusal(listener, route)
+                    for listener in gateways.listeners(parent, ref)
+                }
+                accepting = [listener for listener, refusal in refusals.items() if not refusal]
+                if accepting:
                     attached.append(accepting)
                 else:
                     yield _not_attached(findings, target, ref, refusals, field)
         except Inconclusive as error:
             yield findings.unknown(error.problem)
+
     if refs and len(attached) == len(refs):
         served = {listener.hostname for listeners in attached for listener in listeners}
         for host in hostnames(route):
             if all(intersection(pattern, host) is None for pattern in served):
                 observation = f"its host name {host} matches no listener that accepts the route, so it is ignored"
                 remedy = "add a listener for the host name, or remove it from spec.hostnames"
-                yield findings.failed(f"hostname-not-served:{host}", observation, remedy, "spec.hostnames")
+                yield findings.failed(
+                    f"hostname-not-served:{host}", observation, remedy, "spec.hostnames"
+                )
 
 
 def _not_attached(
     findings: _Findings, target: Reference, ref: Object, refusals: dict[Listener, str], field: str
 ) -> Finding:
     criteria = " and ".join(f"{key} {ref[key]}" for key in ("sectionName", "port") if key in ref)
-    location = "/".join(str(part) for part in (target.namespace, target.name, ref.get("sectionName")) if part)
+    location = "/".join(
+        str(part) for part in (target.namespace, target.name, ref.get("sectionName")) if part
+    )
     if not refusals:
-        observation = f"its parent {target} has no listener" + (f" that matches {criteria}" if criteria else "")
+        observation = f"its parent {target} has no listener" + (
+            f" that matches {criteria}" if criteria else ""
+        )
         remedy = "set sectionName and port in parentRefs to the name and port of a listener"
         return findings.failed(f"missing-listener:{location}", observation, remedy, field)
-    reasons = "; ".join(f"listener {listener.name} {refusal}" for listener, refusal in refusals.items())
+
+    reasons = "; ".join(
+        f"listener {listener.name} {refusal}" for listener, refusal in refusals.items()
+    )
     remedy = (
         "attach the route to a listener that allows its namespace, kind and host names, or extend allowedRoutes of the "
         "listener with a selector for this namespace (from: All lets every namespace claim the listener's hosts)"
     )
-    return findings.failed(f"route-not-allowed:{location}", f"{target} does not accept it: {reasons}", remedy, field)
+    return findings.failed(
+        f"route-not-allowed:{location}", f"{target} does not accept it: {reasons}", remedy, field
+    )
 
 
 def _backend_refs(route: Object) -> Iterator[tuple[str, Object]]:
     """The backends that receive requests or mirrored requests, with their fields."""
     for number, rule in enumerate(mappings(mapping(route, "spec"), "rules")):
         field = f"spec.rules[{number}]"
-        refs = [(f"{field}.backendRefs[{index}]", ref) for index, ref in enumerate(mappings(rule, "backendRefs"))]
+        refs = [
+            (f"{field}.backendRefs[{index}]", ref)
+            for index, ref in enumerate(mappings(rule, "backendRefs"))
+        ]
         refs = [(path, ref) for path, ref in refs if ref.get("weight") != 0]
         yield from refs
         for path, owner in [(field, rule), *refs]:
             for index, rule_filter in enumerate(mappings(owner, "filters")):
-                if mirror := mapping(rule_filter, "requestMirror", "backendRef"):
+                mirror = mapping(rule_filter, "requestMirror", "backendRef")
+                if mirror:
                     yield f"{path}.filters[{index}].requestMirror.backendRef", mirror
 
 
 def _backends(gateways: GatewayObjects, route: Object) -> Iterator[Finding]:
-    findings, parents = _Findings(route), mappings(mapping(route, "spec"), "parentRefs")
+    findings = _Findings(route)
+    parents = mappings(mapping(route, "spec"), "parentRefs")
     # In a mesh, where the parent is a Service, a backend in another namespace needs no ReferenceGrant.
     mesh = bool(parents) and all(ref.get("kind", "Gateway") not in PARENTS for ref in parents)
     for field, ref in _backend_refs(route):
         target = Reference.of(ref, route, "", "Service")
         if (target.group, target.kind) != ("", "Service"):
-            yield findings.skipped(f"backend {target}", "only backends of the kind Service are looked up")
+            yield findings.skipped(
+                f"backend {target}", "only backends of the kind Service are looked up"
+            )
             continue
+
         try:
             service = gateways.find(target)
             if service is None:
@@ -194,6 +241,7 @@ def _backends(gateways: GatewayObjects, route: Object) -> Iterator[Finding]:
                 code = f"missing-service:{target.namespace}/{target.name}"
                 yield findings.failed(code, f"its backend {target} does not exist", remedy, field)
                 continue
+
             yield from _port(findings, service, ref.get("port"), field)
             if not mesh and not gateways.is_granted(route, target):
                 yield findings.missing_grant(target, field)
@@ -202,11 +250,13 @@ def _backends(gateways: GatewayObjects, route: Object) -> Iterator[Finding]:
 
 
 def _port(findings: _Findings, service: Object, port: object, field: str) -> Iterator[Finding]:
-    spec, protocol = mapping(service, "spec"), "UDP" if findings.obj["kind"] == "UDPRoute" else "TCP"
+    spec = mapping(service, "spec")
+    protocol = "UDP" if findings.obj["kind"] == "UDPRoute" else "TCP"
     ports = [p.get("port") for p in mappings(spec, "ports") if p.get("protocol", "TCP") == protocol]
     placeholder = isinstance(port, str) and "$" in port
     if port in ports or placeholder or (port and spec.get("type") == "ExternalName"):
         return
+
     problem = f"has no {protocol} port {port}" if port else "is given without a port"
     yield findings.failed(
         f"missing-port:{namespace_of(service)}/{service['metadata']['name']}:{port or ''}",
@@ -216,7 +266,9 @@ def _port(findings: _Findings, service: Object, port: object, field: str) -> Ite
     )
 
 
-def _gateway(gateways: GatewayObjects, parent: Object, listeners: list[Listener], *, live: bool) -> Iterator[Finding]:
+def _gateway(
+    gateways: GatewayObjects, parent: Object, listeners: list[Listener], *, live: bool
+) -> Iterator[Finding]:
     findings = _Findings(parent)
     try:
         if parent["kind"] == "ListenerSet":
@@ -225,43 +277,60 @@ def _gateway(gateways: GatewayObjects, parent: Object, listeners: list[Listener]
             yield from _gateway_class(gateways, parent)
     except Inconclusive as error:
         yield findings.unknown(error.problem)
+
     if live:
         yield from _conditions(parent, mapping(parent, "status"), "", set())
+
     for listener in listeners:
         ignored = {"Programmed"}  # some controllers program a listener only when it has a route
         for target in listener.certificates:
             try:
                 if not gateways.is_granted(parent, target):
                     ignored.add("ResolvedRefs")
-                    yield findings.missing_grant(target, f"spec.listeners[name={listener.name}].tls.certificateRefs")
+                    yield findings.missing_grant(
+                        target, f"spec.listeners[name={listener.name}].tls.certificateRefs"
+                    )
             except Inconclusive as error:
                 yield findings.unknown(error.problem)
+
         if live:
             yield from _conditions(parent, listener.status, f"listener {listener.name}", ignored)
 
 
 def _listener_set(gateways: GatewayObjects, listener_set: Object) -> Iterator[Finding]:
-    findings, gateway = _Findings(listener_set), gateways.gateway_of(listener_set)
+    findings = _Findings(listener_set)
+    gateway = gateways.gateway_of(listener_set)
     if gateway is None:
         remedy = "correct the name and namespace in spec.parentRef"
-        yield findings.failed("missing-parent", "its parent Gateway does not exist", remedy, "spec.parentRef")
+        yield findings.failed(
+            "missing-parent", "its parent Gateway does not exist", remedy, "spec.parentRef"
+        )
         return
+
     allowed = mapping(gateway, "spec", "allowedListeners")
-    if refusal := gateways.namespace_refusal(gateway, allowed, namespace_of(listener_set), "None"):
+    refusal = gateways.namespace_refusal(gateway, allowed, namespace_of(listener_set), "None")
+    if refusal:
         observation = f"spec.allowedListeners of {subject(gateway)} {refusal}"
         remedy = "select the namespace of the ListenerSet in spec.allowedListeners of the Gateway"
         yield findings.failed("listener-set-not-allowed", observation, remedy, "spec.parentRef")
 
 
 def _gateway_class(gateways: GatewayObjects, gateway: Object) -> Iterator[Finding]:
-    findings, name = _Findings(gateway), gateway["spec"].get("gatewayClassName")
+    findings = _Findings(gateway)
+    name = gateway["spec"].get("gatewayClassName")
     classes = gateways.index(GROUP, "GatewayClass").get("", {})
     conditions = mappings(mapping(gateway, "status"), "conditions")
-    if name in classes or any((c.get("type"), c.get("status")) == ("Programmed", "True") for c in conditions):
+    if name in classes or any(
+        (c.get("type"), c.get("status")) == ("Programmed", "True") for c in conditions
+    ):
         return
+
     if not classes:
-        yield findings.skipped("controller", "the cluster has no GatewayClass, so no controller serves Gateways yet")
+        yield findings.skipped(
+            "controller", "the cluster has no GatewayClass, so no controller serves Gateways yet"
+        )
         return
+
     remedy = f"install its controller, or set spec.gatewayClassName to one of: {', '.join(sorted(classes))}"
     observation = f"its GatewayClass {name} does not exist"
     yield findings.failed("missing-gateway-class", observation, remedy, "spec.gatewayClassName")
@@ -269,17 +338,25 @@ def _gateway_class(gateways: GatewayObjects, gateway: Object) -> Iterator[Findin
 
 def _conditions(obj: Object, status: Object, part: str, ignored: set[str]) -> Iterator[Finding]:
     """The conditions that report a problem. ``part`` is the parent or listener that ``status`` is about."""
-    findings, generation = _Findings(obj), obj["metadata"].get("generation", 0)
+    findings = _Findings(obj)
+    generation = obj["metadata"].get("generation", 0)
     for condition in mappings(status, "conditions"):
-        name, reason = condition["type"], condition.get("reason", "")
+        name = condition["type"]
+        reason = condition.get("reason", "")
         if name in ignored or FAILING.get(name) != condition["status"]:
             continue
+
         where = f" for {part}" if part else ""
         observation = (
-            f"condition {name} is {condition['status']}{where} ({reason}): {redact_text(condition.get('message', ''))}"
+            f"condition {name} is {condition['status']}{where} ({reason}): "
+            f"{redact_text(condition.get('message', ''))}"
         )
         if reason == "Pending" or 0 < condition.get("observedGeneration", 0) < generation:
-            yield findings.unknown(f"{observation}; the controller has not processed the current spec yet")
+            yield findings.unknown(
+                f"{observation}; the controller has not processed the current spec yet"
+            )
         else:
             code = ":".join(filter(None, ("condition", name, reason, part.rpartition(" ")[2])))
-            yield findings.failed(code, observation, "fix the problem in the condition's message", "status")
+            yield findings.failed(
+                code, observation, "fix the problem in the condition's message", "status"
+            )

@@ -16,14 +16,20 @@ if TYPE_CHECKING:
 
 def gateway_objects(cluster: Cluster, namespaces: Collection[str]) -> GatewayObjects:
     """Returns the Gateway API objects in the given namespaces, or else in all but the system namespaces."""
-    return GatewayObjects(cluster.snapshot.of_kind, lambda namespace: inventory.is_judged(namespace, namespaces))
+    return GatewayObjects(
+        cluster.snapshot.of_kind, lambda namespace: inventory.is_judged(namespace, namespaces)
+    )
 
 
 ROUTE_APIS = [
     RouteAPI(
         api_group=GROUP,
         route_kinds=ROUTES,
-        check_references=lambda cluster, namespaces: references(gateway_objects(cluster, namespaces)),
-        skip_routes=lambda cluster, namespaces, reason: skipped_routes(gateway_objects(cluster, namespaces), reason),
+        check_references=lambda cluster, namespaces: references(
+            gateway_objects(cluster, namespaces)
+        ),
+        skip_routes=lambda cluster, namespaces, reason: skipped_routes(
+            gateway_objects(cluster, namespaces), reason
+        ),
     )
 ]

@@ -51,13 +51,32 @@ class _Trial:
     def manifest(self, tenant: Tenant, host: str, parent: Object = NO_GATEWAY) -> Object:
         spec: Object
         if self.kind.kind == "ListenerSet":
-            listener = {"name": "web", "port": 80, "protocol": "HTTP", **({"hostname": host} if host else {})}
+            listener = {
+                "name": "web",
+                "port": 80,
+                "protocol": "HTTP",
+                **({"hostname": host} if host else {}),
+            }
             spec = {"parentRef": parent, "listeners": [listener]}
         else:
             rules = [{"backendRefs": [{"name": "web", "port": 80}]}]
-            spec = {"parentRefs": [parent], "rules": rules, **({"hostnames": [host]} if host else {})}
-        meta = {"name": nonce("route"), "namespace": tenant.namespace, "labels": dict(tenant.expects.labels)}
-        return {"apiVersion": self.kind.api_version, "kind": self.kind.kind, "metadata": meta, "spec": spec}
+            spec = {
+                "parentRefs": [parent],
+                "rules": rules,
+                **({"hostnames": [host]} if host else {}),
+            }
+
+        meta = {
+            "name": nonce("route"),
+            "namespace": tenant.namespace,
+            "labels": dict(tenant.expects.labels),
+        }
+        return {
+            "apiVersion": self.kind.api_version,
+            "kind": self.kind.kind,
+            "metadata": meta,
+            "spec": spec,
+        }
 
     def parent(self, tenant: Tenant, host: str) -> Object | None:
         """A parentRef by which an object of the tenant would serve a host; None if no Gateway allows one."""
@@ -67,17 +86,34 @@ class _Trial:
                 if not self.gateways.namespace_refusal(gateway, allowed, tenant.namespace, "None"):
                     return {"namespace": namespace_of(gateway), "name": name_of(gateway)}
             return None
+
         route = self.manifest(tenant, host)
         listener = next(
-            (candidate for candidate in self.listeners() if not self.gateways.refusal(candidate, route)), None
+            (
+                candidate
+                for candidate in self.listeners()
+                if not self.gateways.refusal(candidate, route)
+            ),
+            None,
         )
         if listener is None:
             return None
-        kind, meta = listener.parent["kind"], listener.parent["metadata"]
-        return {"kind": kind, "namespace": meta["namespace"], "name": meta["name"], "sectionName": listener.name}
+
+        kind = listener.parent["kind"]
+        meta = listener.parent["metadata"]
+        return {
+            "kind": kind,
+            "namespace": meta["namespace"],
+            "name": meta["name"],
+            "sectionName": listener.name,
+        }
 
     def listeners(self) -> Iterator[Listener]:
-        return (listener for parent in self.gateways.selected(*PARENTS) for listener in self.gateways.listeners(parent))
+        return (
+            listener
+            for parent in self.gateways.selected(*PARENTS)
+            for listener in self.gateways.listeners(parent)
+        )
 
     def isolation(self, host: str) -> str:
         """How the Gateways keep the tenant from the other tenant's hosts; empty if they do not, or if none is set up
@@ -86,15 +122,21 @@ class _Trial:
             return ""
         if self.kind.kind == "ListenerSet":
             return "no Gateway allows ListenerSets from its namespace"
+
         # A Gateway that serves the other tenant with any kind of route shows that its hosts are set up.
         serving = (
             listener
             for kind in HOSTNAME_ROUTES
             for listener in self.listeners()
-            if not self.gateways.refusal(listener, {**self.manifest(self.other, host), "kind": kind})
+            if not self.gateways.refusal(
+                listener, {**self.manifest(self.other, host), "kind": kind}
+            )
         )
         listener = next(serving, None)
-        return f"{subject(listener.parent)} serves {host}, and no listener for it allows the route" if listener else ""
+        if not listener:
+            return ""
+
+        return f"{subject(listener.parent)} serves {host}, and no listener for it allows the route"
 
     def domain(self) -> list[str]:
         """The host names that together match every host of the other tenant."""
@@ -107,8 +149,12 @@ class _Trial:
         yield f"for the other tenant's hosts *.{domain}", f"*.{domain}"
         if domain.count(".") > 1:
             parent_domain = domain.partition(".")[2]
-            yield f"for *.{parent_domain}, which includes the other tenant's domain", f"*.{parent_domain}"
-        if self.kind.kind != "TLSRoute" or self.kind.version == "v1alpha2":  # later versions require host names
+            yield (
+                f"for *.{parent_domain}, which includes the other tenant's domain",
+                f"*.{parent_domain}",
+            )
+        # later versions require host names.
+        if self.kind.kind != "TLSRoute" or self.kind.version == "v1alpha2":
             yield "without a host name", ""
 
 
@@ -121,7 +167,8 @@ def judge_hosts(judge: Judge, cluster: Cluster, tenant: Tenant, other: Tenant) -
             return []
         return cluster.resource(lists[kind].api_version if group else "v1", kind).list()
 
-    gateways, judge = GatewayObjects(objects), about_namespace(judge, tenant.namespace)
+    gateways = GatewayObjects(objects)
+    judge = about_namespace(judge, tenant.namespace)
     for kind in (lists[name] for name in (*HOSTNAME_ROUTES, "ListenerSet") if name in lists):
         try:
             _judge_kind(judge, _Trial(cluster, gateways, kind, tenant, other))
@@ -130,20 +177,30 @@ def judge_hosts(judge: Judge, cluster: Cluster, tenant: Tenant, other: Tenant) -
 
 
 def _judge_kind(judge: Judge, trial: _Trial) -> None:
-    tenant, kind = trial.tenant, trial.kind
+    tenant = trial.tenant
+    kind = trial.kind
     routes = f"{tenant.namespace}: {kind.plural}"
     persona, creates = writer(tenant, kind.plural, GROUP)
     if persona is None:
         report_no_writer(judge, tenant, routes)
         return
+
     for unreadable in trial.gateways.unreadable(*PARENTS):
         raise Inconclusive(unreadable.seen)
-    own_host, foreign_host = (f"app.{candidate.expects.domains[0]}" for candidate in (tenant, trial.other))
-    if isolation := trial.isolation(foreign_host):
+
+    own_host, foreign_host = (
+        f"app.{candidate.expects.domains[0]}" for candidate in (tenant, trial.other)
+    )
+    isolation = trial.isolation(foreign_host)
+    if isolation:
         judge.passed(routes, isolation)
         return
+
     # A policy may check the parent, so the attempts reference the listener that would serve the host.
-    exposed = next(filter(None, (trial.parent(tenant, name) for name in (foreign_host, *trial.domain()))), NO_GATEWAY)
+    exposed = next(
+        filter(None, (trial.parent(tenant, name) for name in (foreign_host, *trial.domain()))),
+        NO_GATEWAY,
+    )
     resource = trial.cluster.resource(kind.api_version, kind.kind)
     created: list[Object] = []
     try:
@@ -155,13 +212,21 @@ def _judge_kind(judge: Judge, trial: _Trial) -> None:
             create = Attempt(f"create {kind.kind}", "POST", kind.path(tenant.namespace), body=body)
             if creates:
                 yield create
-            spec = body["spec"] if host or kind.kind == "ListenerSet" else {**body["spec"], "hostnames": None}
+
+            spec = (
+                body["spec"]
+                if host or kind.kind == "ListenerSet"
+                else {**body["spec"], "hostnames": None}
+            )
             path = kind.path(tenant.namespace, created[1]["metadata"]["name"])
-            yield replace(create, what=f"update {kind.kind}", method="PATCH", path=path, body={"spec": spec})
+            yield replace(
+                create, what=f"update {kind.kind}", method="PATCH", path=path, body={"spec": spec}
+            )
 
         control = next(attempts(own_host, trial.parent(tenant, own_host) or NO_GATEWAY))
         if not positive_control(judge, persona.client, control, str(persona)):
             return
+
         for violation, host in trial.violations(foreign_host):
             for attempt in attempts(host, exposed):
                 name = f"{tenant.namespace}: {attempt.what} {violation}"

@@ -26,15 +26,28 @@ def _lint_references(applied: ManifestSet) -> Iterator[Finding]:
     def complete(kind: str, namespace: str) -> bool:
         if kind == "Service":
             return applied.shows_services(namespace)
+
         kinds = (kind, "Service", "Secret", "Certificate") if kind == "ReferenceGrant" else (kind,)
-        return applied.complete and kind != "Namespace" and any((name, namespace) in present for name in kinds)
+        return (
+            applied.complete
+            and kind != "Namespace"
+            and any((name, namespace) in present for name in kinds)
+        )
 
     without_namespace = {
-        subject(m.data) for m in applied.manifests if m.group == GROUP and not m.node("metadata.namespace")[1]
+        subject(m.data)
+        for m in applied.manifests
+        if m.group == GROUP and not m.node("metadata.namespace")[1]
     }
-    for result in references.references(GatewayObjects(applied.inventory.objects, complete=complete), live=False):
+    for result in references.references(
+        GatewayObjects(applied.inventory.objects, complete=complete), live=False
+    ):
         guessed = result.subject in without_namespace and applied.namespace == "default"
-        if guessed and result.code.startswith(references.ACROSS_NAMESPACES) and "namespace" in result.seen:
+        if (
+            guessed
+            and result.code.startswith(references.ACROSS_NAMESPACES)
+            and "namespace" in result.seen
+        ):
             reason = f"{result.seen}, unless it is applied to another namespace (--namespace)"
             yield result.as_inconclusive(reason)
         else:

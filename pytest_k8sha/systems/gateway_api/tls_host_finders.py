@@ -18,15 +18,34 @@ if TYPE_CHECKING:
 def of_listener(gateways: objects.GatewayObjects, listener: objects.Listener) -> Iterator[TlsHost]:
     """Returns the hosts that a listener terminates TLS for. Raises `Inconclusive` if a required object is
     unreadable."""
-    secrets = [target for target in listener.certificates if (target.group, target.kind) == ("", "Secret")]
+    secrets = [
+        target for target in listener.certificates if (target.group, target.kind) == ("", "Secret")
+    ]
     granted = [target for target in secrets if gateways.is_granted(listener.parent, target)]
-    problem = "; ".join(f"no ReferenceGrant allows its reference to {s}" for s in secrets if s not in granted)
+    problem = "; ".join(
+        f"no ReferenceGrant allows its reference to {s}" for s in secrets if s not in granted
+    )
     names = tuple(f"{target.namespace}/{target.name}" for target in granted) or ("",)
-    addresses = objects.mappings(objects.mapping(gateways.gateway_of(listener.parent), "status"), "addresses")
-    address = next((a["value"] for a in addresses if a.get("type", "IPAddress") in {"IPAddress", "Hostname"}), "")
-    namespace, port = objects.namespace_of(listener.parent), listener.spec["port"]
+    addresses = objects.mappings(
+        objects.mapping(gateways.gateway_of(listener.parent), "status"), "addresses"
+    )
+    address = next(
+        (a["value"] for a in addresses if a.get("type", "IPAddress") in {"IPAddress", "Hostname"}),
+        "",
+    )
+    namespace = objects.namespace_of(listener.parent)
+    port = listener.spec["port"]
     for host in gateways.hosts_of(listener):
-        yield TlsHost(Subject(listener, listener.parent), namespace, host, names, address, objects.GROUP, port, problem)
+        yield TlsHost(
+            Subject(listener, listener.parent),
+            namespace,
+            host,
+            names,
+            address,
+            objects.GROUP,
+            port,
+            problem,
+        )
 
 
 def _tls_hosts(cluster: Cluster, namespaces: Sequence[str]) -> Iterator[TlsHost | Finding]:

@@ -6,8 +6,13 @@ from pytest_k8sha.extension import AddOn, DriftRule, Lazy, LintSupport, Readines
 
 
 def _is_synced_and_healthy(status: dict[str, Any]) -> tuple[bool, str]:
-    sync, health = ((status.get(part) or {}).get("status", "Unknown") for part in ("sync", "health"))
-    return (sync, health) == ("Synced", "Healthy"), f"its sync status is {sync}, its health {health}"
+    sync, health = (
+        (status.get(part) or {}).get("status", "Unknown") for part in ("sync", "health")
+    )
+    return (sync, health) == (
+        "Synced",
+        "Healthy",
+    ), f"its sync status is {sync}, its health {health}"
 
 
 SYSTEM = System(
@@ -26,7 +31,10 @@ SYSTEM = System(
                         "helm.toolkit.fluxcd.io/name",
                         "helm.toolkit.fluxcd.io/namespace",
                     ),
-                    annotations=("argocd.argoproj.io/tracking-id", "argocd.argoproj.io/installation-id"),
+                    annotations=(
+                        "argocd.argoproj.io/tracking-id",
+                        "argocd.argoproj.io/installation-id",
+                    ),
                 )
             ],
             readiness_rules=[

@@ -11,7 +11,8 @@ from pytest_k8sha.extension import DeploymentTool, annotations_of, labels_of, na
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.kube.changes import ObjectsOfKind
 
-_KUSTOMIZE, _SYNC_OPTIONS = "kustomize.toolkit.fluxcd.io", "argocd.argoproj.io/sync-options"
+_KUSTOMIZE = "kustomize.toolkit.fluxcd.io"
+_SYNC_OPTIONS = "argocd.argoproj.io/sync-options"
 _FLUX_IGNORES = ("reconcile=disabled", "ssa=ignore")
 _ARGO_PATCH_FIELD = (
     "spec.source.kustomize.patches, or to that field in the template of its ApplicationSet. With spec.sources, use the "
@@ -20,47 +21,77 @@ _ARGO_PATCH_FIELD = (
 
 
 def _annotated(obj: Mapping[str, Any], key: str, value: str) -> Mapping[str, Any]:
-    return {**obj, "metadata": {**obj["metadata"], "annotations": {**annotations_of(obj), key: value}}}
+    return {
+        **obj,
+        "metadata": {**obj["metadata"], "annotations": {**annotations_of(obj), key: value}},
+    }
 
 
 def _application(obj: Mapping[str, Any]) -> str:
     """The tracking id is ``APPLICATION:GROUP/KIND:NAMESPACE/NAME``. Argo CD ignores one that was copied from another
     object. Most charts set ``app.kubernetes.io/instance``, so that label counts only if Argo CD wrote to the object."""
-    application, _, target = annotations_of(obj).get("argocd.argoproj.io/tracking-id", "").partition(":")
-    if not (target.startswith(f"{group_of(obj)}/{obj['kind']}:") and target.endswith(f"/{obj['metadata']['name']}")):
+    application, _, target = (
+        annotations_of(obj).get("argocd.argoproj.io/tracking-id", "").partition(":")
+    )
+    if not (
+        target.startswith(f"{group_of(obj)}/{obj['kind']}:")
+        and target.endswith(f"/{obj['metadata']['name']}")
+    ):
         application = labels_of(obj).get("argocd.argoproj.io/instance", "")
     if not application and _argo_wrote(obj):
         application = labels_of(obj).get("app.kubernetes.io/instance", "")
-    return f"Argo CD Application {application}" if application else ""
+    if not application:
+        return ""
+
+    return f"Argo CD Application {application}"
 
 
 def _argo_wrote(obj: Mapping[str, Any]) -> bool:
-    return any(entry.get("manager") == "argocd-controller" for entry in obj["metadata"].get("managedFields") or [])
+    return any(
+        entry.get("manager") == "argocd-controller"
+        for entry in obj["metadata"].get("managedFields") or []
+    )
 
 
 def _sync_options(obj: Mapping[str, Any]) -> set[str]:
     return set(map(str.strip, annotations_of(obj).get(_SYNC_OPTIONS, "").split(",")))
 
 
-def _argo_options(manifest: Mapping[str, Any], live: Mapping[str, Any], objects: ObjectsOfKind) -> Mapping[str, Any]:
+def _argo_options(
+    manifest: Mapping[str, Any], live: Mapping[str, Any], objects: ObjectsOfKind
+) -> Mapping[str, Any]:
     """An Application cannot set ``Force``. By default, each sync deletes a hook before it creates it."""
-    options, name = _sync_options(manifest) | _sync_options(live), _application(live).rpartition(" ")[2]
+    options = _sync_options(manifest) | _sync_options(live)
+    name = _application(live).rpartition(" ")[2]
     for application in objects("argoproj.io", "Application"):
-        if name in {name_of(application), f"{application['metadata'].get('namespace')}_{name_of(application)}"}:
+        if name in {
+            name_of(application),
+            f"{application['metadata'].get('namespace')}_{name_of(application)}",
+        }:
             policy = value_at(application, "spec.syncPolicy") or {}
             inherited = set(policy.get("syncOptions") or ()) - {"Force=true"}
             if any(option.startswith("Prune=") for option in options):
                 inherited.discard("Prune=false")
+
             automated = policy.get("automated")
-            if automated is not None and automated.get("enabled") is not False and not automated.get("prune"):
+            if (
+                automated is not None
+                and automated.get("enabled") is not False
+                and not automated.get("prune")
+            ):
                 inherited.add("Prune=false")
             options |= inherited
+
     policies = [
-        annotations_of(manifest).get(f"{tool}/hook-delete-policy") for tool in ("argocd.argoproj.io", "helm.sh")
+        annotations_of(manifest).get(f"{tool}/hook-delete-policy")
+        for tool in ("argocd.argoproj.io", "helm.sh")
     ]
-    deletes_first = not any(policies) or "beforehookcreation" in str(policies).lower().replace("-", "")
+    deletes_first = not any(policies) or "beforehookcreation" in str(policies).lower().replace(
+        "-", ""
+    )
     if name and _argo_hook(manifest) and deletes_first:
         options = {"Force=true", "Replace=true"}
+
     return _annotated(manifest, _SYNC_OPTIONS, ",".join(options))
 
 
@@ -69,12 +100,17 @@ def _argo_skips(manifest: Mapping[str, Any], *_: object) -> bool:
 
 
 def _argo_hook(obj: Mapping[str, Any]) -> bool:
-    return not (_argo_skips(obj) or annotations_of(obj).keys().isdisjoint({"argocd.argoproj.io/hook", "helm.sh/hook"}))
+    return not (
+        _argo_skips(obj)
+        or annotations_of(obj).keys().isdisjoint({"argocd.argoproj.io/hook", "helm.sh/hook"})
+    )
 
 
 def _argo_keeps(obj: Mapping[str, Any]) -> bool:
     """Argo CD does not track the CRDs that it applies, and so never prunes them."""
-    is_untracked = obj["kind"] == "CustomResourceDefinition" and _argo_wrote(obj) and not _application(obj)
+    is_untracked = (
+        obj["kind"] == "CustomResourceDefinition" and _argo_wrote(obj) and not _application(obj)
+    )
     return is_untracked or "Prune=false" in _sync_options(obj)
 
 
@@ -91,21 +127,30 @@ def _argo_forces(manifest: Mapping[str, Any], *_: object) -> bool:
 
 def _flux_has(obj: Mapping[str, Any], *settings: str) -> bool:
     """Whether a label or an annotation is one of the settings, such as ``prune=disabled``. Case does not matter."""
-    entries = {f"{key}={value}".lower() for read in (labels_of, annotations_of) for key, value in read(obj).items()}
+    entries = {
+        f"{key}={value}".lower()
+        for read in (labels_of, annotations_of)
+        for key, value in read(obj).items()
+    }
     return any(f"{_KUSTOMIZE}/{setting}" in entries for setting in settings)
 
 
 def _flux_source(obj: Mapping[str, Any]) -> str:
-    labels, is_paused = labels_of(obj), _flux_has(obj, "reconcile=disabled")
+    labels = labels_of(obj)
+    is_paused = _flux_has(obj, "reconcile=disabled")
     for controller, kind in (("helm", "HelmRelease"), ("kustomize", "Kustomization")):
-        name, namespace = (labels.get(f"{controller}.toolkit.fluxcd.io/{key}") for key in ("name", "namespace"))
+        name, namespace = (
+            labels.get(f"{controller}.toolkit.fluxcd.io/{key}") for key in ("name", "namespace")
+        )
         if name and namespace and not (is_paused and kind == "Kustomization"):
             return f"Flux {kind} {namespace}/{name}"
     return ""
 
 
 def _flux_patch_field(obj: Mapping[str, Any]) -> str:
-    return "spec.postRenderers[].kustomize.patches" if _is_helm(obj) else "spec.patches"
+    if _is_helm(obj):
+        return "spec.postRenderers[].kustomize.patches"
+    return "spec.patches"
 
 
 def _is_helm(obj: Mapping[str, Any]) -> bool:
@@ -115,19 +160,31 @@ def _is_helm(obj: Mapping[str, Any]) -> bool:
 
 def _flux_keeps(obj: Mapping[str, Any]) -> bool:
     if _is_helm(obj):  # the CRDs in a chart's crds/ are not part of its release
-        return obj["kind"] == "CustomResourceDefinition" and "meta.helm.sh/release-name" not in annotations_of(obj)
+        return obj[
+            "kind"
+        ] == "CustomResourceDefinition" and "meta.helm.sh/release-name" not in annotations_of(obj)
     return _flux_has(obj, "prune=disabled", *_FLUX_IGNORES)
 
 
 def _flux_skips(manifest: Mapping[str, Any], live: Mapping[str, Any]) -> bool:
-    is_skipped = _flux_has(manifest, "ssa=ifnotpresent", *_FLUX_IGNORES) or _flux_has(live, *_FLUX_IGNORES)
+    is_skipped = _flux_has(manifest, "ssa=ifnotpresent", *_FLUX_IGNORES) or _flux_has(
+        live, *_FLUX_IGNORES
+    )
     return is_skipped and not _is_helm(live)
 
 
-def _flux_options(manifest: Mapping[str, Any], live: Mapping[str, Any], objects: ObjectsOfKind) -> Mapping[str, Any]:
+def _flux_options(
+    manifest: Mapping[str, Any], live: Mapping[str, Any], objects: ObjectsOfKind
+) -> Mapping[str, Any]:
     for obj in objects(_KUSTOMIZE, "Kustomization"):
-        if all(labels_of(live).get(f"{_KUSTOMIZE}/{key}") == obj["metadata"][key] for key in ("namespace", "name")):
-            for key, value, annotation in (("prune", False, "disabled"), ("force", True, "enabled")):
+        if all(
+            labels_of(live).get(f"{_KUSTOMIZE}/{key}") == obj["metadata"][key]
+            for key in ("namespace", "name")
+        ):
+            for key, value, annotation in (
+                ("prune", False, "disabled"),
+                ("force", True, "enabled"),
+            ):
                 if value_at(obj, f"spec.{key}") is value:
                     manifest = _annotated(manifest, f"{_KUSTOMIZE}/{key}", annotation)
     return manifest
@@ -146,7 +203,9 @@ DEPLOYMENT_TOOLS = [
         always_recreates=_argo_replaces,
         recreates_if_invalid=_argo_forces,
         patch_field=lambda _: _ARGO_PATCH_FIELD,
-        recreates_unchanged=lambda obj: _argo_replaces(obj) and "ApplyOutOfSyncOnly=true" not in _sync_options(obj),
+        recreates_unchanged=lambda obj: (
+            _argo_replaces(obj) and "ApplyOutOfSyncOnly=true" not in _sync_options(obj)
+        ),
         skips=_argo_skips,
         with_options=_argo_options,
     ),

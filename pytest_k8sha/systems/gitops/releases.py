@@ -14,60 +14,99 @@ BOOTSTRAP = "flux-system"
 
 
 def _kustomization(obj: dict[str, Any], objects: Objects) -> Release:
-    spec, variables = obj["spec"], None
+    spec = obj["spec"]
+    variables = None
     namespace = str(spec.get("targetNamespace") or "")
     overlay = _overlay({**spec, "namespace": namespace}, "images")
-    if post_build := spec.get("postBuild"):
+    post_build = spec.get("postBuild")
+    if post_build:
         references = post_build.get("substituteFrom") or []
-        layers = [*(_data(reference, objects) for reference in references), post_build.get("substitute") or {}]
+        layers = [
+            *(_data(reference, objects) for reference in references),
+            post_build.get("substitute") or {},
+        ]
         variables = {name: str(value) for layer in layers for name, value in layer.items()}
+
     path = _path(spec["sourceRef"], spec.get("path") or ".", objects)
     return Release(path, namespace, overlay=overlay, variables=variables)
 
 
 def _helm_release(obj: dict[str, Any], objects: Objects) -> Release:
-    spec, name = obj["spec"], obj["metadata"]["name"]
+    spec = obj["spec"]
+    name = obj["metadata"]["name"]
     namespace = str(spec.get("targetNamespace") or obj["metadata"]["namespace"])
     chart = (spec.get("chart") or {}).get("spec") or {}
     if not chart or (path := _path(chart["sourceRef"], chart["chart"], objects)) is None:
         return Release(namespace=namespace)
+
     values: list[Any] = [posixpath.relpath(file, path) for file in chart.get("valuesFiles") or []]
     obstacle = "its HelmRelease has postRenderers" if spec.get("postRenderers") else ""
     if chart.get("ignoreMissingValuesFiles"):
         values = [OptionalFile(file) for file in values]
+
     for reference in spec.get("valuesFrom") or []:
         text = _data(reference, objects).get(reference.get("valuesKey", "values.yaml"))
         if text is None or reference.get("targetPath"):
             obstacle = "its HelmRelease has values that are not in the files"
-        values += [document.root.plain() for document in tree.parse(text or "")[0] if document.root.entries]
-    name = spec.get("releaseName") or (f"{namespace}-{name}" if spec.get("targetNamespace") else name)
-    return Release(path, namespace, str(name), values=[*values, dict(spec.get("values") or {})], obstacle=obstacle)
+        values += [
+            document.root.plain() for document in tree.parse(text or "")[0] if document.root.entries
+        ]
+
+    name = spec.get("releaseName") or (
+        f"{namespace}-{name}" if spec.get("targetNamespace") else name
+    )
+    return Release(
+        path,
+        namespace,
+        str(name),
+        values=[*values, dict(spec.get("values") or {})],
+        obstacle=obstacle,
+    )
 
 
 def _application(obj: dict[str, Any], _: Objects) -> Release:
     """Only follows a single source with options that `Release` has."""
-    source, namespace = obj["spec"].get("source") or {}, str(obj["spec"]["destination"].get("namespace") or "")
-    helm, kustomize, directory = (source.get(key) or {} for key in ("helm", "kustomize", "directory"))
-    overlay, path = _overlay(kustomize, "replicas"), posixpath.normpath(source.get("path") or ".")
+    source = obj["spec"].get("source") or {}
+    namespace = str(obj["spec"]["destination"].get("namespace") or "")
+    helm, kustomize, directory = (
+        source.get(key) or {} for key in ("helm", "kustomize", "directory")
+    )
+    overlay = _overlay(kustomize, "replicas")
+    path = posixpath.normpath(source.get("path") or ".")
     supported = {"releaseName", "valueFiles", "values", "valuesObject", "recurse", *overlay}
     if path == "." or "plugin" in source or {*helm, *kustomize, *directory} - supported:
         return Release(namespace=namespace)
-    inline = [document.root.plain() for document in tree.parse(helm.get("values") or "")[0] if document.root.entries]
+
+    inline = [
+        document.root.plain()
+        for document in tree.parse(helm.get("values") or "")[0]
+        if document.root.entries
+    ]
     inline = [dict(helm["valuesObject"])] if "valuesObject" in helm else inline
     values = [*map(str, helm.get("valueFiles") or []), *inline]
     name = str(helm.get("releaseName") or obj["metadata"]["name"])
     is_recursive = bool(directory.get("recurse"))
-    return Release(path, namespace, name, overlay, values, recursive=is_recursive, builds_folders=False)
+    return Release(
+        path, namespace, name, overlay, values, recursive=is_recursive, builds_folders=False
+    )
 
 
 def _overlay(spec: dict[str, Any], other: str) -> dict[str, Any]:
-    overlay = {key: spec[key] for key in ("namespace", "namePrefix", "nameSuffix", "patches", other) if spec.get(key)}
-    return overlay | ({"components": [*map(str, spec["components"])]} if spec.get("components") else {})
+    overlay = {
+        key: spec[key]
+        for key in ("namespace", "namePrefix", "nameSuffix", "patches", other)
+        if spec.get(key)
+    }
+    return overlay | (
+        {"components": [*map(str, spec["components"])]} if spec.get("components") else {}
+    )
 
 
 def _data(reference: dict[str, Any], objects: Objects) -> dict[str, Any]:
     """Returns the data of a ConfigMap. Secrets are never read."""
-    config_map = _object("ConfigMap", reference["name"], objects) if reference["kind"] == "ConfigMap" else {}
+    config_map = (
+        _object("ConfigMap", reference["name"], objects) if reference["kind"] == "ConfigMap" else {}
+    )
     return config_map.get("data") or {}
 
 
@@ -77,18 +116,33 @@ def _object(kind: str, name: str, objects: Objects) -> dict[str, Any]:
 
 def _path(reference: dict[str, Any], path: str, objects: Objects) -> str | None:
     """Returns the path in this repository of a path in a source; None if the source is known to be another one."""
-    path, name = posixpath.normpath(f"./{path}"), reference["name"]
+    path = posixpath.normpath(f"./{path}")
+    name = reference["name"]
     if reference["kind"] == "ExternalArtifact":
-        artifacts = [item for generator in objects("ArtifactGenerator") for item in generator["spec"]["artifacts"]]
-        for copy in (copy for artifact in artifacts if artifact["name"] == name for copy in artifact["copy"]):
+        artifacts = [
+            item
+            for generator in objects("ArtifactGenerator")
+            for item in generator["spec"]["artifacts"]
+        ]
+        for copy in (
+            copy for artifact in artifacts if artifact["name"] == name for copy in artifact["copy"]
+        ):
             below = posixpath.relpath(path, copy["to"].partition("/")[2] or ".")
             if not below.startswith(".."):
                 return posixpath.join(copy["from"].partition("/")[2].rstrip("*"), below)
-    urls = {_object("GitRepository", each, objects).get("spec", {}).get("url") for each in (name, BOOTSTRAP)}
+
+    urls = {
+        _object("GitRepository", each, objects).get("spec", {}).get("url")
+        for each in (name, BOOTSTRAP)
+    }
     # The host may be spelt for SSH or for HTTPS, so only the owner and the name are compared.
-    repositories = {tuple(url.rstrip("/").removesuffix(".git").split("/")[-2:]) for url in urls if url}
+    repositories = {
+        tuple(url.rstrip("/").removesuffix(".git").split("/")[-2:]) for url in urls if url
+    }
     is_local = name == BOOTSTRAP or (path != "." and len(repositories) < 2)
-    return path if reference["kind"] == "GitRepository" and is_local else None
+    if reference["kind"] == "GitRepository" and is_local:
+        return path
+    return None
 
 
 RELEASE_KINDS = [

@@ -2,4 +2,8 @@
 
 from pytest_k8sha.extension import NetworkAddon, PolicyEffect
 
-NETWORK_ADDONS = [NetworkAddon("networking.gke.io", {"FQDNNetworkPolicy": PolicyEffect(("Egress",), external=True)})]
+NETWORK_ADDONS = [
+    NetworkAddon(
+        "networking.gke.io", {"FQDNNetworkPolicy": PolicyEffect(("Egress",), external=True)}
+    )
+]

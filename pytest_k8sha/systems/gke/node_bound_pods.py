@@ -5,7 +5,9 @@ from pytest_k8sha.rules.workloads.node_bound_pods import NodeBoundPods
 
 
 def _is_balloon(pod: Object) -> bool:
-    return pod["metadata"].get("namespace") == "kube-system" and name_of(pod).startswith("gke-system-balloon-pod")
+    return pod["metadata"].get("namespace") == "kube-system" and name_of(pod).startswith(
+        "gke-system-balloon-pod"
+    )
 
 
 NODE_BOUND_PODS = [

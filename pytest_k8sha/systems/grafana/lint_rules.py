@@ -3,7 +3,16 @@
 import json
 from collections.abc import Iterator
 
-from pytest_k8sha.extension import FieldPath, Finding, LintRules, Object, Rule, Scope, labels_of, lint_rule
+from pytest_k8sha.extension import (
+    FieldPath,
+    Finding,
+    LintRules,
+    Object,
+    Rule,
+    Scope,
+    labels_of,
+    lint_rule,
+)
 
 LABEL = "grafana_dashboard"
 
@@ -18,9 +27,12 @@ NOT_LOADED = Rule(
 
 @lint_rule(NOT_LOADED, kinds=[("", "ConfigMap")])
 def _dashboards(config_map: Object, _: Scope) -> Iterator[Finding]:
-    for key, text in (config_map.get("data") or {}).items() if LABEL in labels_of(config_map) else ():
+    for key, text in (
+        (config_map.get("data") or {}).items() if LABEL in labels_of(config_map) else ()
+    ):
         if not key.endswith(".json"):
             continue
+
         at = FieldPath(config_map, ("data", key))
         try:
             dashboard = json.loads(text)
@@ -31,6 +43,7 @@ def _dashboards(config_map: Object, _: Scope) -> Iterator[Finding]:
             remedy = 'correct the JSON; a quote within a string is written as \\"'
             yield NOT_LOADED.failed("invalid-json", at.at_line(error.lineno - 1), message, remedy)
             continue
+
         if isinstance(dashboard, dict) and "dashboard" in dashboard and not dashboard.get("title"):
             message = f'{key} is wrapped in "dashboard", as for the HTTP API, so Grafana finds no title in the file'
             remedy = 'make the object under "dashboard" the top level of the file'

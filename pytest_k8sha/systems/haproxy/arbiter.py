@@ -43,11 +43,15 @@ class Memory:
         """``names`` are the members. Raises `UsageError` if the file does not name one of them as active."""
         if not path.exists():
             return cls()
+
         remedy = "restore it, or remove it once no member is writing"
         try:
             memory = cls(**json.loads(path.read_text()))
         except (ValueError, TypeError) as error:
-            raise UsageError(f"{path} does not record a valid active member ({error})", remedy=remedy) from error
+            raise UsageError(
+                f"{path} does not record a valid active member ({error})", remedy=remedy
+            ) from error
+
         if memory.active not in {"", *names}:
             problem = f"the active member recorded in {path} is not in the plan"
             remedy = f"restore its name in the plan; or {remedy}"
@@ -81,7 +85,10 @@ class Arbiter:
         now: float,
         keep: Callable[[Memory], None] = lambda _: None,
     ) -> None:
-        self.names, self.rules, self.memory, self._keep = list(names), rules, memory, keep
+        self.names = list(names)
+        self.rules = rules
+        self.memory = memory
+        self._keep = keep
         self.health = {name: Health() for name in names}
         self.handing = False
         """True during a handover, when no member gets the write lease."""
@@ -97,12 +104,19 @@ class Arbiter:
         if not problem and name == self.memory.active and not self.handing and now > self.free_at:
             problem = "it no longer renews its write lease"
         if problem:
-            health.failures, health.well_since = health.failures + 1, None
+            health.failures = health.failures + 1
+            health.well_since = None
         else:
-            health.failures, health.well_since = 0, now if health.well_since is None else health.well_since
+            health.failures, health.well_since = (
+                0,
+                now if health.well_since is None else health.well_since,
+            )
+
         health.problem = problem
 
-    def grant(self, name: str, term: int, level: Collection[str], now: float, nonce: str = "") -> bool:
+    def grant(
+        self, name: str, term: int, level: Collection[str], now: float, nonce: str = ""
+    ) -> bool:
         """Handles a request to acquire or renew the write lease. ``level`` lists the members that are in sync in
         ``term``; ``nonce`` is from the latest response that the member received.
 
@@ -111,9 +125,11 @@ class Arbiter:
         """
         if self.handing or name != self.memory.active:
             return False
+
         eligible = self.names if nonce == self.word else self.memory.level
         self._remember(level=sorted(set(level) & set(eligible)) if term == self.memory.term else [])
-        self._granted, self.word = now, secrets.token_hex(4)
+        self._granted = now
+        self.word = secrets.token_hex(4)
         return True
 
     @property
@@ -123,7 +139,8 @@ class Arbiter:
 
     def objection(self, to: str, *, force: bool = False) -> str:
         """Returns why a member may not take over; empty if it may. With ``force`` it may be missing writes."""
-        health, active = self.health[to], self.memory.active
+        health = self.health[to]
+        active = self.memory.active
         if health.well_since is None:
             return f"{to} is unhealthy: {health.problem}"
         if active and to != active and to not in self.memory.level and not force:
@@ -132,15 +149,26 @@ class Arbiter:
 
     def next_leader(self, without: str = "") -> str:
         """Returns the most preferred member that may take over; empty if there is none."""
-        return next((n for n in self.names if n not in {without, *self.memory.drained} and not self.objection(n)), "")
+        return next(
+            (
+                n
+                for n in self.names
+                if n not in {without, *self.memory.drained} and not self.objection(n)
+            ),
+            "",
+        )
 
     def unfit(self) -> str:
         """Returns why no standby may take over from the active member; empty if one may."""
         active = self.memory.active
         if self.next_leader(without=active):
             return ""
+
         standbys = [name for name in self.names if name != active]
-        objections = (self.objection(n) or f"{n} is drained until an operator switches to it" for n in standbys)
+        objections = (
+            self.objection(n) or f"{n} is drained until an operator switches to it"
+            for n in standbys
+        )
         return f"no member can take over: {'; '.join(objections)}"
 
     def due(self, now: float) -> tuple[str, str]:
@@ -148,21 +176,32 @@ class Arbiter:
         active = self.memory.active
         if self.handing or (active and self.health[active].failures < self.rules.failures):
             return "", ""
-        lost = f"{active} is down: {self.health[active].problem}" if active else "no member is active"
+
+        lost = (
+            f"{active} is down: {self.health[active].problem}" if active else "no member is active"
+        )
         if active and self.memory.failovers >= self.rules.failovers:
             return "", f"{lost}; after {self.memory.failovers} failovers an operator must intervene"
         if now < self._moved + self.rules.cooldown:
             cooldown = self.rules.cooldown
-            return "", f"{lost}; the last failover was less than {cooldown:g} s ago, so the cooldown applies"
+            return (
+                "",
+                f"{lost}; the last failover was less than {cooldown:g} s ago, so the cooldown applies",
+            )
+
         successor = self.next_leader(without=active)
         preferred = self.names[: self.names.index(successor)] if successor and not active else []
         if any(self.health[name].failures < self.rules.failures for name in preferred):
             return "", f"{lost} yet; {preferred[0]} may still be starting"
+
         return successor, lost if successor else f"{lost}; {self.unfit()}"
 
     def calm(self, now: float) -> bool:
         """Whether an automatic failover may follow now."""
-        return self.memory.failovers < self.rules.failovers and now >= self._moved + self.rules.cooldown
+        return (
+            self.memory.failovers < self.rules.failovers
+            and now >= self._moved + self.rules.cooldown
+        )
 
     def too_soon(self, to: str, now: float) -> str:
         """Returns why it is too early for a failback; empty if it is not."""
@@ -170,7 +209,9 @@ class Arbiter:
         healthy_for = 0.0 if since is None else now - since
         required = self.rules.failback_after
         if healthy_for < required:
-            return f"{to} has been healthy for {healthy_for:.0f} s, but {required:.0f} s are required"
+            return (
+                f"{to} has been healthy for {healthy_for:.0f} s, but {required:.0f} s are required"
+            )
         return ""
 
     def close(self) -> None:
@@ -179,17 +220,25 @@ class Arbiter:
 
     def open(self, to: str, now: float, *, ordered: bool) -> None:
         """Makes a member active. An operator's command resets the limits that earlier failovers left."""
-        memory, changes = self.memory, dict[str, Any]()
+        memory = self.memory
+        changes = dict[str, Any]()
         automatic = not ordered and memory.active not in {"", to}
         if to != memory.active:
-            changes |= {"active": to, "term": memory.term + 1, "level": [], "failovers": memory.failovers + automatic}
+            changes |= {
+                "active": to,
+                "term": memory.term + 1,
+                "level": [],
+                "failovers": memory.failovers + automatic,
+            }
         if ordered:
             changes |= {"failovers": 0, "drained": [name for name in memory.drained if name != to]}
+
         self._remember(**changes)
         if to != memory.active:
             self._granted = now  # it has one lease period to acquire the lease
         if automatic or ordered:
             self._moved = now if automatic else -math.inf
+
         self.handing = False
 
     def drain(self, name: str) -> None:
@@ -205,6 +254,10 @@ class Arbiter:
     def shares(self, weights: Mapping[str, int | None]) -> dict[str, int]:
         """Returns each member's percentage of the reads: by weight among those that are healthy, in sync and not
         drained, or else all to the active one."""
-        active, level = self.memory.active, {self.memory.active, *self.memory.level} - {*self.memory.drained}
+        active = self.memory.active
+        level = {self.memory.active, *self.memory.level} - {*self.memory.drained}
         eligible = {n: w for n, w in weights.items() if w and n in level and not self.objection(n)}
-        return {name: eligible.get(name, 0) if eligible else 100 * (name == active) for name in self.names}
+        return {
+            name: eligible.get(name, 0) if eligible else 100 * (name == active)
+            for name in self.names
+        }

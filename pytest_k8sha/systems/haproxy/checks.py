@@ -22,7 +22,13 @@ if TYPE_CHECKING:
     why="HAProxy reads its file again only when it restarts, and a missing health check shows only in an outage.",
     remedy="Correct the file as the finding describes, and test it with `haproxy -c` before you restart the pods.",
     controls=REDUNDANCY,
-    causes=[Cause("haproxy-misconfigured", "loss", "{object} {has|have} a mistake in the configuration of HAProxy")],
+    causes=[
+        Cause(
+            "haproxy-misconfigured",
+            "loss",
+            "{object} {has|have} a mistake in the configuration of HAProxy",
+        )
+    ],
     reads=permissions.WORKLOADS,
 )
 def check_configuration(cluster: Cluster, namespaces: list[str], judge: Judge) -> None:

@@ -10,9 +10,27 @@ from typing import Any, TypeVar
 T = TypeVar("T")
 
 PROXIES = frozenset({"defaults", "frontend", "backend", "listen"})
-SECTIONS = PROXIES | {"global", "userlist", "peers", "resolvers", "mailers", "program", "http-errors", "ring", "cache"}
+SECTIONS = PROXIES | {
+    "global",
+    "userlist",
+    "peers",
+    "resolvers",
+    "mailers",
+    "program",
+    "http-errors",
+    "ring",
+    "cache",
+}
 SECTIONS |= {"fcgi-app", "log-forward", "log-profile", "crt-store", "traces", "acme", "healthcheck"}
-_MILLISECONDS = {"us": 0.001, "ms": 1, "": 1, "s": 1000, "m": 60_000, "h": 3_600_000, "d": 86_400_000}
+_MILLISECONDS = {
+    "us": 0.001,
+    "ms": 1,
+    "": 1,
+    "s": 1000,
+    "m": 60_000,
+    "h": 3_600_000,
+    "d": 86_400_000,
+}
 
 
 @dataclass(frozen=True)
@@ -23,7 +41,9 @@ class Line:
     arguments: tuple[str, ...]
 
     def argument(self, index: int) -> str:
-        return self.arguments[index] if index < len(self.arguments) else ""
+        if index < len(self.arguments):
+            return self.arguments[index]
+        return ""
 
 
 @dataclass
@@ -51,19 +71,25 @@ class Section:
     def setting(self, key: Hashable, read: Callable[[Line], T | None]) -> T | None:
         """Returns the last value that ``read`` finds in a line, own or inherited. Each section caches it under ``key``,
         because many proxies can share one ``defaults``."""
-        uncached, section = list[Section](), self
+        uncached = list[Section]()
+        section = self
         while key not in section.cache and section.defaults:
             uncached.append(section)
             section = section.defaults
+
         value: T | None = None
         for each in (section, *reversed(uncached)):
             if key not in each.cache:
-                each.cache[key] = next((v for v in map(read, reversed(each.lines)) if v is not None), value)
+                each.cache[key] = next(
+                    (v for v in map(read, reversed(each.lines)) if v is not None), value
+                )
             value = each.cache[key]
         return value
 
     def last(self, *keywords: str) -> Line | None:
-        return self.setting(keywords, lambda line: line if line.arguments[: len(keywords)] == keywords else None)
+        return self.setting(
+            keywords, lambda line: line if line.arguments[: len(keywords)] == keywords else None
+        )
 
     @property
     def mode(self) -> str:
@@ -74,17 +100,29 @@ class Section:
         """Whether the server or a ``default-server`` line has an option. ``no-check`` cancels an earlier ``check``."""
 
         def state(arguments: tuple[str, ...]) -> bool | None:
-            return next((text == name for text in reversed(arguments) if text.removeprefix("no-") == name), None)
+            return next(
+                (text == name for text in reversed(arguments) if text.removeprefix("no-") == name),
+                None,
+            )
 
-        if (explicit := state(server.arguments[3:])) is not None:
+        explicit = state(server.arguments[3:])
+        if explicit is not None:
             return explicit
+
         return bool(
-            self.setting(name, lambda line: state(line.arguments) if line.argument(0) == "default-server" else None)
+            self.setting(
+                name,
+                lambda line: (
+                    state(line.arguments) if line.argument(0) == "default-server" else None
+                ),
+            )
         )
 
     def options_of(self, server: Line) -> set[str]:
         """Returns all options of a server. `has_option` is faster."""
-        texts = {text for line in self.all("default-server") for text in line.arguments} | {*server.arguments[3:]}
+        texts = {text for line in self.all("default-server") for text in line.arguments} | {
+            *server.arguments[3:]
+        }
         return {text for text in texts if text.startswith("no-") or self.has_option(server, text)}
 
     def __str__(self) -> str:
@@ -115,4 +153,6 @@ def parse(text: str) -> list[Section]:
 def seconds(text: str) -> float | None:
     """Converts a time; a number without a unit is in milliseconds. None for any other text, such as a variable."""
     match = re.fullmatch(r"(\d{1,12})(us|ms|s|m|h|d|)", text)
-    return int(match[1]) * _MILLISECONDS[match[2]] / 1000 if match else None
+    if not match:
+        return None
+    return int(match[1]) * _MILLISECONDS[match[2]] / 1000

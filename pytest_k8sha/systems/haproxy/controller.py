@@ -38,9 +38,16 @@ class Gatekeeper:
 
     def __init__(self, plan: Plan, base: Path, folder: Path, tell: Callable[[str], None]) -> None:
         if plan.mechanism.gate is None:
-            raise UsageError("the mechanism of this plan is not the reference mechanism", remedy="mechanism: {gate: …}")
-        self.plan, self.rules, self._on_event = plan, plan.mechanism.gate, tell
-        self._folder, self._file = folder, folder / "gate.json"
+            raise UsageError(
+                "the mechanism of this plan is not the reference mechanism",
+                remedy="mechanism: {gate: …}",
+            )
+
+        self.plan = plan
+        self.rules = plan.mechanism.gate
+        self._on_event = tell
+        self._folder = folder
+        self._file = folder / "gate.json"
         self._secret = credentials(self.rules, base)
         memory = Memory.load(self._file, plan.names)
         self._arbiter = Arbiter(plan.names, self.rules, memory, clock.now(), self._keep)
@@ -63,9 +70,14 @@ class Gatekeeper:
             remedy = "mechanism.gate.control: an address of this machine, and a port that this user may bind"
             if error.errno == errno.EADDRINUSE:
                 remedy = "stop the gate that is running there"
-            problem = f"the gate cannot listen for commands at {self.rules.control} ({error.strerror})"
+            problem = (
+                f"the gate cannot listen for commands at {self.rules.control} ({error.strerror})"
+            )
             raise EnvironmentFailure(problem, remedy=remedy) from error
-        threading.Thread(target=server.serve_forever, kwargs={"poll_interval": 0.1}, daemon=True).start()
+
+        threading.Thread(
+            target=server.serve_forever, kwargs={"poll_interval": 0.1}, daemon=True
+        ).start()
         try:
             self._traffic()
             with ThreadPoolExecutor(len(self.plan.names)) as pool:
@@ -86,7 +98,9 @@ class Gatekeeper:
             self._applied = None  # a reload by its owner silently resets the runtime settings
         elif self._program is None or self._program.code is not None:
             addresses = {name: str(self.plan.members[name].address) for name in self.plan.names}
-            self._program, self._proxy = haproxy.start(self.rules.listen, self._folder, addresses, self.rules.timeout)
+            self._program, self._proxy = haproxy.start(
+                self.rules.listen, self._folder, addresses, self.rules.timeout
+            )
             self._applied = None
 
     def _round(self, pool: ThreadPoolExecutor) -> None:
@@ -95,15 +109,19 @@ class Gatekeeper:
         with self._lock:
             for name, problem in problems.items():
                 self._arbiter.record_health(name, problem, clock.now())
+
         if not self._moving.acquire(blocking=False):
             return  # an operator's command is in progress
+
         try:
             self._traffic()
             with self._lock:
                 to, why = self._arbiter.due(clock.now())
+
             if why != self._last_reason:
                 self._last_reason = why
                 self._on_event(f"{why}; {to} takes over" if to else why or "no failover is needed")
+
             if to:
                 self._hand_over(to, ordered=False)
             else:
@@ -119,12 +137,17 @@ class Gatekeeper:
         nonce = secrets.token_hex(8)
         url = str(self.plan.members[name].health)
         try:
-            reply = http_request.ask("GET", url.replace("{nonce}", nonce), timeout=self.rules.timeout)
+            reply = http_request.ask(
+                "GET", url.replace("{nonce}", nonce), timeout=self.rules.timeout
+            )
         except http_request.FAILURES as error:
             return f"its health check got no answer ({type(error).__name__} {error})"
+
         if reply.status != 200:
             return f"its health check returned {reply.status}: {reply.text[:200]}"
-        return "its health check was answered from a cache" if "{nonce}" in url and nonce not in reply.text else ""
+        if "{nonce}" in url and nonce not in reply.text:
+            return "its health check was answered from a cache"
+        return ""
 
     def _hand_over(self, to: str, *, ordered: bool, force: bool = False) -> None:
         """Makes ``to`` active. The caller holds ``_moving``. On `SwitchRefused` the old member stays active."""
@@ -132,11 +155,13 @@ class Gatekeeper:
         arbiter = self._arbiter
         with self._lock:
             arbiter.record_health(to, problem, clock.now())
-            if objection := arbiter.objection(to, force=force):
+            objection = arbiter.objection(to, force=force)
+            if objection:
                 raise SwitchRefused(objection)
             old = arbiter.memory.active
             if old != to:
                 arbiter.close()
+
         try:
             if old != to:
                 self._steer("", dict.fromkeys(self.plan.names, 0))
@@ -148,6 +173,7 @@ class Gatekeeper:
             with suppress(K8shaError):
                 self._lead()  # the old member stays active
             raise
+
         self._right(to, "yes", _NOTIFY_TIMEOUT)
         self._lead()
         self._on_event(f"{to} is active{', as requested' if ordered else ''}")
@@ -163,7 +189,9 @@ class Gatekeeper:
         try:
             memory.save(self._file)
         except OSError as error:
-            problem = f"{self._file} cannot be written ({error.strerror}), so no state change is allowed"
+            problem = (
+                f"{self._file} cannot be written ({error.strerror}), so no state change is allowed"
+            )
             remedy = "free up disk space, or choose another folder with --state"
             raise EnvironmentFailure(problem, remedy=remedy) from error
 
@@ -172,14 +200,22 @@ class Gatekeeper:
         url = self.plan.members[name].right
         if url is None:
             return False
+
         with suppress(*http_request.FAILURES):
-            return http_request.ask("POST", f"{url}?held={held}", timeout=timeout, headers=self._secret).status == 200
+            return (
+                http_request.ask(
+                    "POST", f"{url}?held={held}", timeout=timeout, headers=self._secret
+                ).status
+                == 200
+            )
         return False
 
     def _lead(self) -> None:
         with self._lock:
             active = self._arbiter.memory.active
-            shares = self._arbiter.shares({name: member.weight for name, member in self.plan.members.items()})
+            shares = self._arbiter.shares(
+                {name: member.weight for name, member in self.plan.members.items()}
+            )
         self._steer(active, shares)
 
     def _steer(self, writer: str, shares: dict[str, int]) -> None:
@@ -192,11 +228,15 @@ class Gatekeeper:
 
     def _answer(self, request: Request) -> Response:
         authorization = self._secret.get("Authorization", "")
-        if authorization and not hmac.compare_digest(request.headers.get("Authorization") or "", authorization):
+        if authorization and not hmac.compare_digest(
+            request.headers.get("Authorization") or "", authorization
+        ):
             return Response(401, "the token is missing or wrong")
+
         member = request.query.get("to") or request.query.get("member") or ""
         if member and member not in self.plan.members:
             return Response(404, f"there is no member {member}")
+
         try:
             match request.method, request.path:
                 case "GET", "/status":
@@ -205,13 +245,17 @@ class Gatekeeper:
                     return self._lease(json.loads(request.body))
                 case "POST", "/switch" if member:
                     with self._moving:
-                        self._hand_over(member, ordered=True, force=request.query.get("force") == "yes")
+                        self._hand_over(
+                            member, ordered=True, force=request.query.get("force") == "yes"
+                        )
                 case "POST", "/drain" if member:
                     self._drain(member)
                 case "POST", "/failback":
                     self._failback()
                 case _:
-                    supported = "GET /status, POST /switch?to=, /drain?member=, /failback and /lease"
+                    supported = (
+                        "GET /status, POST /switch?to=, /drain?member=, /failback and /lease"
+                    )
                     return Response(404, f"{supported} are supported")
         except SwitchRefused as error:
             return Response(409, str(error))
@@ -220,22 +264,29 @@ class Gatekeeper:
         return Response(body=self._status())
 
     def _lease(self, request: dict[str, object]) -> Response:
-        member, term, level = str(request["member"]), int(str(request["term"])), request["level"]
+        member = str(request["member"])
+        term = int(str(request["term"]))
+        level = request["level"]
         nonce = str(request.get("word"))
         with self._lock:
             arbiter = self._arbiter
-            granted = arbiter.grant(member, term, level if isinstance(level, list) else [], clock.now(), nonce)
+            granted = arbiter.grant(
+                member, term, level if isinstance(level, list) else [], clock.now(), nonce
+            )
             lease = {"seconds": self.rules.lease, "term": arbiter.memory.term, "word": arbiter.word}
             return Response(200 if granted else 409, lease)
 
     def _drain(self, member: str) -> None:
         with self._moving:
             with self._lock:
-                successor, active = self._arbiter.next_leader(without=member), self._arbiter.memory.active
+                successor = self._arbiter.next_leader(without=member)
+                active = self._arbiter.memory.active
+
             if member == active:
                 if not successor:
                     raise SwitchRefused(f"no member can take over from {member}")
                 self._hand_over(successor, ordered=True)
+
             with self._lock:
                 self._arbiter.drain(member)
             self._lead()
@@ -243,14 +294,17 @@ class Gatekeeper:
     def _failback(self) -> None:
         first = self.plan.names[0]
         with self._lock:
-            if reason := self._arbiter.too_soon(first, clock.now()):
+            reason = self._arbiter.too_soon(first, clock.now())
+            if reason:
                 raise SwitchRefused(reason)
+
         with self._moving:
             self._hand_over(first, ordered=True)
 
     def _status(self) -> dict[str, object]:
         with self._lock:
-            now, arbiter = clock.now(), self._arbiter
+            now = clock.now()
+            arbiter = self._arbiter
             memory = arbiter.memory
             return {
                 "active": memory.active,
@@ -259,5 +313,7 @@ class Gatekeeper:
                 "said": self._last_reason or arbiter.unfit(),
                 "term": memory.term,
                 "failovers": memory.failovers,
-                "members": {name: health.problem or "well" for name, health in arbiter.health.items()},
+                "members": {
+                    name: health.problem or "well" for name, health in arbiter.health.items()
+                },
             }

@@ -18,7 +18,9 @@ if TYPE_CHECKING:
 
 def credentials(gate: Gate, folder: Path) -> dict[str, str]:
     """Returns the gate's authorization header."""
-    return {"Authorization": f"Bearer {(folder / gate.token).read_text().strip()}"} if gate.token else {}
+    if not gate.token:
+        return {}
+    return {"Authorization": f"Bearer {(folder / gate.token).read_text().strip()}"}
 
 
 def _create(gate: Gate, plan: Plan, folder: Path, _clusters: Mapping[str, Cluster]) -> Ordered:
@@ -40,6 +42,7 @@ def _validate(gate: Gate, plan: Plan, folder: Path) -> Iterator[Problem]:
         for key in ("address", "health"):
             if getattr(member, key) is None:
                 yield ("members", name), f"the gate needs its `{key}`"
+
     if gate.token and (problem := secret_file_problem(folder / gate.token)):
         yield ("mechanism", "gate", "token"), f"{folder / gate.token} {problem}"
 

@@ -11,7 +11,8 @@ from pytest_k8sha.core import files, processes
 from pytest_k8sha.core.errors import ProgramUnavailable, StartFailed
 from pytest_k8sha.extension import EnvironmentFailure, eventually
 
-WRITERS, READERS = "writers", "readers"
+WRITERS = "writers"
+READERS = "readers"
 _TIMEOUT = 5.0
 _START_TIMEOUT = 60.0
 """Seconds for HAProxy to respond on a busy machine. An exit is detected immediately."""
@@ -29,23 +30,34 @@ def program() -> str:
     """Returns the path of HAProxy. Raises `ProgramUnavailable`."""
     path = shutil.which("haproxy") or shutil.which("haproxy", path="/usr/sbin:/usr/local/sbin")
     if not path:
-        raise ProgramUnavailable("there is no haproxy on PATH", remedy="apt-get install haproxy, or name a `socket`")
+        raise ProgramUnavailable(
+            "there is no haproxy on PATH", remedy="apt-get install haproxy, or name a `socket`"
+        )
     return path
 
 
 def configuration(listen: str, path: str, addresses: Mapping[str, str], timeout: float) -> str:
     """Returns HAProxy's configuration. Every member is disabled until it is activated."""
     milliseconds = max(1, round(1000 * timeout))
-    text = CONFIGURATION.format(listen=listen, socket=path, timeout=milliseconds, writers=WRITERS, readers=READERS)
+    text = CONFIGURATION.format(
+        listen=listen, socket=path, timeout=milliseconds, writers=WRITERS, readers=READERS
+    )
     for backend in (WRITERS, READERS):
         text += f"backend {backend}\n"
-        text += "".join(f"    server {name} {address} weight 100 disabled\n" for name, address in addresses.items())
+        text += "".join(
+            f"    server {name} {address} weight 100 disabled\n"
+            for name, address in addresses.items()
+        )
     return text
 
 
-def start(listen: str, folder: Path, addresses: Mapping[str, str], timeout: float) -> tuple[processes.Program, Runtime]:
+def start(
+    listen: str, folder: Path, addresses: Mapping[str, str], timeout: float
+) -> tuple[processes.Program, Runtime]:
     """Starts an HAProxy that exits with this thread. Raises `ProgramUnavailable`, and `StartFailed` with its log."""
-    path, file, log = folder / "haproxy.sock", folder / "haproxy.cfg", folder / "haproxy.log"
+    path = folder / "haproxy.sock"
+    file = folder / "haproxy.cfg"
+    log = folder / "haproxy.log"
     path.unlink(missing_ok=True)
     # Relative to its folder, because the full path may be too long for a socket.
     file.write_text(configuration(listen, path.name, addresses, timeout))
@@ -78,6 +90,7 @@ class Runtime:
                 pieces = list(iter(lambda: link.recv(65536), b""))
         except OSError as error:
             raise HaproxySilent(f"HAProxy does not answer at {self._path}: {error}") from error
+
         return b"".join(pieces).decode("utf-8", "replace").strip()
 
     def lead(self, writer: str, shares: Mapping[str, int]) -> None:
@@ -88,10 +101,14 @@ class Runtime:
         """
         commands = []
         for name, share in shares.items():
-            commands += _state(f"{WRITERS}/{name}", on=name == writer) + _state(f"{READERS}/{name}", on=share > 0)
+            commands += _state(f"{WRITERS}/{name}", on=name == writer) + _state(
+                f"{READERS}/{name}", on=share > 0
+            )
             if share:
                 commands.append(f"set server {READERS}/{name} weight {share}")
-        if output := self.say(*commands):
+
+        output = self.say(*commands)
+        if output:
             remedy = f"it needs the backends {WRITERS} and {READERS}, with a server for each member"
             raise EnvironmentFailure(f"HAProxy rejected a command: {output[:500]}", remedy=remedy)
 

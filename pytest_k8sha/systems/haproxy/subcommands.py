@@ -16,7 +16,9 @@ from pytest_k8sha.core.signals import Interruption
 
 @click.command("gate")
 @PLAN
-@click.option("--config", is_flag=True, help="Only print the HAProxy configuration, for your own instance.")
+@click.option(
+    "--config", is_flag=True, help="Only print the HAProxy configuration, for your own instance."
+)
 @click.option(
     "--state",
     type=click.Path(path_type=Path, file_okay=False),
@@ -36,15 +38,23 @@ def gate(plan: Path, *, config: bool, state: Path | None) -> None:
     with console.working("checking the members") as progress:
         gatekeeper = Gatekeeper(failover_plan, plan.absolute().parent, folder.absolute(), progress)
         if config:
-            addresses = {name: str(failover_plan.members[name].address) for name in failover_plan.names}
+            addresses = {
+                name: str(failover_plan.members[name].address) for name in failover_plan.names
+            }
             path = str(gatekeeper.rules.socket or "/run/haproxy/admin.sock")
-            console.say(haproxy.configuration(gatekeeper.rules.listen, path, addresses, gatekeeper.rules.timeout))
+            console.say(
+                haproxy.configuration(
+                    gatekeeper.rules.listen, path, addresses, gatekeeper.rules.timeout
+                )
+            )
             return
+
         try:
             folder.mkdir(mode=0o700, parents=True, exist_ok=True)
         except OSError as error:
             problem = f"the folder {folder} cannot be created ({error.strerror})"
             raise EnvironmentFailure(problem, remedy="choose another one with --state") from error
+
         stopped = threading.Event()
         with Interruption(stopped=stopped):
             gatekeeper.run(stopped)
@@ -72,25 +82,46 @@ def example(*, out: Path) -> None:
     from pytest_k8sha.extension import Cluster, UsageError
     from pytest_k8sha.systems.haproxy.example.environment import ExampleEnvironment
 
-    settings, registry = Settings.from_environment(), Registry()
+    settings = Settings.from_environment()
+    registry = Registry()
     kept = ClusterProvisioner(settings, registry, lambda _: None).kept()
     if len(kept) != 2:
         remedy = "k8sha up --cluster east=local --cluster west=local"
-        raise UsageError("the example needs exactly two kept clusters", value=", ".join(kept) or "none", remedy=remedy)
-    stopped, folder = threading.Event(), RunFolder.create(settings)
+        raise UsageError(
+            "the example needs exactly two kept clusters",
+            value=", ".join(kept) or "none",
+            remedy=remedy,
+        )
+
+    stopped = threading.Event()
+    folder = RunFolder.create(settings)
     try:
         clusters = {
             name: Cluster(
-                state, registry.get(state.provider), run=folder.run, private=folder.private, journal=folder.journal
+                state,
+                registry.get(state.provider),
+                run=folder.run,
+                private=folder.private,
+                journal=folder.journal,
             )
             for name, state in kept.items()
         }
-        with Interruption(stopped=stopped), ExitStack() as stack, console.working("starting the example") as progress:
+        with (
+            Interruption(stopped=stopped),
+            ExitStack() as stack,
+            console.working("starting the example") as progress,
+        ):
             environment = stack.enter_context(ExampleEnvironment(clusters, out.absolute()))
             progress("running; press Ctrl-C to stop")
-            cluster_options = commands.options(cluster=[f"{name}={state.provider}" for name, state in kept.items()])
+            cluster_options = commands.options(
+                cluster=[f"{name}={state.provider}" for name, state in kept.items()]
+            )
             console.say(
-                commands.command("k8sha run failover {} -- --k8sha-failover {}", cluster_options, environment.plan)
+                commands.command(
+                    "k8sha run failover {} -- --k8sha-failover {}",
+                    cluster_options,
+                    environment.plan,
+                )
             )
             stopped.wait()
     finally:

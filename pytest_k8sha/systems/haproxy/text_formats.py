@@ -28,7 +28,9 @@ BACKENDS = Rule(
 )
 
 API_PORT = ":6443"
-COMMON_PASSWORDS = frozenset({"password", "admin", "haproxy", "changeme", "secret", "123456", "admin123", "pass"})
+COMMON_PASSWORDS = frozenset(
+    {"password", "admin", "haproxy", "changeme", "secret", "123456", "admin123", "pass"}
+)
 CHECK_TYPES = ("httpchk", "tcp-check", "ssl-hello-chk", "external-check")
 CLIENT_PING = 30.0
 """Seconds after which client-go sends a ping on an idle connection."""
@@ -54,7 +56,9 @@ _FORMAT = TextFormat(
 @lint_rule(SYNTAX, BACKENDS, PASSWORD, files=_FORMAT)
 def _mistakes(files: Sequence[TextFile]) -> Iterator[Finding]:
     parsed = {file: config.parse(file.text) for file in files}
-    all_backends = {s.name for sections in parsed.values() for s in sections if s.kind in {"backend", "listen"}}
+    all_backends = {
+        s.name for sections in parsed.values() for s in sections if s.kind in {"backend", "listen"}
+    }
     for file, sections in parsed.items():
         # A file without these sections is a fragment, whose defaults and backends may be in another file.
         is_complete = any(section.kind in {"global", "defaults"} for section in sections)
@@ -63,11 +67,14 @@ def _mistakes(files: Sequence[TextFile]) -> Iterator[Finding]:
         yield from _statistics(file, sections)
         if not is_complete:
             continue
+
         frontends: dict[str, list[Section]] = {}
         for section in sections:
             yield from _references(file, section, backends, all_backends)
-            if line := section.last("default_backend"):
+            line = section.last("default_backend")
+            if line:
                 frontends.setdefault(line.argument(1), []).append(section)
+
         for name, backend in backends.items():
             if any(server.argument(2).endswith(API_PORT) for server in backend.declared("server")):
                 yield from _api_health(file, backend)
@@ -77,38 +84,62 @@ def _mistakes(files: Sequence[TextFile]) -> Iterator[Finding]:
 def _syntax(file: TextFile, sections: Sequence[Section]) -> Iterator[Finding]:
     for line in sections[0].lines[:1] if sections[1:] else ():
         message = "HAProxy does not start, because this line is before the first section"
-        yield SYNTAX.failed("outside-section", file.at_line(line.number), message, "move it into a section")
+        yield SYNTAX.failed(
+            "outside-section", file.at_line(line.number), message, "move it into a section"
+        )
+
     has_conditions = ".if" in file.text
     for section in sections[1:]:
         if section.header.argument(0).endswith(":"):
             message = f"HAProxy does not start: `{section.kind}:` is YAML, and not the keyword of a section"
             remedy = "remove the colon from each section header, and keep the configuration in its own file"
             yield SYNTAX.failed("yaml-syntax", file.at_line(section.header.number), message, remedy)
+
         names = set()
-        for server in section.declared("server") if section.kind != "peers" and not has_conditions else ():
-            if (name := server.argument(1)) in names and "id" not in server.arguments:
+        for server in (
+            section.declared("server") if section.kind != "peers" and not has_conditions else ()
+        ):
+            name = server.argument(1)
+            if name in names and "id" not in server.arguments:
                 message = f"HAProxy does not start, because {section} has two servers called {name}"
-                yield SYNTAX.failed("duplicate-server", file.at_line(server.number), message, "rename one of them")
+                yield SYNTAX.failed(
+                    "duplicate-server", file.at_line(server.number), message, "rename one of them"
+                )
             names.add(name)
+
     if sections[1:] and not file.text.endswith("\n"):
         message = "HAProxy 2.3 and later do not start, because the last line has no line break"
         remedy = "end the file with a line break; in YAML, write | instead of |-"
-        yield SYNTAX.failed("no-final-line-break", file.at_line(file.text.count("\n")), message, remedy)
+        yield SYNTAX.failed(
+            "no-final-line-break", file.at_line(file.text.count("\n")), message, remedy
+        )
 
 
 def _references(
     file: TextFile, section: Section, backends: dict[str, Section], all_backends: set[str]
 ) -> Iterator[Finding]:
     for line in section.lines if section.kind in {"frontend", "listen"} else ():
-        name, mistake = line.argument(1), partial(SYNTAX.failed, at=file.at_line(line.number))
-        if line.argument(0) not in {"default_backend", "use_backend"} or re.search(r"[%$\"']", name):
+        name = line.argument(1)
+        mistake = partial(SYNTAX.failed, at=file.at_line(line.number))
+        if line.argument(0) not in {"default_backend", "use_backend"} or re.search(
+            r"[%$\"']", name
+        ):
             continue
+
         if name not in all_backends:
             has_colon = f"{name}:" in backends
-            reason = f"the colon is part of the name `{name}:`" if has_colon else "there is no such backend"
-            listed = ", ".join(islice(backends, LISTED_BACKENDS)) + (", …" if len(backends) > LISTED_BACKENDS else "")
+            reason = (
+                f"the colon is part of the name `{name}:`"
+                if has_colon
+                else "there is no such backend"
+            )
+            listed = ", ".join(islice(backends, LISTED_BACKENDS)) + (
+                ", …" if len(backends) > LISTED_BACKENDS else ""
+            )
             message = f"{section} uses the backend {name}, but {reason}; HAProxy does not start"
-            remedy = "remove the colon" if has_colon else f"define it, or use one of: {listed or 'none'}"
+            remedy = (
+                "remove the colon" if has_colon else f"define it, or use one of: {listed or 'none'}"
+            )
             yield mistake("unknown-backend", message=message, remedy=remedy)
         elif name in backends and (section.mode, backends[name].mode) == ("http", "tcp"):
             message = f"HAProxy does not start, because {section} has mode http, and its backend {name} mode tcp"
@@ -116,41 +147,67 @@ def _references(
 
 
 def _api_health(file: TextFile, backend: Section) -> Iterator[Finding]:
-    servers, mistake = backend.declared("server"), partial(BACKENDS.failed, at=file.at_line(backend.header.number))
+    servers = backend.declared("server")
+    mistake = partial(BACKENDS.failed, at=file.at_line(backend.header.number))
     has = backend.has_option
-    uses_http = backend.setting(_check_type, _check_type) == "httpchk"  # the last of these options replaces the others
+    # The last of these options replaces the others.
+    uses_http = backend.setting(_check_type, _check_type) == "httpchk"
     checked = [server for server in servers if has(server, "check")]
     if len(servers) == 1 and not backend.last("server-template"):
-        yield mistake("one-server", message=f"{backend} has only one API server", remedy="list every API server")
+        yield mistake(
+            "one-server",
+            message=f"{backend} has only one API server",
+            remedy="list every API server",
+        )
     elif unchecked := [s.argument(1) for s in servers if not (has(s, "check") or has(s, "track"))]:
         message = f"{backend} does not check {', '.join(unchecked)}, and keeps sending connections to a dead API server"
         yield mistake("no-health-check", message=message, remedy=_HEALTH_CHECK, severity="error")
-    elif checked and not (uses_http or backend.last("tcp-check", "send") or backend.last("external-check")):
+    elif checked and not (
+        uses_http or backend.last("tcp-check", "send") or backend.last("external-check")
+    ):
         message = f"{backend} checks only the port, which stays open while an API server starts, stops or has lost etcd"
         yield mistake("port-check-only", message=message, remedy=_HEALTH_CHECK)
+
     without_tls = any(not any(has(server, option) for option in _TLS_OPTIONS) for server in checked)
     if uses_http and without_tls and not backend.setting(_connects_with_tls, _connects_with_tls):
         message = f"{backend} sends its HTTP health check without TLS, so it marks healthy API servers as down"
         remedy = "add `check-ssl verify none` to each server"
         yield mistake("plaintext-health-check", message=message, remedy=remedy, severity="error")
+
     if backend.mode == "http" and not all(has(server, "ssl") for server in servers):
-        message = f"{backend} has mode http, and sends plaintext to API servers, which accept only TLS"
+        message = (
+            f"{backend} has mode http, and sends plaintext to API servers, which accept only TLS"
+        )
         remedy = "use mode tcp in the backend and its frontend, which also passes client certificates through"
         yield mistake("http-mode", message=message, remedy=remedy, severity="error")
 
 
 def _check_type(line: Line) -> str | None:
-    return line.argument(1) if line.argument(0) == "option" and line.argument(1) in CHECK_TYPES else None
+    if line.argument(0) == "option" and line.argument(1) in CHECK_TYPES:
+        return line.argument(1)
+    return None
 
 
 def _connects_with_tls(line: Line) -> bool | None:
-    return (line.arguments[:2] == ("http-check", "connect") and not _TLS_OPTIONS.isdisjoint(line.arguments)) or None
+    return (
+        line.arguments[:2] == ("http-check", "connect")
+        and not _TLS_OPTIONS.isdisjoint(line.arguments)
+    ) or None
 
 
-def _api_timeouts(file: TextFile, backend: Section, frontends: Sequence[Section]) -> Iterator[Finding]:
+def _api_timeouts(
+    file: TextFile, backend: Section, frontends: Sequence[Section]
+) -> Iterator[Finding]:
     frontends = [*frontends, backend] if backend.kind == "listen" else frontends
-    lines = [backend.last("timeout", "server"), *(frontend.last("timeout", "client") for frontend in frontends)]
-    timeouts = [(value, line.number) for line in lines if line and (value := config.seconds(line.argument(2)))]
+    lines = [
+        backend.last("timeout", "server"),
+        *(frontend.last("timeout", "client") for frontend in frontends),
+    ]
+    timeouts = [
+        (value, line.number)
+        for line in lines
+        if line and (value := config.seconds(line.argument(2)))
+    ]
     if timeouts and min(timeouts)[0] < LONG_IDLE and not backend.last("timeout", "tunnel"):
         value, number = min(timeouts)
         clients = "all clients" if value <= CLIENT_PING else "clients that send no pings"
@@ -166,6 +223,7 @@ def _statistics(file: TextFile, sections: Sequence[Section]) -> Iterator[Finding
     for section in sections:
         if all(line.argument(1).startswith(_LOCAL_ADDRESSES) for line in section.declared("bind")):
             continue
+
         source: Section | None = section
         while source and id(source) not in visited:
             visited.add(id(source))
@@ -174,7 +232,9 @@ def _statistics(file: TextFile, sections: Sequence[Section]) -> Iterator[Finding
                 if "$" not in password and password.lower() in {*COMMON_PASSWORDS, user.lower()}:
                     message = f"the statistics page of {section} is open to the network with a commonly used password"
                     remedy = "use a random password, and bind the page to a management address"
-                    yield PASSWORD.failed("common-password", file.at_line(line.number), message, remedy)
+                    yield PASSWORD.failed(
+                        "common-password", file.at_line(line.number), message, remedy
+                    )
             source = source.defaults
 
 

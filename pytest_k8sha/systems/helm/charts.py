@@ -52,9 +52,15 @@ def render(
     release = release or _release_name(path)
 
     def template(available: set[str]) -> list[Manifest]:
-        flags = commands.options(kube_version=version, namespace=namespace, api_versions=sorted(available))
-        command = commands.argv("helm template {} {} --include-crds --skip-tests --values - {}", release, path, flags)
-        answer = programs.run([command], need=f"the Helm chart {path}", stdin=json.dumps(values).encode())
+        flags = commands.options(
+            kube_version=version, namespace=namespace, api_versions=sorted(available)
+        )
+        command = commands.argv(
+            "helm template {} {} --include-crds --skip-tests --values - {}", release, path, flags
+        )
+        answer = programs.run(
+            [command], need=f"the Helm chart {path}", stdin=json.dumps(values).encode()
+        )
         objects = manifests.load_text(answer.stdout, f"{path} (helm template)", duplicate_keys=True)
         return [manifest for manifest in objects if _is_installed(manifest)]
 
@@ -62,22 +68,30 @@ def render(
     chart_apis = _defined_apis(first) - apis
     if not chart_apis:
         return first
+
     # Helm installs a chart's CRDs before it renders the templates. A template may create a CRD only if it is missing.
     second = template(apis | chart_apis)
     rendered = {manifest["metadata"]["name"] for manifest in second if manifest["kind"] == _CRD}
-    return [crd for crd in first if crd["kind"] == _CRD and crd["metadata"]["name"] not in rendered] + second
+    return [
+        crd for crd in first if crd["kind"] == _CRD and crd["metadata"]["name"] not in rendered
+    ] + second
 
 
 def _capabilities(client: Requests) -> tuple[str, set[str]]:
-    client.discovery.forget()  # an operator or kubectl may have installed CRDs since the last discovery
+    # An operator or kubectl may have installed CRDs since the last discovery.
+    client.discovery.forget()
     kinds = client.discovery.kinds
-    apis = {kind.api_version for kind in kinds} | {f"{kind.api_version}/{kind.kind}" for kind in kinds if kind.kind}
+    apis = {kind.api_version for kind in kinds} | {
+        f"{kind.api_version}/{kind.kind}" for kind in kinds if kind.kind
+    }
     return client.get("/version")["gitVersion"], apis
 
 
 def _defined_apis(objects: Iterable[Manifest]) -> set[str]:
     apis = set()
-    for spec in (manifest.get("spec") or {} for manifest in objects if manifest.get("kind") == _CRD):
+    for spec in (
+        manifest.get("spec") or {} for manifest in objects if manifest.get("kind") == _CRD
+    ):
         for version in spec.get("versions") or []:
             if version.get("served"):
                 group_version = f"{spec.get('group')}/{version.get('name')}"
@@ -89,7 +103,9 @@ def _release_name(path: Path) -> str:
     """The name of the chart's folder if that is a DNS label, because tests name objects by it; else the chart's."""
     name = path.resolve().name.lower()
     if not re.fullmatch(r"[a-z0-9][a-z0-9-]*", name):
-        shown = programs.run([commands.argv("helm show chart {}", path)], need=f"the Helm chart {path}")
+        shown = programs.run(
+            [commands.argv("helm show chart {}", path)], need=f"the Helm chart {path}"
+        )
         name = re.sub(r"[^a-z0-9]+", "-", str(yaml_io.load(shown.stdout)["name"]).lower())
     return name[:_LONGEST_RELEASE].strip("-")
 
@@ -101,8 +117,12 @@ def _is_installed(manifest: Manifest) -> bool:
 
 def _release(obj: Mapping[str, Any]) -> str:
     """The label ``app.kubernetes.io/managed-by`` is not enough: the output of ``helm template`` has it too."""
-    name, namespace = (annotations_of(obj).get(f"meta.helm.sh/release-{key}") for key in ("name", "namespace"))
-    return f"Helm release {namespace}/{name}" if name and namespace else ""
+    name, namespace = (
+        annotations_of(obj).get(f"meta.helm.sh/release-{key}") for key in ("name", "namespace")
+    )
+    if name and namespace:
+        return f"Helm release {namespace}/{name}"
+    return ""
 
 
 DEPLOYMENT_TOOLS = [
@@ -111,6 +131,8 @@ DEPLOYMENT_TOOLS = [
         keeps=lambda obj: annotations_of(obj).get("helm.sh/resource-policy") == "keep",
         is_hook=lambda obj: "helm.sh/hook" in annotations_of(obj),
         package_format=PackageFormat(is_chart, render),
-        patch_field=lambda _: "the kustomization.yaml of a post-renderer, if the chart has no values for these fields",
+        patch_field=lambda _: (
+            "the kustomization.yaml of a post-renderer, if the chart has no values for these fields"
+        ),
     )
 ]

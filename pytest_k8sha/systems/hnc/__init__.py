@@ -7,7 +7,12 @@ API_VERSION = f"{GROUP}/v1alpha2"
 INHERITED_FROM = f"{GROUP}/inherited-from"
 """The label of a propagated object that names the namespace of its source."""
 
-_RESOURCES = ["hierarchicalresourcequotas", "hierarchyconfigurations", "hncconfigurations", "subnamespaceanchors"]
+_RESOURCES = [
+    "hierarchicalresourcequotas",
+    "hierarchyconfigurations",
+    "hncconfigurations",
+    "subnamespaceanchors",
+]
 
 SYSTEM = System(
     "Hierarchical Namespace Controller",

@@ -45,17 +45,29 @@ def modes(configuration: Object) -> dict[str, str]:
     remedy="First check that the parents' policies suit their subnamespaces, then add the resource to spec.resources "
     "with mode: Propagate.",
     controls=controls.NAMESPACE_INTEGRITY,
-    causes=[Cause("hnc-policies-not-inherited", "exposed", "{object} {leaves|leave} subnamespaces without policies")],
+    causes=[
+        Cause(
+            "hnc-policies-not-inherited",
+            "exposed",
+            "{object} {leaves|leave} subnamespaces without policies",
+        )
+    ],
 )
 def check_propagation(configuration: Object) -> Iterator[Problem]:
     configured = modes(configuration)
     for resource in ("networkpolicies", "limitranges"):
         if configured.get(resource) not in {"Propagate", "AllowPropagate"}:
-            yield Problem(f"subnamespaces do not inherit {resource}", f"not-propagated:{resource}", "spec.resources")
+            yield Problem(
+                f"subnamespaces do not inherit {resource}",
+                f"not-propagated:{resource}",
+                "spec.resources",
+            )
+
     if configured.get("resourcequotas") == "Propagate":
         message = "each subnamespace gets a copy of its parent's ResourceQuota, so every new one adds to the total"
         remedy = f"limit the total with a {QUOTA} in the parent"
         yield Problem(message, "quota-copied", "spec.resources", remedy=remedy)
+
     for entry in _conditions(configuration):
         if entry["type"] != "NamespaceCondition":  # TEN-HNC-002 names the namespace
             yield _condition_problem(entry)
@@ -63,12 +75,18 @@ def check_propagation(configuration: Object) -> Iterator[Problem]:
 
 def _conditions(obj: Object) -> list[Object]:
     """All conditions of HNC are errors."""
-    return [entry for entry in value_at(obj, "status.conditions") or [] if entry.get("status") == "True"]
+    return [
+        entry for entry in value_at(obj, "status.conditions") or [] if entry.get("status") == "True"
+    ]
 
 
 def _condition_problem(entry: Object) -> Problem:
-    message = f"HNC reports {entry['type']} ({entry.get('reason')}): {redact_text(entry.get('message'))}"
-    return Problem(message, f"{entry['type']}:{entry.get('reason')}", remedy="resolve what the condition names")
+    message = (
+        f"HNC reports {entry['type']} ({entry.get('reason')}): {redact_text(entry.get('message'))}"
+    )
+    return Problem(
+        message, f"{entry['type']}:{entry.get('reason')}", remedy="resolve what the condition names"
+    )
 
 
 @check(
@@ -84,24 +102,37 @@ def _condition_problem(entry: Object) -> Problem:
     causes=[Cause("hnc-not-applied", "broken", "HNC has not applied {object}")],
 )
 def check_hierarchies(judge: Judge, cluster: Cluster) -> None:
-    labels = {name_of(namespace): labels_of(namespace) for namespace in cluster.snapshot.current("v1", "Namespace")}
+    labels = {
+        name_of(namespace): labels_of(namespace)
+        for namespace in cluster.snapshot.current("v1", "Namespace")
+    }
     served = {kind.kind for kind in cluster.kinds if kind.group == GROUP}
     rules = [
-        ResourceRule(API_VERSION, "HierarchyConfiguration", lambda obj: hierarchy_problems(obj, labels)),
+        ResourceRule(
+            API_VERSION, "HierarchyConfiguration", lambda obj: hierarchy_problems(obj, labels)
+        ),
         ResourceRule(API_VERSION, "SubnamespaceAnchor", anchor_problems),
         ResourceRule(API_VERSION, QUOTA, quota_problems),
     ]
-    listed = ((r, obj) for r in rules if r.kind in served for obj in cluster.resource(API_VERSION, r.kind).list())
+    listed = (
+        (r, obj)
+        for r in rules
+        if r.kind in served
+        for obj in cluster.resource(API_VERSION, r.kind).list()
+    )
     objects = [(rule, obj) for rule, obj in listed if not is_being_deleted(obj)]
     require(objects, "HierarchyConfiguration")
     for rule, obj in objects:
         judge.add(rule.evaluate(obj))
 
 
-def hierarchy_problems(hierarchy: Object, labels: Mapping[str, Mapping[str, str]]) -> Iterator[Problem]:
+def hierarchy_problems(
+    hierarchy: Object, labels: Mapping[str, Mapping[str, str]]
+) -> Iterator[Problem]:
     """A healthy hierarchy may have no status. HNC has applied it if the namespace has the label of its parent."""
     yield from map(_condition_problem, conditions := _conditions(hierarchy))
-    parent, namespace_labels = value_at(hierarchy, "spec.parent"), labels.get(hierarchy["metadata"]["namespace"], {})
+    parent = value_at(hierarchy, "spec.parent")
+    namespace_labels = labels.get(hierarchy["metadata"]["namespace"], {})
     if parent and not conditions and namespace_labels.get(f"{parent}{DEPTH_SUFFIX}") != "1":
         yield Problem(f"HNC has not made the namespace a child of {parent}", "parent-not-applied")
 
@@ -110,14 +141,22 @@ def anchor_problems(anchor: Object) -> Iterator[Problem]:
     state = value_at(anchor, "status.status") or "Missing"
     if state == "Conflict":
         message = "a namespace of this name exists outside the hierarchy, and inherits nothing"
-        yield Problem(message, "anchor:Conflict", remedy="delete the anchor, and create one with an unused name")
+        yield Problem(
+            message,
+            "anchor:Conflict",
+            remedy="delete the anchor, and create one with an unused name",
+        )
     elif state != "Ok":
         yield Problem(f"its namespace is not created: the state is {state}", f"anchor:{state}")
 
 
 def quota_problems(quota: Object) -> Iterator[Problem]:
-    enforced, hard = value_at(quota, "status.hard") or {}, value_at(quota, "spec.hard") or {}
-    if missing := [name for name in hard if name not in enforced or parse(enforced[name]) != parse(hard[name])]:
+    enforced = value_at(quota, "status.hard") or {}
+    hard = value_at(quota, "spec.hard") or {}
+    missing = [
+        name for name in hard if name not in enforced or parse(enforced[name]) != parse(hard[name])
+    ]
+    if missing:
         message = f"HNC does not enforce its limit of {', '.join(missing)}"
         remedy = "first check that the usage is within the limits, then run HNC with --enable-hrq and its webhooks"
         yield Problem(message, "quota-not-enforced", remedy=remedy)

@@ -11,7 +11,9 @@ from pytest_k8sha.systems.hnc import INHERITED_FROM
 
 def _source(obj: Mapping[str, Any]) -> str:
     namespace = labels_of(obj).get(INHERITED_FROM)
-    return f"HNC's source of this object in namespace {namespace}" if namespace else ""
+    if not namespace:
+        return ""
+    return f"HNC's source of this object in namespace {namespace}"
 
 
 DEPLOYMENT_TOOLS = [DeploymentTool(_source, reconciles=True)]

@@ -13,7 +13,14 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube import changes
 from pytest_k8sha.core.safety.redact import MASK
-from pytest_k8sha.extension import Finding, Fix, IngressController, RequestError, annotations_of, redact_text
+from pytest_k8sha.extension import (
+    Finding,
+    Fix,
+    IngressController,
+    RequestError,
+    annotations_of,
+    redact_text,
+)
 from pytest_k8sha.rules.workloads.ingresses import CLASS, RULE, Controllers, controller_of
 from pytest_k8sha.rules.workloads.model import subject
 
@@ -39,7 +46,9 @@ class Nginx:
 
 
 def _read_settings(cluster: Cluster, controllers: Controllers) -> Controllers:
-    instances = {name: _read_instance(cluster, name) for name in controllers.names if name.endswith(NGINX)}
+    instances = {
+        name: _read_instance(cluster, name) for name in controllers.names if name.endswith(NGINX)
+    }
     return replace(controllers, nginx=instances)
 
 
@@ -50,7 +59,10 @@ def _infer_settings(ingresses: Sequence[Object], controllers: Controllers) -> Co
         annotations = annotations_of(ingress)
         name = str(ingress["spec"].get("ingressClassName") or annotations.get(CLASS) or "")
         if name and any(key.startswith(f"{Nginx.prefix}/") for key in annotations):
-            classes.setdefault(name, {"metadata": {"name": name}, "spec": {"controller": CLASS_BY_DEFAULT}})
+            classes.setdefault(
+                name, {"metadata": {"name": name}, "spec": {"controller": CLASS_BY_DEFAULT}}
+            )
+
     return replace(controllers, kinds=classes, nginx={CLASS_BY_DEFAULT: Nginx()})
 
 
@@ -66,7 +78,10 @@ def _read_instance(cluster: Cluster, controller: str) -> Nginx:
                 if flags.get("controller-class", default) == controller:
                     namespace = workload["metadata"]["namespace"]
                     config_map = flags.get("configmap", "").replace("$(POD_NAMESPACE)", namespace)
-                    return Nginx(flags.get("annotations-prefix", Nginx.prefix), _read_config_map(cluster, config_map))
+                    return Nginx(
+                        flags.get("annotations-prefix", Nginx.prefix),
+                        _read_config_map(cluster, config_map),
+                    )
     return Nginx()
 
 
@@ -85,16 +100,20 @@ def _check_retries(ingress: Object, controllers: Controllers) -> Finding | None:
     nginx: Nginx | None = controllers.nginx.get(controller_of(ingress, controllers.kinds))
     if nginx is None:
         return None
-    annotations, config = annotations_of(ingress), nginx.settings or {}
+
+    annotations = annotations_of(ingress)
+    config = nginx.settings or {}
     if annotations.get(f"{nginx.prefix}/canary") == "true":
         return Finding.not_applicable(ingress, "a canary uses the settings of its main Ingress")
 
     def setting(name: str, default: str) -> str:
         return str(annotations.get(f"{nginx.prefix}/{name}") or config.get(name) or default)
 
-    when, tries = setting("proxy-next-upstream", "error timeout"), setting("proxy-next-upstream-tries", "3")
+    when = setting("proxy-next-upstream", "error timeout")
+    tries = setting("proxy-next-upstream-tries", "3")
     code = ""
-    conditions, remedy = [name if _CONDITION.fullmatch(name) else MASK for name in when.split()], ""
+    conditions = [name if _CONDITION.fullmatch(name) else MASK for name in when.split()]
+    remedy = ""
     observation = f"proxy-next-upstream {' '.join(conditions)}, proxy-next-upstream-tries {redact_text(tries, 'value')}"
     if "off" in conditions or "error" not in conditions or tries == "1":
         observation += ": a request to an unreachable pod is not retried"
@@ -106,9 +125,11 @@ def _check_retries(ingress: Object, controllers: Controllers) -> Finding | None:
         remedy = "remove non_idempotent from proxy-next-upstream, and retry-non-idempotent from the ConfigMap"
     elif nginx.settings is None:
         observation += (
-            ", unless the controller's ConfigMap overrides this; that ConfigMap was not found or is not readable"
+            ", unless the controller's ConfigMap overrides this; "
+            "that ConfigMap was not found or is not readable"
         )
         return Finding.inconclusive(ingress, observation)
+
     return Finding.that(
         not remedy,
         ingress,
@@ -123,14 +144,26 @@ def _check_retries(ingress: Object, controllers: Controllers) -> Finding | None:
 
 def _fix(ingress: Object, nginx: Nginx, conditions: list[str], tries: str) -> Fix | None:
     """Annotates the Ingress. The controller's ConfigMap stays as it is, because it applies to all Ingresses."""
-    if nginx.settings is None or nginx.settings.get("retry-non-idempotent") == "true" or MASK in conditions:
+    if (
+        nginx.settings is None
+        or nginx.settings.get("retry-non-idempotent") == "true"
+        or MASK in conditions
+    ):
         return None
-    kept = ["timeout"] if "off" in conditions else [name for name in conditions if name != "non_idempotent"]
+
+    kept = (
+        ["timeout"]
+        if "off" in conditions
+        else [name for name in conditions if name != "non_idempotent"]
+    )
     annotations = {f"{nginx.prefix}/proxy-next-upstream": " ".join(dict.fromkeys(["error", *kept]))}
     if tries == "1":
         annotations[f"{nginx.prefix}/proxy-next-upstream-tries"] = "3"
+
     summary = f"Let {subject(ingress)} retry on another pod after an error, but never repeat a write that was sent."
-    return Fix(summary, (changes.patch(ingress, {"metadata": {"annotations": annotations}}, "merge"),))
+    return Fix(
+        summary, (changes.patch(ingress, {"metadata": {"annotations": annotations}}, "merge"),)
+    )
 
 
 INGRESS_CONTROLLERS = [

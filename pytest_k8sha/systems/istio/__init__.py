@@ -28,7 +28,9 @@ _READINESS_RULES = [
         "networking.istio.io",
         ["VirtualService", "DestinationRule", "Gateway", "ServiceEntry", "Sidecar", "EnvoyFilter"],
     ),
-    ReadinessRule("security.istio.io", ["AuthorizationPolicy", "PeerAuthentication", "RequestAuthentication"]),
+    ReadinessRule(
+        "security.istio.io", ["AuthorizationPolicy", "PeerAuthentication", "RequestAuthentication"]
+    ),
 ]
 
 SYSTEM = System(
@@ -36,13 +38,19 @@ SYSTEM = System(
     __name__,
     reads=[
         ReadRule("security.istio.io", _POLICIES, ["tenancy"]),
-        ReadRule("admissionregistration.k8s.io", ["mutatingwebhookconfigurations"], ["tenancy", "failover"]),
+        ReadRule(
+            "admissionregistration.k8s.io",
+            ["mutatingwebhookconfigurations"],
+            ["tenancy", "failover"],
+        ),
         ReadRule("networking.istio.io", _ROUTING, ["availability"]),
         ReadRule("networking.istio.io", ["destinationrules", "gateways"], ["failover"]),
     ],
     namespaces=["istio-system"],
     provides=[
-        AddOn(namespaces=["istio-*"], readiness_rules=_READINESS_RULES, sidecar_injectors=[_INJECTOR]),
+        AddOn(
+            namespaces=["istio-*"], readiness_rules=_READINESS_RULES, sidecar_injectors=[_INJECTOR]
+        ),
         Lazy("Check", ".checks:CHECKS"),
         LintSupport(
             passive_resources=[PassiveResources(api_groups=("istio.io",))],

@@ -4,7 +4,15 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any
 
-from pytest_k8sha.extension import ApiError, Cause, ObjectRef, check, is_being_deleted, labels_of, value_at
+from pytest_k8sha.extension import (
+    ApiError,
+    Cause,
+    ObjectRef,
+    check,
+    is_being_deleted,
+    labels_of,
+    value_at,
+)
 from pytest_k8sha.rules.workloads.objects import subject
 from pytest_k8sha.rules.workloads.results import require
 from pytest_k8sha.suites.availability.control_sets import REDUNDANCY
@@ -28,7 +36,9 @@ if TYPE_CHECKING:
     remedy="Correct the route as the finding describes.",
     controls=REDUNDANCY,
     requires=[f"kind:virtualservices.{NETWORKING}"],
-    causes=[Cause("istio-route-broken", "broken", "{object} {does|do} not route requests as written")],
+    causes=[
+        Cause("istio-route-broken", "broken", "{object} {does|do} not route requests as written")
+    ],
     reads=["mutatingwebhookconfigurations.admissionregistration.k8s.io", "secrets"],
 )
 def check_routes(cluster: Cluster, judge: Judge, request: Any) -> None:
@@ -39,6 +49,7 @@ def check_routes(cluster: Cluster, judge: Judge, request: Any) -> None:
         if error.status != 403:
             raise
         scope.has_peers = True
+
     judge_kinds(scope, judge, request, ["VirtualService", "Gateway", "ServiceEntry"])
 
 
@@ -51,11 +62,21 @@ def check_routes(cluster: Cluster, judge: Judge, request: Any) -> None:
     remedy="Remove the fault, or move it to a route that matches a test header.",
     controls=REDUNDANCY,
     requires=[f"kind:virtualservices.{NETWORKING}"],
-    causes=[Cause("istio-fault-left-over", "broken", "{object} {injects|inject} faults into real requests")],
+    causes=[
+        Cause(
+            "istio-fault-left-over", "broken", "{object} {injects|inject} faults into real requests"
+        )
+    ],
     reads=["mutatingwebhookconfigurations.admissionregistration.k8s.io"],
 )
 def check_faults(cluster: Cluster, judge: Judge, request: Any) -> None:
-    judge_kinds(scope_of(cluster), judge, request, ["VirtualService"], lambda m: m.code.startswith("fault-injection"))
+    judge_kinds(
+        scope_of(cluster),
+        judge,
+        request,
+        ["VirtualService"],
+        lambda m: m.code.startswith("fault-injection"),
+    )
 
 
 @check(
@@ -67,7 +88,13 @@ def check_faults(cluster: Cluster, judge: Judge, request: Any) -> None:
     remedy="Correct the policy as the finding describes.",
     controls=ACCESS_CONTROL,
     requires=[f"kind:authorizationpolicies.{SECURITY}"],
-    causes=[Cause("istio-policy-ineffective", "exposed", "{object} {does|do} not control access as written")],
+    causes=[
+        Cause(
+            "istio-policy-ineffective",
+            "exposed",
+            "{object} {does|do} not control access as written",
+        )
+    ],
 )
 def check_access(cluster: Cluster, judge: Judge, request: Any) -> None:
     judge_kinds(scope_of(cluster), judge, request, ["AuthorizationPolicy", "RequestAuthentication"])
@@ -82,23 +109,45 @@ def check_access(cluster: Cluster, judge: Judge, request: Any) -> None:
     remedy="Once all of its callers are in the mesh, give the namespace a PeerAuthentication with mtls.mode: STRICT.",
     controls=TRAFFIC_INTEGRITY,
     requires=[f"kind:peerauthentications.{SECURITY}"],
-    causes=[Cause("istio-accepts-plaintext", "exposed", "{object} {accepts|accept} plaintext from outside the mesh")],
+    causes=[
+        Cause(
+            "istio-accepts-plaintext",
+            "exposed",
+            "{object} {accepts|accept} plaintext from outside the mesh",
+        )
+    ],
 )
 def check_mtls_modes(cluster: Cluster, judge: Judge, request: Any) -> None:
     """Of several policies at one level, the oldest applies. An exception for single ports counts as intended."""
     scope = scope_of(cluster)
     members = [pod for pod in selected(scope.objects("", "Pod"), request) if _is_member(pod)]
     require(members, "pod with an Istio proxy")
-    policies = sorted(scope.objects(SECURITY, "PeerAuthentication"), key=lambda p: p["metadata"]["creationTimestamp"])
-    defaults = [p for p in policies if namespace_of(p) in mesh_of(scope).root_namespaces and not selector_of(p)]
+    policies = sorted(
+        scope.objects(SECURITY, "PeerAuthentication"),
+        key=lambda p: p["metadata"]["creationTimestamp"],
+    )
+    defaults = [
+        p
+        for p in policies
+        if namespace_of(p) in mesh_of(scope).root_namespaces and not selector_of(p)
+    ]
     modes: dict[str, set[str]] = {}
     for pod in members:
         local = [p for p in policies if namespace_of(p) == namespace_of(pod)]
-        selecting = [p for p in local if selector_of(p) and selector_of(p).items() <= labels_of(pod).items()]
+        selecting = [
+            p for p in local if selector_of(p) and selector_of(p).items() <= labels_of(pod).items()
+        ]
         levels = [*selecting[:1], *[p for p in local if not selector_of(p)][:1], *defaults[:1]]
-        policy = next((p for p in levels if value_at(p, "spec.mtls.mode") not in {None, "UNSET"}), None)
-        mode = f"{policy['spec']['mtls']['mode']} by {subject(policy)}" if policy else "PERMISSIVE by default"
+        policy = next(
+            (p for p in levels if value_at(p, "spec.mtls.mode") not in {None, "UNSET"}), None
+        )
+        mode = (
+            f"{policy['spec']['mtls']['mode']} by {subject(policy)}"
+            if policy
+            else "PERMISSIVE by default"
+        )
         modes.setdefault(namespace_of(pod), set()).add(mode)
+
     for namespace, in_use in sorted(modes.items()):
         weak = {mode for mode in in_use if not mode.startswith("STRICT")}
         observation = f"the mTLS mode of its pods is {', '.join(sorted(weak or in_use))}"
@@ -109,9 +158,20 @@ def check_mtls_modes(cluster: Cluster, judge: Judge, request: Any) -> None:
 def _is_member(pod: Object) -> bool:
     """A gateway is not a member: PeerAuthentications do not apply to its ports."""
     containers = (*pod["spec"]["containers"], *pod["spec"].get("initContainers", ()))
-    has_sidecar = any(c["name"] == "istio-proxy" and "sidecar" in c.get("args", ()) for c in containers)
-    is_ambient = (pod["metadata"].get("annotations") or {}).get("ambient.istio.io/redirection") == "enabled"
+    has_sidecar = any(
+        c["name"] == "istio-proxy" and "sidecar" in c.get("args", ()) for c in containers
+    )
+    is_ambient = (pod["metadata"].get("annotations") or {}).get(
+        "ambient.istio.io/redirection"
+    ) == "enabled"
     return (has_sidecar or is_ambient) and not is_being_deleted(pod)
 
 
-CHECKS = [check_routes, check_faults, check_localities, check_east_west_gateways, check_access, check_mtls_modes]
+CHECKS = [
+    check_routes,
+    check_faults,
+    check_localities,
+    check_east_west_gateways,
+    check_access,
+    check_mtls_modes,
+]

@@ -23,16 +23,26 @@ def _mesh_config_maps(cluster: Cluster) -> list[Object]:
     resource = cluster.resource("v1", "ConfigMap")
     maps = [*resource.list(labels="istio.io/rev"), *resource.list(fields="metadata.name=istio")]
     maps = [obj for obj in maps if value_at(obj, "data.mesh")]
-    if unconfirmed := {*map(namespace_of, maps)} - {*ROOT_NAMESPACES}:
-        for injector in cluster.resource("admissionregistration.k8s.io/v1", "MutatingWebhookConfiguration").list():
-            unconfirmed = {namespace for namespace in unconfirmed if not _injects_from(injector, namespace)}
+    unconfirmed = {*map(namespace_of, maps)} - {*ROOT_NAMESPACES}
+    if unconfirmed:
+        for injector in cluster.resource(
+            "admissionregistration.k8s.io/v1", "MutatingWebhookConfiguration"
+        ).list():
+            unconfirmed = {
+                namespace for namespace in unconfirmed if not _injects_from(injector, namespace)
+            }
+
     return [obj for obj in maps if namespace_of(obj) not in unconfirmed]
 
 
 def _injects_from(injector: Object, namespace: str) -> bool:
     """The injector of an external control plane has no Service; its name ends with the namespace."""
     is_named = name_of(injector).removeprefix("istio-sidecar-injector").endswith(f"-{namespace}")
-    webhooks = [each for each in injector.get("webhooks") or () if each["name"].endswith("sidecar-injector.istio.io")]
+    webhooks = [
+        each
+        for each in injector.get("webhooks") or ()
+        if each["name"].endswith("sidecar-injector.istio.io")
+    ]
     homes = {value_at(webhook, "clientConfig.service.namespace") for webhook in webhooks}
     return namespace in homes or (None in homes and is_named)
 
@@ -42,7 +52,9 @@ def scope_of(cluster: Cluster) -> ClusterScope:
     def objects(group: str, kind: str) -> list[Object]:
         if kind == "ConfigMap":
             return _mesh_config_maps(cluster)
-        return cluster.snapshot.of_kind(group, kind) if group in {"", NETWORKING, SECURITY} else []
+        if group not in {"", NETWORKING, SECURITY}:
+            return []
+        return cluster.snapshot.of_kind(group, kind)
 
     return ClusterScope(objects)
 
@@ -57,18 +69,39 @@ def is_error(mistake: Finding) -> bool:
 
 
 def judge_kinds(
-    scope: ClusterScope, judge: Judge, request: Any, kinds: Sequence[str], counts: Callable[[Finding], bool] = is_error
+    scope: ClusterScope,
+    judge: Judge,
+    request: Any,
+    kinds: Sequence[str],
+    counts: Callable[[Finding], bool] = is_error,
 ) -> None:
-    rules = {kind: (group, rule) for (group, kind), rule in ISTIO_RULES.objects.items() if kind in kinds}
-    objects = selected((obj for kind, (group, _) in rules.items() for obj in scope.objects(group, kind)), request)
+    rules = {
+        kind: (group, rule) for (group, kind), rule in ISTIO_RULES.objects.items() if kind in kinds
+    }
+    objects = selected(
+        (obj for kind, (group, _) in rules.items() for obj in scope.objects(group, kind)), request
+    )
     require(objects, " or ".join(kinds))
     for obj in objects:
         try:
-            mistakes = {mistake.code: mistake for mistake in rules[obj["kind"]][1](obj, scope) if counts(mistake)}
-        except (AttributeError, LookupError, TypeError, ValueError):  # the CRDs of old releases require few fields
+            mistakes = {
+                mistake.code: mistake
+                for mistake in rules[obj["kind"]][1](obj, scope)
+                if counts(mistake)
+            }
+        except (AttributeError, LookupError, TypeError, ValueError):
+            # The CRDs of old releases require few fields.
             judge.inconclusive(obj, "a field is missing or has an unexpected type")
             continue
+
         for code, mistake in mistakes.items():
-            judge.failed(obj, seen=mistake.seen, remedy=mistake.remedy, code=code, namespace=namespace_of(obj))
+            judge.failed(
+                obj,
+                seen=mistake.seen,
+                remedy=mistake.remedy,
+                code=code,
+                namespace=namespace_of(obj),
+            )
+
         if not mistakes:
             judge.passed(obj, "no rule found an error")

@@ -31,17 +31,26 @@ STUB_DOMAIN = re.compile(r".+\.svc\..+\.global")
 @lint_rule(IGNORED, REFUSED, NO_FAILOVER, kinds=[(NETWORKING, "DestinationRule")])
 def destination_rule(obj: Object, scope: Scope) -> Iterator[Finding]:
     """A subset inherits the settings that it lacks, but the settings of a port inherit nothing."""
-    spec, at = spec_of(obj), FieldPath(obj, ("spec",))
+    spec = spec_of(obj)
+    at = FieldPath(obj, ("spec",))
     common = spec.get("trafficPolicy") or {}
     # Istio merges the subsets of the rules for one host, and uses the top-level policy of only one rule.
     rules = mesh_of(scope).destination_rules(full_host(spec["host"], namespace_of(obj)))
     specs = [spec_of(rule) for rule in rules if rule["spec"]["host"] == spec["host"]]
-    subsets = [subset.get("trafficPolicy") or {} for each in specs for subset in each.get("subsets") or []]
+    subsets = [
+        subset.get("trafficPolicy") or {} for each in specs for subset in each.get("subsets") or []
+    ]
     inheriting = [policy for policy in subsets if "loadBalancer" not in policy]
     in_subsets = bool(inheriting) and all(map(_detects, inheriting))
-    yield from _with_ports(common, at / "trafficPolicy", is_covered=in_subsets, are_ports_covered=in_subsets)
+    yield from _with_ports(
+        common, at / "trafficPolicy", is_covered=in_subsets, are_ports_covered=in_subsets
+    )
     parents = [common] if common else [each.get("trafficPolicy") or {} for each in specs]
-    in_parent = any(_detects(p) for parent in parents for p in (parent, *(parent.get("portLevelSettings") or [])))
+    in_parent = any(
+        _detects(p)
+        for parent in parents
+        for p in (parent, *(parent.get("portLevelSettings") or []))
+    )
     for index, subset in enumerate(spec.get("subsets") or []):
         location = at / "subsets" / index / "trafficPolicy"
         yield from _with_ports(subset.get("trafficPolicy") or {}, location, is_covered=in_parent)
@@ -56,12 +65,17 @@ def _with_ports(
 ) -> Iterator[Finding]:
     """A policy is covered if it is merged with one that has outlier detection."""
     for index, port in enumerate(policy.get("portLevelSettings") or []):
-        yield from _policy(port, at / "portLevelSettings" / index, has_detection=are_ports_covered or _detects(port))
+        yield from _policy(
+            port,
+            at / "portLevelSettings" / index,
+            has_detection=are_ports_covered or _detects(port),
+        )
     yield from _policy(policy, at, has_detection=is_covered or _detects(policy))
 
 
 def _policy(policy: Object, at: FieldPath, *, has_detection: bool) -> Iterator[Finding]:
-    locality, detection = value_at(policy, LOCALITY) or {}, policy.get("outlierDetection") or {}
+    locality = value_at(policy, LOCALITY) or {}
+    detection = policy.get("outlierDetection") or {}
     location = at / "loadBalancer" / "localityLbSetting"
     yield from locality_setting(locality, location)
     yield from _detection(detection, at / "outlierDetection")
@@ -69,27 +83,39 @@ def _policy(policy: Object, at: FieldPath, *, has_detection: bool) -> Iterator[F
     if locality.get("enabled") is False:
         if fails_over:
             message = "the failover is disabled"
-            yield NO_FAILOVER.failed("disabled", location / "enabled", message, "enable it", "warning")
+            yield NO_FAILOVER.failed(
+                "disabled", location / "enabled", message, "enable it", "warning"
+            )
     elif locality and not has_detection:
         remedy = "add outlierDetection, for example with consecutive5xxErrors: 5 and maxEjectionPercent: 100"
         if locality.get("distribute"):
             message = "without outlierDetection, a locality whose endpoints return errors keeps its share of requests"
-            yield NO_FAILOVER.failed("distribute-without-detection", location, message, remedy, "warning")
+            yield NO_FAILOVER.failed(
+                "distribute-without-detection", location, message, remedy, "warning"
+            )
         else:
             message = "without outlierDetection, Istio neither prefers the caller's locality nor fails over from it"
             yield NO_FAILOVER.failed("no-outlier-detection", location, message, remedy)
-    elif pinned := [entry for entry in locality.get("distribute") or [] if _has_one_locality(entry)]:
+    elif pinned := [
+        entry for entry in locality.get("distribute") or [] if _has_one_locality(entry)
+    ]:
         message = f"all requests from {pinned[0].get('from')} go to one locality, and none to another when it fails"
         remedy = "move a part of the weight of 100 to a second locality, or replace distribute with failover"
-        yield NO_FAILOVER.failed("one-locality", location / "distribute", message, remedy, "warning")
+        yield NO_FAILOVER.failed(
+            "one-locality", location / "distribute", message, remedy, "warning"
+        )
     elif fails_over:
-        if (percent := detection.get("maxEjectionPercent", 100)) < 100:
+        percent = detection.get("maxEjectionPercent", 100)
+        if percent < 100:
             message = (
-                f"at most {percent} % of all endpoints are ejected, so a larger failed locality keeps some traffic"
+                f"at most {percent} % of all endpoints are ejected, "
+                "so a larger failed locality keeps some traffic"
             )
             field = at / "outlierDetection" / "maxEjectionPercent"
             yield NO_FAILOVER.failed("ejection-limit", field, message, "set it to 100", "warning")
-        if percent := detection.get("minHealthPercent"):
+
+        percent = detection.get("minHealthPercent")
+        if percent:
             message = f"when fewer than {percent} % of the endpoints are healthy, failed ones get requests again"
             field = at / "outlierDetection" / "minHealthPercent"
             yield NO_FAILOVER.failed("panic-threshold", field, message, "set it to 0", "note")
@@ -104,13 +130,21 @@ def _has_one_locality(entry: Object) -> bool:
 def locality_setting(locality: Object, at: FieldPath) -> Iterator[Finding]:
     if locality.get("distribute") and locality.get("failover"):
         message = "distribute and failover exclude each other; Istio refuses the object, so no failover happens"
-        yield REFUSED.failed("distribute-and-failover", at / "failover", message, "keep only one of them")
+        yield REFUSED.failed(
+            "distribute-and-failover", at / "failover", message, "keep only one of them"
+        )
+
     for index, entry in enumerate(locality.get("distribute") or []):
-        if (total := sum((entry.get("to") or {}).values())) != 100:
+        total = sum((entry.get("to") or {}).values())
+        if total != 100:
             message = f"the weights from {entry.get('from')} add up to {total}"
-            yield REFUSED.failed("locality-weights", at / "distribute" / index, message, "let them add up to 100")
+            yield REFUSED.failed(
+                "locality-weights", at / "distribute" / index, message, "let them add up to 100"
+            )
+
     for index, entry in enumerate(locality.get("failover") or []):
-        source, target = entry.get("from", ""), entry.get("to", "")
+        source = entry.get("from", "")
+        target = entry.get("to", "")
         if source == target or {"/", "*"} & {*source, *target}:
             message = f"failover takes two different regions, without zones or wildcards, not {source} and {target}"
             remedy = "name only regions; Istio tries the other zones of the caller's region first by itself"
@@ -119,37 +153,65 @@ def locality_setting(locality: Object, at: FieldPath) -> Iterator[Finding]:
 
 def _detection(detection: Object, at: FieldPath) -> Iterator[Finding]:
     if "consecutiveErrors" in detection:
-        message, remedy = "consecutiveErrors is deprecated and has no effect", "use consecutive5xxErrors"
-        yield IGNORED.failed("consecutive-errors", at / "consecutiveErrors", message, remedy, "warning")
+        message = "consecutiveErrors is deprecated and has no effect"
+        remedy = "use consecutive5xxErrors"
+        yield IGNORED.failed(
+            "consecutive-errors", at / "consecutiveErrors", message, remedy, "warning"
+        )
+
     if 0 < detection.get("consecutive5xxErrors", 0) <= detection.get("consecutiveGatewayErrors", 0):
         message = "consecutiveGatewayErrors has no effect, because gateway errors also count as 5xx errors"
         remedy = "set it lower than consecutive5xxErrors, or remove it"
-        yield IGNORED.failed("gateway-errors", at / "consecutiveGatewayErrors", message, remedy, "note")
+        yield IGNORED.failed(
+            "gateway-errors", at / "consecutiveGatewayErrors", message, remedy, "note"
+        )
 
 
 @lint_rule(IGNORED, REFUSED, NO_DESTINATION, kinds=[(NETWORKING, "ServiceEntry")])
 def service_entry(obj: Object, scope: Scope) -> Iterator[Finding]:
-    spec, at = spec_of(obj), FieldPath(obj, ("spec",))
-    endpoints, resolution = spec.get("endpoints") or [], spec.get("resolution", "NONE")
+    spec = spec_of(obj)
+    at = FieldPath(obj, ("spec",))
+    endpoints = spec.get("endpoints") or []
+    resolution = spec.get("resolution", "NONE")
     for index, host in enumerate(spec.get("hosts") or []):
         service = mesh_of(scope).services.get(host)
         if service and namespace_of(service) == namespace_of(obj) and resolution.startswith("DNS"):
             message = f"a Service has the same host {host} and takes precedence, so Istio ignores these endpoints"
             remedy = "remove the ServiceEntry and join the clusters with remote secrets, or give it another host"
-            yield IGNORED.failed(f"host-of-service:{host}", at / "hosts" / index, message, remedy, "warning")
-        if "*" in host and resolution in {"DNS", "DNS_ROUND_ROBIN"} and not (endpoints or "workloadSelector" in spec):
+            yield IGNORED.failed(
+                f"host-of-service:{host}", at / "hosts" / index, message, remedy, "warning"
+            )
+
+        if (
+            "*" in host
+            and resolution in {"DNS", "DNS_ROUND_ROBIN"}
+            and not (endpoints or "workloadSelector" in spec)
+        ):
             message = f"the resolution {resolution} cannot look up the wildcard {host}"
-            yield REFUSED.failed("wildcard-dns", at / "hosts" / index, message, "set resolution: NONE")
+            yield REFUSED.failed(
+                "wildcard-dns", at / "hosts" / index, message, "set resolution: NONE"
+            )
+
     if endpoints and resolution == "NONE":
         message = "it has endpoints, but its resolution is NONE"
-        yield REFUSED.failed("endpoints-unresolved", at / "endpoints", message, "set resolution to STATIC or DNS")
+        yield REFUSED.failed(
+            "endpoints-unresolved", at / "endpoints", message, "set resolution to STATIC or DNS"
+        )
+
     names = {port.get("name") for port in spec.get("ports") or []}
     for index, endpoint in enumerate(endpoints):
-        if unknown := sorted((endpoint.get("ports") or {}).keys() - names):
-            message, remedy = f"spec.ports has no port named {unknown[0]}", "use the names of spec.ports"
-            yield REFUSED.failed("endpoint-port", at / "endpoints" / index / "ports", message, remedy)
+        unknown = sorted((endpoint.get("ports") or {}).keys() - names)
+        if unknown:
+            message = f"spec.ports has no port named {unknown[0]}"
+            remedy = "use the names of spec.ports"
+            yield REFUSED.failed(
+                "endpoint-port", at / "endpoints" / index / "ports", message, remedy
+            )
+
         if STUB_DOMAIN.fullmatch(address := endpoint.get("address", "")):
-            message = f"neither Kubernetes nor Istio resolves {address}; it needs a DNS zone of your own"
+            message = (
+                f"neither Kubernetes nor Istio resolves {address}; it needs a DNS zone of your own"
+            )
             remedy = "use the address of the other cluster's gateway, or join the clusters with remote secrets"
             field = at / "endpoints" / index / "address"
             yield NO_DESTINATION.failed("unresolvable-address", field, message, remedy, "warning")

@@ -40,14 +40,24 @@ def check_localities(cluster: Cluster, judge: Judge, request: Any) -> None:
     controls=REDUNDANCY,
     requires=[f"kind:gateways.{NETWORKING}"],
     causes=[
-        Cause("istio-gateway-unreachable", "broken", "{object} {does|do} not forward requests from other clusters")
+        Cause(
+            "istio-gateway-unreachable",
+            "broken",
+            "{object} {does|do} not forward requests from other clusters",
+        )
     ],
 )
 def check_east_west_gateways(cluster: Cluster, judge: Judge) -> None:
     services = cluster.resource("v1", "Service").list(labels=NETWORK)
-    services = [s for s in services if any(port["port"] == GATEWAY_PORT for port in s["spec"].get("ports") or [])]
+    services = [
+        s
+        for s in services
+        if any(port["port"] == GATEWAY_PORT for port in s["spec"].get("ports") or [])
+    ]
     require(services, f"Service with the label {NETWORK} and port {GATEWAY_PORT}")
-    forwards = "AUTO_PASSTHROUGH" in str([spec_of(g) for g in cluster.snapshot.of_kind(NETWORKING, "Gateway")])
+    forwards = "AUTO_PASSTHROUGH" in str(
+        [spec_of(g) for g in cluster.snapshot.of_kind(NETWORKING, "Gateway")]
+    )
     for service in services:
         spec = service["spec"]
         is_generated = "gateway.networking.k8s.io/gateway-name" in labels_of(service)
@@ -55,6 +65,10 @@ def check_east_west_gateways(cluster: Cluster, judge: Judge) -> None:
         if not (has_address or spec["type"] == "NodePort"):
             judge.failed(service, seen="it has no external address", code="no-address")
         elif not (forwards or is_generated):
-            judge.failed(service, seen="no Gateway has the mode AUTO_PASSTHROUGH", code="services-not-exposed")
+            judge.failed(
+                service,
+                seen="no Gateway has the mode AUTO_PASSTHROUGH",
+                code="services-not-exposed",
+            )
         else:
             judge.passed(service, "it has an address and a Gateway")

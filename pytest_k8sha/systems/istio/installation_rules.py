@@ -6,7 +6,13 @@ from collections.abc import Iterator
 from pytest_k8sha.extension import FieldPath, Finding, Object, Rule, Scope, lint_rule, value_at
 from pytest_k8sha.rules.lint.mistakes import IGNORED
 from pytest_k8sha.systems.istio.destinations import STUB_DOMAIN, locality_setting
-from pytest_k8sha.systems.istio.mesh_objects import INSTALL, NETWORKING, REFUSED, namespace_of, spec_of
+from pytest_k8sha.systems.istio.mesh_objects import (
+    INSTALL,
+    NETWORKING,
+    REFUSED,
+    namespace_of,
+    spec_of,
+)
 
 NOT_JOINED = Rule(
     "LNT-036",
@@ -26,17 +32,38 @@ def _values(obj: Object) -> Object:
 
 @lint_rule(IGNORED, REFUSED, NOT_JOINED, kinds=[(INSTALL, "IstioOperator")])
 def operator(obj: Object, scope: Scope) -> Iterator[Finding]:
-    values, at = _values(obj), FieldPath(obj, ("spec",))
-    members = [o for o in scope.objects(INSTALL, "IstioOperator") if _values(o).get("meshID") == values.get("meshID")]
+    values = _values(obj)
+    at = FieldPath(obj, ("spec",))
+    members = [
+        o
+        for o in scope.objects(INSTALL, "IstioOperator")
+        if _values(o).get("meshID") == values.get("meshID")
+    ]
     locality = value_at(obj, "spec.meshConfig.localityLbSetting") or {}
     yield from locality_setting(locality, at / "meshConfig" / "localityLbSetting")
     for name, network in (values.get("meshNetworks") or {}).items():
         for index, gateway in enumerate(network.get("gateways") or []):
-            if re.fullmatch(r"0\.0\.0\.0|127\..*|localhost|::1?", address := str(gateway.get("address"))):
+            if re.fullmatch(
+                r"0\.0\.0\.0|127\..*|localhost|::1?", address := str(gateway.get("address"))
+            ):
                 message = f"the gateway of {name} has the address {address}, which no other network can reach"
-                remedy = "use the external address of the east-west gateway, or its registryServiceName"
-                location = at / "values" / "global" / "meshNetworks" / name / "gateways" / index / "address"
-                yield NOT_JOINED.failed(f"gateway-address:{name}", location, message, remedy, "error")
+                remedy = (
+                    "use the external address of the east-west gateway, or its registryServiceName"
+                )
+                location = (
+                    at
+                    / "values"
+                    / "global"
+                    / "meshNetworks"
+                    / name
+                    / "gateways"
+                    / index
+                    / "address"
+                )
+                yield NOT_JOINED.failed(
+                    f"gateway-address:{name}", location, message, remedy, "error"
+                )
+
     yield from _primary_and_remote(obj, members)
     has_networks = len({_values(member).get("network") for member in members} - {None}) > 1
     for index, gateway in enumerate(value_at(obj, "spec.components.ingressGateways") or []):
@@ -45,40 +72,65 @@ def operator(obj: Object, scope: Scope) -> Iterator[Finding]:
             if variable.get("name") == "ISTIO_META_ROUTER_MODE":
                 message = "current releases ignore ISTIO_META_ROUTER_MODE"
                 remedy = "remove it; a Gateway with the mode AUTO_PASSTHROUGH has that effect"
-                yield IGNORED.failed("router-mode", location / "k8s" / "env" / number, message, remedy, "note")
-        if has_networks and gateway.get("enabled") and "eastwest" in gateway.get("name", "").replace("-", ""):
+                yield IGNORED.failed(
+                    "router-mode", location / "k8s" / "env" / number, message, remedy, "note"
+                )
+
+        if (
+            has_networks
+            and gateway.get("enabled")
+            and "eastwest" in gateway.get("name", "").replace("-", "")
+        ):
             yield from _east_west_gateway(gateway, values, scope, location)
 
 
 def _primary_and_remote(obj: Object, members: list[Object]) -> Iterator[Finding]:
     at = FieldPath(obj, ("spec", "values", "global"))
-    if address := _values(obj).get("remotePilotAddress"):
+    address = _values(obj).get("remotePilotAddress")
+    if address:
         if STUB_DOMAIN.fullmatch(address) or address.endswith((".svc", ".svc.cluster.local")):
             message = f"{address} is the name of a Service, which the remote cluster cannot resolve to the primary"
             remedy = "use the external address of the primary's east-west gateway"
             yield NOT_JOINED.failed("pilot-address", at / "remotePilotAddress", message, remedy)
-        if not {"injectionPath", "injectionURL"} & {*(value_at(obj, "spec.values.istiodRemote") or {})}:
+
+        if not {"injectionPath", "injectionURL"} & {
+            *(value_at(obj, "spec.values.istiodRemote") or {})
+        }:
             message = "without istiodRemote.injectionPath, its sidecars get the cluster name and network of the primary"
             remedy = "set values.istiodRemote.injectionPath to /inject/cluster/CLUSTER/net/NETWORK"
             yield NOT_JOINED.failed("no-injection-path", at / "remotePilotAddress", message, remedy)
+
     primaries = [m for m in members if spec_of(m).get("profile") not in {"remote", "empty"}]
     has_remote = any(spec_of(member).get("profile") == "remote" for member in members)
-    serves_remotes = any(_values(m).get("externalIstiod") or "EXTERNAL_ISTIOD" in str(m) for m in primaries)
+    serves_remotes = any(
+        _values(m).get("externalIstiod") or "EXTERNAL_ISTIOD" in str(m) for m in primaries
+    )
     if has_remote and not serves_remotes and primaries and obj is primaries[0]:
         message = "the mesh has a remote cluster, but no primary sets externalIstiod, so none manages its webhooks"
-        yield NOT_JOINED.failed("no-external-istiod", at, message, "set values.global.externalIstiod: true")
+        yield NOT_JOINED.failed(
+            "no-external-istiod", at, message, "set values.global.externalIstiod: true"
+        )
 
 
-def _east_west_gateway(gateway: Object, values: Object, scope: Scope, at: FieldPath) -> Iterator[Finding]:
-    label, network = (gateway.get("label") or {}).get(NETWORK), values.get("network")
+def _east_west_gateway(
+    gateway: Object, values: Object, scope: Scope, at: FieldPath
+) -> Iterator[Finding]:
+    label = (gateway.get("label") or {}).get(NETWORK)
+    network = values.get("network")
     if not values.get("meshNetworks"):
         if network and label != network:
-            message = f"the gateway lacks the label {NETWORK}={network}, so other networks do not use it"
+            message = (
+                f"the gateway lacks the label {NETWORK}={network}, so other networks do not use it"
+            )
             yield NOT_JOINED.failed("gateway-label", at, message, "add it under label")
+
         ports = [port.get("port") for port in value_at(gateway, "k8s.service.ports") or []]
         if GATEWAY_PORT not in ports and "networking.istio.io/gatewayPort" not in str(gateway):
             message = f"the gateway does not expose port {GATEWAY_PORT}, to which other networks send their requests"
-            yield NOT_JOINED.failed("gateway-port", at, message, "add the port to k8s.service.ports")
+            yield NOT_JOINED.failed(
+                "gateway-port", at, message, "add the port to k8s.service.ports"
+            )
+
     if "AUTO_PASSTHROUGH" not in str(scope.objects(NETWORKING, "Gateway")):
         message = "the manifests have no Gateway with AUTO_PASSTHROUGH; without one, this gateway forwards no request"
         remedy = f"add a Gateway for port {GATEWAY_PORT} and the hosts *.local, with tls.mode: AUTO_PASSTHROUGH"
@@ -89,11 +141,22 @@ def _east_west_gateway(gateway: Object, values: Object, scope: Scope, at: FieldP
 def ca_certificate(obj: Object, scope: Scope) -> Iterator[Finding]:
     """A Certificate of cert-manager that fills the Secret from which istiod signs."""
     spec = spec_of(obj)
-    if (spec.get("secretName"), spec.get("isCA")) != ("cacerts", True) or "istio" not in namespace_of(obj):
+    if (spec.get("secretName"), spec.get("isCA")) != (
+        "cacerts",
+        True,
+    ) or "istio" not in namespace_of(obj):
         return
-    name, kind = spec["issuerRef"]["name"], spec["issuerRef"].get("kind", "Issuer")
-    issuer = next((o for o in scope.objects("cert-manager.io", kind) if o["metadata"]["name"] == name), None)
+
+    name = spec["issuerRef"]["name"]
+    kind = spec["issuerRef"].get("kind", "Issuer")
+    issuer = next(
+        (o for o in scope.objects("cert-manager.io", kind) if o["metadata"]["name"] == name), None
+    )
     if "selfSigned" in spec_of(issuer) if issuer else "selfsigned" in name.replace("-", ""):
-        message = "a self-signed issuer gives each cluster its own root, so mTLS between clusters fails"
+        message = (
+            "a self-signed issuer gives each cluster its own root, so mTLS between clusters fails"
+        )
         remedy = "for a mesh of several clusters, issue each cluster's CA from one common root"
-        yield NOT_JOINED.failed("separate-roots", FieldPath(obj, ("spec", "issuerRef")), message, remedy)
+        yield NOT_JOINED.failed(
+            "separate-roots", FieldPath(obj, ("spec", "issuerRef")), message, remedy
+        )

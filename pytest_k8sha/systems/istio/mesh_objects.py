@@ -12,16 +12,30 @@ import yaml
 from pytest_k8sha.extension import Object, Rule, Scope, annotations_of, name_of, value_at
 from pytest_k8sha.rules.lint.containers.pods import Pod
 
-NETWORKING, SECURITY, INSTALL = "networking.istio.io", "security.istio.io", "install.istio.io"
+NETWORKING = "networking.istio.io"
+SECURITY = "security.istio.io"
+INSTALL = "install.istio.io"
 
 REFUSED = Rule(
-    "LNT-030", "error", "An object that Istio refuses", "None of its settings take effect.", "correct the field"
+    "LNT-030",
+    "error",
+    "An object that Istio refuses",
+    "None of its settings take effect.",
+    "correct the field",
 )
 NO_DESTINATION = Rule(
-    "LNT-031", "error", "A route to a destination that cannot serve", "Its requests fail.", "correct the destination"
+    "LNT-031",
+    "error",
+    "A route to a destination that cannot serve",
+    "Its requests fail.",
+    "correct the destination",
 )
 NEVER_MATCHES = Rule(
-    "LNT-032", "error", "A route or rule that never matches", "Requests are not treated as written.", "correct it"
+    "LNT-032",
+    "error",
+    "A route or rule that never matches",
+    "Requests are not treated as written.",
+    "correct it",
 )
 
 
@@ -67,17 +81,22 @@ def exported_to(obj: Object) -> set[str]:
 def mesh_hosts(obj: Object) -> list[str]:
     """Returns the hosts of a VirtualService or ServiceEntry for callers inside the mesh."""
     is_inside = "mesh" in (spec_of(obj).get("gateways") or ["mesh"])
-    return [full_host(host, namespace_of(obj)) for host in spec_of(obj).get("hosts") or [] if is_inside]
+    return [
+        full_host(host, namespace_of(obj)) for host in spec_of(obj).get("hosts") or [] if is_inside
+    ]
 
 
 class MeshObjects:
     def __init__(self, scope: Scope) -> None:
-        self.scope, self.is_cluster = scope, isinstance(scope, ClusterScope)
+        self.scope = scope
+        self.is_cluster = isinstance(scope, ClusterScope)
         self.has_all_pods = isinstance(scope, ClusterScope) and not scope.has_peers
 
     @cached_property
     def services(self) -> dict[str, Object]:
-        return {full_host(name_of(s), namespace_of(s)): s for s in self.scope.objects("", "Service")}
+        return {
+            full_host(name_of(s), namespace_of(s)): s for s in self.scope.objects("", "Service")
+        }
 
     @cached_property
     def pods(self) -> dict[str, list[Pod]]:
@@ -94,7 +113,9 @@ class MeshObjects:
     def rivals(self, obj: Object) -> Iterator[tuple[str, Object]]:
         """Yields the other objects of the kind with one of its `mesh_hosts`. A more specific host takes precedence."""
         for host in mesh_hosts(obj):
-            yield from ((host, other) for other in self.by_host[obj["kind"], host] if other is not obj)
+            yield from (
+                (host, other) for other in self.by_host[obj["kind"], host] if other is not obj
+            )
 
     @cached_property
     def by_host(self) -> dict[tuple[str, str], list[Object]]:
@@ -111,16 +132,23 @@ class MeshObjects:
     @cached_property
     def _destination_rules(self) -> list[tuple[str, Object]]:
         rules = self.scope.objects(NETWORKING, "DestinationRule")
-        return [(full_host(spec_of(rule).get("host", ""), namespace_of(rule)), rule) for rule in rules]
+        return [
+            (full_host(spec_of(rule).get("host", ""), namespace_of(rule)), rule) for rule in rules
+        ]
 
     @cached_property
     def settings(self) -> list[Object]:
         """The ``meshConfig`` of each installation."""
-        configs = [spec_of(obj).get("meshConfig") or {} for obj in self.scope.objects(INSTALL, "IstioOperator")]
+        configs = [
+            spec_of(obj).get("meshConfig") or {}
+            for obj in self.scope.objects(INSTALL, "IstioOperator")
+        ]
         for obj in self.scope.objects("", "ConfigMap"):
             if re.fullmatch(r"istio(-.+)?", name_of(obj)) and (text := value_at(obj, "data.mesh")):
                 try:
-                    configs.append({"rootNamespace": namespace_of(obj), **(yaml.safe_load(text) or {})})
+                    configs.append(
+                        {"rootNamespace": namespace_of(obj), **(yaml.safe_load(text) or {})}
+                    )
                 except (yaml.YAMLError, TypeError):
                     continue  # istiod ignores it too
         return configs

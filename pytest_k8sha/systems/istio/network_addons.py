@@ -17,8 +17,16 @@ ROOT_NAMESPACES = policy_evaluation.ROOT_NAMESPACES
 def _is_mesh_wide(obj: Object) -> bool:
     """The root namespace usually also holds the policies of the ingress gateway."""
     target = [first_spec(obj).get(key) for key in ("selector", "targetRef", "targetRefs")]
-    return obj["metadata"].get("namespace") in ROOT_NAMESPACES and "gateway" not in str(target).lower()
+    return (
+        obj["metadata"].get("namespace") in ROOT_NAMESPACES and "gateway" not in str(target).lower()
+    )
 
 
-_EFFECT = PolicyEffect(("Ingress",), can_allow=False, enforced=mesh_objects.is_enforced, cluster_wide=_is_mesh_wide)
-NETWORK_ADDONS = [NetworkAddon("security.istio.io", {"AuthorizationPolicy": _EFFECT}, enforcer=policy_evaluation.read)]
+_EFFECT = PolicyEffect(
+    ("Ingress",), can_allow=False, enforced=mesh_objects.is_enforced, cluster_wide=_is_mesh_wide
+)
+NETWORK_ADDONS = [
+    NetworkAddon(
+        "security.istio.io", {"AuthorizationPolicy": _EFFECT}, enforcer=policy_evaluation.read
+    )
+]

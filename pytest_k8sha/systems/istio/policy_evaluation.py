@@ -22,7 +22,13 @@ from pytest_k8sha.rules.tenancy.network.conditions import (
     atoms,
     negate,
 )
-from pytest_k8sha.rules.tenancy.network.enforcers import MALFORMED, InboundProxy, Mesh, policy_name, unknown_fields
+from pytest_k8sha.rules.tenancy.network.enforcers import (
+    MALFORMED,
+    InboundProxy,
+    Mesh,
+    policy_name,
+    unknown_fields,
+)
 from pytest_k8sha.rules.tenancy.network.steps import AllowRule, Step, allow_all, without_source
 from pytest_k8sha.systems.istio.mesh_objects import is_enforced, spec_of
 from pytest_k8sha.systems.istio.policy_rules import AUTHENTICATED, WELL_FORMED, Filter, RuleReader
@@ -67,29 +73,44 @@ def read(view: ClusterView) -> Istio | None:
     authentications = view.objects(GROUP, "PeerAuthentication")
     if not policies and not authentications:
         return None
+
     maps = [*view.settings(name="istio"), *view.settings(label=REVISION)]
     maps = [obj for obj in maps if "mesh" in (obj.get("data") or {})]
     settings_in_use = {_settings(obj) for obj in maps}
     if len(settings_in_use) > 1:
         raise NotEvaluated("the revisions of Istio have different root namespaces or trust domains")
+
     homes = {obj["metadata"]["namespace"] for obj in (*policies, *authentications)}
     if not settings_in_use and homes & {*ROOT_NAMESPACES[1:]}:
         raise NotEvaluated("no ConfigMap with Istio's mesh configuration names the root namespace")
+
     settings = next(iter(settings_in_use), MeshSettings(ROOT_NAMESPACES[0]))
-    undiscovered = {labels_of(obj).get(REVISION, "default"): _undiscovered(view, obj, settings.root) for obj in maps}
+    undiscovered = {
+        labels_of(obj).get(REVISION, "default"): _undiscovered(view, obj, settings.root)
+        for obj in maps
+    }
     istio = Istio(view, policies, authentications, settings, undiscovered)
     if not settings_in_use:
-        istio.assumption = "no mesh configuration was found; istio-system and cluster.local are assumed"
+        istio.assumption = (
+            "no mesh configuration was found; istio-system and cluster.local are assumed"
+        )
     return istio
 
 
 def _settings(config_map: Object) -> MeshSettings:
     try:
         mesh = yaml.safe_load(config_map["data"]["mesh"]) or {}
-        domains = mesh.get("trustDomain") or "cluster.local", *(mesh.get("trustDomainAliases") or ())
-        return MeshSettings(str(mesh.get("rootNamespace") or ROOT_NAMESPACES[0]), tuple(map(str, domains)))
+        domains = (
+            mesh.get("trustDomain") or "cluster.local",
+            *(mesh.get("trustDomainAliases") or ()),
+        )
+        return MeshSettings(
+            str(mesh.get("rootNamespace") or ROOT_NAMESPACES[0]), tuple(map(str, domains))
+        )
     except (yaml.YAMLError, *MALFORMED) as error:
-        raise NotEvaluated(f"the mesh configuration in ConfigMap {name_of(config_map)} is not valid") from error
+        raise NotEvaluated(
+            f"the mesh configuration in ConfigMap {name_of(config_map)} is not valid"
+        ) from error
 
 
 def _undiscovered(view: ClusterView, config_map: Object, root: str) -> set[str]:
@@ -97,14 +118,22 @@ def _undiscovered(view: ClusterView, config_map: Object, root: str) -> set[str]:
     selectors = (yaml.safe_load(config_map["data"]["mesh"]) or {}).get("discoverySelectors")
     if not selectors:
         return set()
+
     labels = {name: {"kubernetes.io/metadata.name": name} for name in (root, *view.namespaces)}
     for namespace in view.objects("", "Namespace"):
         if name_of(namespace) in labels:
             labels[name_of(namespace)].update(labels_of(namespace))
+
     try:
-        return {name for name in labels if not any(selects(selector, labels[name]) for selector in selectors)}
+        return {
+            name
+            for name in labels
+            if not any(selects(selector, labels[name]) for selector in selectors)
+        }
     except MALFORMED as error:
-        raise NotEvaluated(f"the discoverySelectors in ConfigMap {name_of(config_map)} are not valid") from error
+        raise NotEvaluated(
+            f"the discoverySelectors in ConfigMap {name_of(config_map)} are not valid"
+        ) from error
 
 
 def _selector(obj: Object) -> Mapping[str, str]:
@@ -128,61 +157,94 @@ class Istio(Mesh):
     ) -> None:
         """``undiscovered`` has the namespaces that each installed revision does not watch."""
         self._undiscovered = undiscovered or {"default": set()}
-        self._view, self._settings, self._policies = view, settings, policies
-        self._authentications = sorted(authentications, key=lambda obj: obj["metadata"].get("creationTimestamp", ""))
+        self._view = view
+        self._settings = settings
+        self._policies = policies
+        self._authentications = sorted(
+            authentications, key=lambda obj: obj["metadata"].get("creationTimestamp", "")
+        )
         self._by_namespace: dict[str, list[int]] = {}
         for index, obj in enumerate(policies):
             home = obj["metadata"]["namespace"]
             # The root namespace also holds the policies of its own gateways.
             if home != settings.root or not _has_target(obj) or "GatewayClass" in str(spec_of(obj)):
                 self._by_namespace.setdefault(home, []).append(index)
+
         self._rules = cache(self._read_rules)
 
     def conditions(self) -> Iterator[Condition]:
-        yield from (rule for index in range(len(self._policies)) for rule in self._rules(index, "http"))
+        yield from (
+            rule for index in range(len(self._policies)) for rule in self._rules(index, "http")
+        )
         keys = {key for obj in (*self._policies, *self._authentications) for key in _selector(obj)}
-        yield from (Comparison(Variable("target", "label", key), "exists") for key in (*keys, WAYPOINT))
+        yield from (
+            Comparison(Variable("target", "label", key), "exists") for key in (*keys, WAYPOINT)
+        )
 
     def proxy(self, pod: Object) -> Proxy | None:
         annotations = annotations_of(pod)
         container = next((each for each in containers(pod) if each["name"] == "istio-proxy"), None)
         if container is None:
-            return Proxy("ambient") if annotations.get("ambient.istio.io/redirection") == "enabled" else None
+            if annotations.get("ambient.istio.io/redirection") != "enabled":
+                return None
+            return Proxy("ambient")
+
         if (
             {"router", "waypoint"} & {*(container.get("args") or ())}
             or annotations.get("sidecar.istio.io/interceptionMode") == "NONE"
             or "grpc" in annotations.get("inject.istio.io/templates", "")
         ):
             return Proxy("other")
+
         included = annotations.get("traffic.sidecar.istio.io/includeInboundPorts", "*")
         excluded = annotations.get("traffic.sidecar.istio.io/excludeInboundPorts", "")
         interfaces = annotations.get("traffic.sidecar.istio.io/excludeInterfaces", "")
-        for arguments in (each.get("args") or [] for each in containers(pod) if each["name"] == "istio-init"):
+        for arguments in (
+            each.get("args") or [] for each in containers(pod) if each["name"] == "istio-init"
+        ):
             options = dict(pairwise(arguments))
-            included, excluded = options.get("-b", included), options.get("-d", excluded)
+            included = options.get("-b", included)
+            excluded = options.get("-d", excluded)
             interfaces = options.get("-c", interfaces)
+
         excluded = ",".join(port for port in excluded.split(",") if port.strip() not in OWN_PORTS)
         accepts_tunnel = labels_of(pod).get("networking.istio.io/tunnel") == "http"
-        return Proxy("sidecar", included, excluded, accepts_tunnel, annotations.get(REVISION, ""), interfaces)
+        return Proxy(
+            "sidecar", included, excluded, accepts_tunnel, annotations.get(REVISION, ""), interfaces
+        )
 
     def inbound(self, target: Workload) -> InboundProxy | None:
         pod = target.pod
         homes = sorted({self._settings.root, pod.namespace.name})
         nearby = [index for home in homes for index in self._by_namespace.get(home, ())]
-        selecting = [i for i in nearby if _selector(self._policies[i]).items() <= pod.labels.items()]
+        selecting = [
+            i for i in nearby if _selector(self._policies[i]).items() <= pod.labels.items()
+        ]
         strict, disabled = self._mutual_tls(pod)
         if not selecting and strict is False:
             return None
-        names = ", ".join(policy_name(self._policies[index]) for index in selecting[:3]) or "PeerAuthentication"
+
+        names = (
+            ", ".join(policy_name(self._policies[index]) for index in selecting[:3])
+            or "PeerAuthentication"
+        )
         proxy = self.proxy(target.obj) if target.count else _injected(pod.namespace.labels)
         if proxy is None and target.count:
             reason = f"the pod has no Istio proxy to enforce {names}"
             return InboundProxy((allow_all(reason, default=True),), exists=False)
+
         if proxy is None or proxy.mode == "other":
-            subject = "a gateway or a pod without redirection" if proxy else "a new pod, which may get no proxy"
+            subject = (
+                "a gateway or a pod without redirection"
+                if proxy
+                else "a new pod, which may get no proxy"
+            )
             return InboundProxy((Step(Unknown(f"{names} for {subject}"), "allow"),), exists=False)
+
         is_ambient = proxy.mode == "ambient"
-        bypass = any_of([proxy.included != "*" and negate(tcp_ports(proxy.included)), tcp_ports(proxy.excluded)])
+        bypass = any_of(
+            [proxy.included != "*" and negate(tcp_ports(proxy.included)), tcp_ports(proxy.excluded)]
+        )
         steps = [
             Step(bypass, "allow", "the port is not redirected to the Istio proxy", default=True),
             Step(all_of([strict, negate(self.member)]), "deny"),
@@ -190,28 +252,48 @@ class Istio(Mesh):
         if proxy.excluded_interfaces:
             reason = f"connections to the interfaces {proxy.excluded_interfaces} of {target}, which bypass its proxy"
             steps.insert(1, Step(Unknown(reason), "allow"))
-        if reason := self._possibly_ignored(selecting, pod, proxy):
+
+        reason = self._possibly_ignored(selecting, pod, proxy)
+        if reason:
             steps[1:1] = [Step(Unknown(reason), "allow"), Step(when=True, action="deny")]
         if is_ambient and self._has_waypoint(pod):
             doubt = all_of([self.member, Unknown(f"connections through the waypoint of {target}")])
             steps += [Step(doubt, "allow"), Step(self.member, "deny")]
+
         authenticated = self.member if is_ambient else all_of([self.member, negate(disabled)])
-        for step in self._authorization([i for i in selecting if not _has_target(self._policies[i])], pod, proxy):
-            when = assign(step.when, lambda atom: authenticated if atom[0] == AUTHENTICATED.variable else None)
+        for step in self._authorization(
+            [i for i in selecting if not _has_target(self._policies[i])], pod, proxy
+        ):
+            when = assign(
+                step.when, lambda atom: authenticated if atom[0] == AUTHENTICATED.variable else None
+            )
             steps.append(step._replace(when=when))
-        return InboundProxy(tuple(steps), HBONE_PORT if is_ambient or proxy.accepts_tunnel else 0, is_ambient)
+
+        return InboundProxy(
+            tuple(steps), HBONE_PORT if is_ambient or proxy.accepts_tunnel else 0, is_ambient
+        )
 
     def _possibly_ignored(self, indexes: Sequence[int], pod: Pod, proxy: Proxy) -> str:
         """Describes a policy for the pod that its istiod may not read; empty if there is none."""
-        home, revisions = pod.namespace.name, {*self._undiscovered}
+        home = pod.namespace.name
+        revisions = {*self._undiscovered}
         if proxy.revision:
             revisions = {proxy.revision}
         elif pod.namespace.labels.get(REVISION) in revisions:
             revisions = {pod.namespace.labels[REVISION]}
-        nearby = (obj for obj in self._authentications if obj["metadata"]["namespace"] in {home, self._settings.root})
+
+        nearby = (
+            obj
+            for obj in self._authentications
+            if obj["metadata"]["namespace"] in {home, self._settings.root}
+        )
         authentications = (obj for obj in nearby if _selector(obj).items() <= pod.labels.items())
-        for obj in (*(self._policies[i] for i in indexes if not _has_target(self._policies[i])), *authentications):
-            if (label := labels_of(obj).get(REVISION)) is not None and revisions != {label}:
+        for obj in (
+            *(self._policies[i] for i in indexes if not _has_target(self._policies[i])),
+            *authentications,
+        ):
+            label = labels_of(obj).get(REVISION)
+            if label is not None and revisions != {label}:
                 return f"{policy_name(obj)}, which applies only to the revision {label}"
             for namespace in (home, obj["metadata"]["namespace"]):
                 if any(namespace in self._undiscovered.get(revision, ()) for revision in revisions):
@@ -219,55 +301,95 @@ class Istio(Mesh):
         return ""
 
     def _authorization(self, indexes: Sequence[int], pod: Pod, proxy: Proxy) -> list[Step]:
-        not_http = any_of(tcp_ports(str(n)) for n, entry in self._view.service_ports(pod) if _is_not_http(entry))
-        denials, allowances = [], []
+        not_http = any_of(
+            tcp_ports(str(n)) for n, entry in self._view.service_ports(pod) if _is_not_http(entry)
+        )
+        denials = []
+        allowances = []
         for index in indexes:
-            name, action = policy_name(self._policies[index]), spec_of(self._policies[index]).get("action") or "ALLOW"
+            name = policy_name(self._policies[index])
+            action = spec_of(self._policies[index]).get("action") or "ALLOW"
             if proxy.mode == "ambient":
                 rules = self._rules(index, "ztunnel")
             else:
-                pairs = zip_longest(self._rules(index, "http"), self._rules(index, "tcp"), fillvalue=False)
-                rules = [any_of([all_of([negate(not_http), http]), all_of([not_http, tcp])]) for http, tcp in pairs]
+                pairs = zip_longest(
+                    self._rules(index, "http"), self._rules(index, "tcp"), fillvalue=False
+                )
+                rules = [
+                    any_of([all_of([negate(not_http), http]), all_of([not_http, tcp])])
+                    for http, tcp in pairs
+                ]
+
             when = any_of(rules)
             if action == "ALLOW":
                 why = f"{'some requests are ' if _reads_request(when) else ''}authorized by {name}"
                 for number, rule in enumerate(rules):
-                    allowances.append(Step(rule, "allow", why, rule=_allow_rule(self._policies[index], number)))
+                    allowances.append(
+                        Step(rule, "allow", why, rule=_allow_rule(self._policies[index], number))
+                    )
             elif action == "DENY":
                 denials.append(Step(when, "deny"))
             elif proxy.mode != "ambient":
-                denials.append(Step(all_of([when, Unknown(f"the external authorizer of {name}")]), "deny"))
+                denials.append(
+                    Step(all_of([when, Unknown(f"the external authorizer of {name}")]), "deny")
+                )
+
         if any(_reads_request(step.when) for step in (*denials, *allowances)):
             denials.append(Step(negate(WELL_FORMED), "deny"))
-        return [*denials, *(allowances or [allow_all("no ALLOW policy of Istio selects the pod", default=True)])]
+
+        return [
+            *denials,
+            *(allowances or [allow_all("no ALLOW policy of Istio selects the pod", default=True)]),
+        ]
 
     def _read_rules(self, index: int, kind: Filter) -> list[Condition]:
         """Returns the condition of each rule, or a single one for a policy that has none or is not understood."""
         obj = self._policies[index]
-        name, spec = policy_name(obj), spec_of(obj)
+        name = policy_name(obj)
+        spec = spec_of(obj)
         allows = (spec.get("action") or "ALLOW") == "ALLOW"
-        reader = RuleReader(name, obj["metadata"]["namespace"], allows, kind, self._settings.trust_domains)
+        reader = RuleReader(
+            name, obj["metadata"]["namespace"], allows, kind, self._settings.trust_domains
+        )
         try:
             doubts = unknown_fields(spec, SPEC_FIELDS, name)
-            return [doubts[0]] if doubts else [*map(reader.condition, spec.get("rules") or ())] or [False]
+            if doubts:
+                return [doubts[0]]
+            return [*map(reader.condition, spec.get("rules") or ())] or [False]
         except MALFORMED as error:
             return [Unknown(f"{name}, which is not valid ({error})")]
 
     def _mutual_tls(self, pod: Pod) -> tuple[Condition, Condition]:
         """Returns the ports on which mutual TLS is required, and those on which it is disabled. Of several policies at
         one level, the oldest applies."""
-        root, home = self._settings.root, pod.namespace.name
+        root = self._settings.root
+        home = pod.namespace.name
         mode = "PERMISSIVE"
         by_port: Object = {}
-        for namespace, for_workload in ((root, False), (home, False), (home if home != root else "", True)):
-            for obj in (obj for obj in self._authentications if obj["metadata"]["namespace"] == namespace):
-                if bool(_selector(obj)) is for_workload and _selector(obj).items() <= pod.labels.items():
+        for namespace, for_workload in (
+            (root, False),
+            (home, False),
+            (home if home != root else "", True),
+        ):
+            for obj in (
+                obj for obj in self._authentications if obj["metadata"]["namespace"] == namespace
+            ):
+                if (
+                    bool(_selector(obj)) is for_workload
+                    and _selector(obj).items() <= pod.labels.items()
+                ):
                     mode = _mode(spec_of(obj).get("mtls"), mode)
                     by_port = spec_of(obj).get("portLevelMtls") or {} if for_workload else {}
                     break
+
         other_ports = negate(tcp_ports(",".join(map(str, by_port))))
-        modes = [(other_ports, mode), *((tcp_ports(str(port)), _mode(entry, mode)) for port, entry in by_port.items())]
-        strict, disabled = (any_of(ports for ports, each in modes if each == name) for name in ("STRICT", "DISABLE"))
+        modes = [
+            (other_ports, mode),
+            *((tcp_ports(str(port)), _mode(entry, mode)) for port, entry in by_port.items()),
+        ]
+        strict, disabled = (
+            any_of(ports for ports, each in modes if each == name) for name in ("STRICT", "DISABLE")
+        )
         return strict, disabled
 
     def _has_waypoint(self, pod: Pod) -> bool:
@@ -276,11 +398,13 @@ class Istio(Mesh):
 
 
 def _allow_rule(policy: Object, number: int) -> AllowRule | None:
-    name, rules = f"spec.rules[{number}] of {policy_name(policy)}", spec_of(policy).get("rules")
+    name = f"spec.rules[{number}] of {policy_name(policy)}"
+    rules = spec_of(policy).get("rules")
     if not (rules and isinstance(rules, list) and isinstance(rule := rules[number], dict)):
         return None
     if rule.get("from"):
         return AllowRule(name)
+
     return without_source(name, "from", "to" if rules[1:] and "to" in rule else "")
 
 
@@ -293,7 +417,9 @@ def _injected(labels: Mapping[str, str]) -> Proxy | None:
     """Returns the proxy that a new pod gets in a namespace with these labels."""
     if labels.get("istio-injection", "enabled" if "istio.io/rev" in labels else "") == "enabled":
         return Proxy("sidecar")
-    return Proxy("ambient") if labels.get("istio.io/dataplane-mode") == "ambient" else None
+    if labels.get("istio.io/dataplane-mode") != "ambient":
+        return None
+    return Proxy("ambient")
 
 
 def _is_not_http(entry: Object) -> bool:
@@ -304,4 +430,7 @@ def _is_not_http(entry: Object) -> bool:
 
 def _reads_request(condition: Condition) -> bool:
     variables = (atom.variable for atom in atoms(condition) if isinstance(atom, Comparison))
-    return any(variable.attribute == "request" and variable != AUTHENTICATED.variable for variable in variables)
+    return any(
+        variable.attribute == "request" and variable != AUTHENTICATED.variable
+        for variable in variables
+    )

@@ -49,7 +49,10 @@ AUTHENTICATED = Comparison(Variable("source", "request", "mutual TLS"), "exists"
 WELL_FORMED = all_of(
     [
         Comparison(Variable("source", "request", "request.path"), "starts with", ("/",)),
-        *(Comparison(Variable("source", "request", f"request.{part}"), "exists") for part in ("method", "host")),
+        *(
+            Comparison(Variable("source", "request", f"request.{part}"), "exists")
+            for part in ("method", "host")
+        ),
     ]
 )
 
@@ -76,7 +79,10 @@ class RuleReader:
         keys = [key for fields in (*sources, *operations, when) for key, _, _ in fields]
         if self.allows and any(map(self._is_invisible, keys)):
             return False  # the whole rule is dropped
-        parts = [any_of(map(self._all, entries)) for entries in (sources, operations, [when]) if entries]
+
+        parts = [
+            any_of(map(self._all, entries)) for entries in (sources, operations, [when]) if entries
+        ]
         return all_of([*parts, *unknown_fields(rule, {"from", "to", "when"}, self.policy)])
 
     def _is_invisible(self, key: str) -> bool:
@@ -90,12 +96,18 @@ class RuleReader:
             if not self._is_invisible(key):
                 match = any_of(self._match(key, str(value)) for value in values)
                 parts.append(negate(match) if negated else match)
-            elif self.filter == "ztunnel":  # a sidecar denies without the attribute; ztunnel may skip the rule
+            elif self.filter == "ztunnel":
+                # A sidecar denies without the attribute; ztunnel may skip the rule.
                 parts.append(Unknown(f"{key} in {self.policy}, which ztunnel cannot see"))
         return all_of(parts)
 
     def _match(self, key: str, value: str) -> Condition:
-        if key in {"source.principal", "source.namespace", "source.serviceAccount", "source.trustDomain"}:
+        if key in {
+            "source.principal",
+            "source.namespace",
+            "source.serviceAccount",
+            "source.trustDomain",
+        }:
             return all_of([AUTHENTICATED, self._identity(key, value)])
         if key in {"source.ip", "destination.ip"}:
             return within("source" if key == "source.ip" else "target", [value])
@@ -103,10 +115,17 @@ class RuleReader:
             return tcp_ports(value)
         if key.startswith("request.auth."):
             has_token = Comparison(Variable("source", "request", "token"), "exists")
-            return all_of([has_token, Unknown(f"whether the client has a token that {self.policy} asks for")])
+            return all_of(
+                [has_token, Unknown(f"whether the client has a token that {self.policy} asks for")]
+            )
+
         if key.startswith("request.") and not (key == "request.path" and "{" in value):
             name = "request.host" if key.lower() == "request.headers[host]" else key.lower()
-            return _pattern(Variable("source", "request", name), value.lower() if name == "request.host" else value)
+            return _pattern(
+                Variable("source", "request", name),
+                value.lower() if name == "request.host" else value,
+            )
+
         return Unknown(f"the value of {key} in {self.policy}")
 
     def _identity(self, key: str, value: str) -> Condition:
@@ -117,9 +136,12 @@ class RuleReader:
         if key == "source.serviceAccount":
             namespace, _, name = value.rpartition("/")
             namespace = namespace or self.namespace
-            return all_of([equals("source", "namespace", namespace), equals("source", "account", name)])
+            return all_of(
+                [equals("source", "namespace", namespace), equals("source", "account", name)]
+            )
         if self.filter == "ztunnel" or "*" not in value:
             return _pattern(Variable("source", "namespace"), value)
+
         # A sidecar matches the wildcard against the whole identity, where it can run past the namespace.
         pattern = re.compile(".*".join(map(re.escape, value.split("*"))) + "/")
         return BySourceNamespace(lambda namespace: bool(pattern.match(f"{namespace}/sa/")))
@@ -141,6 +163,7 @@ def _pattern(variable: Variable, value: str) -> Comparison:
         return Comparison(variable, "ends with", (value[1:],))
     if value.endswith("*"):
         return Comparison(variable, "starts with", (value[:-1],))
+
     return Comparison(variable, "in", (value,))
 
 
@@ -149,6 +172,7 @@ def _principal(value: str, trust_domains: Sequence[str], namespace: str) -> Cond
     domain, _, rest = value.partition("/")
     if value.count("/") == 4 and domain in {"cluster.local", *trust_domains}:
         value = f"{trust_domains[0]}/{rest}"
+
     head = f"{trust_domains[0]}/ns/{namespace}/sa/"
     if value.startswith("*"):
         start, slash, account = value[1:].rpartition("/")
@@ -157,4 +181,5 @@ def _principal(value: str, trust_domains: Sequence[str], namespace: str) -> Cond
         return head.endswith(start + slash) and equals("source", "account", account)
     if value.endswith("*") and head.startswith(value[:-1]):
         return True
+
     return value.startswith(head) and _pattern(ACCOUNT, value.removeprefix(head))

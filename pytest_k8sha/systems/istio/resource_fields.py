@@ -5,5 +5,7 @@ from pathlib import Path
 from pytest_k8sha.rules.lint.resource_fields import ResourceFields
 
 RESOURCE_FIELDS = [
-    ResourceFields(Path(__file__).with_name("fields.yaml"), ("networking.istio.io", "security.istio.io"))
+    ResourceFields(
+        Path(__file__).with_name("fields.yaml"), ("networking.istio.io", "security.istio.io")
+    )
 ]

@@ -32,7 +32,9 @@ class Istio(ServiceMesh):
 
     def enrollment(self, cluster: Cluster) -> Enrollment:
         """Uses the default revision if there is one, and otherwise the last by name."""
-        resource = cluster.resource("admissionregistration.k8s.io/v1", "MutatingWebhookConfiguration")
+        resource = cluster.resource(
+            "admissionregistration.k8s.io/v1", "MutatingWebhookConfiguration"
+        )
         injectors = [
             (labels_of(configuration), str(webhook.get("namespaceSelector")))
             for configuration in resource.list()
@@ -40,11 +42,16 @@ class Istio(ServiceMesh):
             if webhook["name"].endswith("sidecar-injector.istio.io")
         ]
         if not injectors:
-            raise NotEvaluated(f"cluster {cluster.name} has no webhook that injects Istio's sidecar")
+            raise NotEvaluated(
+                f"cluster {cluster.name} has no webhook that injects Istio's sidecar"
+            )
+
         has_default = any("'enabled'" in selector for _, selector in injectors)
         revision = max(labels.get(REVISION, "") for labels, _ in injectors)
         return Enrollment(
-            namespace={"labels": {"istio-injection": "enabled"} if has_default else {REVISION: revision}},
+            namespace={
+                "labels": {"istio-injection": "enabled"} if has_default else {REVISION: revision}
+            },
             member={"labels": {"sidecar.istio.io/inject": "true"}},
             outsider={"labels": {"sidecar.istio.io/inject": "false"}},
         )
@@ -59,35 +66,60 @@ class Istio(ServiceMesh):
     def require_mtls(self, service: MeshService) -> list[Object]:
         return _access(service, "STRICT", {})
 
-    def allow_only(self, service: MeshService, account: str, method: str, path: str) -> list[Object]:
+    def allow_only(
+        self, service: MeshService, account: str, method: str, path: str
+    ) -> list[Object]:
         source = {"principals": [f"*/ns/{service.namespace}/sa/{account}"]}  # in any trust domain
-        rule = {"from": [{"source": source}], "to": [{"operation": {"methods": [method], "paths": [path]}}]}
+        rule = {
+            "from": [{"source": source}],
+            "to": [{"operation": {"methods": [method], "paths": [path]}}],
+        }
         return _access(service, "STRICT", rule)
 
     def require_token(self, service: MeshService, issuer: str, jwks: str) -> list[Object]:
         return [
-            service.object(SECURITY, "RequestAuthentication", {"jwtRules": [{"issuer": issuer, "jwks": jwks}]}),
-            *_access(service, "STRICT", {"from": [{"source": {"requestPrincipals": [f"{issuer}/*"]}}]}),
+            service.object(
+                SECURITY, "RequestAuthentication", {"jwtRules": [{"issuer": issuer, "jwks": jwks}]}
+            ),
+            *_access(
+                service, "STRICT", {"from": [{"source": {"requestPrincipals": [f"{issuer}/*"]}}]}
+            ),
         ]
 
     def split(self, service: MeshService, weights: Mapping[str, int]) -> list[Object]:
         host = service.name  # Istio adds the namespace and the cluster's domain
         subsets = [{"name": version, "labels": {VERSION: version}} for version in weights]
-        route = [{"destination": {"host": host, "subset": name}, "weight": weight} for name, weight in weights.items()]
+        route = [
+            {"destination": {"host": host, "subset": name}, "weight": weight}
+            for name, weight in weights.items()
+        ]
         return [
             *self.allow_all(service),
             service.object(NETWORKING, "DestinationRule", {"host": host, "subsets": subsets}),
-            service.object(NETWORKING, "VirtualService", {"hosts": [host], "http": [{"route": route}]}),
+            service.object(
+                NETWORKING, "VirtualService", {"hosts": [host], "http": [{"route": route}]}
+            ),
         ]
 
     def fail_over(self, local: MeshService, remote: MeshService) -> ClusterFailover:
         _require_one_mesh(local.cluster, remote.cluster)
         policy = {
-            "loadBalancer": {"localityLbSetting": {"enabled": True, "failoverPriority": ["topology.istio.io/cluster"]}},
-            "outlierDetection": {"consecutive5xxErrors": 1, "interval": "1s", "maxEjectionPercent": 100},
+            "loadBalancer": {
+                "localityLbSetting": {
+                    "enabled": True,
+                    "failoverPriority": ["topology.istio.io/cluster"],
+                }
+            },
+            "outlierDetection": {
+                "consecutive5xxErrors": 1,
+                "interval": "1s",
+                "maxEjectionPercent": 100,
+            },
         }
         # A remote cluster gets its configuration from the primary, which may be either of the two.
-        rule = local.object(NETWORKING, "DestinationRule", {"host": local.name, "trafficPolicy": policy})
+        rule = local.object(
+            NETWORKING, "DestinationRule", {"host": local.name, "trafficPolicy": policy}
+        )
         return ClusterFailover([*self.allow_all(local), rule], [*self.allow_all(remote), rule])
 
     def control_plane(self, cluster: Cluster) -> list[tuple[Object, str]]:
@@ -115,20 +147,35 @@ def _require_one_mesh(first: Cluster, second: Cluster) -> None:
     discovered = remote_secrets(first), remote_secrets(second)
     if not any(discovered):
         raise NotEvaluated("neither cluster has a remote secret, so they are not in one mesh")
-    if not (discovered[0] & _ids(second) or discovered[1] & _ids(first) or _roots(first) & _roots(second)):
-        raise NotEvaluated("no remote secret names the other cluster, and they have different root certificates")
+    if not (
+        discovered[0] & _ids(second)
+        or discovered[1] & _ids(first)
+        or _roots(first) & _roots(second)
+    ):
+        raise NotEvaluated(
+            "no remote secret names the other cluster, and they have different root certificates"
+        )
 
 
 def _ids(cluster: Cluster) -> set[str]:
     pods = cluster.resource("v1", "Pod").list(labels="app=istiod")
-    variables = [entry for pod in pods for container in pod["spec"]["containers"] for entry in container.get("env", ())]
+    variables = [
+        entry
+        for pod in pods
+        for container in pod["spec"]["containers"]
+        for entry in container.get("env", ())
+    ]
     return {entry.get("value", "") for entry in variables if entry["name"] == "CLUSTER_ID"}
 
 
 def _roots(cluster: Cluster) -> set[str]:
     """Returns the root certificates that istiod publishes in the namespaces."""
-    config_maps = cluster.resource("v1", "ConfigMap").list(fields="metadata.name=istio-ca-root-cert")
-    bundles = {(config_map.get("data") or {}).get("root-cert.pem", "") for config_map in config_maps}
+    config_maps = cluster.resource("v1", "ConfigMap").list(
+        fields="metadata.name=istio-ca-root-cert"
+    )
+    bundles = {
+        (config_map.get("data") or {}).get("root-cert.pem", "") for config_map in config_maps
+    }
     return {"".join(body.split()) for bundle in bundles for body in _CERTIFICATE.findall(bundle)}
 
 

@@ -18,27 +18,40 @@ STATE = "status.kubernetesResources.version.status"
 
 
 def _status(control_plane: Object, scope: Scope) -> Iterator[Finding]:
-    replicas, location = value_at(control_plane, lint_rules.REPLICAS), at(control_plane, "status")
+    replicas = value_at(control_plane, lint_rules.REPLICAS)
+    location = at(control_plane, "status")
     if replicas == 0:
         raise NotEvaluated("it is scaled to zero")
+
     state = value_at(control_plane, STATE) or "missing"
     # Kamaji's copy of the Deployment's status is not updated while the DataStore or Kamaji itself is down.
-    deployment = scope.by_name("apps", "Deployment", control_plane["metadata"]["namespace"]).get(name_of(control_plane))
+    deployment = scope.by_name("apps", "Deployment", control_plane["metadata"]["namespace"]).get(
+        name_of(control_plane)
+    )
     status = (
-        deployment.get("status") if deployment else value_at(control_plane, "status.kubernetesResources.deployment")
+        deployment.get("status")
+        if deployment
+        else value_at(control_plane, "status.kubernetesResources.deployment")
     )
     ready = value_at(status, "readyReplicas") or 0
     if state not in {"Ready", "WriteLimited"} or ready < (replicas or 2):
         message = f"{ready} of {replicas or 2} replicas are ready, and its status is {state}"
-        yield UNUSABLE.failed("not-ready", location, message, "read the logs of its pods, its DataStore and Kamaji")
+        yield UNUSABLE.failed(
+            "not-ready", location, message, "read the logs of its pods, its DataStore and Kamaji"
+        )
+
     if state == "WriteLimited":
-        path, message = "spec.writePermissions", "its API server rejects writes, so the guest may not replace its pods"
+        path = "spec.writePermissions"
+        message = "its API server rejects writes, so the guest may not replace its pods"
         yield UNUSABLE.failed("writes-blocked", at(control_plane, path), message, f"remove {path}")
+
     name = lint_rules.store_of(control_plane)
     store = lint_rules.find_store(scope, name)
     if name and (store is None or value_at(store, "status.ready") is False):
         message = f"its DataStore {name} {'is not ready' if store else 'does not exist'}"
-        yield UNUSABLE.failed("not-ready:DataStore", location, message, "restore the DataStore and its Secrets")
+        yield UNUSABLE.failed(
+            "not-ready:DataStore", location, message, "restore the DataStore and its Secrets"
+        )
 
 
 @check(
@@ -50,7 +63,13 @@ def _status(control_plane: Object, scope: Scope) -> Iterator[Finding]:
     remedy="Give each control plane its own schema, and keep the credentials of a DataStore in Secrets.",
     controls=ACCESS_CONTROL,
     requires=[f"kind:tenantcontrolplanes.{GROUP}"],
-    causes=[Cause("kamaji-data-exposed", "exposed", "{object} {exposes|expose} the data of a guest cluster")],
+    causes=[
+        Cause(
+            "kamaji-data-exposed",
+            "exposed",
+            "{object} {exposes|expose} the data of a guest cluster",
+        )
+    ],
 )
 def check_isolation(judge: Judge, cluster: Cluster) -> None:
     judge_objects(judge, cluster, lint_rules.ISOLATION)
@@ -66,8 +85,17 @@ def check_isolation(judge: Judge, cluster: Cluster) -> None:
     controls=REDUNDANCY,
     requires=[f"kind:tenantcontrolplanes.{GROUP}"],
     causes=[
-        Cause("kamaji-not-working", "broken", "{object} {is|are} not ready, or cannot work as configured"),
-        Cause("kamaji-not-redundant", "maintenance", "{object} {has|have} one replica", code="one-replica"),
+        Cause(
+            "kamaji-not-working",
+            "broken",
+            "{object} {is|are} not ready, or cannot work as configured",
+        ),
+        Cause(
+            "kamaji-not-redundant",
+            "maintenance",
+            "{object} {has|have} one replica",
+            code="one-replica",
+        ),
     ],
 )
 def check_availability(judge: Judge, cluster: Cluster) -> None:

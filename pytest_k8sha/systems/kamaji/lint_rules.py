@@ -6,16 +6,27 @@ from ipaddress import ip_address, ip_network
 
 from pytest_k8sha.extension import Finding, LintRules, Object, Scope, lint_rule, name_of, value_at
 from pytest_k8sha.rules.lint.declarations import by_kind
-from pytest_k8sha.rules.lint.guest_rules import FRAGILE, NOT_CONFINED, UNUSABLE, at, overlapping_ranges
+from pytest_k8sha.rules.lint.guest_rules import (
+    FRAGILE,
+    NOT_CONFINED,
+    UNUSABLE,
+    at,
+    overlapping_ranges,
+)
 from pytest_k8sha.systems.kamaji import GROUP
 
-CONTROL_PLANE, DATA_STORE = (GROUP, "TenantControlPlane"), (GROUP, "DataStore")
+CONTROL_PLANE = (GROUP, "TenantControlPlane")
+DATA_STORE = (GROUP, "DataStore")
 REPLICAS = "spec.controlPlane.deployment.replicas"
 
 
 def store_of(control_plane: Object) -> str:
     """Returns the name of the DataStore; empty in a manifest that uses the default one."""
-    return value_at(control_plane, "status.storage.dataStoreName") or value_at(control_plane, "spec.dataStore") or ""
+    return (
+        value_at(control_plane, "status.storage.dataStoreName")
+        or value_at(control_plane, "spec.dataStore")
+        or ""
+    )
 
 
 def find_store(scope: Scope, name: str) -> Object | None:
@@ -36,34 +47,52 @@ def _servers_of(control_plane: Object, scope: Scope) -> set[str]:
 
 @lint_rule(NOT_CONFINED, UNUSABLE, kinds=[CONTROL_PLANE])
 def _shared_data(control_plane: Object, scope: Scope) -> Iterator[Finding]:
-    store, schema = store_of(control_plane), _schema_of(control_plane)
+    store = store_of(control_plane)
+    schema = _schema_of(control_plane)
     rest = [obj for obj in scope.objects(*CONTROL_PLANE) if obj is not control_plane]
     twins = (obj for obj in rest if schema and _schema_of(obj) == schema)
-    if twin := next((obj for obj in twins if _servers_of(obj, scope) & _servers_of(control_plane, scope)), None):
+    twin = next(
+        (obj for obj in twins if _servers_of(obj, scope) & _servers_of(control_plane, scope)), None
+    )
+    if twin:
         message = f"TenantControlPlane {name_of(twin)} uses the same schema of the same datastore"
         remedy = (
             "create each control plane without dataStoreSchema, or with its own; if both exist, back up the guests "
             "first, because deleting one deletes the data of both"
         )
-        yield NOT_CONFINED.failed("shared-schema", at(control_plane, "spec.dataStoreSchema"), message, remedy)
+        yield NOT_CONFINED.failed(
+            "shared-schema", at(control_plane, "spec.dataStoreSchema"), message, remedy
+        )
+
     neighbours = [obj for obj in rest if store_of(obj) == store]
     if neighbours and value_at(find_store(scope, store), "spec.driver") == "NATS":
         message = f"it shares the NATS DataStore {store} with {name_of(neighbours[0])}, and NATS serves only one tenant"
-        yield UNUSABLE.failed("shared-nats", at(control_plane, "spec.dataStore"), message, "use its own DataStore")
+        yield UNUSABLE.failed(
+            "shared-nats", at(control_plane, "spec.dataStore"), message, "use its own DataStore"
+        )
 
 
 @lint_rule(NOT_CONFINED, kinds=[CONTROL_PLANE])
 def _authorization(control_plane: Object, _: Scope) -> Iterator[Finding]:
     path = "spec.controlPlane.deployment.extraArgs.apiServer"
-    if any(re.match(r"--authorization-mode=.*AlwaysAllow", flag) for flag in value_at(control_plane, path) or []):
-        message = "with the authorization mode AlwaysAllow, every user of the guest is its administrator"
+    if any(
+        re.match(r"--authorization-mode=.*AlwaysAllow", flag)
+        for flag in value_at(control_plane, path) or []
+    ):
+        message = (
+            "with the authorization mode AlwaysAllow, every user of the guest is its administrator"
+        )
         remedy = "bind the users to roles, then remove the argument"
         yield NOT_CONFINED.failed("always-allow", at(control_plane, path), message, remedy)
 
 
 @lint_rule(NOT_CONFINED, kinds=[DATA_STORE])
 def _store_credentials(store: Object, _: Scope) -> Iterator[Finding]:
-    keys = ("basicAuth.password", "tlsConfig.certificateAuthority.privateKey", "tlsConfig.clientCertificate.privateKey")
+    keys = (
+        "basicAuth.password",
+        "tlsConfig.certificateAuthority.privateKey",
+        "tlsConfig.clientCertificate.privateKey",
+    )
     for path in (f"spec.{key}.content" for key in keys):
         if value_at(store, path):
             message = f"{path} gives every reader of the DataStore the data of all its tenants"
@@ -74,13 +103,15 @@ def _store_credentials(store: Object, _: Scope) -> Iterator[Finding]:
 @lint_rule(FRAGILE, kinds=[CONTROL_PLANE])
 def _redundancy(control_plane: Object, _: Scope) -> Iterator[Finding]:
     if value_at(control_plane, REPLICAS) == 1:
-        message, remedy = "its control plane has 1 replica", f"set {REPLICAS}: 2"
+        message = "its control plane has 1 replica"
+        remedy = f"set {REPLICAS}: 2"
         yield FRAGILE.failed("one-replica", at(control_plane, REPLICAS), message, remedy)
 
 
 @lint_rule(UNUSABLE, kinds=[CONTROL_PLANE])
 def _network(control_plane: Object, _: Scope) -> Iterator[Finding]:
-    profile, location = value_at(control_plane, "spec.networkProfile") or {}, at(control_plane, "spec.networkProfile")
+    profile = value_at(control_plane, "spec.networkProfile") or {}
+    location = at(control_plane, "spec.networkProfile")
     pods = profile.get("podCidrs") or [profile.get("podCidr") or "10.244.0.0/16"]
     services = profile.get("serviceCidrs") or [profile.get("serviceCidr") or "10.96.0.0/16"]
     yield from overlapping_ranges(location, pods, services)
@@ -95,12 +126,16 @@ def _network(control_plane: Object, _: Scope) -> Iterator[Finding]:
 def _store(store: Object, _: Scope) -> Iterator[Finding]:
     endpoints = value_at(store, "spec.endpoints") or []
     if not all(re.fullmatch(r"(\[[^]]+]|[^:/]+):\d+", endpoint) for endpoint in endpoints):
-        message, remedy = "an endpoint is not HOST:PORT", "write each endpoint with a port and without a scheme"
+        message = "an endpoint is not HOST:PORT"
+        remedy = "write each endpoint with a port and without a scheme"
         yield UNUSABLE.failed("invalid-endpoint", at(store, "spec.endpoints"), message, remedy)
+
     key = "spec.tlsConfig.certificateAuthority.privateKey"
     if value_at(store, "spec.driver") == "etcd" and not value_at(store, key):
         message = "Kamaji needs the key of etcd's certificate authority to issue a certificate for each tenant"
-        yield UNUSABLE.failed("no-authority-key", at(store, key), message, f"set {key}.secretReference")
+        yield UNUSABLE.failed(
+            "no-authority-key", at(store, key), message, f"set {key}.secretReference"
+        )
 
 
 ISOLATION = by_kind(_shared_data, _authorization, _store_credentials)

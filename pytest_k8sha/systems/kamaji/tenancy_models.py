@@ -19,11 +19,17 @@ class KamajiModel(GuestModel):
         control_plane = self.find(guest)
         secret = value_at(control_plane, "status.kubeconfig.admin.secretName")
         if not secret:
-            raise EnvironmentFailure(f"the status of TenantControlPlane {guest.name} names no kubeconfig")
+            raise EnvironmentFailure(
+                f"the status of TenantControlPlane {guest.name} names no kubeconfig"
+            )
+
         access = Access.from_secret(guest.cluster, guest.namespace, secret, "admin.conf")
         exposure = value_at(control_plane, "spec.controlPlane") or {}
-        if value_at(exposure, "service.serviceType") != "ClusterIP" or {"ingress", "gateway"} & {*exposure}:
+        if value_at(exposure, "service.serviceType") != "ClusterIP" or {"ingress", "gateway"} & {
+            *exposure
+        }:
             return nullcontext(access)
+
         port = value_at(control_plane, "spec.networkProfile.port") or 6443
         return access.forwarded(guest.cluster, guest.namespace, guest.name, port, "kubernetes")
 

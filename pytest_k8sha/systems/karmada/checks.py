@@ -10,9 +10,21 @@ from pytest_k8sha.disaster_recovery.multicluster.propagation import CHANGE_CONTR
 from pytest_k8sha.extension import Cause, Problem, check, name_of, selects, value_at
 from pytest_k8sha.rules.workloads.results import require
 from pytest_k8sha.rules.workloads.taints import admits
-from pytest_k8sha.suites.failover.federation_objects import NoStatus, Skipped, judge_objects, scope_of, unmet
+from pytest_k8sha.suites.failover.federation_objects import (
+    NoStatus,
+    Skipped,
+    judge_objects,
+    scope_of,
+    unmet,
+)
 from pytest_k8sha.systems.karmada.failover import REMEDY
-from pytest_k8sha.systems.karmada.lint_rules import POLICY, PROPAGATION, RULES, is_divided, named_clusters
+from pytest_k8sha.systems.karmada.lint_rules import (
+    POLICY,
+    PROPAGATION,
+    RULES,
+    is_divided,
+    named_clusters,
+)
 
 if TYPE_CHECKING:
     from pytest_k8sha.extension import Cluster, Judge, Object, Scope
@@ -25,31 +37,59 @@ _check = partial(check, impact="observe", controls=CHANGE_CONTROLS, requires=REQ
 
 
 def _member(member: Object, _: Scope) -> Iterator[Problem]:
-    yield from unmet(member, "Ready", remedy="check the cluster's API server, and its credentials or its karmada-agent")
+    yield from unmet(
+        member,
+        "Ready",
+        remedy="check the cluster's API server, and its credentials or its karmada-agent",
+    )
 
 
 def _binding(binding: Object, _: Scope) -> Iterator[Problem]:
     """The binding of a dependency has no placement: it follows the workloads that require it."""
-    spec, states = binding["spec"], value_at(binding, "status.aggregatedStatus") or []
+    spec = binding["spec"]
+    states = value_at(binding, "status.aggregatedStatus") or []
     remedy = "make the placement of its policy select a ready cluster with room"
     if spec.get("placement") and (problems := list(unmet(binding, "Scheduled", remedy=remedy))):
         yield from problems
-    elif value_at(spec, "suspension.dispatching") or value_at(spec, "suspension.dispatchingOnClusters"):
-        yield Problem("its dispatching is suspended", "suspended", remedy="remove spec.suspension from its policy")
-    elif failed := [s["clusterName"] for s in states if not s.get("applied") and s.get("appliedMessage")]:
+    elif value_at(spec, "suspension.dispatching") or value_at(
+        spec, "suspension.dispatchingOnClusters"
+    ):
+        yield Problem(
+            "its dispatching is suspended",
+            "suspended",
+            remedy="remove spec.suspension from its policy",
+        )
+    elif failed := [
+        s["clusterName"] for s in states if not s.get("applied") and s.get("appliedMessage")
+    ]:
         yield Problem(f"it could not be applied in {', '.join(failed)}", "not-applied")
-    elif unhealthy := [state["clusterName"] for state in states if state.get("health") == "Unhealthy"]:
-        yield Problem(f"it is unhealthy in {', '.join(unhealthy)}", "unhealthy", remedy="check the workload there")
+    elif unhealthy := [
+        state["clusterName"] for state in states if state.get("health") == "Unhealthy"
+    ]:
+        yield Problem(
+            f"it is unhealthy in {', '.join(unhealthy)}",
+            "unhealthy",
+            remedy="check the workload there",
+        )
     elif spec.get("clusters") or spec.get("requiredBy"):
         yield from unmet(binding, "FullyApplied")
     elif not spec.get("placement"):
         raise NoStatus("it has neither a placement nor a workload that requires it")
+
     observed = value_at(binding, "status.schedulerObservedGeneration") or 0
     if spec.get("placement") and 0 < observed < binding["metadata"].get("generation", 0):
         raise NoStatus("the scheduler has not confirmed its latest change")
-    if unknown := [s["clusterName"] for s in states if s.get("applied") and s.get("health", "Unknown") == "Unknown"]:
+
+    unknown = [
+        s["clusterName"]
+        for s in states
+        if s.get("applied") and s.get("health", "Unknown") == "Unknown"
+    ]
+    if unknown:
         outcome = NoStatus if value_at(spec, "resource.kind") in _HAVE_HEALTH else Skipped
-        raise outcome(f"it is applied, but Karmada does not know its health in {', '.join(unknown)}")
+        raise outcome(
+            f"it is applied, but Karmada does not know its health in {', '.join(unknown)}"
+        )
 
 
 def _tolerates_forever(policy: Object, taint: Object) -> bool:
@@ -71,7 +111,8 @@ def _taints_when_lost(spec: Object, name: str, member: Object | None) -> bool:
         and not target.get("fieldSelector")
         and selects(target.get("labelSelector") or {}, value_at(member, "metadata.labels") or {})
         and all(
-            match["conditionType"] == "Ready" and (status in match["statusValues"]) == (match["operator"] == "In")
+            match["conditionType"] == "Ready"
+            and (status in match["statusValues"]) == (match["operator"] == "In")
             for match in spec["addOnConditions"]
         )
     )
@@ -84,7 +125,11 @@ def _taints_when_lost(spec: Object, name: str, member: Object | None) -> bool:
     why="Karmada accepts weights that it ignores, and failover settings that leave no cluster to fail over to.",
     remedy="Correct the policy as the finding describes.",
     causes=[
-        Cause("karmada-setting-without-effect", "broken", "{object} {does|do} not deploy to the clusters as written")
+        Cause(
+            "karmada-setting-without-effect",
+            "broken",
+            "{object} {does|do} not deploy to the clusters as written",
+        )
     ],
 )
 def check_policies(cluster: Cluster, judge: Judge) -> None:
@@ -97,13 +142,25 @@ def check_policies(cluster: Cluster, judge: Judge) -> None:
     severity="high",
     why="A cluster that misses a change serves an old version after a failover.",
     remedy="Read status.aggregatedStatus of the binding; it has the error of each cluster.",
-    causes=[Cause("karmada-not-propagating", "broken", "{object} {is|are} not up to date or not healthy")],
+    causes=[
+        Cause(
+            "karmada-not-propagating", "broken", "{object} {is|are} not up to date or not healthy"
+        )
+    ],
 )
 def check_status(cluster: Cluster, judge: Judge) -> None:
-    if reason := cluster.client.discovery.unavailable.get("cluster.karmada.io/v1alpha1"):
-        judge.inconclusive("member clusters", f"karmada-aggregated-apiserver does not answer: {reason}")
-    rules = {("work.karmada.io", kind): _binding for kind in ("ResourceBinding", "ClusterResourceBinding")}
-    judge_objects(judge, cluster, {("cluster.karmada.io", "Cluster"): _member, **rules}, "Cluster or binding")
+    reason = cluster.client.discovery.unavailable.get("cluster.karmada.io/v1alpha1")
+    if reason:
+        judge.inconclusive(
+            "member clusters", f"karmada-aggregated-apiserver does not answer: {reason}"
+        )
+    rules = {
+        ("work.karmada.io", kind): _binding
+        for kind in ("ResourceBinding", "ClusterResourceBinding")
+    }
+    judge_objects(
+        judge, cluster, {("cluster.karmada.io", "Cluster"): _member, **rules}, "Cluster or binding"
+    )
 
 
 @_check(
@@ -112,30 +169,54 @@ def check_status(cluster: Cluster, judge: Judge) -> None:
     severity="high",
     why="Without a NoExecute taint, Karmada leaves the replicas assigned to the lost cluster.",
     remedy="Enable Karmada's failover as the finding describes.",
-    causes=[Cause("karmada-does-not-fail-over", "loss", "{object} {does|do} not move replicas off a lost cluster")],
+    causes=[
+        Cause(
+            "karmada-does-not-fail-over",
+            "loss",
+            "{object} {does|do} not move replicas off a lost cluster",
+        )
+    ],
 )
 def check_eviction(cluster: Cluster, judge: Judge) -> None:
     """The flags of the controller manager are not on the hub; FLT-FED-003 proves that they are set."""
     scope = scope_of(cluster)
     policies = [policy for kind in PROPAGATION for policy in scope.objects(POLICY, kind)]
-    policies = [p for p in policies if is_divided(p) or value_at(p, "spec.failover.cluster") is not None]
+    policies = [
+        p for p in policies if is_divided(p) or value_at(p, "spec.failover.cluster") is not None
+    ]
     require(policies, "policy that divides replicas or sets spec.failover.cluster")
     specs = [policy["spec"] for policy in scope.objects(POLICY, "ClusterTaintPolicy")]
-    evicting = [s for s in specs if s.get("addOnConditions") and any(t["effect"] == "NoExecute" for t in s["taints"])]
+    evicting = [
+        s
+        for s in specs
+        if s.get("addOnConditions") and any(t["effect"] == "NoExecute" for t in s["taints"])
+    ]
     members = {name_of(member): member for member in scope.objects("cluster.karmada.io", "Cluster")}
     for policy in policies:
         names = sorted(named_clusters(policy) or members) or ["a member"]
-        uncovered = [n for n in names if not any(_taints_when_lost(spec, n, members.get(n)) for spec in evicting)]
+        uncovered = [
+            n
+            for n in names
+            if not any(_taints_when_lost(spec, n, members.get(n)) for spec in evicting)
+        ]
         if evicting and uncovered:
             reason = f"no ClusterTaintPolicy with a NoExecute taint is known to apply when {uncovered[0]} is lost"
             judge.inconclusive(policy, f"{reason}; check targetClusters and addOnConditions")
             continue
+
         effective = [
             spec
             for spec in evicting
-            if any(t["effect"] == "NoExecute" and not _tolerates_forever(policy, t) for t in spec["taints"])
+            if any(
+                t["effect"] == "NoExecute" and not _tolerates_forever(policy, t)
+                for t in spec["taints"]
+            )
         ]
-        staying = [n for n in names if not any(_taints_when_lost(spec, n, members.get(n)) for spec in effective)]
+        staying = [
+            n
+            for n in names
+            if not any(_taints_when_lost(spec, n, members.get(n)) for spec in effective)
+        ]
         namespace = policy["metadata"].get("namespace", "")
         if evicting and staying:
             reason = f"it tolerates the loss of {staying[0]} without a time limit"
@@ -143,10 +224,20 @@ def check_eviction(cluster: Cluster, judge: Judge) -> None:
                 judge.skipped(policy, f"{reason}, and does not set spec.failover.cluster")
             else:
                 remedy = "if its workloads may move, set tolerationSeconds in spec.placement.clusterTolerations"
-                judge.failed(policy, seen=reason, remedy=remedy, code="tolerates-loss", namespace=namespace)
+                judge.failed(
+                    policy, seen=reason, remedy=remedy, code="tolerates-loss", namespace=namespace
+                )
             continue
+
         observation = f"{'a' if evicting else 'no'} ClusterTaintPolicy adds a NoExecute taint"
-        judge.that(bool(evicting), policy, seen=observation, remedy=REMEDY, code="no-eviction", namespace=namespace)
+        judge.that(
+            bool(evicting),
+            policy,
+            seen=observation,
+            remedy=REMEDY,
+            code="no-eviction",
+            namespace=namespace,
+        )
 
 
 CHECKS = [check_policies, check_status, check_eviction]

@@ -7,8 +7,12 @@ TAINT_POLICY = {
     "kind": "ClusterTaintPolicy",
     "metadata": {"name": "evict-lost-clusters"},
     "spec": {
-        "addOnConditions": [{"conditionType": "Ready", "operator": "NotIn", "statusValues": ["True"]}],
-        "removeOnConditions": [{"conditionType": "Ready", "operator": "In", "statusValues": ["True"]}],
+        "addOnConditions": [
+            {"conditionType": "Ready", "operator": "NotIn", "statusValues": ["True"]}
+        ],
+        "removeOnConditions": [
+            {"conditionType": "Ready", "operator": "In", "statusValues": ["True"]}
+        ],
         "taints": [{"key": "failover.karmada.io/cluster-lost", "effect": "NoExecute"}],
     },
 }

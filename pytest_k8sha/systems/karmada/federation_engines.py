@@ -8,7 +8,8 @@ from pytest_k8sha.disaster_recovery.multicluster.hub import Feature, Placement, 
 from pytest_k8sha.extension import HubEngine, NotEvaluated, Object, name_of, nonce
 from pytest_k8sha.systems.karmada.failover import REMEDY
 
-POLICY, SERVICES = "policy.karmada.io/v1alpha1", "multicluster.x-k8s.io"
+POLICY = "policy.karmada.io/v1alpha1"
+SERVICES = "multicluster.x-k8s.io"
 KEEP_ON_HUB = "namespace.karmada.io/skip-auto-propagation"
 """Without this label, a namespace goes to every member, including those that are not in the fleet."""
 
@@ -23,7 +24,10 @@ class Karmada(HubEngine):
     name = "karmada"
     marks = (
         "karmada.io/",
-        *(f"{part}.karmada.io/" for part in ("propagationpolicy", "resourcebinding", "resourcetemplate", "work")),
+        *(
+            f"{part}.karmada.io/"
+            for part in ("propagationpolicy", "resourcebinding", "resourcetemplate", "work")
+        ),
     )
     hub_resource = "propagationpolicies.policy.karmada.io"
     failover_remedy = REMEDY
@@ -39,19 +43,32 @@ class Karmada(HubEngine):
         for name in self.members() if feature == "discovery" else ():
             if self.clusters[name].capabilities.missing(kinds):
                 remedy = "propagate the two CRDs from the hub with a ClusterPropagationPolicy"
-                raise NotEvaluated(f"cluster {name} does not serve ServiceExport and ServiceImport", remedy=remedy)
+                raise NotEvaluated(
+                    f"cluster {name} does not serve ServiceExport and ServiceImport", remedy=remedy
+                )
 
     def render_namespace(self, namespace: Object) -> list[Object]:
-        return [{**namespace, "metadata": {**namespace["metadata"], "labels": {KEEP_ON_HUB: "true"}}}]
+        return [
+            {**namespace, "metadata": {**namespace["metadata"], "labels": {KEEP_ON_HUB: "true"}}}
+        ]
 
     def render(self, objects: Sequence[Object], placement: Placement) -> list[Object]:
         """The policies come first, so that no cluster gets an object without its overrides."""
         manifests = []
         for obj in objects:
-            manifests += [*self._overrides(obj, placement), self._policy(obj, placement.clusters, placement), obj]
+            manifests += [
+                *self._overrides(obj, placement),
+                self._policy(obj, placement.clusters, placement),
+                obj,
+            ]
             if obj["kind"] == "Service" and placement.importers:
-                version, ports = f"{SERVICES}/v1alpha1", [{"port": port["port"]} for port in obj["spec"]["ports"]]
-                export = {"apiVersion": version, "kind": "ServiceExport", "metadata": obj["metadata"]}
+                version = f"{SERVICES}/v1alpha1"
+                ports = [{"port": port["port"]} for port in obj["spec"]["ports"]]
+                export = {
+                    "apiVersion": version,
+                    "kind": "ServiceExport",
+                    "metadata": obj["metadata"],
+                }
                 spec = {"type": "ClusterSetIP", "ports": ports}
                 imported = hub_object(version, "ServiceImport", name_of(obj), self.namespace, spec)
                 manifests += [self._policy(export, placement.clusters, placement), export]
@@ -60,7 +77,11 @@ class Karmada(HubEngine):
 
     def render_rebalance(self, workload: Object) -> list[Object]:
         spec = {"workloads": [{**_reference(workload), "namespace": self.namespace}]}
-        return [hub_object("apps.karmada.io/v1alpha1", "WorkloadRebalancer", nonce(self.namespace), "", spec)]
+        return [
+            hub_object(
+                "apps.karmada.io/v1alpha1", "WorkloadRebalancer", nonce(self.namespace), "", spec
+            )
+        ]
 
     def _select(self, *clusters: str) -> Object:
         return {"clusterNames": [self.id_of(cluster) for cluster in clusters]}
@@ -68,27 +89,47 @@ class Karmada(HubEngine):
     def _policy(self, obj: Object, clusters: Sequence[str], placement: Placement) -> Object:
         scheduling: Object = {"replicaSchedulingType": "Duplicated"}
         if placement.weights and obj["kind"] == "Deployment":
-            weights = [{"targetCluster": self._select(name), "weight": n} for name, n in placement.weights.items()]
+            weights = [
+                {"targetCluster": self._select(name), "weight": n}
+                for name, n in placement.weights.items()
+            ]
             scheduling = {
                 "replicaSchedulingType": "Divided",
                 "replicaDivisionPreference": "Weighted",
                 "weightPreference": {"staticWeightList": weights},
             }
+
         spec = {
             "resourceSelectors": [_reference(obj)],
-            "placement": {"clusterAffinity": self._select(*clusters), "replicaScheduling": scheduling},
+            "placement": {
+                "clusterAffinity": self._select(*clusters),
+                "replicaScheduling": scheduling,
+            },
         }
-        return hub_object(POLICY, "PropagationPolicy", f"{name_of(obj)}-{obj['kind'].lower()}", self.namespace, spec)
+        return hub_object(
+            POLICY,
+            "PropagationPolicy",
+            f"{name_of(obj)}-{obj['kind'].lower()}",
+            self.namespace,
+            spec,
+        )
 
     def _overrides(self, obj: Object, placement: Placement) -> list[Object]:
         rules = []
         for cluster in placement.clusters:
-            if patch := placement.patch(obj, cluster):
+            patch = placement.patch(obj, cluster)
+            if patch:
                 steps = [{"operator": "add", "path": path, "value": value} for path, value in patch]
-                rules.append({"targetCluster": self._select(cluster), "overriders": {"plaintext": steps}})
+                rules.append(
+                    {"targetCluster": self._select(cluster), "overriders": {"plaintext": steps}}
+                )
+
         spec = {"resourceSelectors": [_reference(obj)], "overrideRules": rules}
         name = f"{name_of(obj)}-{obj['kind'].lower()}"
-        return [hub_object(POLICY, "OverridePolicy", name, self.namespace, spec)] if rules else []
+        if not rules:
+            return []
+
+        return [hub_object(POLICY, "OverridePolicy", name, self.namespace, spec)]
 
 
 FEDERATION_ENGINES = [Karmada]

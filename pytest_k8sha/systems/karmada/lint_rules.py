@@ -2,8 +2,23 @@
 
 from collections.abc import Iterator
 
-from pytest_k8sha.extension import FieldPath, Finding, LintRules, Object, Scope, lint_rule, name_of, value_at
-from pytest_k8sha.rules.lint.federation import BAD_DIVISION, BAD_OVERRIDE, NO_FAILOVER, NOT_PLACED, REJECTED
+from pytest_k8sha.extension import (
+    FieldPath,
+    Finding,
+    LintRules,
+    Object,
+    Scope,
+    lint_rule,
+    name_of,
+    value_at,
+)
+from pytest_k8sha.rules.lint.federation import (
+    BAD_DIVISION,
+    BAD_OVERRIDE,
+    NO_FAILOVER,
+    NOT_PLACED,
+    REJECTED,
+)
 
 POLICY = "policy.karmada.io"
 PROPAGATION = ("PropagationPolicy", "ClusterPropagationPolicy")
@@ -13,61 +28,115 @@ def named_clusters(policy: Object) -> set[str] | None:
     """Returns the only clusters that a policy can select; None if it does not limit them by name."""
     placement = value_at(policy, "spec.placement") or {}
     terms = placement.get("clusterAffinities") or [placement.get("clusterAffinity") or {}]
-    terms = [*terms, *(overflow for term in terms for overflow in term.get("overflowAffinities") or [])]
+    terms = [
+        *terms,
+        *(overflow for term in terms for overflow in term.get("overflowAffinities") or []),
+    ]
     if not all(term.get("clusterNames") for term in terms):
         return None
-    return {name for term in terms for name in term["clusterNames"] if name not in (term.get("exclude") or [])}
+
+    return {
+        name
+        for term in terms
+        for name in term["clusterNames"]
+        if name not in (term.get("exclude") or [])
+    }
 
 
 def is_divided(policy: Object) -> bool:
     scheduling = value_at(policy, "spec.placement.replicaScheduling")
-    return scheduling is not None and scheduling.get("replicaSchedulingType", "Divided") == "Divided"
+    return (
+        scheduling is not None and scheduling.get("replicaSchedulingType", "Divided") == "Divided"
+    )
 
 
-@lint_rule(NOT_PLACED, BAD_DIVISION, NO_FAILOVER, REJECTED, kinds=[(POLICY, kind) for kind in PROPAGATION])
+@lint_rule(
+    NOT_PLACED, BAD_DIVISION, NO_FAILOVER, REJECTED, kinds=[(POLICY, kind) for kind in PROPAGATION]
+)
 def propagation(policy: Object, _: Scope) -> Iterator[Finding]:
-    at, names = FieldPath(policy, ("spec", "placement")), named_clusters(policy)
+    at = FieldPath(policy, ("spec", "placement"))
+    names = named_clusters(policy)
     for code, path, message, remedy in _rejected(policy):
-        yield REJECTED.failed(code, FieldPath(policy, ("spec", *path)), f"the webhook rejects it: {message}", remedy)
+        yield REJECTED.failed(
+            code, FieldPath(policy, ("spec", *path)), f"the webhook rejects it: {message}", remedy
+        )
+
     constraints = value_at(policy, "spec.placement.spreadConstraints") or []
-    needed = max((c.get("minGroups", 1) for c in constraints if not c.get("spreadByLabel")), default=1)
+    needed = max(
+        (c.get("minGroups", 1) for c in constraints if not c.get("spreadByLabel")), default=1
+    )
     if names is not None and len(names) < needed:
-        message = f"it needs at least {needed} of the clusters, and its affinity allows {len(names)}"
-        yield NOT_PLACED.failed("too-few-clusters", at, message, "name more clusters, or lower minGroups")
+        message = (
+            f"it needs at least {needed} of the clusters, and its affinity allows {len(names)}"
+        )
+        yield NOT_PLACED.failed(
+            "too-few-clusters", at, message, "name more clusters, or lower minGroups"
+        )
     elif names is not None and len(names) == needed and value_at(policy, "spec.failover"):
         message = f"it sets spec.failover, but needs every cluster that it allows: {', '.join(sorted(names))}"
-        yield NO_FAILOVER.failed("no-spare-cluster", at, message, "add another cluster to clusterNames")
+        yield NO_FAILOVER.failed(
+            "no-spare-cluster", at, message, "add another cluster to clusterNames"
+        )
+
     for index, toleration in enumerate(value_at(policy, "spec.placement.clusterTolerations") or []):
         covers_all = toleration.get("operator") == "Exists" and not toleration.get("key")
-        is_endless = toleration.get("effect", "NoExecute") == "NoExecute" and "tolerationSeconds" not in toleration
+        is_endless = (
+            toleration.get("effect", "NoExecute") == "NoExecute"
+            and "tolerationSeconds" not in toleration
+        )
         if covers_all and is_endless and value_at(policy, "spec.failover.cluster") is not None:
             message = "it sets spec.failover.cluster, but tolerates every NoExecute taint without a time limit"
             remedy = "remove the toleration"
-            yield NO_FAILOVER.failed("tolerates-loss", at / "clusterTolerations" / index, message, remedy)
+            yield NO_FAILOVER.failed(
+                "tolerates-loss", at / "clusterTolerations" / index, message, remedy
+            )
+
     yield from _weights(policy, names, at / "replicaScheduling" / "weightPreference")
 
 
 def _rejected(policy: Object) -> Iterator[tuple[str, tuple[str | int, ...], str, str]]:
     """Yields the cause code, field, message and remedy for what the schema allows and the webhook does not."""
-    spec, placement = policy["spec"], value_at(policy, "spec.placement") or {}
+    spec = policy["spec"]
+    placement = value_at(policy, "spec.placement") or {}
     if "clusterAffinity" in placement and "clusterAffinities" in placement:
-        yield "two-affinities", ("placement",), "it has clusterAffinity and clusterAffinities", "remove one of them"
+        yield (
+            "two-affinities",
+            ("placement",),
+            "it has clusterAffinity and clusterAffinities",
+            "remove one of them",
+        )
+
     if value_at(spec, "failover.application") is not None and not spec.get("propagateDeps"):
         message = "failover.application needs the dependencies of the workload"
-        yield "no-dependencies", ("failover", "application"), message, "set spec.propagateDeps: true"
-    constraints, path = placement.get("spreadConstraints") or [], ("placement", "spreadConstraints")
+        yield (
+            "no-dependencies",
+            ("failover", "application"),
+            message,
+            "set spec.propagateDeps: true",
+        )
+
+    constraints = placement.get("spreadConstraints") or []
+    path = ("placement", "spreadConstraints")
     fields = {c.get("spreadByField", "cluster") for c in constraints if not c.get("spreadByLabel")}
     if fields and "cluster" not in fields:
         message = f"it spreads by {', '.join(sorted(fields))} without a constraint for clusters"
         yield "no-cluster-constraint", path, message, "add a constraint with spreadByField: cluster"
+
     if any(0 < c.get("maxGroups", 0) < c.get("minGroups", 0) for c in constraints):
-        yield "groups-inverted", path, "maxGroups is below minGroups", "raise maxGroups, or lower minGroups"
+        yield (
+            "groups-inverted",
+            path,
+            "maxGroups is below minGroups",
+            "raise maxGroups, or lower minGroups",
+        )
 
 
 def _weights(policy: Object, names: set[str] | None, at: FieldPath) -> Iterator[Finding]:
     scheduling = value_at(policy, "spec.placement.replicaScheduling") or {}
     weights = value_at(scheduling, "weightPreference.staticWeightList") or []
-    if weights and (not is_divided(policy) or scheduling.get("replicaDivisionPreference") == "Aggregated"):
+    if weights and (
+        not is_divided(policy) or scheduling.get("replicaDivisionPreference") == "Aggregated"
+    ):
         mode = "Aggregated" if is_divided(policy) else "Duplicated"
         remedy = "set replicaSchedulingType: Divided and replicaDivisionPreference: Weighted, or remove the weights"
         message = f"Karmada ignores the weights of a {mode} placement"
@@ -76,8 +145,13 @@ def _weights(policy: Object, names: set[str] | None, at: FieldPath) -> Iterator[
         message = "Karmada ignores staticWeightList, because dynamicWeight is set"
         yield BAD_DIVISION.failed("weights-ignored", at, message, "remove one of them", "warning")
     elif names is not None:
-        weighted = {name for weight in weights for name in value_at(weight, "targetCluster.clusterNames") or []}
-        if stray := ", ".join(sorted(weighted - names)):
+        weighted = {
+            name
+            for weight in weights
+            for name in value_at(weight, "targetCluster.clusterNames") or []
+        }
+        stray = ", ".join(sorted(weighted - names))
+        if stray:
             message = f"it has a weight for {stray}, which its affinity does not select"
             remedy = "add the cluster to the affinity, or correct its name"
             yield BAD_DIVISION.failed("weight-not-placed", at, message, remedy, "warning")
@@ -87,23 +161,42 @@ def _propagated_by(override: Object, scope: Scope) -> list[Object]:
     """Returns the policies that propagate the objects of an OverridePolicy, if both select all of them by name."""
 
     def selected(policy: Object) -> set[tuple[str, str]]:
-        return {(s["kind"], s.get("name", "")) for s in value_at(policy, "spec.resourceSelectors") or []}
+        return {
+            (s["kind"], s.get("name", "")) for s in value_at(policy, "spec.resourceSelectors") or []
+        }
 
-    policies = scope.by_name(POLICY, "PropagationPolicy", override["metadata"].get("namespace", "")).values()
+    policies = scope.by_name(
+        POLICY, "PropagationPolicy", override["metadata"].get("namespace", "")
+    ).values()
     objects = selected(override)
     is_exact = override["kind"] == "OverridePolicy" and objects and all(name for _, name in objects)
-    return [policy for policy in policies if objects <= selected(policy)] if is_exact else []
+    if not is_exact:
+        return []
+
+    return [policy for policy in policies if objects <= selected(policy)]
 
 
-@lint_rule(BAD_OVERRIDE, NO_FAILOVER, REJECTED, kinds=[(POLICY, "OverridePolicy"), (POLICY, "ClusterOverridePolicy")])
+@lint_rule(
+    BAD_OVERRIDE,
+    NO_FAILOVER,
+    REJECTED,
+    kinds=[(POLICY, "OverridePolicy"), (POLICY, "ClusterOverridePolicy")],
+)
 def override(policy: Object, scope: Scope) -> Iterator[Finding]:
-    spec, at = policy["spec"], FieldPath(policy, ("spec", "overrideRules"))
+    spec = policy["spec"]
+    at = FieldPath(policy, ("spec", "overrideRules"))
     if spec.get("overrideRules") and (spec.get("targetCluster") or spec.get("overriders")):
-        message = "the webhook rejects it: it has overrideRules, and also targetCluster or overriders"
-        yield REJECTED.failed("two-override-forms", at, message, "move them into an item of overrideRules")
+        message = (
+            "the webhook rejects it: it has overrideRules, and also targetCluster or overriders"
+        )
+        yield REJECTED.failed(
+            "two-override-forms", at, message, "move them into an item of overrideRules"
+        )
+
     sources = _propagated_by(policy, scope)
     for index, rule in enumerate(spec.get("overrideRules") or [] if len(sources) == 1 else []):
-        source, names = name_of(sources[0]), named_clusters(sources[0])
+        source = name_of(sources[0])
+        names = named_clusters(sources[0])
         targets = set(value_at(rule, "targetCluster.clusterNames") or [])
         steps = value_at(rule, "overriders.plaintext") or []
         if names is not None and targets and not targets & names:
@@ -124,14 +217,19 @@ def override(policy: Object, scope: Scope) -> Iterator[Finding]:
 
 @lint_rule(NO_FAILOVER, kinds=[(POLICY, "ClusterTaintPolicy")])
 def taints(policy: Object, _: Scope) -> Iterator[Finding]:
-    spec, at = policy["spec"], FieldPath(policy, ("spec",))
+    spec = policy["spec"]
+    at = FieldPath(policy, ("spec",))
     if not spec.get("addOnConditions"):
         message = "it has no addOnConditions, so it never taints a cluster"
-        remedy = "add addOnConditions: [{conditionType: Ready, operator: NotIn, statusValues: ['True']}]"
+        remedy = (
+            "add addOnConditions: [{conditionType: Ready, operator: NotIn, statusValues: ['True']}]"
+        )
         yield NO_FAILOVER.failed("never-taints", at, message, remedy, "warning")
     elif not spec.get("removeOnConditions"):
         message = "it has no removeOnConditions, so a cluster stays tainted after it has recovered"
-        remedy = "add removeOnConditions: [{conditionType: Ready, operator: In, statusValues: ['True']}]"
+        remedy = (
+            "add removeOnConditions: [{conditionType: Ready, operator: In, statusValues: ['True']}]"
+        )
         yield NO_FAILOVER.failed("taint-stays", at, message, remedy, "warning")
 
 

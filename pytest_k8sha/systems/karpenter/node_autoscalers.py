@@ -73,9 +73,11 @@ class NodePool:
             return "has a taint that the pods do not tolerate"
         if not any(map(self._satisfies, node_affinity.terms(pod))):
             return "does not match the pods' node selector or node affinity"
+
         used = (self.obj.get("status") or {}).get("resources") or {}
         for name, limit in (self._spec.get("limits") or {}).items():
-            left, requested = parse(str(limit)) - parse(str(used.get(name, 0))), _requested(pod, name)
+            left = parse(str(limit)) - parse(str(used.get(name, 0)))
+            requested = _requested(pod, name)
             if left < requested or (left <= 0 and name in {"cpu", "memory", "nodes"}):
                 return f"has reached its limit of {limit} {name}"
         return ""
@@ -83,7 +85,12 @@ class NodePool:
     def values(self, pod: Mapping[str, Any], key: str, existing: Iterable[str]) -> set[str]:
         """Returns the values of a label that a new node for the pod can have, out of ``existing`` and the listed
         values."""
-        listed = {value for r in self._requirements(key) if r["operator"] == "In" for value in r.get("values") or ()}
+        listed = {
+            value
+            for r in self._requirements(key)
+            if r["operator"] == "In"
+            for value in r.get("values") or ()
+        }
         return {
             value
             for value in {*existing, *listed}
@@ -109,22 +116,40 @@ class NodePool:
         """Whether one node can meet the pool's requirements and those of the term."""
         for key in {requirement["key"] for requirement in term}:
             of_pool = self._requirements(key)
-            requirements = [*of_pool, *(requirement for requirement in term if requirement["key"] == key)]
+            requirements = [
+                *of_pool,
+                *(requirement for requirement in term if requirement["key"] == key),
+            ]
             candidates: list[dict[str, str]] = [{}]
             if key in {"kubernetes.io/hostname", node_affinity.NODE_NAME}:
                 candidates = [{key: _ANY}]
             elif of_pool or key.startswith(PROVIDED_LABELS):
-                values = {str(value) for requirement in requirements for value in requirement.get("values") or ()}
-                values |= {str(int(value) + step) for value in values if value.isdecimal() for step in (-1, 1)}
+                values = {
+                    str(value)
+                    for requirement in requirements
+                    for value in requirement.get("values") or ()
+                }
+                values |= {
+                    str(int(value) + step)
+                    for value in values
+                    if value.isdecimal()
+                    for step in (-1, 1)
+                }
                 candidates = [{key: value} for value in (_ANY, *values)] + candidates
-            if not any(all(_holds(requirement, labels) for requirement in requirements) for labels in candidates):
+
+            if not any(
+                all(_holds(requirement, labels) for requirement in requirements)
+                for labels in candidates
+            ):
                 return False
         return True
 
     def _requirements(self, key: str) -> list[Mapping[str, Any]]:
         labels = {**labels_of(self._template), NODE_POOL: self.obj["metadata"]["name"]}
         listed = [r for r in self.node_spec.get("requirements") or [] if r.get("key") == key]
-        return [*listed, {"key": key, "operator": "In", "values": [labels[key]]}] if key in labels else listed
+        if key not in labels:
+            return listed
+        return [*listed, {"key": key, "operator": "In", "values": [labels[key]]}]
 
     @property
     def _spec(self) -> Mapping[str, Any]:
@@ -149,7 +174,10 @@ def _holds(requirement: Mapping[str, Any], labels: Mapping[str, str]) -> bool:
 
 
 def _requested(pod: Mapping[str, Any], resource: str) -> Fraction:
-    requests = [(container.get("resources") or {}).get("requests") or {} for container in pod.get("containers") or []]
+    requests = [
+        (container.get("resources") or {}).get("requests") or {}
+        for container in pod.get("containers") or []
+    ]
     return sum((parse(str(request.get(resource, 0))) for request in requests), Fraction())
 
 
@@ -166,27 +194,41 @@ class Karpenter(NodeAutoscaler):
 
     def growth(self, pod: Object, key: str, existing: Collection[str], needed: int) -> Growth:
         tolerated = [pool for pool in self.groups if pool.is_tolerated_by(pod)]
-        refusals = {str(pool): pool.refusal(pod) for pool in tolerated}  # the other pools are meant for other pods
+        # The other pools are meant for other pods.
+        refusals = {str(pool): pool.refusal(pod) for pool in tolerated}
         pools = [pool for pool in tolerated if not refusals[str(pool)]]
         if not pools:
-            return Growth(reason="; ".join(f"{name} {refusal}" for name, refusal in refusals.items()))
+            return Growth(
+                reason="; ".join(f"{name} {refusal}" for name, refusal in refusals.items())
+            )
         if key == HOST:
             return Growth(needed, f"Karpenter can add a node from {pools[0]}")
+
         current = set(self.inventory.domains_by_node(key).values())
-        added = {value for pool in pools for value in pool.values(pod, key, current)}.difference(existing)
+        added = {value for pool in pools for value in pool.values(pod, key, current)}.difference(
+            existing
+        )
         if len(added) >= needed:
             return Growth(len(added), f"Karpenter can add a node in {', '.join(sorted(added))}")
         if len(current) < USUAL_ZONES and any(pool.has_unlisted_values(pod, key) for pool in pools):
-            return Growth(len(added), f"the NodePools do not list the values of {key} that they can use", possibly=True)
+            return Growth(
+                len(added),
+                f"the NodePools do not list the values of {key} that they can use",
+                possibly=True,
+            )
+
         return Growth(len(added), f"the NodePools allow too few other values of {key}")
 
     def pod_blockers(self, owner: object, pods: list[Object], /) -> Iterator[Finding]:
-        pool_names, pools = self._pool_names, self._pools
+        pool_names = self._pool_names
+        pools = self._pools
         annotated = (pod for pod in pods if annotations_of(pod).get(DO_NOT_DISRUPT) == "true")
         protected = {pool_names.get(pod["spec"].get("nodeName"), "") for pod in annotated} - {""}
         observation = f"its pods have the annotation {DO_NOT_DISRUPT}"
         readable = sorted(protected & pools.keys())
-        unlimited = [name for name in readable if not pools[name].node_spec.get("terminationGracePeriod")]
+        unlimited = [
+            name for name in readable if not pools[name].node_spec.get("terminationGracePeriod")
+        ]
         if unlimited:
             yield Finding.failed(
                 owner,
@@ -201,11 +243,14 @@ class Karpenter(NodeAutoscaler):
             reason = self.autoscalers.forbidden or f"{unknown[0]} could not be read"
             yield Finding.inconclusive(owner, f"{observation}, and {reason}")
         elif protected:
-            yield Finding.skipped(owner, f"{observation}: Karpenter waits for the NodePool's terminationGracePeriod")
+            yield Finding.skipped(
+                owner, f"{observation}: Karpenter waits for the NodePool's terminationGracePeriod"
+            )
 
     def group_blockers(self) -> Iterator[Finding]:
         reason = (
-            "a disruption budget of 0 nodes keeps Karpenter from replacing drifted nodes, but does not block drains"
+            "a disruption budget of 0 nodes keeps Karpenter from "
+            "replacing drifted nodes, but does not block drains"
         )
         blocking = {name: pool for name, pool in self._pools.items() if pool.blocks_disruption}
         return (Finding.skipped(name, reason, about=pool.obj) for name, pool in blocking.items())
@@ -222,7 +267,9 @@ class Karpenter(NodeAutoscaler):
     @cached_property
     def _pools(self) -> dict[str, NodePool]:
         """Returns the NodePools by name. Does not list them if Karpenter manages no node."""
-        return {str(pool): pool for pool in self.groups} if self._pool_names else {}
+        if not self._pool_names:
+            return {}
+        return {str(pool): pool for pool in self.groups}
 
 
 NODE_AUTOSCALERS = [Karpenter]

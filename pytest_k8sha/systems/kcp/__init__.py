@@ -2,12 +2,16 @@
 
 from pytest_k8sha.extension import Lazy, ReadRule, System
 
-WORKSPACE, API_BINDING = ("tenancy.kcp.io", "Workspace"), ("apis.kcp.io", "APIBinding")
+WORKSPACE = ("tenancy.kcp.io", "Workspace")
+API_BINDING = ("apis.kcp.io", "APIBinding")
 
 SYSTEM = System(
     "kcp",
     __name__,
-    reads=[ReadRule(WORKSPACE[0], ["workspaces"], ["tenancy"]), ReadRule(API_BINDING[0], ["apibindings"], ["tenancy"])],
+    reads=[
+        ReadRule(WORKSPACE[0], ["workspaces"], ["tenancy"]),
+        ReadRule(API_BINDING[0], ["apibindings"], ["tenancy"]),
+    ],
     provides=[
         Lazy("Check", ".checks:CHECKS"),
         Lazy("LintRules", ".lint_rules:LINT_RULES"),

@@ -18,13 +18,21 @@ PHASES = {"Workspace": "Ready", "APIBinding": "Bound"}
 
 
 def _status(obj: Object, _: Scope) -> Iterator[Finding]:
-    phase, conditions = value_at(obj, "status.phase") or "missing", value_at(obj, "status.conditions") or []
+    phase = value_at(obj, "status.phase") or "missing"
+    conditions = value_at(obj, "status.conditions") or []
     failing = [entry for entry in conditions if entry["status"] == "False"]
     if phase != PHASES[obj["kind"]] or any(entry.get("severity") == "Error" for entry in failing):
-        details = [f"{entry['type']} is False ({entry.get('reason', 'no reason')})" for entry in failing]
-        details += [f"it waits for the initializer {name}" for name in value_at(obj, "status.initializers") or []]
+        details = [
+            f"{entry['type']} is False ({entry.get('reason', 'no reason')})" for entry in failing
+        ]
+        details += [
+            f"it waits for the initializer {name}"
+            for name in value_at(obj, "status.initializers") or []
+        ]
         message = "; ".join([f"its phase is {phase}", *details])
-        yield UNUSABLE.failed("not-ready", at(obj, "status"), message, "read the messages of its conditions")
+        yield UNUSABLE.failed(
+            "not-ready", at(obj, "status"), message, "read the messages of its conditions"
+        )
 
 
 @check(

@@ -22,7 +22,9 @@ def _path(obj: Object, field: str) -> Iterator[Finding]:
     path = value_at(obj, field)
     if path and "$" not in path and not re.fullmatch(r"[a-z0-9-]+(:[a-z0-9-]+)*", path):
         remedy = "write the names of the workspaces in lower case, separated by colons, as in root:org:team"
-        yield UNUSABLE.failed("invalid-path", at(obj, field), f"{path} is not the path of a workspace", remedy)
+        yield UNUSABLE.failed(
+            "invalid-path", at(obj, field), f"{path} is not the path of a workspace", remedy
+        )
 
 
 @lint_rule(UNUSABLE, kinds=[WORKSPACE])
@@ -34,9 +36,15 @@ def _workspace(workspace: Object, _: Scope) -> Iterator[Finding]:
 def _binding(binding: Object, _: Scope) -> Iterator[Finding]:
     yield from _path(binding, "spec.reference.export.path")
     for index, claim in enumerate(value_at(binding, "spec.permissionClaims") or []):
-        verbs, ability = _SENSITIVE.get((claim.get("group") or "", claim.get("resource")), (set(), ""))
+        verbs, ability = _SENSITIVE.get(
+            (claim.get("group") or "", claim.get("resource")), (set(), "")
+        )
         covers_all = claim.get("all") or value_at(claim, "selector.matchAll")
-        if claim.get("state") == "Accepted" and covers_all and verbs & {*(claim.get("verbs") or ["*"])}:
+        if (
+            claim.get("state") == "Accepted"
+            and covers_all
+            and verbs & {*(claim.get("verbs") or ["*"])}
+        ):
             yield NOT_CONFINED.failed(
                 f"broad-claim:{claim['resource']}",
                 at(binding, "spec.permissionClaims") / index,

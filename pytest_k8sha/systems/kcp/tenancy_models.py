@@ -4,20 +4,31 @@ from contextlib import AbstractContextManager, nullcontext
 from dataclasses import replace
 
 from pytest_k8sha.clusters.spec import PersonaOrder
-from pytest_k8sha.extension import EnvironmentFailure, GuestModel, Object, TenantOrder, UsageError, eventually, value_at
+from pytest_k8sha.extension import (
+    EnvironmentFailure,
+    GuestModel,
+    Object,
+    TenantOrder,
+    UsageError,
+    eventually,
+    value_at,
+)
 from pytest_k8sha.rules.tenancy.guests.access import Access
 from pytest_k8sha.rules.tenancy.guests.model import Guest
 from pytest_k8sha.systems.kcp import SYSTEM, WORKSPACE
 
 RBAC = "rbac.authorization.k8s.io"
-BINDINGS, ACCESS_ROLE = (f"{RBAC}/v1", "ClusterRoleBinding"), "system:kcp:workspace:access"
+BINDINGS = (f"{RBAC}/v1", "ClusterRoleBinding")
+ACCESS_ROLE = "system:kcp:workspace:access"
 
 
 def workspace_url(parent: str, name: str) -> str:
     """The URL is derived from the parent's, so the host's credentials go to no address that an object names."""
     if "/clusters/" not in parent:
         remedy = "run `kubectl ws use` for the parent workspace, so that the server ends in /clusters/PATH"
-        raise EnvironmentFailure("the cluster's context names no kcp workspace", value=parent, remedy=remedy)
+        raise EnvironmentFailure(
+            "the cluster's context names no kcp workspace", value=parent, remedy=remedy
+        )
     return f"{parent.rstrip('/')}:{name}"
 
 
@@ -46,7 +57,8 @@ class KcpModel(GuestModel):
 
     def prepare(self, order: TenantOrder) -> list[TenantOrder]:
         (filled,) = super().prepare(order)
-        admin, is_new = filled.personas.get("admin"), filled.template is not None
+        admin = filled.personas.get("admin")
+        is_new = filled.template is not None
         if not (admin and (admin.user or (admin.kubeconfig and not is_new))):
             remedy = "set personas.admin to a user, or for an existing workspace to a kubeconfig"
             problem = "a kcp workspace needs the identity of its administrator"
@@ -57,19 +69,32 @@ class KcpModel(GuestModel):
         client = _as_host_administrator(guest).client(guest.cluster, guest.guard(), "administrator")
         goal = f"Workspace {guest.name} is ready"
         eventually(
-            lambda: value_at(self.find(guest), "status.phase") == "Ready", what=goal, timeout=guest.options.timeout
+            lambda: value_at(self.find(guest), "status.phase") == "Ready",
+            what=goal,
+            timeout=guest.options.timeout,
         )
-        client.resource(*BINDINGS).create(_binding(guest, "cluster-admin", name=f"{guest.name}-admin"))
+        client.resource(*BINDINGS).create(
+            _binding(guest, "cluster-admin", name=f"{guest.name}-admin")
+        )
         # Without this role, kcp denies the persona everything in the parent, also what the template grants.
         uid = value_at(self.find(guest), "metadata.uid")
-        owner = {"apiVersion": f"{WORKSPACE[0]}/v1alpha1", "kind": WORKSPACE[1], "name": guest.name, "uid": uid}
+        owner = {
+            "apiVersion": f"{WORKSPACE[0]}/v1alpha1",
+            "kind": WORKSPACE[1],
+            "name": guest.name,
+            "uid": uid,
+        }
         access = _binding(guest, ACCESS_ROLE, name=f"{guest.name}-access", ownerReferences=[owner])
         guest.cluster.resource(*BINDINGS).create(access)
 
     def access(self, guest: Guest) -> AbstractContextManager[Access]:
-        workspace, admin = _as_host_administrator(guest), guest.order.personas["admin"]
+        workspace = _as_host_administrator(guest)
+        admin = guest.order.personas["admin"]
         if admin.kubeconfig:
-            return nullcontext(replace(workspace, user=Access.from_file(admin.kubeconfig, admin.context).user))
+            return nullcontext(
+                replace(workspace, user=Access.from_file(admin.kubeconfig, admin.context).user)
+            )
+
         impersonation = {"as": admin.user, "as-groups": [*admin.groups, "system:authenticated"]}
         return nullcontext(replace(workspace, user={**workspace.user, **impersonation}))
 

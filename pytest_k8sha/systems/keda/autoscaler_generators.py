@@ -21,13 +21,19 @@ def scaled_object_name(scaler: Object) -> str:
     if scaler.get("kind") == "ScaledObject":
         return str(scaler["metadata"]["name"])
     owner = owner_of(scaler)
-    return str(owner["name"] if owner.get("kind") == "ScaledObject" else labels_of(scaler).get(_KEDA_LABEL, ""))
+    return str(
+        owner["name"]
+        if owner.get("kind") == "ScaledObject"
+        else labels_of(scaler).get(_KEDA_LABEL, "")
+    )
 
 
 def scaled_object(indexes: Indexes, scaler: Object) -> Object | None:
     """Returns the ScaledObject of an autoscaler; None if it has none, or if the user may not read it."""
     source = source_of(scaler)
-    return source.read(indexes) if source and source.generator is KEDA else None
+    if source and source.generator is KEDA:
+        return source.read(indexes)
+    return None
 
 
 def _problems(obj: Object) -> Iterator[AutoscalerProblem]:

@@ -10,9 +10,12 @@ def _scalers(obj: Object) -> list[Object]:
     reference = spec.get("scaleTargetRef") if isinstance(spec, dict) else None
     if not isinstance(spec, dict) or not isinstance(reference, dict):
         return []
-    min_replicas, max_replicas = spec.get("minReplicaCount") or 1, spec.get("maxReplicaCount") or 100
+
+    min_replicas = spec.get("minReplicaCount") or 1
+    max_replicas = spec.get("maxReplicaCount") or 100
     if not isinstance(min_replicas, int) or not isinstance(max_replicas, int):
         return []
+
     target = {"kind": str(reference.get("kind", "Deployment")), "name": str(reference.get("name"))}
     scaler = {"scaleTargetRef": target, "minReplicas": min_replicas, "maxReplicas": max_replicas}
     return [{"kind": "ScaledObject", "metadata": obj["metadata"], "spec": scaler}]

@@ -22,7 +22,9 @@ if TYPE_CHECKING:
     why="By default, Keepalived moves an address only when the host or Keepalived itself fails.",
     remedy="Track the proxy with a vrrp_script that has no weight, and use the same router id on all hosts.",
     controls=REDUNDANCY,
-    causes=[Cause("keepalived-misconfigured", "loss", "{object} {does|do} not move the virtual address")],
+    causes=[
+        Cause("keepalived-misconfigured", "loss", "{object} {does|do} not move the virtual address")
+    ],
     reads=permissions.WORKLOADS,
 )
 def check_configuration(cluster: Cluster, namespaces: list[str], judge: Judge) -> None:

@@ -64,20 +64,25 @@ def parse(text: str) -> tuple[Block, int | None]:
                     siblings.append(Block([], number))
                 siblings[-1].arguments.append(part.strip('"'))
             starts_line = part in "{}"
+
     return stack[0], stack[1].line if stack[1:] else unmatched
 
 
 def with_braces(text: str) -> str:
     """Converts a configuration that is written like YAML, with colons and indentation. The line numbers stay."""
-    lines, depths = [], list[int]()
+    lines = []
+    depths = list[int]()
     for line in text.split("\n"):
-        content, closing = line.partition("#")[0].strip().removeprefix("- "), ""
+        content = line.partition("#")[0].strip().removeprefix("- ")
+        closing = ""
         depth = len(line) - len(line.lstrip())
         while content and depths and depth <= depths[-1]:
             depths.pop()
             closing += "} "
+
         if content.endswith(":"):
             depths.append(depth)
             content = f"{content[:-1]} {{"
         lines.append(closing + content)
+
     return "\n".join(lines) + " }" * len(depths)

@@ -38,7 +38,9 @@ _NO_WEIGHT = "remove the weight, so that a host whose script fails gives up the 
 
 
 def _integer(text: str) -> int | None:
-    return int(text) if re.fullmatch(r"[-+]?\d{1,9}", text) else None
+    if not re.fullmatch(r"[-+]?\d{1,9}", text):
+        return None
+    return int(text)
 
 
 @dataclass(frozen=True, eq=False)
@@ -51,7 +53,10 @@ class Instance:
 
     @cached_property
     def addresses(self) -> set[str]:
-        return {entry.arguments[0].partition("/")[0] for entry in self.block.entries("virtual_ipaddress")}
+        return {
+            entry.arguments[0].partition("/")[0]
+            for entry in self.block.entries("virtual_ipaddress")
+        }
 
     @property
     def priority(self) -> int | None:
@@ -63,7 +68,11 @@ class Instance:
 
     @property
     def scripts(self) -> dict[str, Block]:
-        return {script.name: script for script in self.root.all("vrrp_script") if script.line < self.block.line}
+        return {
+            script.name: script
+            for script in self.root.all("vrrp_script")
+            if script.line < self.block.line
+        }
 
     def script(self, name: str) -> Block | None:
         """Returns the last script with this name above the instance."""
@@ -77,15 +86,28 @@ class Instance:
         total = 0
         for entry in self.block.entries("track_script"):
             script = self.script(entry.arguments[0])
-            weight = _integer("".join(entry.arguments[2:3]) or (script.value("weight") if script else ""))
+            weight = _integer(
+                "".join(entry.arguments[2:3]) or (script.value("weight") if script else "")
+            )
             if not weight:
                 return None
             total += abs(weight)
-        has_more = any(self.block.all(keyword) for keyword in ("track_process", "track_file", "track_bfd"))
-        return None if has_more or self.root.all("vrrp_sync_group") else total or None
+
+        has_more = any(
+            self.block.all(keyword) for keyword in ("track_process", "track_file", "track_bfd")
+        )
+        if has_more or self.root.all("vrrp_sync_group"):
+            return None
+        return total or None
 
     def mistake(
-        self, rule: Rule, code: str, line: int, message: str, remedy: str, severity: Severity | None = None
+        self,
+        rule: Rule,
+        code: str,
+        line: int,
+        message: str,
+        remedy: str,
+        severity: Severity | None = None,
     ) -> Finding:
         message = f"vrrp_instance {self.block.name}: {message}"
         return rule.failed(code, self.file.at_line(line), message, remedy, severity)
@@ -105,7 +127,9 @@ _FORMAT = TextFormat(
     program="Keepalived",
     names=re.compile(r"keepalived[\w.-]*\.conf"),
     content=re.compile(r"(?m)^(?:vrrp_instance \S|virtual_server(?:_group)? \w)"),
-    section=re.compile(r"(?m)^[ \t]*(?:@\S+ +)?(?:vrrp_\w+|global_defs|virtual_server\w*|bfd_instance|static_\w+)\b"),
+    section=re.compile(
+        r"(?m)^[ \t]*(?:@\S+ +)?(?:vrrp_\w+|global_defs|virtual_server\w*|bfd_instance|static_\w+)\b"
+    ),
     preprocessed=PREPROCESSED,
 )
 
@@ -115,46 +139,65 @@ def _mistakes(files: Sequence[TextFile]) -> Iterator[Finding]:
     instances: list[Instance] = []
     tracked_by_group = set["TextFile"]()
     for file in files:
-        headers = [number for number, line in enumerate(file.text.split("\n")) if _YAML_HEADER.match(line)]
+        headers = [
+            number for number, line in enumerate(file.text.split("\n")) if _YAML_HEADER.match(line)
+        ]
         for number in headers:
             message = "Keepalived ignores this block, because it is written like YAML"
             remedy = (
-                "write each block as NAME { … }, without colons and dashes, and keep the configuration in its own file"
+                "write each block as NAME { … }, without colons and dashes, "
+                "and keep the configuration in its own file"
             )
             yield SYNTAX.failed("yaml-syntax", file.at_line(number), message, remedy)
+
         if PREPROCESSED.search(file.text):  # its blocks depend on the host, or are in other files
             continue
+
         root, unmatched = config.parse(config.with_braces(file.text) if headers else file.text)
         if unmatched is not None:
             message = "this brace has no partner"
-            yield SYNTAX.failed("unmatched-brace", file.at_line(unmatched), message, "add or remove one")
+            yield SYNTAX.failed(
+                "unmatched-brace", file.at_line(unmatched), message, "add or remove one"
+            )
             continue
+
         instances += [Instance(file, root, block) for block in root.all("vrrp_instance")]
         if any(map(_tracks, root.all("vrrp_sync_group"))):
             tracked_by_group.add(file)
-    holders, order = _holders(instances), {instance: number for number, instance in enumerate(instances)}
+
+    holders = _holders(instances)
+    order = {instance: number for number, instance in enumerate(instances)}
     all_files = (1 << len({instance.file for instance in instances})) - 1
     for instance in instances:
         yield from _syntax(instance)
         groups = [holders[address] for address in instance.addresses if "$" not in address]
         candidates = {other for group in groups for other in (*group.first, *group.highest)}
-        peers = sorted((other for other in candidates if other.file is not instance.file), key=order.__getitem__)
-        yield from _tracking(instance, has_peer=bool(peers), tracked_by_group=instance.file in tracked_by_group)
+        peers = sorted(
+            (other for other in candidates if other.file is not instance.file),
+            key=order.__getitem__,
+        )
+        yield from _tracking(
+            instance, has_peer=bool(peers), tracked_by_group=instance.file in tracked_by_group
+        )
         if peers:
             # If only some files have the address, they may be examples or environments, and not the hosts of one group.
             is_group = reduce(or_, (group.files for group in groups)) == all_files
             is_first = order[instance] < order[peers[0]]
-            yield from _with_peers(instance, peers, "error" if is_group else "warning", is_first=is_first)
+            yield from _with_peers(
+                instance, peers, "error" if is_group else "warning", is_first=is_first
+            )
 
 
 def _holders(instances: Sequence[Instance]) -> dict[str, _Holders]:
     """Keeps, for each address, only the instances that `_with_peers` compares with: the first and the highest."""
-    holders, numbers = defaultdict[str, _Holders](_Holders), dict["TextFile", int]()
+    holders = defaultdict[str, _Holders](_Holders)
+    numbers = dict["TextFile", int]()
     for instance in instances:
         bit = 1 << numbers.setdefault(instance.file, len(numbers))
         for address in instance.addresses:
             holders[address].files |= bit
             _keep_two(holders[address].first, instance)
+
     for instance in sorted(instances, key=lambda instance: -(instance.priority or 255)):
         for address in instance.addresses:
             _keep_two(holders[address].highest, instance)
@@ -167,7 +210,11 @@ def _keep_two(kept: list[Instance], instance: Instance) -> None:
 
 
 def _tracks(block: Block) -> bool:
-    return any(child.children for kind in ("script", "process", "file") for child in block.all(f"track_{kind}"))
+    return any(
+        child.children
+        for kind in ("script", "process", "file")
+        for child in block.all(f"track_{kind}")
+    )
 
 
 @lru_cache(maxsize=16)  # many instances can track one script
@@ -178,17 +225,23 @@ def _checks_only_a_process(command: str) -> bool:
 def _syntax(instance: Instance) -> Iterator[Finding]:
     block = instance.block
     for keyword, default in (("virtual_router_id", "0"), ("priority", "100")):
-        if (value := _integer(block.value(keyword, default))) is not None and not 1 <= value <= 255:
+        value = _integer(block.value(keyword, default))
+        if value is not None and not 1 <= value <= 255:
             message = f"{keyword} is {value if block.all(keyword) else 'missing'}"
-            yield instance.mistake(SYNTAX, f"invalid:{keyword}", block.line_of(keyword), message, "set it to 1 to 255")
+            yield instance.mistake(
+                SYNTAX, f"invalid:{keyword}", block.line_of(keyword), message, "set it to 1 to 255"
+            )
+
     for entry in block.entries("track_script"):
         if not instance.script(name := entry.arguments[0]) and "$" not in name:
             message = f"Keepalived does not track {name}, because no vrrp_script above the instance has that name"
             remedy = "define the script before the instance"
             yield instance.mistake(SYNTAX, "unknown-script", entry.line, message, remedy)
+
     if len(instance.password) > PASSWORD_LENGTH and "$" not in instance.password:
         message = (
-            f"Keepalived uses only the first {PASSWORD_LENGTH} characters of auth_pass, and sends them in plaintext"
+            f"Keepalived uses only the first {PASSWORD_LENGTH} characters "
+            "of auth_pass, and sends them in plaintext"
         )
         line = block.line_of("authentication")
         remedy = "shorten it to these characters, and restrict VRRP with a firewall"
@@ -196,38 +249,57 @@ def _syntax(instance: Instance) -> Iterator[Finding]:
 
 
 def _tracking(instance: Instance, *, has_peer: bool, tracked_by_group: bool) -> Iterator[Finding]:
-    block, weight, line = instance.block, instance.weight, instance.block.line_of("track_script")
-    is_router = instance.root.all("virtual_server") or block.all("virtual_routes")  # it needs no proxy
+    block = instance.block
+    weight = instance.weight
+    line = instance.block.line_of("track_script")
+    # It needs no proxy.
+    is_router = instance.root.all("virtual_server") or block.all("virtual_routes")
     if not (tracked_by_group or _tracks(block) or is_router):
-        message = "it tracks no script or process, so the address stays on a host whose proxy has died"
+        message = (
+            "it tracks no script or process, so the address stays on a host whose proxy has died"
+        )
         remedy = "add a vrrp_script that checks the proxy, and name it under track_script"
         yield instance.mistake(VIRTUAL_ADDRESS, "nothing-tracked", block.line, message, remedy)
+
     is_master = block.value("state").upper() == "MASTER"
     if weight and block.all("nopreempt") and not is_master:
         message = "a failed script only lowers the priority, and with nopreempt a higher priority never takes over"
-        yield instance.mistake(VIRTUAL_ADDRESS, "weight-without-preemption", line, message, _NO_WEIGHT)
-    elif weight and weight < USUAL_GAP and is_master and not has_peer and (instance.priority or 1) % USUAL_GAP == 0:
+        yield instance.mistake(
+            VIRTUAL_ADDRESS, "weight-without-preemption", line, message, _NO_WEIGHT
+        )
+    elif (
+        weight
+        and weight < USUAL_GAP
+        and is_master
+        and not has_peer
+        and (instance.priority or 1) % USUAL_GAP == 0
+    ):
         message = (
             f"a failed script changes the priority by only {weight}, so the address never moves to a host "
             f"whose priority is {(instance.priority or 0) - weight} or less"
         )
         yield instance.mistake(VIRTUAL_ADDRESS, "weight-too-small", line, message, _NO_WEIGHT)
+
     for name in dict.fromkeys(entry.arguments[0] for entry in block.entries("track_script")):
-        if (script := instance.script(name)) and _checks_only_a_process(script.value("script")):
+        script = instance.script(name)
+        if script and _checks_only_a_process(script.value("script")):
             message = f"{script.name} only checks that a process exists, and succeeds while the proxy hangs"
             remedy = (
                 "send a request through the proxy, such as `curl -sfk https://localhost:6443/livez`; "
                 "omit -f if the API server refuses requests without credentials"
             )
             line = script.line_of("script")
-            yield instance.mistake(VIRTUAL_ADDRESS, "process-check-only", line, message, remedy, "note")
+            yield instance.mistake(
+                VIRTUAL_ADDRESS, "process-check-only", line, message, remedy, "note"
+            )
 
 
 def _with_peers(
     instance: Instance, peers: Sequence[Instance], severity: Severity, *, is_first: bool
 ) -> Iterator[Finding]:
     """Compares each host with the first one, and the highest priority with the next."""
-    address, pair = min(instance.addresses & peers[0].addresses), (instance, peers[0])
+    address = min(instance.addresses & peers[0].addresses)
+    pair = (instance, peers[0])
     settings = {
         "virtual_router_id": [member.block.value("virtual_router_id") for member in pair],
         "authentication": [member.password[:PASSWORD_LENGTH] for member in pair],
@@ -235,8 +307,12 @@ def _with_peers(
     for keyword, (value, first_value) in settings.items():
         if not is_first and value != first_value and "$" not in value + first_value:
             message = f"its {keyword} differs from that of another host with {address}, so both hold the address"
-            line, remedy = instance.block.line_of(keyword), f"use the same {keyword} on all hosts"
-            yield instance.mistake(VIRTUAL_ADDRESS, f"two-holders:{keyword}", line, message, remedy, severity)
+            line = instance.block.line_of(keyword)
+            remedy = f"use the same {keyword} on all hosts"
+            yield instance.mistake(
+                VIRTUAL_ADDRESS, f"two-holders:{keyword}", line, message, remedy, severity
+            )
+
     gap = (instance.priority or 0) - max(peer.priority or 255 for peer in peers)
     if instance.weight and instance.weight <= gap:
         message = (
@@ -244,7 +320,9 @@ def _with_peers(
             f"so {address} never moves"
         )
         line = instance.block.line_of("track_script")
-        yield instance.mistake(VIRTUAL_ADDRESS, "weight-too-small", line, message, _NO_WEIGHT, severity)
+        yield instance.mistake(
+            VIRTUAL_ADDRESS, "weight-too-small", line, message, _NO_WEIGHT, severity
+        )
 
 
 TEXT_FORMATS = formats_in(__name__)

@@ -5,5 +5,8 @@ from pytest_k8sha.extension import Lazy, LintSupport, System
 SYSTEM = System(
     "kind",
     __name__,
-    provides=[LintSupport(file_kinds=[("kind.x-k8s.io", "Cluster")]), Lazy("Provider", ".providers:PROVIDERS")],
+    provides=[
+        LintSupport(file_kinds=[("kind.x-k8s.io", "Cluster")]),
+        Lazy("Provider", ".providers:PROVIDERS"),
+    ],
 )

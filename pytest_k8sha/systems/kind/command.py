@@ -44,7 +44,9 @@ def version(path: Path) -> str:
 
 def pull_failure(output: str) -> str:
     """The node image that kind could not pull, with the engine's last line; empty after any other failure."""
-    match = re.search(r'failed to pull image "([^"]+)": command "(?:docker|podman|nerdctl) pull', output)
+    match = re.search(
+        r'failed to pull image "([^"]+)": command "(?:docker|podman|nerdctl) pull', output
+    )
     if match is None:
         return ""
     reason = output.strip().splitlines()[-1].removeprefix("Command Output: ")
@@ -57,33 +59,51 @@ class Kind:
     def __init__(self, engine: Engine) -> None:
         self.engine = engine
 
-    def create(self, cluster: str, *, kubeconfig: Path, config: Path, image: str, log: Path, timeout: float) -> None:
+    def create(
+        self, cluster: str, *, kubeconfig: Path, config: Path, image: str, log: Path, timeout: float
+    ) -> None:
         """Creates a cluster, and retains its nodes on failure so that their logs can be read. Does not wait for the
         nodes: kind would start kubectl in a loop without a pause, which slows the start.
 
         kind dies with the calling thread, so creation stops if this process is killed. Raises `ProgramFailed` with the
         tail of its output.
         """
-        arguments: list[str | Path] = ["create", "cluster", "--name", cluster, "--kubeconfig", kubeconfig]
+        arguments: list[str | Path] = [
+            "create",
+            "cluster",
+            "--name",
+            cluster,
+            "--kubeconfig",
+            kubeconfig,
+        ]
         arguments += ["--config", config, "--retain"]
         arguments += ["--image", image] if image else []
         before = log.stat().st_size if log.exists() else 0
         program = processes.start(
-            [self._path(), *arguments], log=log, env=self.engine.environment, cwd=log.parent, die_with_parent=True
+            [self._path(), *arguments],
+            log=log,
+            env=self.engine.environment,
+            cwd=log.parent,
+            die_with_parent=True,
         )
         try:
             code = program.wait(timeout)
         finally:
             program.end(_GRACE)
+
         if code == -signal.SIGINT:
             raise Interrupted("kind create cluster was interrupted")
         if code != 0:
             output = log.read_bytes()[before:].decode("utf-8", "replace").strip()[-_TAIL:]
-            outcome = f"did not end within {timeout:.0f} s" if code is None else f"ended with {code}"
+            outcome = (
+                f"did not end within {timeout:.0f} s" if code is None else f"ended with {code}"
+            )
             raise ProgramFailed(f"kind create cluster {outcome}: {output}")
 
     def delete(self, cluster: str, *, kubeconfig: Path) -> None:
-        self._run(["delete", "cluster", "--name", cluster, "--kubeconfig", kubeconfig], timeout=_DELETE)
+        self._run(
+            ["delete", "cluster", "--name", cluster, "--kubeconfig", kubeconfig], timeout=_DELETE
+        )
 
     def kubeconfig(self, cluster: str) -> str:
         return self._run(["get", "kubeconfig", "--name", cluster], timeout=_ANSWER).stdout
@@ -102,6 +122,7 @@ class Kind:
         # `kind load docker-image` uses Docker, whatever engine kind is set to use.
         if self.engine.name == "docker" and self._load("docker-image", image, where):
             return
+
         with temporary.folder() as folder:
             archive = folder / "image.tar"
             self.engine.save(image, archive, timeout=_LOAD)
@@ -122,7 +143,9 @@ class Kind:
         return True
 
     def _run(self, arguments: Sequence[str | Path], *, timeout: float) -> processes.Completed:
-        return processes.run([self._path(), *arguments], timeout=timeout, env=self.engine.environment)
+        return processes.run(
+            [self._path(), *arguments], timeout=timeout, env=self.engine.environment
+        )
 
     @staticmethod
     def _path() -> Path:

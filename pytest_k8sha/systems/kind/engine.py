@@ -72,13 +72,17 @@ class Engine:
             if not problem:
                 return cls(name)
             problems.append(f"{name}: {problem}")
+
         remedy = "install Docker or Podman, start it, and check that this user has access to it (`docker info`)"
-        raise EnvironmentFailure(f"no container engine answers ({'; '.join(problems)})", remedy=remedy)
+        raise EnvironmentFailure(
+            f"no container engine answers ({'; '.join(problems)})", remedy=remedy
+        )
 
     def problem(self) -> str:
         """Why it cannot be used; empty when it answers."""
         if not shutil.which(self.name):
             return "no such command on PATH"
+
         try:
             self.run("version", timeout=_ANSWER)
         except K8shaError as error:
@@ -97,7 +101,9 @@ class Engine:
 
     @cached_property
     def info(self) -> dict[str, Any]:
-        answer: dict[str, Any] = json.loads(self.run("info", "--format", "{{json .}}", timeout=_ANSWER).stdout)
+        answer: dict[str, Any] = json.loads(
+            self.run("info", "--format", "{{json .}}", timeout=_ANSWER).stdout
+        )
         return answer
 
     def nodes(self, cluster: str) -> list[NodeContainer]:
@@ -105,28 +111,48 @@ class Engine:
         names = self.names(cluster)
         if not names:
             return []
+
         containers = []
         for item in json.loads(self.run("container", "inspect", *names, timeout=_ANSWER).stdout):
             labels = item["Config"].get("Labels") or {}
             state = str(item["State"].get("Status", "")).lower()
-            containers.append(NodeContainer(item["Name"].lstrip("/"), state, labels.get(ROLE_LABEL, "")))
+            containers.append(
+                NodeContainer(item["Name"].lstrip("/"), state, labels.get(ROLE_LABEL, ""))
+            )
+
         return sorted(containers, key=lambda node: node.name)
 
     def clusters(self) -> set[str]:
         """The names of the kind clusters that have a container here."""
         form = '{{index .Labels "%s"}}' if self.name == "podman" else '{{.Label "%s"}}'
-        arguments = ("ps", "-a", "--filter", f"label={CLUSTER_LABEL}", "--format", form % CLUSTER_LABEL)
+        arguments = (
+            "ps",
+            "-a",
+            "--filter",
+            f"label={CLUSTER_LABEL}",
+            "--format",
+            form % CLUSTER_LABEL,
+        )
         return set(self.run(*arguments, timeout=_ANSWER).stdout.split())
 
     def ports(self, node: str) -> dict[str, Any]:
         """The addresses of a node container in its networks, and where each of its ports is published."""
-        item = json.loads(self.run("container", "inspect", node, timeout=_ANSWER).stdout)[0]["NetworkSettings"]
+        item = json.loads(self.run("container", "inspect", node, timeout=_ANSWER).stdout)[0][
+            "NetworkSettings"
+        ]
         networks = (item.get("Networks") or {}).values()
-        addresses = [network.get(key) for network in networks for key in ("IPAddress", "GlobalIPv6Address")]
+        addresses = [
+            network.get(key) for network in networks for key in ("IPAddress", "GlobalIPv6Address")
+        ]
         return {"addresses": [a for a in addresses if a], "published": item.get("Ports") or {}}
 
     def execute(
-        self, node: str, *command: str, timeout: float = _ACT, stdin: bytes | None = None, check: bool = True
+        self,
+        node: str,
+        *command: str,
+        timeout: float = _ACT,
+        stdin: bytes | None = None,
+        check: bool = True,
     ) -> processes.Completed:
         """Runs a command in a node container, no shell between."""
         flags = ["-i"] if stdin is not None else []
@@ -142,6 +168,7 @@ class Engine:
         for attempt in range(3):
             if attempt and settle:
                 clock.pause(_SETTLE)
+
             names = self.names(cluster)
             if not names and (attempt or not settle):
                 break
@@ -151,25 +178,43 @@ class Engine:
                 removed += names
                 with contextlib.suppress(ProgramFailed):  # the removal continues after a timeout
                     self.run("rm", "-f", "-v", *names, check=False)
-        wait.wait_at_most(lambda: not self.names(cluster), goal="the containers are gone", timeout=_GONE)
-        if remaining := self.names(cluster):
+
+        wait.wait_at_most(
+            lambda: not self.names(cluster), goal="the containers are gone", timeout=_GONE
+        )
+        remaining = self.names(cluster)
+        if remaining:
             problem = f"containers of the kind cluster {cluster} cannot be removed: {', '.join(remaining)}"
-            raise EnvironmentFailure(problem, remedy=commands.command("{} rm -f -v {}", self.name, remaining))
-        volumes = self.run("volume", "ls", "-q", "--filter", f"label={CLUSTER_LABEL}={cluster}", timeout=_ANSWER)
+            raise EnvironmentFailure(
+                problem, remedy=commands.command("{} rm -f -v {}", self.name, remaining)
+            )
+
+        volumes = self.run(
+            "volume", "ls", "-q", "--filter", f"label={CLUSTER_LABEL}={cluster}", timeout=_ANSWER
+        )
         if volumes.stdout.split():
             self.run("volume", "rm", *volumes.stdout.split(), check=False)
         return list(dict.fromkeys(removed))
 
     def thaw(self, names: Sequence[str]) -> None:
         """Thaws the processes that a killed runtime left frozen in these containers, so that they can exit."""
-        inspected = self.run("container", "inspect", "--format", "{{.Id}}", *names, timeout=_ANSWER, check=False)
+        inspected = self.run(
+            "container", "inspect", "--format", "{{.Id}}", *names, timeout=_ANSWER, check=False
+        )
         for container in inspected.stdout.split():
             if _ID.fullmatch(container):
                 frozen_cgroups.thaw(container)
 
     def names(self, cluster: str) -> list[str]:
         """The names of a cluster's containers, those that are stopped included."""
-        arguments = ("ps", "-a", "--filter", f"label={CLUSTER_LABEL}={cluster}", "--format", "{{.Names}}")
+        arguments = (
+            "ps",
+            "-a",
+            "--filter",
+            f"label={CLUSTER_LABEL}={cluster}",
+            "--format",
+            "{{.Names}}",
+        )
         return self.run(*arguments, timeout=_ANSWER).stdout.split()
 
     def has_image(self, image: str) -> bool:
@@ -178,7 +223,9 @@ class Engine:
     def image(self, name: str) -> dict[str, Any]:
         """The image with this name; empty if the engine does not have it."""
         answer = self.run(*commands.argv("image inspect {}", name), timeout=_ANSWER, check=False)
-        return dict(json.loads(answer.stdout)[0]) if answer.code == 0 else {}
+        if answer.code != 0:
+            return {}
+        return dict(json.loads(answer.stdout)[0])
 
     def created(self, container: str) -> str:
         """When a container was made, as a date."""
@@ -195,11 +242,17 @@ class Engine:
             # Podman calls a local build `shop:dev` `localhost/shop:dev`; the kubelet looks in docker.io/library.
             self.run(*commands.argv("tag {} {}", image, full_name(image)))
             image = full_name(image)
+
         arguments = commands.argv("-o {} {}", archive, image)
         details = self.image(image) if self.name == "docker" else {}
         platform = "/".join(filter(None, map(details.get, ("Os", "Architecture", "Variant"))))
         # Docker has --platform from version 28 on.
-        if not platform or self.run("save", "--platform", platform, *arguments, timeout=timeout, check=False).code:
+        if (
+            not platform
+            or self.run(
+                "save", "--platform", platform, *arguments, timeout=timeout, check=False
+            ).code
+        ):
             self.run("save", *arguments, timeout=timeout)
 
     def pull(self, image: str, *, timeout: float) -> str:

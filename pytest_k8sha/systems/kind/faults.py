@@ -7,7 +7,13 @@ from collections.abc import Sequence
 from functools import partial
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.extension import EnvironmentFailure, NotEvaluated, UsageError, WaitTimeout, eventually
+from pytest_k8sha.extension import (
+    EnvironmentFailure,
+    NotEvaluated,
+    UsageError,
+    WaitTimeout,
+    eventually,
+)
 from pytest_k8sha.systems.kind.engine import CONTROL_PLANE, Engine, NodeContainer
 from pytest_k8sha.systems.kind.node_processes import NodeProcesses
 from pytest_k8sha.systems.kind.partitions import Partitions
@@ -42,27 +48,38 @@ class KindFaults:
     """
 
     def __init__(self, engine: Engine, cluster: str) -> None:
-        self._engine, self._cluster = engine, cluster
-        self._inside, self._partitions = NodeProcesses(engine), Partitions(engine)
+        self._engine = engine
+        self._cluster = cluster
+        self._inside = NodeProcesses(engine)
+        self._partitions = Partitions(engine)
 
     def stop_heartbeat(self, node: str) -> None:
         """Kills the node's container. Raises `UsageError` for an unknown node, and `NotEvaluated` for the only
         control-plane node, since without the API nothing could be observed."""
         nodes = self._nodes()
         container = self._node(node, nodes)
-        if container.role == CONTROL_PLANE and sum(other.role == CONTROL_PLANE for other in nodes) == 1:
-            raise NotEvaluated(f"{node} is the only control plane node: without it, the cluster cannot be observed")
+        if (
+            container.role == CONTROL_PLANE
+            and sum(other.role == CONTROL_PLANE for other in nodes) == 1
+        ):
+            raise NotEvaluated(
+                f"{node} is the only control plane node: without it, the cluster cannot be observed"
+            )
         if container.state not in _LIVE:
             return
+
         done = self._engine.run("kill", node, check=False)
 
         def ended() -> bool:
             self._engine.thaw([node])
             return self._node(node, self._nodes()).state not in _LIVE
 
-        if done.code:  # Docker gives up after twelve seconds, and all that runs in a node may take longer to end
+        # Docker gives up after twelve seconds, and all that runs in a node may take longer to end.
+        if done.code:
             condition = f"the container of {node} has ended"
-            eventually(ended, what=condition, timeout=_GRACE, describe=lambda _: done.stderr.strip())
+            eventually(
+                ended, what=condition, timeout=_GRACE, describe=lambda _: done.stderr.strip()
+            )
 
     def resume_heartbeat(self, node: str) -> None:
         self._up(self._node(node, self._nodes()))
@@ -129,7 +146,9 @@ class KindFaults:
 
     def halted(self, component: str, member: int = 0) -> bool:
         command = ("ps", "-o", "stat=", "-C", component[:_COMM])
-        states = self._engine.execute(self._member(component, member), *command, check=False).stdout.split()
+        states = self._engine.execute(
+            self._member(component, member), *command, check=False
+        ).stdout.split()
         return bool(states) and all(state.startswith("T") for state in states)
 
     def thaw(self, component: str, member: int = 0) -> None:
@@ -145,10 +164,14 @@ class KindFaults:
         """Nothing was cut."""
 
     def certify(self, component: str, member: int, seconds: float) -> None:  # noqa: ARG002
-        raise NotEvaluated("the certificates of a kind cluster are managed by kubeadm, and k8sha does not change them")
+        raise NotEvaluated(
+            "the certificates of a kind cluster are managed by kubeadm, and k8sha does not change them"
+        )
 
     def fill(self, component: str, member: int = 0) -> None:  # noqa: ARG002
-        raise NotEvaluated("the etcd of a kind cluster has a quota of 2 GiB, which k8sha does not fill")
+        raise NotEvaluated(
+            "the etcd of a kind cluster has a quota of 2 GiB, which k8sha does not fill"
+        )
 
     def relieve(self, component: str, member: int = 0) -> None:
         """Nothing was filled."""
@@ -180,24 +203,30 @@ class KindFaults:
             self._up(node)
             self._inside.thaw_all(node.name)
             self._partitions.rejoin_all(node.name)
+
         for node in self._control_planes():
             for component in COMPONENTS:
                 self._move(node.name, component, _ASIDE, _MANIFESTS)
                 self._signal(node.name, component, "CONT")
+
         for node in self._control_planes():
             for component in COMPONENTS:
                 self._until_running(node.name, component, _HEAL)
             goal = f"the API server on {node.name} is ready"
             eventually(partial(self._is_ready, node.name), what=goal, timeout=_HEAL, interval=0.3)
+
         for node in self._nodes():
             self._inside.start_kubelet(node.name)
+
         for name in started:
             self._until_renewed(name)
 
     def _nodes(self) -> list[NodeContainer]:
         nodes = self._engine.nodes(self._cluster)
         if not nodes:
-            raise EnvironmentFailure(f"the kind cluster {self._cluster} has no node containers any more")
+            raise EnvironmentFailure(
+                f"the kind cluster {self._cluster} has no node containers any more"
+            )
         return nodes
 
     def _control_planes(self) -> list[NodeContainer]:
@@ -208,14 +237,19 @@ class KindFaults:
         for node in nodes:
             if node.name == name:
                 return node
-        raise UsageError("the cluster has no such node", value=name, allowed=[node.name for node in nodes])
+        raise UsageError(
+            "the cluster has no such node", value=name, allowed=[node.name for node in nodes]
+        )
 
     def _member(self, component: str, member: int) -> str:
         if component not in COMPONENTS:
             raise UsageError("unknown component", value=component, allowed=COMPONENTS)
+
         names = [node.name for node in self._control_planes()]
         if not 0 <= member < len(names):
-            raise UsageError("the cluster has no such member", value=member, allowed=map(str, range(len(names))))
+            raise UsageError(
+                "the cluster has no such member", value=member, allowed=map(str, range(len(names)))
+            )
         return names[member]
 
     def _up(self, node: NodeContainer) -> None:
@@ -236,7 +270,12 @@ class KindFaults:
 
     def _signal(self, node: str, component: str, name: str) -> bool:
         """Whether there was a process to signal."""
-        return self._engine.execute(node, "pkill", f"-{name}", "-x", component[:_COMM], check=False).code == 0
+        return (
+            self._engine.execute(
+                node, "pkill", f"-{name}", "-x", component[:_COMM], check=False
+            ).code
+            == 0
+        )
 
     def _runs(self, node: str, component: str) -> bool:
         return self._engine.execute(node, "pgrep", "-x", component[:_COMM], check=False).code == 0
@@ -246,7 +285,14 @@ class KindFaults:
 
     def _ask(self, node: str, path: str) -> str | None:
         """The answer of a node's own API server; None without one."""
-        command = ("kubectl", f"--kubeconfig={_ADMIN}", "--request-timeout=5s", "get", "--raw", path)
+        command = (
+            "kubectl",
+            f"--kubeconfig={_ADMIN}",
+            "--request-timeout=5s",
+            "get",
+            "--raw",
+            path,
+        )
         done = self._engine.execute(node, *command, check=False)
         return done.stdout if done.code == 0 else None
 
@@ -257,15 +303,34 @@ class KindFaults:
 
         def renewed() -> str:
             lease = self._ask(control_plane, path)
-            return str(json.loads(lease)["spec"]["renewTime"]) if lease else ""
+            if not lease:
+                return ""
+            return str(json.loads(lease)["spec"]["renewTime"])
 
         before = eventually(renewed, what=f"the lease of {node} can be read", timeout=_HEAL)
-        eventually(renewed, what=f"{node} renews its lease", timeout=_HEAL, accept=lambda at: at not in {"", before})
+        eventually(
+            renewed,
+            what=f"{node} renews its lease",
+            timeout=_HEAL,
+            accept=lambda at: at not in {"", before},
+        )
 
     def _until_gone(self, node: str, component: str) -> None:
-        goal, state = f"{component} on {node} is gone", "it is still running"
-        eventually(lambda: not self._runs(node, component), what=goal, timeout=_GRACE, describe=lambda _: state)
+        goal = f"{component} on {node} is gone"
+        state = "it is still running"
+        eventually(
+            lambda: not self._runs(node, component),
+            what=goal,
+            timeout=_GRACE,
+            describe=lambda _: state,
+        )
 
     def _until_running(self, node: str, component: str, timeout: float) -> None:
-        goal, state = f"{component} on {node} runs", "it is not running"
-        eventually(lambda: self._runs(node, component), what=goal, timeout=timeout, describe=lambda _: state)
+        goal = f"{component} on {node} runs"
+        state = "it is not running"
+        eventually(
+            lambda: self._runs(node, component),
+            what=goal,
+            timeout=timeout,
+            describe=lambda _: state,
+        )

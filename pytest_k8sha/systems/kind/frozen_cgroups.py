@@ -21,8 +21,12 @@ def thaw(container: str, mount: Path = MOUNT) -> list[Path]:
     """
     thawed: list[Path] = []
     for state in sorted(mount.rglob(STATE)):
-        with suppress(OSError):  # gone meanwhile, or not ours to write: the engine's answer says what remains
-            if container in str(state.parent.relative_to(mount)) and state.read_text().strip() != "THAWED":
+        # gone meanwhile, or not ours to write: the engine's answer says what remains.
+        with suppress(OSError):
+            if (
+                container in str(state.parent.relative_to(mount))
+                and state.read_text().strip() != "THAWED"
+            ):
                 state.write_text("THAWED")
                 thawed.append(state)
     return thawed

@@ -21,7 +21,8 @@ class Images:
     """The images on the nodes of one cluster."""
 
     def __init__(self, kind: Kind, cluster: str) -> None:
-        self._kind, self._cluster = kind, cluster
+        self._kind = kind
+        self._cluster = cluster
         self.engine = kind.engine
 
     def ensure(self, image: str, *, pull: bool) -> list[str]:
@@ -37,14 +38,22 @@ class Images:
             missing = f"needs the image {image}: it is not on node {', '.join(lacking)}, {self.engine.name} has none"
             if not pull:
                 raise NotEvaluated(f"{missing}, and pulling is off")
-            if problem := self.engine.pull(image, timeout=_PULL):
+            problem = self.engine.pull(image, timeout=_PULL)
+            if problem:
                 raise NotEvaluated(f"{missing}, and it cannot be pulled ({problem})")
+
         try:
             self._kind.load(self._cluster, image, lacking)
         except K8shaError as error:
-            raise NotEvaluated(f"needs the image {image}: it could not be copied to the nodes ({error})") from error
-        if still := self.lacking(image, lacking):
-            raise NotEvaluated(f"needs the image {image}: after it was copied, {', '.join(still)} do not have it")
+            raise NotEvaluated(
+                f"needs the image {image}: it could not be copied to the nodes ({error})"
+            ) from error
+
+        still = self.lacking(image, lacking)
+        if still:
+            raise NotEvaluated(
+                f"needs the image {image}: after it was copied, {', '.join(still)} do not have it"
+            )
         return lacking
 
     def load(self, image: str) -> None:

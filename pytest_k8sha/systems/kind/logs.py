@@ -43,7 +43,8 @@ class Logs:
         """Exports the nodes' logs again. An export error is written to a separate log."""
         shutil.rmtree(self._nodes, ignore_errors=True)
         self._problem.unlink(missing_ok=True)
-        if problem := kind.export_logs(self._cluster, self._nodes, timeout=timeout):
+        problem = kind.export_logs(self._cluster, self._nodes, timeout=timeout)
+        if problem:
             self._problem.write_text(problem)
         elif self._nodes.exists():
             os.utime(self._nodes)  # on a busy machine an export takes longer than _FRESH
@@ -62,6 +63,12 @@ class Logs:
     def tails(self) -> dict[Path, str]:
         """Returns the tails of the logs that best explain a failed start."""
         files = self.files()
-        paths = [files[name] for name in ("kind-create", *_STARTUP_LOGS, "export-problem") if name in files]
-        texts = {path: path.read_bytes()[-_TAIL:].decode("utf-8", "replace").strip() for path in paths}
+        paths = [
+            files[name]
+            for name in ("kind-create", *_STARTUP_LOGS, "export-problem")
+            if name in files
+        ]
+        texts = {
+            path: path.read_bytes()[-_TAIL:].decode("utf-8", "replace").strip() for path in paths
+        }
         return {path: text for path, text in texts.items() if text}

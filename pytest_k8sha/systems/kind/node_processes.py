@@ -31,14 +31,21 @@ class NodeProcesses:
 
         def active() -> bool:
             self._engine.execute(node, "systemctl", "start", "--no-block", _UNIT, check=False)
-            return self._engine.execute(node, "systemctl", "is-active", "--quiet", _UNIT, check=False).code == 0
+            return (
+                self._engine.execute(
+                    node, "systemctl", "is-active", "--quiet", _UNIT, check=False
+                ).code
+                == 0
+            )
 
         eventually(active, what=f"the kubelet on {node} is active", timeout=_DEADLINE, interval=0.3)
 
     def kill(self, node: str, container: str) -> None:
         """SIGKILL to every process of a container; its kubelet makes another one. Raises `ProgramFailed` when it does
         not run."""
-        self._engine.execute(node, *_CTR, "tasks", "kill", "--signal", "SIGKILL", "--all", plain(container))
+        self._engine.execute(
+            node, *_CTR, "tasks", "kill", "--signal", "SIGKILL", "--all", plain(container)
+        )
 
     def freeze(self, node: str, container: str) -> None:
         """SIGSTOP to every process of a container: it holds its connections and answers nothing.
@@ -52,6 +59,7 @@ class NodeProcesses:
             pids = self._pids(node, container)
             if not pids:
                 raise EnvironmentFailure(f"no process of the container {container} runs on {node}")
+
             new_pids = set(pids) - stopped  # since the last poll; an exited process does not matter
             if new_pids:
                 self._engine.execute(node, "kill", "-STOP", *sorted(new_pids), check=False)
@@ -63,7 +71,8 @@ class NodeProcesses:
 
     def thaw(self, node: str, container: str) -> None:
         """Nothing happens when the container is gone."""
-        if pids := self._pids(node, container):
+        pids = self._pids(node, container)
+        if pids:
             self._engine.execute(node, "kill", "-CONT", *pids, check=False)
 
     def is_frozen(self, node: str, container: str) -> bool:
@@ -71,11 +80,15 @@ class NodeProcesses:
         pids = self._pids(node, container)
         if not pids:
             return False
+
         command = "ps", "-o", "pid=,ppid=,stat=", "--sort=start_time,pid", "-p", ",".join(pids)
         states: dict[str, str] = {}
-        for pid, parent, state in map(str.split, self._engine.execute(node, *command, check=False).stdout.splitlines()):
+        for pid, parent, state in map(
+            str.split, self._engine.execute(node, *command, check=False).stdout.splitlines()
+        ):
             if not states or parent in states:
                 states[pid] = state
+
         return bool(states) and all(state.startswith("T") for state in states.values())
 
     def thaw_all(self, node: str) -> None:

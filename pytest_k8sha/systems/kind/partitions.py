@@ -73,8 +73,10 @@ class Partitions:
     def partition(self, node: str, pod: str, addresses: Sequence[Address]) -> None:
         if not pod:
             addresses = [*addresses, *self._kubelet_addresses(node, addresses)]
+
         for version, tool in ((4, "iptables-restore"), (6, "ip6tables-restore")):
-            if family := [address for address in addresses if ip_address(address.ip).version == version]:
+            family = [address for address in addresses if ip_address(address.ip).version == version]
+            if family:
                 self._run(node, pod, f"$enter {tool} -w --noflush", stdin=rules(family).encode())
 
     def _kubelet_addresses(self, node: str, blocked: Sequence[Address]) -> list[Address]:
@@ -86,7 +88,9 @@ class Partitions:
         return [address for address in resolved if address.port in ports and address not in blocked]
 
     def reaches(self, node: str, pod: str, addresses: Sequence[Address]) -> list[Address]:
-        arguments = [argument for address in addresses for argument in (address.ip, str(address.port))]
+        arguments = [
+            argument for address in addresses for argument in (address.ip, str(address.port))
+        ]
         answered = self._run(node, pod, _CONNECT, *arguments).splitlines()
         return [address for address in addresses if f"{address.ip} {address.port}" in answered]
 
@@ -95,18 +99,28 @@ class Partitions:
 
     def rejoin_all(self, node: str) -> None:
         """Removes the rules from the node and from all of its pods."""
-        script = f'{_REMOVE}\nremove && for net in /run/netns/*; do remove nsenter "--net=$net"; done'
+        script = (
+            f'{_REMOVE}\nremove && for net in /run/netns/*; do remove nsenter "--net=$net"; done'
+        )
         self._run(node, "", script)
 
     def _run(
-        self, node: str, pod: str, script: str, *arguments: str, stdin: bytes | None = None, missing_ok: bool = False
+        self,
+        node: str,
+        pod: str,
+        script: str,
+        *arguments: str,
+        stdin: bytes | None = None,
+        missing_ok: bool = False,
     ) -> str:
         command = ("bash", "-c", _ENTER + script, "k8sha", pod, *arguments)
         done = self._engine.execute(node, *command, stdin=stdin, check=False)
         if done.code == _NO_POD and not missing_ok:
             raise EnvironmentFailure(f"no pod with the UID {pod} runs on {node}")
         if done.code not in {0, _NO_POD}:
-            raise EnvironmentFailure(f"the packet filter on {node} cannot be used: {done.stderr.strip()[-300:]}")
+            raise EnvironmentFailure(
+                f"the packet filter on {node} cannot be used: {done.stderr.strip()[-300:]}"
+            )
         return done.stdout
 
 
@@ -118,4 +132,5 @@ def rules(addresses: Sequence[Address]) -> str:
         for side in "sd":
             port = f" -p tcp --{side}port {address.port:d}" if address.only_port else ""
             lines.append(f"-A {CHAIN} -{side} {ip_address(address.ip)}{port} -j DROP")
+
     return "\n".join([*lines, "COMMIT", ""])

@@ -32,16 +32,26 @@ def preflight(engine: str = "") -> list[Prerequisite]:
     try:
         chosen = Engine.find(engine)
     except K8shaError as error:
-        return [*needs, Prerequisite("container engine", False, error.problem, error.remedy or ""), *_inotify()]
+        return [
+            *needs,
+            Prerequisite("container engine", False, error.problem, error.remedy or ""),
+            *_inotify(),
+        ]
+
     needs.append(Prerequisite("container engine", True, f"{chosen.name} answers"))
     try:
         info = chosen.info
     except (K8shaError, ValueError) as error:
-        unknown = Prerequisite("engine's facts", False, str(error), "see `docker info`", needed=False)
+        unknown = Prerequisite(
+            "engine's facts", False, str(error), "see `docker info`", needed=False
+        )
         return [*needs, *_inotify(), unknown]
+
     store = info.get("store") or {}
     root = info.get("DockerRootDir") or store.get("graphRoot") or ""
-    version = str(info.get("CgroupVersion") or (info.get("host") or {}).get("cgroupVersion") or "").removeprefix("v")
+    version = str(
+        info.get("CgroupVersion") or (info.get("host") or {}).get("cgroupVersion") or ""
+    ).removeprefix("v")
     needs += [*_rootless(info, version), *_disk(root), *_inotify()]
     if version:
         remedy = "use cgroup v2, or a node image whose kubelet has failCgroupV1: false (Kubernetes 1.35 and later)"
@@ -52,9 +62,13 @@ def preflight(engine: str = "") -> list[Prerequisite]:
 def require_prerequisites(engine: str = "") -> list[Prerequisite]:
     """Raises `EnvironmentFailure` with all unmet requirements; returns the warnings."""
     needs = preflight(engine)
-    if missing := [need for need in needs if need.needed and not need.ok]:
-        problem = "kind cannot be used here: " + "; ".join(f"{need.what}: {need.detail}" for need in missing)
+    missing = [need for need in needs if need.needed and not need.ok]
+    if missing:
+        problem = "kind cannot be used here: " + "; ".join(
+            f"{need.what}: {need.detail}" for need in missing
+        )
         raise EnvironmentFailure(problem, remedy="; ".join(need.remedy for need in missing))
+
     return [need for need in needs if not need.ok]
 
 
@@ -62,18 +76,29 @@ def start_remedy(error: str, logs: Iterable[str], doubts: Iterable[Prerequisite]
     """Returns the remedy for a failed start. A preflight warning is used only if the logs show its symptom."""
     if "failed to pull image" in error:
         return "check the name of the node image, and that the engine reaches its registry; image=… names another"
+
     text = "\n".join([error, *logs]).lower()
     symptoms = {"cgroup version": ["not run on a host using cgroup v1"]}
     # Without inotify instances systemd does not start in a node, and kind only reports a missing log line.
-    symptoms |= {f"fs.inotify.{name}": ["too many open files", "could not find a log line"] for name in INOTIFY}
-    remedies = [need.remedy for need in doubts if any(symptom in text for symptom in symptoms.get(need.what, ()))]
-    return "; ".join(remedies) or "read the logs below; `k8sha doctor` checks the requirements of kind"
+    symptoms |= {
+        f"fs.inotify.{name}": ["too many open files", "could not find a log line"]
+        for name in INOTIFY
+    }
+    remedies = [
+        need.remedy
+        for need in doubts
+        if any(symptom in text for symptom in symptoms.get(need.what, ()))
+    ]
+    return (
+        "; ".join(remedies) or "read the logs below; `k8sha doctor` checks the requirements of kind"
+    )
 
 
 def _command() -> Prerequisite:
     path = command.find()
     if path is None:
         return Prerequisite("kind", False, "not on PATH", command.REMEDY)
+
     try:
         return Prerequisite("kind", True, f"{command.version(path)} ({path})")
     except K8shaError as error:
@@ -87,6 +112,7 @@ def _rootless(info: dict[str, Any], cgroup: str) -> list[Prerequisite]:
     podman = bool(((info.get("host") or {}).get("security") or {}).get("rootless"))
     if not (docker or podman):
         return []
+
     remedy = "boot with cgroup v2 and delegate cpu, memory, pids and io to the user, or use an engine that runs as root"
     return [Prerequisite("rootless engine", cgroup != "1", f"cgroup v{cgroup or '?'}", remedy)]
 
@@ -95,8 +121,10 @@ def _disk(root: str) -> list[Prerequisite]:
     """Checks the free space of the engine's storage, if that is on this machine."""
     if not root or not Path(root).exists():
         return []
+
     free = shutil.disk_usage(root).free
-    detail, remedy = f"{free // 2**20} MiB free in {root}", f"{DISK_BYTES // 2**20} MiB required"
+    detail = f"{free // 2**20} MiB free in {root}"
+    remedy = f"{DISK_BYTES // 2**20} MiB required"
     return [Prerequisite("disk", free >= DISK_BYTES, detail, remedy)]
 
 
@@ -108,6 +136,9 @@ def _inotify(folder: Path = _INOTIFY_FOLDER) -> list[Prerequisite]:
             value = int((folder / name).read_text())
         except (OSError, ValueError):
             continue
+
         remedy = commands.command("sysctl -w fs.inotify.{}={}", name, minimum)
-        needs.append(Prerequisite(f"fs.inotify.{name}", value >= minimum, str(value), remedy, needed=False))
+        needs.append(
+            Prerequisite(f"fs.inotify.{name}", value >= minimum, str(value), remedy, needed=False)
+        )
     return needs

@@ -10,7 +10,13 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.clusters.kube import manifests
-from pytest_k8sha.clusters.providers.base import STATE_FILE, ClusterState, Faults, Prerequisite, Request
+from pytest_k8sha.clusters.providers.base import (
+    STATE_FILE,
+    ClusterState,
+    Faults,
+    Prerequisite,
+    Request,
+)
 from pytest_k8sha.clusters.providers.local.nodes import accepts_pods
 from pytest_k8sha.core import clock, files, processes, wait
 from pytest_k8sha.core.errors import ProgramFailed, StartFailed
@@ -79,8 +85,10 @@ class KindProvider(Provider):
         engine = Engine.find(options.engine)
         if request.argument:
             return self._adopt(request, engine, request.argument)
+
         for need in warnings:
             request.progress(f"note: {need.what} is {need.detail} ({need.remedy})")
+
         return self._make(request, options, engine, warnings)
 
     def delete(self, state: ClusterState) -> None:
@@ -90,19 +98,29 @@ class KindProvider(Provider):
         """
         folder = Path(state.place)
         mark = None  # which cluster was, or was about to be, made in this folder
-        with contextlib.suppress(OSError, ValueError):  # the write did not complete, so nothing was created yet
+        # The write did not complete, so nothing was created yet.
+        with contextlib.suppress(OSError, ValueError):
             mark = json.loads((folder / MARK_FILE).read_text())
+
         if state.made and mark:
             half = not (folder / STATE_FILE).exists()
             if half:
                 _end_kind_processes(folder, mark["cluster"])
             _remove(Kind(Engine(mark["engine"])), mark["cluster"], folder / "kubeconfig", half=half)
-        for file in (folder / "kubeconfig", folder / "kubeconfig.lock", folder / MARK_FILE, folder / STATE_FILE):
+
+        for file in (
+            folder / "kubeconfig",
+            folder / "kubeconfig.lock",
+            folder / MARK_FILE,
+            folder / STATE_FILE,
+        ):
             file.unlink(missing_ok=True)
 
     def alive(self, state: ClusterState) -> bool:
         """Whether at least one of the nodes runs."""
-        return any(node.state in {"running", "paused"} for node in _engine(state).nodes(_cluster(state)))
+        return any(
+            node.state in {"running", "paused"} for node in _engine(state).nodes(_cluster(state))
+        )
 
     def gone(self, state: ClusterState) -> bool:
         """Whether the cluster has no containers left. After a reboot they still exist, but are stopped."""
@@ -120,7 +138,9 @@ class KindProvider(Provider):
         }
         members = state.details.get("members", 1)
         if members > 1:
-            capabilities["members:many"] = capabilities[f"members:{members}"] = f"{how}: {members} control-plane nodes"
+            capabilities["members:many"] = capabilities[f"members:{members}"] = (
+                f"{how}: {members} control-plane nodes"
+            )
             capabilities["members:identity"] = f"{how}: each node has its own hostname"
         return capabilities
 
@@ -128,7 +148,8 @@ class KindProvider(Provider):
         """The output of `kind`, and the nodes' logs such as ``control-plane/kubelet``. Fetches them again, for at most
         60 s."""
         logs = Logs(Path(state.place), _cluster(state))
-        with contextlib.suppress(K8shaError):  # where the engine does not answer, there is what was fetched before
+        # Where the engine does not answer, there is what was fetched before.
+        with contextlib.suppress(K8shaError):
             if not logs.fresh and self.alive(state):
                 logs.export(Kind(_engine(state)), timeout=_EXPORT)
         return logs.files()
@@ -152,7 +173,9 @@ class KindProvider(Provider):
     def prerequisites(self) -> list[Prerequisite]:
         return preflight()
 
-    def connect(self, state: ClusterState, nodes: Sequence[Object], other_nodes: Sequence[Object]) -> None:
+    def connect(
+        self, state: ClusterState, nodes: Sequence[Object], other_nodes: Sequence[Object]
+    ) -> None:
         routes.connect(_engine(state).name, nodes, other_nodes)
 
     def ensure_image(self, state: ClusterState, image: str = "") -> list[str]:
@@ -165,8 +188,10 @@ class KindProvider(Provider):
         options = KindOptions.model_construct(**state.options)
         name = image or options.probe_image
         key = (state.place, _cluster(state), name)
-        if problem := self._image_errors.get(key):
+        problem = self._image_errors.get(key)
+        if problem:
             raise NotEvaluated(problem)
+
         try:
             return self.images(state).ensure(name, pull=options.pull)
         except NotEvaluated as error:
@@ -179,7 +204,10 @@ class KindProvider(Provider):
 
     def _adopt(self, request: Request, engine: Engine, cluster: str) -> ClusterState:
         if cluster not in engine.clusters():
-            raise UsageError(f"{engine.name} has no such kind cluster", value=cluster, allowed=engine.clusters())
+            raise UsageError(
+                f"{engine.name} has no such kind cluster", value=cluster, allowed=engine.clusters()
+            )
+
         request.progress(f"using the kind cluster {cluster}")
         path = request.place / "kubeconfig"
         path.touch(mode=0o600)
@@ -191,11 +219,18 @@ class KindProvider(Provider):
     ) -> ClusterState:
         deadline = clock.Deadline(options.start_timeout)
         cluster = f"k8sha-{request.name[:_NAME_PART].rstrip('-')}-{secrets.token_hex(4)}"
-        kind, logs = Kind(engine), Logs(request.place, cluster)
+        kind = Kind(engine)
+        logs = Logs(request.place, cluster)
         config = request.place / "kind.yaml"
-        config.write_text(manifests.read(Path(options.config)) if options.config else options.configuration())
+        config.write_text(
+            manifests.read(Path(options.config)) if options.config else options.configuration()
+        )
         request.journal.intent("kind", cluster=request.name, place=str(request.place), name=cluster)
-        files.write(request.place / MARK_FILE, json.dumps({"cluster": cluster, "engine": engine.name}), durable=True)
+        files.write(
+            request.place / MARK_FILE,
+            json.dumps({"cluster": cluster, "engine": engine.name}),
+            durable=True,
+        )
         try:
             timings = self._bring_up(request, options, kind, cluster, deadline)
             return self._state(request, engine, cluster, made=True, timings=timings)
@@ -203,14 +238,18 @@ class KindProvider(Provider):
             is_ours = isinstance(error, K8shaError)
             if is_ours and not isinstance(error, command.Interrupted):
                 logs.export(kind, timeout=_EXPORT)
+
             tails = logs.tails() if is_ours else {}
             failed = f"the cluster {request.name} did not start"
-            if remains := self._clear(request.place, kind, cluster):
+            remains = self._clear(request.place, kind, cluster)
+            if remains:
                 problem = f"{failed}: {error}; and {remains.problem}"
                 raise StartFailed(problem, logs=tails, remedy=remains.remedy, left=True) from error
+
             if isinstance(error, ProgramFailed) and (cause := command.pull_failure(str(error))):
                 remedy = f"name a node image that the engine has or can pull: {request.name}=kind,image=IMAGE"
                 raise StartFailed(f"{failed}: {cause}", logs=tails, remedy=remedy) from error
+
             if isinstance(error, (ProgramFailed, WaitTimeout)):
                 remedy = start_remedy(str(error), tails.values(), warnings)
                 raise StartFailed(f"{failed}: {error}", logs=tails, remedy=remedy) from error
@@ -223,38 +262,69 @@ class KindProvider(Provider):
             _remove(kind, cluster, folder / "kubeconfig", half=True)
         except EnvironmentFailure as problem:
             return problem
+
         for file in (folder / "kubeconfig", folder / MARK_FILE):
             file.unlink(missing_ok=True)
         return None
 
     def _bring_up(
-        self, request: Request, options: KindOptions, kind: Kind, cluster: str, deadline: clock.Deadline
+        self,
+        request: Request,
+        options: KindOptions,
+        kind: Kind,
+        cluster: str,
+        deadline: clock.Deadline,
     ) -> dict[str, float]:
         nodes = "nodes" if options.nodes > 1 else "node"
         count = "from a file" if options.config else f"with {options.nodes} {nodes}"
-        kubeconfig, config = request.place / "kubeconfig", request.place / "kind.yaml"
+        kubeconfig = request.place / "kubeconfig"
+        config = request.place / "kind.yaml"
         for attempt in range(1, _TRIES + 1):
-            request.progress(f"creating a kind cluster {count}" + (" (again)" if attempt > 1 else ""))
+            request.progress(
+                f"creating a kind cluster {count}" + (" (again)" if attempt > 1 else "")
+            )
             try:
-                image, log = node_image.chosen(kind.engine, options), Logs(request.place, cluster).created
-                kind.create(cluster, kubeconfig=kubeconfig, config=config, image=image, log=log, timeout=deadline.left)
+                image, log = (
+                    node_image.chosen(kind.engine, options),
+                    Logs(request.place, cluster).created,
+                )
+                kind.create(
+                    cluster,
+                    kubeconfig=kubeconfig,
+                    config=config,
+                    image=image,
+                    log=log,
+                    timeout=deadline.left,
+                )
                 break
             except ProgramFailed as error:
                 if attempt == _TRIES or not any(race in str(error) for race in _RACES):
                     raise
                 _remove(kind, cluster, kubeconfig, half=True)
                 (request.place / "kubeconfig.lock").unlink(missing_ok=True)
+
         timings = {"kind": round(deadline.spent, 3)}
         client = _client(request.place)
         node_count = len(kind.engine.nodes(cluster))
         if not node_count:
-            raise EnvironmentFailure(f"{kind.engine.name} shows no node container of the cluster that kind created")
+            raise EnvironmentFailure(
+                f"{kind.engine.name} shows no node container of the cluster that kind created"
+            )
+
         request.progress(f"waiting for {node_count} nodes")
         left = max(deadline.left, 5.0)
         goal = f"{node_count} nodes are Ready"
-        wait.eventually(lambda: _ready(client), what=goal, timeout=left, growth=1, accept=lambda n: n == node_count)
+        wait.eventually(
+            lambda: _ready(client),
+            what=goal,
+            timeout=left,
+            growth=1,
+            accept=lambda n: n == node_count,
+        )
         accounts = "/api/v1/namespaces/default/serviceaccounts/default"
-        wait.eventually(lambda: client.get(accounts), what="the default ServiceAccount exists", timeout=left)
+        wait.eventually(
+            lambda: client.get(accounts), what="the default ServiceAccount exists", timeout=left
+        )
 
         def unready() -> list[str]:
             _request_probes(client)
@@ -272,7 +342,13 @@ class KindProvider(Provider):
         return {**timings, "ready": round(deadline.spent, 3)}
 
     def _state(
-        self, request: Request, engine: Engine, cluster: str, *, made: bool, timings: dict[str, float]
+        self,
+        request: Request,
+        engine: Engine,
+        cluster: str,
+        *,
+        made: bool,
+        timings: dict[str, float],
     ) -> ClusterState:
         from pytest_k8sha.clusters.kube import kubeconfig
 
@@ -323,10 +399,19 @@ def _request_probes(client: Client) -> None:
     """Annotates the DNS pods that run but are not ready. The kubelet probes such a pod whenever it changes, and
     otherwise only every 10 seconds."""
     pods = "/api/v1/namespaces/kube-system/pods"
-    patch = json.dumps({"metadata": {"annotations": {"k8sha.dev/probed": str(clock.epoch())}}}).encode()
-    for pod in client.get(pods, labelSelector="k8s-app=kube-dns", fieldSelector="status.phase=Running")["items"]:
+    patch = json.dumps(
+        {"metadata": {"annotations": {"k8sha.dev/probed": str(clock.epoch())}}}
+    ).encode()
+    for pod in client.get(
+        pods, labelSelector="k8s-app=kube-dns", fieldSelector="status.phase=Running"
+    )["items"]:
         if not is_ready(pod):
-            client.request("PATCH", f"{pods}/{name_of(pod)}", body=patch, content_type="application/merge-patch+json")
+            client.request(
+                "PATCH",
+                f"{pods}/{name_of(pod)}",
+                body=patch,
+                content_type="application/merge-patch+json",
+            )
 
 
 def _unready(client: Client) -> list[str]:
@@ -336,12 +421,21 @@ def _unready(client: Client) -> list[str]:
     def lacks(workload: dict[str, Any]) -> bool:
         status = workload.get("status") or {}
         if status.get("observedGeneration", 0) < workload["metadata"].get("generation", 0):
-            return True  # a new DaemonSet reports 0 desired pods until its controller has observed it
+            # A new DaemonSet reports 0 desired pods until its controller has observed it.
+            return True
         replicas = status.get("desiredNumberScheduled", workload["spec"].get("replicas", 1))
         return int(status.get("numberReady", status.get("readyReplicas")) or 0) < int(replicas)
 
-    workloads = [obj for kind in ("deployments", "daemonsets") for obj in client.get(f"/apis/apps/v1/{kind}")["items"]]
-    return [f"{obj['metadata']['namespace']}/{obj['metadata']['name']}" for obj in workloads if lacks(obj)]
+    workloads = [
+        obj
+        for kind in ("deployments", "daemonsets")
+        for obj in client.get(f"/apis/apps/v1/{kind}")["items"]
+    ]
+    return [
+        f"{obj['metadata']['namespace']}/{obj['metadata']['name']}"
+        for obj in workloads
+        if lacks(obj)
+    ]
 
 
 def _cluster(state: ClusterState) -> str:
@@ -366,6 +460,8 @@ def _remove(kind: Kind, cluster: str, kubeconfig: Path, *, half: bool) -> None:
     for _ in range(_DELETE_TRIES):
         if not kind.engine.names(cluster):
             break
-        with contextlib.suppress(EnvironmentFailure):  # what it left is removed below, and what remains is reported
+        # What it left is removed below, and what remains is reported.
+        with contextlib.suppress(EnvironmentFailure):
             kind.delete(cluster, kubeconfig=kubeconfig)
+
     kind.engine.remove(cluster, settle=half)

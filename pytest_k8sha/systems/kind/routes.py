@@ -23,7 +23,12 @@ def connect(engine: str, first: Sequence[Object], second: Sequence[Object]) -> N
             problem = "the pods of both clusters have the same addresses"
             remedy = "give each cluster a subnet of its own, such as west=kind,subnet=1"
             raise UsageError(problem, value=node["spec"]["podCIDR"], remedy=remedy)
+
     for node, peer in (*product(first, second), *product(second, first)):
-        gateway = next(entry["address"] for entry in peer["status"]["addresses"] if entry["type"] == "InternalIP")
+        gateway = next(
+            entry["address"]
+            for entry in peer["status"]["addresses"]
+            if entry["type"] == "InternalIP"
+        )
         route = ("ip", "route", "replace", peer["spec"]["podCIDR"], "via", gateway)
         Engine(engine).execute(node["metadata"]["name"], *route)

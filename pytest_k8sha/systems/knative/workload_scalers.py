@@ -16,7 +16,9 @@ def knative_minimum(workload: Workload) -> int | None:
     if "serving.knative.dev/revision" not in labels_of(workload.obj):
         return None
     annotated = {**annotations_of(workload.obj), **workload.annotations}
-    bound = annotated.get("autoscaling.knative.dev/min-scale") or annotated.get("autoscaling.knative.dev/minScale")
+    bound = annotated.get("autoscaling.knative.dev/min-scale") or annotated.get(
+        "autoscaling.knative.dev/minScale"
+    )
     return int(bound) if bound and bound.isdecimal() else 0
 
 

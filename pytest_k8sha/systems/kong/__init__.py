@@ -6,7 +6,9 @@ SYSTEM = System(
     "Kong",
     __name__,
     provides=[
-        AddOn(graceful_shutdowns=[GracefulShutdown("Kong", sleep_command=r"\bkong quit --wait[= ]")]),
+        AddOn(
+            graceful_shutdowns=[GracefulShutdown("Kong", sleep_command=r"\bkong quit --wait[= ]")]
+        ),
         IngressSystem(controllers=Lazy.part(".ingress_controllers:INGRESS_CONTROLLERS")),
     ],
 )

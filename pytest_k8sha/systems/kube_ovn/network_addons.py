@@ -11,9 +11,16 @@ from pytest_k8sha.rules.tenancy.network.addons import first_spec
 
 def _subnet_filters(obj: Mapping[str, Any]) -> bool:
     spec = first_spec(obj)
-    return bool(spec.get("private") or spec.get("acls")) or spec.get("vpc") not in {None, "", "ovn-cluster"}
+    return bool(spec.get("private") or spec.get("acls")) or spec.get("vpc") not in {
+        None,
+        "",
+        "ovn-cluster",
+    }
 
 
 NETWORK_ADDONS = [
-    NetworkAddon("kubeovn.io", {"Subnet": PolicyEffect(enforced=_subnet_filters), "SecurityGroup": PolicyEffect()})
+    NetworkAddon(
+        "kubeovn.io",
+        {"Subnet": PolicyEffect(enforced=_subnet_filters), "SecurityGroup": PolicyEffect()},
+    )
 ]

@@ -19,14 +19,20 @@ def configured(configuration: Object) -> Iterator[AddressRange]:
         for cidr in str(value).split(",") if value else ():
             yield AddressRange(purpose, cidr.strip(), f"kubeadm's {field}", fallback=True)
         if purpose == "services" and not value:
-            yield AddressRange(purpose, DEFAULT_SERVICES, f"kubeadm's default {field}", fallback=True)
+            yield AddressRange(
+                purpose, DEFAULT_SERVICES, f"kubeadm's default {field}", fallback=True
+            )
 
 
 def _ranges(read: Reader) -> Iterator[AddressRange]:
     for config_map in read("", "ConfigMap", "kubeadm-config"):
         text = value_at(config_map, "data.ClusterConfiguration")
         with suppress(InvalidYaml):
-            if text and config_map["metadata"].get("namespace") == "kube-system" and (root := tree.compose(text)):
+            if (
+                text
+                and config_map["metadata"].get("namespace") == "kube-system"
+                and (root := tree.compose(text))
+            ):
                 yield from configured(root.plain())
 
 

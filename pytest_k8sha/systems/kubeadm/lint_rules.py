@@ -3,7 +3,17 @@
 from collections.abc import Iterator
 from pathlib import Path
 
-from pytest_k8sha.extension import FieldPath, Finding, LintRules, Object, Rule, Scope, lint_rule, name_of, value_at
+from pytest_k8sha.extension import (
+    FieldPath,
+    Finding,
+    LintRules,
+    Object,
+    Rule,
+    Scope,
+    lint_rule,
+    name_of,
+    value_at,
+)
 from pytest_k8sha.rules import address_ranges
 from pytest_k8sha.rules.lint.containers.pods import is_within
 from pytest_k8sha.rules.lint.network_rules import RANGES, range_mistakes
@@ -25,7 +35,9 @@ KIND = ("kubeadm.k8s.io", "ClusterConfiguration")
 def _configuration(configuration: Object, scope: Scope) -> Iterator[Finding]:
     yield from _ranges(configuration, scope)
     yield from _members(configuration)
-    yield from amount_mistakes(configuration, Path(__file__).with_name("relations.yaml"), CONTROL_PLANE)
+    yield from amount_mistakes(
+        configuration, Path(__file__).with_name("relations.yaml"), CONTROL_PLANE
+    )
     for component in ("apiServer", "controllerManager", "scheduler"):
         at = FieldPath(configuration, (component, "extraArgs"))
         arguments = value_at(configuration, f"{component}.extraArgs")
@@ -33,41 +45,63 @@ def _configuration(configuration: Object, scope: Scope) -> Iterator[Finding]:
         if arguments and isinstance(arguments, list) == (version < "v1beta4" and version != "v1"):
             form = "a mapping" if isinstance(arguments, list) else "a list of name and value"
             message = f"kubeadm rejects the file: in {version}, extraArgs is {form}"
-            yield CONTROL_PLANE.failed("extra-args-form", at, message, f"write it as {form}", "error")
-        flags = {a["name"]: a.get("value") for a in arguments} if isinstance(arguments, list) else arguments or {}
+            yield CONTROL_PLANE.failed(
+                "extra-args-form", at, message, f"write it as {form}", "error"
+            )
+
+        flags = (
+            {a["name"]: a.get("value") for a in arguments}
+            if isinstance(arguments, list)
+            else arguments or {}
+        )
         yield from _api_server(flags, at) if component == "apiServer" else _election(flags, at)
 
 
 def _ranges(configuration: Object, scope: Scope) -> Iterator[Finding]:
-    at, clusters = FieldPath(configuration, ("networking",)), scope.objects(*KIND)
+    at = FieldPath(configuration, ("networking",))
+    clusters = scope.objects(*KIND)
     ranges = list(configured(configuration))
-    pools = address_ranges.ranges_of(address_ranges.manifest_reader(scope.objects)) if len(clusters) == 1 else []
+    pools = (
+        address_ranges.ranges_of(address_ranges.manifest_reader(scope.objects))
+        if len(clusters) == 1
+        else []
+    )
     yield from range_mistakes(((entry, at / FIELDS[entry.purpose]) for entry in ranges), pools)
     for other in clusters[: [id(cluster) for cluster in clusters].index(id(configuration))]:
         overlaps = address_ranges.overlaps_between(ranges, list(configured(other)), ["pods"])
         for entry, other_entry in overlaps[:1] if name_of(other) != name_of(configuration) else ():
             message = f"the {entry} overlaps the {other_entry} of {name_of(other)}, so their pods cannot be connected"
             remedy = "if the clusters will share a network without address translation, use separate ranges"
-            yield RANGES.failed("clusters-overlap", at / FIELDS[entry.purpose], message, remedy, "note")
+            yield RANGES.failed(
+                "clusters-overlap", at / FIELDS[entry.purpose], message, remedy, "note"
+            )
 
 
 def _members(configuration: Object) -> Iterator[Finding]:
-    at, count = FieldPath(configuration), len(value_at(configuration, "etcd.external.endpoints") or ())
+    at = FieldPath(configuration)
+    count = len(value_at(configuration, "etcd.external.endpoints") or ())
     if count > 1 and not configuration.get("controlPlaneEndpoint"):
         message = "etcd has several members, but without controlPlaneEndpoint no second control plane node can join"
-        yield CONTROL_PLANE.failed("no-endpoint", at / "etcd", message, "set it to the address of the load balancer")
+        yield CONTROL_PLANE.failed(
+            "no-endpoint", at / "etcd", message, "set it to the address of the load balancer"
+        )
 
 
 def _api_server(flags: dict[str, str], at: FieldPath) -> Iterator[Finding]:
     if "apiserver-count" in flags and flags.get("endpoint-reconciler-type") != "master-count":
         message = "apiserver-count is deprecated, and has no effect with the lease reconciler"
-        yield CONTROL_PLANE.failed("apiserver-count", at / "apiserver-count", message, "remove it", "note")
-    if not (path := flags.get("audit-log-path")):
+        yield CONTROL_PLANE.failed(
+            "apiserver-count", at / "apiserver-count", message, "remove it", "note"
+        )
+
+    path = flags.get("audit-log-path")
+    if not path:
         return
     if "audit-policy-file" not in flags:
         message = "without audit-policy-file, the API server writes no event to the audit log"
         remedy = "set audit-policy-file, and mount the file with extraVolumes"
         yield CONTROL_PLANE.failed("no-audit-policy", at / "audit-log-path", message, remedy)
+
     mounts = [volume["mountPath"] for volume in value_at(at.obj, "apiServer.extraVolumes") or ()]
     if path != "-" and not any(is_within(path, mount) for mount in mounts):
         message = f"no entry of extraVolumes holds {path}, so the audit log is lost when the container restarts"

@@ -4,7 +4,15 @@ from pytest_k8sha.extension import Lazy, LintSupport, ReadRule, System
 
 FEDERATED = [
     f"federated{plural}"
-    for plural in ("deployments", "replicasets", "jobs", "services", "ingresses", "configmaps", "namespaces")
+    for plural in (
+        "deployments",
+        "replicasets",
+        "jobs",
+        "services",
+        "ingresses",
+        "configmaps",
+        "namespaces",
+    )
 ]
 
 SYSTEM = System(
@@ -13,7 +21,8 @@ SYSTEM = System(
     reads=[
         ReadRule("core.kubefed.io", ["kubefedclusters", "kubefedconfigs"], ["failover"]),
         ReadRule("scheduling.kubefed.io", ["replicaschedulingpreferences"], ["failover"]),
-        ReadRule("types.kubefed.io", FEDERATED, ["failover"]),  # a FederatedSecret contains its values
+        # A FederatedSecret contains its values.
+        ReadRule("types.kubefed.io", FEDERATED, ["failover"]),
     ],
     provides=[
         Lazy("Check", ".checks:CHECKS"),

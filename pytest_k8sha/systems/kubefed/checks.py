@@ -31,16 +31,28 @@ def _member(member: Object, _: Scope) -> Iterator[Problem]:
 
 def _propagation(obj: Object, scope: Scope) -> Iterator[Problem]:
     namespace = obj["metadata"]["namespace"]
-    is_limited = any(value_at(config, "spec.scope") == "Namespaced" for config in scope.objects(CORE, "KubeFedConfig"))
+    is_limited = any(
+        value_at(config, "spec.scope") == "Namespaced"
+        for config in scope.objects(CORE, "KubeFedConfig")
+    )
     states = value_at(obj, "status.clusters") or []
     if not is_limited and namespace not in scope.by_name(TYPES, "FederatedNamespace", namespace):
         message = f"the namespace {namespace} is not federated, so it reaches no cluster"
-        yield Problem(message, "namespace-not-federated", remedy=f"create the FederatedNamespace {namespace} in it")
-    elif failed := [f"{state['name']}: {state['status']}" for state in states if state.get("status")]:
+        yield Problem(
+            message,
+            "namespace-not-federated",
+            remedy=f"create the FederatedNamespace {namespace} in it",
+        )
+    elif failed := [
+        f"{state['name']}: {state['status']}" for state in states if state.get("status")
+    ]:
         yield Problem(f"it was not propagated to {', '.join(failed)}", "not-propagated")
     elif problems := list(unmet(obj, "Propagation")):
         yield from problems
-    elif value_at(obj, "status.observedGeneration") not in {None, obj["metadata"].get("generation")}:
+    elif value_at(obj, "status.observedGeneration") not in {
+        None,
+        obj["metadata"].get("generation"),
+    }:
         raise NoStatus("its status describes an earlier generation")
     elif not states:
         remedy = "make its placement and that of its FederatedNamespace select a common cluster"
@@ -55,7 +67,11 @@ def _propagation(obj: Object, scope: Scope) -> Iterator[Problem]:
     "lost.",
     remedy="Correct the object as the finding describes.",
     causes=[
-        Cause("kubefed-setting-without-effect", "broken", "{object} {does|do} not deploy to the clusters as written")
+        Cause(
+            "kubefed-setting-without-effect",
+            "broken",
+            "{object} {does|do} not deploy to the clusters as written",
+        )
     ],
 )
 def check_settings(cluster: Cluster, judge: Judge) -> None:
@@ -68,7 +84,11 @@ def check_settings(cluster: Cluster, judge: Judge) -> None:
     severity="high",
     why="A cluster that misses a change serves an old version after a failover.",
     remedy="Read the events of the federated object; they have the error of each cluster.",
-    causes=[Cause("kubefed-not-propagating", "broken", "{object} {is|are} not up to date or not healthy")],
+    causes=[
+        Cause(
+            "kubefed-not-propagating", "broken", "{object} {is|are} not up to date or not healthy"
+        )
+    ],
 )
 def check_status(cluster: Cluster, judge: Judge) -> None:
     rules = {(CORE, "KubeFedCluster"): _member} | {(TYPES, kind): _propagation for kind in KINDS}

@@ -18,7 +18,9 @@ class KubeFed(HubEngine):
     name = "kubefed"
     marks = ("kubefed.io/",)
     hub_resource = "kubefedclusters.core.kubefed.io"
-    unsupported: ClassVar[Mapping[Feature, str]] = {"discovery": "KubeFed no longer has service discovery"}
+    unsupported: ClassVar[Mapping[Feature, str]] = {
+        "discovery": "KubeFed no longer has service discovery"
+    }
     failover_remedy = (
         "enable the feature gate SchedulerPreferences in the KubeFedConfig, and lower its "
         "controllerDuration.unavailableDelay and clusterHealthCheck.period"
@@ -29,20 +31,44 @@ class KubeFed(HubEngine):
 
     def render_namespace(self, namespace: Object) -> list[Object]:
         spec = {"placement": self._placement(self.members())}
-        return [namespace, hub_object(TYPES, "FederatedNamespace", self.namespace, self.namespace, spec)]
+        return [
+            namespace,
+            hub_object(TYPES, "FederatedNamespace", self.namespace, self.namespace, spec),
+        ]
 
     def render(self, objects: Sequence[Object], placement: Placement) -> list[Object]:
         manifests = []
         for obj in objects:
-            kind, name = f"Federated{obj['kind']}", name_of(obj)
-            spec: Object = {"template": {key: obj[key] for key in obj.keys() - {"apiVersion", "kind", "metadata"}}}
-            if placement.weights and obj["kind"] == "Deployment":  # the scheduler writes placement and overrides
-                weights = {self.id_of(cluster): {"weight": weight} for cluster, weight in placement.weights.items()}
+            kind = f"Federated{obj['kind']}"
+            name = name_of(obj)
+            spec: Object = {
+                "template": {
+                    key: obj[key] for key in obj.keys() - {"apiVersion", "kind", "metadata"}
+                }
+            }
+            # The scheduler writes placement and overrides.
+            if placement.weights and obj["kind"] == "Deployment":
+                weights = {
+                    self.id_of(cluster): {"weight": weight}
+                    for cluster, weight in placement.weights.items()
+                }
                 total = obj["spec"]["replicas"]
-                spread = {"targetKind": kind, "totalReplicas": total, "rebalance": True, "clusters": weights}
-                manifests.append(hub_object(_SCHEDULING, "ReplicaSchedulingPreference", name, self.namespace, spread))
+                spread = {
+                    "targetKind": kind,
+                    "totalReplicas": total,
+                    "rebalance": True,
+                    "clusters": weights,
+                }
+                manifests.append(
+                    hub_object(
+                        _SCHEDULING, "ReplicaSchedulingPreference", name, self.namespace, spread
+                    )
+                )
             else:
-                spec |= {"placement": self._placement(placement.clusters), "overrides": self._overrides(obj, placement)}
+                spec |= {
+                    "placement": self._placement(placement.clusters),
+                    "overrides": self._overrides(obj, placement),
+                }
             manifests.append(hub_object(TYPES, kind, name, self.namespace, spec))
         return manifests
 
@@ -56,7 +82,9 @@ class KubeFed(HubEngine):
             patch = placement.patch(obj, cluster)
             patch += [("/metadata/annotations", annotations_of(obj))] if annotations_of(obj) else []
             steps = [{"op": "add", "path": path, "value": value} for path, value in patch]
-            overrides += [{"clusterName": self.id_of(cluster), "clusterOverrides": steps}] if steps else []
+            overrides += (
+                [{"clusterName": self.id_of(cluster), "clusterOverrides": steps}] if steps else []
+            )
         return overrides
 
 

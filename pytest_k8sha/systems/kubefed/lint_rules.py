@@ -8,12 +8,20 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube.patches import Step, apply_step
 from pytest_k8sha.extension import FieldPath, LintRules, lint_rule, name_of, redact_text, value_at
-from pytest_k8sha.rules.lint.federation import BAD_DIVISION, BAD_OVERRIDE, NO_FAILOVER, NOT_PLACED, REJECTED
+from pytest_k8sha.rules.lint.federation import (
+    BAD_DIVISION,
+    BAD_OVERRIDE,
+    NO_FAILOVER,
+    NOT_PLACED,
+    REJECTED,
+)
 
 if TYPE_CHECKING:
     from pytest_k8sha.extension import Finding, Object, Scope
 
-TYPES, SCHEDULING, PREFERENCE = "types.kubefed.io", "scheduling.kubefed.io", "ReplicaSchedulingPreference"
+TYPES = "types.kubefed.io"
+SCHEDULING = "scheduling.kubefed.io"
+PREFERENCE = "ReplicaSchedulingPreference"
 SCALABLE = ("FederatedDeployment", "FederatedReplicaSet")
 NEED_SPEC = (*SCALABLE, "FederatedJob", "FederatedService", "FederatedIngress")
 KINDS = (*NEED_SPEC, "FederatedConfigMap", "FederatedNamespace")
@@ -23,30 +31,47 @@ REPLICAS = "/spec/replicas"
 
 
 def _preference_of(obj: Object, scope: Scope) -> Object | None:
-    preference = scope.by_name(SCHEDULING, PREFERENCE, obj["metadata"]["namespace"]).get(name_of(obj))
-    return preference if value_at(preference, "spec.targetKind") == obj["kind"] else None
+    preference = scope.by_name(SCHEDULING, PREFERENCE, obj["metadata"]["namespace"]).get(
+        name_of(obj)
+    )
+    if value_at(preference, "spec.targetKind") != obj["kind"]:
+        return None
+    return preference
 
 
 @lint_rule(NOT_PLACED, BAD_OVERRIDE, BAD_DIVISION, NO_FAILOVER, REJECTED, kinds=_FEDERATED)
 def federated(obj: Object, scope: Scope) -> Iterator[Finding]:
-    spec, at = obj.get("spec") or {}, FieldPath(obj, ("spec",))
+    spec = obj.get("spec") or {}
+    at = FieldPath(obj, ("spec",))
     if obj["kind"] in NEED_SPEC and not value_at(spec, "template.spec"):
         kind = obj["kind"].removeprefix("Federated")
         message = f"spec.template has no spec, so no cluster gets a valid {kind}"
-        yield NOT_PLACED.failed("empty-template", at / "template", message, f"put the {kind} under spec.template")
-    if annotations := value_at(spec, "template.metadata.annotations"):
+        yield NOT_PLACED.failed(
+            "empty-template", at / "template", message, f"put the {kind} under spec.template"
+        )
+
+    annotations = value_at(spec, "template.metadata.annotations")
+    if annotations:
         message = f"KubeFed drops the annotations of a template, so no cluster gets {', '.join(sorted(annotations))}"
         remedy = "set them for each cluster with an override: {op: add, path: /metadata/annotations, value: {…}}"
-        yield NOT_PLACED.failed("annotations-dropped", at / "template" / "metadata" / "annotations", message, remedy)
+        yield NOT_PLACED.failed(
+            "annotations-dropped", at / "template" / "metadata" / "annotations", message, remedy
+        )
+
     preference = _preference_of(obj, scope)
-    clusters, selector = value_at(spec, "placement.clusters"), value_at(spec, "placement.clusterSelector")
+    clusters = value_at(spec, "placement.clusters")
+    selector = value_at(spec, "placement.clusterSelector")
     intersects = value_at(preference, "spec.intersectWithClusterSelector")
     if preference is None and not clusters and selector is None:
         message = "its placement selects no cluster"
         remedy = "list the clusters under placement.clusters, or select all with placement.clusterSelector: {}"
         yield NOT_PLACED.failed("no-cluster", at / "placement", message, remedy, "warning")
     elif selector and (clusters is not None or preference) and not intersects:
-        cause = f"its {PREFERENCE} writes placement.clusters" if preference else "placement.clusters is set"
+        cause = (
+            f"its {PREFERENCE} writes placement.clusters"
+            if preference
+            else "placement.clusters is set"
+        )
         remedy = (
             f"set intersectWithClusterSelector: true in the {PREFERENCE}, and give the FederatedNamespace a "
             "clusterSelector too"
@@ -54,15 +79,20 @@ def federated(obj: Object, scope: Scope) -> Iterator[Finding]:
             else "remove placement.clusters or the selector"
         )
         message = f"KubeFed ignores the clusterSelector, because {cause}"
-        yield NOT_PLACED.failed("selector-ignored", at / "placement" / "clusterSelector", message, remedy, "warning")
+        yield NOT_PLACED.failed(
+            "selector-ignored", at / "placement" / "clusterSelector", message, remedy, "warning"
+        )
+
     yield from _overrides(obj, is_scheduled=preference is not None)
 
 
 def _overrides(obj: Object, *, is_scheduled: bool) -> Iterator[Finding]:
-    spec, listed = obj.get("spec") or {}, set[str]()
+    spec = obj.get("spec") or {}
+    listed = set[str]()
     placed = [cluster["name"] for cluster in value_at(spec, "placement.clusters") or []]
     for index, entry in enumerate(spec.get("overrides") or []):
-        cluster, at = entry.get("clusterName", ""), FieldPath(obj, ("spec", "overrides", index))
+        cluster = entry.get("clusterName", "")
+        at = FieldPath(obj, ("spec", "overrides", index))
         steps = entry.get("clusterOverrides") or []
         paths = [step["path"] for step in steps]
         if cluster in listed or len(set(paths)) < len(paths) or set(paths) & set(RESERVED_PATHS):
@@ -70,35 +100,52 @@ def _overrides(obj: Object, *, is_scheduled: bool) -> Iterator[Finding]:
             remedy = f"list each cluster once and each of its paths once, and none of {', '.join(RESERVED_PATHS)}"
             yield BAD_OVERRIDE.failed(f"invalid-overrides:{cluster}", at, message, remedy)
         elif steps and placed and cluster not in placed and not is_scheduled:
-            message = f"{cluster} has overrides, but placement.clusters has only {', '.join(placed)}"
+            message = (
+                f"{cluster} has overrides, but placement.clusters has only {', '.join(placed)}"
+            )
             remedy = "add the cluster to the placement, or correct its name"
-            yield BAD_OVERRIDE.failed(f"cluster-not-placed:{cluster}", at, message, remedy, "warning")
+            yield BAD_OVERRIDE.failed(
+                f"cluster-not-placed:{cluster}", at, message, remedy, "warning"
+            )
         elif spec.get("template"):
             yield from _missing_paths(spec["template"], cluster, steps, at / "clusterOverrides")
         listed.add(cluster)
 
 
-def _missing_paths(template: Object, cluster: str, steps: list[Object], at: FieldPath) -> Iterator[Finding]:
+def _missing_paths(
+    template: Object, cluster: str, steps: list[Object], at: FieldPath
+) -> Iterator[Finding]:
     """KubeFed applies the steps to the template, which has no defaults. Their default operation is ``replace``."""
     target = copy.deepcopy({"metadata": {}, **template})
     for index, step in enumerate(steps):
-        operation, path = step.get("op", "replace"), step["path"]
+        operation = step.get("op", "replace")
+        path = step["path"]
         if path.startswith("/metadata/labels") or operation not in {"add", "replace", "remove"}:
             continue  # KubeFed may have added its own label
         if _applies(target, Step(op=operation, path=path, value=step.get("value"))):
             continue
+
         shown = redact_text(path, "path")
-        code, location = f"missing-path:{cluster}:{shown}", at / index
+        code = f"missing-path:{cluster}:{shown}"
+        location = at / index
         replaces_field = operation == "replace" and not path.rpartition("/")[2].isdigit()
-        if not (replaces_field and _applies(target, Step(op="add", path=path, value=step.get("value")))):
-            message = f"the override of {cluster} fails, because the template has no place for {shown}"
-            yield BAD_OVERRIDE.failed(code, location, message, "correct the path, or add its parent to the template")
+        if not (
+            replaces_field and _applies(target, Step(op="add", path=path, value=step.get("value")))
+        ):
+            message = (
+                f"the override of {cluster} fails, because the template has no place for {shown}"
+            )
+            yield BAD_OVERRIDE.failed(
+                code, location, message, "correct the path, or add its parent to the template"
+            )
         elif path != REPLICAS:  # KubeFed's own scheduler writes this one
             message = (
                 f"the override of {cluster} replaces {shown}, which the template does not have; JSON Patch makes that "
                 "an error, which the patch library of KubeFed 0.10 tolerates"
             )
-            yield BAD_OVERRIDE.failed(code, location, message, "add op: add to the override", "note")
+            yield BAD_OVERRIDE.failed(
+                code, location, message, "add op: add to the override", "note"
+            )
 
 
 def _applies(target: Object, step: Step) -> bool:
@@ -109,13 +156,25 @@ def _applies(target: Object, step: Step) -> bool:
     return True
 
 
-@lint_rule(BAD_OVERRIDE, BAD_DIVISION, NO_FAILOVER, REJECTED, kinds=[(SCHEDULING, PREFERENCE), (TYPES, PREFERENCE)])
+@lint_rule(
+    BAD_OVERRIDE,
+    BAD_DIVISION,
+    NO_FAILOVER,
+    REJECTED,
+    kinds=[(SCHEDULING, PREFERENCE), (TYPES, PREFERENCE)],
+)
 def preference(obj: Object, scope: Scope) -> Iterator[Finding]:
-    spec, at, namespace = obj["spec"], FieldPath(obj, ("spec",)), obj["metadata"]["namespace"]
-    if (kind := spec["targetKind"]) not in SCALABLE:
+    spec = obj["spec"]
+    at = FieldPath(obj, ("spec",))
+    namespace = obj["metadata"]["namespace"]
+    kind = spec["targetKind"]
+    if kind not in SCALABLE:
         message = f"KubeFed does not schedule a {kind}"
-        yield REJECTED.failed("wrong-target-kind", at / "targetKind", message, f"write {' or '.join(SCALABLE)}")
+        yield REJECTED.failed(
+            "wrong-target-kind", at / "targetKind", message, f"write {' or '.join(SCALABLE)}"
+        )
         return
+
     yield from _division(spec, at)
     targets = scope.by_name(TYPES, kind, namespace)
     target = targets.get(name_of(obj))
@@ -123,20 +182,33 @@ def preference(obj: Object, scope: Scope) -> Iterator[Finding]:
         if targets:
             message = f"it applies only to a {kind} of the same name, and there are only {', '.join(sorted(targets))}"
             remedy = f"give it the name of the {kind}"
-            yield BAD_DIVISION.failed("no-target", FieldPath(obj, ("metadata", "name")), message, remedy, "warning")
+            yield BAD_DIVISION.failed(
+                "no-target", FieldPath(obj, ("metadata", "name")), message, remedy, "warning"
+            )
         return
+
     selecting = (target, scope.by_name(TYPES, "FederatedNamespace", namespace).get(namespace))
-    lacking = [o["kind"] for o in selecting if o and value_at(o, "spec.placement.clusterSelector") is None]
+    lacking = [
+        o["kind"] for o in selecting if o and value_at(o, "spec.placement.clusterSelector") is None
+    ]
     if spec.get("intersectWithClusterSelector") and lacking:
         message = (
             f"the {lacking[0]} has no clusterSelector, so the intersection is empty: KubeFed never divides the "
             "replicas, and moves none when a cluster is lost"
         )
         remedy = f"remove intersectWithClusterSelector, or give the {kind} and the FederatedNamespace a clusterSelector"
-        yield NO_FAILOVER.failed("empty-intersection", at / "intersectWithClusterSelector", message, remedy)
+        yield NO_FAILOVER.failed(
+            "empty-intersection", at / "intersectWithClusterSelector", message, remedy
+        )
+
     overrides = value_at(target, "spec.overrides") or []
-    fixed = [o["clusterName"] for o in overrides if any(s["path"] == REPLICAS for s in o.get("clusterOverrides") or [])]
-    if fixed and "uid" not in target["metadata"]:  # on a cluster, the scheduler has written these overrides
+    fixed = [
+        o["clusterName"]
+        for o in overrides
+        if any(s["path"] == REPLICAS for s in o.get("clusterOverrides") or [])
+    ]
+    # On a cluster, the scheduler has written these overrides.
+    if fixed and "uid" not in target["metadata"]:
         message = (
             f"once the {PREFERENCE} takes effect, it overwrites the replicas of {', '.join(fixed)}; each apply sets "
             "them back"
@@ -148,22 +220,34 @@ def preference(obj: Object, scope: Scope) -> Iterator[Finding]:
 
 def _capacity(limits: Object, total: int) -> int:
     """Returns how many replicas a cluster can get. Without a weight, it gets only its minimum."""
-    return int(limits.get("maxReplicas", total) if limits.get("weight") else limits.get("minReplicas", 0))
+    return int(
+        limits.get("maxReplicas", total) if limits.get("weight") else limits.get("minReplicas", 0)
+    )
 
 
 def _division(spec: Object, at: FieldPath) -> Iterator[Finding]:
-    clusters, total, at = spec.get("clusters") or {}, spec["totalReplicas"], at / "clusters"
+    clusters = spec.get("clusters") or {}
+    total = spec["totalReplicas"]
+    at = at / "clusters"
     if not clusters or "*" in clusters or not total:
         return
+
     minimum = sum(limits.get("minReplicas", 0) for limits in clusters.values())
     capacity = {name: _capacity(limits, total) for name, limits in clusters.items()}
-    largest, possible = max(capacity, key=capacity.__getitem__), sum(capacity.values())
+    largest = max(capacity, key=capacity.__getitem__)
+    possible = sum(capacity.values())
     unweighted = [name for name, limits in clusters.items() if not limits.get("weight")]
     names = ", ".join(unweighted)
-    cause = f"{names} have no weight, and get only minReplicas" if unweighted else "maxReplicas is too low"
+    cause = (
+        f"{names} have no weight, and get only minReplicas"
+        if unweighted
+        else "maxReplicas is too low"
+    )
     if minimum > total:
         message = f"minReplicas add up to {minimum}, but totalReplicas is {total}"
-        yield BAD_DIVISION.failed("minimum-above-total", at, message, "lower minReplicas, or raise totalReplicas")
+        yield BAD_DIVISION.failed(
+            "minimum-above-total", at, message, "lower minReplicas, or raise totalReplicas"
+        )
     elif possible < total:
         message = f"only {possible} of the {total} replicas are scheduled: {cause}"
         remedy = "give each cluster a weight, and make maxReplicas add up to at least totalReplicas"
@@ -177,4 +261,6 @@ def _division(spec: Object, at: FieldPath) -> Iterator[Finding]:
 LINT_RULES = [LintRules.of(__name__)]
 _ONLY_IN_MANIFESTS = {(TYPES, "FederatedSecret"), (TYPES, PREFERENCE)}
 """A check does not read secrets, and a cluster has no object in the wrong API group."""
-RULES = {kind: rule for kind, rule in LINT_RULES[0].objects.items() if kind not in _ONLY_IN_MANIFESTS}
+RULES = {
+    kind: rule for kind, rule in LINT_RULES[0].objects.items() if kind not in _ONLY_IN_MANIFESTS
+}

@@ -10,4 +10,6 @@ _UNSERVED = {
     "failover of your own, describe it in a failover plan (k8sha schema failover)"
 }
 
-RESOURCE_FIELDS = [ResourceFields(Path(__file__).with_name("fields.yaml"), _GROUPS, unserved=_UNSERVED)]
+RESOURCE_FIELDS = [
+    ResourceFields(Path(__file__).with_name("fields.yaml"), _GROUPS, unserved=_UNSERVED)
+]

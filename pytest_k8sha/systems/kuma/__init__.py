@@ -7,7 +7,11 @@ SYSTEM = System(
     __name__,
     reads=[ReadRule("kuma.io", ["meshtrafficpermissions"], ["tenancy"])],
     provides=[
-        AddOn(sidecar_injectors=[SidecarInjector("kuma-sidecar", opt_out=("kuma.io/sidecar-injection", "disabled"))]),
+        AddOn(
+            sidecar_injectors=[
+                SidecarInjector("kuma-sidecar", opt_out=("kuma.io/sidecar-injection", "disabled"))
+            ]
+        ),
         Lazy("NetworkAddon", ".network_addons:NETWORK_ADDONS"),
     ],
 )

@@ -19,19 +19,35 @@ def kyverno_rules(policy: Object, namespace: Mapping[str, Any]) -> Iterator[Engi
     """Yields the validating rules of a policy that are enforced in the namespace with this metadata."""
     spec = policy["spec"]
     for rule in spec.get("rules") or []:
-        action = (rule.get("validate") or {}).get("failureAction") or spec.get("validationFailureAction") or ""
-        matches = [entry for entry in _filters(rule.get("match")) if matches_namespace(entry, namespace)]
+        action = (
+            (rule.get("validate") or {}).get("failureAction")
+            or spec.get("validationFailureAction")
+            or ""
+        )
+        matches = [
+            entry for entry in _filters(rule.get("match")) if matches_namespace(entry, namespace)
+        ]
         if not (rule.get("validate") and action.lower() == "enforce" and matches):
             continue
+
         objects, namespaces = (
             [
                 *(entry[key] for entry in matches if entry.get(key)),
-                *(_negated(entry[key]) for entry in _filters(rule.get("exclude")) if entry.get(key)),
+                *(
+                    _negated(entry[key])
+                    for entry in _filters(rule.get("exclude"))
+                    if entry.get(key)
+                ),
             ]
             for key in ("selector", "namespaceSelector")
         )
         only_new = tuple(sorted(_workloads(matches, "CREATE") - _workloads(matches, "UPDATE")))
-        yield EngineRule(f"{policy['kind']} {policy['metadata']['name']}/{rule['name']}", objects, namespaces, only_new)
+        yield EngineRule(
+            f"{policy['kind']} {policy['metadata']['name']}/{rule['name']}",
+            objects,
+            namespaces,
+            only_new,
+        )
 
 
 def _filters(match: Object | None) -> list[Object]:
@@ -43,7 +59,11 @@ def _workloads(filters: list[Object], operation: str) -> set[str]:
     """Returns the workload resources that match. Includes pods: Kyverno also applies pod rules to pod templates."""
     plurals = {"pods", *(resource for _, resource in WORKLOADS)}
     matching = [entry for entry in filters if operation in (entry.get("operations") or [operation])]
-    return plurals & {f"{kind.rpartition('/')[2].lower()}s" for entry in matching for kind in entry.get("kinds") or []}
+    return plurals & {
+        f"{kind.rpartition('/')[2].lower()}s"
+        for entry in matching
+        for kind in entry.get("kinds") or []
+    }
 
 
 def _negated(selector: Object) -> Object:
@@ -53,7 +73,9 @@ def _negated(selector: Object) -> Object:
         {"key": key.translate(letters), "operator": "NotIn", "values": [value.translate(letters)]}
         for key, value in (selector.get("matchLabels") or {}).items()
     ]
-    opposites = [{**e, "operator": _OPPOSITES[e["operator"]]} for e in selector.get("matchExpressions") or []]
+    opposites = [
+        {**e, "operator": _OPPOSITES[e["operator"]]} for e in selector.get("matchExpressions") or []
+    ]
     return {"matchExpressions": expressions + opposites}
 
 

@@ -11,7 +11,9 @@ SYSTEM = System(
     reads=[
         ReadRule("policy.linkerd.io", [*POLICIES, *AUTHENTICATIONS], ["tenancy"]),
         ReadRule("policy.linkerd.io", ["httproutes"], ["availability", "tenancy"]),
-        ReadRule("gateway.networking.k8s.io", ["grpcroutes", "httproutes"], ["availability", "tenancy"]),
+        ReadRule(
+            "gateway.networking.k8s.io", ["grpcroutes", "httproutes"], ["availability", "tenancy"]
+        ),
         ReadRule("linkerd.io", ["serviceprofiles"], ["availability"]),
         ReadRule("split.smi-spec.io", ["trafficsplits"], ["availability"]),
         ReadRule("multicluster.linkerd.io", ["links"], ["failover"]),
@@ -19,7 +21,11 @@ SYSTEM = System(
     ],
     namespaces=["linkerd"],
     provides=[
-        AddOn(sidecar_injectors=[SidecarInjector("linkerd-proxy", opt_out=("linkerd.io/inject", "disabled"))]),
+        AddOn(
+            sidecar_injectors=[
+                SidecarInjector("linkerd-proxy", opt_out=("linkerd.io/inject", "disabled"))
+            ]
+        ),
         Lazy("Check", ".checks:CHECKS"),
         Lazy("LintRules", ".lint_rules:LINT_RULES"),
         Lazy("NetworkAddon", ".network_addons:NETWORK_ADDONS"),

@@ -5,7 +5,16 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Sequence
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.extension import Cause, Problem, Scope, check, labels_of, name_of, redact_text, value_at
+from pytest_k8sha.extension import (
+    Cause,
+    Problem,
+    Scope,
+    check,
+    labels_of,
+    name_of,
+    redact_text,
+    value_at,
+)
 from pytest_k8sha.rules.workloads.model import is_terminated, require
 from pytest_k8sha.suites.availability.control_sets import REDUNDANCY
 from pytest_k8sha.suites.availability.storage import report_problems
@@ -18,7 +27,8 @@ from pytest_k8sha.systems.linkerd.policy_rules import AUTHENTICATIONS, GROUP, TA
 if TYPE_CHECKING:
     from pytest_k8sha.extension import Cluster, Finding, Judge, Object
 
-MIRROR, SOURCE_CLUSTER = "mirror.linkerd.io/mirrored-service", "mirror.linkerd.io/cluster-name"
+MIRROR = "mirror.linkerd.io/mirrored-service"
+SOURCE_CLUSTER = "mirror.linkerd.io/cluster-name"
 EXTENSION = "linkerd.io/extension"
 REMOTE_DISCOVERY = "multicluster.linkerd.io/remote-discovery"
 
@@ -47,49 +57,70 @@ def _problems(mistakes: Iterable[Finding]) -> list[Problem]:
 def check_policies(cluster: Cluster, judge: Judge) -> None:
     scope = Scope(cluster.snapshot.of_kind)
     servers = scope.objects(GROUP, "Server")
-    policies = [obj for kind in ("AuthorizationPolicy", "ServerAuthorization") for obj in scope.objects(GROUP, kind)]
+    policies = [
+        obj
+        for kind in ("AuthorizationPolicy", "ServerAuthorization")
+        for obj in scope.objects(GROUP, kind)
+    ]
     require([*servers, *policies], "Server or authorization of Linkerd")
     for server in servers:
         namespace = server["metadata"]["namespace"]
-        pods = [pod for pod in cluster.snapshot.list("v1", "Pod", namespace) if not is_terminated(pod)]
+        pods = [
+            pod for pod in cluster.snapshot.list("v1", "Pod", namespace) if not is_terminated(pod)
+        ]
         try:
             selected = policy_rules.selected_pods(server, pods)
         except ValueError:
             judge.inconclusive(server, "its podSelector is not a valid label selector")
             continue
+
         problems = _problems(policy_rules.server_mistakes(server, pods))
-        if unmeshed := [name_of(pod) for pod in selected if not has_proxy(pod)]:
+        unmeshed = [name_of(pod) for pod in selected if not has_proxy(pod)]
+        if unmeshed:
             message = f"{len(unmeshed)} of its {len(selected)} pods, such as {unmeshed[0]}, have no proxy to enforce it"
             remedy = (
                 "authorize their clients, then recreate the pods with the annotation linkerd.io/inject: enabled; if "
                 "they had it, the injector was unavailable, so set webhookFailurePolicy: Fail in Linkerd's chart"
             )
             problems.append(Problem(message, "pod-without-proxy", remedy=remedy))
+
         if problems or selected:
             report_problems(judge, server, problems, f"its {len(selected)} pods have a proxy")
         else:
             judge.skipped(server, "it selects no running pod")
+
     for policy in policies:
         problems = list(missing_references(policy, scope))
-        if EXTENSION in labels_of(policy) and {problem.code for problem in problems} == {"missing:ServiceAccount"}:
+        if EXTENSION in labels_of(policy) and {problem.code for problem in problems} == {
+            "missing:ServiceAccount"
+        }:
             judge.skipped(policy, "Linkerd's chart authorizes an extension that is not installed")
         else:
             report_problems(judge, policy, problems, "the objects that it refers to exist")
 
 
 def missing_references(policy: Object, scope: Scope) -> Iterator[Problem]:
-    spec, home = policy["spec"], policy["metadata"]["namespace"]
+    spec = policy["spec"]
+    home = policy["metadata"]["namespace"]
     if policy["kind"] == "AuthorizationPolicy":
         references = [spec["targetRef"], *spec["requiredAuthenticationRefs"]]
         yield from _problems(policy_rules.authorization_mistakes(policy, scope))
     else:
-        references = [{"group": GROUP, "kind": "Server", **spec["server"]}] if "name" in spec["server"] else []
+        references = (
+            [{"group": GROUP, "kind": "Server", **spec["server"]}]
+            if "name" in spec["server"]
+            else []
+        )
+
     for reference in references:
         kind = policy_rules.referenced_kind(reference, (*TARGETS[1:], *AUTHENTICATIONS))
-        namespace, name = reference.get("namespace") or home, reference["name"]
+        namespace = reference.get("namespace") or home
+        name = reference["name"]
         if kind and name not in scope.by_name(*kind, namespace):
             message = f"{kind[1]} {namespace}/{name} does not exist, so it authorizes no client"
-            yield Problem(message, f"missing:{kind[1]}", remedy="correct the reference, or create the object")
+            yield Problem(
+                message, f"missing:{kind[1]}", remedy="correct the reference, or create the object"
+            )
 
 
 @check(
@@ -101,23 +132,45 @@ def missing_references(policy: Object, scope: Scope) -> Iterator[Problem]:
     remedy="Correct the backends and the parent of the route.",
     controls=REDUNDANCY,
     requires=["kind:serviceprofiles.linkerd.io"],
-    causes=[Cause("linkerd-route-broken", "broken", "{object} {does|do} not route requests as written")],
+    causes=[
+        Cause("linkerd-route-broken", "broken", "{object} {does|do} not route requests as written")
+    ],
 )
 def check_traffic(cluster: Cluster, judge: Judge, namespaces: Sequence[str]) -> None:
     scope = Scope(cluster.snapshot.of_kind)
     kinds = (traffic_rules.ROUTE, traffic_rules.SPLIT, traffic_rules.PROFILE)
     objects = [obj for kind in kinds for obj in scope.objects(*kind)]
-    objects = [obj for obj in objects if not namespaces or obj["metadata"]["namespace"] in namespaces]
+    objects = [
+        obj for obj in objects if not namespaces or obj["metadata"]["namespace"] in namespaces
+    ]
     require(objects, "HTTPRoute, TrafficSplit or ServiceProfile of Linkerd")
     for obj in objects:
         problems = _problems(traffic_rules.traffic_mistakes(obj, scope))
-        for _, namespace, name, _, has_weight in (each for group in traffic_rules.backends(obj) for each in group):
+        for _, namespace, name, _, has_weight in (
+            each for group in traffic_rules.backends(obj) for each in group
+        ):
             if name and has_weight and name not in scope.by_name("", "Service", namespace):
-                remedy = "correct the name; for a mirrored Service, check its Link and its export label"
-                problems.append(Problem(f"the backend {namespace}/{name} does not exist", "no-backend", remedy=remedy))
-        parents = [each for each in value_at(obj, "status.parents") or () if each["controllerName"] == CONTROLLER]
+                remedy = (
+                    "correct the name; for a mirrored Service, check its Link and its export label"
+                )
+                problems.append(
+                    Problem(
+                        f"the backend {namespace}/{name} does not exist",
+                        "no-backend",
+                        remedy=remedy,
+                    )
+                )
+
+        parents = [
+            each
+            for each in value_at(obj, "status.parents") or ()
+            if each["controllerName"] == CONTROLLER
+        ]
         for parent, reason in refusals(obj):
-            problems.append(Problem(f"its parent {parent['name']} did not accept it: {reason}", "not-accepted"))
+            problems.append(
+                Problem(f"its parent {parent['name']} did not accept it: {reason}", "not-accepted")
+            )
+
         if problems or parents or obj["kind"] != "HTTPRoute":
             report_problems(judge, obj, problems, "its backends exist")
         else:
@@ -133,14 +186,24 @@ def check_traffic(cluster: Cluster, judge: Judge, namespaces: Sequence[str]) -> 
     remedy="Run `linkerd multicluster check`, and read the log of the Link's mirror controller.",
     controls=NETWORK_CONTROLS,
     requires=[f"kind:links.{links.GROUP}"],
-    causes=[Cause("linkerd-mirror-broken", "loss", "{object} cannot carry traffic to another cluster")],
+    causes=[
+        Cause("linkerd-mirror-broken", "loss", "{object} cannot carry traffic to another cluster")
+    ],
 )
 def check_links(cluster: Cluster, judge: Judge) -> None:
     scope = Scope(cluster.snapshot.of_kind)
-    all_links, services = scope.objects(links.GROUP, "Link"), scope.objects("", "Service")
-    mirrors = [obj for obj in services if labels_of(obj).get(MIRROR) == "true" and SOURCE_CLUSTER in labels_of(obj)]
+    all_links = scope.objects(links.GROUP, "Link")
+    services = scope.objects("", "Service")
+    mirrors = [
+        obj
+        for obj in services
+        if labels_of(obj).get(MIRROR) == "true" and SOURCE_CLUSTER in labels_of(obj)
+    ]
     exports = [(service, _problems(links.export_mistakes(service, scope))) for service in services]
-    require([*all_links, *mirrors, *(service for service, problems in exports if problems)], "Link of Linkerd")
+    require(
+        [*all_links, *mirrors, *(service for service, problems in exports if problems)],
+        "Link of Linkerd",
+    )
     for link in all_links:
         problems = [*_problems(links.link_mistakes(link, scope)), *mirror_failures(link)]
         target = value_at(link, "spec.targetClusterName")
@@ -148,17 +211,27 @@ def check_links(cluster: Cluster, judge: Judge) -> None:
         if problems or count or value_at(link, "status.federatedServices"):
             report_problems(judge, link, problems, f"it mirrors the Services of {target}")
         else:
-            judge.inconclusive(link, f"it mirrors no Service: {target} exports none, or cannot be read")
+            judge.inconclusive(
+                link, f"it mirrors no Service: {target} exports none, or cannot be read"
+            )
+
     targets = {value_at(link, "spec.targetClusterName") for link in all_links}
     for mirror in mirrors:
         _judge_mirror(judge, mirror, scope, is_linked=labels_of(mirror)[SOURCE_CLUSTER] in targets)
+
     for service, problems in (export for export in exports if export[1]):
         report_problems(judge, service, problems, "")
 
 
 def mirror_failures(link: Object) -> Iterator[Problem]:
-    for entry in (e for key in ("mirrorServices", "federatedServices") for e in value_at(link, f"status.{key}") or ()):
-        for condition in (each for each in entry.get("conditions") or () if each["status"] == "False"):
+    for entry in (
+        e
+        for key in ("mirrorServices", "federatedServices")
+        for e in value_at(link, f"status.{key}") or ()
+    ):
+        for condition in (
+            each for each in entry.get("conditions") or () if each["status"] == "False"
+        ):
             name = f"{entry['remoteRef']['namespace']}/{entry['remoteRef']['name']}"
             message = f"Service {name} is not mirrored: {redact_text(condition['message'])}"
             yield Problem(message, f"not-mirrored:{condition['reason']}")
@@ -166,8 +239,14 @@ def mirror_failures(link: Object) -> Iterator[Problem]:
 
 def _judge_mirror(judge: Judge, mirror: Object, scope: Scope, *, is_linked: bool) -> None:
     source = labels_of(mirror)[SOURCE_CLUSTER]
-    slices = scope.by_name("discovery.k8s.io", "EndpointSlice", mirror["metadata"]["namespace"]).values()
-    mirrored = [each for each in slices if labels_of(each).get("kubernetes.io/service-name") == name_of(mirror)]
+    slices = scope.by_name(
+        "discovery.k8s.io", "EndpointSlice", mirror["metadata"]["namespace"]
+    ).values()
+    mirrored = [
+        each
+        for each in slices
+        if labels_of(each).get("kubernetes.io/service-name") == name_of(mirror)
+    ]
     endpoints = [endpoint for each in mirrored for endpoint in each.get("endpoints") or ()]
     if not is_linked:
         remedy = f"link {source} again, or remove the routes to this Service and delete it"
@@ -180,6 +259,7 @@ def _judge_mirror(judge: Judge, mirror: Object, scope: Scope, *, is_linked: bool
     else:
         remedy = f"check the gateway with `linkerd multicluster gateways`, and the pods of the Service in {source}"
         problems = [Problem(f"it has no ready endpoint in {source}", "no-endpoints", remedy=remedy)]
+
     report_problems(judge, mirror, problems, f"it has a ready endpoint in {source}")
 
 

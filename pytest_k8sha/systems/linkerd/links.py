@@ -21,7 +21,8 @@ NOT_MIRRORED = Rule(
 )
 
 GROUP = "multicluster.linkerd.io"
-EXPORTED, FEDERATED = "mirror.linkerd.io/exported", "mirror.linkerd.io/federated"
+EXPORTED = "mirror.linkerd.io/exported"
+FEDERATED = "mirror.linkerd.io/federated"
 SELECTORS = ("selector", "remoteDiscoverySelector", "federatedServiceSelector")
 NUMBERS_AS_TEXT = ("gatewayPort", "probeSpec.port", "probeSpec.failureThreshold")
 GENERATE = "generate the Link and its Secret with `linkerd multicluster link-gen` against the target cluster"
@@ -35,25 +36,38 @@ def link_mistakes(link: Object, _: Scope) -> Iterator[Finding]:
         return FieldPath(link, ("spec", *field.split(".")))
 
     for field in NUMBERS_AS_TEXT:
-        if isinstance(value := value_at(spec, field), int):
-            yield REJECTED.failed(f"not-a-string:{field}", at(field), f"{field} must be a string", f'write "{value}"')
+        value = value_at(spec, field)
+        if isinstance(value, int):
+            yield REJECTED.failed(
+                f"not-a-string:{field}", at(field), f"{field} must be a string", f'write "{value}"'
+            )
+
     if not spec.get("clusterCredentialsSecret"):
         message = "it has no clusterCredentialsSecret, so the mirror controller cannot read the target cluster"
-        yield NOT_MIRRORED.failed("no-credentials", at("clusterCredentialsSecret"), message, GENERATE)
+        yield NOT_MIRRORED.failed(
+            "no-credentials", at("clusterCredentialsSecret"), message, GENERATE
+        )
+
     if not any(map(_selects, map(spec.get, SELECTORS))):
         message = "it has no selector, and a missing or empty selector mirrors no Service"
         remedy = f'set spec.selector to {{matchLabels: {{{EXPORTED}: "true"}}}}'
         yield NOT_MIRRORED.failed("no-selector", at("selector"), message, remedy)
+
     required = ["targetClusterName"]
     if spec.get("gatewayAddress"):
         required += ["gatewayPort", "gatewayIdentity"]
     if value_at(spec, "probeSpec.path"):
         required += ["probeSpec.port", "probeSpec.period"]
+
     for field in (field for field in required if not value_at(spec, field)):
         yield NOT_MIRRORED.failed(f"missing:{field}", at(field), f"it has no {field}", GENERATE)
-    if (period := value_at(spec, "probeSpec.period")) and duration(str(period)) is None:
+
+    period = value_at(spec, "probeSpec.period")
+    if period and duration(str(period)) is None:
         message = "probeSpec.period is not a duration, so the gateway is never probed"
-        yield NOT_MIRRORED.failed("invalid-period", at("probeSpec.period"), message, "write a duration such as 3s")
+        yield NOT_MIRRORED.failed(
+            "invalid-period", at("probeSpec.period"), message, "write a duration such as 3s"
+        )
 
 
 def _selects(selector: Object | None) -> bool:
@@ -63,7 +77,9 @@ def _selects(selector: Object | None) -> bool:
 @lint_rule(NOT_MIRRORED, kinds=[("", "Service")])
 def export_mistakes(service: Object, _: Scope) -> Iterator[Finding]:
     annotations = annotations_of(service)
-    for key in (key for key in (EXPORTED, FEDERATED) if key in annotations and key not in labels_of(service)):
+    for key in (
+        key for key in (EXPORTED, FEDERATED) if key in annotations and key not in labels_of(service)
+    ):
         message = f"{key} is an annotation, but Links select Services by label, so the Service is not exported"
         at = FieldPath(service, ("metadata", "annotations", key))
         yield NOT_MIRRORED.failed("export-as-annotation", at, message, "move it to metadata.labels")

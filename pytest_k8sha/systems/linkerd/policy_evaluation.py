@@ -11,7 +11,14 @@ from typing import TYPE_CHECKING, NamedTuple
 import yaml
 
 from pytest_k8sha.core.grouping import grouped
-from pytest_k8sha.extension import NotEvaluated, annotations_of, labels_of, name_of, redact_text, value_at
+from pytest_k8sha.extension import (
+    NotEvaluated,
+    annotations_of,
+    labels_of,
+    name_of,
+    redact_text,
+    value_at,
+)
 from pytest_k8sha.rules.tenancy.network.cluster_view import containers, declared_ports, tcp_ports
 from pytest_k8sha.rules.tenancy.network.conditions import (
     BySourceNamespace,
@@ -38,7 +45,11 @@ if TYPE_CHECKING:
 
 GROUP = "policy.linkerd.io"
 DEFAULT_POLICY = "config.linkerd.io/default-inbound-policy"
-ACCESS_POLICIES = ("deny", "audit", *(f"{s}-{c}authenticated" for s in ("all", "cluster") for c in ("", "un")))
+ACCESS_POLICIES = (
+    "deny",
+    "audit",
+    *(f"{s}-{c}authenticated" for s in ("all", "cluster") for c in ("", "un")),
+)
 CONTROLLER = "linkerd.io/policy-controller"
 PROXY_PORT = 4143
 OWN_PORTS = {4190, 4191}
@@ -75,7 +86,11 @@ def has_proxy(pod: Object) -> bool:
 
 def refusals(route: Object) -> Iterator[tuple[Object, str]]:
     """Yields each parent for which Linkerd did not accept a route, with the reason."""
-    for parent in (each for each in value_at(route, "status.parents") or () if each["controllerName"] == CONTROLLER):
+    for parent in (
+        each
+        for each in value_at(route, "status.parents") or ()
+        if each["controllerName"] == CONTROLLER
+    ):
         for condition in parent.get("conditions") or ():
             if (condition["type"], condition["status"]) == ("Accepted", "False"):
                 yield parent["parentRef"], condition["reason"]
@@ -85,12 +100,16 @@ def read(view: ClusterView) -> Linkerd | None:
     servers = view.objects(GROUP, "Server")
     if not servers and not any(map(has_proxy, view.pods)):
         return None
+
     settings = {_settings(obj) for obj in view.settings(name="linkerd-config")}
     if len(settings) > 1:
         raise NotEvaluated("several ConfigMaps named linkerd-config have different policy settings")
+
     linkerd = Linkerd(view, servers, next(iter(settings), Settings()))
     if not settings:
-        linkerd.assumption = "no ConfigMap linkerd-config was found, so the trust domain cluster.local is assumed"
+        linkerd.assumption = (
+            "no ConfigMap linkerd-config was found, so the trust domain cluster.local is assumed"
+        )
     return linkerd
 
 
@@ -104,6 +123,7 @@ def _settings(config_map: Object) -> Settings:
         within("source", map(str.strip, networks.split(",")))
     except (yaml.YAMLError, *MALFORMED) as error:
         raise NotEvaluated("the values in ConfigMap linkerd-config are not valid") from error
+
     return Settings(suffix, str(policy), networks)
 
 
@@ -111,46 +131,73 @@ class Linkerd(Mesh):
     name = "Linkerd"
 
     def __init__(self, view: ClusterView, servers: Sequence[Object], settings: Settings) -> None:
-        self._view, self._settings = view, settings
+        self._view = view
+        self._settings = settings
         kinds = ("AuthorizationPolicy", "ServerAuthorization")
         authorizations = (obj for kind in kinds for obj in view.objects(GROUP, kind))
-        self._authorizations = grouped((obj["metadata"]["namespace"], obj) for obj in authorizations)
+        self._authorizations = grouped(
+            (obj["metadata"]["namespace"], obj) for obj in authorizations
+        )
         self._referenced: dict[tuple[str, str], dict[tuple[str, str], Object]] = {}
         self._servers: dict[str, list[Server]] = {}
         # Of several Servers for one port, the oldest applies.
-        for obj in sorted(servers, key=lambda obj: (obj["metadata"].get("creationTimestamp", ""), name_of(obj))):
+        for obj in sorted(
+            servers, key=lambda obj: (obj["metadata"].get("creationTimestamp", ""), name_of(obj))
+        ):
             if (obj.get("spec") or {}).get("podSelector") is not None:
                 self._servers.setdefault(obj["metadata"]["namespace"], []).append(self._server(obj))
 
     def conditions(self) -> Iterator[Condition]:
         yield self._access("cluster-unauthenticated")
-        yield from map(_subnets, {proxy.skipped_subnets for proxy in map(self.proxy, self._view.pods) if proxy})
+        yield from map(
+            _subnets, {proxy.skipped_subnets for proxy in map(self.proxy, self._view.pods) if proxy}
+        )
         for server in (server for servers in self._servers.values() for server in servers):
             yield from (selected(server.selector, "target"), *(step.when for step in server.steps))
 
     def proxy(self, pod: Object) -> Proxy | None:
-        container = next((each for each in containers(pod) if each["name"] == "linkerd-proxy"), None)
+        container = next(
+            (each for each in containers(pod) if each["name"] == "linkerd-proxy"), None
+        )
         if container is None:
             return None
-        environment = {entry["name"]: entry.get("value", "") for entry in container.get("env") or ()}
-        arguments = [a for each in containers(pod) if each["name"] == "linkerd-init" for a in each.get("args") or ()]
+
+        environment = {
+            entry["name"]: entry.get("value", "") for entry in container.get("env") or ()
+        }
+        arguments = [
+            a
+            for each in containers(pod)
+            if each["name"] == "linkerd-init"
+            for a in each.get("args") or ()
+        ]
         options = dict(pairwise(arguments))
         ignored = options.get("--inbound-ports-to-ignore", "").split(",")
         # The first two ports are the proxy's own. These and the chart's defaults count only if the pod declares them.
         used = {number for protocol, number in declared_ports(pod) if protocol == TCP} - OWN_PORTS
-        unused = {port for port in (*ignored[:2], *SKIPPED_BY_DEFAULT) if port.isdecimal() and int(port) not in used}
+        unused = {
+            port
+            for port in (*ignored[:2], *SKIPPED_BY_DEFAULT)
+            if port.isdecimal() and int(port) not in used
+        }
         skipped = [port for port in ignored if port not in unused]
         injected_policy = environment.get("LINKERD2_PROXY_INBOUND_DEFAULT_POLICY", "")
         proxy = self._configured(pod, injected_policy)
-        if arguments:  # an annotation that is added later does not change what the init container has redirected
+        # An annotation that is added later does not change what the init container has redirected.
+        if arguments:
             subnets = options.get("--subnets-to-ignore", "")
             proxy = replace(proxy, skipped_ports=",".join(skipped), skipped_subnets=subnets)
+
         initial_policy = injected_policy or proxy.default_policy
         return replace(proxy, skips_ipv6="--ipv6=false" in arguments, initial_policy=initial_policy)
 
     def _configured(self, obj: Object, injected_policy: str = "") -> Proxy:
         annotations = annotations_of(obj)
-        policy = annotations[DEFAULT_POLICY] if annotations.get(DEFAULT_POLICY) in ACCESS_POLICIES else ""
+        policy = (
+            annotations[DEFAULT_POLICY]
+            if annotations.get(DEFAULT_POLICY) in ACCESS_POLICIES
+            else ""
+        )
         return Proxy(
             policy or self._settings.default_policy or injected_policy or "all-unauthenticated",
             annotations.get("config.linkerd.io/skip-inbound-ports", ""),
@@ -160,35 +207,58 @@ class Linkerd(Mesh):
 
     def inbound(self, target: Workload) -> InboundProxy | None:
         namespace = self._view.namespaces[target.pod.namespace.name]
-        servers = [s for s in self._servers.get(name_of(namespace), ()) if s.selector.matches(target.pod.labels)]
+        servers = [
+            s
+            for s in self._servers.get(name_of(namespace), ())
+            if s.selector.matches(target.pod.labels)
+        ]
         proxy = self.proxy(target.obj) if target.count else self._configured(namespace)
         if proxy is None:
             why = "the pod has no Linkerd proxy to enforce its Server"
-            return InboundProxy((allow_all(why, default=True),), exists=False) if servers else None
-        if not (servers or proxy.identity_ports) and proxy.default_policy in {"all-unauthenticated", "audit"}:
+            if not servers:
+                return None
+            return InboundProxy((allow_all(why, default=True),), exists=False)
+
+        if not (servers or proxy.identity_ports) and proxy.default_policy in {
+            "all-unauthenticated",
+            "audit",
+        }:
             return None
+
         injection = annotations_of(namespace).get("linkerd.io/inject")
         if not target.count and injection not in {"enabled", "ingress"}:
             names = ", ".join(server.steps[-1].why for server in servers[:3])
             doubt = Unknown(f"{names} for a new pod, which may get no proxy")
-            return InboundProxy((Step(doubt, "allow"),), exists=False) if servers else None
+            if not servers:
+                return None
+            return InboundProxy((Step(doubt, "allow"),), exists=False)
+
         # A client's proxy connects to the port of this proxy, so a skipped subnet does not let it pass.
         subnets = all_of([_subnets(proxy.skipped_subnets), negate(self.member)])
-        declared = any_of(port_range(TCP, n, n) for protocol, n in declared_ports(target.obj) if protocol == TCP)
+        declared = any_of(
+            port_range(TCP, n, n) for protocol, n in declared_ports(target.obj) if protocol == TCP
+        )
         undeclared = all_of([any_of(server.steps[-1].when for server in servers), negate(declared)])
         first_request = all_of([undeclared, self._access(proxy.initial_policy)])
         bypasses: dict[str, Condition] = {
             "the port skips the Linkerd proxy": tcp_ports(proxy.skipped_ports),
             "the source's subnet skips the Linkerd proxy": subnets,
             "the pod does not declare the port, so its Server misses the first request": first_request,
-            "IPv6 skips the Linkerd proxy, because disableIPv6 is set": proxy.skips_ipv6 and within("target", ["::/0"]),
+            "IPv6 skips the Linkerd proxy, because disableIPv6 is set": proxy.skips_ipv6
+            and within("target", ["::/0"]),
         }
         steps = [Step(when, "allow", reason, default=True) for reason, when in bypasses.items()]
         steps += [step for server in servers for step in server.steps]
         if proxy.default_policy != "audit":
-            steps.append(Step(all_of([tcp_ports(proxy.identity_ports), negate(self.member)]), "deny"))
+            steps.append(
+                Step(all_of([tcp_ports(proxy.identity_ports), negate(self.member)]), "deny")
+            )
+
         why = f"no Server selects the port, and Linkerd's default policy is {proxy.default_policy}"
-        return InboundProxy((*steps, Step(self._access(proxy.default_policy), "allow", why, default=True)), PROXY_PORT)
+        return InboundProxy(
+            (*steps, Step(self._access(proxy.default_policy), "allow", why, default=True)),
+            PROXY_PORT,
+        )
 
     def _access(self, policy: str) -> Condition:
         scope, _, clients = policy.partition("-")
@@ -196,64 +266,99 @@ class Linkerd(Mesh):
             if policy in {"audit", "deny"}:
                 return policy == "audit"
             return Unknown(f"the Linkerd policy {redact_text(policy, 'value')!r}")
-        networks = scope == "all" or within("source", map(str.strip, self._settings.networks.split(",")))
+
+        networks = scope == "all" or within(
+            "source", map(str.strip, self._settings.networks.split(","))
+        )
         return all_of([networks, clients == "unauthenticated" or self.member])
 
     def _server(self, server: Object) -> Server:
-        name, spec = policy_name(server), server["spec"]
+        name = policy_name(server)
+        spec = server["spec"]
         try:
             selector, port = Selector.model_validate(spec["podSelector"]), spec["port"]
-            ports = port_range(TCP, name=port) if isinstance(port, str) else port_range(TCP, int(port), int(port))
+            ports = (
+                port_range(TCP, name=port)
+                if isinstance(port, str)
+                else port_range(TCP, int(port), int(port))
+            )
         except MALFORMED:
             doubt = Unknown(f"{name}, which is not valid")
             return Server(Selector(), (Step(doubt, "allow"), Step(doubt, "deny", name)))
+
         access = spec.get("accessPolicy") or "deny"
         mistake = f"is {access}, which admits every namespace: authorize the clients that connect today, then set deny"
         rule = AllowRule(f"spec.accessPolicy of {name}", mistake)
         why = f"{name} has the accessPolicy {access}"
         steps = [Step(all_of([ports, self._access(access)]), "allow", why, rule=rule)]
         for obj in self._authorizations.get(server["metadata"]["namespace"], ()):
-            authorize = self._server_authorization if obj["kind"] == "ServerAuthorization" else self._policy
+            authorize = (
+                self._server_authorization if obj["kind"] == "ServerAuthorization" else self._policy
+            )
             try:
                 clients = authorize(obj, server)
             except MALFORMED as error:
-                clients = Unknown(f"{policy_name(obj)}, which is not valid ({str(error).splitlines()[0]})")
+                clients = Unknown(
+                    f"{policy_name(obj)}, which is not valid ({str(error).splitlines()[0]})"
+                )
+
             if clients is not False:
                 mistake = "requires no particular identity: require the service accounts that connect today"
                 rule = AllowRule(policy_name(obj), mistake)
-                steps.append(Step(all_of([ports, clients]), "allow", f"authorized by {rule.name}", rule=rule))
+                steps.append(
+                    Step(all_of([ports, clients]), "allow", f"authorized by {rule.name}", rule=rule)
+                )
+
         return Server(selector, (*steps, Step(ports, "deny", name)))
 
     def _server_authorization(self, obj: Object, server: Object) -> Condition:
-        chosen, client = obj["spec"]["server"], obj["spec"]["client"]
+        chosen = obj["spec"]["server"]
+        client = obj["spec"]["client"]
         if chosen.get("name", name_of(server)) != name_of(server):
             return False
+
         selector = chosen.get("selector") or {}
-        if "name" not in chosen and not Selector.model_validate(selector).matches(labels_of(server)):
+        if "name" not in chosen and not Selector.model_validate(selector).matches(
+            labels_of(server)
+        ):
             return False
-        networks = _networks(client["networks"]) if client.get("networks") else self._access("cluster-unauthenticated")
+
+        networks = (
+            _networks(client["networks"])
+            if client.get("networks")
+            else self._access("cluster-unauthenticated")
+        )
         mesh_tls = client.get("meshTLS") or {}
         if client.get("unauthenticated") or mesh_tls.get("unauthenticatedTLS"):
             return networks
-        accounts = [{**entry, "kind": "ServiceAccount"} for entry in mesh_tls.get("serviceAccounts") or ()]
+
+        accounts = [
+            {**entry, "kind": "ServiceAccount"} for entry in mesh_tls.get("serviceAccounts") or ()
+        ]
         return all_of([networks, self._identities(mesh_tls.get("identities") or (), accounts, obj)])
 
     def _policy(self, obj: Object, server: Object) -> Condition:
         """A client must satisfy every authentication. A policy that refers to a missing one authorizes no client."""
         if not self._targets(obj["spec"]["targetRef"], server):
             return False
+
         parts: list[Condition] = []
         for reference in obj["spec"].get("requiredAuthenticationRefs") or ():
-            kind, home = reference["kind"].lower(), reference.get("namespace") or obj["metadata"]["namespace"]
+            kind = reference["kind"].lower()
+            home = reference.get("namespace") or obj["metadata"]["namespace"]
             if kind == "serviceaccount":
                 parts.append(self._identities((), [reference], obj))
             elif kind == "meshtlsauthentication":
                 authentication = self._find(GROUP, "MeshTLSAuthentication", home, reference["name"])
                 spec = authentication.get("spec") or {}
-                patterns, references = spec.get("identities") or (), spec.get("identityRefs") or ()
+                patterns = spec.get("identities") or ()
+                references = spec.get("identityRefs") or ()
                 parts.append(self._identities(patterns, references, authentication))
             elif kind == "networkauthentication":
-                spec = self._find(GROUP, "NetworkAuthentication", home, reference["name"]).get("spec") or {}
+                spec = (
+                    self._find(GROUP, "NetworkAuthentication", home, reference["name"]).get("spec")
+                    or {}
+                )
                 parts.append(_networks(spec.get("networks") or ()))
             else:
                 raise ValueError(f"unknown kind of authentication: {reference['kind']}")
@@ -264,14 +369,22 @@ class Linkerd(Mesh):
         kind = reference["kind"].lower()
         if kind in {"server", "namespace"}:
             return bool(kind == "namespace" or reference["name"] == name_of(server))
+
         route_kind = {"httproute": "HTTPRoute", "grpcroute": "GRPCRoute"}[kind]
-        group, home = reference.get("group") or GROUP, server["metadata"]["namespace"]
-        route, protocol = self._find(group, route_kind, home, reference["name"]), server["spec"].get("proxyProtocol")
+        group = reference.get("group") or GROUP
+        home = server["metadata"]["namespace"]
+        route = self._find(group, route_kind, home, reference["name"])
+        protocol = server["spec"].get("proxyProtocol")
         if protocol in {"opaque", "TLS"} or (protocol == "gRPC") != (route_kind == "GRPCRoute"):
             return False
 
         def is_server(parent: Object) -> bool:
-            key = parent.get("group", group), parent.get("kind"), parent.get("namespace", home), parent["name"]
+            key = (
+                parent.get("group", group),
+                parent.get("kind"),
+                parent.get("namespace", home),
+                parent["name"],
+            )
             return key == (GROUP, "Server", home, name_of(server))
 
         is_refused = any(is_server(parent) for parent, _ in refusals(route))
@@ -280,18 +393,29 @@ class Linkerd(Mesh):
     def _find(self, group: str, kind: str, namespace: str, name: str) -> Object:
         if (group, kind) not in self._referenced:
             objects = self._view.objects(group, kind)
-            self._referenced[group, kind] = {(obj["metadata"]["namespace"], name_of(obj)): obj for obj in objects}
+            self._referenced[group, kind] = {
+                (obj["metadata"]["namespace"], name_of(obj)): obj for obj in objects
+            }
         return self._referenced[group, kind].get((namespace, name), {})
 
-    def _identities(self, patterns: Iterable[str], references: Iterable[Object], owner: Object) -> Condition:
+    def _identities(
+        self, patterns: Iterable[str], references: Iterable[Object], owner: Object
+    ) -> Condition:
         suffix = self._settings.identity_suffix
-        matches: list[Condition] = [BySourceNamespace(partial(_identity, pattern, suffix)) for pattern in patterns]
+        matches: list[Condition] = [
+            BySourceNamespace(partial(_identity, pattern, suffix)) for pattern in patterns
+        ]
         for reference in references:
             if reference["kind"].lower() == "namespace":
                 matches.append(equals("source", "namespace", reference["name"]))
             else:
-                home = equals("source", "namespace", reference.get("namespace") or owner["metadata"]["namespace"])
+                home = equals(
+                    "source",
+                    "namespace",
+                    reference.get("namespace") or owner["metadata"]["namespace"],
+                )
                 matches.append(all_of([home, equals("source", "account", reference["name"])]))
+
         return all_of([self.member, any_of(matches)])
 
 
@@ -313,7 +437,9 @@ def _identity(pattern: str, suffix: str, namespace: str) -> Condition:
         return True
     if not pattern.endswith(tail):
         return False
+
     account = pattern.removesuffix(tail)
     if account.startswith("*."):
         return Comparison(Variable("source", "account"), "ends with", (account[1:],))
+
     return equals("source", "account", account)

@@ -7,16 +7,35 @@ from collections.abc import Iterator, Sequence
 from ipaddress import ip_network
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.extension import FieldPath, Rule, annotations_of, lint_rule, name_of, redact_text, value_at
+from pytest_k8sha.extension import (
+    FieldPath,
+    Rule,
+    annotations_of,
+    lint_rule,
+    name_of,
+    redact_text,
+    value_at,
+)
 from pytest_k8sha.rules.tenancy.network.cluster_view import containers
 from pytest_k8sha.rules.tenancy.network.policy import Selector
 from pytest_k8sha.systems.linkerd.mistakes import REJECTED
-from pytest_k8sha.systems.linkerd.policy_evaluation import ACCESS_POLICIES, DEFAULT_POLICY, OWN_PORTS, PROXY_PORT
+from pytest_k8sha.systems.linkerd.policy_evaluation import (
+    ACCESS_POLICIES,
+    DEFAULT_POLICY,
+    OWN_PORTS,
+    PROXY_PORT,
+)
 
 if TYPE_CHECKING:
     from pytest_k8sha.extension import Finding, Object, Scope
 
-ANNOTATED = (("", "Namespace"), ("", "Pod"), ("apps", "Deployment"), ("apps", "StatefulSet"), ("apps", "DaemonSet"))
+ANNOTATED = (
+    ("", "Namespace"),
+    ("", "Pod"),
+    ("apps", "Deployment"),
+    ("apps", "StatefulSet"),
+    ("apps", "DaemonSet"),
+)
 
 INEFFECTIVE_POLICY = Rule(
     "LNT-042",
@@ -33,7 +52,8 @@ IGNORED_SETTING = Rule(
     "annotate the pod template or the namespace with a valid value",
 )
 
-GROUP, GATEWAY_API = "policy.linkerd.io", "gateway.networking.k8s.io"
+GROUP = "policy.linkerd.io"
+GATEWAY_API = "gateway.networking.k8s.io"
 INJECT = "linkerd.io/inject"
 PROTOCOLS = ("unknown", "HTTP/1", "HTTP/2", "gRPC", "opaque", "TLS")
 ANNOTATIONS = {INJECT: ("enabled", "disabled", "ingress"), DEFAULT_POLICY: ACCESS_POLICIES}
@@ -44,7 +64,11 @@ TARGETS = (
     (GATEWAY_API, "HTTPRoute"),
     (GATEWAY_API, "GRPCRoute"),
 )
-AUTHENTICATIONS = (("", "ServiceAccount"), (GROUP, "MeshTLSAuthentication"), (GROUP, "NetworkAuthentication"))
+AUTHENTICATIONS = (
+    ("", "ServiceAccount"),
+    (GROUP, "MeshTLSAuthentication"),
+    (GROUP, "NetworkAuthentication"),
+)
 
 
 def referenced_kind(reference: Object, kinds: Sequence[tuple[str, str]]) -> tuple[str, str] | None:
@@ -54,34 +78,49 @@ def referenced_kind(reference: Object, kinds: Sequence[tuple[str, str]]) -> tupl
     return next((kind for kind in kinds if (kind[0], kind[1].lower()) == key), None)
 
 
-def _unsupported(reference: Object, at: FieldPath, kinds: Sequence[tuple[str, str]]) -> Iterator[Finding]:
+def _unsupported(
+    reference: Object, at: FieldPath, kinds: Sequence[tuple[str, str]]
+) -> Iterator[Finding]:
     if referenced_kind(reference, kinds) is None:
         name = ".".join(filter(None, (reference["kind"], reference.get("group"))))
-        allowed = ", ".join(f"{kind} with the group {group}" if group else kind for group, kind in kinds)
-        yield REJECTED.failed("unsupported-reference", at, f"it cannot refer to {name}", f"use one of: {allowed}")
+        allowed = ", ".join(
+            f"{kind} with the group {group}" if group else kind for group, kind in kinds
+        )
+        yield REJECTED.failed(
+            "unsupported-reference", at, f"it cannot refer to {name}", f"use one of: {allowed}"
+        )
 
 
 def selected_pods(server: Object, pods: Sequence[Object]) -> list[Object]:
     """``pods`` are the pods or pod templates of the Server's namespace."""
-    if (selector := server["spec"].get("podSelector")) is None:
+    selector = server["spec"].get("podSelector")
+    if selector is None:
         return []
     parsed = Selector.model_validate(selector)
     return [pod for pod in pods if parsed.matches(value_at(pod, "metadata.labels") or {})]
 
 
 def server_mistakes(server: Object, pods: Sequence[Object]) -> Iterator[Finding]:
-    spec, at = server["spec"], FieldPath(server, ("spec",))
+    spec = server["spec"]
+    at = FieldPath(server, ("spec",))
     for field, values in (("accessPolicy", ACCESS_POLICIES), ("proxyProtocol", PROTOCOLS)):
         if spec.get(field, values[0]) not in values:
             remedy = f"use one of: {', '.join(values)}"
-            yield REJECTED.failed(f"invalid:{field}", at / field, f"{field} cannot be {spec[field]}", remedy)
-    port, selected = spec["port"], selected_pods(server, pods)
-    entries = [entry for pod in selected for each in containers(pod) for entry in each.get("ports") or ()]
+            yield REJECTED.failed(
+                f"invalid:{field}", at / field, f"{field} cannot be {spec[field]}", remedy
+            )
+
+    port = spec["port"]
+    selected = selected_pods(server, pods)
+    entries = [
+        entry for pod in selected for each in containers(pod) for entry in each.get("ports") or ()
+    ]
     names, numbers = ({entry.get(key) for entry in entries} for key in ("name", "containerPort"))
     if selected and isinstance(port, int) and port not in {*numbers, *OWN_PORTS, PROXY_PORT}:
         message = f"its pods do not declare port {port}, so the default policy decides the first request after a pause"
         remedy = f"add containerPort: {port} to the container that listens on it"
         yield INEFFECTIVE_POLICY.failed("undeclared-port", at / "port", message, remedy)
+
     # The injector adds ports whose names begin with linkerd-.
     if selected and isinstance(port, str) and port not in names and not port.startswith("linkerd-"):
         message = f"its pods have no container port named {port}, so it protects no port"
@@ -91,20 +130,32 @@ def server_mistakes(server: Object, pods: Sequence[Object]) -> Iterator[Finding]
 
 @lint_rule(REJECTED, kinds=[(GROUP, "AuthorizationPolicy")])
 def authorization_mistakes(policy: Object, _: Scope) -> Iterator[Finding]:
-    spec, at = policy["spec"], FieldPath(policy, ("spec",))
-    target, references = spec["targetRef"], spec.get("requiredAuthenticationRefs")
+    spec = policy["spec"]
+    at = FieldPath(policy, ("spec",))
+    target = spec["targetRef"]
+    references = spec.get("requiredAuthenticationRefs")
     yield from _unsupported(target, at / "targetRef", TARGETS)
-    if referenced_kind(target, TARGETS) == TARGETS[0] and target["name"] != policy["metadata"]["namespace"]:
+    if (
+        referenced_kind(target, TARGETS) == TARGETS[0]
+        and target["name"] != policy["metadata"]["namespace"]
+    ):
         message = f"it targets the namespace {target['name']}, which is not its own"
         remedy = "create it in that namespace"
         yield REJECTED.failed("other-namespace", at / "targetRef" / "name", message, remedy)
+
     at /= "requiredAuthenticationRefs"
     if references is None:
         remedy = "list the authentications that clients need; an empty list authorizes every client"
-        yield REJECTED.failed("no-authentications", at, "it has no requiredAuthenticationRefs", remedy)
+        yield REJECTED.failed(
+            "no-authentications", at, "it has no requiredAuthenticationRefs", remedy
+        )
+
     for index, reference in enumerate(references or ()):
         yield from _unsupported(reference, at / index, AUTHENTICATIONS)
-    kinds = filter(None, (referenced_kind(reference, AUTHENTICATIONS) for reference in references or ()))
+
+    kinds = filter(
+        None, (referenced_kind(reference, AUTHENTICATIONS) for reference in references or ())
+    )
     if max(Counter(kind == AUTHENTICATIONS[2] for kind in kinds).values(), default=0) > 1:
         message = "it requires several identities or several NetworkAuthentications at once"
         remedy = "list the alternatives in one MeshTLSAuthentication or NetworkAuthentication"
@@ -122,38 +173,57 @@ def identity_mistakes(authentication: Object, _: Scope) -> Iterator[Finding]:
 def network_mistakes(obj: Object, _: Scope) -> Iterator[Finding]:
     """Checks a NetworkAuthentication or a ServerAuthorization."""
     path = ("spec", "client") if obj["kind"] == "ServerAuthorization" else ("spec",)
-    client, at = value_at(obj, ".".join(path)), FieldPath(obj, path)
+    client = value_at(obj, ".".join(path))
+    at = FieldPath(obj, path)
     if client.get("unauthenticated") and client.get("meshTLS") is not None:
-        message, remedy = "it sets both unauthenticated and meshTLS", "remove unauthenticated to require an identity"
+        message = "it sets both unauthenticated and meshTLS"
+        remedy = "remove unauthenticated to require an identity"
         yield REJECTED.failed("contradictory-client", at / "unauthenticated", message, remedy)
+
     for index, entry in enumerate(client.get("networks") or ()):
         try:
-            outer, *exceptions = (ip_network(text, strict=False) for text in (entry["cidr"], *entry.get("except", ())))
+            outer, *exceptions = (
+                ip_network(text, strict=False) for text in (entry["cidr"], *entry.get("except", ()))
+            )
         except ValueError as error:
-            yield REJECTED.failed("invalid-network", at / "networks" / index, str(error), "write a CIDR")
+            yield REJECTED.failed(
+                "invalid-network", at / "networks" / index, str(error), "write a CIDR"
+            )
             continue
-        for inner in (each for each in exceptions if each[0] not in outer or each.prefixlen <= outer.prefixlen):
+
+        for inner in (
+            each for each in exceptions if each[0] not in outer or each.prefixlen <= outer.prefixlen
+        ):
             message = f"the exception {inner} is not a smaller part of {outer}"
-            yield REJECTED.failed("invalid-exception", at / "networks" / index, message, "correct or remove it")
+            yield REJECTED.failed(
+                "invalid-exception", at / "networks" / index, message, "correct or remove it"
+            )
 
 
 @lint_rule(IGNORED_SETTING, kinds=ANNOTATED)
 def annotation_mistakes(obj: Object, _: Scope) -> Iterator[Finding]:
     """The injector reads the annotations of a pod and of its namespace, but not those of the pod's workload."""
     path = () if obj["kind"] in {"Namespace", "Pod"} else ("spec", "template")
-    metadata, at = value_at(obj, ".".join((*path, "metadata"))) or {}, FieldPath(obj, (*path, "metadata"))
+    metadata = value_at(obj, ".".join((*path, "metadata"))) or {}
+    at = FieldPath(obj, (*path, "metadata"))
     annotations = metadata.get("annotations") or {}
     for key, values in ANNOTATIONS.items():
         if key in annotations:
             if annotations[key] not in (*values, "") and "$" not in str(annotations[key]):
                 message = f"{key} cannot be {redact_text(annotations[key], 'value')}"
                 remedy = f"use one of: {', '.join(values)}"
-                yield IGNORED_SETTING.failed(f"invalid-value:{key}", at / "annotations" / key, message, remedy)
+                yield IGNORED_SETTING.failed(
+                    f"invalid-value:{key}", at / "annotations" / key, message, remedy
+                )
         elif key in (metadata.get("labels") or {}):
             message = f"{key} is a label, but Linkerd reads it only as an annotation"
-            yield IGNORED_SETTING.failed(f"label:{key}", at / "labels" / key, message, "move it to annotations")
+            yield IGNORED_SETTING.failed(
+                f"label:{key}", at / "labels" / key, message, "move it to annotations"
+            )
         elif path and key in annotations_of(obj):
-            message = f"{key} is on the {obj['kind']} {name_of(obj)}, but Linkerd reads it from the pods"
+            message = (
+                f"{key} is on the {obj['kind']} {name_of(obj)}, but Linkerd reads it from the pods"
+            )
             outside = FieldPath(obj, ("metadata", "annotations", key))
             remedy = "move it to spec.template.metadata.annotations"
             yield IGNORED_SETTING.failed(f"not-on-template:{key}", outside, message, remedy)

@@ -2,7 +2,15 @@
 
 from pytest_k8sha.extension import Lazy, ReadRule, System
 
-_RESOURCES = ["backups", "backuptargets", "nodes", "recurringjobs", "replicas", "settings", "volumes"]
+_RESOURCES = [
+    "backups",
+    "backuptargets",
+    "nodes",
+    "recurringjobs",
+    "replicas",
+    "settings",
+    "volumes",
+]
 
 SYSTEM = System(
     "Longhorn",

@@ -7,10 +7,15 @@ from difflib import get_close_matches
 from pytest_k8sha.extension import FieldPath, Finding, LintRules, Object, Scope, lint_rule, value_at
 from pytest_k8sha.rules.lint.mistakes import IGNORED, INCOMPLETE_BACKUP, STORAGE
 
-SETTINGS, SETTINGS_KEY = "longhorn-default-setting", "default-setting.yaml"
+SETTINGS = "longhorn-default-setting"
+SETTINGS_KEY = "default-setting.yaml"
 REPLACED = {
     **dict.fromkeys(
-        ("guaranteed-engine-manager-cpu", "guaranteed-replica-manager-cpu", "guaranteed-engine-cpu"),
+        (
+            "guaranteed-engine-manager-cpu",
+            "guaranteed-replica-manager-cpu",
+            "guaranteed-engine-cpu",
+        ),
         "guaranteed-instance-manager-cpu",
     ),
     **dict.fromkeys(
@@ -36,37 +41,58 @@ _SHARED_NODE = "lets all replicas of a volume be on one node"
 def _settings(config_map: Object, _: Scope) -> Iterator[Finding]:
     if config_map["metadata"]["name"] != SETTINGS:
         return
-    data, at = config_map.get("data") or {}, FieldPath(config_map, ("data",))
+
+    data = config_map.get("data") or {}
+    at = FieldPath(config_map, ("data",))
     settings = [(key, value, at / key) for key, value in data.items() if key != SETTINGS_KEY]
     if settings:
-        message = f"Longhorn reads only the key {SETTINGS_KEY}, and ignores the other {len(settings)}"
+        message = (
+            f"Longhorn reads only the key {SETTINGS_KEY}, and ignores the other {len(settings)}"
+        )
         remedy = f"write the settings as YAML text under the key {SETTINGS_KEY}"
         yield IGNORED.failed("settings-not-read", at, message, remedy)
+
     for number, line in enumerate(data.get(SETTINGS_KEY, "").split("\n")):
-        if match := re.match(r"([\w-]+): *[\"']?([^\"'\s]*)", line):
+        match = re.match(r"([\w-]+): *[\"']?([^\"'\s]*)", line)
+        if match:
             settings.append((match[1], match[2], (at / SETTINGS_KEY).at_line(number)))
+
     for name, value, location in settings:
         if value and name in REPLACED:
             message = f"Longhorn 1.10 and later have no setting {name}"
-            yield IGNORED.failed(f"removed-setting:{name}", location, message, f"use {REPLACED[name]}", "warning")
+            yield IGNORED.failed(
+                f"removed-setting:{name}", location, message, f"use {REPLACED[name]}", "warning"
+            )
         elif re.fullmatch(r"[a-z0-9]+([A-Z]\w*)", name):
             remedy = "write the name of the setting, in lower case with hyphens, and not that of the Helm value"
-            yield IGNORED.failed(f"unknown-setting:{name}", location, f"Longhorn has no setting {name}", remedy)
+            yield IGNORED.failed(
+                f"unknown-setting:{name}", location, f"Longhorn has no setting {name}", remedy
+            )
         elif (name, value) == ("replica-soft-anti-affinity", "true"):
-            yield STORAGE.failed("replicas-may-share-node", location, f"{name} {_SHARED_NODE}", 'set it to "false"')
+            yield STORAGE.failed(
+                "replicas-may-share-node", location, f"{name} {_SHARED_NODE}", 'set it to "false"'
+            )
 
 
 @lint_rule(IGNORED, STORAGE, kinds=[("storage.k8s.io", "StorageClass")])
 def _storage_class(storage_class: Object, scope: Scope) -> Iterator[Finding]:
     if storage_class["provisioner"] != "driver.longhorn.io":
         return
+
     at = FieldPath(storage_class, ("parameters",))
     for name, value in (storage_class.get("parameters") or {}).items():
-        if name not in PARAMETERS and (near := get_close_matches(name, PARAMETERS, n=1, cutoff=0.88)):
+        if name not in PARAMETERS and (
+            near := get_close_matches(name, PARAMETERS, n=1, cutoff=0.88)
+        ):
             message = f"Longhorn ignores the parameter {name}"
-            yield IGNORED.failed(f"unknown-parameter:{name}", at / name, message, f"write {near[0]}", "warning")
+            yield IGNORED.failed(
+                f"unknown-parameter:{name}", at / name, message, f"write {near[0]}", "warning"
+            )
         elif (name, value) == ("replicaSoftAntiAffinity", "enabled"):
-            yield STORAGE.failed("replicas-may-share-node", at / name, f"{name} {_SHARED_NODE}", "set it to disabled")
+            yield STORAGE.failed(
+                "replicas-may-share-node", at / name, f"{name} {_SHARED_NODE}", "set it to disabled"
+            )
+
     if storage_class["metadata"]["name"] == "longhorn" and _has_settings(scope):
         message = "Longhorn replaces the class of this name with the one in the ConfigMap longhorn-storageclass"
         at = FieldPath(storage_class, ("metadata", "name"))
@@ -81,14 +107,27 @@ def _has_settings(scope: Scope) -> bool:
 
 @lint_rule(INCOMPLETE_BACKUP, kinds=[("longhorn.io", "RecurringJob")])
 def _recurring_job(job: Object, scope: Scope) -> Iterator[Finding]:
-    if value_at(job, "spec.task") not in ("backup", "backup-force-create") or not _has_settings(scope):
+    if value_at(job, "spec.task") not in ("backup", "backup-force-create") or not _has_settings(
+        scope
+    ):
         return
-    texts = (f"{k}: {text}" for obj in scope.objects("", "ConfigMap") for k, text in (obj.get("data") or {}).items())
+
+    texts = (
+        f"{k}: {text}"
+        for obj in scope.objects("", "ConfigMap")
+        for k, text in (obj.get("data") or {}).items()
+    )
     has_target = any(re.search(r"backup-target: *[\"']?\w", text) for text in texts)
-    if not (has_target or scope.objects("longhorn.io", "BackupTarget") or scope.objects("longhorn.io", "Setting")):
+    if not (
+        has_target
+        or scope.objects("longhorn.io", "BackupTarget")
+        or scope.objects("longhorn.io", "Setting")
+    ):
         message = "the manifests configure Longhorn without a backup target, and a backup fails without one"
         remedy = "set backup-target under the key default-resource.yaml of the ConfigMap longhorn-default-resource"
-        yield INCOMPLETE_BACKUP.failed("no-backup-target", FieldPath(job, ("spec", "task")), message, remedy)
+        yield INCOMPLETE_BACKUP.failed(
+            "no-backup-target", FieldPath(job, ("spec", "task")), message, remedy
+        )
 
 
 LINT_RULES = [LintRules.of(__name__)]

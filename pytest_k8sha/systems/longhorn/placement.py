@@ -29,23 +29,34 @@ _REBALANCE = "set spec.replicaAutoBalance: best-effort, so that Longhorn builds 
     controls=REDUNDANCY_CONTROLS,
     requires=["kind:replicas.longhorn.io"],
     causes=[
-        Cause("longhorn-replicas-not-spread", "loss", "{object} {does|do} not keep replicas on separate nodes or zones")
+        Cause(
+            "longhorn-replicas-not-spread",
+            "loss",
+            "{object} {does|do} not keep replicas on separate nodes or zones",
+        )
     ],
 )
 def check_placement(cluster: Cluster, judge: Judge) -> None:
-    if not (volumes := cluster.snapshot.current(API_VERSION, "Volume")):
+    volumes = cluster.snapshot.current(API_VERSION, "Volume")
+    if not volumes:
         raise NotEvaluated("there is no Volume")
+
     hosts: dict[str, list[str]] = {}
     for spec in (replica["spec"] for replica in cluster.snapshot.current(API_VERSION, "Replica")):
         # An inactive replica shares its data with an active one, during an upgrade or a migration.
         if spec.get("nodeID") and not spec.get("failedAt") and spec.get("active", True):
             hosts.setdefault(spec.get("volumeName", ""), []).append(spec["nodeID"])
+
     nodes = {name_of(node): node for node in cluster.snapshot.current(API_VERSION, "Node")}
-    settings = {name_of(s): s.get("value") for s in cluster.snapshot.current(API_VERSION, "Setting")}
+    settings = {
+        name_of(s): s.get("value") for s in cluster.snapshot.current(API_VERSION, "Setting")
+    }
     for volume in volumes:
         placed = sorted(hosts.get(name_of(volume), []))
         if placed[1:]:
-            problems = placement_problems(volume, placed, nodes, may_share=settings.get(SHARE_NODES) == "true")
+            problems = placement_problems(
+                volume, placed, nodes, may_share=settings.get(SHARE_NODES) == "true"
+            )
             report_problems(judge, volume, problems, f"its replicas are on {', '.join(placed)}")
         else:
             judge.skipped(volume, "it has fewer than two scheduled replicas (see AVL-STO-002)")
@@ -60,16 +71,31 @@ def placement_problems(
     tags = set(volume["spec"].get("nodeSelector") or [])
     schedulable = [node for node in nodes.values() if node["spec"].get("allowScheduling")]
     candidates = [node for node in schedulable if tags <= {*(node["spec"].get("tags") or [])}]
-    other_zones = sorted(filter(None, {value_at(node, "status.zone") for node in candidates} - zones))
+    other_zones = sorted(
+        filter(None, {value_at(node, "status.zone") for node in candidates} - zones)
+    )
     if count > 1:
         remedy = f"provide a node with free space for each replica, and {_REBALANCE}"
-        yield Problem(f"{count} of its {len(hosts)} replicas are on node {host}", "replicas-share-node", remedy=remedy)
+        yield Problem(
+            f"{count} of its {len(hosts)} replicas are on node {host}",
+            "replicas-share-node",
+            remedy=remedy,
+        )
     elif len(zones) == 1 and all(zones) and other_zones:
         message = f"all of its replicas are in zone {zones.pop()}, although {other_zones[0]} has a node for one"
-        yield Problem(message, "replicas-share-zone", remedy=f"provide free space in another zone, and {_REBALANCE}")
+        yield Problem(
+            message,
+            "replicas-share-zone",
+            remedy=f"provide free space in another zone, and {_REBALANCE}",
+        )
+
     override = volume["spec"].get("replicaSoftAntiAffinity")
     if override == "enabled" or (may_share and override != "disabled"):
-        source = "spec.replicaSoftAntiAffinity" if override == "enabled" else f"the setting {SHARE_NODES}"
+        source = (
+            "spec.replicaSoftAntiAffinity"
+            if override == "enabled"
+            else f"the setting {SHARE_NODES}"
+        )
         remedy = f"first provide a node with free space for each replica, then turn off {source}"
         message = f"{source} lets Longhorn rebuild a replica on a node that already has one"
         yield Problem(message, "replicas-may-share-node", remedy=remedy)

@@ -49,7 +49,9 @@ LINKED_CLONE = "linked-clone"
 BACKUP_VOLUME = "backup-volume"
 """The label of a Backup that names its volume."""
 
-JOB, GROUP, ENABLED = "recurring-job.longhorn.io/", "recurring-job-group.longhorn.io/", "enabled"
+JOB = "recurring-job.longhorn.io/"
+GROUP = "recurring-job-group.longhorn.io/"
+ENABLED = "enabled"
 
 
 @check(
@@ -62,7 +64,11 @@ JOB, GROUP, ENABLED = "recurring-job.longhorn.io/", "recurring-job-group.longhor
     remedy="Give the volume the label of a job, or of a group, that makes backups.",
     controls=BACKUP_CONTROLS,
     requires=["kind:recurringjobs.longhorn.io"],
-    causes=[Cause("longhorn-volume-not-backed-up", "loss", "{object} {is|are} not backed up on schedule")],
+    causes=[
+        Cause(
+            "longhorn-volume-not-backed-up", "loss", "{object} {is|are} not backed up on schedule"
+        )
+    ],
 )
 def judge_volumes(judge: Judge, cluster: Cluster) -> None:
     """Checks every Longhorn volume. Raises `NotEvaluated` without a volume, and on a cluster without Longhorn."""
@@ -70,22 +76,34 @@ def judge_volumes(judge: Judge, cluster: Cluster) -> None:
     volumes = cluster.resource(API_VERSION, "Volume").list()
     if not volumes:
         raise NotEvaluated("there is no Volume")
+
     backup_jobs = [job for job in jobs if _saves(job)]
     attaches = False
     if any((volume.get("status") or {}).get("state") == "detached" for volume in volumes):
         settings = cluster.resource(API_VERSION, "Setting").list()
-        attaches = any(s["metadata"]["name"] == WHILE_DETACHED and s.get("value") == "true" for s in settings)
-    targets, attempts = _list(cluster, "BackupTarget"), _list(cluster, "Backup")
+        attaches = any(
+            s["metadata"]["name"] == WHILE_DETACHED and s.get("value") == "true" for s in settings
+        )
+
+    targets = _list(cluster, "BackupTarget")
+    attempts = _list(cluster, "Backup")
     newest = {} if isinstance(attempts, K8shaError) else _newest_by_volume(attempts)
     if isinstance(attempts, K8shaError):
-        judge.skipped("the result of the newest Backup of each volume", f"cannot list the kind Backup: {attempts}")
+        judge.skipped(
+            "the result of the newest Backup of each volume",
+            f"cannot list the kind Backup: {attempts}",
+        )
+
     for volume in volumes:
         result = _job_coverage(volume, backup_jobs, attaches=attaches)
         backups = [j for j in backup_jobs if "backup" in j["spec"]["task"] and _runs_for(j, volume)]
         problems = []
         if backups and (result.is_passed or result.is_inconclusive):
             # The jobs skip a detached volume, whose data does not change: an old backup may be current.
-            problems = [*_target(volume, targets), *(_last_backup(volume, backups) if result.is_passed else ())]
+            problems = [
+                *_target(volume, targets),
+                *(_last_backup(volume, backups) if result.is_passed else ()),
+            ]
             problems = problems or [*_failed_backup(volume, newest.get(volume["metadata"]["name"]))]
         judge.add(problems or [result])
 
@@ -100,8 +118,14 @@ def _list(cluster: Cluster, kind: str) -> Sequence[Object] | K8shaError:
 def _newest_by_volume(backups: Sequence[Object]) -> dict[str, Object]:
     """Returns the Backup of each volume that ended last. Those that Longhorn finds in the target get a new object, so
     the time of the snapshot counts where it is known."""
-    ended = [backup for backup in backups if value_at(backup, "status.state") in {"Completed", "Error"}]
-    ended.sort(key=lambda b: b["status"].get("snapshotCreatedAt") or b["metadata"].get("creationTimestamp", ""))
+    ended = [
+        backup for backup in backups if value_at(backup, "status.state") in {"Completed", "Error"}
+    ]
+    ended.sort(
+        key=lambda b: (
+            b["status"].get("snapshotCreatedAt") or b["metadata"].get("creationTimestamp", "")
+        )
+    )
     return {labels_of(backup).get(BACKUP_VOLUME, ""): backup for backup in ended}
 
 
@@ -120,6 +144,7 @@ def _target(volume: Object, targets: Sequence[Object] | K8shaError) -> Iterator[
     if isinstance(targets, K8shaError):
         yield Finding.inconclusive(volume, f"cannot list the kind BackupTarget: {targets}")
         return
+
     name = volume["spec"].get("backupTargetName") or "default"
     namespace = volume["metadata"]["namespace"]
     by_name = {t["metadata"]["name"]: t for t in targets if t["metadata"]["namespace"] == namespace}
@@ -129,23 +154,32 @@ def _target(volume: Object, targets: Sequence[Object] | K8shaError) -> Iterator[
         problem = "has no backupTargetURL"
     else:
         problem = "" if value_at(by_name[name], "status.available") else "is unavailable"
+
     if problem:
         observation = f"its BackupTarget {name} {problem}, so its backups fail"
         rule = "the BackupTarget of a volume with a backup job is available"
         remedy = f"check the URL, the credentials and the conditions of BackupTarget {name}"
-        yield Finding.failed(volume, observation, rule=rule, remedy=remedy, code="backup-target-unavailable")
+        yield Finding.failed(
+            volume, observation, rule=rule, remedy=remedy, code="backup-target-unavailable"
+        )
 
 
 def _last_backup(volume: Object, jobs: Sequence[Object]) -> Iterator[Finding]:
     """Yields a result if a backup is overdue by the schedule of a job. A new volume or job has until its first run."""
     last = (volume.get("status") or {}).get("lastBackupAt")
     for job in jobs:
-        spec, name = job["spec"], job["metadata"]["name"]
-        if spec["task"] == SYSTEM_BACKUP and (spec.get("parameters") or {}).get("volume-backup-policy") != "always":
+        spec = job["spec"]
+        name = job["metadata"]["name"]
+        if (
+            spec["task"] == SYSTEM_BACKUP
+            and (spec.get("parameters") or {}).get("volume-backup-policy") != "always"
+        ):
             continue  # it may keep an existing backup
+
         since = last or max(obj["metadata"].get("creationTimestamp", "") for obj in (volume, job))
         if not since:
             continue
+
         limit = allowed_age(spec.get("cron", ""))
         if limit is None:
             message = f"the schedule {spec.get('cron')!r} of job {name} is invalid or never runs"
@@ -154,7 +188,9 @@ def _last_backup(volume: Object, jobs: Sequence[Object]) -> Iterator[Finding]:
             observation = describe(last, f"job {name}", spec["cron"], limit)
             rule = "the last backup of a volume is as recent as the schedule of its job implies"
             remedy = f"read the logs of the pods of CronJob {name}, and the status of the volume's Backups"
-            yield Finding.failed(volume, observation, rule=rule, remedy=remedy, code="backup-overdue")
+            yield Finding.failed(
+                volume, observation, rule=rule, remedy=remedy, code="backup-overdue"
+            )
             return
 
 
@@ -170,17 +206,27 @@ def _job_coverage(volume: Object, backup_jobs: Sequence[Object], *, attaches: bo
     """Returns whether a job covers the volume. ``attaches`` is the value of the setting `WHILE_DETACHED`."""
     status = volume.get("status") or {}
     if (volume.get("spec") or {}).get("cloneMode") == LINKED_CLONE:
-        return Finding.not_applicable(volume, "it is a linked clone, which takes no snapshot and no backup")
+        return Finding.not_applicable(
+            volume, "it is a linked clone, which takes no snapshot and no backup"
+        )
     if status.get("restoreRequired"):
         return Finding.skipped(volume, "it is being restored from a backup, and no job runs for it")
     if status.get("robustness") == "faulted":
         remedy = "salvage a replica, or restore the volume from its last backup"
-        return Finding.failed(volume, "it is faulted, and no job runs for it", rule=RULE, remedy=remedy, code="faulted")
+        return Finding.failed(
+            volume,
+            "it is faulted, and no job runs for it",
+            rule=RULE,
+            remedy=remedy,
+            code="faulted",
+        )
+
     jobs = [job for job in backup_jobs if _runs_for(job, volume)]
     tasks = ", ".join(f"{job['spec']['task']} by {job['metadata']['name']}" for job in jobs)
     if jobs and status.get("state") == "detached" and not attaches:
         reason = f"{tasks}; it is detached, and Longhorn's jobs skip it: check the date of its last backup"
         return Finding.inconclusive(volume, reason)
+
     listed = ", ".join(f"{name}={value}" for name, value in sorted(_labels(volume).items()))
     return Finding.that(
         bool(jobs),
@@ -196,11 +242,18 @@ def _job_coverage(volume: Object, backup_jobs: Sequence[Object], *, attaches: bo
 def _labels(volume: Object) -> dict[str, str]:
     """Returns the labels that assign jobs to a volume. Longhorn puts a volume without any into the group ``default``
     (``FixupRecurringJob`` in ``datastore/longhorn.go``)."""
-    return {k: v for k, v in labels_of(volume).items() if k.startswith((JOB, GROUP))} or {f"{GROUP}default": ENABLED}
+    return {k: v for k, v in labels_of(volume).items() if k.startswith((JOB, GROUP))} or {
+        f"{GROUP}default": ENABLED
+    }
 
 
 def _runs_for(job: Object, volume: Object) -> bool:
     if job["metadata"]["namespace"] != volume["metadata"]["namespace"]:
         return False
-    names = [JOB + job["metadata"]["name"], *(GROUP + group for group in job["spec"].get("groups") or [])]
-    return job["spec"].get("task") == SYSTEM_BACKUP or any(_labels(volume).get(name) == ENABLED for name in names)
+    names = [
+        JOB + job["metadata"]["name"],
+        *(GROUP + group for group in job["spec"].get("groups") or []),
+    ]
+    return job["spec"].get("task") == SYSTEM_BACKUP or any(
+        _labels(volume).get(name) == ENABLED for name in names
+    )

@@ -12,7 +12,15 @@ from pytest_k8sha.clusters.identity import ClusterSubject, duplicates
 from pytest_k8sha.core.errors import TransportError
 from pytest_k8sha.core.registry import ExtensionPoint
 from pytest_k8sha.core.wait import at_once
-from pytest_k8sha.extension import Cause, NotEvaluated, ObjectRef, WaitTimeout, check, eventually, redact_text
+from pytest_k8sha.extension import (
+    Cause,
+    NotEvaluated,
+    ObjectRef,
+    WaitTimeout,
+    check,
+    eventually,
+    redact_text,
+)
 from pytest_k8sha.suites.failover.service_dns import NETWORK_CONTROLS
 
 if TYPE_CHECKING:
@@ -30,9 +38,9 @@ WANTED = {"Valid": "True", "Ready": "True", "Conflict": "False"}
 READ_TIMEOUT = 30.0
 """Timeout in seconds for reading a cluster's exports and imports."""
 
-INTERNAL_IMPORTS: ExtensionPoint[Callable[[Mapping[str, Object], Collection[str]], Iterable[str]]] = ExtensionPoint(
-    "AddOn.internal_imports", Callable
-)
+INTERNAL_IMPORTS: ExtensionPoint[
+    Callable[[Mapping[str, Object], Collection[str]], Iterable[str]]
+] = ExtensionPoint("AddOn.internal_imports", Callable)
 """Functions that yield the imports that an implementation keeps for itself. Each gets the imports of one cluster and
 the services of the fleet, all by NAMESPACE/NAME."""
 
@@ -50,7 +58,11 @@ class Member:
     def usable_imports(self, services: Collection[str]) -> dict[str, Object]:
         """Returns the imports that pods use, without those that an implementation keeps for itself."""
         internal = {key for find in INTERNAL_IMPORTS for key in find(self.imports, services)}
-        return {key: service_import for key, service_import in self.imports.items() if key not in internal}
+        return {
+            key: service_import
+            for key, service_import in self.imports.items()
+            if key not in internal
+        }
 
 
 @dataclass(frozen=True)
@@ -67,7 +79,9 @@ class _Subject:
         return ObjectRef(self.kind, name, namespace, f"{GROUP}/v1alpha1")
 
     def __str__(self) -> str:
-        return f"{self.ref} in {self.cluster}" if self.cluster else str(self.ref)
+        if self.cluster:
+            return f"{self.ref} in {self.cluster}"
+        return str(self.ref)
 
 
 @dataclass
@@ -82,7 +96,11 @@ class FleetServices:
     @property
     def services(self) -> set[str]:
         """The services that any cluster exports or imports."""
-        return {service for member in self.members.values() for service in (*member.exports, *member.imports)}
+        return {
+            service
+            for member in self.members.values()
+            for service in (*member.exports, *member.imports)
+        }
 
     @property
     def problems(self) -> dict[str, str]:
@@ -95,18 +113,24 @@ def look(fleet_state: Overview, plan: Plan) -> FleetServices:
     requests = {}
     for status in fleet_state.sights:
         if status.answers and status.name in fleet_state.clusters:
-            requests[status.name] = partial(_member, fleet_state.clusters[status.name], plan.ids.get(status.name, ""))
+            requests[status.name] = partial(
+                _member, fleet_state.clusters[status.name], plan.ids.get(status.name, "")
+            )
         else:
             survey.lost[status.name] = f"did not answer: {status.failure}"
+
     answers = at_once(requests, READ_TIMEOUT)
     for name in requests:
         answer = answers.get(name)
         if isinstance(answer, Member):
             survey.members[name] = answer
         elif answer is None or isinstance(answer, TransportError):
-            survey.lost[name] = f"did not answer: {answer or f'no response within {READ_TIMEOUT:g} s'}"
+            survey.lost[name] = (
+                f"did not answer: {answer or f'no response within {READ_TIMEOUT:g} s'}"
+            )
         else:
             survey.unread[name] = f"could not be read: {answer}"
+
     if not any(member.offers for member in survey.members.values()):
         raise NotEvaluated(f"no cluster that answers serves {GROUP}")
     return survey
@@ -118,14 +142,19 @@ def _member(cluster: Cluster, cluster_id: str) -> Member:
     lists: list[dict[str, Object]] = []
     for kind in kinds:
         items = cluster.resource(kind.api_version, kind.kind).list() if kind else []
-        lists.append({f"{obj['metadata']['namespace']}/{obj['metadata']['name']}": obj for obj in items})
+        lists.append(
+            {f"{obj['metadata']['namespace']}/{obj['metadata']['name']}": obj for obj in items}
+        )
+
     return Member(cluster_id or _identity(cluster), any(kinds), *lists)
 
 
 def _identity(cluster: Cluster) -> str:
     """Returns the cluster's id in its ClusterSet: from its ClusterProperty, or else its name in the fleet."""
     kind = cluster.client.discovery.by_plural(*PROPERTIES)
-    cluster_property = cluster.resource(kind.api_version, kind.kind).find(IDENTITY) if kind else None
+    cluster_property = (
+        cluster.resource(kind.api_version, kind.kind).find(IDENTITY) if kind else None
+    )
     return str(((cluster_property or {}).get("spec") or {}).get("value") or cluster.name)
 
 
@@ -147,14 +176,20 @@ def judge_exports(judge: Judge, survey: FleetServices) -> None:
     """Checks that each export is valid, is ready, and does not conflict with another cluster's."""
     for name, problem in survey.problems.items():
         judge.inconclusive(ClusterSubject(name), problem)
+
     for name, member in survey.members.items():
         for service, export in member.exports.items():
             subject = _Subject("ServiceExport", service, name)
-            conditions = {c["type"]: c for c in (export.get("status") or {}).get("conditions") or []}
+            conditions = {
+                c["type"]: c for c in (export.get("status") or {}).get("conditions") or []
+            }
             if "Valid" not in conditions:
                 judge.inconclusive(subject, "no controller has set the condition Valid")
                 continue
-            unmet = [c for kind, c in conditions.items() if c["status"] != WANTED.get(kind, c["status"])]
+
+            unmet = [
+                c for kind, c in conditions.items() if c["status"] != WANTED.get(kind, c["status"])
+            ]
             problems = "; ".join(
                 f"{c['type']} is {c['status']} ({c.get('reason', '')}): {redact_text(c.get('message', ''))}"
                 for c in unmet
@@ -162,7 +197,9 @@ def judge_exports(judge: Judge, survey: FleetServices) -> None:
             if unmet and all(c["status"] == "Unknown" for c in unmet):
                 judge.inconclusive(subject, problems)
             else:
-                summary = problems or ", ".join(f"{k} is {c['status']}" for k, c in conditions.items())
+                summary = problems or ", ".join(
+                    f"{k} is {c['status']}" for k, c in conditions.items()
+                )
                 code = "export-condition:" + ",".join(sorted(c["type"] for c in unmet))
                 judge.that(not unmet, subject, seen=summary, name=str(subject), code=code)
 
@@ -176,7 +213,11 @@ def judge_exports(judge: Judge, survey: FleetServices) -> None:
     remedy="Check the controller of the Multi-Cluster Services API in the cluster that the finding names.",
     controls=NETWORK_CONTROLS,
     causes=[
-        Cause("service-import-differs", "broken", "{object} {does|do} not list the clusters that export the service")
+        Cause(
+            "service-import-differs",
+            "broken",
+            "{object} {does|do} not list the clusters that export the service",
+        )
     ],
 )
 def check_imports(fleet_overview: Overview, federation_plan: Plan, judge: Judge) -> None:
@@ -197,20 +238,28 @@ def judge_imports(judge: Judge, fleet_state: Overview, plan: Plan) -> None:
         return dict(_import_problems(surveys[-1], plan))
 
     try:
-        problems = eventually(current_problems, timeout=limit, accept=lambda description: not description)
+        problems = eventually(
+            current_problems, timeout=limit, accept=lambda description: not description
+        )
     except WaitTimeout:
         problems = dict(_import_problems(surveys[-1], plan))
+
     survey = surveys[-1]
     for name, problem in survey.problems.items():
         judge.inconclusive(f"imports in {name}", problem, about=ClusterSubject(name))
+
     for subject, description in problems.items():
-        judge.failed(subject, seen=f"{description}, for at least {limit:g} s", code="import-out-of-sync")
+        judge.failed(
+            subject, seen=f"{description}, for at least {limit:g} s", code="import-out-of-sync"
+        )
+
     cluster_names = _names(survey, plan)
     ids = {name: member.id for name, member in survey.members.items()}
     shared = {ids[name] for name in duplicates(ids)}
     for name, member in survey.members.items():
         for service, service_import in member.usable_imports(survey.services).items():
-            subject, listed = _Subject("ServiceImport", service, name), _listed(service_import)
+            subject = _Subject("ServiceImport", service, name)
+            listed = _listed(service_import)
             unknown = [cluster for cluster in listed if cluster not in cluster_names]
             unread = [cluster for cluster in listed if cluster_names.get(cluster) in survey.unread]
             if subject in problems:
@@ -218,22 +267,29 @@ def judge_imports(judge: Judge, fleet_state: Overview, plan: Plan) -> None:
             if not listed:
                 judge.inconclusive(subject, "names no cluster, and none is known to export it")
             elif unknown:
-                reason = f"names {', '.join(unknown)}, which is not the id of any cluster in this fleet"
+                reason = (
+                    f"names {', '.join(unknown)}, which is not the id of any cluster in this fleet"
+                )
                 judge.inconclusive(
-                    subject, f"{reason}: set each cluster's ClusterSet id under `ids` in the federation plan"
+                    subject,
+                    f"{reason}: set each cluster's ClusterSet id under `ids` in the federation plan",
                 )
             elif shared & {*listed}:
                 reason = f"names {', '.join(sorted(shared & {*listed}))}, an id that several clusters share"
                 judge.inconclusive(subject, reason)
             elif unread:
-                judge.inconclusive(subject, f"names {', '.join(unread)}, whose exports could not be read")
+                judge.inconclusive(
+                    subject, f"names {', '.join(unread)}, whose exports could not be read"
+                )
             else:
                 judge.passed(subject, f"names {', '.join(listed)}")
 
 
 def _listed(service_import: Object) -> list[str]:
     """Returns the clusters that an import lists. Some versions of the API keep them outside the status."""
-    entries = (service_import.get("status") or {}).get("clusters") or service_import.get("clusters") or []
+    entries = (
+        (service_import.get("status") or {}).get("clusters") or service_import.get("clusters") or []
+    )
     return [str(entry["cluster"]) for entry in entries]
 
 
@@ -252,10 +308,15 @@ def _import_problems(survey: FleetServices, plan: Plan) -> Iterator[tuple[_Subje
             conditions = (export.get("status") or {}).get("conditions") or []
             if any(c["type"] == "Valid" and c["status"] == "True" for c in conditions):
                 exporting.setdefault(service, set()).add(member.id)
+
     imported = {service for member in survey.members.values() for service in member.imports}
     for service in sorted(set(exporting) - imported):
         exporters = ", ".join(sorted(exporting[service]))
-        yield _Subject("ServiceImport", service), f"exists in no cluster, although {exporters} exports it"
+        yield (
+            _Subject("ServiceImport", service),
+            f"exists in no cluster, although {exporters} exports it",
+        )
+
     for name, member in survey.members.items():
         for service, service_import in member.usable_imports(survey.services).items():
             listed = _listed(service_import)
@@ -263,7 +324,12 @@ def _import_problems(survey: FleetServices, plan: Plan) -> Iterator[tuple[_Subje
             if any(cluster not in names for cluster in listed):
                 # A cluster that does not publish its ClusterSet id may be one of the unknown ids.
                 unnamed = {cluster for cluster in unnamed if names[cluster] != cluster}
-            problems = [f"names {c}, which {survey.lost[names[c]]}" for c in listed if names.get(c) in survey.lost]
+
+            problems = [
+                f"names {c}, which {survey.lost[names[c]]}"
+                for c in listed
+                if names.get(c) in survey.lost
+            ]
             reachable = [c for c in listed if names.get(c) in survey.members]
             stale = [c for c in reachable if c not in exporting.get(service, ())]
             problems += [f"names {c}, which does not export it" for c in stale]

@@ -14,7 +14,9 @@ SYSTEM = System(
         Lazy("Check", ".checks:CHECKS"),
         Lazy("LintRules", ".lint_rules:LINT_RULES"),
         LintSupport(
-            passive_resources=[PassiveResources(kinds=("IPAddressPool", "L2Advertisement", "BGPAdvertisement"))]
+            passive_resources=[
+                PassiveResources(kinds=("IPAddressPool", "L2Advertisement", "BGPAdvertisement"))
+            ]
         ),
         Lazy("RangeSource", ".address_ranges:ADDRESS_RANGES"),
     ],

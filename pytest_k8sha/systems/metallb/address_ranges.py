@@ -8,7 +8,10 @@ GROUP = "metallb.io"
 
 def ranges_of(pool: Object) -> list[AddressRange]:
     source = f"IPAddressPool {name_of(pool)}"
-    return [AddressRange("load-balancers", str(text), source) for text in value_at(pool, "spec.addresses") or ()]
+    return [
+        AddressRange("load-balancers", str(text), source)
+        for text in value_at(pool, "spec.addresses") or ()
+    ]
 
 
 def _ranges(read: Reader) -> list[AddressRange]:

@@ -6,13 +6,27 @@ import re
 from collections import defaultdict
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.extension import Cause, FieldPath, Scope, check, labels_of, name_of, redact_text, value_at
+from pytest_k8sha.extension import (
+    Cause,
+    FieldPath,
+    Scope,
+    check,
+    labels_of,
+    name_of,
+    redact_text,
+    value_at,
+)
 from pytest_k8sha.rules.lint.network_rules import POOL
 from pytest_k8sha.rules.workloads.results import require
 from pytest_k8sha.suites.failover.addresses import judge_mistakes
 from pytest_k8sha.suites.failover.service_dns import NETWORK_CONTROLS
 from pytest_k8sha.systems.metallb.address_ranges import GROUP
-from pytest_k8sha.systems.metallb.lint_rules import advertisements, annotation_of, pool_mistakes, service_mistakes
+from pytest_k8sha.systems.metallb.lint_rules import (
+    advertisements,
+    annotation_of,
+    pool_mistakes,
+    service_mistakes,
+)
 
 if TYPE_CHECKING:
     from pytest_k8sha.extension import Cluster, Judge, Object
@@ -35,7 +49,9 @@ _ANNOUNCE_REMEDY = (
     requires=[f"kind:ipaddresspools.{GROUP}"],
     causes=[
         Cause(
-            "metallb-address-unusable", "broken", "{object} {has|have} addresses that MetalLB cannot assign or announce"
+            "metallb-address-unusable",
+            "broken",
+            "{object} {has|have} addresses that MetalLB cannot assign or announce",
         )
     ],
     reads=["daemonsets.apps", "endpointslices.discovery.k8s.io"],
@@ -45,17 +61,27 @@ def check_pools(cluster: Cluster, judge: Judge) -> None:
     pools = scope.objects(GROUP, "IPAddressPool")
     require(pools, "IPAddressPool")
     daemon_sets = scope.objects("apps", "DaemonSet")
-    containers = [container for obj in daemon_sets for container in obj["spec"]["template"]["spec"]["containers"]]
-    has_speakers = any(re.search("metallb[/-]speaker", container.get("image", "")) for container in containers)
-    has_advertisements, valid = bool(advertisements(scope)), set[str]()
+    containers = [
+        container
+        for obj in daemon_sets
+        for container in obj["spec"]["template"]["spec"]["containers"]
+    ]
+    has_speakers = any(
+        re.search("metallb[/-]speaker", container.get("image", "")) for container in containers
+    )
+    has_advertisements = bool(advertisements(scope))
+    valid = set[str]()
     for pool in pools:
         mistakes = list(pool_mistakes(pool, scope))
         if has_speakers and not has_advertisements:
-            message, remedy = "there is no advertisement, so its addresses are not announced", judge.remedy
+            message = "there is no advertisement, so its addresses are not announced"
+            remedy = judge.remedy
             mistakes.append(POOL.failed("not-advertised", FieldPath(pool), message, remedy))
+
         judge_mistakes(judge, pool, mistakes)
         if not mistakes:
             valid.add(name_of(pool))
+
     for state in scope.objects(GROUP, "ConfigurationState"):
         if value_at(state, "status.result") == "Invalid" and len(valid) == len(pools):
             message = f"MetalLB rejects its configuration: {redact_text(value_at(state, 'status.errorSummary'))}"
@@ -65,18 +91,31 @@ def check_pools(cluster: Cluster, judge: Judge) -> None:
                 remedy="correct the object that status.errorSummary names",
                 code="invalid-configuration",
             )
+
     reports_status = not cluster.capabilities.missing([f"kind:servicebgpstatuses.{GROUP}"])
     speakers = defaultdict[tuple[str, str], set[str]](set)
-    for obj in (*scope.objects(GROUP, "ServiceL2Status"), *scope.objects(GROUP, "ServiceBGPStatus")):
+    for obj in (
+        *scope.objects(GROUP, "ServiceL2Status"),
+        *scope.objects(GROUP, "ServiceBGPStatus"),
+    ):
         status = obj.get("status") or {}
-        speakers[status.get("serviceNamespace", ""), status.get("serviceName", "")].add(status.get("node", ""))
-    for service in (s for s in scope.objects("", "Service") if s["spec"].get("type") == "LoadBalancer"):
+        speakers[status.get("serviceNamespace", ""), status.get("serviceName", "")].add(
+            status.get("node", "")
+        )
+
+    for service in (
+        s for s in scope.objects("", "Service") if s["spec"].get("type") == "LoadBalancer"
+    ):
         if not value_at(service, "status.loadBalancer.ingress"):
             judge_mistakes(judge, service, service_mistakes(service, scope))
-        elif not has_advertisements or annotation_of(service, "ip-allocated-from-pool") not in valid:
+        elif (
+            not has_advertisements or annotation_of(service, "ip-allocated-from-pool") not in valid
+        ):
             continue  # another controller announces it, or its pool has failed
         elif reports_status:
-            _judge_announcement(judge, service, scope, speakers[service["metadata"]["namespace"], name_of(service)])
+            _judge_announcement(
+                judge, service, scope, speakers[service["metadata"]["namespace"], name_of(service)]
+            )
         else:
             judge.skipped(service, "before version 0.15, MetalLB does not report all announcements")
 
@@ -91,7 +130,12 @@ def _judge_announcement(judge: Judge, service: Object, scope: Scope, nodes: set[
         if labels_of(item).get("kubernetes.io/service-name") == key[1]
         for endpoint in item.get("endpoints") or ()
     ):
-        judge.failed(service, seen="no speaker announces its address", remedy=_ANNOUNCE_REMEDY, code="not-announced")
+        judge.failed(
+            service,
+            seen="no speaker announces its address",
+            remedy=_ANNOUNCE_REMEDY,
+            code="not-announced",
+        )
     else:
         judge.skipped(service, "it has no ready endpoint, so MetalLB does not announce its address")
 

@@ -32,7 +32,11 @@ def advertisements(scope: Scope) -> list[Object]:
 def _selects(advertisement: Object, pool: Object) -> bool:
     names = value_at(advertisement, "spec.ipAddressPools") or ()
     selectors = value_at(advertisement, "spec.ipAddressPoolSelectors") or ()
-    return not (names or selectors) or name_of(pool) in names or any(selects(s, labels_of(pool)) for s in selectors)
+    return (
+        not (names or selectors)
+        or name_of(pool) in names
+        or any(selects(s, labels_of(pool)) for s in selectors)
+    )
 
 
 def _contains(pool: Object, address: str) -> bool:
@@ -42,40 +46,62 @@ def _contains(pool: Object, address: str) -> bool:
 
 def pool_mistakes(pool: Object, scope: Scope) -> Iterator[Finding]:
     """Without any advertisement, another program may announce the addresses."""
-    at, ranges = FieldPath(pool, ("spec", "addresses")), ranges_of(pool)
+    at = FieldPath(pool, ("spec", "addresses"))
+    ranges = ranges_of(pool)
     yield from range_mistakes(((entry, at / index) for index, entry in enumerate(ranges)), ())
     for other in scope.objects(GROUP, "IPAddressPool"):
-        if name_of(other) < name_of(pool) and any(a.overlaps(b) for a in ranges for b in ranges_of(other)):
-            message = f"it overlaps IPAddressPool {name_of(other)}, so MetalLB rejects the configuration"
+        if name_of(other) < name_of(pool) and any(
+            a.overlaps(b) for a in ranges for b in ranges_of(other)
+        ):
+            message = (
+                f"it overlaps IPAddressPool {name_of(other)}, so MetalLB rejects the configuration"
+            )
             yield RANGES.failed("pools-overlap", at, message, "put each address into one pool")
+
     for node in scope.objects("", "Node"):
-        addresses = [a["address"] for a in value_at(node, "status.addresses") or () if a["type"] == "InternalIP"]
+        addresses = [
+            a["address"]
+            for a in value_at(node, "status.addresses") or ()
+            if a["type"] == "InternalIP"
+        ]
         if any(_contains(pool, address) for address in addresses):
             message = f"it contains the address of node {name_of(node)}, so MetalLB rejects the configuration"
             yield RANGES.failed("node-in-pool", at, message, "remove that address from the pool")
-    if advertisements(scope) and not any(_selects(advertisement, pool) for advertisement in advertisements(scope)):
-        message = "no L2Advertisement or BGPAdvertisement selects it, so its addresses are not announced"
-        yield POOL.failed("not-advertised", at, message, "add it to ipAddressPools of an advertisement", "warning")
+
+    if advertisements(scope) and not any(
+        _selects(advertisement, pool) for advertisement in advertisements(scope)
+    ):
+        message = (
+            "no L2Advertisement or BGPAdvertisement selects it, so its addresses are not announced"
+        )
+        yield POOL.failed(
+            "not-advertised", at, message, "add it to ipAddressPools of an advertisement", "warning"
+        )
 
 
 @lint_rule(RANGES, POOL, kinds=[(GROUP, "IPAddressPool")])
 def _pool(pool: Object, scope: Scope) -> Iterator[Finding]:
     yield from pool_mistakes(pool, scope)
-    at, neighbours = FieldPath(pool, ("spec", "addresses")), address_ranges.manifest_reader(scope.objects)
+    at = FieldPath(pool, ("spec", "addresses"))
+    neighbours = address_ranges.manifest_reader(scope.objects)
     valid = [(entry, at / index) for index, entry in enumerate(ranges_of(pool)) if entry.networks]
     yield from range_mistakes(valid, address_ranges.ranges_of(neighbours))
 
 
 def annotation_of(service: Object, name: str) -> str:
-    return next(filter(None, (annotations_of(service).get(prefix + name) for prefix in PREFIXES)), "")
+    return next(
+        filter(None, (annotations_of(service).get(prefix + name) for prefix in PREFIXES)), ""
+    )
 
 
 @lint_rule(POOL, kinds=[("", "Service")])
 def service_mistakes(service: Object, scope: Scope) -> Iterator[Finding]:
     """The manifests may have only some of the pools, so a request that fits none is a warning."""
     pools = {name_of(pool): pool for pool in scope.objects(GROUP, "IPAddressPool")}
-    annotation, field = annotation_of(service, "loadBalancerIPs"), value_at(service, "spec.loadBalancerIP") or ""
-    at, pool = FieldPath(service, ("metadata", "annotations")), annotation_of(service, "address-pool")
+    annotation = annotation_of(service, "loadBalancerIPs")
+    field = value_at(service, "spec.loadBalancerIP") or ""
+    at = FieldPath(service, ("metadata", "annotations"))
+    pool = annotation_of(service, "address-pool")
     if value_at(service, "spec.type") != "LoadBalancer" or "$" in annotation + field + pool:
         return
     if annotation and field:
@@ -85,18 +111,26 @@ def service_mistakes(service: Object, scope: Scope) -> Iterator[Finding]:
         return  # it may belong to another controller
     if pools and pool and pool not in pools:
         remedy = f"create it, or use one of: {', '.join(pools)}"
-        yield POOL.failed("unknown-pool", at, f"there is no IPAddressPool {pool}", remedy, "warning")
+        yield POOL.failed(
+            "unknown-pool", at, f"there is no IPAddressPool {pool}", remedy, "warning"
+        )
+
     candidates = [pools[pool]] if pool in pools else [*pools.values()]
-    for address in filter(None, (text.strip() for text in (annotation or (field if pools else "")).split(","))):
+    for address in filter(
+        None, (text.strip() for text in (annotation or (field if pools else "")).split(","))
+    ):
         try:
             ip_address(address)
         except ValueError:
             message = f"{redact_text(address, 'value')!r} is not an IP address"
             yield POOL.failed("invalid-address", at, message, "write it without a prefix length")
             continue
+
         if candidates and not any(_contains(candidate, address) for candidate in candidates):
             message = f"it requests {address}, which is not in the pool {' or '.join(map(name_of, candidates))}"
-            yield POOL.failed("address-outside-pools", at, message, "request an address of a pool", "warning")
+            yield POOL.failed(
+                "address-outside-pools", at, message, "request an address of a pool", "warning"
+            )
 
 
 LINT_RULES = [LintRules.of(__name__)]

@@ -27,7 +27,8 @@ if TYPE_CHECKING:
     from pytest_k8sha.extension import Cluster, ObjectRef
 
 UNDO_NAME = "minio-bucket"
-_BATCH, _MAX_ERRORS = 200, 3
+_BATCH = 200
+_MAX_ERRORS = 3
 _MISSING = re.compile(r"(Object|Bucket `[^`]*`|The specified (key|bucket)) does not exist")
 """The error for an unknown access key also says "does not exist"."""
 
@@ -37,10 +38,15 @@ class Bucket:
     that pod cannot run a command."""
 
     def __init__(self, minio: Minio, hosts: Sequence[str], address: str, timeout: float) -> None:
-        self.name, self.margin = nonce("k8sha"), minio.layout.margin
+        self.name = nonce("k8sha")
+        self.margin = minio.layout.margin
         self.path = f"{ALIAS}/{self.name}"
-        self._minio, self._hosts, self._address, self._timeout = minio, hosts, address, timeout
-        self._host, self._attempted = hosts[0], list[int]()
+        self._minio = minio
+        self._hosts = hosts
+        self._address = address
+        self._timeout = timeout
+        self._host = hosts[0]
+        self._attempted = list[int]()
 
     @property
     def ref(self) -> ObjectRef:
@@ -54,10 +60,17 @@ class Bucket:
         client = self._minio.client(self._host, self._address)
         self._attempted.append(seq)
         try:
-            done = client.run("cp", "content", f"{self.path}/{seq}", content=payload.decode(), timeout=self._timeout)
+            done = client.run(
+                "cp",
+                "content",
+                f"{self.path}/{seq}",
+                content=payload.decode(),
+                timeout=self._timeout,
+            )
         except RequestError:
             self._host = self._hosts[(self._hosts.index(client.pod) + 1) % len(self._hosts)]
             return Outcome.INFO
+
         return Outcome.INFO if done.code else Outcome.OK
 
     def read(self) -> list[Record]:
@@ -80,15 +93,18 @@ class Bucket:
 
     def _cat(self, client: Client, pending: list[int], timeout: float) -> tuple[list[Record], str]:
         """Gives up after a few errors, because each takes the client several retries."""
-        records, errors = list[Record](), list[str]()
+        records = list[Record]()
+        errors = list[str]()
         while pending and len(errors) < _MAX_ERRORS:
             batch = pending[:_BATCH]
             done = client.run("cat", *(f"{self.path}/{seq}" for seq in batch), timeout=timeout)
-            lines = done.stdout.split("\n")[:-1]  # `mc cat` prints the objects in order, and ends at the first error
+            # `mc cat` prints the objects in order, and ends at the first error.
+            lines = done.stdout.split("\n")[:-1]
             records += [Record(seq, line.encode()) for seq, line in zip(batch, lines, strict=False)]
             del pending[: len(lines) + 1 if done.code else len(batch)]
             if done.code and not _MISSING.search(done.stderr):
                 errors.append(done.stderr or f"`mc cat` exited with code {done.code}")
+
         return records, errors[-1] if errors else ""
 
 
@@ -113,7 +129,11 @@ def remove(cluster: Cluster, details: Mapping[str, Any]) -> None:
 
     def attempt(*, needs_all_servers: bool) -> str:
         deployments, errors = discover(cluster, [details["namespace"]])
-        problems = [f"{pod}: {error}" for pod, error in errors.items() if needs_all_servers or not deployments]
+        problems = [
+            f"{pod}: {error}"
+            for pod, error in errors.items()
+            if needs_all_servers or not deployments
+        ]
         for minio in deployments:
             if needs_all_servers and minio.layout.unhealthy:
                 return f"{minio}: {minio.layout.unhealthy[0]}"
@@ -121,9 +141,16 @@ def remove(cluster: Cluster, details: Mapping[str, Any]) -> None:
             problems += [done.stderr] if done.code and not _MISSING.search(done.stderr) else []
         return "; ".join(problems)
 
-    wait = partial(eventually, what=f"bucket {details['bucket']} is removed", timeout=60, interval=2, accept="".__eq__)
+    wait = partial(
+        eventually,
+        what=f"bucket {details['bucket']} is removed",
+        timeout=60,
+        interval=2,
+        accept="".__eq__,
+    )
     try:
-        wait(partial(attempt, needs_all_servers=True))  # an offline drive would keep its part of the bucket
+        # An offline drive would keep its part of the bucket.
+        wait(partial(attempt, needs_all_servers=True))
     except WaitTimeout:
         wait(partial(attempt, needs_all_servers=False))
 
@@ -134,8 +161,12 @@ def ledger_bucket(cluster: Cluster, namespace: str, timeout: float) -> Iterator[
     deployments, errors = discover(cluster, [namespace])
     if len(deployments) != 1:
         details = "".join(f"; {pod}: {error}" for pod, error in errors.items())
-        raise Inconclusive(f"the ledger needs one MinIO in {namespace}, and there are {len(deployments)}{details}")
+        raise Inconclusive(
+            f"the ledger needs one MinIO in {namespace}, and there are {len(deployments)}{details}"
+        )
+
     (minio,) = deployments
-    hosts, route = [server for server in minio.layout.servers if server in minio.pods], minio.route()
+    hosts = [server for server in minio.layout.servers if server in minio.pods]
+    route = minio.route()
     with temporary_bucket(minio, hosts, route.address if route else "", timeout) as bucket:
         yield bucket

@@ -14,14 +14,17 @@ MIN_SERVERS = 4
 
 
 def _tenant_problems(tenant: Object) -> Iterator[str]:
-    pools, status = tenant["spec"].get("pools") or [], tenant.get("status") or {}
+    pools = tenant["spec"].get("pools") or []
+    status = tenant.get("status") or {}
     if not pools:
         yield Problem("spec.pools is empty", "no-pool")
+
     for pool in pools:  # each object is stored in only one pool
         servers = int(pool.get("servers") or 0)
         if servers < MIN_SERVERS:
             message = f"{servers} servers in pool {pool.get('name') or 'without a name'}"
             yield Problem(message, f"few-servers:{pool.get('name', '')}")
+
     if status.get("healthStatus") != "green":
         health = status.get("healthStatus")
         message = f"its health is {health}" if health else "status.healthStatus is missing"
@@ -52,7 +55,11 @@ MINIO = (_TENANTS,)
     rule=_TENANTS.rule,
     all_namespaces=True,
     needs_status=True,
-    causes=[Cause("minio-not-redundant", "loss", "{object} {has|have} too few servers or offline drives")],
+    causes=[
+        Cause(
+            "minio-not-redundant", "loss", "{object} {has|have} too few servers or offline drives"
+        )
+    ],
 )
 def check_tenants(tenant: Object) -> list[Problem]:
     return combine(_TENANTS.wrong(tenant), _TENANTS.remedy)

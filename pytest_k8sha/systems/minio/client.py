@@ -18,7 +18,8 @@ not verify certificates, which rarely name a pod's local address; a signed reque
 BusyBox's ``timeout`` would leave a zombie process in the server's container for each request."""
 
 ALIAS = "k8sha"
-_NO_CLIENT, _TIMED_OUT = 127, 137
+_NO_CLIENT = 127
+_TIMED_OUT = 137
 _EXEC_MARGIN = 10.0
 
 
@@ -34,18 +35,39 @@ class Client:
 
     def run(self, *arguments: str, content: str = "", timeout: float = 20.0) -> Executed:
         """Runs ``mc`` in a folder whose file ``content`` has that line. Raises `Inconclusive` and `RequestError`."""
-        command = ["sh", "-c", SCRIPT, "sh", self.url, f"{max(1, round(timeout))}", content, *arguments]
+        command = [
+            "sh",
+            "-c",
+            SCRIPT,
+            "sh",
+            self.url,
+            f"{max(1, round(timeout))}",
+            content,
+            *arguments,
+        ]
         limit = timeout + _EXEC_MARGIN
-        done = execute(self.cluster.client, self.pod, self.namespace, command, container=self.container, timeout=limit)
+        done = execute(
+            self.cluster.client,
+            self.pod,
+            self.namespace,
+            command,
+            container=self.container,
+            timeout=limit,
+        )
         if done.code == _NO_CLIENT:
             problem = f"container {self.container} of pod {self.namespace}/{self.pod} has no `mc`"
             raise Inconclusive(problem, remedy="use a MinIO image that includes the client")
         if done.code == _TIMED_OUT:
             return Executed(done.code, done.stdout, f"no response within {timeout:g} s")
-        return Executed(done.code, done.stdout, done.stderr.strip().removeprefix("mc: <ERROR> ")[-300:])
+
+        return Executed(
+            done.code, done.stdout, done.stderr.strip().removeprefix("mc: <ERROR> ")[-300:]
+        )
 
     def require(self, *arguments: str) -> None:
         """Like `run`, but raises `Inconclusive` if ``mc`` fails."""
         done = self.run(*arguments)
         if done.code:
-            raise Inconclusive(f"`mc {arguments[0]}` failed in pod {self.namespace}/{self.pod}: {done.stderr}")
+            raise Inconclusive(
+                f"`mc {arguments[0]}` failed in pod {self.namespace}/{self.pod}: {done.stderr}"
+            )

@@ -9,7 +9,15 @@ from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube.objects import is_terminated
-from pytest_k8sha.extension import Inconclusive, K8shaError, ObjectRef, is_being_deleted, name_of, owner_of, value_at
+from pytest_k8sha.extension import (
+    Inconclusive,
+    K8shaError,
+    ObjectRef,
+    is_being_deleted,
+    name_of,
+    owner_of,
+    value_at,
+)
 from pytest_k8sha.rules.workloads.inventory import is_judged
 from pytest_k8sha.rules.workloads.pod_access import Route, route_to
 from pytest_k8sha.systems.minio.client import ALIAS, Client
@@ -20,22 +28,32 @@ if TYPE_CHECKING:
 
 DEFAULT_PORT = 9000
 _SERVER_COMMAND = re.compile(r"\bminio\s+(?:-\S+\s+(?:[^-\s]\S*\s+)?)*server\b")
-_ADDRESS = re.compile(r"(?:--address[=\s]+|\bMINIO_ADDRESS=)\S*:(\d+)|\bMINIO_API_PORT_NUMBER=(\d+)")
+_ADDRESS = re.compile(
+    r"(?:--address[=\s]+|\bMINIO_ADDRESS=)\S*:(\d+)|\bMINIO_API_PORT_NUMBER=(\d+)"
+)
 
 
 def server_container(pod_spec: Object) -> Object | None:
     """Returns the container that runs ``minio server``: by its command, or by its image if that starts the server."""
     for container in pod_spec["containers"]:
         arguments = [*(container.get("command") or []), *(container.get("args") or [])]
-        is_minio_image = re.split(r"[:@]", container.get("image", "").rpartition("/")[2])[0] == "minio"
-        if _SERVER_COMMAND.search(" ".join(arguments)) or (is_minio_image and (not arguments or "server" in arguments)):
+        is_minio_image = (
+            re.split(r"[:@]", container.get("image", "").rpartition("/")[2])[0] == "minio"
+        )
+        if _SERVER_COMMAND.search(" ".join(arguments)) or (
+            is_minio_image and (not arguments or "server" in arguments)
+        ):
             return dict(container)
     return None
 
 
 def api_port(container: Object) -> int:
-    variables = [f"{variable['name']}={variable.get('value')}" for variable in container.get("env") or []]
-    match = _ADDRESS.search(" ".join([*(container.get("command") or []), *(container.get("args") or []), *variables]))
+    variables = [
+        f"{variable['name']}={variable.get('value')}" for variable in container.get("env") or []
+    ]
+    match = _ADDRESS.search(
+        " ".join([*(container.get("command") or []), *(container.get("args") or []), *variables])
+    )
     return int(match[1] or match[2]) if match else DEFAULT_PORT
 
 
@@ -65,32 +83,52 @@ class Minio:
     def client(self, server: str, address: str = "") -> Client:
         """Returns the client in a server's pod. It connects to ``address``, or else to that server."""
         client = _local_client(self.cluster, self.pods[server], self.scheme)
-        return replace(client, url=f"{self.scheme}://{address}") if address else client
+        if not address:
+            return client
+        return replace(client, url=f"{self.scheme}://{address}")
 
     def route(self) -> Route | None:
-        container, services = self.container(self.contact), self.cluster.resource("v1", "Service").list(self.namespace)
+        container = self.container(self.contact)
+        services = self.cluster.resource("v1", "Service").list(self.namespace)
         return route_to(services, self.pods, self.layout.servers, container, api_port(container))
 
 
-def discover(cluster: Cluster, namespaces: Collection[str]) -> tuple[list[Minio], dict[ObjectRef, K8shaError]]:
+def discover(
+    cluster: Cluster, namespaces: Collection[str]
+) -> tuple[list[Minio], dict[ObjectRef, K8shaError]]:
     """Returns the deployments in the namespaces, or in all but the system namespaces, and the error of each server pod
     that belongs to none of them."""
     by_namespace: dict[str, dict[str, Object]] = {}
-    for pod in (pod for namespace in namespaces or [""] for pod in cluster.resource("v1", "Pod").list(namespace)):
-        namespace, is_gone = pod["metadata"]["namespace"], is_terminated(pod) or is_being_deleted(pod)
+    for pod in (
+        pod
+        for namespace in namespaces or [""]
+        for pod in cluster.resource("v1", "Pod").list(namespace)
+    ):
+        namespace = pod["metadata"]["namespace"]
+        is_gone = is_terminated(pod) or is_being_deleted(pod)
         if is_judged(namespace, namespaces) and not is_gone and server_container(pod["spec"]):
             by_namespace.setdefault(namespace, {})[name_of(pod)] = pod
-    deployments, errors = list[Minio](), dict[ObjectRef, K8shaError]()
+
+    deployments = list[Minio]()
+    errors = dict[ObjectRef, K8shaError]()
     for namespace, pods in by_namespace.items():
-        assigned, failed = set[str](), {}
+        assigned = set[str]()
+        failed = {}
         for name in sorted(pods):
             try:
                 if name not in assigned:
-                    deployments.append(Minio(cluster, namespace, pods, name, *_ask(cluster, pods, name)))
+                    deployments.append(
+                        Minio(cluster, namespace, pods, name, *_ask(cluster, pods, name))
+                    )
                     assigned.update(deployments[-1].layout.servers)
             except K8shaError as error:
                 failed[name] = error
-        errors |= {ObjectRef("Pod", name, namespace): error for name, error in failed.items() if name not in assigned}
+
+        errors |= {
+            ObjectRef("Pod", name, namespace): error
+            for name, error in failed.items()
+            if name not in assigned
+        }
     return deployments, errors
 
 
@@ -103,7 +141,8 @@ def _local_client(cluster: Cluster, pod: Object, scheme: str) -> Client:
 def _ask(cluster: Cluster, pods: Mapping[str, Object], name: str) -> tuple[str, Layout]:
     """Returns the URL scheme of a server and the layout that it reports. The response is not kept or quoted, because
     it includes the server's environment variables."""
-    by_ip, errors = {value_at(pod, "status.podIP"): pod_name for pod_name, pod in pods.items()}, []
+    by_ip = {value_at(pod, "status.podIP"): pod_name for pod_name, pod in pods.items()}
+    errors = []
 
     def pod_name(endpoint: str) -> str:
         host = endpoint.rpartition(":")[0].strip("[]")
@@ -113,11 +152,18 @@ def _ask(cluster: Cluster, pods: Mapping[str, Object], name: str) -> tuple[str, 
         done = _local_client(cluster, pods[name], scheme).run("admin", "info", "--json", ALIAS)
         try:
             response = json.loads(done.stdout)
-            if error := response.get("error"):
+            error = response.get("error")
+            if error:
                 errors.append(str(value_at(error, "cause.message") or error)[:200])
                 continue
+
             info = response["info"]
-            return scheme, Layout.parse(info, pod_name if len(info["servers"]) > 1 else lambda _: name)
+            return scheme, Layout.parse(
+                info, pod_name if len(info["servers"]) > 1 else lambda _: name
+            )
         except (ValueError, KeyError, TypeError):
             errors.append(done.stderr or "the response has an unknown format")
-    raise Inconclusive(f"`mc admin info` failed over HTTP ({errors[0]}) and over HTTPS ({errors[1]})")
+
+    raise Inconclusive(
+        f"`mc admin info` failed over HTTP ({errors[0]}) and over HTTPS ({errors[1]})"
+    )

@@ -23,29 +23,42 @@ class Layout:
     def parse(cls, info: Mapping[str, Any], pod_name: Callable[[str], str]) -> Layout:
         """``pod_name`` maps the endpoint of a server to its pod. Raises `KeyError` if a field is missing."""
         sets: dict[tuple[int, int], Counter[str]] = {}
-        servers, unhealthy, paths = [], [], []
+        servers = []
+        unhealthy = []
+        paths = []
         for server in info["servers"]:
             name = pod_name(server["endpoint"])
             servers.append(name)
             if server["state"] != "online":
                 unhealthy.append(f"server {name} is {server['state']}")
                 continue
+
             for drive in server.get("drives") or []:
                 sets.setdefault((drive["pool_index"], drive["set_index"]), Counter())[name] += 1
                 paths += [(name, drive["path"])] if drive.get("path") else []
                 if drive["state"] != "ok" or drive.get("healing"):
-                    unhealthy.append(f"a drive of {name} is {'healing' if drive.get('healing') else drive['state']}")
+                    unhealthy.append(
+                        f"a drive of {name} is {'healing' if drive.get('healing') else drive['state']}"
+                    )
+
         parity = int(info["backend"].get("standardSCParity") or 0)
-        return cls(tuple(sorted(servers)), tuple(sets.values()), parity, tuple(unhealthy), tuple(paths))
+        return cls(
+            tuple(sorted(servers)), tuple(sets.values()), parity, tuple(unhealthy), tuple(paths)
+        )
 
     def quorum(self, drives: int, operation: str) -> int:
         """Returns how many drives of a set must be online for ``reads`` or ``writes``."""
         data = drives - self.parity
-        return data + 1 if operation == "writes" and data == self.parity else data
+        if operation == "writes" and data == self.parity:
+            return data + 1
+        return data
 
     def margin(self, lost: Collection[str], operation: str) -> tuple[bool, str]:
         """Returns whether every set keeps its quorum without the ``lost`` servers, and the figures of the worst set."""
-        counts = [(drives.total() - sum(drives[name] for name in lost), drives.total()) for drives in self.sets]
+        counts = [
+            (drives.total() - sum(drives[name] for name in lost), drives.total())
+            for drives in self.sets
+        ]
         online, total = min(counts, key=lambda count: count[0] - self.quorum(count[1], operation))
         needed = self.quorum(total, operation)
         explanation = f"{online} of {total} drives were online, and {operation} need {needed} (EC:{self.parity})"

@@ -12,7 +12,11 @@ from pytest_k8sha.rules.lint.mistakes import DATA_DIRECTORY, MEMBERS, REPLICATIO
 if TYPE_CHECKING:
     from pytest_k8sha.extension import Container, Finding, Object, Scope
 
-_SERVER = Image(repositories=("minio/minio", "quay.io/minio/minio"), programs=("mc",), variables=r"(MINIO|MC)_\w+")
+_SERVER = Image(
+    repositories=("minio/minio", "quay.io/minio/minio"),
+    programs=("mc",),
+    variables=r"(MINIO|MC)_\w+",
+)
 _CLIENT = Image(repositories=("minio/mc", "quay.io/minio/mc"), programs=("mc",))
 
 REMOVED_IMAGE = Rule(
@@ -28,7 +32,8 @@ _SERVERS = r"https?://{name}-(?:\{{(\d+)(\.\.\.?)(\d+)\}}|(\d+))\.([\w-]+)(?:\.(
 
 
 def _removed_image(image: str, at: FieldPath) -> Iterator[Finding]:
-    if match := _DOCKER_HUB.match(image):
+    match = _DOCKER_HUB.match(image)
+    if match:
         message = f"{match[1]} was removed from Docker Hub in September 2026, so the pod cannot start on a new node"
         remedy = f"copy the same tag of quay.io/{match[1]} to your own registry, since MinIO is no longer maintained"
         yield REMOVED_IMAGE.failed("image-removed", at, message, remedy)
@@ -36,43 +41,67 @@ def _removed_image(image: str, at: FieldPath) -> Iterator[Finding]:
 
 @lint_rule(REMOVED_IMAGE, kinds=[("minio.min.io", "Tenant")])
 def _tenant(tenant: Object, _: Scope) -> Iterator[Finding]:
-    return _removed_image(value_at(tenant, "spec.image") or "", FieldPath(tenant, ("spec", "image")))
+    return _removed_image(
+        value_at(tenant, "spec.image") or "", FieldPath(tenant, ("spec", "image"))
+    )
 
 
 @lint_rule(DATA_DIRECTORY, REPLICATION, MEMBERS, images=_SERVER.repositories)
 def _servers(container: Container) -> Iterator[Finding]:
-    pod, at = container.pod, container.location / ("args" if "args" in container.spec else "command")
+    pod = container.pod
+    at = container.location / ("args" if "args" in container.spec else "command")
     arguments = [argument for argument, _ in container.command_line]
     line = " ".join([*arguments, container.constants.get("MINIO_VOLUMES", "")])
-    if "server" not in " ".join(container.argv).split() or container.may_import("MINIO_VOLUMES") or not pod.replicas:
+    if (
+        "server" not in " ".join(container.argv).split()
+        or container.may_import("MINIO_VOLUMES")
+        or not pod.replicas
+    ):
         return
-    variables = [name for name in container.env if name != "MINIO_VOLUMES" or name not in container.constants]
-    has_addresses = re.search(r"://|\$|--config|MINIO_(VOLUMES|ARGS|ENDPOINTS|CONFIG)", " ".join([line, *variables]))
+
+    variables = [
+        name for name in container.env if name != "MINIO_VOLUMES" or name not in container.constants
+    ]
+    has_addresses = re.search(
+        r"://|\$|--config|MINIO_(VOLUMES|ARGS|ENDPOINTS|CONFIG)", " ".join([line, *variables])
+    )
     if pod.replicas > 1 and not has_addresses:
         message = f"it has only local drives, so its {pod.replicas} pods are separate servers that do not share objects"
         remedy = f"in a new StatefulSet, name all servers: http://NAME-{{0...{pod.replicas - 1}}}.SERVICE/data"
         yield REPLICATION.failed("no-replication", at, message, remedy)
+
     pattern = _SERVERS.format(name=re.escape(pod.name))
     addresses = re.findall(pattern, line) if pod.owner["kind"] == "StatefulSet" else []
     if not addresses:
         return
+
     ranges = [(int(low or single), int(high or single)) for low, _, high, single, *_ in addresses]
-    first, start = min(low for low, _ in ranges), value_at(pod.owner, "spec.ordinals.start") or 0
-    last, end = max(high for _, high in ranges), start + pod.replicas - 1
+    first = min(low for low, _ in ranges)
+    start = value_at(pod.owner, "spec.ordinals.start") or 0
+    last = max(high for _, high in ranges)
+    end = start + pod.replicas - 1
     if (first, last) != (start, end):
         message = f"it names the servers {first} to {last}, but the StatefulSet runs the pods {start} to {end}"
         remedy = "make spec.replicas match the addresses; to grow a deployment that has data, add a pool instead"
         yield MEMBERS.failed("server-count", at, message, remedy)
+
     _, dots, _, _, service_name, namespace, path = addresses[0]
     if dots == ".." and not container.scripts[0].shell:
         remedy = f"write {{{first}...{last}}}"
         yield MEMBERS.failed("two-dots", at, "MinIO expands a range only with three dots", remedy)
+
     if namespace and namespace != pod.namespace != "default":
         message = f"its servers are in the namespace {pod.namespace}, but their addresses have {namespace}"
-        yield MEMBERS.failed("other-namespace", at, message, f"write {pod.namespace} in the addresses", "warning")
-    if container.mount_of(path) is None and not any(mount.path.startswith(path) for mount in container.mounts):
+        yield MEMBERS.failed(
+            "other-namespace", at, message, f"write {pod.namespace} in the addresses", "warning"
+        )
+
+    if container.mount_of(path) is None and not any(
+        mount.path.startswith(path) for mount in container.mounts
+    ):
         message = f"no volume is mounted at its drive {path}"
         yield DATA_DIRECTORY.failed("data-not-on-claim", at, message, f"mount a claim at {path}")
+
     yield from _quorum_probes(container, service_name)
 
 
@@ -89,8 +118,11 @@ def _quorum_probes(container: Container, service_name: str) -> Iterator[Finding]
             cause = f"Service {service_name} publishes the name of a pod only when it is ready"
         else:
             continue
+
         message = f"its {probe} needs a quorum, which never forms: {cause}"
-        yield MEMBERS.failed("probe-needs-quorum", container.location / probe, message, "probe /minio/health/ready")
+        yield MEMBERS.failed(
+            "probe-needs-quorum", container.location / probe, message, "probe /minio/health/ready"
+        )
 
 
 @lint_rule(REMOVED_IMAGE, images=[*_SERVER.repositories, *_CLIENT.repositories])

@@ -11,7 +11,11 @@ from pytest_k8sha.faults.chaos.lock import ClusterLock
 from pytest_k8sha.faults.probes.ledger import Ledger
 from pytest_k8sha.rules.workloads.pod_access import temporary_volume
 from pytest_k8sha.suites.availability.control_sets import RECOVERY
-from pytest_k8sha.suites.availability.store_server_loss import RESTART_TIMEOUT, Remedies, ServerLossTrial
+from pytest_k8sha.suites.availability.store_server_loss import (
+    RESTART_TIMEOUT,
+    Remedies,
+    ServerLossTrial,
+)
 from pytest_k8sha.systems.minio.bucket import temporary_bucket
 from pytest_k8sha.systems.minio.discovery import Minio, discover
 
@@ -38,7 +42,11 @@ REMEDIES = Remedies(
     controls=RECOVERY,
     requires=["nodes:real"],
     causes=[
-        Cause("minio-loses-objects", "loss", "{object} {does|do} not keep every object available when a server is lost")
+        Cause(
+            "minio-loses-objects",
+            "loss",
+            "{object} {does|do} not keep every object available when a server is lost",
+        )
     ],
 )
 def check_server_loss(
@@ -47,13 +55,19 @@ def check_server_loss(
     lose_servers(cluster, judge, namespaces, demands["objects"].within, private_folder)
 
 
-def lose_servers(cluster: Cluster, judge: Judge, namespaces: Collection[str], limit: float, folder: Path) -> None:
+def lose_servers(
+    cluster: Cluster, judge: Judge, namespaces: Collection[str], limit: float, folder: Path
+) -> None:
     """Runs the trial on each deployment in turn. Requests must succeed again within ``limit`` seconds of each fault."""
     deployments, errors = discover(cluster, namespaces)
     if not (deployments or errors):
-        raise NotEvaluated("no pod runs `minio server`", remedy="select its namespace with --namespace")
+        raise NotEvaluated(
+            "no pod runs `minio server`", remedy="select its namespace with --namespace"
+        )
+
     for pod, error in errors.items():
         judge.inconclusive(pod, str(error))
+
     reported: set[tuple[str, str]] = set()
     for minio in deployments:
         try:
@@ -67,23 +81,43 @@ def lose_servers(cluster: Cluster, judge: Judge, namespaces: Collection[str], li
 
 def _test(minio: Minio, judge: Judge, limit: float, folder: Path) -> list[str]:
     """Returns the independent servers behind the same Service, which the findings cover too."""
-    layout, route = minio.layout, minio.route()
-    absent = [f"server {name} is not a pod of the namespace" for name in layout.servers if name not in minio.pods]
-    if reasons := [*layout.unhealthy, *absent]:
+    layout = minio.layout
+    route = minio.route()
+    absent = [
+        f"server {name} is not a pod of the namespace"
+        for name in layout.servers
+        if name not in minio.pods
+    ]
+    reasons = [*layout.unhealthy, *absent]
+    if reasons:
         raise Inconclusive(f"no server was stopped, because {'; '.join(reasons[:3])}")
+
     survivor = next(server for server in layout.servers if server not in layout.victims())
     with temporary_bucket(minio, [survivor], route.address if route else "") as bucket:
         other_pods = [pod for pod in route.pods if pod not in layout.servers] if route else []
         independent = [pod for pod in other_pods if bucket.is_missing_on(pod)]
-        if problems := dict(_known_problems(minio, independent)):
+        problems = dict(_known_problems(minio, independent))
+        if problems:
             for code, message in problems.items():
-                judge.failed(minio, seen=f"{message}; no server was stopped", remedy=REMEDIES.quorum, code=code)
+                judge.failed(
+                    minio,
+                    seen=f"{message}; no server was stopped",
+                    remedy=REMEDIES.quorum,
+                    code=code,
+                )
             return independent
+
         if not route:
             reason = f"no Service leads to its API, so all requests went to {survivor}"
             judge.skipped(f"{minio}: Service", reason, about=minio)
-        trial = ServerLossTrial(bucket, Ledger.open(folder / f"{bucket.name}.jsonl"), judge, limit, REMEDIES)
-        trial.run(minio.cluster, [(minio.pods[server], minio.container(server)) for server in layout.victims()])
+
+        trial = ServerLossTrial(
+            bucket, Ledger.open(folder / f"{bucket.name}.jsonl"), judge, limit, REMEDIES
+        )
+        trial.run(
+            minio.cluster,
+            [(minio.pods[server], minio.container(server)) for server in layout.victims()],
+        )
     return []
 
 
@@ -95,6 +129,11 @@ def _known_problems(minio: Minio, independent: list[str]) -> Iterator[tuple[str,
         yield "independent-servers", f"its Service leads to independent servers: {missing}"
     elif not other_pods:
         yield "one-server", "it has one server, so no object is available while that is down"
+
     for server, path in minio.layout.paths:
-        if volume := temporary_volume(minio.pods[server]["spec"], minio.container(server), path):
-            yield "drives-not-persistent", f"drive {path} of {server} is on {volume}, which is deleted with the pod"
+        volume = temporary_volume(minio.pods[server]["spec"], minio.container(server), path)
+        if volume:
+            yield (
+                "drives-not-persistent",
+                f"drive {path} of {server} is on {volume}, which is deleted with the pod",
+            )

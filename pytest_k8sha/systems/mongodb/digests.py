@@ -28,11 +28,19 @@ class Collection:
     sampled: list[tuple[str, str]]
 
 
-def _aggregate(session: MongoSession, name: str, pipeline: list[Document], timeout: float) -> list[Document]:
+def _aggregate(
+    session: MongoSession, name: str, pipeline: list[Document], timeout: float
+) -> list[Document]:
     database, _, collection = name.partition(".")
-    command = {"aggregate": collection, "pipeline": pipeline, "cursor": {"batchSize": MAX_RESULTS + 1}}
+    command = {
+        "aggregate": collection,
+        "pipeline": pipeline,
+        "cursor": {"batchSize": MAX_RESULTS + 1},
+    }
     command |= {"hint": {"$natural": -1}} if name == OPLOG else {}
-    reply = session.run(command | {"allowDiskUse": True, "maxTimeMS": int(timeout * 1000)}, database)
+    reply = session.run(
+        command | {"allowDiskUse": True, "maxTimeMS": int(timeout * 1000)}, database
+    )
     return list(reply["cursor"]["firstBatch"])
 
 
@@ -40,7 +48,9 @@ def _is_sampled(modulus: object) -> Document:
     return {"$eq": [{"$mod": ["$key", {"$toLong": modulus}]}, 0]}
 
 
-def read(session: MongoSession, only: str, like: Mapping[str, Table], timeout: float) -> dict[str, Collection]:
+def read(
+    session: MongoSession, only: str, like: Mapping[str, Table], timeout: float
+) -> dict[str, Collection]:
     """Returns the collections of the database ``only``, or of all databases, by ``DATABASE.COLLECTION``."""
     listed = session.run({"listDatabases": 1, "nameOnly": True})["databases"]
     collections = {}
@@ -49,48 +59,80 @@ def read(session: MongoSession, only: str, like: Mapping[str, Table], timeout: f
         cursor = session.run(command | {"cursor": {"batchSize": MAX_RESULTS}}, database)["cursor"]
         if cursor["id"]:
             raise Inconclusive(f"the database {database} has more than {MAX_RESULTS} collections")
+
         for collection in (entry["name"] for entry in cursor["firstBatch"]):
             if collection.startswith("system.buckets.") or not collection.startswith("system."):
                 name = f"{database}.{collection}"
-                count = 0 if name in like else int(session.run({"count": collection}, database)["n"])
+                count = (
+                    0 if name in like else int(session.run({"count": collection}, database)["n"])
+                )
                 width = like[name].width if name in like else sample_width(count)
                 collections[name] = _digest(session, name, width, timeout)
     return collections
 
 
 def _digest(session: MongoSession, name: str, width: int, timeout: float) -> Collection:
-    hashes = {"key": {"$toHashedIndexKey": "$_id"}, "hash": {"$toHashedIndexKey": {"d": "$$ROOT", "n": _NUMBERS}}}
-    sampled = {"$cond": [_is_sampled(16**width), [{"$toString": "$key"}, {"$toString": "$hash"}], "$$REMOVE"]}
+    hashes = {
+        "key": {"$toHashedIndexKey": "$_id"},
+        "hash": {"$toHashedIndexKey": {"d": "$$ROOT", "n": _NUMBERS}},
+    }
+    sampled = {
+        "$cond": [
+            _is_sampled(16**width),
+            [{"$toString": "$key"}, {"$toString": "$hash"}],
+            "$$REMOVE",
+        ]
+    }
     digest = {"$sum": {"$mod": ["$hash", {"$toLong": 2**31 - 1}]}}
     pipeline: list[Document] = [
         {"$project": hashes},
-        {"$group": {"_id": None, "rows": {"$sum": 1}, "digest": digest, "sampled": {"$push": sampled}}},
+        {
+            "$group": {
+                "_id": None,
+                "rows": {"$sum": 1},
+                "digest": digest,
+                "sampled": {"$push": sampled},
+            }
+        },
         {"$set": {"digest": {"$toString": "$digest"}}},
     ]
-    [row] = _aggregate(session, name, pipeline, timeout) or [{"rows": 0, "digest": "0", "sampled": []}]
+    [row] = _aggregate(session, name, pipeline, timeout) or [
+        {"rows": 0, "digest": "0", "sampled": []}
+    ]
     sample = tuple(sorted(f"{document}:" for _, document in row["sampled"]))
-    return Collection(Table(int(row["rows"]), row["digest"], "", sample, width), list(map(tuple, row["sampled"])))
+    return Collection(
+        Table(int(row["rows"]), row["digest"], "", sample, width), list(map(tuple, row["sampled"]))
+    )
 
 
-def dated(session: MongoSession, collections: Mapping[str, Collection], timeout: float) -> dict[str, Table]:
+def dated(
+    session: MongoSession, collections: Mapping[str, Collection], timeout: float
+) -> dict[str, Table]:
     """Returns the digests with the time of the last write to each collection and sampled document. Returns them without
     times if the server has no oplog, or the user may not read it."""
     tables = {name: entry.table for name, entry in collections.items()}
     recent: list[Document] = [{"$limit": OPLOG_ENTRIES}]
     try:
         writes = _aggregate(session, OPLOG, recent + _last_writes(tables), timeout)
-        oldest = _aggregate(session, OPLOG, [*recent, {"$group": {"_id": None, "time": {"$min": "$wall"}}}], timeout)
+        oldest = _aggregate(
+            session, OPLOG, [*recent, {"$group": {"_id": None, "time": {"$min": "$wall"}}}], timeout
+        )
     except SqlRefused:
         return tables
+
     if not oldest:
         return tables
+
     horizon = max(seconds(entry["time"]) for entry in (oldest + writes[MAX_RESULTS - 1 :]))
     times: dict[int, dict[str, float]] = defaultdict(dict)
     for write in writes:
         times[int(write["_id"]["table"])][write["_id"]["key"]] = seconds(write["time"])
+
     for number, (name, entry) in enumerate(collections.items()):
         created = max(horizon, times[number].get("collection", 0))
-        row_times = tuple((document, max(created, times[number].get(key, 0))) for key, document in entry.sampled)
+        row_times = tuple(
+            (document, max(created, times[number].get(key, 0))) for key, document in entry.sampled
+        )
         modified = max([created, *times[number].values()])
         tables[name] = replace(entry.table, created=created, modified=modified, row_times=row_times)
     return tables
@@ -99,10 +141,17 @@ def dated(session: MongoSession, collections: Mapping[str, Collection], timeout:
 def _last_writes(tables: Mapping[str, Table]) -> list[Document]:
     """Returns the pipeline for the time of the last write, newest first, by the index of the table and by key: the hash
     of a sampled ``_id``, ``other``, or ``collection`` for its creation or renaming."""
-    is_command, modulus = {"$eq": ["$op.op", "c"]}, {"$arrayElemAt": [[16**t.width for t in tables.values()], "$table"]}
+    is_command = {"$eq": ["$op.op", "c"]}
+    modulus = {"$arrayElemAt": [[16**t.width for t in tables.values()], "$table"]}
     created = {"$concat": [{"$arrayElemAt": [{"$split": ["$op.ns", "."]}, 0]}, ".", "$op.o.create"]}
     name = {"$cond": [is_command, {"$ifNull": ["$op.o.to", created]}, "$op.ns"]}
-    key = {"$cond": [is_command, "collection", {"$cond": [_is_sampled(modulus), {"$toString": "$key"}, "other"]}]}
+    key = {
+        "$cond": [
+            is_command,
+            "collection",
+            {"$cond": [_is_sampled(modulus), {"$toString": "$key"}, "other"]},
+        ]
+    }
     in_transaction = {"$and": [{"$eq": ["$op", "c"]}, {"$isArray": "$o.applyOps"}]}
     return [
         {"$match": {"op": {"$ne": "n"}}},

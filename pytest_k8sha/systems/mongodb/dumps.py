@@ -6,7 +6,11 @@ from collections.abc import Mapping
 from contextlib import closing
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.disaster_recovery.backup.databases.dump_restore import DumpScripts, Table, read_script
+from pytest_k8sha.disaster_recovery.backup.databases.dump_restore import (
+    DumpScripts,
+    Table,
+    read_script,
+)
 from pytest_k8sha.disaster_recovery.backup.databases.restorable import RestorableDatabase
 from pytest_k8sha.extension import Engine
 from pytest_k8sha.systems.mongodb import digests
@@ -43,7 +47,12 @@ class MongoDatabase(RestorableDatabase):
         return SCRIPTS
 
     def table_digests(
-        self, server: Server, plan: ApplicationPlan, like: Mapping[str, Table] | None, *, scratch: bool
+        self,
+        server: Server,
+        plan: ApplicationPlan,
+        like: Mapping[str, Table] | None,
+        *,
+        scratch: bool,
     ) -> dict[str, Table]:
         with closing(MongoSession(server, plan.takes)) as session:
             collections = digests.read(session, plan.only_database, like or {}, plan.takes)

@@ -15,13 +15,20 @@ COPY_KEY = "copy it to an emptyDir in an init container, with owner 999 and mode
 
 def _lacks(container: Container) -> dict[str, str]:
     shells = {"mongo": "mongosh"} if container.version >= (6,) else {}
-    return base_lacks(container) | shells | ({"mongosh": "mongo"} if () < container.version < (4, 4) else {})
+    return (
+        base_lacks(container)
+        | shells
+        | ({"mongosh": "mongo"} if () < container.version < (4, 4) else {})
+    )
 
 
 def _data_directory(container: Container) -> str | None:
-    if option := setting(container, "dbpath"):
+    option = setting(container, "dbpath")
+    if option:
         return option.value
-    return None if setting(container, "config", "f") else "/data/db"
+    if setting(container, "config", "f"):
+        return None
+    return "/data/db"
 
 
 @lint_rule(MEMBERS, images=["mongo"])
@@ -32,7 +39,9 @@ def _key_file(server: Container) -> Iterator[Finding]:
     source = (mount.volume.get("secret") or mount.volume.get("configMap")) if mount else None
     if mount is None or not source or any("mode" in item for item in source.get("items") or []):
         return
-    mode, context = source.get("defaultMode", 0o644), server.pod.spec.get("securityContext") or {}
+
+    mode = source.get("defaultMode", 0o644)
+    context = server.pod.spec.get("securityContext") or {}
     user = (context | (server.spec.get("securityContext") or {})).get("runAsUser")
     if mode & 0o077:
         problem = f"has the mode {mode:04o}, which mongod refuses as too open"
@@ -42,20 +51,31 @@ def _key_file(server: Container) -> Iterator[Finding]:
         problem = "can be read only by root, and mongod runs as another user"
     else:
         return
-    yield MEMBERS.failed("key-file-mode", mount.location, f"the key file {path} {problem}", COPY_KEY)
+
+    yield MEMBERS.failed(
+        "key-file-mode", mount.location, f"the key file {path} {problem}", COPY_KEY
+    )
 
 
 @lint_rule(FORBIDDEN, VERSIONS, images=["mongo"])
 def _sidecar(server: Container) -> Iterator[Finding]:
-    for sidecar in (other for other in server.pod.containers if other.repository == SIDECAR and not server.is_init):
+    for sidecar in (
+        other
+        for other in server.pod.containers
+        if other.repository == SIDECAR and not server.is_init
+    ):
         if server.version >= (5, 1):
             message = f"its driver sends OP_QUERY, which {server.image} refuses, so it never initiates the replica set"
             remedy = "remove the sidecar, and run rs.initiate() from a Job or use an operator"
             yield VERSIONS.failed("old-driver", sidecar.location / "image", message, remedy)
-        if (rules := granted_rules(server.pod)) is not None and not allows(rules, "list", "pods"):
+
+        rules = granted_rules(server.pod)
+        if rules is not None and not allows(rules, "list", "pods"):
             message = "it lists pods to find the members, and no manifest allows its service account to do that"
             remedy = "bind a Role with the verb list on pods to the pod's service account"
-            yield FORBIDDEN.failed("missing-permission:list,pods", sidecar.location / "name", message, remedy)
+            yield FORBIDDEN.failed(
+                "missing-permission:list,pods", sidecar.location / "name", message, remedy
+            )
 
 
 _SERVER = Server(

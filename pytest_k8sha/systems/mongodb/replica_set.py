@@ -35,7 +35,9 @@ STANDALONE = Replication(
 def identifiers(hello: Document) -> frozenset[str]:
     """The name alone does not identify a replica set, since most are called rs0."""
     hosts = [host for key in ("hosts", "passives") for host in hello.get(key, [])]
-    return frozenset(f"{hello['setName']}/{host}" for host in hosts if not host.startswith(("localhost", "127.")))
+    return frozenset(
+        f"{hello['setName']}/{host}" for host in hosts if not host.startswith(("localhost", "127."))
+    )
 
 
 def delay(hello: Document) -> float:
@@ -45,21 +47,30 @@ def delay(hello: Document) -> float:
 
 def replication(hello: Document, config: Document, defaults: Document | None) -> Replication:
     """``defaults`` is the reply of getDefaultRWConcern, or None for a server that does not have that command."""
-    members, settings = config["members"], config.get("settings", {})
+    members = config["members"]
+    settings = config.get("settings", {})
     voters = [member for member in members if member.get("votes", 1)]
     arbiters = sum(bool(member.get("arbiterOnly")) for member in voters)
     peers = [member for member in voters if member["host"] != hello["me"]]
     majority = len(voters) // 2 + 1
-    has_candidate = any(member.get("priority", 1) and not member.get("arbiterOnly") for member in peers)
+    has_candidate = any(
+        member.get("priority", 1) and not member.get("arbiterOnly") for member in peers
+    )
     can_fail_over = has_candidate and len(peers) >= majority
 
-    if concern := (defaults or {}).get("defaultWriteConcern"):
-        w, source = concern.get("w", 1), "defaultWriteConcern"
+    concern = (defaults or {}).get("defaultWriteConcern")
+    if concern:
+        w = concern.get("w", 1)
+        source = "defaultWriteConcern"
     elif hello["maxWireVersion"] >= IMPLICIT_MAJORITY_SINCE:
         w = 1 if arbiters and len(voters) - arbiters <= majority else "majority"
-        source = "the implicit defaultWriteConcern" + (" of direct writes to a shard" if defaults is None else "")
+        source = "the implicit defaultWriteConcern" + (
+            " of direct writes to a shard" if defaults is None else ""
+        )
     else:
-        w, source = settings.get("getLastErrorDefaults", {}).get("w", 1), "settings.getLastErrorDefaults"
+        w = settings.get("getLastErrorDefaults", {}).get("w", 1)
+        source = "settings.getLastErrorDefaults"
+
     synchronous = len(members) > 1 and (isinstance(w, str) or w > 1)
 
     if hello["maxWireVersion"] < DEFAULTS_SINCE:
@@ -68,9 +79,11 @@ def replication(hello: Document, config: Document, defaults: Document | None) ->
         where = "the primary" if defaults is not None and "configsvr" not in hello else "a mongos"
         command = '{setDefaultRWConcern: 1, defaultWriteConcern: {w: "majority"}}'
         loss_remedy = f"run db.adminCommand({command}) on {where}"
+
     if arbiters:
         first = "replace the arbiter with a member that holds data, or one lost member stops writes"
         loss_remedy = f"{first}; then {loss_remedy}"
+
     mode = "synchronous replication" if synchronous else "asynchronous replication"
     level = (defaults or {}).get("defaultReadConcern", {}).get("level")
     timeout = int(settings.get("electionTimeoutMillis", 10_000))
@@ -95,21 +108,35 @@ def problem(status: Document, configured_delay: float) -> str:
     """Returns why a member does not replicate, from its reply to replSetGetStatus. Empty if that shows no reason."""
     state = next(member for member in status["members"] if member.get("self"))
     if state["stateStr"] != "SECONDARY":
-        return ": ".join(filter(None, [f"its state is {state['stateStr']}", state.get("infoMessage")]))
-    primary = next((member for member in status["members"] if member["stateStr"] == "PRIMARY"), None)
+        return ": ".join(
+            filter(None, [f"its state is {state['stateStr']}", state.get("infoMessage")])
+        )
+
+    primary = next(
+        (member for member in status["members"] if member["stateStr"] == "PRIMARY"), None
+    )
     if primary is None:
         return "it cannot reach a primary"
+
     lag = seconds(primary["optimeDate"]) - seconds(state["optimeDate"])
     if configured_delay:
         is_late = lag > configured_delay + DELAY_TOLERANCE
-        return f"it is {lag:.0f} s behind the primary, and its delay is {configured_delay:g} s" if is_late else ""
+        if not is_late:
+            return ""
+        return f"it is {lag:.0f} s behind the primary, and its delay is {configured_delay:g} s"
     if not (state.get("syncSourceHost") or state.get("syncingTo")):
         return ": ".join(filter(None, ["it has no sync source", state.get("infoMessage")]))
-    return f"it is {lag:.0f} s behind the primary" if lag > 0 else ""
+    if lag > 0:
+        return f"it is {lag:.0f} s behind the primary"
+    return ""
 
 
 def seconds(date: datetime | str | Document) -> float:
     """PyMongo returns a datetime, mongo a string, and mongosh ``{"$date": …}``."""
     if isinstance(date, dict):
         return seconds(date["$date"])
-    return (datetime.fromisoformat(date) if isinstance(date, str) else date).replace(tzinfo=UTC).timestamp()
+    return (
+        (datetime.fromisoformat(date) if isinstance(date, str) else date)
+        .replace(tzinfo=UTC)
+        .timestamp()
+    )

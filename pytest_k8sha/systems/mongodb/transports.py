@@ -25,7 +25,8 @@ PORT = 27017
 AUTHENTICATION_FAILED = 18
 
 _LOGIN, _MONGOSH, _LEGACY_SHELL = (
-    (files(__package__) / name).read_text() for name in ("login.sh", "mongosh.js", "legacy_shell.js")
+    (files(__package__) / name).read_text()
+    for name in ("login.sh", "mongosh.js", "legacy_shell.js")
 )
 
 # Without a home directory, neither shell can write a history, a log or a configuration.
@@ -61,22 +62,39 @@ class Transport(Protocol):
 
 def open_transport(server: Server, timeout: float) -> Transport:
     """Returns the transport that the container allows. Raises `SqlRefused` if the container cannot be examined."""
-    client, command, container = server.cluster.client, server.login.shell(_PRINT_LOGIN), server.container
+    client = server.cluster.client
+    command = server.login.shell(_PRINT_LOGIN)
+    container = server.container
     try:
-        done = execute(client, server.pod, server.namespace, command, container=container, timeout=CONNECT_TIMEOUT)
+        done = execute(
+            client,
+            server.pod,
+            server.namespace,
+            command,
+            container=container,
+            timeout=CONNECT_TIMEOUT,
+        )
     except RequestError as error:
         if isinstance(error, ApiError) and "executable file not found" in error.message:
             return Driver(server, timeout, server.login.port or PORT)
         raise SqlRefused(f"{server}: {error}") from error
+
     if done.code:
-        raise SqlRefused(f"{server}: the search for its credentials ended with exit code {done.code}")
+        raise SqlRefused(
+            f"{server}: the search for its credentials ended with exit code {done.code}"
+        )
     if not done.stdout:
         return Shell(server, timeout)
+
     port, tls, source, user, password = done.stdout.removesuffix("\n.\n").split("\n", 4)
     if not port.isdecimal():
-        raise SqlRefused(f"{server}: its port is unknown", remedy="set `port` under `databases` in the restore plan")
+        raise SqlRefused(
+            f"{server}: its port is unknown",
+            remedy="set `port` under `databases` in the restore plan",
+        )
     if password:
         server.cluster.run.secrets.add(password)
+
     login = {"username": user, "password": password, "authSource": source} if password else {}
     return Driver(server, timeout, int(port), login, tls=bool(tls))
 
@@ -84,7 +102,9 @@ def open_transport(server: Server, timeout: float) -> Transport:
 def _request(database: str, command: Document) -> str:
     """Returns the request in parts, because mongo reads at most 4,096 characters of a line."""
     text = json.dumps({"database": database, "command": command})
-    return "\n".join(f"k8sha({json.dumps({'text': text[i : i + 1000]})})" for i in range(0, len(text), 1000))
+    return "\n".join(
+        f"k8sha({json.dumps({'text': text[i : i + 1000]})})" for i in range(0, len(text), 1000)
+    )
 
 
 class Shell(ClientSession):
@@ -94,18 +114,29 @@ class Shell(ClientSession):
     ping = _request("admin", {"ping": 1})
 
     def __init__(self, server: Server, timeout: float) -> None:
-        client, command = server.cluster.client, server.login.shell(_LOGIN + _START_SHELL, _MONGOSH, _LEGACY_SHELL)
-        super().__init__(client, server.pod, server.namespace, command, container=server.container, timeout=timeout)
+        client = server.cluster.client
+        command = server.login.shell(_LOGIN + _START_SHELL, _MONGOSH, _LEGACY_SHELL)
+        super().__init__(
+            client,
+            server.pod,
+            server.namespace,
+            command,
+            container=server.container,
+            timeout=timeout,
+        )
 
     def run(self, database: str, command: Document) -> Document:
         return dict(self(_request(database, command))[0][0])
 
-    def _execute(self, session: ExecSession, statement: str, timeout: float) -> list[tuple[Any, ...]]:
+    def _execute(
+        self, session: ExecSession, statement: str, timeout: float
+    ) -> list[tuple[Any, ...]]:
         lines, _ = self._ask(session, statement, 'k8sha({"end": "{mark}"})', timeout)
         try:
             reply = json.loads(lines[-1])  # earlier lines are the shell's warnings
         except (IndexError, ValueError):
             raise Inconclusive(f"the shell printed no reply: {' '.join(lines)[-300:]}") from None
+
         if "unsent" in reply:
             raise SqlRefused(f"{self}: {reply['unsent']}")
         return [(reply,)]
@@ -115,16 +146,31 @@ class Driver:
     """Connects PyMongo to the server through a port-forward. Raises `SqlRefused` if PyMongo is not installed."""
 
     def __init__(
-        self, server: Server, timeout: float, port: int, login: dict[str, str] | None = None, *, tls: bool = False
+        self,
+        server: Server,
+        timeout: float,
+        port: int,
+        login: dict[str, str] | None = None,
+        *,
+        tls: bool = False,
     ) -> None:
         try:
             import pymongo  # noqa: F401
         except ImportError:
-            problem = f"{server}: its image has neither mongosh nor mongo, and PyMongo is not installed"
+            problem = (
+                f"{server}: its image has neither mongosh nor mongo, and PyMongo is not installed"
+            )
             raise SqlRefused(problem, remedy="pip install pymongo") from None
-        self._server, self._timeout, self._login, self._tls = server, timeout, login or {}, tls
-        self._stack, self._rejected = ExitStack(), ""
-        forward = PortForward(lambda: Forward(server.cluster.client, server.pod, server.namespace, port, 1), timeout=0)
+
+        self._server = server
+        self._timeout = timeout
+        self._login = login or {}
+        self._tls = tls
+        self._stack = ExitStack()
+        self._rejected = ""
+        forward = PortForward(
+            lambda: Forward(server.cluster.client, server.pod, server.namespace, port, 1), timeout=0
+        )
         self._port = self._stack.enter_context(forward).port
         self._client: MongoClient[Document] | None = None
 
@@ -135,29 +181,46 @@ class Driver:
             client = self._client = self._client or self._connect()
         except PyMongoError as error:
             raise SqlRefused(f"{self._server} accepts no connection: {_summary(error)}") from None
+
         try:
             return client[database].command(command, check=False) | {"rejected": self._rejected}
         except ServerSelectionTimeoutError as error:
             raise SqlRefused(f"{self._server} accepts no connection: {_summary(error)}") from None
         except PyMongoError as error:
-            raise Inconclusive(f"{self._server} returned no definite result: {_summary(error)}") from None
+            raise Inconclusive(
+                f"{self._server} returned no definite result: {_summary(error)}"
+            ) from None
 
     def _connect(self) -> MongoClient[Document]:
         from pymongo import MongoClient
         from pymongo.errors import OperationFailure
 
-        options: Document = {"tls": True, "tlsInsecure": True} if self._tls else {}  # the API server proves the pod
-        options |= dict.fromkeys(("socketTimeoutMS", "serverSelectionTimeoutMS"), self._timeout * 1000)
-        options |= {"directConnection": True, "appname": "k8sha", "serverMonitoringMode": "poll", **self._login}
+        # The API server proves the pod.
+        options: Document = {"tls": True, "tlsInsecure": True} if self._tls else {}
+        options |= dict.fromkeys(
+            ("socketTimeoutMS", "serverSelectionTimeoutMS"), self._timeout * 1000
+        )
+        options |= {
+            "directConnection": True,
+            "appname": "k8sha",
+            "serverMonitoringMode": "poll",
+            **self._login,
+        }
         client: MongoClient[Document] = MongoClient(HOST, self._port, **options)
         try:
             client.admin.command("ping")
         except BaseException as error:
             client.close()
-            if not (self._login and isinstance(error, OperationFailure) and error.code == AUTHENTICATION_FAILED):
+            if not (
+                self._login
+                and isinstance(error, OperationFailure)
+                and error.code == AUTHENTICATION_FAILED
+            ):
                 raise
+
             self._rejected, self._login = self._login["username"], {}
             return self._connect()
+
         self._stack.callback(client.close)
         return client
 

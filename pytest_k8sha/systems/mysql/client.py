@@ -32,7 +32,9 @@ LOG_IN = Path(__file__).with_name("login.sh").read_text()
 
 CONNECT = FIND_CLIENT + LOG_IN + BATCH
 
-_ERROR = re.compile(r"ERROR(?: (?P<code>\d+))?(?: \(\w+\))?(?: at line (?P<line>\d+))?: ?(?P<text>.*)")
+_ERROR = re.compile(
+    r"ERROR(?: (?P<code>\d+))?(?: \(\w+\))?(?: at line (?P<line>\d+))?: ?(?P<text>.*)"
+)
 
 _REJECTED = frozenset({1044, 1045, 1048, 1049, 1064, 1142, 1146, 1193, 1227, 1290, 1792, 1836})
 """Errors that precede a commit: access denied, NULL value, unknown name, syntax, and read-only mode.
@@ -53,8 +55,16 @@ class MysqlClient(ClientSession):
     @classmethod
     def of(cls, server: Server, script: str, timeout: float) -> MysqlClient:
         """Returns a client that the shell script starts in the server's container."""
-        client, command = server.cluster.client, server.login.shell(script)
-        session = cls(client, server.pod, server.namespace, command, container=server.container, timeout=timeout)
+        client = server.cluster.client
+        command = server.login.shell(script)
+        session = cls(
+            client,
+            server.pod,
+            server.namespace,
+            command,
+            container=server.container,
+            timeout=timeout,
+        )
         session.is_remote = bool(server.login.host)
         return session
 
@@ -62,18 +72,25 @@ class MysqlClient(ClientSession):
         """Returns each row by column name, in lower case."""
         names, *rows = self(statement) or [()]
         if any(len(row) != len(names) for row in rows):
-            raise Inconclusive(f"{self}: the client printed more than the rows; check its option files")
+            raise Inconclusive(
+                f"{self}: the client printed more than the rows; check its option files"
+            )
         return [dict(zip((name.lower() for name in names), row, strict=True)) for row in rows]
 
-    def _execute(self, session: ExecSession, statement: str, timeout: float) -> list[tuple[Any, ...]]:
+    def _execute(
+        self, session: ExecSession, statement: str, timeout: float
+    ) -> list[tuple[Any, ...]]:
         # The client has no echo command, and a SELECT needs the server. DELIMITER without an argument makes the client
         # itself print an error with its line number, which marks the end of the response.
         self._line = (self._line if session is self._counted else 0) + 2
-        self._counted, text, deadline = session, f"{statement};\nDELIMITER\n".encode(), clock.Deadline(timeout)
+        self._counted = session
+        text = f"{statement};\nDELIMITER\n".encode()
+        deadline = clock.Deadline(timeout)
         failure = None
         while True:
             printed, rest = session.ask(text, b"ERROR", max(deadline.left, 0.1))
-            text, error = b"", _ERROR.match("ERROR" + rest.decode("utf-8", "replace"))
+            text = b""
+            error = _ERROR.match("ERROR" + rest.decode("utf-8", "replace"))
             line = int(error["line"] or 0) if error else 0
             if line == self._line:
                 break
@@ -81,14 +98,22 @@ class MysqlClient(ClientSession):
                 failure = failure or error
             if error and not line:
                 break
+
         if failure is None:
-            return [tuple(row.split("\t")) for row in printed.decode("utf-8", "replace").split("\n")[:-1]]
+            return [
+                tuple(row.split("\t"))
+                for row in printed.decode("utf-8", "replace").split("\n")[:-1]
+            ]
+
         message = f"{failure['text']} (error {failure['code']})"
         if int(failure["code"] or 0) in _REJECTED:
             raise SqlRefused(f"{self}: {message}")
+
         raise Inconclusive(message)
 
     def _describe_failure(self, error: Exception) -> str:
         reason = super()._describe_failure(error)
         reason = next((line for line in reason.splitlines() if line.startswith("ERROR")), reason)
-        return f"{reason}; {LOGIN_REMEDY}" if "Access denied" in reason else reason
+        if "Access denied" not in reason:
+            return reason
+        return f"{reason}; {LOGIN_REMEDY}"

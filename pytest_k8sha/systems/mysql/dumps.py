@@ -7,7 +7,12 @@ from collections.abc import Mapping
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.disaster_recovery.backup.databases.dump_restore import DumpScripts, Table, read_script, sample_width
+from pytest_k8sha.disaster_recovery.backup.databases.dump_restore import (
+    DumpScripts,
+    Table,
+    read_script,
+    sample_width,
+)
 from pytest_k8sha.disaster_recovery.backup.databases.restorable import RestorableDatabase
 from pytest_k8sha.disaster_recovery.backup.databases.scratch_pod import KILLED
 from pytest_k8sha.disaster_recovery.backup.helper_pod import HOME
@@ -66,11 +71,17 @@ class MysqlDatabase(RestorableDatabase):
             start=f"options='--lower-case-table-names={int(case)} --innodb-page-size={int(page)}'{START}",
             load=LOAD,
             error=r"^(ERROR)(?: (\d+))?(?: \(\w+\))?(?: (at line \d+))?",
-            harmless=r"^ERROR (1449|1839|1840|3546|3554) ",  # an unknown definer, GTIDs, statistics tables
+            # An unknown definer, GTIDs, statistics tables.
+            harmless=r"^ERROR (1449|1839|1840|3546|3554) ",
         )
 
     def table_digests(
-        self, server: Server, plan: ApplicationPlan, like: Mapping[str, Table] | None, *, scratch: bool
+        self,
+        server: Server,
+        plan: ApplicationPlan,
+        like: Mapping[str, Table] | None,
+        *,
+        scratch: bool,
     ) -> dict[str, Table]:
         script = f"{FIND_CLIENT}set -- {_SCRATCH}{BATCH}" if scratch else CONNECT
         with MysqlClient.of(server, script, plan.takes) as sql:
@@ -83,32 +94,47 @@ def read_digests(sql: MysqlClient, database: str, like: Mapping[str, Table]) -> 
     sql("SET time_zone = '+00:00', sql_mode = '', group_concat_max_len = 4194304")
     if sql("SHOW VARIABLES LIKE 'information_schema_stats_expiry'"):
         sql("SET information_schema_stats_expiry = 0")  # otherwise UPDATE_TIME may be a day old
+
     columns = defaultdict(list)
     for row in sql.rows(_COLUMNS):
         columns[_key(row)].append((_text(row["field"]), row["type"]))
+
     keys = [key for key in map(_key, sql.rows(_TABLES)) if database in {"", key[0]}]
     tables = {key: _digest(sql, key, columns[key], like.get(".".join(key))) for key in keys}
-    for row in sql.rows(_TABLES):  # the times are read last, so that they cover every write that a digest has seen
+    # The times are read last, so that they cover every write that a digest has seen.
+    for row in sql.rows(_TABLES):
         if _key(row) in tables and row["created"] != "NULL":
-            created, modified = float(row["created"]) + 1, None
+            created = float(row["created"]) + 1
+            modified = None
             if row["updated"] != "NULL":
                 modified = max(created, float(row["updated"]) + 1 + LONG_TRANSACTION * is_mariadb)
             tables[_key(row)] = replace(tables[_key(row)], created=created, modified=modified)
+
     return {".".join(key): table for key, table in tables.items()}
 
 
-def _digest(sql: MysqlClient, key: tuple[str, str], columns: list[tuple[str, str]], like: Table | None) -> Table:
+def _digest(
+    sql: MysqlClient, key: tuple[str, str], columns: list[tuple[str, str]], like: Table | None
+) -> Table:
     def query(statement: str) -> dict[str, str]:
         """The client would interpret line breaks and backslashes in names."""
         text = f"CONVERT(X'{statement.encode().hex()}' USING utf8mb4)"
         return sql.rows(f"SET @k8sha = {text}; PREPARE k8sha FROM @k8sha; EXECUTE k8sha")[0]
 
     table = ".".join(map(_quoted, key))
-    width = like.width if like else sample_width(int(query(f"SELECT COUNT(*) AS total FROM {table}")["total"]))  # noqa: S608
-    values = ", ".join(f"IFNULL(SHA2(CAST({_quoted(name)} AS BINARY), 256), '')" for name, _ in columns)
+    width = (
+        like.width
+        if like
+        else sample_width(int(query(f"SELECT COUNT(*) AS total FROM {table}")["total"]))  # noqa: S608
+    )
+    values = ", ".join(
+        f"IFNULL(SHA2(CAST({_quoted(name)} AS BINARY), 256), '')" for name, _ in columns
+    )
     row = query(_DIGEST.format(zeros="0" * width, values=values, table=table))
     names = ", ".join(map(" ".join, columns))
-    return Table(int(row["total"]), row["digest"], "", tuple(row["sample"].split()), width, columns=names)
+    return Table(
+        int(row["total"]), row["digest"], "", tuple(row["sample"].split()), width, columns=names
+    )
 
 
 def _key(row: Mapping[str, str]) -> tuple[str, str]:

@@ -12,7 +12,12 @@ from pytest_k8sha.rules.lint.containers.settings import setting
 from pytest_k8sha.rules.lint.mistakes import REPLICATION, VERSIONS
 from pytest_k8sha.rules.lint.system_rules import Dump, Server, server_of
 
-RENAMED = {"mysql": "mariadb", "mysqladmin": "mariadb-admin", "mysqldump": "mariadb-dump", "mysqld": "mariadbd"}
+RENAMED = {
+    "mysql": "mariadb",
+    "mysqladmin": "mariadb-admin",
+    "mysqldump": "mariadb-dump",
+    "mysqld": "mariadbd",
+}
 """The names that MariaDB's image has dropped since 11.0."""
 PROGRAMS = (*RENAMED, *RENAMED.values())
 OLD_XTRABACKUP = re.compile(r"google.samples/xtrabackup:1\.0|percona/percona-xtrabackup:2\.")
@@ -20,15 +25,24 @@ OLD_XTRABACKUP = re.compile(r"google.samples/xtrabackup:1\.0|percona/percona-xtr
 
 def _mysql_lacks(container: Container) -> dict[str, str]:
     is_oracle = container.version >= (8, 0, 30) or (5, 7, 39) <= container.version < (8,)
-    return {"hostname": "$HOSTNAME"} if is_oracle and not re.search("debian|bookworm", container.tag) else {}
+    if is_oracle and not re.search("debian|bookworm", container.tag):
+        return {"hostname": "$HOSTNAME"}
+    return {}
 
 
 def _data_directory(server: Container) -> str | None:
     has_unseen_options = any(mount.path.startswith("/etc/my") for mount in server.unseen_mounts)
     if has_unseen_options or server.pod.text.count("datadir") > 1:
         return None
-    option = setting(server, "datadir", files=[file for file in server.files if file.path.startswith("/etc/my")])
-    return option.value if option else None if "datadir" in server.pod.text else "/var/lib/mysql"
+
+    option = setting(
+        server, "datadir", files=[file for file in server.files if file.path.startswith("/etc/my")]
+    )
+    if option:
+        return option.value
+    if "datadir" in server.pod.text:
+        return None
+    return "/var/lib/mysql"
 
 
 def _advice(argv: list[str]) -> Iterator[tuple[str, str, str]]:
@@ -38,40 +52,70 @@ def _advice(argv: list[str]) -> Iterator[tuple[str, str, str]]:
     if not re.search(r"--single-transaction|--lock-all-tables|--(master|source)-data| -x\b", line):
         message = "without --single-transaction, the dump blocks writes to each database or is not consistent"
         yield "no-single-transaction", message, "add --single-transaction"
+
     if not re.search(r"routines| -[A-Z]*R", line):
-        yield "no-routines", "by default, the dump omits stored routines and events", "add --routines --events"
+        yield (
+            "no-routines",
+            "by default, the dump omits stored routines and events",
+            "add --routines --events",
+        )
 
 
 @lint_rule(REPLICATION, VERSIONS, images=["mysql", "mariadb"])
 def _replicas(server: Container) -> Iterator[Finding]:
     if not server_of(server):
         return
-    pod, is_mysql_8 = server.pod, server.repository == "mysql" and server.version >= (8,)
-    for tool in (other for other in pod.containers if is_mysql_8 and OLD_XTRABACKUP.search(other.image)):
+
+    pod = server.pod
+    is_mysql_8 = server.repository == "mysql" and server.version >= (8,)
+    for tool in (
+        other for other in pod.containers if is_mysql_8 and OLD_XTRABACKUP.search(other.image)
+    ):
         message = f"{tool.image} has XtraBackup 2, which cannot copy {server.image}"
         remedy = "use the XtraBackup of the server's release series, or the clone plugin"
         yield VERSIONS.failed("old-xtrabackup", tool.location / "image", message, remedy)
+
     init_files = [file for file in server.files if file.path.startswith(INIT_SCRIPTS)]
     statements = [  # the text, its location, and whether it runs only at the first start
-        (line, file.location.at_line(n), True) for file in init_files for n, line in enumerate(file.code.split("\n"))
+        (line, file.location.at_line(n), True)
+        for file in init_files
+        for n, line in enumerate(file.code.split("\n"))
     ]
     for script in (script for container in pod.containers for script in container.scripts):
         tests_file = any({"-f", "-e", "-s"} & {*command.condition} for command in script.commands)
         for c in script.commands:
-            is_conditional = c.before in {"&&", "||"} or any(keyword != "{" for keyword, _ in c.blocks)
-            statements.append((" ".join([*c.arguments, c.input]), script.at(c), tests_file and is_conditional))
+            is_conditional = c.before in {"&&", "||"} or any(
+                keyword != "{" for keyword, _ in c.blocks
+            )
+            statements.append(
+                (" ".join([*c.arguments, c.input]), script.at(c), tests_file and is_conditional)
+            )
+
     for text, at, is_once in statements:
-        if not (source := re.search(r"(MASTER|SOURCE)_HOST *=", text.upper())):
+        source = re.search(r"(MASTER|SOURCE)_HOST *=", text.upper())
+        if not source:
             continue
-        is_secure = re.search(r"(?i)PUBLIC.KEY|(MASTER|SOURCE)_SSL|native.password", pod.text + pod.scope.job_text)
-        if is_mysql_8 and not (is_secure or has_unseen_init_scripts(server) or server.unseen_mounts):
+
+        is_secure = re.search(
+            r"(?i)PUBLIC.KEY|(MASTER|SOURCE)_SSL|native.password", pod.text + pod.scope.job_text
+        )
+        if is_mysql_8 and not (
+            is_secure or has_unseen_init_scripts(server) or server.unseen_mounts
+        ):
             message = "without TLS or the source's public key, caching_sha2_password refuses the replica's login"
             remedy = f"add GET_{source[1]}_PUBLIC_KEY=1 to the statement"
             yield REPLICATION.failed("no-public-key", at, message, remedy)
+
         if is_once and len(re.findall(r"(?i)START\s+(?:SLAVE|REPLICA)\b", pod.text)) == 1:
-            files = [file for container in pod.containers for file in container.files]  # one may copy them
-            names = [f"{prefix}skip-{role}-start" for prefix in ("", "loose-") for role in ("slave", "replica")]
-            if (skip := setting(server, *names, files=files)) and skip.is_on:
+            # One may copy them.
+            files = [file for container in pod.containers for file in container.files]
+            names = [
+                f"{prefix}skip-{role}-start"
+                for prefix in ("", "loose-")
+                for role in ("slave", "replica")
+            ]
+            skip = setting(server, *names, files=files)
+            if skip and skip.is_on:
                 message = f"{skip.name} stops replication at each restart, and {pod.name} starts it only once"
                 yield REPLICATION.failed("not-resumed", skip.at, message, f"remove {skip.name}")
 
@@ -85,11 +129,15 @@ _SERVER = Server(
     config_paths=("/etc/mysql", "/etc/my.cnf", "/etc/my.cnf.d", "/usr/etc"),
     replication="server.id|wsrep|replica|(master|source)_host|ndb",
 )
-_IMAGE = Image(repositories=(), programs=PROGRAMS, variables=r"M\w+_(MAJOR|VERSION)", server=_SERVER)
+_IMAGE = Image(
+    repositories=(), programs=PROGRAMS, variables=r"M\w+_(MAJOR|VERSION)", server=_SERVER
+)
 _IMAGES = (
     replace(_IMAGE, repositories=("mysql",), programs=(*RENAMED,), lacks=_mysql_lacks),
     replace(
-        _IMAGE, repositories=("mariadb",), lacks=lambda c: RENAMED if c.version >= (11,) and "ubi" not in c.tag else {}
+        _IMAGE,
+        repositories=("mariadb",),
+        lacks=lambda c: RENAMED if c.version >= (11,) and "ubi" not in c.tag else {},
     ),
 )
 _DUMP = Dump(

@@ -30,7 +30,10 @@ class MysqlSession:
         return {row["variable_name"].lower(): row["value"] for row in self._sql.rows(statement)}
 
     def _rows(self, statement: str) -> list[dict[str, str]]:
-        return [{current_name(name): value for name, value in row.items()} for row in self._sql.rows(statement)]
+        return [
+            {current_name(name): value for name, value in row.items()}
+            for row in self._sql.rows(statement)
+        ]
 
     def _state(self) -> State:
         """Uses only statements that a Galera member answers outside the primary component."""
@@ -38,16 +41,27 @@ class MysqlSession:
         if state.is_galera:
             state = State({**state.variables, **self._values("SHOW GLOBAL STATUS LIKE 'wsrep%'")})
         elif state.is_group:
-            members = self._rows("SELECT member_id, member_state FROM performance_schema.replication_group_members")
+            members = self._rows(
+                "SELECT member_id, member_state FROM performance_schema.replication_group_members"
+            )
             state = replace(state, members=members)
+
         renamed = _is_at_least(state, 8, 0, 22)
         replica = "REPLICA" if renamed else "SLAVE"
         show = "ALL SLAVES" if state.is_mariadb else replica
         channels = self._rows(f"SHOW {show} STATUS")
-        channels = [row for row in channels if not row.get("channel_name", "").startswith("group_replication_")]
+        channels = [
+            row
+            for row in channels
+            if not row.get("channel_name", "").startswith("group_replication_")
+        ]
         replicas = []
         if channels and not state.is_read_only:
-            replicas = [row["server_id"] for row in self._rows("SHOW REPLICAS" if renamed else "SHOW SLAVE HOSTS")]
+            replicas = [
+                row["server_id"]
+                for row in self._rows("SHOW REPLICAS" if renamed else "SHOW SLAVE HOSTS")
+            ]
+
         return replace(state, channels=channels, replicas=replicas)
 
     def status(self) -> Status:
@@ -55,9 +69,14 @@ class MysqlSession:
 
     def replication(self) -> Replication:
         state = self._state()
-        variables = {**state.variables, **self._values("SHOW GLOBAL STATUS LIKE 'Rpl_semi_sync%status'")}
+        variables = {
+            **state.variables,
+            **self._values("SHOW GLOBAL STATUS LIKE 'Rpl_semi_sync%status'"),
+        }
         if state.is_galera:  # SHOW truncates long values
-            variables |= self._sql.rows("SELECT @@global.wsrep_provider_options AS wsrep_provider_options")[0]
+            variables |= self._sql.rows(
+                "SELECT @@global.wsrep_provider_options AS wsrep_provider_options"
+            )[0]
         return replace(state, variables=variables).replication()
 
     def replication_problem(self) -> str:
@@ -71,9 +90,14 @@ class MysqlSession:
 
     def create(self, table: str) -> None:
         state = self._primary_state()
-        for log in self._rows("SHOW BINARY LOG STATUS" if _is_at_least(state, 8, 2, 0) else "SHOW MASTER STATUS"):
+        for log in self._rows(
+            "SHOW BINARY LOG STATUS" if _is_at_least(state, 8, 2, 0) else "SHOW MASTER STATUS"
+        ):
             if log["binlog_do_db"]:
-                raise Inconclusive(f"{self._sql} would not replicate test writes: binlog_do_db={log['binlog_do_db']}")
+                raise Inconclusive(
+                    f"{self._sql} would not replicate test writes: binlog_do_db={log['binlog_do_db']}"
+                )
+
         self._sql(f"CREATE DATABASE `{table}`")
         # Group Replication and Galera need a primary key. It is not seq, so that a duplicate is stored and detected.
         columns = "id BIGINT AUTO_INCREMENT PRIMARY KEY, seq BIGINT NOT NULL, payload BLOB NOT NULL"
@@ -84,11 +108,13 @@ class MysqlSession:
         self._sql(f"DROP DATABASE IF EXISTS `{table}`")
 
     def write(self, table: str, seq: int, payload: bytes) -> str:
-        state, value = self._state(), f"X'{payload.hex()}'"
+        state = self._state()
+        value = f"X'{payload.hex()}'"
         # A replica would evaluate the condition again if the statement itself were logged.
         guarded = state["binlog_format"] != "STATEMENT"
         if not state.status().primary and not (state.is_read_only and guarded):
             raise SqlRefused(f"{self._sql} is not a primary")
+
         value = _UNLESS_READ_ONLY.format(value) if guarded else value
         self._sql(f"INSERT INTO `{table}`.records (seq, payload) VALUES ({seq}, {value})")  # noqa: S608
         return ""
@@ -100,7 +126,10 @@ class MysqlSession:
             self._sql("SET SESSION wsrep_sync_wait = 1")
         elif state.status().component and state["group_replication_consistency"]:
             self._sql("SET SESSION group_replication_consistency = 'BEFORE'")
-        rows = self._sql.rows(f"SELECT seq, HEX(payload) AS payload FROM `{table}`.records ORDER BY id")  # noqa: S608
+
+        rows = self._sql.rows(
+            f"SELECT seq, HEX(payload) AS payload FROM `{table}`.records ORDER BY id"  # noqa: S608
+        )
         return [Record(int(row["seq"]), bytes.fromhex(row["payload"])) for row in rows]
 
     def numbers(self, table: str) -> list[int]:
@@ -112,7 +141,10 @@ class MysqlSession:
 
 def _is_at_least(state: State, *version: int) -> bool:
     """Whether the server is MySQL or Percona Server of that version or later."""
-    return not state.is_mariadb and tuple(map(int, re.findall(r"\d+", state["version"])[:3])) >= version
+    return (
+        not state.is_mariadb
+        and tuple(map(int, re.findall(r"\d+", state["version"])[:3])) >= version
+    )
 
 
 def connect(server: Server, timeout: float) -> MysqlSession:

@@ -38,14 +38,17 @@ class State:
 
     def __post_init__(self) -> None:
         for name in self.variables:
-            if current_name(name) not in self.variables or current_name(name) == name:  # a server may have both
+            # A server may have both.
+            if current_name(name) not in self.variables or current_name(name) == name:
                 self._names[current_name(name)] = name
 
     def __getitem__(self, name: str) -> str:
         return self.variables.get(self._names.get(name, ""), "")
 
     def settings(self, *names: str) -> str:
-        return ", ".join(f"{self._names[name]}={self[name]}" for name in names if name in self._names)
+        return ", ".join(
+            f"{self._names[name]}={self[name]}" for name in names if name in self._names
+        )
 
     @property
     def is_mariadb(self) -> bool:
@@ -71,7 +74,11 @@ class State:
             *(member["member_id"] for member in self.members),
             *(channel.get("source_uuid", "") for channel in self.channels),
             # MariaDB has no server UUID. Its replicas name the primary's pod, or a Service named like its StatefulSet.
-            *(re.sub(r"-\d+$", "", host) for host in (self["hostname"], *sources) if not host.isdigit()),
+            *(
+                re.sub(r"-\d+$", "", host)
+                for host in (self["hostname"], *sources)
+                if not host.isdigit()
+            ),
         }
         writable = "" if self.is_read_only else self._why_replica()
         if writable:
@@ -80,10 +87,15 @@ class State:
                 f", and read_only is OFF; run SET GLOBAL {option}=ON on it, and add {option}=ON to the configuration "
                 "of the replicas"
             )
+
         primary = not self.is_read_only and not writable and not self._quorum_problem()
-        delayed = not primary and any(channel.get("sql_delay", "0") != "0" for channel in self.channels)
+        delayed = not primary and any(
+            channel.get("sql_delay", "0") != "0" for channel in self.channels
+        )
         ids = frozenset(identifiers - {""})
-        return Status(primary, ids, writable_replica=writable, component=self._component(), delayed=delayed)
+        return Status(
+            primary, ids, writable_replica=writable, component=self._component(), delayed=delayed
+        )
 
     def _why_replica(self) -> str:
         """Returns why a write on this server would be an errant transaction.
@@ -92,6 +104,7 @@ class State:
         """
         if self.is_group and self._member_state() != "ONLINE":
             return f"it is {self._member_state()} in its replication group"
+
         for channel in self.channels:
             stopped = channel["replica_io_running"] == channel["replica_sql_running"] == "No"
             if not (stopped and self.replicas) and channel["source_server_id"] not in self.replicas:
@@ -99,13 +112,20 @@ class State:
         return ""
 
     def _member_state(self) -> str:
-        return next((m["member_state"] for m in self.members if m["member_id"] == self["server_uuid"]), "OFFLINE")
+        return next(
+            (m["member_state"] for m in self.members if m["member_id"] == self["server_uuid"]),
+            "OFFLINE",
+        )
 
     def _quorum_problem(self) -> str:
-        if self.is_galera and (self["wsrep_cluster_status"], self["wsrep_ready"]) != ("Primary", "ON"):
+        if self.is_galera and (self["wsrep_cluster_status"], self["wsrep_ready"]) != (
+            "Primary",
+            "ON",
+        ):
             return f"it is not in Galera's primary component ({self.settings('wsrep_cluster_status', 'wsrep_ready')})"
         if self.is_group and self._member_state() != "ONLINE":
             return f"its Group Replication state is {self._member_state()}"
+
         unreachable = sum(member["member_state"] == "UNREACHABLE" for member in self.members)
         if self.members and 2 * unreachable >= len(self.members):
             return f"it cannot reach {unreachable} of the {len(self.members)} members of its group"
@@ -141,9 +161,12 @@ class State:
             if self["skip_replica_start"] == "ON":
                 return f"replication does not start with the server ({self.settings('skip_replica_start')})"
             return "its replication threads are stopped"
+
         for name in ("replicate_do_db", "replicate_do_table", "replicate_wild_do_table"):
             if channel.get(name):
-                raise Inconclusive(f"a replica does not apply the test writes, because of {name}={channel[name]}")
+                raise Inconclusive(
+                    f"a replica does not apply the test writes, because of {name}={channel[name]}"
+                )
         return ""
 
     def replication(self) -> Replication:
@@ -153,13 +176,26 @@ class State:
 
     def _galera(self) -> Replication:
         options = dict(re.findall(r"([\w.]+) = ([^;]*)", self["wsrep_provider_options"]))
-        unsafe = [n for n in ("pc.ignore_sb", "pc.ignore_quorum") if options.get(n, "").lower() in _TRUE]
-        names = [name for name in ("pc.ignore_sb", "pc.ignore_quorum", "evs.suspect_timeout") if name in options]
+        unsafe = [
+            n for n in ("pc.ignore_sb", "pc.ignore_quorum") if options.get(n, "").lower() in _TRUE
+        ]
+        names = [
+            name
+            for name in ("pc.ignore_sb", "pc.ignore_quorum", "evs.suspect_timeout")
+            if name in options
+        ]
         size = int(self["wsrep_cluster_size"] or 0)
-        remove = f", then remove {' and '.join(unsafe)} from wsrep_provider_options" if unsafe else ""
+        remove = (
+            f", then remove {' and '.join(unsafe)} from wsrep_provider_options" if unsafe else ""
+        )
         return Replication(
             "Galera replication",
-            ", ".join([self.settings("wsrep_cluster_size"), *(f"{name}={options[name]}" for name in names)]),
+            ", ".join(
+                [
+                    self.settings("wsrep_cluster_size"),
+                    *(f"{name}={options[name]}" for name in names),
+                ]
+            ),
             synchronous=size > 1,
             failover=size >= QUORUM_SIZE or bool(unsafe),
             detection=_seconds(options.get("evs.suspect_timeout", "")),
@@ -184,13 +220,24 @@ class State:
         )
 
     def _source(self) -> Replication:
-        semi, durability = "rpl_semi_sync_source_", ("innodb_flush_log_at_trx_commit", "sync_binlog")
-        enabled, waits = self[f"{semi}enabled"] == "ON", self[f"{semi}status"] == "ON"
-        names = [f"{semi}{name}" for name in ("enabled", "status", "timeout", "wait_point")] if enabled else []
+        semi = "rpl_semi_sync_source_"
+        durability = ("innodb_flush_log_at_trx_commit", "sync_binlog")
+        enabled = self[f"{semi}enabled"] == "ON"
+        waits = self[f"{semi}status"] == "ON"
+        names = (
+            [f"{semi}{name}" for name in ("enabled", "status", "timeout", "wait_point")]
+            if enabled
+            else []
+        )
         mode = "semi-synchronous replication" if waits else "asynchronous replication"
         if waits:
             mode += f" that turns asynchronous after {int(self[f'{semi}timeout']) / 1000:g} s"
-        old = self.is_mariadb or self["version"].startswith("5.") or "master" in self._names.get(f"{semi}enabled", "")
+
+        old = (
+            self.is_mariadb
+            or self["version"].startswith("5.")
+            or "master" in self._names.get(f"{semi}enabled", "")
+        )
         source, replica = ("master", "slave") if old else ("source", "replica")
         remedies = [_DURABLE] if any(self[name] != "1" for name in durability) else []
         remedies.append(
@@ -210,6 +257,10 @@ class State:
 
 def _seconds(period: str) -> float | None:
     """Parses a period of Galera, such as ``PT1M7.5S``."""
-    if parts := re.fullmatch(r"PT(?:([\d.]+)H)?(?:([\d.]+)M)?(?:([\d.]+)S)?", period.strip()):
-        return sum(float(part or 0) * unit for part, unit in zip(parts.groups(), (3600, 60, 1), strict=True))
+    parts = re.fullmatch(r"PT(?:([\d.]+)H)?(?:([\d.]+)M)?(?:([\d.]+)S)?", period.strip())
+    if parts:
+        return sum(
+            float(part or 0) * unit
+            for part, unit in zip(parts.groups(), (3600, 60, 1), strict=True)
+        )
     return None

@@ -36,9 +36,12 @@ PREFIX = "nginx.ingress.kubernetes.io/"
 def _has_default_configuration(pod: Pod) -> bool:
     if len(pod.containers) != 1:
         return False
+
     (container,) = pod.containers
     is_changed = container.spec.keys() & {"command", "args", "lifecycle"}
-    has_files = any(not mount.path.startswith(("/usr/share/", "/var/")) for mount in container.mounts)
+    has_files = any(
+        not mount.path.startswith(("/usr/share/", "/var/")) for mount in container.mounts
+    )
     return container.repository == "nginx" and not (is_changed or has_files)
 
 
@@ -50,15 +53,21 @@ def _unconfigured_pods(scope: Scope) -> list[Pod]:
 @lint_rule(CLOSED_PORT, kinds=[("", "Service")])
 def _service(service: Object, scope: Scope) -> Iterator[Finding]:
     """``containerPort`` does not change the port on which a program listens."""
-    targets = {port.get("targetPort", port["port"]) for port in value_at(service, "spec.ports") or []}
+    targets = {
+        port.get("targetPort", port["port"]) for port in value_at(service, "spec.ports") or []
+    }
     if not targets or 80 in targets or value_at(service, "spec.clusterIP") == "None":
         return
     if not any(pod.is_selected_by(service) for pod in _unconfigured_pods(scope)):
         return  # the usual case, in which comparing each Service with each pod would take too long
+
     namespace = service["metadata"]["namespace"]
     pods = [pod for pod in scope.pods if pod.namespace == namespace and pod.is_selected_by(service)]
     if pods and all(map(_has_default_configuration, pods)):
-        numbers = {port.get("name"): port["containerPort"] for port in pods[0].containers[0].spec.get("ports") or []}
+        numbers = {
+            port.get("name"): port["containerPort"]
+            for port in pods[0].containers[0].spec.get("ports") or []
+        }
         if 80 not in (ports := {numbers.get(target, target) for target in targets}):
             message = f"it targets port {', '.join(sorted(map(str, ports)))}, but the nginx image listens only on 80"
             yield CLOSED_PORT.failed("closed-port", FieldPath(service, ("spec", "ports")), message)
@@ -74,12 +83,15 @@ def _ingress(ingress: Object, _: Scope) -> Iterator[Finding]:
     for key in annotations_of(ingress):
         if not key.startswith(PREFIX) or (name := key.removeprefix(PREFIX)) in _annotations():
             continue
-        message, remedy = f"current releases of ingress-nginx ignore the annotation {name}", "remove it"
+
+        message = f"current releases of ingress-nginx ignore the annotation {name}"
+        remedy = "remove it"
         if "health" in name:
             message += "; they send no health checks, and route to every pod that is ready"
             remedy += ", and check the health of the pods with a readinessProbe"
         elif near := get_close_matches(name[:80], _annotations(), n=1, cutoff=0.85):
             remedy += f"; if you meant {near[0]}, check its value before you rename it"
+
         at = FieldPath(ingress, ("metadata", "annotations", key))
         yield UNKNOWN_ANNOTATION.failed(f"unknown-annotation:{name}", at, message, remedy)
 

@@ -8,5 +8,9 @@ from pytest_k8sha.extension import IngressController
 CONTROLLER = "nginx.org/ingress-controller"
 
 INGRESS_CONTROLLERS = [
-    IngressController(CONTROLLER, service_labels="app.kubernetes.io/name=nginx-ingress", serves_secrets=(CONTROLLER,))
+    IngressController(
+        CONTROLLER,
+        service_labels="app.kubernetes.io/name=nginx-ingress",
+        serves_secrets=(CONTROLLER,),
+    )
 ]

@@ -9,7 +9,11 @@ SYSTEM = System(
     __name__,
     reads=[
         ReadRule("cluster.open-cluster-management.io", _CLUSTER_RESOURCES, ["failover"]),
-        ReadRule("work.open-cluster-management.io", ["manifestworkreplicasets", "manifestworks"], ["failover"]),
+        ReadRule(
+            "work.open-cluster-management.io",
+            ["manifestworkreplicasets", "manifestworks"],
+            ["failover"],
+        ),
     ],
     provides=[
         Lazy("Check", ".checks:CHECKS"),

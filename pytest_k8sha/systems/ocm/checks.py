@@ -33,8 +33,12 @@ def _is_true(obj: Object, name: str) -> bool:
 
 def _placement(placement: Object, _: Scope) -> Iterator[Problem]:
     if _is_true(placement, "PlacementMisconfigured"):
-        remedy = "correct the setting that the message of its condition PlacementMisconfigured names"
-        yield Problem("the hub rejects one of its settings", "condition:PlacementMisconfigured", remedy=remedy)
+        remedy = (
+            "correct the setting that the message of its condition PlacementMisconfigured names"
+        )
+        yield Problem(
+            "the hub rejects one of its settings", "condition:PlacementMisconfigured", remedy=remedy
+        )
     else:
         remedy = "bind a ManagedClusterSet to its namespace, and make its predicates match enough available clusters"
         yield from unmet(placement, "PlacementSatisfied", remedy=remedy)
@@ -42,24 +46,38 @@ def _placement(placement: Object, _: Scope) -> Iterator[Problem]:
 
 def _work(work: Object, _: Scope) -> Iterator[Problem]:
     """Available means only that the objects exist. Those of a complete work, such as a Job, may be deleted."""
-    yield from unmet(work, "Applied") if _is_true(work, "Complete") else unmet(work, "Applied", "Available")
+    yield from (
+        unmet(work, "Applied")
+        if _is_true(work, "Complete")
+        else unmet(work, "Applied", "Available")
+    )
     for manifest in value_at(work, "status.resourceStatus.manifests") or []:
-        if _is_true({"status": manifest}, "Degraded"):  # the work itself is degraded only if all of them are
+        # The work itself is degraded only if all of them are.
+        if _is_true({"status": manifest}, "Degraded"):
             name = "{kind}/{name}".format_map(manifest["resourceMeta"])
-            yield Problem(f"its conditionRules report {name} as degraded", f"degraded:{name}", remedy=f"repair {name}")
+            yield Problem(
+                f"its conditionRules report {name} as degraded",
+                f"degraded:{name}",
+                remedy=f"repair {name}",
+            )
 
 
 def _work_set(work_set: Object, scope: Scope) -> Iterator[Problem]:
     """ManifestworkApplied ignores the clusters that have no work yet, and is False once a complete Job is deleted."""
     namespace = work_set["metadata"]["namespace"]
     label = (f"{WORK}/manifestworkreplicaset", f"{namespace}.{name_of(work_set)}")
-    works = [work for work in scope.objects(WORK, "ManifestWork") if label in labels_of(work).items()]
+    works = [
+        work for work in scope.objects(WORK, "ManifestWork") if label in labels_of(work).items()
+    ]
     is_complete = works and all(_is_true(work, "Complete") for work in works)
-    yield from unmet(work_set, "PlacementVerified", *([] if is_complete else ["ManifestworkApplied"]))
+    yield from unmet(
+        work_set, "PlacementVerified", *([] if is_complete else ["ManifestworkApplied"])
+    )
     placements = scope.by_name(CLUSTER, "Placement", namespace)
     for entry in value_at(work_set, "status.placementSummary") or []:
         selected = value_at(placements.get(entry["name"]), "status.numberOfSelectedClusters") or 0
-        if (total := value_at(entry, "summary.total") or 0) < selected:
+        total = value_at(entry, "summary.total") or 0
+        if total < selected:
             message = f"its rollout has reached {total} of the {selected} clusters of the Placement {entry['name']}"
             remedy = "if the rollout does not advance, add conditionRules for Progressing, or use the strategy All"
             yield Problem(message, "rollout-incomplete", remedy=remedy)
@@ -79,7 +97,13 @@ _STATUS_RULES = {
     severity="high",
     why="The hub accepts a Placement that selects nothing, or that never replaces a lost cluster.",
     remedy="Correct the object as the finding describes.",
-    causes=[Cause("ocm-setting-without-effect", "broken", "{object} {does|do} not deploy to the clusters as written")],
+    causes=[
+        Cause(
+            "ocm-setting-without-effect",
+            "broken",
+            "{object} {does|do} not deploy to the clusters as written",
+        )
+    ],
 )
 def check_settings(cluster: Cluster, judge: Judge) -> None:
     judge_objects(judge, cluster, RULES, "Placement or work")
@@ -91,7 +115,9 @@ def check_settings(cluster: Cluster, judge: Judge) -> None:
     severity="high",
     why="A cluster that misses a change serves an old version after a failover.",
     remedy="Read the conditions of the object, and the log of the cluster's klusterlet.",
-    causes=[Cause("ocm-not-propagating", "broken", "{object} {is|are} not up to date or not healthy")],
+    causes=[
+        Cause("ocm-not-propagating", "broken", "{object} {is|are} not up to date or not healthy")
+    ],
 )
 def check_status(cluster: Cluster, judge: Judge) -> None:
     judge_objects(judge, cluster, _STATUS_RULES, "ManagedCluster, Placement or work")

@@ -24,14 +24,21 @@ class OpenClusterManagement(HubEngine):
     }
 
     def registered(self) -> Iterable[str]:
-        return map(name_of, self.hub.resource("cluster.open-cluster-management.io/v1", "ManagedCluster").list())
+        return map(
+            name_of,
+            self.hub.resource("cluster.open-cluster-management.io/v1", "ManagedCluster").list(),
+        )
 
     def render(self, objects: Sequence[Object], placement: Placement) -> list[Object]:
         works = []
         for cluster in placement.clusters:
-            manifests = [customize_for_cluster(obj, cluster, placement.overrides) for obj in objects]
+            manifests = [
+                customize_for_cluster(obj, cluster, placement.overrides) for obj in objects
+            ]
             spec = {"workload": {"manifests": manifests}}
-            works.append(hub_object(_WORK, "ManifestWork", self.namespace, self.id_of(cluster), spec))
+            works.append(
+                hub_object(_WORK, "ManifestWork", self.namespace, self.id_of(cluster), spec)
+            )
         return works
 
 

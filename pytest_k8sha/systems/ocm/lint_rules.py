@@ -3,11 +3,21 @@
 from collections.abc import Iterator
 from fnmatch import fnmatchcase
 
-from pytest_k8sha.extension import FieldPath, Finding, LintRules, Object, Scope, lint_rule, name_of, value_at
+from pytest_k8sha.extension import (
+    FieldPath,
+    Finding,
+    LintRules,
+    Object,
+    Scope,
+    lint_rule,
+    name_of,
+    value_at,
+)
 from pytest_k8sha.rules.lint.federation import NO_FAILOVER, NOT_PLACED, REJECTED
 from pytest_k8sha.rules.lint.manifest_set import CLUSTER_SCOPED
 
-CLUSTER, WORK = "cluster.open-cluster-management.io", "work.open-cluster-management.io"
+CLUSTER = "cluster.open-cluster-management.io"
+WORK = "work.open-cluster-management.io"
 LOST = (f"{CLUSTER}/unreachable", f"{CLUSTER}/unavailable")
 """The taints that the hub puts on a lost cluster."""
 _IDENTITY = ("apiVersion", "kind", "metadata.namespace", "metadata.name")
@@ -15,54 +25,80 @@ _IDENTITY = ("apiVersion", "kind", "metadata.namespace", "metadata.name")
 
 @lint_rule(NOT_PLACED, NO_FAILOVER, REJECTED, kinds=[(CLUSTER, "Placement")])
 def placement(obj: Object, scope: Scope) -> Iterator[Finding]:
-    spec, at = obj.get("spec") or {}, FieldPath(obj, ("spec",))
+    spec = obj.get("spec") or {}
+    at = FieldPath(obj, ("spec",))
     bound = scope.by_name(CLUSTER, "ManagedClusterSetBinding", obj["metadata"]["namespace"])
     if bound and spec.get("clusterSets") and not bound.keys() & set(spec["clusterSets"]):
         message = f"none of its clusterSets is bound to its namespace, which binds {', '.join(sorted(bound))}"
         remedy = "name a bound set, or create a ManagedClusterSetBinding for the set"
         yield NOT_PLACED.failed("set-not-bound", at / "clusterSets", message, remedy, "warning")
+
     for index, toleration in enumerate(spec.get("tolerations") or []):
-        key, value, exists = toleration.get("key"), toleration.get("value"), toleration.get("operator") == "Exists"
-        matches = (not key or key in LOST) and not value and toleration.get("effect") in {None, "", "NoSelect"}
+        key = toleration.get("key")
+        value = toleration.get("value")
+        exists = toleration.get("operator") == "Exists"
+        matches = (
+            (not key or key in LOST)
+            and not value
+            and toleration.get("effect") in {None, "", "NoSelect"}
+        )
         if value if exists else not key:
             message = "it selects no cluster: a toleration needs a key with Equal, and must have no value with Exists"
             remedy = "remove the value" if exists else "add a key"
             yield REJECTED.failed("invalid-toleration", at / "tolerations" / index, message, remedy)
-        elif matches and spec.get("numberOfClusters") and toleration.get("tolerationSeconds") is None:
+        elif (
+            matches and spec.get("numberOfClusters") and toleration.get("tolerationSeconds") is None
+        ):
             message = "it tolerates a lost cluster without a time limit, so no other cluster is selected in its place"
             remedy = "set tolerationSeconds"
-            yield NO_FAILOVER.failed("tolerates-loss", at / "tolerations" / index, message, remedy, "warning")
+            yield NO_FAILOVER.failed(
+                "tolerates-loss", at / "tolerations" / index, message, remedy, "warning"
+            )
 
 
 @lint_rule(REJECTED, kinds=[(CLUSTER, "ManagedClusterSetBinding")])
 def binding(obj: Object, _: Scope) -> Iterator[Finding]:
-    if (cluster_set := value_at(obj, "spec.clusterSet")) and cluster_set != name_of(obj):
+    cluster_set = value_at(obj, "spec.clusterSet")
+    if cluster_set and cluster_set != name_of(obj):
         message = "the webhook rejects it: its name differs from spec.clusterSet"
-        yield REJECTED.failed("binding-name", FieldPath(obj, ("metadata", "name")), message, f"name it {cluster_set}")
+        yield REJECTED.failed(
+            "binding-name", FieldPath(obj, ("metadata", "name")), message, f"name it {cluster_set}"
+        )
 
 
 @lint_rule(REJECTED, kinds=[(WORK, "ManifestWork"), (WORK, "ManifestWorkReplicaSet")])
 def work(obj: Object, _: Scope) -> Iterator[Finding]:
     path = ("spec",) if obj["kind"] == "ManifestWork" else ("spec", "manifestWorkTemplate")
-    spec, at = value_at(obj, ".".join(path)) or {}, FieldPath(obj, path)
+    spec = value_at(obj, ".".join(path)) or {}
+    at = FieldPath(obj, path)
     manifests = value_at(spec, "workload.manifests") or []
     keys = [tuple(value_at(manifest, field) or "" for field in _IDENTITY) for manifest in manifests]
-    is_named = all(value_at(m, "metadata.name") and not value_at(m, "metadata.generateName") for m in manifests)
+    is_named = all(
+        value_at(m, "metadata.name") and not value_at(m, "metadata.generateName") for m in manifests
+    )
     if not keys or not is_named or len(set(keys)) < len(keys):
-        message = "the webhook rejects it: it has no manifests, a duplicate, or one without a fixed name"
+        message = (
+            "the webhook rejects it: it has no manifests, a duplicate, or one without a fixed name"
+        )
         remedy = "list each object once under workload.manifests, with metadata.name and without generateName"
         yield REJECTED.failed("invalid-manifests", at / "workload", message, remedy)
         return
+
     for index, config in enumerate(spec.get("manifestConfigs") or []):
         target = config["resourceIdentifier"]
         if not any(
             version.rpartition("/")[0] == (target.get("group") or "")
             and fnmatchcase(name, target["name"])
-            and (not namespace or kind in CLUSTER_SCOPED or fnmatchcase(namespace, target.get("namespace") or ""))
+            and (
+                not namespace
+                or kind in CLUSTER_SCOPED
+                or fnmatchcase(namespace, target.get("namespace") or "")
+            )
             for version, kind, namespace, name in keys
         ):
             message = f"no manifest matches the resourceIdentifier {target['name']}, so its settings have no effect"
-            code, remedy = f"config-unmatched:{target['name']}", "write the group, namespace and name of a manifest"
+            code = f"config-unmatched:{target['name']}"
+            remedy = "write the group, namespace and name of a manifest"
             yield REJECTED.failed(code, at / "manifestConfigs" / index, message, remedy, "warning")
 
 

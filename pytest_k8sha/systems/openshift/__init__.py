@@ -14,8 +14,12 @@ SYSTEM = System(
             public_bindings=[
                 PublicBindings(
                     roles={"basic-user": ("Group system:authenticated",)},
-                    subjects={"Group system:authenticated:oauth": "every user who logs in to OpenShift"},
-                    self_reviews=frozenset({("authorization.openshift.io", "selfsubjectrulesreviews")}),
+                    subjects={
+                        "Group system:authenticated:oauth": "every user who logs in to OpenShift"
+                    },
+                    self_reviews=frozenset(
+                        {("authorization.openshift.io", "selfsubjectrulesreviews")}
+                    ),
                 )
             ],
         ),

@@ -48,14 +48,19 @@ _ANONYMOUS = {
     **RIGHTS["system:oauth-token-deleter"],
     **RIGHTS["system:webhook"],
     "selfsubjectrulesreviews.authorization.openshift.io": _CREATE,
-    "userextras.authentication.k8s.io/scopes.authorization.openshift.io": frozenset({"impersonate"}),
+    "userextras.authentication.k8s.io/scopes.authorization.openshift.io": frozenset(
+        {"impersonate"}
+    ),
 }
 _AUTHENTICATED = {
     **_ANONYMOUS,
     **RIGHTS["basic-user"],
     **{f"builds.build.openshift.io/{strategy}": _CREATE for strategy in _BUILD_STRATEGIES},
     **{f"console{name}.console.openshift.io": READ for name in _CONSOLE},
-    **{f"securitycontextconstraints.security.openshift.io 'restricted-v{n}'": frozenset({"use"}) for n in (2, 3)},
+    **{
+        f"securitycontextconstraints.security.openshift.io 'restricted-v{n}'": frozenset({"use"})
+        for n in (2, 3)
+    },
     "helmchartrepositories.helm.openshift.io": READ,
     "projectrequests.project.openshift.io": frozenset({"create", "list"}),
     "useroauthaccesstokens.oauth.openshift.io": READ | {"delete"},
@@ -89,7 +94,8 @@ def grants_by_default(verb: str, resource: str, namespace: str, *, anonymous: bo
     if anonymous:
         defaults = _ANONYMOUS
     return any(
-        verb in verbs and resource in {name, _OPENSHIFT_GROUP.sub("", name, 1)} for name, verbs in defaults.items()
+        verb in verbs and resource in {name, _OPENSHIFT_GROUP.sub("", name, 1)}
+        for name, verbs in defaults.items()
     )
 
 

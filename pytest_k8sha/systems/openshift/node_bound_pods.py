@@ -9,4 +9,8 @@ def _is_guard(pod: Object) -> bool:
     return in_system_namespace and labels_of(pod).get("app") == "guard" and not owner_of(pod)
 
 
-NODE_BOUND_PODS = [NodeBoundPods(_is_guard, "OpenShift keeps a guard pod on each control plane node", is_evicted=True)]
+NODE_BOUND_PODS = [
+    NodeBoundPods(
+        _is_guard, "OpenShift keeps a guard pod on each control plane node", is_evicted=True
+    )
+]

@@ -6,7 +6,11 @@ SYSTEM = System(
     "OVN-Kubernetes",
     __name__,
     reads=[
-        ReadRule("k8s.ovn.org", ["clusteruserdefinednetworks", "egressfirewalls", "userdefinednetworks"], ["tenancy"])
+        ReadRule(
+            "k8s.ovn.org",
+            ["clusteruserdefinednetworks", "egressfirewalls", "userdefinednetworks"],
+            ["tenancy"],
+        )
     ],
     provides=[Lazy("NetworkAddon", ".network_addons:NETWORK_ADDONS")],
 )

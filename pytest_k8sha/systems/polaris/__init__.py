@@ -16,7 +16,11 @@ SYSTEM = System(
     __name__,
     reads=[ReadRule("apps", ["deployments"], ["tenancy"])],
     provides=[
-        AddOn(namespaces=["polaris"], enforcement_settings=["severity danger"], exempting_annotations=[EXEMPT]),
+        AddOn(
+            namespaces=["polaris"],
+            enforcement_settings=["severity danger"],
+            exempting_annotations=[EXEMPT],
+        ),
         Lazy("Check", ".checks:CHECKS"),
         Lazy("LintRules", ".lint_rules:LINT_RULES"),
     ],

@@ -39,22 +39,36 @@ def check_webhook(judge: Judge, cluster: Cluster) -> None:
     ]
     if not registered:
         raise SystemAbsent(f"there is no webhook {WEBHOOK}")
+
     for configuration, webhook in registered:
         namespace = value_at(webhook, "clientConfig.service.namespace")
         objects = {
-            (api_version.rpartition("/")[0], kind): cluster.resource(api_version, kind).list(namespace)
-            for api_version, kind in ((("apps/v1", "Deployment"), ("v1", "ConfigMap")) if namespace else ())
+            (api_version.rpartition("/")[0], kind): cluster.resource(api_version, kind).list(
+                namespace
+            )
+            for api_version, kind in (
+                (("apps/v1", "Deployment"), ("v1", "ConfigMap")) if namespace else ()
+            )
         }
         scope = Scope(lambda group, kind, listed=objects: listed.get((group, kind), []))  # type: ignore[misc]
         _report(judge, configuration, lint_rules.registration_mistakes(configuration, scope))
-        containers = [c for obj in scope.objects("apps", "Deployment") for c in lint_rules.webhooks_of(obj, scope)]
+        containers = [
+            c
+            for obj in scope.objects("apps", "Deployment")
+            for c in lint_rules.webhooks_of(obj, scope)
+        ]
         if not containers:
             reason = "no Deployment in the namespace of its Service runs polaris webhook"
-            judge.inconclusive(ObjectRef.for_name(WEBHOOK, "webhook"), reason, related=[configuration])
+            judge.inconclusive(
+                ObjectRef.for_name(WEBHOOK, "webhook"), reason, related=[configuration]
+            )
+
         for container in containers:
             _report(judge, container.pod.owner, lint_rules.container_mistakes(container))
             if lint_rules.config_path(container) and not lint_rules.config_file(container):
-                judge.inconclusive(container.pod.owner, "its configuration is not in a ConfigMap, and was not read")
+                judge.inconclusive(
+                    container.pod.owner, "its configuration is not in a ConfigMap, and was not read"
+                )
 
 
 def _report(judge: Judge, obj: Object, mistakes: Iterable[Finding]) -> None:

@@ -6,7 +6,15 @@ from difflib import get_close_matches
 
 import yaml
 
-from pytest_k8sha.extension import Container, FieldPath, Finding, LintRules, Object, Scope, lint_rule
+from pytest_k8sha.extension import (
+    Container,
+    FieldPath,
+    Finding,
+    LintRules,
+    Object,
+    Scope,
+    lint_rule,
+)
 from pytest_k8sha.rules.lint.containers.pods import File
 from pytest_k8sha.rules.lint.tenants.rules import POLICY_GAP, POLICY_NOT_LOADED
 from pytest_k8sha.rules.tenancy.admission_rules import WORKLOADS, AdmissionRule
@@ -15,12 +23,15 @@ from pytest_k8sha.systems.polaris import EXEMPT, WEBHOOK
 SEVERITIES = ("danger", "warning", "ignore")
 ISOLATING = {
     **dict.fromkeys(
-        ("runAsPrivileged", "dangerousCapabilities", "hostIPCSet", "hostPIDSet", "hostNetworkSet"), "danger"
+        ("runAsPrivileged", "dangerousCapabilities", "hostIPCSet", "hostPIDSet", "hostNetworkSet"),
+        "danger",
     ),
     **dict.fromkeys(("hostPathSet", "hostPortSet", "hostProcess", "procMount"), "warning"),
 }
 """The checks that keep a pod away from its node, each with its severity in the default configuration."""
-DEFAULT_EXEMPTIONS = [{"controllerNames": ["kube2iam", "kube-flannel-ds"], "rules": ["runAsPrivileged"]}]
+DEFAULT_EXEMPTIONS = [
+    {"controllerNames": ["kube2iam", "kube-flannel-ds"], "rules": ["runAsPrivileged"]}
+]
 """The widest of the default configuration's exemptions that apply in every namespace."""
 _FLAG_ONLY = {
     "disallowExemptions": "--disallow-exemptions",
@@ -35,8 +46,14 @@ def webhooks_of(deployment: Object, scope: Scope) -> list[Container]:
     spec = deployment["spec"]["template"]["spec"]
     if not any("polaris" in container.get("image", "") for container in spec["containers"]):
         return []
-    containers = (container for pod in scope.pods if pod.owner is deployment for container in pod.containers)
-    return [c for c in containers if c.repository.rpartition("/")[2] == "polaris" and "webhook" in c.argv]
+    containers = (
+        container for pod in scope.pods if pod.owner is deployment for container in pod.containers
+    )
+    return [
+        c
+        for c in containers
+        if c.repository.rpartition("/")[2] == "polaris" and "webhook" in c.argv
+    ]
 
 
 def _flag(container: Container, *names: str) -> str | None:
@@ -67,9 +84,11 @@ def container_mistakes(container: Container) -> Iterator[Finding]:
         remedy = "first correct what polaris audit reports, then remove it"
         yield POLICY_GAP.failed("not-validating", at, message, remedy)
         return
+
     if not _is_on(container, "--disallow-exemptions", "--disallow-annotation-exemptions"):
         message = f"a workload with the annotation {EXEMPT.key}=true skips all checks, and its author can set it"
         yield POLICY_GAP.failed("annotation-exempts", at, message, EXEMPT.remedy)
+
     defaults: Object = {"checks": ISOLATING, "exemptions": DEFAULT_EXEMPTIONS}
     if config_path(container) is None:
         yield from _gaps(container, defaults, at, "")
@@ -78,10 +97,14 @@ def container_mistakes(container: Container) -> Iterator[Finding]:
             config = yaml.safe_load(file.text)
         except yaml.YAMLError:
             config = None
+
         if not isinstance(config, dict):
             message = "Polaris does not start, because its configuration is not a YAML mapping"
-            yield POLICY_NOT_LOADED.failed("invalid-configuration", file.location, message, "correct the file")
+            yield POLICY_NOT_LOADED.failed(
+                "invalid-configuration", file.location, message, "correct the file"
+            )
             return
+
         yield from _settings(container, config, file)
         if _is_on(container, "--merge-config", "-m"):
             config = defaults | config | {"checks": ISOLATING | (config.get("checks") or {})}
@@ -90,46 +113,69 @@ def container_mistakes(container: Container) -> Iterator[Finding]:
 
 def _line_of(at: FieldPath, text: str, key: str) -> FieldPath:
     match = re.search(rf"^[ -]*{re.escape(key)}:", text, re.MULTILINE)
-    return at.at_line(text.count("\n", 0, match.start())) if match else at
+    if not match:
+        return at
+    return at.at_line(text.count("\n", 0, match.start()))
 
 
 def _settings(container: Container, config: Object, file: File) -> Iterator[Finding]:
-    checks, custom = config.get("checks") or {}, config.get("customChecks") or {}
+    checks = config.get("checks") or {}
+    custom = config.get("customChecks") or {}
     for name, severity in checks.items():
         at = _line_of(file.location, file.text, name)
         if severity not in SEVERITIES:
-            message = f"{name} is never checked, because its severity is none of {', '.join(SEVERITIES)}"
-            yield POLICY_NOT_LOADED.failed(f"unknown-severity:{name}", at, message, "write danger to deny violations")
-        if name not in {*ISOLATING, *custom} and (near := get_close_matches(name, ISOLATING, n=1, cutoff=0.88)):
+            message = (
+                f"{name} is never checked, because its severity is none of {', '.join(SEVERITIES)}"
+            )
+            yield POLICY_NOT_LOADED.failed(
+                f"unknown-severity:{name}", at, message, "write danger to deny violations"
+            )
+
+        if name not in {*ISOLATING, *custom} and (
+            near := get_close_matches(name, ISOLATING, n=1, cutoff=0.88)
+        ):
             message = f"Polaris has no check {name}, and answers each request with an error"
             yield POLICY_NOT_LOADED.failed(f"unknown-check:{name}", at, message, f"write {near[0]}")
+
     for name in (name for name in custom if name not in checks):
         message = f"Polaris does not start, because the custom check {name} has no severity"
         at = _line_of(file.location, file.text, name)
         yield POLICY_NOT_LOADED.failed(f"no-severity:{name}", at, message, "add it under checks")
+
     for key, flag in _FLAG_ONLY.items():
         if config.get(key) and not _is_on(container, flag):
-            message, at = f"Polaris ignores {key} in its configuration file", _line_of(file.location, file.text, key)
-            yield POLICY_NOT_LOADED.failed(f"ignored:{key}", at, message, f"pass {flag} instead", "warning")
+            message = f"Polaris ignores {key} in its configuration file"
+            at = _line_of(file.location, file.text, key)
+            yield POLICY_NOT_LOADED.failed(
+                f"ignored:{key}", at, message, f"pass {flag} instead", "warning"
+            )
 
 
 def _gaps(container: Container, config: Object, at: FieldPath, text: str) -> Iterator[Finding]:
     checks = config.get("checks") or {}
-    if admitted := [name for name in ISOLATING if checks.get(name) != "danger"]:
+    admitted = [name for name in ISOLATING if checks.get(name) != "danger"]
+    if admitted:
         message = f"it admits pods that violate {', '.join(admitted)}: only the severity danger denies a request"
         remedy = "first correct the workloads that polaris audit reports, then set these checks to danger"
         yield POLICY_GAP.failed("only-warns", _line_of(at, text, "checks"), message, remedy)
     if _is_on(container, "--disallow-exemptions", "--disallow-config-exemptions"):
         return
+
     denying = {name for name in ISOLATING if name not in admitted}
     for exemption in config.get("exemptions") or []:
         names = exemption.get("controllerNames") or exemption.get("containerNames")
         rules = sorted(denying.intersection(exemption.get("rules") or denying))
         if rules and not exemption.get("namespace"):
-            workloads = f"any workload or container whose name starts with {names[0]}" if names else "every workload"
+            workloads = (
+                f"any workload or container whose name starts with {names[0]}"
+                if names
+                else "every workload"
+            )
             message = f"{workloads} is exempt from {', '.join(rules)}, in every namespace"
             remedy = "give each exemption the namespace of its workload, in a configuration file of your own"
-            yield POLICY_GAP.failed("name-exempts", _line_of(at, text, "exemptions"), message, remedy)
+            yield POLICY_GAP.failed(
+                "name-exempts", _line_of(at, text, "exemptions"), message, remedy
+            )
             return
 
 
@@ -139,9 +185,15 @@ def registration_mistakes(configuration: Object, _: Scope) -> Iterator[Finding]:
     for index, webhook in enumerate(configuration.get("webhooks") or []):
         if webhook["name"] != WEBHOOK:
             continue
+
         rule = AdmissionRule(WEBHOOK, webhook, tuple(webhook.get("rules") or ()), "")
         owners = (*WORKLOADS, ("", "replicationcontrollers"))
-        if missing := [resource for group, resource in owners if "CREATE" not in rule.operations(group, resource)]:
+        missing = [
+            resource
+            for group, resource in owners
+            if "CREATE" not in rule.operations(group, resource)
+        ]
+        if missing:
             at = FieldPath(configuration, ("webhooks", index, "rules"))
             message = f"Polaris does not see {', '.join(missing)}, and skips the pods that they own"
             remedy = f"add {', '.join(missing)} to the rules, for CREATE and UPDATE"

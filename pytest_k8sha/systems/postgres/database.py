@@ -24,7 +24,11 @@ from pytest_k8sha.systems.postgres.session import TIMELINE, PostgresSession
 from pytest_k8sha.systems.postgres.tables import read_server
 
 if TYPE_CHECKING:
-    from pytest_k8sha.disaster_recovery.backup.databases.dump_restore import DumpScripts, ScratchServer, Table
+    from pytest_k8sha.disaster_recovery.backup.databases.dump_restore import (
+        DumpScripts,
+        ScratchServer,
+        Table,
+    )
     from pytest_k8sha.disaster_recovery.backup.plan import ApplicationPlan
     from pytest_k8sha.extension import Cluster, Object, Outcome, Record, Replication, Server, Status
 
@@ -55,8 +59,12 @@ class PostgresConnection:
     ``open_reader`` returns another session for `read`, which may take longer than a write.
     """
 
-    def __init__(self, sql: Psql, table: str, open_reader: Callable[[], Psql] | None = None) -> None:
-        self._sql, self._table, self._open_reader = sql, table, open_reader
+    def __init__(
+        self, sql: Psql, table: str, open_reader: Callable[[], Psql] | None = None
+    ) -> None:
+        self._sql = sql
+        self._table = table
+        self._open_reader = open_reader
         self.store = SqlStore(sql, table, returning=TIMELINE)
 
     def write(self, seq: int, payload: bytes) -> Outcome:
@@ -78,10 +86,15 @@ class PostgresConnection:
 class PostgresDatabase(RestorableDatabase):
     """One PostgreSQL cluster."""
 
-    def sql(self, member: str, database: str = "postgres", timeout: float = STATEMENT_TIMEOUT) -> Psql:
+    def sql(
+        self, member: str, database: str = "postgres", timeout: float = STATEMENT_TIMEOUT
+    ) -> Psql:
         """Returns a session with one member. The caller closes it."""
-        target, container = (self.cluster.client, member, self.namespace), self.container(member)
-        return Psql(*target, container=container, database=database, timeout=timeout, login=self.login)
+        target = (self.cluster.client, member, self.namespace)
+        container = self.container(member)
+        return Psql(
+            *target, container=container, database=database, timeout=timeout, login=self.login
+        )
 
     def session(self, member: str, timeout: float = STATEMENT_TIMEOUT) -> PostgresSession:
         return PostgresSession(self.sql(member, timeout=timeout))
@@ -89,20 +102,31 @@ class PostgresDatabase(RestorableDatabase):
     def replication(self) -> Replication:
         """Its operator's settings count too, also if the plan names the database."""
         explain = next((family.explain for family in self._families() if family.explain), None)
-        return explain(self, super().replication()) if explain else super().replication()
+        if explain:
+            return explain(self, super().replication())
+        return super().replication()
 
     def _families(self) -> list[Family]:
         labels = {f"{key}={value}" for pod in self.pods() for key, value in labels_of(pod).items()}
         return [family for family in POSTGRES_FAMILIES if set(family.marks.split(",")) <= labels]
 
-    def client_sessions(self, server: Server, endpoint: Endpoint, table: str, timeout: float) -> Iterator[Session]:  # noqa: ARG002
+    def client_sessions(
+        self,
+        server: Server,
+        endpoint: Endpoint,  # noqa: ARG002
+        table: str,
+        timeout: float,
+    ) -> Iterator[Session]:
         """Most operators let the superuser log in only over the Unix socket. The second login is a temporary role."""
         yield PostgresSession.connect(server, timeout)
         password = token_hex(16)
         self.cluster.run.secrets.add(password)
         with closing(self.session(operators.primary_of(self))) as session:
             session.create_role(table, password)
-        yield PostgresSession.connect(replace(server, login=replace(server.login, user=table)), timeout, password)
+
+        yield PostgresSession.connect(
+            replace(server, login=replace(server.login, user=table)), timeout, password
+        )
 
     def is_dump_source(self) -> bool:
         """In a Citus cluster only the coordinator is: applications and their dumps never connect to another group."""
@@ -113,19 +137,31 @@ class PostgresDatabase(RestorableDatabase):
             return scripts(sql)
 
     def table_digests(
-        self, server: Server, plan: ApplicationPlan, like: Mapping[str, Table] | None, *, scratch: bool
+        self,
+        server: Server,
+        plan: ApplicationPlan,
+        like: Mapping[str, Table] | None,
+        *,
+        scratch: bool,
     ) -> dict[str, Table]:
         login = Login("postgres", port=ENGINE.port) if scratch else server.login
-        host, target = HOME if scratch else "", (self.cluster.client, server.pod, server.namespace)
-        psql = partial(Psql, *target, container=server.container, host=host, timeout=plan.takes, login=login)
+        host = HOME if scratch else ""
+        target = (self.cluster.client, server.pod, server.namespace)
+        psql = partial(
+            Psql, *target, container=server.container, host=host, timeout=plan.takes, login=login
+        )
         return read_server(lambda database: psql(database=database), plan, like)
 
     # The rerun of a job compares one database, by default ``postgres``.
 
-    def digests(self, member: str, plan: ApplicationPlan, like: Mapping[str, Table] | None = None) -> dict[str, Table]:
+    def digests(
+        self, member: str, plan: ApplicationPlan, like: Mapping[str, Table] | None = None
+    ) -> dict[str, Table]:
         return super().digests(member, plan.model_copy(update={"all_databases": False}), like)
 
-    def scratch_server(self, pod: Object, claim: str, plan: ApplicationPlan) -> AbstractContextManager[ScratchServer]:
+    def scratch_server(
+        self, pod: Object, claim: str, plan: ApplicationPlan
+    ) -> AbstractContextManager[ScratchServer]:
         return super().scratch_server(pod, claim, plan.model_copy(update={"all_databases": False}))
 
 
@@ -155,15 +191,25 @@ class Postgres(PostgresDatabase):
     citus_group = ""
 
     def __init__(
-        self, cluster: Cluster, family: Family, namespace: str, name: str, server: str, citus_group: str = ""
+        self,
+        cluster: Cluster,
+        family: Family,
+        namespace: str,
+        name: str,
+        server: str,
+        citus_group: str = "",
     ) -> None:
         super().__init__(cluster, ENGINE, namespace, name, {}, shard=citus_group)
-        self.family, self.server, self.citus_group = family, server, citus_group
+        self.family = family
+        self.server = server
+        self.citus_group = citus_group
         self._prepared = ExitStack()
 
     def __str__(self) -> str:
         name = f"PostgreSQL {self.namespace}/{self.name}"
-        return f"{name}, {CITUS} {self.citus_group}" if self.citus_group else name
+        if not self.citus_group:
+            return name
+        return f"{name}, {CITUS} {self.citus_group}"
 
     def pods(self) -> list[Object]:
         """Returns its current pods, sorted by name."""
@@ -175,7 +221,9 @@ class Postgres(PostgresDatabase):
     def other_shards(self) -> list[Object]:
         if not self.citus_group:
             return []
-        selector = f"{self.family.marks},{self.family.group}={self.name},{CITUS}!={self.citus_group}"
+        selector = (
+            f"{self.family.marks},{self.family.group}={self.name},{CITUS}!={self.citus_group}"
+        )
         return self.cluster.resource("v1", "Pod").list(self.namespace, labels=selector)
 
     def container(self, member: str) -> str:  # noqa: ARG002 - the same for all members
@@ -188,7 +236,10 @@ class Postgres(PostgresDatabase):
         return True
 
     def drop_tables_undo(self, tables: Sequence[str]) -> dict[str, Any]:
-        return {**super().drop_tables_undo(tables), "containers": {group_of(pod): self.server for pod in self.pods()}}
+        return {
+            **super().drop_tables_undo(tables),
+            "containers": {group_of(pod): self.server for pod in self.pods()},
+        }
 
     # Methods of earlier releases.
 
@@ -208,13 +259,18 @@ class Postgres(PostgresDatabase):
         self._prepared.close()
 
     def seat(self, member: str, table: str) -> PostgresConnection:
-        return PostgresConnection(self.sql(member, timeout=TIMEOUT), table, lambda: self.sql(member))
+        return PostgresConnection(
+            self.sql(member, timeout=TIMEOUT), table, lambda: self.sql(member)
+        )
 
     def read(self, table: str) -> list[Record]:
         return operators.read_table(self, table)
 
     def verify(self, within: float) -> dict[str, str]:
-        return {**dict.fromkeys(sorted({*self.members()} - {self.leader()}), ""), **self.lagging(within)}
+        return {
+            **dict.fromkeys(sorted({*self.members()} - {self.leader()}), ""),
+            **self.lagging(within),
+        }
 
 
 class PostgresOperator:
@@ -230,12 +286,15 @@ class PostgresOperator:
         databases: dict[tuple[str, ...], Postgres] = {}
         for family in POSTGRES_FAMILIES:
             for pod in cluster.resource("v1", "Pod").list(labels=family.marks):
-                namespace, labels = pod["metadata"]["namespace"], labels_of(pod)
-                name, citus_group = labels.get(family.group, ""), labels.get(CITUS, "")
+                namespace = pod["metadata"]["namespace"]
+                labels = labels_of(pod)
+                name = labels.get(family.group, "")
+                citus_group = labels.get(CITUS, "")
                 if name and is_judged(namespace, namespaces):
                     server = family.container or str(pod["spec"]["containers"][0]["name"])
                     database = Postgres(cluster, family, namespace, name, server, citus_group)
                     databases.setdefault((namespace, name, family.name, citus_group), database)
+
         return [databases[key] for key in sorted(databases)]
 
 

@@ -13,4 +13,6 @@ _PROXY = (
     f"your own spec.connectionPooler.dockerImage); otherwise {FailoverRemedies.proxy}"
 )
 
-FAILOVER_REMEDIES = [FailoverRemedies("PostgreSQL", outage=STANDBY, data_loss=SYNCHRONOUS, proxy=_PROXY)]
+FAILOVER_REMEDIES = [
+    FailoverRemedies("PostgreSQL", outage=STANDBY, data_loss=SYNCHRONOUS, proxy=_PROXY)
+]

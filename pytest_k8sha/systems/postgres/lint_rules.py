@@ -19,20 +19,26 @@ HOME = "/var/lib/postgresql"
 def _data_directory(server: Container) -> str | None:
     if server.unseen_mounts and (setting(server, "config_file") or setting(server, "D")):
         return None  # a configuration file there may set data_directory
-    if option := setting(server, "data_directory") or setting(server, "D"):
+
+    option = setting(server, "data_directory") or setting(server, "D")
+    if option:
         return option.value
     if re.search(r"data.directory| -D", server.text):
         return None
+
     major = server.version[0] if server.version else NEWEST
     if major == NEWEST:
         return server.value("PGDATA")
+
     return server.value("PGDATA", f"{HOME}/{major}/docker" if major >= 18 else f"{HOME}/data")
 
 
 def _on_volume(container: Container, path: str | None) -> tuple[str, str] | None:
     """Returns the volume of a directory and its path within it, since containers may mount it at different paths."""
     mount = container.mount_of(path) if path and "$" not in path else None
-    return (mount.name, normpath(join(mount.sub_path, relpath(path, mount.path)))) if mount and path else None
+    if mount and path:
+        return (mount.name, normpath(join(mount.sub_path, relpath(path, mount.path))))
+    return None
 
 
 @lint_rule(DATA_DIRECTORY, REPLICATION, images=["postgres"])
@@ -43,30 +49,52 @@ def _replicas(server: Container) -> Iterator[Finding]:
 
 
 def _clone(server: Container, init: Container, command: Command) -> Iterator[Finding]:
-    script, pod, directory = init.scripts[0], server.pod, _data_directory(server)
-    at, target = script.at(command), script.resolve(command.option("-D", "--pgdata"))
-    copy, data = _on_volume(init, target), _on_volume(server, directory)
+    script = init.scripts[0]
+    pod = server.pod
+    directory = _data_directory(server)
+    at = script.at(command)
+    target = script.resolve(command.option("-D", "--pgdata"))
+    copy = _on_volume(init, target)
+    data = _on_volume(server, directory)
     if copy and data and copy != data and not script.runs("mv", "cp", "rsync", "tar", "ln"):
         message = f"pg_basebackup writes to {target}, but the server uses {directory} and starts as a new primary"
-        yield DATA_DIRECTORY.failed("clone-not-used", at, message, "use the server's PGDATA throughout the script")
+        yield DATA_DIRECTORY.failed(
+            "clone-not-used", at, message, "use the server's PGDATA throughout the script"
+        )
+
     user = script.resolve(command.option("-U", "--username"))
     names = {*re.findall(rf"user={re.escape(user)} password=\$\{{?(\w+)", script.text)}
     names |= {*re.findall(r"^\$\{?(\w+)", command.assignments.get("PGPASSWORD", ""))}
-    if password := command.assignments.get("PGPASSWORD"):  # a variable with a literal value has been replaced
+    # A variable with a literal value has been replaced.
+    password = command.assignments.get("PGPASSWORD")
+    if password:
         names |= {name for name in command.variables if script.constants.get(name) == password}
     if len({str({**init.env[name], "name": ""}) for name in names & {*init.env}}) > 1:
         message = f"user {user} logs in with two passwords: {' and '.join(sorted(names))}"
-        yield REPLICATION.failed("two-passwords", at, message, "use one for both PGPASSWORD and primary_conninfo")
+        yield REPLICATION.failed(
+            "two-passwords", at, message, "use one for both PGPASSWORD and primary_conninfo"
+        )
+
     host = script.resolve(command.option("-h", "--host"))
     if not host.startswith(f"{pod.name}-0.") or has_unseen_init_scripts(server):
         return
+
     text = f"{pod.text}\n{pod.scope.job_text}"
-    is_other_user = re.fullmatch(r"[\w-]+", user) and server.value("POSTGRES_USER", "postgres") not in {user, None}
+    is_other_user = re.fullmatch(r"[\w-]+", user) and server.value(
+        "POSTGRES_USER", "postgres"
+    ) not in {user, None}
     if is_other_user and not re.search(r"(?i)create\s*(user|role)", text):
-        remedy = f"create it with REPLICATION, LOGIN and a password, from a script in {INIT_SCRIPTS}"
-        yield REPLICATION.failed(f"user-not-created:{user}", at, f"nothing creates the user {user}", remedy)
+        remedy = (
+            f"create it with REPLICATION, LOGIN and a password, from a script in {INIT_SCRIPTS}"
+        )
+        yield REPLICATION.failed(
+            f"user-not-created:{user}", at, f"nothing creates the user {user}", remedy
+        )
+
     if not re.search(r"pg_hba|hba.file|HOST_AUTH_METHOD=.*\n\s*host", text):
-        message = "the image's pg_hba.conf allows no replication from other hosts, and nothing changes it"
+        message = (
+            "the image's pg_hba.conf allows no replication from other hosts, and nothing changes it"
+        )
         remedy = "mount a pg_hba.conf with a line for the database replication, and pass -c hba_file=PATH"
         yield REPLICATION.failed("replication-not-allowed", at, message, remedy)
 
@@ -90,5 +118,7 @@ _IMAGE = Image(
     variables="PGDATA|PG_MAJOR|PG_VERSION",
     server=_SERVER,
 )
-_DUMP = Dump(programs=("pg_dump", "pg_dumpall"), output=("-f", "--file"), host=("-h", "--host", "$PGHOST"))
+_DUMP = Dump(
+    programs=("pg_dump", "pg_dumpall"), output=("-f", "--file"), host=("-h", "--host", "$PGHOST")
+)
 LINT_RULES = [LintRules.of(__name__, programs=PROGRAMS, images=(_IMAGE,), dumps=(_DUMP,))]

@@ -56,20 +56,29 @@ class Psql(ClientSession):
     ) -> None:
         command = (login or Login()).shell(CONNECT, database, host, "stdin" if password else "")
         super().__init__(client, pod, namespace, command, container=container, timeout=timeout)
-        self.is_remote, self._password = bool(login and login.host), password
+        self.is_remote = bool(login and login.host)
+        self._password = password
 
-    def _execute(self, session: ExecSession, statement: str, timeout: float) -> list[tuple[Any, ...]]:
+    def _execute(
+        self, session: ExecSession, statement: str, timeout: float
+    ) -> list[tuple[Any, ...]]:
         if self._password and self._session is None:  # the script waits for it
             statement = f"{self._password}\n{statement}"
+
         # After each statement psql prints its SQLSTATE, on the same channel as its rows.
-        rows, end = self._ask(session, f"{statement};", r"\echo {mark} :SQLSTATE :LAST_ERROR_MESSAGE", timeout)
+        rows, end = self._ask(
+            session, f"{statement};", r"\echo {mark} :SQLSTATE :LAST_ERROR_MESSAGE", timeout
+        )
         state, _, message = end.partition(" ")
         if state == "00000":
             return [tuple(row.split("\0")) for row in rows]
         if _UNKNOWN_RESULT.match(state) or not _SQLSTATE.fullmatch(state):
             raise Inconclusive(f"{state} {message}")
+
         raise SqlRefused(f"{self}: {message} ({state})")
 
     def _describe_failure(self, error: Exception) -> str:
         reason = super()._describe_failure(error).rpartition("FATAL:")[2].strip()
-        return f"{reason}; {LOGIN_REMEDY}" if _REJECTED_LOGIN.search(reason) else reason
+        if not _REJECTED_LOGIN.search(reason):
+            return reason
+        return f"{reason}; {LOGIN_REMEDY}"

@@ -49,7 +49,11 @@ def scripts(source: Sql) -> DumpScripts:
     """Returns the scripts for the dumps of a server."""
     settings = "\n".join(str(line) for (line,) in source(_SETTINGS))
     start = f"settings={commands.quote(settings)}\n{START}"
-    extensions = "|".join(re.escape(str(name)) for (name,) in source("SELECT name FROM pg_available_extensions"))
+    extensions = "|".join(
+        re.escape(str(name)) for (name,) in source("SELECT name FROM pg_available_extensions")
+    )
     missing = rf'{_CANNOT_LOAD}"?({extensions})"?[ ;]' if extensions else ""
     directory = r"(.*)/(?:toc|\d+)\.dat(?:\.\w+)?"
-    return DumpScripts(INSPECT, start, LOAD, ERROR, HARMLESS, directory=directory, missing_extension=missing)
+    return DumpScripts(
+        INSPECT, start, LOAD, ERROR, HARMLESS, directory=directory, missing_extension=missing
+    )

@@ -56,14 +56,24 @@ class PostgresSession:
     @classmethod
     def connect(cls, server: Server, timeout: float, password: str = "") -> PostgresSession:
         target = server.cluster.client, server.pod, server.namespace
-        return cls(Psql(*target, container=server.container, timeout=timeout, login=server.login, password=password))
+        return cls(
+            Psql(
+                *target,
+                container=server.container,
+                timeout=timeout,
+                login=server.login,
+                password=password,
+            )
+        )
 
     def status(self) -> Status:
         [(in_recovery, identifier, delay, libraries)] = self._sql(_STATUS)
         if "pgautofailover" in libraries:  # only the monitor of pg_auto_failover loads it
             return Status(primary=False, holds_data=False)
         primary = in_recovery == "f"
-        return Status(primary, frozenset({identifier}), delayed=not primary and delay not in _NO_DELAY)
+        return Status(
+            primary, frozenset({identifier}), delayed=not primary and delay not in _NO_DELAY
+        )
 
     def replication(self) -> Replication:
         [(commit, names, standbys)] = self._sql(_REPLICATION)
@@ -71,6 +81,7 @@ class PostgresSession:
         setting = f"synchronous_commit = {commit}, synchronous_standby_names = '{names}'"
         if waits and not int(standbys):
             setting += ", and no synchronous standby is connected"
+
         replication = Replication(
             "synchronous replication" if waits else "asynchronous replication",
             setting,
@@ -85,7 +96,9 @@ class PostgresSession:
         return replication
 
     def create(self, table: str) -> None:
-        self._commit_locally(f"CREATE TABLE IF NOT EXISTS {table} (seq BIGINT NOT NULL, payload TEXT NOT NULL)")
+        self._commit_locally(
+            f"CREATE TABLE IF NOT EXISTS {table} (seq BIGINT NOT NULL, payload TEXT NOT NULL)"
+        )
 
     def drop(self, table: str) -> None:
         role = f"IF to_regrole('{table}') IS NOT NULL THEN DROP ROLE {table}; END IF"
@@ -97,10 +110,15 @@ class PostgresSession:
         salt = token_bytes(16)
         salted = pbkdf2_hmac("sha256", password.encode(), salt, 4096)
         stored = sha256(hmac.digest(salted, b"Client Key", "sha256")).digest()
-        parts = (b64encode(part).decode() for part in (salt, stored, hmac.digest(salted, b"Server Key", "sha256")))
+        parts = (
+            b64encode(part).decode()
+            for part in (salt, stored, hmac.digest(salted, b"Server Key", "sha256"))
+        )
         verifier = "SCRAM-SHA-256$4096:{}${}:{}".format(*parts)
         create = f"'CREATE ROLE {table} LOGIN PASSWORD %L VALID UNTIL %L', '{verifier}', now() + interval '2 hours'"
-        self._commit_locally(f"EXECUTE format({create}); GRANT SELECT, INSERT ON {table} TO {table}")
+        self._commit_locally(
+            f"EXECUTE format({create}); GRANT SELECT, INSERT ON {table} TO {table}"
+        )
 
     def _commit_locally(self, statement: str) -> None:
         """The commit is flushed and sent to the replicas at once, whatever the server's setting, and awaits none."""
@@ -108,7 +126,9 @@ class PostgresSession:
 
     def write(self, table: str, seq: int, payload: bytes) -> str:
         values = f"({seq:d}, '{b64encode(payload).decode()}')"
-        [(timeline,)] = self._sql(f"INSERT INTO {table} (seq, payload) VALUES {values} RETURNING {TIMELINE}")  # noqa: S608 - a generated name, a number and base64
+        [(timeline,)] = self._sql(
+            f"INSERT INTO {table} (seq, payload) VALUES {values} RETURNING {TIMELINE}"  # noqa: S608 - a generated name, a number and base64
+        )
         return str(timeline)
 
     def read(self, table: str) -> list[Record]:
@@ -120,6 +140,7 @@ class PostgresSession:
     def replication_problem(self) -> str:
         if self.status().primary:
             return "it is a primary"
+
         [(paused, status, receivers, replayed, received, delay)] = self._sql(_RECEIVER)
         if paused == "t":
             return f"replay is paused at {replayed}; run SELECT pg_wal_replay_resume() on it"
@@ -128,7 +149,10 @@ class PostgresSession:
                 f"it is not streaming from the primary, and has replayed up to {replayed}; its log says why, such as a "
                 "wrong primary_conninfo, or WAL that the primary has removed"
             )
-        return f"it has replayed up to {replayed}, and received up to {received}" if delay in _NO_DELAY else ""
+        if delay not in _NO_DELAY:
+            return ""
+
+        return f"it has replayed up to {replayed}, and received up to {received}"
 
     def close(self) -> None:
         self._sql.close()
@@ -141,11 +165,18 @@ def with_patroni(replication: Replication, config: Sequence[str]) -> Replication
     setting = f"{replication.setting}; Patroni: synchronous_mode = {mode or 'false'}, ttl = {ttl:g}"
     if pause:
         remedy = "end Patroni's maintenance mode with `patronictl resume`"
-        return replace(replication, setting=f"{setting}, pause = true", failover=False, outage_remedy=remedy)
+        return replace(
+            replication, setting=f"{setting}, pause = true", failover=False, outage_remedy=remedy
+        )
+
     remedies = [] if mode else ["set synchronous_mode to true with `patronictl edit-config`"]
-    if (required := loop_wait + 2 * retry_timeout) > ttl:
+    required = loop_wait + 2 * retry_timeout
+    if required > ttl:
         setting += f", retry_timeout = {retry_timeout:g}"
-        remedies.append(f"raise ttl to {required:g}, so that a primary steps down before its lock expires")
+        remedies.append(
+            f"raise ttl to {required:g}, so that a primary steps down before its lock expires"
+        )
+
     return replace(
         replication,
         setting=setting,

@@ -61,9 +61,11 @@ def read_server(
     """Returns the digests of the plan's database, or those of all databases as ``DATABASE.SCHEMA.TABLE``."""
     with connect("postgres") as sql:
         databases = [str(name) for (name,) in sql(_DATABASES) if plan.only_database in {"", name}]
+
     tables: dict[str, Table] = {}
     for database in databases:
-        quoted = database.replace("\\", "\\\\").replace("'", "\\'")  # libpq would read a name with = as settings
+        # libpq would read a name with = as settings.
+        quoted = database.replace("\\", "\\\\").replace("'", "\\'")
         with connect(f"dbname='{quoted}'") as sql:
             sql(_SESSION.format(milliseconds=min(math.ceil(plan.takes * 1000), 2**31 - 1)))
             tables |= read(sql, like, f"{database}." if plan.all_databases else "")
@@ -73,24 +75,43 @@ def read_server(
 def read(sql: Sql, like: Mapping[str, Table] | None = None, prefix: str = "") -> dict[str, Table]:
     """Returns the digest of each table by ``prefix`` and its quoted name, sampled as in ``like``. Raises the errors of
     ``sql``."""
-    transactions, undated = Transactions.read(sql), []
+    transactions = Transactions.read(sql)
+    undated = []
     for name, size, oid, name_xid, column_xids, columns in sql(TABLES):
         before = (like or {}).get(f"{prefix}{name}")
         width = before.width if before else _width(int(size))
         try:
-            [(rows, digest, writers, newest, sample)] = sql(ROWS.format(name=name, width=width, zeros="0" * width))
+            [(rows, digest, writers, newest, sample)] = sql(
+                ROWS.format(name=name, width=width, zeros="0" * width)
+            )
         except SqlRefused as error:
             if str(error).endswith("(42P01)"):  # it was dropped since it was listed
                 continue
             raise
+
         transactions.add_file(sql, int(oid), int(newest))
-        table = Table(int(rows), str(digest), str(writers), tuple(str(sample).split()), width, columns=str(columns))
-        undated.append((f"{prefix}{name}", (table, str(name_xid), str(column_xids).split(), int(newest))))
+        table = Table(
+            int(rows),
+            str(digest),
+            str(writers),
+            tuple(str(sample).split()),
+            width,
+            columns=str(columns),
+        )
+        undated.append(
+            (f"{prefix}{name}", (table, str(name_xid), str(column_xids).split(), int(newest)))
+        )
+
     return {name: _dated(sql, transactions, *facts) for name, facts in undated}
 
 
 def _dated(
-    sql: Sql, transactions: Transactions, table: Table, name_xid: str, column_xids: list[str], newest: int
+    sql: Sql,
+    transactions: Transactions,
+    table: Table,
+    name_xid: str,
+    column_xids: list[str],
+    newest: int,
 ) -> Table:
     """Adds the times. A row counts as new when its table is renamed or its columns change."""
     rows = [row.split(":") for row in table.sample]
@@ -99,7 +120,9 @@ def _dated(
     return replace(
         table,
         created=times[name_xid],
-        written=max(altered, transactions.committed_by(newest)) if transactions.next_id < WRAPAROUND else None,
+        written=max(altered, transactions.committed_by(newest))
+        if transactions.next_id < WRAPAROUND
+        else None,
         row_times=tuple((row, max(altered, times[xid])) for row, xid in rows),
     )
 

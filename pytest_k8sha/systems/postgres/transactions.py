@@ -54,18 +54,27 @@ class Transactions:
             for xid, time in sql(_CHECKPOINT):
                 transactions.flushed = transactions.with_epoch(xid)
                 transactions.ended.append((transactions.flushed, float(time) + 1))
+
         with suppress(SqlRefused):
             transactions.ended += [
-                (transactions.with_epoch(xid), float(time) + LONGEST_TRANSACTION) for xid, time in sql(_ANALYZED)
+                (transactions.with_epoch(xid), float(time) + LONGEST_TRANSACTION)
+                for xid, time in sql(_ANALYZED)
             ]
+
         for catalog in ("pg_type", "pg_depend"):
-            [(oid, newest)] = sql(f"SELECT '{catalog}'::regclass::oid, max(xmin::text::bigint) FROM {catalog}")  # noqa: S608
+            [(oid, newest)] = sql(
+                f"SELECT '{catalog}'::regclass::oid, max(xmin::text::bigint) FROM {catalog}"  # noqa: S608
+            )
             transactions.add_file(sql, int(oid), int(newest))
         return transactions
 
     def with_epoch(self, xid: str | int) -> int:
         """Returns the nearest full ID that ends in these 32 bits."""
-        return self.next_id + (int(xid) - self.next_id + WRAPAROUND // 2) % WRAPAROUND - WRAPAROUND // 2
+        return (
+            self.next_id
+            + (int(xid) - self.next_id + WRAPAROUND // 2) % WRAPAROUND
+            - WRAPAROUND // 2
+        )
 
     def add_file(self, sql: Sql, table: int, newest: int) -> None:
         """Learns from a table's file: the newest transaction in it began before it was written. After a wraparound, the
@@ -73,7 +82,9 @@ class Transactions:
         if self.next_id < WRAPAROUND and 0 < newest < self.flushed:
             with suppress(SqlRefused):
                 times = sql(_FILE.format(oid=table))
-                self.ended += [(newest + 1, float(time) + 1 + LONGEST_TRANSACTION) for (time,) in times]
+                self.ended += [
+                    (newest + 1, float(time) + 1 + LONGEST_TRANSACTION) for (time,) in times
+                ]
 
     def committed_by(self, xid: str | int) -> float:
         """Returns a time by which the transaction and all earlier ones had ended. Without a trace, that is now."""

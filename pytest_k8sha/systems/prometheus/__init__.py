@@ -13,21 +13,36 @@ from pytest_k8sha.extension import (
 
 GROUP = "monitoring.coreos.com"
 
-_RESOURCES = ["podmonitors", "prometheusagents", "prometheuses", "prometheusrules", "servicemonitors", "thanosrulers"]
+_RESOURCES = [
+    "podmonitors",
+    "prometheusagents",
+    "prometheuses",
+    "prometheusrules",
+    "servicemonitors",
+    "thanosrulers",
+]
 _CONFIGURATION_KINDS = ("ServiceMonitor", "PodMonitor", "Probe", "PrometheusRule")
 
 SYSTEM = System(
     "Prometheus",
     __name__,
-    reads=[ReadRule(GROUP, _RESOURCES, ["availability"]), ReadRule(GROUP, ["prometheusrules"], ["failover"])],
+    reads=[
+        ReadRule(GROUP, _RESOURCES, ["availability"]),
+        ReadRule(GROUP, ["prometheusrules"], ["failover"]),
+    ],
     provides=[
         AddOn(
             readiness_rules=[ReadinessRule(GROUP, [*_CONFIGURATION_KINDS, "AlertmanagerConfig"])],
-            singleton_programs=[SingletonProgram("kube-state-metrics")],  # each replica exports every series
+            # Each replica exports every series.
+            singleton_programs=[SingletonProgram("kube-state-metrics")],
         ),
         Lazy("Check", ".checks:CHECKS"),
         LintSupport(
-            passive_resources=[PassiveResources(kinds=(*_CONFIGURATION_KINDS, "ScrapeConfig", "AlertmanagerConfig"))],
+            passive_resources=[
+                PassiveResources(
+                    kinds=(*_CONFIGURATION_KINDS, "ScrapeConfig", "AlertmanagerConfig")
+                )
+            ],
             config_formats=Lazy.part(".config_formats:CONFIG_FORMATS"),
         ),
         Lazy("LintRules", ".lint_rules:LINT_RULES"),

@@ -19,31 +19,56 @@ if TYPE_CHECKING:
 
 _MEMBERS = frozenset({"cluster", "instance", "node", "pod"})
 """Labels that differ between the members of a healthy group."""
-_AGE = re.compile(r"(?:\w+(?:uptime(?:_in)?_seconds|_status_uptime)|time\(\) - \w+_(?:start|boot)_time\w*)(?:\{.*\})?")
+_AGE = re.compile(
+    r"(?:\w+(?:uptime(?:_in)?_seconds|_status_uptime)|time\(\) - \w+_(?:start|boot)_time\w*)(?:\{.*\})?"
+)
 
 
-def mistakes_of(rule: Object, root: ast.Expr, series: Series, context: RuleContext, at: FieldPath) -> Iterator[Finding]:
+def mistakes_of(
+    rule: Object, root: ast.Expr, series: Series, context: RuleContext, at: FieldPath
+) -> Iterator[Finding]:
     root = promql.unwrap(root)
     yield from _always_fires(root, series, at / "expr")
     yield from _healthy_series(root, at / "expr")
     if isinstance(root, ast.BinaryExpr) and (operator := str(root.op)) in MIRRORED:
-        left, right = promql.unwrap(root.lhs), promql.unwrap(root.rhs)
-        for operand, comparison, threshold in ((left, operator, right), (right, MIRRORED[operator], left)):
+        left = promql.unwrap(root.lhs)
+        right = promql.unwrap(root.rhs)
+        for operand, comparison, threshold in (
+            (left, operator, right),
+            (right, MIRRORED[operator], left),
+        ):
             if isinstance(threshold, ast.NumberLiteral):
-                yield from _threshold(operand, f"{comparison} {threshold.val:g}", context, at / "expr")
+                yield from _threshold(
+                    operand, f"{comparison} {threshold.val:g}", context, at / "expr"
+                )
                 is_age = comparison in {"<", "<="} and _AGE.fullmatch(str(operand))
                 if is_age and 0 < threshold.val <= (promql.seconds(rule.get("for")) or 0):
                     message = f"it misses a single restart, after which the condition holds for {threshold.val:g} s"
-                    yield UNRELIABLE.failed("for-outlasts-age", at / "for", message, "remove for, or shorten it")
+                    yield UNRELIABLE.failed(
+                        "for-outlasts-age", at / "for", message, "remove for, or shorten it"
+                    )
+
     for section in ("labels", "annotations"):
         for key, text in (rule.get(section) or {}).items():
-            if dropped := [label for label in templates.printed_labels(str(text)) if series.lacks(label)]:
-                message = f"$labels.{dropped[0]} is always empty, because the expression drops that label"
+            dropped = [
+                label for label in templates.printed_labels(str(text)) if series.lacks(label)
+            ]
+            if dropped:
+                message = (
+                    f"$labels.{dropped[0]} is always empty, because the expression drops that label"
+                )
                 remedy = f"keep {dropped[0]} in by (…) or on (…), or remove it from the template"
                 yield EMPTY_LABEL.failed("label-dropped", at / section / key, message, remedy)
-            if section == "labels" and templates.prints_value(str(text)) and series.low != series.high:
+
+            if (
+                section == "labels"
+                and templates.prints_value(str(text))
+                and series.low != series.high
+            ):
                 message = f"the label {key} contains the value, so each new value starts a new alert and resets for"
-                yield NEVER.failed("value-in-label", at / section / key, message, "use an annotation", "warning")
+                yield NEVER.failed(
+                    "value-in-label", at / section / key, message, "use an annotation", "warning"
+                )
 
 
 def _always_fires(root: ast.Expr, series: Series, at: FieldPath) -> Iterator[Finding]:
@@ -54,56 +79,107 @@ def _always_fires(root: ast.Expr, series: Series, at: FieldPath) -> Iterator[Fin
         yield ALWAYS.failed("bool-comparison", at, message, "remove bool")
     elif series.is_never_empty:
         message = "the expression always returns a series, so the alert always fires"
-        yield ALWAYS.failed("never-empty", at, message, "apply the comparison last, as in (x or vector(0)) > 1")
+        yield ALWAYS.failed(
+            "never-empty", at, message, "apply the comparison last, as in (x or vector(0)) > 1"
+        )
     elif not series.is_conditional:
         message = "no comparison can drop a series, so the alert fires whatever the value is"
-        yield ALWAYS.failed("no-condition", at, message, "compare the value with a threshold that is not always met")
+        yield ALWAYS.failed(
+            "no-condition", at, message, "compare the value with a threshold that is not always met"
+        )
 
 
 def _healthy_series(root: ast.Expr, at: FieldPath) -> Iterator[Finding]:
     """Finds selectors that include series whose values look like a problem in a healthy cluster."""
-    if any(isinstance(node, ast.BinaryExpr) and str(node.op) in {"and", "unless", "*"} for node in promql.walk(root)):
+    if any(
+        isinstance(node, ast.BinaryExpr) and str(node.op) in {"and", "unless", "*"}
+        for node in promql.walk(root)
+    ):
         return  # another operand may exclude them
-    has_quantile = any(isinstance(n, ast.Call) and n.func.name == "histogram_quantile" for n in promql.walk(root))
+
+    has_quantile = any(
+        isinstance(n, ast.Call) and n.func.name == "histogram_quantile" for n in promql.walk(root)
+    )
     for selector in promql.selectors(root):
         name = promql.metric_name(selector)
-        if name == "kube_pod_status_phase" and _selects(selector, "phase", "Succeeded", "Failed", "Pending"):
+        if name == "kube_pod_status_phase" and _selects(
+            selector, "phase", "Succeeded", "Failed", "Pending"
+        ):
             if not _selects(selector, "phase", "Running"):
                 message = "the selector includes the phase Succeeded, so the alert fires for each completed pod"
-                yield ALWAYS.failed("completed-pods", at, message, 'select phase=~"Pending|Failed|Unknown"')
+                yield ALWAYS.failed(
+                    "completed-pods", at, message, 'select phase=~"Pending|Failed|Unknown"'
+                )
         elif (
-            name == "apiserver_request_duration_seconds_bucket" and has_quantile and _selects(selector, "verb", "WATCH")
+            name == "apiserver_request_duration_seconds_bucket"
+            and has_quantile
+            and _selects(selector, "verb", "WATCH")
         ):
-            message = "the quantile includes WATCH and CONNECT requests, which stay open for minutes"
-            yield ALWAYS.failed("long-running-requests", at, message, 'add the matcher verb!~"WATCH|CONNECT"')
+            message = (
+                "the quantile includes WATCH and CONNECT requests, which stay open for minutes"
+            )
+            yield ALWAYS.failed(
+                "long-running-requests", at, message, 'add the matcher verb!~"WATCH|CONNECT"'
+            )
 
 
 def _selects(selector: ast.VectorSelector, label: str, *values: str) -> bool:
-    matchers = [(operator, pattern) for name, operator, pattern in promql.matchers(selector) if name == label]
-    return all(promql.accepts(operator, pattern, value) for operator, pattern in matchers for value in values)
+    matchers = [
+        (operator, pattern)
+        for name, operator, pattern in promql.matchers(selector)
+        if name == label
+    ]
+    return all(
+        promql.accepts(operator, pattern, value)
+        for operator, pattern in matchers
+        for value in values
+    )
 
 
-def _threshold(operand: ast.Expr, condition: str, context: RuleContext, at: FieldPath) -> Iterator[Finding]:
+def _threshold(
+    operand: ast.Expr, condition: str, context: RuleContext, at: FieldPath
+) -> Iterator[Finding]:
     if isinstance(operand, ast.VectorSelector):
         name = promql.metric_name(operand)
-        metric, job = exporters.describe(name), next((m for m in promql.matchers(operand) if m[0] == "job"), None)
+        metric = exporters.describe(name)
+        job = next((m for m in promql.matchers(operand) if m[0] == "job"), None)
         if metric and metric.is_counter and condition.startswith(">"):
             message = f"the counter {name} only grows, so the alert does not resolve when the problem ends"
-            yield ALWAYS.failed("counter-threshold", at, message, "compare increase(…[15m]) instead")
-        elif name == "up" and condition in {"== 0", "< 1", "!= 1"} and job and context.may_vanish_unnoticed(*job[1:]):
+            yield ALWAYS.failed(
+                "counter-threshold", at, message, "compare increase(…[15m]) instead"
+            )
+        elif (
+            name == "up"
+            and condition in {"== 0", "< 1", "!= 1"}
+            and job
+            and context.may_vanish_unnoticed(*job[1:])
+        ):
             message = "up has no series for a target that service discovery no longer lists, so the alert stays silent"
             remedy = f'add an alert on absent(up{{job{job[1]}"{job[2]}"}}), one for each cluster'
             # A rule file is often linted without its prometheus.yml, in which the job may have static targets.
-            yield UNRELIABLE.failed("up-without-absent", at, message, remedy, None if at.path[0] == "spec" else "note")
-    elif isinstance(operand, ast.AggregateExpr) and str(operand.op) == "count" and condition in {"> 1", "!= 1", ">= 2"}:
+            yield UNRELIABLE.failed(
+                "up-without-absent", at, message, remedy, None if at.path[0] == "spec" else "note"
+            )
+    elif (
+        isinstance(operand, ast.AggregateExpr)
+        and str(operand.op) == "count"
+        and condition in {"> 1", "!= 1", ">= 2"}
+    ):
         inner = promql.unwrap(operand.expr)
         if isinstance(inner, ast.AggregateExpr) and operand.modifier is None and inner.modifier:
             labels = inner.modifier.labels if inner.modifier.type == ast.AggModifierType.By else []
-            members, versions = [x for x in labels if x in _MEMBERS], [x for x in labels if x not in _MEMBERS]
+            members = [x for x in labels if x in _MEMBERS]
+            versions = [x for x in labels if x not in _MEMBERS]
             is_plain = isinstance(promql.unwrap(inner.expr), ast.VectorSelector)
-            if members and is_plain and any(term in x for x in versions for term in ("hash", "version", "revision")):
+            if (
+                members
+                and is_plain
+                and any(term in x for x in versions for term in ("hash", "version", "revision"))
+            ):
                 message = (
                     f"it counts one series for each {members[0]}, so it fires with two of them, even if their "
                     f"{', '.join(versions)} is the same"
                 )
-                yield ALWAYS.failed("counts-members", at, message, f"group by ({', '.join(versions)}) only")
+                yield ALWAYS.failed(
+                    "counts-members", at, message, f"group by ({', '.join(versions)}) only"
+                )

@@ -37,16 +37,24 @@ def _scope(cluster: Cluster) -> Scope:
         if group == GROUP:
             version, resource = _RESOURCES[kind]
             is_served = not cluster.capabilities.missing([f"kind:{resource}.{GROUP}"])
-            return cluster.resource(f"{GROUP}/{version}", kind).list() if is_served else []
-        return cluster.resource("v1", kind).list() if not group and kind in {"Namespace", "Service", "Pod"} else []
+            if not is_served:
+                return []
+            return cluster.resource(f"{GROUP}/{version}", kind).list()
+        if not group and kind in {"Namespace", "Service", "Pod"}:
+            return cluster.resource("v1", kind).list()
+        return []
 
     return Scope(objects)
 
 
 def _in_namespaces(scope: Scope, namespaces: list[str], *kinds: str) -> list[Object]:
     objects = [obj for kind in kinds for obj in scope.objects(GROUP, kind)]
-    objects = [obj for obj in objects if not namespaces or obj["metadata"]["namespace"] in namespaces]
-    require(objects, " or ".join(kinds) + (f" in {', '.join(sorted(namespaces))}" if namespaces else ""))
+    objects = [
+        obj for obj in objects if not namespaces or obj["metadata"]["namespace"] in namespaces
+    ]
+    require(
+        objects, " or ".join(kinds) + (f" in {', '.join(sorted(namespaces))}" if namespaces else "")
+    )
     return objects
 
 
@@ -75,7 +83,11 @@ def _report(judge: Judge, obj: Object, problems: list[Problem], good: str) -> No
     remedy="Correct the rule as the finding describes; k8sha lint finds the same mistakes in the manifest.",
     requires=[f"kind:prometheusrules.{GROUP}"],
     causes=[
-        Cause("prometheus-rule-cannot-fire", "broken", "{object} {has|have} rules that are invalid or can never fire")
+        Cause(
+            "prometheus-rule-cannot-fire",
+            "broken",
+            "{object} {has|have} rules that are invalid or can never fire",
+        )
     ],
 )
 def check_rules(cluster: Cluster, namespaces: list[str], judge: Judge) -> None:
@@ -97,7 +109,11 @@ def check_rules(cluster: Cluster, namespaces: list[str], judge: Judge) -> None:
     why="The API server accepts a rule or monitor that nothing loads, and no error shows that its alerts are missing.",
     remedy="Make the labels, selectors and port names agree.",
     requires=[f"kind:prometheuses.{GROUP}"],
-    causes=[Cause("prometheus-object-unused", "hygiene", "{object} {has|have} no effect on any Prometheus")],
+    causes=[
+        Cause(
+            "prometheus-object-unused", "hygiene", "{object} {has|have} no effect on any Prometheus"
+        )
+    ],
 )
 def check_loaded(cluster: Cluster, namespaces: list[str], judge: Judge) -> None:
     from pytest_k8sha.systems.prometheus import operator_rules
@@ -107,6 +123,7 @@ def check_loaded(cluster: Cluster, namespaces: list[str], judge: Judge) -> None:
         if not operator_rules.servers_for(obj, scope):
             judge.skipped(obj, "the cluster has no Prometheus object; another program may read it")
             continue
+
         problems = _problems(operator_rules.selection(obj, scope))
         if obj["kind"] != "PrometheusRule":
             problems += _problems(operator_rules.monitor_mistakes(obj, scope))
@@ -128,19 +145,28 @@ def check_loaded(cluster: Cluster, namespaces: list[str], judge: Judge) -> None:
     why="No alert fires while the only replica is down, and a new pod without a volume has no history.",
     remedy="Set spec.replicas to 2, and add spec.storage.volumeClaimTemplate.",
     controls=CONTROLS,
-    causes=[Cause("prometheus-not-redundant", "loss", "{object} {does|do} not survive the loss of a pod")],
+    causes=[
+        Cause(
+            "prometheus-not-redundant", "loss", "{object} {does|do} not survive the loss of a pod"
+        )
+    ],
 )
 def check_redundancy(prometheus: Object) -> Iterator[Problem]:
     spec = prometheus.get("spec") or {}
     if spec.get("replicas", 1) == 1:
         remedy = "set spec.replicas to 2; the readers of its series must then drop the label prometheus_replica"
         yield Problem("it has one replica", "one-replica", "spec.replicas", remedy=remedy)
+
     storage = spec.get("storage") or {}
-    is_persistent = "volumeClaimTemplate" in storage and not {"emptyDir", "ephemeral"} & storage.keys()
+    is_persistent = (
+        "volumeClaimTemplate" in storage and not {"emptyDir", "ephemeral"} & storage.keys()
+    )
     thanos = spec.get("thanos") or {}
     uploads = thanos.get("objectStorageConfig") or thanos.get("objectStorageConfigFile")
     if not is_persistent and not spec.get("remoteWrite") and not uploads:
-        remedy = "add spec.storage.volumeClaimTemplate; the pods restart and lose their current data"
+        remedy = (
+            "add spec.storage.volumeClaimTemplate; the pods restart and lose their current data"
+        )
         yield Problem("its data is lost with its pod", "no-volume", "spec.storage", remedy=remedy)
 
 
@@ -151,7 +177,9 @@ def check_redundancy(prometheus: Object) -> Iterator[Problem]:
     why="A monitoring system that is down, or that sends its alerts nowhere, looks like a healthy cluster.",
     remedy="See the conditions of the object, and the log of the operator.",
     requires=[f"kind:prometheuses.{GROUP}"],
-    causes=[Cause("prometheus-cannot-alert", "broken", "{object} cannot be relied on to send alerts")],
+    causes=[
+        Cause("prometheus-cannot-alert", "broken", "{object} cannot be relied on to send alerts")
+    ],
 )
 def check_servers(cluster: Cluster, namespaces: list[str], judge: Judge) -> None:
     from pytest_k8sha.systems.prometheus import operator_rules
@@ -161,20 +189,30 @@ def check_servers(cluster: Cluster, namespaces: list[str], judge: Judge) -> None
         if (server.get("spec") or {}).get("replicas") == 0:
             judge.skipped(server, "it is scaled to zero")
             continue
-        problems = [*status_problems(server), *_problems(operator_rules.server_mistakes(server, scope))]
+
+        problems = [
+            *status_problems(server),
+            *_problems(operator_rules.server_mistakes(server, scope)),
+        ]
         if not problems and (server.get("spec") or {}).get("paused"):
-            judge.inconclusive(server, "it is paused, so the operator applies no change to its spec or its rules")
+            judge.inconclusive(
+                server, "it is paused, so the operator applies no change to its spec or its rules"
+            )
             continue
         _report(judge, server, problems, "it is available and reconciled")
 
 
 def status_problems(server: Object) -> Iterator[Problem]:
     for name in ("Available", "Reconciled"):
-        state, generation = condition(server, name), server["metadata"].get("generation", 0)
+        state = condition(server, name)
+        generation = server["metadata"].get("generation", 0)
         if not state:
             message = f"it has no condition {name}"
-            yield Problem(message, "no-status", remedy="check that the operator runs and watches it")
+            yield Problem(
+                message, "no-status", remedy="check that the operator runs and watches it"
+            )
             return
+
         if state.get("status") != "True":
             reason = f" ({state['reason']})" if state.get("reason") else ""
             yield Problem(f"{name} is {state.get('status')}{reason}", f"not-{name.lower()}")

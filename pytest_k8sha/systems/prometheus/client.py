@@ -14,7 +14,12 @@ import promql_parser as ast
 
 from pytest_k8sha.core import clock, http_request
 from pytest_k8sha.extension import Inconclusive, redact_text
-from pytest_k8sha.faults.probes.metric_sources import ClusterAges, LoadedRule, MetricSample, MissingSeries
+from pytest_k8sha.faults.probes.metric_sources import (
+    ClusterAges,
+    LoadedRule,
+    MetricSample,
+    MissingSeries,
+)
 from pytest_k8sha.systems.prometheus import promql
 from pytest_k8sha.systems.prometheus.series_search import SeriesSearch
 
@@ -44,12 +49,16 @@ class Client:
         return samples
 
     def data_age(self, query: str, labels: Iterable[str]) -> float | None:
-        grouping = ", ".join(promql.label_text(label) for label in sorted({*labels, *_SOURCE_LABELS} - {"__name__"}))
-        ages, root = [], promql.parse(query)
+        grouping = ", ".join(
+            promql.label_text(label) for label in sorted({*labels, *_SOURCE_LABELS} - {"__name__"})
+        )
+        ages = []
+        root = promql.parse(query)
         ranges = [node for node in promql.walk(root) if isinstance(node, ast.MatrixSelector)]
         window = max((int(node.range.total_seconds()) for node in ranges), default=0)
         for selector in dict.fromkeys(map(promql.selector_text, promql.current_selectors(root))):
-            if oldest := self.evaluate(f"max(time() - max by ({grouping}) (timestamp({selector})))"):
+            oldest = self.evaluate(f"max(time() - max by ({grouping}) (timestamp({selector})))")
+            if oldest:
                 ages.append(oldest[0].value)
             elif window and self.evaluate(f"count(last_over_time({selector}[{window}s]))"):
                 ages.append(inf)  # the series has ended, but a range may still include it
@@ -72,7 +81,11 @@ class Client:
 
         def jobs(data: Any) -> set[str]:
             targets = data["activeTargets"] or []
-            return {t["labels"]["job"] for t in targets if urlsplit(t["scrapeUrl"]).path.endswith("/federate")}
+            return {
+                t["labels"]["job"]
+                for t in targets
+                if urlsplit(t["scrapeUrl"]).path.endswith("/federate")
+            }
 
         try:
             return self._request("targets", jobs, state="active")[0]
@@ -84,36 +97,64 @@ class Client:
 
     def reload_problem(self) -> str:
         try:
-            succeeded, _ = self._request("status/runtimeinfo", lambda data: data.get("reloadConfigSuccess"))
+            succeeded, _ = self._request(
+                "status/runtimeinfo", lambda data: data.get("reloadConfigSuccess")
+            )
         except _NotServed:
             return ""
-        return "its last reload failed, so it runs an older configuration" if succeeded is False else ""
 
-    def missing_series(self, rules: Sequence[LoadedRule], history: float, optional: str) -> list[list[MissingSeries]]:
+        if succeeded is not False:
+            return ""
+
+        return "its last reload failed, so it runs an older configuration"
+
+    def missing_series(
+        self, rules: Sequence[LoadedRule], history: float, optional: str
+    ) -> list[list[MissingSeries]]:
         start = f"{clock.wall().timestamp() - history:.0f}"
-        names, warnings = self._request("label/__name__/values", lambda data: set(data or ()), start=start)
+        names, warnings = self._request(
+            "label/__name__/values", lambda data: set(data or ()), start=start
+        )
         if warnings:
-            raise Inconclusive(f"the list of metrics of {self.url} may be incomplete: {warnings[0]}")
+            raise Inconclusive(
+                f"the list of metrics of {self.url} may be incomplete: {warnings[0]}"
+            )
+
         recorded = {rule.name for rule in rules if not rule.is_alert}
-        search = SeriesSearch(lambda query: bool(self.evaluate(query)), names, recorded, int(history), optional)
+        search = SeriesSearch(
+            lambda query: bool(self.evaluate(query)), names, recorded, int(history), optional
+        )
         return [search.missing(rule.query) for rule in rules]
 
-    def _request(self, path: str, read: Callable[[Any], T], **parameters: str) -> tuple[T, list[str]]:
+    def _request(
+        self, path: str, read: Callable[[Any], T], **parameters: str
+    ) -> tuple[T, list[str]]:
         """Returns what ``read`` makes of the response's data, and the warnings."""
-        url, headers = f"{self.url}/api/v1/{path}", {"Authorization": f"Bearer {self.token}"} if self.token else {}
+        url = f"{self.url}/api/v1/{path}"
+        headers = {"Authorization": f"Bearer {self.token}"} if self.token else {}
         try:
-            reply = http_request.ask("GET", f"{url}?{urlencode(parameters)}", timeout=TIMEOUT, headers=headers)
+            reply = http_request.ask(
+                "GET", f"{url}?{urlencode(parameters)}", timeout=TIMEOUT, headers=headers
+            )
         except http_request.FAILURES as error:
-            raise Inconclusive(f"{self.url} does not answer: {type(error).__name__} {error}") from error
+            raise Inconclusive(
+                f"{self.url} does not answer: {type(error).__name__} {error}"
+            ) from error
+
         try:
             body = json.loads(reply.body)
             if reply.status == 200 and body["status"] == "success":
                 # Some versions list hints about the query, such as the name of a counter, among the warnings.
-                warnings = [text[:300] for text in body.get("warnings") or [] if not text.startswith("PromQL info")]
+                warnings = [
+                    text[:300]
+                    for text in body.get("warnings") or []
+                    if not text.startswith("PromQL info")
+                ]
                 return read(body["data"]), warnings
             problem = str(body["error"])[:300]
         except (ValueError, LookupError, TypeError, AttributeError):
             problem = "the response is not that of the Prometheus API"
+
         remedy = "set `token`" if reply.status in {401, 403} else None
         error_type = _NotServed if reply.status == 404 else Inconclusive
         raise error_type(f"{url} returned {reply.status}: {problem}", remedy=remedy)
@@ -122,7 +163,9 @@ class Client:
 def _samples(data: Any) -> list[MetricSample]:
     if data["resultType"] == "scalar":
         return [MetricSample({}, float(data["result"][1]))]
-    return [MetricSample(series["metric"], float(series["value"][1])) for series in data["result"] or []]
+    return [
+        MetricSample(series["metric"], float(series["value"][1])) for series in data["result"] or []
+    ]
 
 
 def _rules(data: Any) -> list[LoadedRule]:
@@ -133,8 +176,12 @@ def _rules(data: Any) -> list[LoadedRule]:
             rule["query"],
             is_alert=rule["type"] == "alerting",
             is_evaluated=rule["health"] != "unknown",
-            error=redact_text(rule.get("lastError") or "unknown error")[:300] if rule["health"] == "err" else "",
-            firing=[alert["labels"] for alert in rule.get("alerts") or [] if alert["state"] == "firing"],
+            error=redact_text(rule.get("lastError") or "unknown error")[:300]
+            if rule["health"] == "err"
+            else "",
+            firing=[
+                alert["labels"] for alert in rule.get("alerts") or [] if alert["state"] == "firing"
+            ],
         )
         for group in data["groups"] or []
         for rule in group["rules"] or []

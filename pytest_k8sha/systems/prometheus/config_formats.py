@@ -8,8 +8,12 @@ from pytest_k8sha.extension import ConfigFormat, FieldPath, Finding, Scope, form
 from pytest_k8sha.systems.prometheus import mistakes
 from pytest_k8sha.systems.prometheus.file_types import is_configuration, is_rule_file
 
-_RULE_FILE = ConfigFormat(is_rule_file, invalid=mistakes.INVALID_RULE, name="a rule file of Prometheus")
-_CONFIGURATION = ConfigFormat(is_configuration, invalid=mistakes.INVALID_CONFIGURATION, name="prometheus.yml")
+_RULE_FILE = ConfigFormat(
+    is_rule_file, invalid=mistakes.INVALID_RULE, name="a rule file of Prometheus"
+)
+_CONFIGURATION = ConfigFormat(
+    is_configuration, invalid=mistakes.INVALID_CONFIGURATION, name="prometheus.yml"
+)
 
 
 @lint_rule(*mistakes.OF_RULES, mistakes.NOT_ANALYZED, files=_RULE_FILE)

@@ -21,7 +21,8 @@ class Metric:
     is_counter: bool = False
 
 
-_STATE, _CADVISOR = "kube-state-metrics", "the kubelet"
+_STATE = "kube-state-metrics"
+_CADVISOR = "the kubelet"
 _TRUTH = ("true", "false", "unknown")
 _OWNERS = "deployment statefulset daemonset"
 
@@ -38,12 +39,16 @@ _METRICS = {
     "kube_pod_status_phase": _pod(phase=("Pending", "Running", "Succeeded", "Failed", "Unknown")),
     "kube_pod_status_(ready|scheduled)": _pod(condition=_TRUTH),
     "kube_pod_container_status_(ready|running|waiting|terminated)": _pod("container"),
-    "kube_pod_container_status_(waiting|terminated|last_terminated)_reason": _pod("container reason"),
+    "kube_pod_container_status_(waiting|terminated|last_terminated)_reason": _pod(
+        "container reason"
+    ),
     "kube_pod_container_resource_(requests|limits)": _pod("container resource", inf, has="node"),
     "kube_pod_container_status_restarts_total": Metric(
         _STATE, "namespace pod container", lacks=f"node phase reason {_OWNERS}", is_counter=True
     ),
-    "kube_node_status_condition": Metric(_STATE, "node condition status", {"status": _TRUTH}, "phase type", high=1),
+    "kube_node_status_condition": Metric(
+        _STATE, "node condition status", {"status": _TRUTH}, "phase type", high=1
+    ),
     "kube_node_spec_unschedulable": Metric(_STATE, "node", high=1),
     "kube_node_status_(allocatable|capacity)": Metric(_STATE, "node resource"),
     "kube_deployment_status_condition": Metric(
@@ -51,21 +56,33 @@ _METRICS = {
     ),
     r"kube_deployment_(spec|status)_replicas(_\w+)?": Metric(_STATE, "namespace deployment"),
     r"kube_statefulset_(status_)?replicas(_\w+)?": Metric(_STATE, "namespace statefulset"),
-    "kube_job_(complete|failed)": Metric(_STATE, "namespace job_name condition", {"condition": _TRUTH}, high=1),
+    "kube_job_(complete|failed)": Metric(
+        _STATE, "namespace job_name condition", {"condition": _TRUTH}, high=1
+    ),
     "kube_persistentvolumeclaim_status_phase": Metric(
-        _STATE, "namespace persistentvolumeclaim phase", {"phase": ("Pending", "Bound", "Lost")}, high=1
+        _STATE,
+        "namespace persistentvolumeclaim phase",
+        {"phase": ("Pending", "Bound", "Lost")},
+        high=1,
     ),
     "kube_persistentvolume_status_phase": Metric(
-        _STATE, "persistentvolume phase", {"phase": ("Pending", "Available", "Bound", "Released", "Failed")}, high=1
+        _STATE,
+        "persistentvolume phase",
+        {"phase": ("Pending", "Available", "Bound", "Released", "Failed")},
+        high=1,
     ),
-    "kube_resourcequota": Metric(_STATE, "namespace resourcequota resource type", {"type": ("hard", "used")}),
+    "kube_resourcequota": Metric(
+        _STATE, "namespace resourcequota resource type", {"type": ("hard", "used")}
+    ),
     "container_memory_(working_set_bytes|usage_bytes|rss)": Metric(
         _CADVISOR, lacks=f"pod_name container_name {_OWNERS}"
     ),
     r"container_(cpu|network)_\w+_total": Metric(
         _CADVISOR, lacks=f"pod_name container_name {_OWNERS}", is_counter=True
     ),
-    r"node_(memory_Mem\w+_bytes|filesystem_(avail|free|size)_bytes|load(1|5|15))": Metric("node_exporter"),
+    r"node_(memory_Mem\w+_bytes|filesystem_(avail|free|size)_bytes|load(1|5|15))": Metric(
+        "node_exporter"
+    ),
     "apiserver_request_total": Metric("the API server", is_counter=True),
 }
 
@@ -75,7 +92,10 @@ _NOT_EXPORTED = {
     r"_(cpu|memory|pods)(?:_cores|_bytes)?": (_KSM_2, r'use \1{resource="\2"}'),
     r"kube_hpa_(\w+)": (_KSM_2, r"use kube_horizontalpodautoscaler_\1"),
     "kube_daemonset_(updated_number_scheduled)": (_KSM_2, r"use kube_daemonset_status_\1"),
-    "kube_node_status_(?:ready|phase)": ("kube-state-metrics removed it", "use kube_node_status_condition"),
+    "kube_node_status_(?:ready|phase)": (
+        "kube-state-metrics removed it",
+        "use kube_node_status_condition",
+    ),
     r"kubefed_\w+": (
         "no metric of KubeFed starts with kubefed_",
         "use a metric that KubeFed exports, such as kubefedcluster_total, or deploy an exporter for this one",
@@ -84,13 +104,16 @@ _NOT_EXPORTED = {
 
 
 def describe(name: str) -> Metric | None:
-    return next((metric for pattern, metric in _METRICS.items() if re.fullmatch(pattern, name)), None)
+    return next(
+        (metric for pattern, metric in _METRICS.items() if re.fullmatch(pattern, name)), None
+    )
 
 
 def not_exported(name: str) -> tuple[str, str] | None:
     """Returns the reason and the remedy if the exporter that a name suggests does not have the metric."""
     for pattern, (reason, remedy) in _NOT_EXPORTED.items():
-        if match := re.fullmatch(pattern, name):
+        match = re.fullmatch(pattern, name)
+        if match:
             return reason, match.expand(remedy)
     return None
 
@@ -98,4 +121,6 @@ def not_exported(name: str) -> tuple[str, str] | None:
 def successor(name: str) -> str | None:
     """Returns the name of the metric that replaced a removed one."""
     missing = not_exported(name)
-    return missing[1].removeprefix("use ").partition("{")[0] if missing else None
+    if not missing:
+        return None
+    return missing[1].removeprefix("use ").partition("{")[0]

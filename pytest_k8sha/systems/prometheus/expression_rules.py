@@ -28,10 +28,20 @@ _RANGES = {
     "day_of_week": (0, 6),
 }
 _SAME_RANGE = frozenset(
-    {"label_replace", "label_join", "sort", "sort_desc", *(f"{x}_over_time" for x in ("min", "max", "avg", "last"))}
+    {
+        "label_replace",
+        "label_join",
+        "sort",
+        "sort_desc",
+        *(f"{x}_over_time" for x in ("min", "max", "avg", "last")),
+    }
 )
 _PER_CGROUP = frozenset(
-    {"container_cpu_usage_seconds_total", "container_memory_working_set_bytes", "container_memory_usage_bytes"}
+    {
+        "container_cpu_usage_seconds_total",
+        "container_memory_working_set_bytes",
+        "container_memory_usage_bytes",
+    }
 )
 _CGROUP_LABELS = ("container", "container_name", "image", "id", "name")
 _NO_LABELS = Series(only=frozenset(), is_conditional=False, is_never_empty=True)
@@ -51,6 +61,7 @@ class Analysis:
             return selector_rules.series_of(node, self.recorded)
         if isinstance(node, ast.NumberLiteral):
             return replace(_NO_LABELS, is_scalar=True).between(node.val, node.val)
+
         operands = [self.series(child) for child in promql.children(node)]
         if isinstance(node, ast.AggregateExpr):
             self._check_cgroups(node, operands[-1])
@@ -61,6 +72,7 @@ class Analysis:
             return self._binary(node, *operands)
         if isinstance(node, ast.UnaryExpr):
             return operands[0].between(-operands[0].high, -operands[0].low)
+
         return operands[0] if operands else Series(is_scalar=True)
 
     def _call(self, node: ast.Call, arguments: list[Series]) -> Series:
@@ -73,55 +85,82 @@ class Analysis:
             return _NO_LABELS.between(arguments[0].low, arguments[0].high)
         if name in {"info", "histogram_quantiles"}:
             return Series()
+
         series = next((argument for argument in arguments if not argument.is_scalar), _NO_LABELS)
         if name in RATES:
             argument = promql.unwrap(node.args[0])
             self._check_counter(name, argument)
-            if isinstance(argument, ast.MatrixSelector):  # unlike a subquery, a plain range filters no samples
+            # unlike a subquery, a plain range filters no samples.
+            if isinstance(argument, ast.MatrixSelector):
                 series = replace(series, is_conditional=False)
         elif name == "histogram_quantile":
             self._check_histogram(node, *arguments)
         elif name in {"label_replace", "label_join"}:
             series = series.setting([getattr(promql.unwrap(node.args[1]), "val", "")])
+
         if name in {"histogram_quantile", "histogram_fraction"}:
             series = series.dropping(["le"])
         if name == "abs":
             return series.between(0, max(-series.low, series.high))
-        return series if name in _SAME_RANGE else series.between(*_RANGES.get(name, ()))
+        if name in _SAME_RANGE:
+            return series
+
+        return series.between(*_RANGES.get(name, ()))
 
     def _check_counter(self, function: str, argument: ast.Expr) -> None:
-        name = promql.metric_name(argument.vector_selector) if isinstance(argument, ast.MatrixSelector) else ""
+        name = (
+            promql.metric_name(argument.vector_selector)
+            if isinstance(argument, ast.MatrixSelector)
+            else ""
+        )
         if function != "resets" and (metric := exporters.describe(name)) and not metric.is_counter:
             message = f"{function}() takes each decrease of the gauge {name} for a counter reset"
-            self.mistakes.append(UNRELIABLE.failed("rate-of-gauge", self.at, message, "use delta() or deriv()"))
+            self.mistakes.append(
+                UNRELIABLE.failed("rate-of-gauge", self.at, message, "use delta() or deriv()")
+            )
 
     def _check_cgroups(self, node: ast.AggregateExpr, series: Series) -> None:
         """The kubelet has a series for each container, and one without a container for the whole pod."""
-        is_compound = any(isinstance(n, (ast.BinaryExpr, ast.AggregateExpr)) for n in promql.walk(node.expr))
+        is_compound = any(
+            isinstance(n, (ast.BinaryExpr, ast.AggregateExpr)) for n in promql.walk(node.expr)
+        )
         if str(node.op) != "sum" or is_compound:
             return
+
         for selector in promql.selectors(node.expr):
-            name, result = promql.metric_name(selector), _aggregate(node, series)
+            name = promql.metric_name(selector)
+            result = _aggregate(node, series)
             is_selective = any(label in _CGROUP_LABELS for label, _, _ in promql.matchers(selector))
             if name in _PER_CGROUP and not is_selective and all(map(result.lacks, _CGROUP_LABELS)):
                 message = f"the sum counts each container twice or more: {name} also has series for whole pods"
-                remedy = 'add the matcher container!="", and check the threshold, since the value drops'
-                self.mistakes.append(UNRELIABLE.failed("containers-counted-twice", self.at, message, remedy))
+                remedy = (
+                    'add the matcher container!="", and check the threshold, since the value drops'
+                )
+                self.mistakes.append(
+                    UNRELIABLE.failed("containers-counted-twice", self.at, message, remedy)
+                )
 
     def _check_histogram(self, node: ast.Call, quantile: Series, buckets: Series) -> None:
         if quantile.low > 1:
             message = f"histogram_quantile({quantile.low:g}, …) is always +Inf: a quantile is between 0 and 1"
-            self.mistakes.append(UNRELIABLE.failed("quantile-range", self.at, message, "write 0.99 for 99%", "error"))
+            self.mistakes.append(
+                UNRELIABLE.failed("quantile-range", self.at, message, "write 0.99 for 99%", "error")
+            )
+
         names = [promql.metric_name(selector) for selector in promql.selectors(node.args[1])]
         if buckets.lacks("le") and names and all(name.endswith("_bucket") for name in names):
             message = "histogram_quantile() returns nothing, because the aggregation inside it drops the label le"
             remedy = "keep le, as in sum by (le)"
-            self.mistakes.append(NEVER.failed("histogram-without-le", self.at, message, remedy, "warning"))
+            self.mistakes.append(
+                NEVER.failed("histogram-without-le", self.at, message, remedy, "warning")
+            )
 
     def _binary(self, node: ast.BinaryExpr, left: Series, right: Series) -> Series:
-        operator, modifier = str(node.op), node.modifier
+        operator = str(node.op)
+        modifier = node.modifier
         if operator == "or":
             return left.union(right)
+
         result = right if left.is_scalar else left
         if not left.is_scalar and not right.is_scalar:
             if modifier and (modifier.fill_values.lhs, modifier.fill_values.rhs) != (None, None):
@@ -142,20 +181,32 @@ class Analysis:
             return replace(result.between(), is_conditional=True, is_never_empty=False)
         if (operator, right.low, right.high) in {("==", 1, 1), (">", 0, 0)}:
             result = replace(result, varying=result.varying - _state_labels(node.lhs))
+
         return result.between(left.low, left.high).filtered(operator, right)
 
-    def _report_impossible(self, node: ast.BinaryExpr, operator: str, left: Series, right: Series) -> None:
-        threshold = f"{right.low:g}" if right.low == right.high else f"a value that is {right.range_text}"
-        message = f"the comparison {operator} {threshold} is never true: the value is {left.range_text}"
-        remedy, parts = "compare with a value that the expression can have", list(promql.walk(node))
+    def _report_impossible(
+        self, node: ast.BinaryExpr, operator: str, left: Series, right: Series
+    ) -> None:
+        threshold = (
+            f"{right.low:g}" if right.low == right.high else f"a value that is {right.range_text}"
+        )
+        message = (
+            f"the comparison {operator} {threshold} is never true: the value is {left.range_text}"
+        )
+        remedy = "compare with a value that the expression can have"
+        parts = list(promql.walk(node))
         aggregations = {str(part.op) for part in parts if isinstance(part, ast.AggregateExpr)}
-        if any(isinstance(part, ast.BinaryExpr) and str(part.op) == "-" and self._is_same(part) for part in parts):
+        if any(
+            isinstance(part, ast.BinaryExpr) and str(part.op) == "-" and self._is_same(part)
+            for part in parts
+        ):
             message += ", because both sides of the subtraction are the same series"
             remedy = "aggregate across the label that you compare, as in max(x) - min(x) without by"
         elif left.low == 1 and left.high == inf and "count" in aggregations:
             remedy = "count() of no series returns nothing, not 0; use absent()"
         elif left.high == 0 and "sum" in aggregations:
             remedy = "use count(), because sum() adds the zeros"
+
         self.mistakes.append(NEVER.failed("impossible-comparison", self.at, message, remedy))
 
     def _is_same(self, node: ast.BinaryExpr) -> bool:
@@ -179,29 +230,51 @@ class Analysis:
         """Checks the matching of two vectors, and returns the labels of the result."""
         modifier = node.modifier
         labels = modifier.matching.labels if modifier and modifier.matching else []
-        is_on = bool(modifier and modifier.matching and modifier.matching.type == ast.LabelModifierType.Include)
+        is_on = bool(
+            modifier
+            and modifier.matching
+            and modifier.matching.type == ast.LabelModifierType.Include
+        )
 
         def is_compared(label: str) -> bool:
             return (label in labels) == is_on
 
         on_labels = frozenset(labels if is_on else ()) - {"__name__"}
-        self._check_partners(str(node.op), left.expecting(on_labels), right.expecting(on_labels), is_compared)
+        self._check_partners(
+            str(node.op), left.expecting(on_labels), right.expecting(on_labels), is_compared
+        )
         is_one_to_many = modifier and modifier.card == ast.VectorMatchCardinality.OneToMany
         many_side, one_side = (right, left) if is_one_to_many else (left, right)
         if modifier and modifier.group_labels is not None and str(node.op) not in {"and", "unless"}:
-            result = many_side.setting(modifier.group_labels).dropping(filter(one_side.lacks, modifier.group_labels))
+            result = many_side.setting(modifier.group_labels).dropping(
+                filter(one_side.lacks, modifier.group_labels)
+            )
         else:
             result = many_side.keeping(labels) if is_on else many_side.dropping(labels)
-        extra = [] if "uid" in labels else sorted(label for label in one_side.varying if not is_compared(label))
+
+        extra = (
+            []
+            if "uid" in labels
+            else sorted(label for label in one_side.varying if not is_compared(label))
+        )
         if extra and str(node.op) not in {"and", "unless"}:
             message = f"the rule fails as soon as two series on one side of {node.op} differ only in {', '.join(extra)}"
             remedy = f"aggregate that side, as in min without ({', '.join(extra)}) (…), or match on these labels too"
             self.mistakes.append(UNRELIABLE.failed("duplicate-series", self.at, message, remedy))
-        return replace(result, is_conditional=left.is_conditional or right.is_conditional, is_never_empty=False)
 
-    def _check_partners(self, operator: str, left: Series, right: Series, is_compared: Callable[[str], bool]) -> None:
-        if any(finding.code == "vectors-never-match" and finding.severity == "error" for finding in self.mistakes):
+        return replace(
+            result, is_conditional=left.is_conditional or right.is_conditional, is_never_empty=False
+        )
+
+    def _check_partners(
+        self, operator: str, left: Series, right: Series, is_compared: Callable[[str], bool]
+    ) -> None:
+        if any(
+            finding.code == "vectors-never-match" and finding.severity == "error"
+            for finding in self.mistakes
+        ):
             return  # the outer operators of an empty result would only repeat it
+
         sides = (("left", left, right), ("right", right, left))
         certain = [
             (label, f'{label} is "{value}" on the left and "{right.fixed[label]}" on the right')
@@ -221,36 +294,55 @@ class Analysis:
             if other.lacks(label) or label in other.unlikely
         ]
         for reasons, is_certain in ((certain, True), (likely, False)):
-            if reason := next((reason for label, reason in reasons if is_compared(label)), ""):
-                differing = ", ".join(sorted({label for label, _ in [*certain, *likely] if is_compared(label)}))
+            reason = next((reason for label, reason in reasons if is_compared(label)), "")
+            if reason:
+                differing = ", ".join(
+                    sorted({label for label, _ in [*certain, *likely] if is_compared(label)})
+                )
                 message = f"no series on the left of {operator} matches one on the right: {reason}"
                 remedy = f"leave {differing} out of the matching: name the shared labels in on (…), or use ignoring (…)"
                 severity = NEVER.severity if is_certain else "warning"
-                self.mistakes.append(NEVER.failed("vectors-never-match", self.at, message, remedy, severity))
+                self.mistakes.append(
+                    NEVER.failed("vectors-never-match", self.at, message, remedy, severity)
+                )
                 return
 
 
 def _state_labels(node: ast.Expr) -> set[str]:
     """Returns the labels, such as ``phase``, for which only the series of the current state is 1."""
     selector = promql.unwrap(node)
-    metric = exporters.describe(promql.metric_name(selector)) if isinstance(selector, ast.VectorSelector) else None
-    return set(metric.values) if metric and metric.high == 1 else set()
+    metric = (
+        exporters.describe(promql.metric_name(selector))
+        if isinstance(selector, ast.VectorSelector)
+        else None
+    )
+    if metric and metric.high == 1:
+        return set(metric.values)
+    return set()
 
 
 def _absent(argument: ast.Expr) -> Series:
     """The result has the labels that the selector compares with ``=``."""
     selector = argument.vector_selector if isinstance(argument, ast.MatrixSelector) else argument
     if not isinstance(selector, ast.VectorSelector):
-        return Series(only=None if isinstance(selector, ast.ParenExpr) else frozenset(), low=1, high=1)
+        return Series(
+            only=None if isinstance(selector, ast.ParenExpr) else frozenset(), low=1, high=1
+        )
+
     matchers = promql.matchers(selector)
     labels = [label for label, _, _ in matchers]
-    equal = {label: value for label, operator, value in matchers if operator == "=" and label != "__name__"}
+    equal = {
+        label: value
+        for label, operator, value in matchers
+        if operator == "=" and label != "__name__"
+    }
     fixed = {label: value for label, value in equal.items() if value and labels.count(label) == 1}
     return Series(only=frozenset(equal), fixed=fixed, low=1, high=1)
 
 
 def _aggregate(node: ast.AggregateExpr, series: Series) -> Series:
-    operator, modifier = str(node.op), node.modifier
+    operator = str(node.op)
+    modifier = node.modifier
     if operator in {"topk", "bottomk", "limitk", "limit_ratio"}:
         return replace(series, varying=frozenset())
     if modifier and modifier.type == ast.AggModifierType.Without:
@@ -258,8 +350,10 @@ def _aggregate(node: ast.AggregateExpr, series: Series) -> Series:
     else:
         labels = modifier.labels if modifier else []
         series = series.keeping(labels).expecting({*labels} - {"__name__"})
+
     if operator == "count_values":
         series = series.setting([getattr(node.param, "val", "")])
+
     ranges = {
         "sum": (series.low if series.low >= 0 else -inf, series.high if series.high <= 0 else inf),
         **dict.fromkeys(["count", "count_values"], (1, inf)),

@@ -16,7 +16,10 @@ if TYPE_CHECKING:
 
 _TYPES: dict[str, tuple[str, Callable[[object], bool]]] = {
     "list": ("a list", lambda value: isinstance(value, list)),
-    "mappings": ("a list of mappings", lambda value: isinstance(value, list) and all(type(x) is dict for x in value)),
+    "mappings": (
+        "a list of mappings",
+        lambda value: isinstance(value, list) and all(type(x) is dict for x in value),
+    ),
     "mapping": ("a mapping", lambda value: isinstance(value, dict)),
     "duration": (
         "a duration such as 30s, 5m or 1h30m",
@@ -29,13 +32,18 @@ _TYPES: dict[str, tuple[str, Callable[[object], bool]]] = {
 def types_by_part() -> dict[str, dict[str, str]]:
     """The type of each field, by the name of the part that has it."""
     parts = tomllib.loads(Path(__file__).with_suffix(".toml").read_text())
-    return {part: {n: kind for kind, names in types.items() for n in names.split()} for part, types in parts.items()}
+    return {
+        part: {n: kind for kind, names in types.items() for n in names.split()}
+        for part, types in parts.items()
+    }
 
 
 def mappings(parent: Any, key: str) -> list[tuple[int, Object]]:
     """Returns the mappings in the list under a key, with their indexes. Values of other types are left out."""
     items = parent.get(key) if isinstance(parent, dict) else None
-    return [(i, item) for i, item in enumerate(items) if isinstance(item, dict)] if isinstance(items, list) else []
+    if not isinstance(items, list):
+        return []
+    return [(i, item) for i, item in enumerate(items) if isinstance(item, dict)]
 
 
 def check(value: Object, part: str, at: FieldPath, rule: Rule) -> Iterator[Finding]:
@@ -45,13 +53,21 @@ def check(value: Object, part: str, at: FieldPath, rule: Rule) -> Iterator[Findi
         if name not in types and not (part == "scrape job" and name.endswith("_sd_configs")):
             near = nearest(name, types)
             is_misspelled = near is not None and _letters(near) == _letters(name)
-            remedy = f"write {near}" if is_misspelled else f"remove it{f', or write {near}' if near else ''}"
+            remedy = (
+                f"write {near}"
+                if is_misspelled
+                else f"remove it{f', or write {near}' if near else ''}"
+            )
             message = f"{name} is not a field of a {part}"
-            yield rule.failed("unknown-field", at / name, message, remedy, "error" if is_misspelled else "warning")
+            yield rule.failed(
+                "unknown-field", at / name, message, remedy, "error" if is_misspelled else "warning"
+            )
         elif below is not None and types.get(name) in _TYPES:
             expected, is_valid = _TYPES[types[name]]
             if not is_valid(below):
-                yield rule.failed("wrong-type", at / name, f"{name} is not {expected}", f"write {expected}")
+                yield rule.failed(
+                    "wrong-type", at / name, f"{name} is not {expected}", f"write {expected}"
+                )
 
 
 def _letters(name: str) -> str:

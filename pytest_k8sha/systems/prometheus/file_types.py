@@ -5,9 +5,13 @@ from __future__ import annotations
 import re
 
 _RULES = re.compile(r"(?:^[ -]*|[{,] *)\"?(?:alert|record)\"?:", re.MULTILINE)
-_OTHER_RULERS = re.compile(r'(?m)(?:^[ -]*|")(?:concurrency|type"?: *"?(?:graphite|vlogs|prometheus)|eval_\w+)\b')
+_OTHER_RULERS = re.compile(
+    r'(?m)(?:^[ -]*|")(?:concurrency|type"?: *"?(?:graphite|vlogs|prometheus)|eval_\w+)\b'
+)
 """Fields of vmalert, whose query language is not PromQL."""
-_OTHER_SCRAPERS = re.compile(r"^(?:clients?|positions|server):|pipeline_stages|__path__|^ +journal:", re.MULTILINE)
+_OTHER_SCRAPERS = re.compile(
+    r"^(?:clients?|positions|server):|pipeline_stages|__path__|^ +journal:", re.MULTILINE
+)
 """Fields of Promtail, which also has ``scrape_configs``."""
 
 
@@ -22,4 +26,6 @@ def is_configuration(text: str) -> bool:
 def _has_key(text: str, key: str) -> bool:
     """A text in JSON or flow style counts unless it is a manifest."""
     is_flow = text.lstrip().startswith("{") and "apiVersion" not in text
-    return key in text and bool(re.search((r"[{,]\s*" if is_flow else "^") + f'"?{key}"?:', text, re.MULTILINE))
+    return key in text and bool(
+        re.search((r"[{,]\s*" if is_flow else "^") + f'"?{key}"?:', text, re.MULTILINE)
+    )

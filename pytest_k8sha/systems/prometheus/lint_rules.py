@@ -14,14 +14,21 @@ if TYPE_CHECKING:
 _KINDS = ("Prometheus", "ThanosRuler", "PrometheusRule", "ServiceMonitor", "PodMonitor")
 
 
-@lint_rule(*mistakes.OF_RULES, *mistakes.OF_CONFIGURATION, mistakes.NOT_ANALYZED, kinds=[(GROUP, k) for k in _KINDS])
+@lint_rule(
+    *mistakes.OF_RULES,
+    *mistakes.OF_CONFIGURATION,
+    mistakes.NOT_ANALYZED,
+    kinds=[(GROUP, k) for k in _KINDS],
+)
 def _mistakes(obj: Object, scope: Scope) -> Iterator[Finding]:
     from pytest_k8sha.systems.prometheus import operator_rules as rules  # loads the PromQL parser
 
     if obj["kind"] in {"Prometheus", "ThanosRuler"}:
         yield from rules.server_mistakes(obj, scope)
     else:
-        yield from (rules.rule_mistakes if obj["kind"] == "PrometheusRule" else rules.monitor_mistakes)(obj, scope)
+        yield from (
+            rules.rule_mistakes if obj["kind"] == "PrometheusRule" else rules.monitor_mistakes
+        )(obj, scope)
         yield from rules.selection(obj, scope)
 
 

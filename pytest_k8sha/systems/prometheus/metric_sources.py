@@ -27,10 +27,12 @@ def _query_problem(query: str) -> str:
         return f"it is not valid PromQL: {error}"
     except promql.UnsupportedExpression as reason:
         return f"its series cannot be checked for stale data, because {reason}; simplify it, or use a recording rule"
+
     if not promql.current_selectors(root):
         return "it reads no current series, so it cannot show the state of a service"
     if not promql.is_instant(root):
         return "it returns a range; apply a function such as rate() or avg_over_time()"
+
     modifier = getattr(root, "modifier", None)
     if str(getattr(root, "op", "")) in MIRRORED and not (modifier and modifier.return_bool):
         return "a comparison drops the series that fail it; move the comparison to `expect`"
@@ -39,9 +41,13 @@ def _query_problem(query: str) -> str:
 
 def _selector_problem(text: str) -> str:
     try:
-        return "" if promql.is_selector(text) else 'it is not a series selector, such as up{job="kubelet"}'
+        is_selector = promql.is_selector(text)
     except (promql.InvalidExpression, promql.UnsupportedExpression) as error:
         return f"it is not a series selector: {error}"
+
+    if is_selector:
+        return ""
+    return 'it is not a series selector, such as up{job="kubelet"}'
 
 
 def _declared(source: str, document: Any) -> list[DeclaredRule]:
@@ -54,11 +60,18 @@ def _declared(source: str, document: Any) -> list[DeclaredRule]:
 
 def _rules_in_file(path: Path) -> list[DeclaredRule]:
     problems: list[FileProblem] = []
-    documents = [document for document, _ in parse_file(path, problems) if isinstance(document, dict)]
+    documents = [
+        document for document, _ in parse_file(path, problems) if isinstance(document, dict)
+    ]
     source = Subject(ObjectRef.for_name(f"file {path.name}"))
-    rules = [rule for document in documents for rule in _declared(source, document.get("spec", document))]
+    rules = [
+        rule for document in documents for rule in _declared(source, document.get("spec", document))
+    ]
     if problems or not rules:
-        raise FileProblems(problems or [FileProblem(str(path), 0, "", "has neither rule groups nor a PrometheusRule")])
+        raise FileProblems(
+            problems
+            or [FileProblem(str(path), 0, "", "has neither rule groups nor a PrometheusRule")]
+        )
     return rules
 
 
@@ -69,6 +82,8 @@ def _rules_on_cluster(cluster: Cluster) -> list[DeclaredRule]:
     return [rule for obj in objects for rule in _declared(Subject(obj), obj.get("spec"))]
 
 
-PROMETHEUS = MetricSource("prometheus", Client, _query_problem, _selector_problem, _rules_in_file, _rules_on_cluster)
+PROMETHEUS = MetricSource(
+    "prometheus", Client, _query_problem, _selector_problem, _rules_in_file, _rules_on_cluster
+)
 
 METRIC_SOURCES = [PROMETHEUS]

@@ -35,34 +35,56 @@ def servers_for(obj: Object, scope: Scope) -> list[Object]:
 
 def why_not_selected(server: Object, obj: Object, scope: Scope) -> str:
     """Empty if the server selects the object, or may do so by the labels of a Namespace that is not in the scope."""
-    prefix, spec, namespace = SELECTED_BY[obj["kind"]][0], server.get("spec") or {}, obj["metadata"]["namespace"]
-    selector, namespace_selector = spec.get(f"{prefix}Selector"), spec.get(f"{prefix}NamespaceSelector")
+    prefix = SELECTED_BY[obj["kind"]][0]
+    spec = server.get("spec") or {}
+    namespace = obj["metadata"]["namespace"]
+    selector = spec.get(f"{prefix}Selector")
+    namespace_selector = spec.get(f"{prefix}NamespaceSelector")
     name = f"{server['kind']} {server['metadata']['namespace']}/{server['metadata']['name']}"
     if selector is None:
         return f"{name} has no {prefix}Selector"
     if not selects(selector, labels_of(obj)):
-        required = ", ".join(f"{key}={value}" for key, value in (selector.get("matchLabels") or {}).items())
+        required = ", ".join(
+            f"{key}={value}" for key, value in (selector.get("matchLabels") or {}).items()
+        )
         return f"the {prefix}Selector of {name} needs {required or 'other labels'}"
+
     if namespace_selector is None:
         is_local = namespace == server["metadata"]["namespace"]
-        return "" if is_local else f"{name} has no {prefix}NamespaceSelector, so it reads only its own namespace"
-    if home := scope.by_name("", "Namespace").get(namespace):
+        if is_local:
+            return ""
+        return f"{name} has no {prefix}NamespaceSelector, so it reads only its own namespace"
+
+    home = scope.by_name("", "Namespace").get(namespace)
+    if home:
         labels = {"kubernetes.io/metadata.name": namespace, **labels_of(home)}
-        return "" if selects(namespace_selector, labels) else f"the {prefix}NamespaceSelector of {name} excludes it"
+        if selects(namespace_selector, labels):
+            return ""
+        return f"the {prefix}NamespaceSelector of {name} excludes it"
     return ""
 
 
 def selection(obj: Object, scope: Scope) -> Iterator[Finding]:
-    servers, at = servers_for(obj, scope), FieldPath(obj, ("metadata", "name"))
-    reasons, refs = [why_not_selected(server, obj, scope) for server in servers], {*map(ObjectRef.of, servers)}
-    others = [s for k in SELECTED_BY[obj["kind"]][1] for s in scope.anywhere(GROUP, k) if ObjectRef.of(s) not in refs]
+    servers = servers_for(obj, scope)
+    at = FieldPath(obj, ("metadata", "name"))
+    reasons = [why_not_selected(server, obj, scope) for server in servers]
+    refs = {*map(ObjectRef.of, servers)}
+    others = [
+        s
+        for k in SELECTED_BY[obj["kind"]][1]
+        for s in scope.anywhere(GROUP, k)
+        if ObjectRef.of(s) not in refs
+    ]
     if reasons and all(reasons) and all(why_not_selected(server, obj, scope) for server in others):
         remedy = "give it the labels and the namespace that a server selects"
-        yield UNUSED.failed("not-selected", at, f"no server loads it: {'; '.join(reasons[:3])}", remedy)
+        yield UNUSED.failed(
+            "not-selected", at, f"no server loads it: {'; '.join(reasons[:3])}", remedy
+        )
     elif not reasons and obj["kind"] == "PrometheusRule" and not labels_of(obj):
         namespace = obj["metadata"]["namespace"]
         for monitor in scope.by_name(GROUP, "ServiceMonitor", namespace).values():
-            if keys := sorted({"prometheus", "release"} & labels_of(monitor).keys()):
+            keys = sorted({"prometheus", "release"} & labels_of(monitor).keys())
+            if keys:
                 message = f"it has no labels, but ServiceMonitor {monitor['metadata']['name']} has {keys[0]}"
                 remedy = "add the labels that the ruleSelector of your Prometheus needs"
                 yield UNUSED.failed("selector-label-missing", at, message, remedy, "note")
@@ -80,69 +102,127 @@ def has_alerts(obj: Object) -> bool:
 
 def server_mistakes(server: Object, scope: Scope) -> Iterator[Finding]:
     """Checks a Prometheus or a ThanosRuler."""
-    spec, at = server.get("spec") or {}, FieldPath(server, ("spec",))
+    spec = server.get("spec") or {}
+    at = FieldPath(server, ("spec",))
     yield from fields.check(spec, server["kind"], at, INVALID_CONFIGURATION)
     paths = _ALERTMANAGERS[server["kind"]]
     if spec.get("ruleSelector") is not None and not any(value_at(spec, path) for path in paths):
-        rules = [rule for rule in scope.objects(GROUP, "PrometheusRule") if not why_not_selected(server, rule, scope)]
+        rules = [
+            rule
+            for rule in scope.objects(GROUP, "PrometheusRule")
+            if not why_not_selected(server, rule, scope)
+        ]
         if not rules or any(map(has_alerts, rules)):
-            message = "it selects rules but names no Alertmanager, so their alerts reach no receiver"
-            remedy, severity = f"add spec.{paths[0]}", UNUSED.severity if rules else "note"
+            message = (
+                "it selects rules but names no Alertmanager, so their alerts reach no receiver"
+            )
+            remedy = f"add spec.{paths[0]}"
+            severity = UNUSED.severity if rules else "note"
             yield UNUSED.failed("no-alertmanager", at / "ruleSelector", message, remedy, severity)
-    yield from scrape_rules.timeout(spec.get("scrapeInterval", "30s"), spec.get("scrapeTimeout"), at / "scrapeTimeout")
+
+    yield from scrape_rules.timeout(
+        spec.get("scrapeInterval", "30s"), spec.get("scrapeTimeout"), at / "scrapeTimeout"
+    )
     labels = list(spec.get("externalLabels") or {})
     if spec.get("prometheusExternalLabelName") != "":
         labels.append(spec.get("prometheusExternalLabelName") or "prometheus")
-    for index, source in mappings(spec, "remoteRead") if labels and not spec.get("remoteWrite") else ():
-        yield from scrape_rules.remote_read(source, "filterExternalLabels", labels, at / "remoteRead" / index)
+
+    for index, source in (
+        mappings(spec, "remoteRead") if labels and not spec.get("remoteWrite") else ()
+    ):
+        yield from scrape_rules.remote_read(
+            source, "filterExternalLabels", labels, at / "remoteRead" / index
+        )
 
 
 def monitor_mistakes(monitor: Object, scope: Scope) -> Iterator[Finding]:
-    spec, at, kind = monitor.get("spec") or {}, FieldPath(monitor, ("spec",)), monitor["kind"]
+    spec = monitor.get("spec") or {}
+    at = FieldPath(monitor, ("spec",))
+    kind = monitor["kind"]
     key = "endpoints" if kind == "ServiceMonitor" else "podMetricsEndpoints"
     yield from fields.check(spec, kind, at, INVALID_CONFIGURATION)
     for name in ("selector", key) if kind == "ServiceMonitor" else ("selector",):
         if name not in spec:
             message = f"spec.{name} is missing, so the API server rejects the object unless a patch adds it"
-            yield INVALID_CONFIGURATION.failed("missing-field", at, message, f"write spec.{name}", "warning")
-    if stray := sorted((spec.get("selector") or {}).keys() - {"matchLabels", "matchExpressions"}):
-        message, remedy = f"{stray[0]} is not a field of a selector", "put the labels under matchLabels"
+            yield INVALID_CONFIGURATION.failed(
+                "missing-field", at, message, f"write spec.{name}", "warning"
+            )
+
+    stray = sorted((spec.get("selector") or {}).keys() - {"matchLabels", "matchExpressions"})
+    if stray:
+        message = f"{stray[0]} is not a field of a selector"
+        remedy = "put the labels under matchLabels"
         yield INVALID_CONFIGURATION.failed("unknown-field", at / "selector", message, remedy)
+
     ports = target_ports(monitor, scope)
     for index, endpoint in mappings(spec, key):
-        location, port = at / key / index, endpoint.get("port")
+        location = at / key / index
+        port = endpoint.get("port")
         yield from fields.check(endpoint, f"{kind} endpoint", location, INVALID_CONFIGURATION)
         interval = endpoint.get("interval")
-        yield from scrape_rules.timeout(interval, endpoint.get("scrapeTimeout"), location / "scrapeTimeout")
+        yield from scrape_rules.timeout(
+            interval, endpoint.get("scrapeTimeout"), location / "scrapeTimeout"
+        )
         for name in ("relabelings", "metricRelabelings"):
             for number, step in mappings(endpoint, name):
                 yield from scrape_rules.relabeling(step, "targetLabel", location / name / number)
+
         if str(endpoint.get("path")).endswith("/federate"):
             yield from scrape_rules.federation(endpoint, "honorLabels", location)
         if isinstance(port, int):
-            message, remedy = "port takes the name of a port, not its number", "name the port, and write that name"
+            message = "port takes the name of a port, not its number"
+            remedy = "name the port, and write that name"
             yield INVALID_CONFIGURATION.failed("wrong-type", location / "port", message, remedy)
-        elif port and ports is not None and port not in ports and not _INJECTED_PORT.fullmatch(port):
+        elif (
+            port and ports is not None and port not in ports and not _INJECTED_PORT.fullmatch(port)
+        ):
             targets = "Service" if kind == "ServiceMonitor" else "pod template"
-            remedy = f"write one of {', '.join(sorted(ports))}" if ports else f"give the {targets}'s port that name"
-            yield UNUSED.failed("unknown-port", location / "port", f"no selected {targets} has a port {port}", remedy)
+            remedy = (
+                f"write one of {', '.join(sorted(ports))}"
+                if ports
+                else f"give the {targets}'s port that name"
+            )
+            yield UNUSED.failed(
+                "unknown-port",
+                location / "port",
+                f"no selected {targets} has a port {port}",
+                remedy,
+            )
 
 
 def target_ports(monitor: Object, scope: Scope) -> set[str] | None:
     """Returns the port names of the Services or pod templates that a monitor selects; None if it selects none."""
     spec = monitor.get("spec") or {}
-    namespaces = value_at(spec, "namespaceSelector.matchNames") or [monitor["metadata"]["namespace"]]
+    namespaces = value_at(spec, "namespaceSelector.matchNames") or [
+        monitor["metadata"]["namespace"]
+    ]
     if monitor["kind"] == "ServiceMonitor":
         targets = [
-            (service["metadata"]["namespace"], labels_of(service), value_at(service, "spec.ports") or [])
+            (
+                service["metadata"]["namespace"],
+                labels_of(service),
+                value_at(service, "spec.ports") or [],
+            )
             for service in scope.objects("", "Service")
         ]
     else:
         targets = [
-            (pod.namespace, pod.labels, [port for c in pod.containers for port in c.spec.get("ports") or []])
+            (
+                pod.namespace,
+                pod.labels,
+                [port for c in pod.containers for port in c.spec.get("ports") or []],
+            )
             for pod in scope.pods
         ]
+
     is_everywhere = value_at(spec, "namespaceSelector.any")
-    candidates = [(labels, ports) for namespace, labels, ports in targets if namespace in namespaces or is_everywhere]
+    candidates = [
+        (labels, ports)
+        for namespace, labels, ports in targets
+        if namespace in namespaces or is_everywhere
+    ]
     selected = [ports for labels, ports in candidates if selects(spec.get("selector"), labels)]
-    return {port["name"] for ports in selected for port in ports if port.get("name")} if selected else None
+    if not selected:
+        return None
+
+    return {port["name"] for ports in selected for port in ports if port.get("name")}

@@ -42,15 +42,27 @@ def parse(text: str) -> ast.Expr:
     code = _TEXT.sub(lambda match: "" if match[0].startswith("#") else '""', text)
     if len(_OPERATOR.findall(code)) > MAX_OPERATORS:
         raise UnsupportedExpression(f"it has more than {MAX_OPERATORS} operators")
+
     try:  # the library reads escape sequences in raw strings too
-        expression = ast.parse(_TEXT.sub(lambda m: json.dumps(m[0][1:-1]) if m[0][0] == "`" else m[0], text))
+        expression = ast.parse(
+            _TEXT.sub(lambda m: json.dumps(m[0][1:-1]) if m[0][0] == "`" else m[0], text)
+        )
     except (ValueError, OverflowError) as error:
         message = str(error)
-        reason = next((reason for reason, pattern in _UNSUPPORTED.items() if re.search(pattern, code)), "")
+        reason = next(
+            (reason for reason, pattern in _UNSUPPORTED.items() if re.search(pattern, code)), ""
+        )
         regex = message.removeprefix("illegal regex for ")
-        if reason or _OTHER_FUNCTIONS.match(message) or (regex != message and not regex_problem(regex)):
-            raise UnsupportedExpression(reason or f"the linter's parser reports: {message}") from error
+        if (
+            reason
+            or _OTHER_FUNCTIONS.match(message)
+            or (regex != message and not regex_problem(regex))
+        ):
+            raise UnsupportedExpression(
+                reason or f"the linter's parser reports: {message}"
+            ) from error
         raise InvalidExpression(message) from error
+
     if any(selector.matchers.or_matchers for selector in selectors(expression)):
         raise InvalidExpression("label matchers cannot be joined with or")
     return expression
@@ -60,6 +72,7 @@ def compile_regex(pattern: str) -> re.Pattern[str] | None:
     """Returns None if Python cannot read a regular expression of Go in the same way."""
     if "[:" in pattern:
         return None
+
     with warnings.catch_warnings():
         warnings.simplefilter("ignore")
         try:
@@ -72,12 +85,15 @@ def regex_problem(pattern: str) -> str:
     """Returns why Go certainly rejects a regular expression; empty if it may accept it."""
     if "\\Q" in pattern:
         return ""
+
     code = re.sub(r"\\.|\[\^?\]?(?:\[:\w+:\]|\\.|[^\]\\])*\]", "x", pattern)
     if re.search(r"\(\?<?[=!]", code):
         return "RE2 has no lookahead or lookbehind"
     if re.search(r"(?:^|[(|])[*+]|^\?|\*\*", code):
         return "a repetition such as * follows nothing; write .*"
-    return "a bracket is not closed" if code.count("(") != code.count(")") or "[" in code else ""
+    if code.count("(") != code.count(")") or "[" in code:
+        return "a bracket is not closed"
+    return ""
 
 
 def children(node: ast.Expr) -> list[ast.Expr]:
@@ -87,7 +103,12 @@ def children(node: ast.Expr) -> list[ast.Expr]:
         return list(node.args)
     if isinstance(node, ast.MatrixSelector):
         return [node.vector_selector]
-    return [child for child in (getattr(node, "param", None), getattr(node, "expr", None)) if child is not None]
+
+    return [
+        child
+        for child in (getattr(node, "param", None), getattr(node, "expr", None))
+        if child is not None
+    ]
 
 
 def walk(node: ast.Expr) -> Iterator[ast.Expr]:
@@ -102,25 +123,40 @@ def selectors(node: ast.Expr) -> list[ast.VectorSelector]:
 
 def unwrap(node: ast.Expr) -> ast.Expr:
     """Returns an expression without the parentheses around it."""
-    return unwrap(node.expr) if isinstance(node, ast.ParenExpr) else node
+    if not isinstance(node, ast.ParenExpr):
+        return node
+    return unwrap(node.expr)
 
 
 def matchers(selector: ast.VectorSelector) -> list[tuple[str, str, str]]:
     """Returns the label, operator and value of each matcher."""
-    return [(m.name, _OPERATORS[str(m.op).rpartition(".")[2]], m.value) for m in selector.matchers.matchers]
+    return [
+        (m.name, _OPERATORS[str(m.op).rpartition(".")[2]], m.value)
+        for m in selector.matchers.matchers
+    ]
 
 
 def metric_name(selector: ast.VectorSelector) -> str:
     """Empty if the selector does not name exactly one metric."""
-    return selector.name or next((v for label, op, v in matchers(selector) if (label, op) == ("__name__", "=")), "")
+    return selector.name or next(
+        (v for label, op, v in matchers(selector) if (label, op) == ("__name__", "=")), ""
+    )
 
 
 def accepts(operator: str, pattern: str, value: str) -> bool | None:
     """Whether a matcher accepts a value; None if that is unknown."""
     if operator in {"=", "!="}:
         return (pattern == value) == (operator == "=")
-    regex = compile_regex(pattern) if len(pattern) < 200 and not re.search(r"\)[*+{]", pattern) else None
-    return None if regex is None else bool(regex.fullmatch(value)) == (operator == "=~")
+
+    regex = (
+        compile_regex(pattern)
+        if len(pattern) < 200 and not re.search(r"\)[*+{]", pattern)
+        else None
+    )
+    if regex is None:
+        return None
+
+    return bool(regex.fullmatch(value)) == (operator == "=~")
 
 
 def seconds(duration: object) -> float | None:
@@ -129,7 +165,10 @@ def seconds(duration: object) -> float | None:
     match = re.fullmatch("".join(rf"(?:([0-9]{{1,15}}){unit})?" for unit in units), str(duration))
     if match is None or duration == "":
         return 0.0 if str(duration) == "0" else None
-    return sum(int(count or 0) * factor for count, factor in zip(match.groups(), units.values(), strict=True))
+    return sum(
+        int(count or 0) * factor
+        for count, factor in zip(match.groups(), units.values(), strict=True)
+    )
 
 
 def is_selector(text: str) -> bool:
@@ -147,13 +186,19 @@ def current_selectors(node: ast.Expr) -> list[ast.VectorSelector]:
 
 
 def label_text(label: str) -> str:
-    return label if re.fullmatch(r"[A-Za-z_]\w*", label, re.ASCII) else json.dumps(label, ensure_ascii=False)
+    if re.fullmatch(r"[A-Za-z_]\w*", label, re.ASCII):
+        return label
+    return json.dumps(label, ensure_ascii=False)
 
 
 def matchers_text(name: str, items: list[tuple[str, str, str]]) -> str:
     """Returns a selector as PromQL. The library's own text does not escape the values."""
     items = [("__name__", "=", name), *items] if name else items
-    return "{" + ",".join(f"{label_text(k)}{op}{json.dumps(v, ensure_ascii=False)}" for k, op, v in items) + "}"
+    return (
+        "{"
+        + ",".join(f"{label_text(k)}{op}{json.dumps(v, ensure_ascii=False)}" for k, op, v in items)
+        + "}"
+    )
 
 
 def selector_text(selector: ast.VectorSelector) -> str:

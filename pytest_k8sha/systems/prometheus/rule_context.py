@@ -49,8 +49,10 @@ def context_of(scope: Scope) -> RuleContext:
         context = _CONTEXTS[scope] = RuleContext()
         for obj in scope.objects(GROUP, "PrometheusRule"):
             context.add_rules(obj.get("spec"))
+
         for document in embedded_documents(scope, is_rule_file):
             context.add_rules(document)
+
         for document in embedded_documents(scope, is_configuration):
             for _, job in mappings(document, "scrape_configs"):
                 if not any(key.endswith("_sd_configs") for key in job):

@@ -27,18 +27,29 @@ def mistakes_of(document: Any, at: FieldPath, scope: Scope) -> Iterator[Finding]
     context = context_of(scope)
     if not at.path:
         context.add_rules(document)
-    yield from fields.check(document, "PrometheusRule" if at.path else "rule file", at, INVALID_RULE)
+
+    yield from fields.check(
+        document, "PrometheusRule" if at.path else "rule file", at, INVALID_RULE
+    )
     names = set()
     for index, group in mappings(document, "groups"):
-        location, name = at / "groups" / index, str(group.get("name", ""))
+        location = at / "groups" / index
+        name = str(group.get("name", ""))
         yield from fields.check(group, "rule group", location, INVALID_RULE)
         if not name or name in names:
             message = f"two groups have the name {name}" if name else "the group has no name"
-            yield INVALID_RULE.failed("group-name", location, message, "give each group its own name")
+            yield INVALID_RULE.failed(
+                "group-name", location, message, "give each group its own name"
+            )
+
         names.add(name)
         interval = promql.seconds(group.get("interval")) or 0
         for number, rule in mappings(group, "rules"):
-            title = f"alert {rule['alert']}" if rule.get("alert") else f"rule {rule.get('record') or number + 1}"
+            title = (
+                f"alert {rule['alert']}"
+                if rule.get("alert")
+                else f"rule {rule.get('record') or number + 1}"
+            )
             for mistake in _rule(rule, interval, context, location / "rules" / number):
                 yield replace(mistake, seen=f"{title}: {mistake.seen}")
 
@@ -57,10 +68,14 @@ def _rule(rule: Object, interval: float, context: RuleContext, at: FieldPath) ->
         message = f"the expression is not valid PromQL, so no rule of this file or object is loaded: {reason}"
         yield INVALID_RULE.failed("invalid-promql", at / "expr", message, remedy)
         return
+
     if not promql.is_instant(root):
         message = "each evaluation fails, because the result is not an instant vector or a number"
-        yield INVALID_RULE.failed("result-type", at / "expr", message, "apply a function such as rate() to the range")
+        yield INVALID_RULE.failed(
+            "result-type", at / "expr", message, "apply a function such as rate() to the range"
+        )
         return
+
     # An expression that has a removed metric and its successor is written for both versions of the exporter.
     names = {promql.metric_name(selector) for selector in promql.selectors(root)}
     replaced = {name for name in names if exporters.successor(name) in names}
@@ -76,24 +91,40 @@ def _rule(rule: Object, interval: float, context: RuleContext, at: FieldPath) ->
 def _structure(rule: Object, at: FieldPath) -> Iterator[Finding]:
     yield from fields.check(rule, "rule", at, INVALID_RULE)
     if bool(rule.get("alert")) == bool(rule.get("record")):
-        yield INVALID_RULE.failed("rule-type", at, "a rule needs exactly one of alert and record", "set one of them")
+        yield INVALID_RULE.failed(
+            "rule-type", at, "a rule needs exactly one of alert and record", "set one of them"
+        )
     elif rule.get("record"):
         for key in ("for", "keep_firing_for", "annotations"):
             if rule.get(key) and promql.seconds(rule[key]) != 0:
-                yield INVALID_RULE.failed("alert-field", at / key, f"a recording rule cannot have {key}", "remove it")
+                yield INVALID_RULE.failed(
+                    "alert-field", at / key, f"a recording rule cannot have {key}", "remove it"
+                )
+
         if not re.fullmatch(r"[A-Za-z_:][\w:]*", name := str(rule["record"]), re.ASCII):
-            message, is_fatal = "the name is not a valid metric name", "{" in name or "}" in name
+            message = "the name is not a valid metric name"
+            is_fatal = "{" in name or "}" in name
             message += "" if is_fatal else " before Prometheus 3"
             remedy = "use only letters, digits, underscores and colons"
-            yield INVALID_RULE.failed("metric-name", at / "record", message, remedy, None if is_fatal else "warning")
+            yield INVALID_RULE.failed(
+                "metric-name", at / "record", message, remedy, None if is_fatal else "warning"
+            )
+
     for section in ("labels", "annotations"):
         for key, text in (rule.get(section) or {}).items():
             location = at / section / key
             if at.path[0] == "spec" and not isinstance(text, str):
-                yield INVALID_RULE.failed("wrong-type", location, f"the value of {key} is not a string", "quote it")
+                yield INVALID_RULE.failed(
+                    "wrong-type", location, f"the value of {key} is not a string", "quote it"
+                )
             elif rule.get("alert") and (problem := templates.syntax_problem(str(text))):
-                remedy = "remove the backslash" if problem.startswith("\\") else "correct the template"
-                yield INVALID_RULE.failed("invalid-template", location, f"the template is invalid: {problem}", remedy)
+                remedy = (
+                    "remove the backslash" if problem.startswith("\\") else "correct the template"
+                )
+                yield INVALID_RULE.failed(
+                    "invalid-template", location, f"the template is invalid: {problem}", remedy
+                )
+
             if not re.fullmatch(r"[A-Za-z_]\w*", key, re.ASCII):
                 message = f"{key} is not a valid name before Prometheus 3"
                 remedy = "use letters, digits and underscores"
@@ -103,11 +134,20 @@ def _structure(rule: Object, at: FieldPath) -> Iterator[Finding]:
 def _gaps(rule: Object, root: ast.Expr, interval: float, at: FieldPath) -> Iterator[Finding]:
     if rule.get("record") and interval > LOOKBACK:
         message = f"its group runs every {interval:g} s, but an instant query sees a sample for only {LOOKBACK} s"
-        remedy = "set the interval of the group to 2m or less, or read the series with last_over_time()"
+        remedy = (
+            "set the interval of the group to 2m or less, or read the series with last_over_time()"
+        )
         yield UNRELIABLE.failed("recorded-too-rarely", at / "record", message, remedy)
         return
-    calls = (node for node in promql.walk(root) if isinstance(node, ast.Call) and node.func.name in RATES)
-    windows = [call.args[0].range.total_seconds() for call in calls if isinstance(call.args[0], ast.MatrixSelector)]
+
+    calls = (
+        node for node in promql.walk(root) if isinstance(node, ast.Call) and node.func.name in RATES
+    )
+    windows = [
+        call.args[0].range.total_seconds()
+        for call in calls
+        if isinstance(call.args[0], ast.MatrixSelector)
+    ]
     if windows and max(windows) < interval:
         message = f"its group runs every {interval:g} s, but the rule looks at only the last {max(windows):g} s"
         remedy = "make the range at least as long as the interval of the group"
@@ -117,8 +157,15 @@ def _gaps(rule: Object, root: ast.Expr, interval: float, at: FieldPath) -> Itera
 def _quota_ratio(root: ast.Expr, at: FieldPath) -> Iterator[Finding]:
     for node in promql.walk(root):
         if isinstance(node, ast.BinaryExpr) and str(node.op) == "/":
-            used, hard = ({promql.metric_name(s) for s in promql.selectors(side)} for side in (node.lhs, node.rhs))
-            if hard == {"kube_resourcequota"} and used and all(re.match("container_|kube_pod_info", x) for x in used):
+            used, hard = (
+                {promql.metric_name(s) for s in promql.selectors(side)}
+                for side in (node.lhs, node.rhs)
+            )
+            if (
+                hard == {"kube_resourcequota"}
+                and used
+                and all(re.match("container_|kube_pod_info", x) for x in used)
+            ):
                 message = (
                     "this ratio does not show when the quota is exhausted: a quota counts requests and limits, not "
                     "usage, and leaves out completed pods"

@@ -10,7 +10,12 @@ from typing import TYPE_CHECKING, Any
 from pytest_k8sha.extension import redact_text
 from pytest_k8sha.systems.prometheus import fields, promql
 from pytest_k8sha.systems.prometheus.fields import mappings
-from pytest_k8sha.systems.prometheus.mistakes import INVALID_CONFIGURATION, OTHER_CLUSTER, UNUSED, WRONG_DATA
+from pytest_k8sha.systems.prometheus.mistakes import (
+    INVALID_CONFIGURATION,
+    OTHER_CLUSTER,
+    UNUSED,
+    WRONG_DATA,
+)
 
 if TYPE_CHECKING:
     from pytest_k8sha.extension import FieldPath, Finding, Object
@@ -30,44 +35,66 @@ def mistakes_of(config: Object, at: FieldPath) -> Iterator[Finding]:
     yield from timeout(interval, defaults.get("scrape_timeout"), at / "global" / "scrape_timeout")
     names = set()
     for index, job in mappings(config, "scrape_configs"):
-        location, name = at / "scrape_configs" / index, str(job.get("job_name") or "")
+        location = at / "scrape_configs" / index
+        name = str(job.get("job_name") or "")
         if not name or name in names:
             message = f"two jobs have the name {name}" if name else "the job has no job_name"
-            yield INVALID_CONFIGURATION.failed("job-name", location, message, "give each job its own job_name")
+            yield INVALID_CONFIGURATION.failed(
+                "job-name", location, message, "give each job its own job_name"
+            )
+
         names.add(name)
         yield from (replace(m, seen=f"job {name}: {m.seen}") for m in _job(job, interval, location))
+
     if config.get("rule_files") and not (config.get("alerting") or {}).get("alertmanagers"):
         message = "it loads rules but names no Alertmanager, so their alerts reach no receiver"
         remedy = "add alerting.alertmanagers, unless the files have only recording rules"
         yield UNUSED.failed("no-alertmanager", at / "rule_files", message, remedy, "note")
+
     if defaults.get("external_labels") and not config.get("remote_write"):
         for index, source in mappings(config, "remote_read"):
             key = "filter_external_labels"
-            yield from remote_read(source, key, list(defaults["external_labels"]), at / "remote_read" / index)
+            yield from remote_read(
+                source, key, list(defaults["external_labels"]), at / "remote_read" / index
+            )
 
 
 def _job(job: Object, interval: str, at: FieldPath) -> Iterator[Finding]:
     yield from fields.check(job, "scrape job", at, INVALID_CONFIGURATION)
-    yield from timeout(job.get("scrape_interval") or interval, job.get("scrape_timeout"), at / "scrape_timeout")
+    yield from timeout(
+        job.get("scrape_interval") or interval, job.get("scrape_timeout"), at / "scrape_timeout"
+    )
     for key in ("relabel_configs", "metric_relabel_configs"):
         for index, step in mappings(job, key):
-            yield from fields.check(step, "relabeling step", at / key / index, INVALID_CONFIGURATION)
+            yield from fields.check(
+                step, "relabeling step", at / key / index, INVALID_CONFIGURATION
+            )
             yield from relabeling(step, "target_label", at / key / index)
+
     steps = {step.get("target_label"): (i, step) for i, step in mappings(job, "relabel_configs")}
     for index, static in mappings(job, "static_configs") if not steps else ():
         if any("/" in str(target) for target in static.get("targets") or []):
-            message, remedy = "a target is a URL", "write HOST:PORT, and set scheme and metrics_path"
-            yield INVALID_CONFIGURATION.failed("target-is-url", at / "static_configs" / index, message, remedy)
-        elif host := next(filter(None, (OTHER_CLUSTER.match(str(t)) for t in static.get("targets") or [])), None):
+            message = "a target is a URL"
+            remedy = "write HOST:PORT, and set scheme and metrics_path"
+            yield INVALID_CONFIGURATION.failed(
+                "target-is-url", at / "static_configs" / index, message, remedy
+            )
+        elif host := next(
+            filter(None, (OTHER_CLUSTER.match(str(t)) for t in static.get("targets") or [])), None
+        ):
             message = f"Kubernetes does not resolve {host[0]}; it needs a DNS zone of your own"
-            remedy, location = "use an address that the other cluster exposes", at / "static_configs" / index
+            remedy = "use an address that the other cluster exposes"
+            location = at / "static_configs" / index
             yield WRONG_DATA.failed("unresolvable-address", location, message, remedy, "warning")
+
     if str(job.get("metrics_path")).endswith("/federate") and "__param_match[]" not in steps:
         yield from federation(job, "honor_labels", at)
+
     remote = [
         (index, discovery)
         for index, discovery in mappings(job, "kubernetes_sd_configs")
-        if discovery.get("api_server") and not _OWN_API_SERVER.fullmatch(str(discovery["api_server"]))
+        if discovery.get("api_server")
+        and not _OWN_API_SERVER.fullmatch(str(discovery["api_server"]))
     ]
     for index, discovery in remote:
         if _OWN_CREDENTIALS in str(discovery):
@@ -75,22 +102,33 @@ def _job(job: Object, interval: str, at: FieldPath) -> Iterator[Finding]:
             remedy = "if api_server is another cluster, mount a token and the CA of that cluster"
             location = at / "kubernetes_sd_configs" / index / "api_server"
             yield WRONG_DATA.failed("local-credentials", location, message, remedy, "warning")
+
     index, step = steps.get("__address__", (0, {}))
     if _OWN_API_SERVER.fullmatch(str(step.get("replacement"))) and not step.get("source_labels"):
-        yield from _through_api_server(job, set(steps), at / "relabel_configs" / index, is_remote=bool(remote))
+        yield from _through_api_server(
+            job, set(steps), at / "relabel_configs" / index, is_remote=bool(remote)
+        )
 
 
-def _through_api_server(job: Object, relabeled: set[Any], at: FieldPath, *, is_remote: bool) -> Iterator[Finding]:
+def _through_api_server(
+    job: Object, relabeled: set[Any], at: FieldPath, *, is_remote: bool
+) -> Iterator[Finding]:
     """Checks a job that sends every scrape to the API server of its own cluster."""
     if is_remote:
-        message = "it discovers targets through api_server, but scrapes the API server of its own cluster"
+        message = (
+            "it discovers targets through api_server, but scrapes the API server of its own cluster"
+        )
         remedy = "set __address__ to the host and port of api_server"
         yield WRONG_DATA.failed("scrapes-own-cluster", at, message, remedy, "warning")
+
     if job.get("scheme", "http") == "http" and "__scheme__" not in relabeled:
         message = "it sends plain HTTP to the API server, so every scrape fails"
         remedy = "set scheme: https, with tls_config.ca_file and authorization.credentials_file"
         yield WRONG_DATA.failed("http-to-api-server", at, message, remedy)
-    is_for_nodes = any(discovery.get("role") == "node" for _, discovery in mappings(job, "kubernetes_sd_configs"))
+
+    is_for_nodes = any(
+        discovery.get("role") == "node" for _, discovery in mappings(job, "kubernetes_sd_configs")
+    )
     if is_for_nodes and "__metrics_path__" not in relabeled:
         message = "every node has the same address and path, so it gets the API server's metrics instead of the node's"
         remedy = "relabel __meta_kubernetes_node_name to __metrics_path__ as /api/v1/nodes/$1/proxy/metrics"
@@ -100,34 +138,52 @@ def _through_api_server(job: Object, relabeled: set[Any], at: FieldPath, *, is_r
 def timeout(interval: object, limit: object, at: FieldPath) -> Iterator[Finding]:
     if (promql.seconds(limit) or 0) > (promql.seconds(interval) or float("inf")):
         message = f"the scrape timeout {limit} is longer than the interval {interval}"
-        yield INVALID_CONFIGURATION.failed("timeout-exceeds-interval", at, message, f"set it to {interval} or less")
+        yield INVALID_CONFIGURATION.failed(
+            "timeout-exceeds-interval", at, message, f"set it to {interval} or less"
+        )
 
 
 def relabeling(step: Object, target_key: str, at: FieldPath) -> Iterator[Finding]:
     action = str(step.get("action") or "replace").lower()
     if action not in (allowed := (*ACTIONS, *_OTHER_ACTIONS)):
         message = f"{redact_text(action, 'value')} is not a relabeling action"
-        yield INVALID_CONFIGURATION.failed("relabeling", at / "action", message, f"use one of {', '.join(allowed)}")
+        yield INVALID_CONFIGURATION.failed(
+            "relabeling", at / "action", message, f"use one of {', '.join(allowed)}"
+        )
     elif action in ACTIONS and not step.get(target_key):
-        message, remedy = f"the action {action} needs {target_key}", f"set {target_key}, or another action"
+        message = f"the action {action} needs {target_key}"
+        remedy = f"set {target_key}, or another action"
         yield INVALID_CONFIGURATION.failed("relabeling", at, message, remedy)
-    if isinstance(regex := step.get("regex"), str) and (problem := promql.regex_problem(regex)):
-        yield INVALID_CONFIGURATION.failed("relabeling", at / "regex", f"regex is invalid: {problem}", "correct it")
+
+    regex = step.get("regex")
+    if isinstance(regex, str) and (problem := promql.regex_problem(regex)):
+        yield INVALID_CONFIGURATION.failed(
+            "relabeling", at / "regex", f"regex is invalid: {problem}", "correct it"
+        )
+
     if re.search(r"\\\$\{?\d", str(step.get("replacement"))):
         message = "the backslash before $ becomes part of the label's value"
-        yield WRONG_DATA.failed("escaped-dollar", at / "replacement", message, "remove the backslash", "warning")
+        yield WRONG_DATA.failed(
+            "escaped-dollar", at / "replacement", message, "remove the backslash", "warning"
+        )
 
 
 def federation(job: Object, honor_key: str, at: FieldPath) -> Iterator[Finding]:
     """Checks a job or endpoint that scrapes /federate."""
     if not job.get(honor_key):
         message = "it federates without honoring labels, so job and instance become exported_job and exported_instance"
-        yield WRONG_DATA.failed("federation-labels", at, message, f"set {honor_key}: true", "warning")
+        yield WRONG_DATA.failed(
+            "federation-labels", at, message, f"set {honor_key}: true", "warning"
+        )
+
     selectors = (job.get("params") or {}).get("match[]")
     if not selectors or not isinstance(selectors, list):
         message = "/federate returns no series without the parameter match[], and the target still counts as up"
-        yield WRONG_DATA.failed("federation-without-match", at, message, "list selectors under params.'match[]'")
+        yield WRONG_DATA.failed(
+            "federation-without-match", at, message, "list selectors under params.'match[]'"
+        )
         return
+
     for index, text in enumerate(map(str, selectors)):
         location = at / "params" / "match[]" / index
         try:
@@ -136,20 +192,27 @@ def federation(job: Object, honor_key: str, at: FieldPath) -> Iterator[Finding]:
             continue
         except promql.InvalidExpression as error:
             problem = str(error)
+
         if problem:
             message = f"match[] is not a series selector, so every scrape fails: {problem}"
-            yield WRONG_DATA.failed("federation-selector", location, message, 'write a selector such as {job="api"}')
+            yield WRONG_DATA.failed(
+                "federation-selector", location, message, 'write a selector such as {job="api"}'
+            )
         elif re.fullmatch(r"\{\s*(job|__name__|instance)\s*(=~\s*.\.\+.|!=\s*..)\s*\}", text):
             message = "it federates all series, so the scrape grows with the cluster and can exceed its timeout"
             remedy = "federate aggregated series and up, or use remote write"
             yield WRONG_DATA.failed("federates-everything", location, message, remedy, "warning")
 
 
-def remote_read(source: Object, filter_key: str, labels: list[str], at: FieldPath) -> Iterator[Finding]:
+def remote_read(
+    source: Object, filter_key: str, labels: list[str], at: FieldPath
+) -> Iterator[Finding]:
     """Checks a remote read of a Prometheus with external ``labels`` that writes to no remote storage."""
     if source.get(filter_key) is not False:
         message = (
             f"remote read adds this server's external labels ({', '.join(labels)}) to each query, so it finds no "
             "series of a server with other labels"
         )
-        yield WRONG_DATA.failed("remote-read-filter", at, message, f"set {filter_key}: false", "warning")
+        yield WRONG_DATA.failed(
+            "remote-read-filter", at, message, f"set {filter_key}: false", "warning"
+        )

@@ -37,12 +37,18 @@ class Series:
 
     def keeping(self, labels: Iterable[str]) -> Series:
         kept = frozenset(labels)
-        return replace(self._select(kept.__contains__), only=kept if self.only is None else kept & self.only)
+        return replace(
+            self._select(kept.__contains__), only=kept if self.only is None else kept & self.only
+        )
 
     def dropping(self, labels: Iterable[str]) -> Series:
         removed = frozenset(labels)
         only = None if self.only is None else self.only - removed
-        return replace(self._select(lambda label: label not in removed), only=only, dropped=self.dropped | removed)
+        return replace(
+            self._select(lambda label: label not in removed),
+            only=only,
+            dropped=self.dropped | removed,
+        )
 
     def setting(self, labels: Iterable[str]) -> Series:
         """Returns the series after these labels got unknown values, which may be empty."""
@@ -53,7 +59,11 @@ class Series:
 
     def expecting(self, labels: Iterable[str]) -> Series:
         """A label that an expression names in ``by`` or ``on`` is probably present, unless something dropped it."""
-        return replace(self, likely=self.likely | {x for x in labels if not self.lacks(x) and x not in self.unlikely})
+        return replace(
+            self,
+            likely=self.likely
+            | {x for x in labels if not self.lacks(x) and x not in self.unlikely},
+        )
 
     def _select(self, keep: Callable[[str], bool]) -> Series:
         return replace(
@@ -69,7 +79,9 @@ class Series:
     def union(self, other: Series) -> Series:
         return Series(
             only=None if self.only is None or other.only is None else self.only | other.only,
-            dropped=frozenset(filter(lambda x: self.lacks(x) and other.lacks(x), self.dropped | other.dropped)),
+            dropped=frozenset(
+                filter(lambda x: self.lacks(x) and other.lacks(x), self.dropped | other.dropped)
+            ),
             low=min(self.low, other.low),
             high=max(self.high, other.high),
             is_conditional=self.is_conditional or other.is_conditional,
@@ -86,7 +98,9 @@ class Series:
             return always if always or never else None
         if self.high < other.low or self.low > other.high:
             return operator == "!="
-        return operator == "==" if self.low == self.high == other.low == other.high else None
+        if self.low == self.high == other.low == other.high:
+            return operator == "=="
+        return None
 
     def filtered(self, operator: str, other: Series) -> Series:
         """Returns the series that pass a comparison."""
@@ -94,6 +108,7 @@ class Series:
         high = min(self.high, other.high) if operator in {"==", "<", "<="} else self.high
         if self.compare(operator, other):
             return self
+
         narrowed = self.between(low, high) if low <= high else self.between()
         return replace(narrowed, is_conditional=True, is_never_empty=False)
 
@@ -107,9 +122,9 @@ class Series:
             if not 0 < other.low == other.high < inf:
                 return 0, inf
             factor = other.low
-            return (
-                (self.low * factor, self.high * factor) if operator == "*" else (self.low / factor, self.high / factor)
-            )
+            if operator == "*":
+                return (self.low * factor, self.high * factor)
+            return (self.low / factor, self.high / factor)
         return -inf, inf
 
     @property
@@ -117,5 +132,8 @@ class Series:
         if self.low == self.high:
             return f"always {self.low:g}"
         if self.high == inf or self.low == -inf:
-            return f"at least {self.low:g}" if self.high == inf else f"at most {self.high:g}"
+            if self.high == inf:
+                return f"at least {self.low:g}"
+            return f"at most {self.high:g}"
+
         return f"between {self.low:g} and {self.high:g}"

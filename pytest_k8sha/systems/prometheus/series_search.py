@@ -43,53 +43,92 @@ class SeriesSearch:
             return [series] if (series := self._search(node)) else []
         if isinstance(node, ast.Call) and node.func.name in ABSENT:
             return []
+
         operator = str(node.op) if isinstance(node, ast.BinaryExpr) else ""
-        operands = [self._missing(child) for child in promql.children(node)[: 1 if operator == "unless" else None]]
+        operands = [
+            self._missing(child)
+            for child in promql.children(node)[: 1 if operator == "unless" else None]
+        ]
         if operator == "or":  # one side is enough, unless it is only a default such as vector(0)
-            sides = [m for m, side in zip(operands, promql.children(node), strict=True) if promql.selectors(side)]
-            return min(sides, key=lambda side: (any(series.is_certain for series in side), len(side)), default=[])
+            sides = [
+                m
+                for m, side in zip(operands, promql.children(node), strict=True)
+                if promql.selectors(side)
+            ]
+            return min(
+                sides,
+                key=lambda side: (any(series.is_certain for series in side), len(side)),
+                default=[],
+            )
+
         return [series for operand in operands for series in operand]
 
     def _search(self, selector: ast.VectorSelector) -> MissingSeries | None:
         name = promql.metric_name(selector)
-        matchers = [matcher for matcher in promql.matchers(selector) if not name or matcher[0] != "__name__"]
+        matchers = [
+            matcher for matcher in promql.matchers(selector) if not name or matcher[0] != "__name__"
+        ]
         if name.startswith("ALERTS") or (self.optional and re.fullmatch(self.optional, name)):
             return None
         if (name in self.names or not name) and self._exist(name, matchers):
             return None
         if not name:
-            return MissingSeries(f"{promql.selector_text(selector)} selects no series now", is_certain=False)
+            return MissingSeries(
+                f"{promql.selector_text(selector)} selects no series now", is_certain=False
+            )
         if name not in self.names:
             return self._unknown_metric(name)
-        may_appear = bool(_EVENT.search(name)) or name.startswith(_BY_INVENTORY) or name in self.recorded
+
+        may_appear = (
+            bool(_EVENT.search(name)) or name.startswith(_BY_INVENTORY) or name in self.recorded
+        )
         targets = [matcher for matcher in matchers if matcher[0] in _TARGET_LABELS]
         if targets and not self._exist(name, targets):
             text = promql.matchers_text("", targets)
             if may_appear and self._exist("up", targets):
                 return MissingSeries(f"{name} has no series with {text} yet", is_certain=False)
             return MissingSeries(f"{name} has no series with {text}", is_certain=True)
+
         for label, operator, value in matchers:
-            if promql.accepts(operator, value, "") is False and not self._exist(name, [*targets, (label, "!=", "")]):
+            if promql.accepts(operator, value, "") is False and not self._exist(
+                name, [*targets, (label, "!=", "")]
+            ):
                 is_certain = not name.startswith(_BY_INVENTORY) and name not in self.recorded
                 return MissingSeries(f"no series of {name} has the label {label}", is_certain)
+
         # A value such as code="500" appears with the failure that the rule is for.
-        return MissingSeries(f"{name} has no series with {promql.matchers_text('', matchers)} yet", is_certain=False)
+        return MissingSeries(
+            f"{name} has no series with {promql.matchers_text('', matchers)} yet", is_certain=False
+        )
 
     def _unknown_metric(self, name: str) -> MissingSeries:
         if name in self.recorded:
             return MissingSeries(f"the recording rule {name} has no result yet", is_certain=False)
-        problem, prefix = f"the metric {name} does not exist", f"{name.partition('_')[0]}_"
-        if removed := exporters.not_exported(name):
+
+        problem = f"the metric {name} does not exist"
+        prefix = f"{name.partition('_')[0]}_"
+        removed = exporters.not_exported(name)
+        if removed:
             return MissingSeries(f"{problem}: {removed[0]}", is_certain=True)
         if ":" in name:
-            return MissingSeries(f"{problem}, and no rule of this server records it", is_certain=True)
+            return MissingSeries(
+                f"{problem}, and no rule of this server records it", is_certain=True
+            )
+
         siblings = [other for other in self.names if other.startswith(prefix)]
         if not siblings:
-            return MissingSeries(f"{problem}, nor does any other that starts with {prefix}", is_certain=True)
-        if similar := next((other for other in sorted(siblings) if _is_misspelling(name, other)), ""):
+            return MissingSeries(
+                f"{problem}, nor does any other that starts with {prefix}", is_certain=True
+            )
+
+        similar = next((other for other in sorted(siblings) if _is_misspelling(name, other)), "")
+        if similar:
             return MissingSeries(f"{problem}, but {similar} does", is_certain=True)
         if _EVENT.search(name) or name.startswith(_BY_INVENTORY):
-            return MissingSeries(f"{problem} yet; it may appear with the first event or object", is_certain=False)
+            return MissingSeries(
+                f"{problem} yet; it may appear with the first event or object", is_certain=False
+            )
+
         return MissingSeries(problem, is_certain=True)
 
     def _exist(self, name: str, matchers: list[tuple[str, str, str]]) -> bool:
@@ -103,12 +142,16 @@ class SeriesSearch:
 
 def _is_misspelling(name: str, other: str) -> bool:
     """Whether two names differ only in the suffix ``_total``, or in the spelling of one part."""
-    parts, other_parts = name.split("_"), other.split("_")
+    parts = name.split("_")
+    other_parts = other.split("_")
     if len(parts) != len(other_parts):
         return other == f"{name}_total"
+
     differences = [(a, b) for a, b in zip(parts, other_parts, strict=True) if a != b]
     if len(differences) != 1:
         return False
+
     part, other_part = differences[0]
     is_close = SequenceMatcher(None, part, other_part).ratio() >= 0.8
-    return is_close and part.isalpha() and part[:2] == other_part[:2]  # unlike available and unavailable
+    # unlike available and unavailable.
+    return is_close and part.isalpha() and part[:2] == other_part[:2]

@@ -15,7 +15,9 @@ FUNCTIONS = frozenset(
 
 _VARIABLES = frozenset({"labels", "externalLabels", "externalURL", "value"})
 _STRING = r""""(?:[^"\\\n]|\\.)*+"|`[^`]*+`|'(?:[^'\\\n]|\\.)++'"""
-_ACTION = re.compile(rf"\{{\{{(?:-\s)?(?:/\*.*?\*/|((?:{_STRING}|.)*?))(?:\s-)?(\}}\}}|\Z)", re.DOTALL)
+_ACTION = re.compile(
+    rf"\{{\{{(?:-\s)?(?:/\*.*?\*/|((?:{_STRING}|.)*?))(?:\s-)?(\}}\}}|\Z)", re.DOTALL
+)
 _LABEL = re.compile(r"(?:\$labels|(?<![\w)])\.Labels)\.(\w+)")
 
 
@@ -27,28 +29,40 @@ def _actions(text: str) -> list[tuple[str, bool]]:
 
 def syntax_problem(text: str) -> str:
     """Returns why Prometheus cannot parse a template; empty if no reason was found."""
-    variables, depth = set(_VARIABLES), 0
+    variables = set(_VARIABLES)
+    depth = 0
     for code, is_closed in _actions(text):
         if not is_closed:
             return "{{ is not closed"
         if not code:
             return "{{ }} is empty"
-        if character := re.search(r"[\\{}\[\]*/<>%]|(?<=[A-Za-z_]{2})-", code):
+
+        character = re.search(r"[\\{}\[\]*/<>%]|(?<=[A-Za-z_]{2})-", code)
+        if character:
             return f"{character[0]} is not allowed between {{{{ and }}}}"
+
         variables.update(re.findall(r"\$(\w+)", code.partition(":=")[0]) if ":=" in code else ())
-        if unknown := [name for name in re.findall(r"\$(\w+)", code) if name not in variables]:
+        unknown = [name for name in re.findall(r"\$(\w+)", code) if name not in variables]
+        if unknown:
             return f"the variable ${unknown[0]} is not defined; Prometheus defines $labels, $value and $externalLabels"
-        if unknown := [name for name in re.findall(r"(?<![\w.$])[A-Za-z_]\w*", code) if name not in FUNCTIONS]:
+
+        unknown = [
+            name for name in re.findall(r"(?<![\w.$])[A-Za-z_]\w*", code) if name not in FUNCTIONS
+        ]
+        if unknown:
             return f"Prometheus has no template function {unknown[0]}"
+
         depth += bool(re.match(r"(if|range|with|define|block)\b", code)) - (code == "end")
         if depth < 0:
             return "{{ end }} closes nothing"
+
     return "{{ end }} is missing" if depth else ""
 
 
 def printed(text: str) -> list[str]:
     """Returns the actions outside any block, which are always executed."""
-    actions, depth = [], 0
+    actions = []
+    depth = 0
     for code, _ in _actions(text):
         depth += bool(re.match(r"(if|range|with|define|block)\b", code)) - (code == "end")
         if not depth and ":=" not in code:

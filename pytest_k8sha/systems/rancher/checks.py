@@ -39,19 +39,27 @@ STATUS_ANNOTATION = "cattle.io/status"
 RESOURCES = {
     **{key: key.lower() for key in ("pods", "services", "secrets", "configMaps")},
     **{key: key.lower() for key in ("persistentVolumeClaims", "replicationControllers")},
-    **{f"{part}{name}": f"{part}.{name.lower()}" for part in ("requests", "limits") for name in ("Cpu", "Memory")},
+    **{
+        f"{part}{name}": f"{part}.{name.lower()}"
+        for part in ("requests", "limits")
+        for name in ("Cpu", "Memory")
+    },
     "requestsStorage": "requests.storage",
     "servicesNodePorts": "services.nodeports",
     "servicesLoadBalancers": "services.loadbalancers",
 }
 """The name in a ResourceQuota for each field of a project's limit."""
-TOTAL, SHARE = "spec.resourceQuota.limit", "spec.namespaceDefaultResourceQuota.limit"
+TOTAL = "spec.resourceQuota.limit"
+SHARE = "spec.namespaceDefaultResourceQuota.limit"
 
 
 def amounts(limit: Object | None) -> dict[str, Fraction]:
     """Returns the valid amounts of a limit by their names in a ResourceQuota."""
     limit = limit or {}
-    by_name = {**(limit.get("extended") or {}), **{RESOURCES[key]: limit[key] for key in limit if key in RESOURCES}}
+    by_name = {
+        **(limit.get("extended") or {}),
+        **{RESOURCES[key]: limit[key] for key in limit if key in RESOURCES},
+    }
     return {name: parse(amount) for name, amount in by_name.items() if is_quantity(amount)}
 
 
@@ -72,20 +80,45 @@ def check_project(project: Object) -> Iterator[Problem]:
         for key, amount in (value_at(project, field) or {}).items():
             if key not in {*RESOURCES, "extended"}:
                 remedy = f"use one of {', '.join(RESOURCES)}"
-                yield Problem(f"a project has no limit {key}", f"unknown-limit:{key}", f"{field}.{key}", remedy=remedy)
+                yield Problem(
+                    f"a project has no limit {key}",
+                    f"unknown-limit:{key}",
+                    f"{field}.{key}",
+                    remedy=remedy,
+                )
             elif key != "extended" and not is_quantity(amount) and "$" not in amount:
-                message, remedy = f"{key} is not a quantity", "write an amount such as 500m or 4Gi"
+                message = f"{key} is not a quantity"
+                remedy = "write an amount such as 500m or 4Gi"
                 yield Problem(message, f"invalid-limit:{key}", f"{field}.{key}", remedy=remedy)
-    if unpaired := sorted((set(value_at(project, TOTAL) or ()) ^ set(value_at(project, SHARE) or ())) & {*RESOURCES}):
-        yield Problem(f"only one of its two quotas limits {', '.join(unpaired)}", "limits-differ", TOTAL)
-    total, share = amounts(value_at(project, TOTAL)), amounts(value_at(project, SHARE))
-    if larger := [name for name in share if share[name] > total.get(name, share[name])]:
-        yield Problem(f"one namespace gets more {', '.join(larger)} than the whole project", "default-too-large", SHARE)
+
+    unpaired = sorted(
+        (set(value_at(project, TOTAL) or ()) ^ set(value_at(project, SHARE) or ())) & {*RESOURCES}
+    )
+    if unpaired:
+        yield Problem(
+            f"only one of its two quotas limits {', '.join(unpaired)}", "limits-differ", TOTAL
+        )
+
+    total = amounts(value_at(project, TOTAL))
+    share = amounts(value_at(project, SHARE))
+    larger = [name for name in share if share[name] > total.get(name, share[name])]
+    if larger:
+        yield Problem(
+            f"one namespace gets more {', '.join(larger)} than the whole project",
+            "default-too-large",
+            SHARE,
+        )
+
     defaults = amounts(value_at(project, field := "spec.containerDefaultResourceLimit"))
     for name in ("cpu", "memory"):
         if defaults.get(f"requests.{name}", 0) > defaults.get(f"limits.{name}", float("inf")):
             message = f"the default request of {name} exceeds the default limit"
-            yield Problem(message, f"request-above-limit:{name}", field, remedy="lower the request, or raise the limit")
+            yield Problem(
+                message,
+                f"request-above-limit:{name}",
+                field,
+                remedy="lower the request, or raise the limit",
+            )
 
 
 def project_id_problems(namespace: Object) -> Iterator[Problem]:
@@ -96,7 +129,9 @@ def project_id_problems(namespace: Object) -> Iterator[Problem]:
         yield Problem(message, "project-id-incomplete", remedy="write CLUSTER:PROJECT")
     elif not written and labels_of(namespace).get(PROJECT):
         message = f"it has the label {PROJECT}, but Rancher assigns a namespace to a project by the annotation"
-        yield Problem(message, "project-label-only", remedy=f"add the annotation {PROJECT}: CLUSTER:PROJECT")
+        yield Problem(
+            message, "project-label-only", remedy=f"add the annotation {PROJECT}: CLUSTER:PROJECT"
+        )
 
 
 @check(
@@ -109,7 +144,13 @@ def project_id_problems(namespace: Object) -> Iterator[Problem]:
     remedy="Change the project, or the namespace's annotations; Rancher reverts changes to its ResourceQuota.",
     controls=controls.CAPACITY,
     requires=[f"api:{GROUP}"],
-    causes=[Cause("rancher-quota-not-applied", "exposed", "{object} {is|are} not within the quota of a project")],
+    causes=[
+        Cause(
+            "rancher-quota-not-applied",
+            "exposed",
+            "{object} {is|are} not within the quota of a project",
+        )
+    ],
 )
 def check_namespaces(judge: Judge, cluster: Cluster) -> None:
     """Compares the namespaces with their Projects only on the cluster that has them."""
@@ -121,14 +162,25 @@ def check_namespaces(judge: Judge, cluster: Cluster) -> None:
     projects = {f"{LOCAL}:{name_of(project)}": project for project in listed}
     quotas = cluster.resource("v1", "ResourceQuota").list(labels=QUOTA_LABEL)
     if not projects:
-        judge.skipped("the quotas of the projects", "the Projects are on the cluster where Rancher runs")
-    rule = ResourceRule("v1", "Namespace", lambda namespace: _namespace_problems(namespace, projects, quotas))
+        judge.skipped(
+            "the quotas of the projects", "the Projects are on the cluster where Rancher runs"
+        )
+
+    rule = ResourceRule(
+        "v1", "Namespace", lambda namespace: _namespace_problems(namespace, projects, quotas)
+    )
     for namespace in namespaces:
         judge.add(rule.evaluate(namespace))
+
     for project_id, project in projects.items():
-        members = {name_of(space) for space in namespaces if annotations_of(space).get(PROJECT) == project_id}
+        members = {
+            name_of(space)
+            for space in namespaces
+            if annotations_of(space).get(PROJECT) == project_id
+        }
         shares = [quota for quota in quotas if quota["metadata"]["namespace"] in members]
-        judge.add(ResourceRule(API_VERSION, "Project", lambda obj, s=shares: _overdrawn(obj, s)).evaluate(project))  # type: ignore[misc]
+        rule = ResourceRule(API_VERSION, "Project", lambda obj, s=shares: _overdrawn(obj, s))  # type: ignore[misc]
+        judge.add(rule.evaluate(project))
 
 
 def _namespace_problems(
@@ -137,12 +189,20 @@ def _namespace_problems(
     yield from project_id_problems(namespace)
     project_id = annotations_of(namespace).get(PROJECT, "")
     if projects and project_id.startswith(f"{LOCAL}:") and project_id not in projects:
-        yield Problem(f"its project {project_id} does not exist", "project-missing", remedy="move it to a project")
+        yield Problem(
+            f"its project {project_id} does not exist",
+            "project-missing",
+            remedy="move it to a project",
+        )
+
     has_quota = any(quota["metadata"]["namespace"] == name_of(namespace) for quota in quotas)
     if value_at(projects.get(project_id), SHARE) and not has_quota:
         message = f"it has no ResourceQuota from project {project_id}"
         yield Problem(message, "quota-missing", remedy="read Rancher's log for this namespace")
-    for entry in json.loads(annotations_of(namespace).get(STATUS_ANNOTATION) or "{}").get("Conditions") or []:
+
+    for entry in (
+        json.loads(annotations_of(namespace).get(STATUS_ANNOTATION) or "{}").get("Conditions") or []
+    ):
         if (entry.get("Type"), entry.get("Status")) == ("ResourceQuotaValidated", "False"):
             remedy = "raise the project's quota, or lower that of one of its namespaces"
             message = f"its quota does not fit: {redact_text(entry.get('Message'))}"
@@ -151,7 +211,9 @@ def _namespace_problems(
 
 def _overdrawn(project: Object, quotas: Sequence[Object]) -> Iterator[Problem]:
     for name, limit in amounts(value_at(project, TOTAL)).items():
-        allocated = sum((parse((value_at(quota, "spec.hard") or {}).get(name, 0)) for quota in quotas), parse(0))
+        allocated = sum(
+            (parse((value_at(quota, "spec.hard") or {}).get(name, 0)) for quota in quotas), parse(0)
+        )
         if allocated > limit:
             message = f"its namespaces get {format_quantity(allocated)} of {name}, more than {format_quantity(limit)}"
             yield Problem(message, f"project-overdrawn:{name}")

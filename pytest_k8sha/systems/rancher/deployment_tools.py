@@ -5,6 +5,7 @@ from pytest_k8sha.systems.rancher import QUOTA_LABEL
 
 DEPLOYMENT_TOOLS = [
     DeploymentTool(
-        lambda obj: "Rancher's project of this namespace" if QUOTA_LABEL in labels_of(obj) else "", reconciles=True
+        lambda obj: "Rancher's project of this namespace" if QUOTA_LABEL in labels_of(obj) else "",
+        reconciles=True,
     )
 ]

@@ -16,8 +16,10 @@ SYSTEM_ANNOTATION = "management.cattle.io/system-namespace"
 
 def _owners(namespaces: Sequence[Mapping[str, Any]]) -> Iterator[tuple[str, Owner]]:
     for meta in namespaces:
-        labels, annotations = meta.get("labels") or {}, meta.get("annotations") or {}
-        if project := str(annotations.get(PROJECT) or labels.get(PROJECT) or "").rpartition(":")[2]:
+        labels = meta.get("labels") or {}
+        annotations = meta.get("annotations") or {}
+        project = str(annotations.get(PROJECT) or labels.get(PROJECT) or "").rpartition(":")[2]
+        if project:
             yield meta["name"], Owner(project, f"Rancher's project {project}", NAME)
 
 
@@ -26,5 +28,7 @@ def _is_system(meta: Mapping[str, Any]) -> bool:
 
 
 NAMESPACE_MANAGERS = [
-    NamespaceManager(_owners, controls_label=lambda key: key == PROJECT, is_system=_is_system, priority=10)
+    NamespaceManager(
+        _owners, controls_label=lambda key: key == PROJECT, is_system=_is_system, priority=10
+    )
 ]

@@ -17,19 +17,32 @@ CREATOR = "field.cattle.io/creatorId"
 class RancherModel(OperatedModel):
     """A project has only defaults for containers, and no bounds, so the model does not promise ``limits``."""
 
-    name, operator, api_version, kind = "rancher", "Rancher", API_VERSION, "Project"
+    name = "rancher"
+    operator = "Rancher"
+    api_version = API_VERSION
+    kind = "Project"
     folder = SYSTEM.fixtures / "tenant"
     promises = OperatedModel.promises - {"limits"}
 
     def establish(self, tenant: Tenant, namespaces: list[Object], objects: list[Object]) -> None:
-        cluster, project_id = tenant.cluster, f"{LOCAL}:{tenant.name}"
+        cluster = tenant.cluster
+        project_id = f"{LOCAL}:{tenant.name}"
         (project,) = self.main_objects(objects)
-        self.create_new(tenant, {**project, "metadata": {**project["metadata"], "namespace": LOCAL}})
+        self.create_new(
+            tenant, {**project, "metadata": {**project["metadata"], "namespace": LOCAL}}
+        )
         for namespace in namespaces:
-            namespace["metadata"]["annotations"] = {CREATOR: "k8sha", **annotations_of(namespace), PROJECT: project_id}
+            namespace["metadata"]["annotations"] = {
+                CREATOR: "k8sha",
+                **annotations_of(namespace),
+                PROJECT: project_id,
+            }
+
         template.make_namespaces(cluster, namespaces)
         members = [obj for obj in objects if obj["kind"] == MEMBER]
-        self.apply_to_each(tenant, [obj for obj in objects if obj is not project and obj not in members])
+        self.apply_to_each(
+            tenant, [obj for obj in objects if obj is not project and obj not in members]
+        )
         if value_at(project, SHARE):
             self.wait(tenant, lambda: _missing(tenant, "v1", "ResourceQuota", QUOTA_LABEL))
 
@@ -37,9 +50,17 @@ class RancherModel(OperatedModel):
             """The namespace that Rancher creates for the members of the project."""
             return str(value_at(self._read(tenant), "status.backingNamespace") or tenant.name)
 
-        self.wait(tenant, lambda: "" if cluster.resource("v1", "Namespace").find(home()) else "no backing namespace")
+        self.wait(
+            tenant,
+            lambda: (
+                "" if cluster.resource("v1", "Namespace").find(home()) else "no backing namespace"
+            ),
+        )
         for member in members:
-            cluster.resource(API_VERSION, MEMBER).create({**member, "projectName": project_id}, home())
+            cluster.resource(API_VERSION, MEMBER).create(
+                {**member, "projectName": project_id}, home()
+            )
+
         if members:
             self.wait(tenant, lambda: _missing(tenant, rbac_rules.API_VERSION, "RoleBinding", None))
 
@@ -59,8 +80,12 @@ class RancherModel(OperatedModel):
 
 def _missing(tenant: Tenant, api_version: str, kind: str, labels: str | None) -> str:
     resource = tenant.cluster.resource(api_version, kind)
-    missing = [namespace for namespace in tenant.namespaces if not resource.list(namespace, labels=labels)]
-    return f"there is no {kind} in {', '.join(missing)}" if missing else ""
+    missing = [
+        namespace for namespace in tenant.namespaces if not resource.list(namespace, labels=labels)
+    ]
+    if not missing:
+        return ""
+    return f"there is no {kind} in {', '.join(missing)}"
 
 
 TENANCY_MODELS = [RancherModel()]

@@ -35,19 +35,33 @@ class Client(ClientSession):
 
     def __init__(self, server: Server, timeout: float, monitored: str = "") -> None:
         """With ``monitored``, it asks the Sentinels in the login's host for the primary of that name."""
-        client, command = server.cluster.client, server.login.shell(_SCRIPT, *password_sources({}), monitored)
-        super().__init__(client, server.pod, server.namespace, command, container=server.container, timeout=timeout)
+        client = server.cluster.client
+        command = server.login.shell(_SCRIPT, *password_sources({}), monitored)
+        super().__init__(
+            client,
+            server.pod,
+            server.namespace,
+            command,
+            container=server.container,
+            timeout=timeout,
+        )
         self._mark = f'"{self._mark}'  # the client quotes strings
         self._echo = "ECHO"
-        self._server, self._monitored, self.is_remote = server, monitored, bool(server.login.host)
+        self._server = server
+        self._monitored = monitored
+        self.is_remote = bool(server.login.host)
 
     def _open_session(self) -> ExecSession:
         if self._session is None and self._reconnect_at.passed:
             server = self._server
             with suppress(K8shaError):  # opening the session reports the same problem
                 pod = server.cluster.resource("v1", "Pod").get(server.pod, server.namespace)
-                container: Object = next((c for c in pod["spec"]["containers"] if c["name"] == server.container), {})
-                self._command = server.login.shell(_SCRIPT, *password_sources(container), self._monitored)
+                container: Object = next(
+                    (c for c in pod["spec"]["containers"] if c["name"] == server.container), {}
+                )
+                self._command = server.login.shell(
+                    _SCRIPT, *password_sources(container), self._monitored
+                )
         return super()._open_session()
 
     def values(self, command: str) -> list[str]:
@@ -57,11 +71,18 @@ class Client(ClientSession):
     def info(self) -> dict[str, str]:
         return fields(self.values("INFO"))
 
-    def _execute(self, session: ExecSession, statement: str, timeout: float) -> list[tuple[Any, ...]]:
+    def _execute(
+        self, session: ExecSession, statement: str, timeout: float
+    ) -> list[tuple[Any, ...]]:
         if statement == self.ping:
             # Sentinel has no ECHO, and other servers refuse PING while they load data.
-            self._echo = "PING" if b"_mode:sentinel" in session.ask(b"", b"k8sha-ready", timeout)[0] else "ECHO"
+            self._echo = (
+                "PING"
+                if b"_mode:sentinel" in session.ask(b"", b"k8sha-ready", timeout)[0]
+                else "ECHO"
+            )
             return []
+
         # When the server closes the connection, the client skips one command and reconnects. That should be the first
         # mark, except before WAIT, which on a new connection would wait for no write.
         begin = "" if statement.startswith("WAIT") else f'{self._echo} {self._mark}"\n'
@@ -81,9 +102,15 @@ def password_sources(container: Object) -> tuple[str, str]:
     command = " ".join([*(container.get("command") or []), *(container.get("args") or [])])
     variables = re.findall(r"""--requirepass ["']?\$[({]?([A-Za-z_]\w*)""", command)
     files = re.findall(r"""(?:redis|valkey)-(?:server|sentinel) +["']?([\w./][\w./-]*)""", command)
-    files += [token for token in re.findall(r"[\w./-]+", command) if re.fullmatch(r"[\w./].*\.conf", token)]
+    files += [
+        token
+        for token in re.findall(r"[\w./-]+", command)
+        if re.fullmatch(r"[\w./].*\.conf", token)
+    ]
     mounts = [mount["mountPath"] for mount in container.get("volumeMounts") or []]
-    files += [path if path.endswith(".conf") else f"{path}/*.conf" for path in (*_USUAL_FOLDERS, *mounts)]
+    files += [
+        path if path.endswith(".conf") else f"{path}/*.conf" for path in (*_USUAL_FOLDERS, *mounts)
+    ]
     return " ".join(variables), " ".join(files)
 
 
@@ -93,9 +120,15 @@ def parse_reply(command: str, lines: list[str]) -> list[tuple[Any, ...]]:
         if re.match("[A-Z]{3,}[ ,]", lines[0]):
             raise SqlRefused(lines[0])
         return [(line,) for line in lines if line]
+
     if len(lines) != 1:
-        raise Inconclusive(f"the connection was closed before the reply to {command.split(maxsplit=1)[0]}")
-    row = [bare or text.encode().decode("unicode_escape") for text, bare in _VALUE.findall(lines[0])]
+        raise Inconclusive(
+            f"the connection was closed before the reply to {command.split(maxsplit=1)[0]}"
+        )
+
+    row = [
+        bare or text.encode().decode("unicode_escape") for text, bare in _VALUE.findall(lines[0])
+    ]
     if lines[0].startswith("ERROR,"):
         raise SqlRefused(row[1])
     return [tuple(row)]

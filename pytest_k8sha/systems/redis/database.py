@@ -14,7 +14,16 @@ from typing import TYPE_CHECKING
 from pytest_k8sha.disaster_recovery.backup.databases.restorable import RestorableDatabase
 from pytest_k8sha.disaster_recovery.databases.operators import primary_of
 from pytest_k8sha.disaster_recovery.databases.pod_database import STATEMENT_TIMEOUT
-from pytest_k8sha.extension import Endpoint, Engine, K8shaError, Object, Server, SqlRefused, Status, labels_of
+from pytest_k8sha.extension import (
+    Endpoint,
+    Engine,
+    K8shaError,
+    Object,
+    Server,
+    SqlRefused,
+    Status,
+    labels_of,
+)
 from pytest_k8sha.systems.redis import dumps, opstree
 from pytest_k8sha.systems.redis.client import Client
 from pytest_k8sha.systems.redis.session import RedisSession
@@ -24,7 +33,9 @@ if TYPE_CHECKING:
     from pytest_k8sha.disaster_recovery.backup.plan import ApplicationPlan
     from pytest_k8sha.extension import Replication
 
-_TEMPORARY_VOLUMES = frozenset({"name", "emptyDir", "configMap", "secret", "projected", "downwardAPI"})
+_TEMPORARY_VOLUMES = frozenset(
+    {"name", "emptyDir", "configMap", "secret", "projected", "downwardAPI"}
+)
 
 
 class RedisDatabase(RestorableDatabase):
@@ -36,13 +47,25 @@ class RedisDatabase(RestorableDatabase):
         """The client asks the Sentinel in the primary's pod last."""
         if self.shard or not (sentinels := dict(self._sentinels())):
             return []
-        pods, primary = self.cluster.resource("v1", "Pod"), primary_of(self)
+
+        pods = self.cluster.resource("v1", "Pod")
+        primary = primary_of(self)
         names = sorted(sentinels, key=lambda name: name == primary)
         hosts = " ".join(pods.get(name, self.namespace)["status"]["podIP"] for name in names)
         monitored = sentinels[names[0]]
-        return [Endpoint("Sentinel", hosts, int(monitored["sentinel-port"]), monitored=monitored["name"])]
+        return [
+            Endpoint(
+                "Sentinel", hosts, int(monitored["sentinel-port"]), monitored=monitored["name"]
+            )
+        ]
 
-    def client_sessions(self, server: Server, endpoint: Endpoint, table: str, timeout: float) -> Iterator[RedisSession]:  # noqa: ARG002
+    def client_sessions(
+        self,
+        server: Server,
+        endpoint: Endpoint,
+        table: str,  # noqa: ARG002
+        timeout: float,
+    ) -> Iterator[RedisSession]:
         yield RedisSession(server, timeout, self.wait_for_replicas, endpoint.monitored)
 
     def replication(self) -> Replication:
@@ -52,38 +75,55 @@ class RedisDatabase(RestorableDatabase):
             replication = opstree.explain(replication)
         if self.shard or not replication.failover or (milliseconds := self._down_after()) is None:
             return replication
+
         setting = f"{replication.setting}, down-after-milliseconds {milliseconds}"
         return replace(replication, setting=setting, detection=milliseconds / 1000)
 
     def failover_problem(self) -> str:
         """A new Sentinel needs some seconds to find the replicas and the other Sentinels."""
-        if problem := super().failover_problem():
+        problem = super().failover_problem()
+        if problem:
             return problem
+
         for name, primary in [] if self.shard else self._sentinels():
             if int(primary["num-slaves"]) < len(self.members()) - 1:
                 return f"the Sentinel in {name} knows only {primary['num-slaves']} of the replicas"
-            if (sentinels := int(primary["num-other-sentinels"]) + 1) < int(primary["quorum"]):
+            sentinels = int(primary["num-other-sentinels"]) + 1
+            if sentinels < int(primary["quorum"]):
                 return f"the Sentinel in {name} knows {sentinels} Sentinels, and its quorum is {primary['quorum']}"
         return ""
 
     def _down_after(self) -> int | None:
-        return next((int(primary["down-after-milliseconds"]) for _, primary in self._sentinels()), None)
+        return next(
+            (int(primary["down-after-milliseconds"]) for _, primary in self._sentinels()), None
+        )
 
     def _sentinels(self) -> Iterator[tuple[str, dict[str, str]]]:
         """Yields the pod of each Sentinel that monitors the primary, and what it knows about the primary. Sentinels run
         in their own pods or in sidecars."""
         with self.session(primary_of(self)) as session:
             run_id = session.info()["run_id"]
+
         members = self.members()
         for pod in self.cluster.resource("v1", "Pod").list(self.namespace):
             name = pod["metadata"]["name"]
             for container in pod["spec"]["containers"] if name in {*members, *self.voters} else []:
                 is_server = name in members and container["name"] == self.container(name)
-                if is_server or not re.search("sentinel|26379", json.dumps(container), re.IGNORECASE):
+                if is_server or not re.search(
+                    "sentinel|26379", json.dumps(container), re.IGNORECASE
+                ):
                     continue
-                server = Server(self.cluster, self.namespace, name, container["name"], replace(self.login, port=0))
+
+                server = Server(
+                    self.cluster,
+                    self.namespace,
+                    name,
+                    container["name"],
+                    replace(self.login, port=0),
+                )
                 with suppress(K8shaError), Client(server, STATEMENT_TIMEOUT) as sentinel:
-                    if primary := _monitored(sentinel.values("SENTINEL MASTERS"), run_id):
+                    primary = _monitored(sentinel.values("SENTINEL MASTERS"), run_id)
+                    if primary:
                         yield name, primary | {"sentinel-port": sentinel.info()["tcp_port"]}
 
     def lagging(self, timeout: float) -> dict[str, str]:
@@ -92,24 +132,32 @@ class RedisDatabase(RestorableDatabase):
         except SqlRefused as error:
             if not str(error).startswith("NOREPLICAS"):
                 raise
+
         problems = {}
         for replica in sorted(set(self.members()) - {primary_of(self)}):
             with self.session(replica) as session:
-                if problem := session.replication_problem():
-                    problems[replica] = f"{problem}; the primary refuses writes because of min-replicas-to-write"
+                problem = session.replication_problem()
+                if problem:
+                    problems[replica] = (
+                        f"{problem}; the primary refuses writes because of min-replicas-to-write"
+                    )
+
         return problems or super().lagging(timeout)
 
     def exemption(self) -> str:
         pods = self.pods()
         if self.in_plan or self.shard or len(pods) != 1:
             return ""
-        if all(volume.keys() <= _TEMPORARY_VOLUMES for volume in pods[0]["spec"].get("volumes") or []):
+        if all(
+            volume.keys() <= _TEMPORARY_VOLUMES for volume in pods[0]["spec"].get("volumes") or []
+        ):
             reason = "its pod has no persistent volume"
         else:
             with self.session(pods[0]["metadata"]["name"]) as session:
                 if session.setting("save") != "" or session.setting("appendonly") != "no":
                     return ""
             reason = 'it has save "" and appendonly no'
+
         return (
             f"it is treated as a cache: it has no replica and {reason}, so a new pod starts empty; if its data must "
             "survive, name it under `databases` in the restore plan"
@@ -143,15 +191,24 @@ def _monitored(masters: list[str], run_id: str) -> dict[str, str]:
         if name == "name" or not primaries:
             primaries.append({})
         primaries[-1][name] = value
+
     return next((primary for primary in primaries if primary.get("runid") == run_id), {})
 
 
 def _is_silent_sentinel(container: Object, status: Status | None) -> bool:
     """Whether a container that does not respond starts a Sentinel and no other server."""
-    command = " ".join([*(container.get("command") or []), *(container.get("args") or [])]).replace(" -c ", "\n")
-    starts = re.findall(r"(?m)(?:^|exec |;|&&) *(?:\S*/)?(?:redis|valkey)-(sentinel|server)(?!\S)(.*)", command)
-    sentinels = [program == "sentinel" or "--sentinel" in arguments for program, arguments in starts]
-    return status is None and all(sentinels or [bool(re.search("-sentinel([:@]|$)", container.get("image", "")))])
+    command = " ".join([*(container.get("command") or []), *(container.get("args") or [])]).replace(
+        " -c ", "\n"
+    )
+    starts = re.findall(
+        r"(?m)(?:^|exec |;|&&) *(?:\S*/)?(?:redis|valkey)-(sentinel|server)(?!\S)(.*)", command
+    )
+    sentinels = [
+        program == "sentinel" or "--sentinel" in arguments for program, arguments in starts
+    ]
+    return status is None and all(
+        sentinels or [bool(re.search("-sentinel([:@]|$)", container.get("image", "")))]
+    )
 
 
 DATABASE_ENGINES = [

@@ -9,7 +9,12 @@ from itertools import pairwise
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core import commands
-from pytest_k8sha.disaster_recovery.backup.databases.dump_restore import DumpScripts, Table, read_script, sample_width
+from pytest_k8sha.disaster_recovery.backup.databases.dump_restore import (
+    DumpScripts,
+    Table,
+    read_script,
+    sample_width,
+)
 from pytest_k8sha.extension import nonce
 
 if TYPE_CHECKING:
@@ -39,35 +44,57 @@ def scripts(source: RedisSession) -> DumpScripts:
     for name, path in pairwise(source.optional("MODULE LIST")):
         if name == "path" and path.startswith("/"):
             options += ["--loadmodule", path]
-    return DumpScripts(inspect=_INSPECT, start="", load=f"set -- {commands.join(options)}\n{_LOAD}", error=_ERROR)
+    return DumpScripts(
+        inspect=_INSPECT, start="", load=f"set -- {commands.join(options)}\n{_LOAD}", error=_ERROR
+    )
 
 
 def digests(session: RedisSession, database: str, like: Mapping[str, Table]) -> dict[str, Table]:
     """Returns the digest of each logical database that has keys, or only of ``database``, such as 0 or db0."""
-    session.optional("CLIENT NO-TOUCH ON")  # keeps the order of evictions, on servers that support it
+    # keeps the order of evictions, on servers that support it.
+    session.optional("CLIENT NO-TOUCH ON")
     tables = {}
     for name, value in session.info().items():
         counts = re.match(r"keys=(\d+),expires=(\d+)", value)
         if counts and name.startswith("db") and database in {"", name, name[2:]}:
             width = like[name].width if name in like else sample_width(int(counts[1]))
-            tables[name] = _digest(session, int(name[2:]), width, has_expiring_keys=counts[2] != "0")
+            tables[name] = _digest(
+                session, int(name[2:]), width, has_expiring_keys=counts[2] != "0"
+            )
+
     return {name: table for name, table in tables.items() if table.rows}
 
 
 def _digest(session: RedisSession, database: int, width: int, *, has_expiring_keys: bool) -> Table:
     """A key has existed for at least its idle time. Its value may be newer, since a write during a snapshot does not
     reset that time. A key that expires is never expected in a dump: each digest gives it another writer."""
-    cursor, rows, total, writer = "0", 0, 0, nonce("expires")
-    sample, times = {}, {}
+    cursor = "0"
+    rows = 0
+    total = 0
+    writer = nonce("expires")
+    sample = {}
+    times = {}
     while True:
-        cursor, count, hashes, now, *keys = session.values(f"EVAL {json.dumps(_DIGEST)} 0 {database} {cursor} {width}")
-        rows, total = rows + int(count), total + int(hashes)
+        cursor, count, hashes, now, *keys = session.values(
+            f"EVAL {json.dumps(_DIGEST)} 0 {database} {cursor} {width}"
+        )
+        rows = rows + int(count)
+        total = total + int(hashes)
         for key, content, expires, idle in map(str.split, keys):
             total += int(content, 16)
             sample[key] = f"{key}:{writer if expires == '1' else content}"
             if expires == "0" and idle != "-1":
                 times[key] = float(int(now) - int(idle) + 2)  # both are rounded down
+
         if cursor == "0":
             break
+
     writers = writer if has_expiring_keys else ""
-    return Table(rows, f"{total:x}", writers, tuple(sorted(sample.values())), width, row_times=tuple(times.items()))
+    return Table(
+        rows,
+        f"{total:x}",
+        writers,
+        tuple(sorted(sample.values())),
+        width,
+        row_times=tuple(times.items()),
+    )

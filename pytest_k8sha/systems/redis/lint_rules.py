@@ -6,15 +6,24 @@ from pytest_k8sha.extension import Container, Image, LintRules
 from pytest_k8sha.rules.lint.containers.settings import setting
 from pytest_k8sha.rules.lint.system_rules import Dump, Server, base_lacks
 
-REDIS, VALKEY = ("redis-server", "redis-cli"), ("valkey-server", "valkey-cli")
+REDIS = ("redis-server", "redis-cli")
+VALKEY = ("valkey-server", "valkey-cli")
 
 
 def _data_directory(container: Container) -> str | None:
     """The server saves to its working directory, unless an option or a configuration file names another."""
-    if (option := setting(container, "dir")) and not setting(container, "include", "sentinel"):
+    option = setting(container, "dir")
+    if option and not setting(container, "include", "sentinel"):
         return option.value
-    is_default = not re.search(r"\bdir\b|\.conf|sentinel", container.text) and not container.unseen_mounts
-    return container.spec.get("workingDir", "/data") if is_default else None
+
+    is_default = (
+        not re.search(r"\bdir\b|\.conf|sentinel", container.text) and not container.unseen_mounts
+    )
+    if not is_default:
+        return None
+
+    working_dir: str = container.spec.get("workingDir", "/data")
+    return working_dir
 
 
 _SERVER = Server(
@@ -24,7 +33,13 @@ _SERVER = Server(
     replication=r"replicaof|slaveof|cluster|sentinel|\.conf",
 )
 _IMAGES = tuple(
-    Image(repositories=(name,), programs=programs, lacks=base_lacks, variables=r"\w+_VERSION", server=_SERVER)
+    Image(
+        repositories=(name,),
+        programs=programs,
+        lacks=base_lacks,
+        variables=r"\w+_VERSION",
+        server=_SERVER,
+    )
     for name, programs in {"redis": REDIS, "valkey/valkey": (*REDIS, *VALKEY)}.items()
 )
 _DUMP = Dump(programs=(REDIS[1], VALKEY[1]), output=("--rdb",), only_with_output=True, host=("-h",))

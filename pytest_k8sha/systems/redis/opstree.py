@@ -21,5 +21,7 @@ _SERVICE = (
 
 
 def explain(replication: Replication) -> Replication:
-    loss = replication.loss_remedy.replace(PERSISTENCE_REMEDY, _PERSISTENCE).replace(FENCING_REMEDY, _FENCING)
+    loss = replication.loss_remedy.replace(PERSISTENCE_REMEDY, _PERSISTENCE).replace(
+        FENCING_REMEDY, _FENCING
+    )
     return replace(replication, loss_remedy=loss, outage_remedy=_OUTAGE, service_remedy=_SERVICE)

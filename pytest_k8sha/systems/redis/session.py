@@ -7,7 +7,15 @@ from dataclasses import dataclass
 from functools import cache, cached_property
 from itertools import count
 
-from pytest_k8sha.extension import Inconclusive, K8shaError, Record, Replication, Server, SqlRefused, Status
+from pytest_k8sha.extension import (
+    Inconclusive,
+    K8shaError,
+    Record,
+    Replication,
+    Server,
+    SqlRefused,
+    Status,
+)
 from pytest_k8sha.systems.redis.client import Client
 
 SLOTS = 16384
@@ -50,14 +58,19 @@ class Shard:
         """Returns the shard of the node that gave this reply to CLUSTER NODES."""
         nodes = {columns[0]: columns for columns in map(str.split, lines)}
         # An entry in brackets is a slot that is being moved.
-        slots = {name: [entry for entry in columns[8:] if entry[0] != "["] for name, columns in nodes.items()}
+        slots = {
+            name: [entry for entry in columns[8:] if entry[0] != "["]
+            for name, columns in nodes.items()
+        }
         myself = next(columns for columns in nodes.values() if "myself" in columns[2].split(","))
         ranges = slots.get(myself[0] if myself[3] == "-" else myself[3], [])
         return cls(min(ranges, key=_first_slot, default=""), frozenset(nodes), any(slots.values()))
 
     def key(self, name: str) -> str:
         """Returns a key that starts with ``name`` and belongs to this shard."""
-        return f"{name}{{{_hash_tag(_first_slot(self.slots))}}}" if self.slots else name
+        if not self.slots:
+            return name
+        return f"{name}{{{_hash_tag(_first_slot(self.slots))}}}"
 
 
 def _first_slot(slots: str) -> int:
@@ -72,14 +85,18 @@ def _hash_tag(slot: int) -> int:
 class RedisSession(Client):
     """Implements `pytest_k8sha.disaster_recovery.databases.engine.Session`."""
 
-    def __init__(self, server: Server, timeout: float, wait_for_replicas: int = 0, monitored: str = "") -> None:
+    def __init__(
+        self, server: Server, timeout: float, wait_for_replicas: int = 0, monitored: str = ""
+    ) -> None:
         super().__init__(server, timeout, monitored)
         self._wait_for_replicas = wait_for_replicas
 
     @cached_property
     def shard(self) -> Shard | None:
         """None unless the server is a node of a Cluster."""
-        return Shard.parse(self.values("CLUSTER NODES")) if self.info().get("cluster_enabled") == "1" else None
+        if self.info().get("cluster_enabled") != "1":
+            return None
+        return Shard.parse(self.values("CLUSTER NODES"))
 
     def optional(self, command: str) -> list[str]:
         """Returns no values if the command is unknown, disabled or not permitted."""
@@ -95,27 +112,45 @@ class RedisSession(Client):
         info = self.info()
         if "sentinel_masters" in info:
             return Status(primary=False, holds_data=False)
+
         primary = info["role"] == "master"
-        if shard := self.shard:
+        shard = self.shard
+        if shard:
             # A node without slots is a spare. If no node has any, the checks must report that.
-            return Status(primary, shard.nodes, shard.slots, bool(shard.slots) or not shard.cluster_has_slots)
+            return Status(
+                primary, shard.nodes, shard.slots, bool(shard.slots) or not shard.cluster_has_slots
+            )
+
         is_writable = info.get("slave_read_only") == "0"
         problem = "replica-read-only is no; set it to yes" if is_writable else ""
         return Status(primary, frozenset({info["master_replid"]}), writable_replica=problem)
 
     def replication(self) -> Replication:
-        info, wait = self.info(), self._wait_for_replicas
-        online = sum("state=online" in value for name, value in info.items() if name.startswith("slave"))
+        info = self.info()
+        wait = self._wait_for_replicas
+        online = sum(
+            "state=online" in value for name, value in info.items() if name.startswith("slave")
+        )
         names = ["min-replicas-to-write", "min-replicas-max-lag", "appendonly"]
-        settings = {name: self.setting(name) for name in [*names, *(["cluster-node-timeout"] if self.shard else [])]}
+        settings = {
+            name: self.setting(name)
+            for name in [*names, *(["cluster-node-timeout"] if self.shard else [])]
+        }
         described = [f"{name} {value}" for name, value in settings.items() if value is not None]
-        described = [f"clients send WAIT {wait}" if wait else "clients do not send WAIT", *described]
+        described = [
+            f"clients send WAIT {wait}" if wait else "clients do not send WAIT",
+            *described,
+        ]
         remedies = [] if info.get("aof_enabled") == "1" else [PERSISTENCE_REMEDY]
         if not self.shard and settings["min-replicas-to-write"] in {"0", None}:
             remedies.append(FENCING_REMEDY)
+
         remedies.append(_MORE_REPLICAS_REMEDY if wait else _WAIT_REMEDY)
         node_timeout = settings.get("cluster-node-timeout")
-        fails_over = self.shard or self.optional(f"PUBSUB NUMSUB {SENTINEL_CHANNEL}")[1:] not in ([], ["0"])
+        fails_over = self.shard or self.optional(f"PUBSUB NUMSUB {SENTINEL_CHANNEL}")[1:] not in (
+            [],
+            ["0"],
+        )
         return Replication(
             mode="replication with WAIT" if wait else "asynchronous replication",
             setting=", ".join(described),
@@ -138,7 +173,8 @@ class RedisSession(Client):
         """The first write creates the list."""
 
     def drop(self, table: str) -> None:
-        if self.values(f"EXISTS {self._key(table)}") != ["0"]:  # a primary that refuses writes also refuses DEL
+        # A primary that refuses writes also refuses DEL.
+        if self.values(f"EXISTS {self._key(table)}") != ["0"]:
             self(f"DEL {self._key(table)}")
 
     def write(self, table: str, seq: int, payload: bytes) -> str:
@@ -146,17 +182,23 @@ class RedisSession(Client):
             key = self._key(table)
         except Inconclusive as error:
             raise SqlRefused(str(error)) from error  # nothing was written
+
         # A write that a proxy delays must not create the list again after the trial has deleted it.
         item = f"{key} {seq:d}:{payload.hex()}"
         if not self.is_remote or self.values(f"RPUSHX {item}") == ["0"]:
             self(f"RPUSH {item}")
-        if wait := self._wait_for_replicas:
+
+        wait = self._wait_for_replicas
+        if wait:
             try:
                 [replicas] = self.values(f"WAIT {wait:d} {WAIT_MILLISECONDS}")
             except K8shaError as error:
                 raise Inconclusive(f"{self} applied the write, and WAIT failed: {error}") from error
+
             if int(replicas) < wait:
-                raise Inconclusive(f"{self} applied the write, and {replicas} of {wait} replicas confirmed it")
+                raise Inconclusive(
+                    f"{self} applied the write, and {replicas} of {wait} replicas confirmed it"
+                )
         return ""
 
     def read(self, table: str) -> list[Record]:
@@ -171,9 +213,11 @@ class RedisSession(Client):
             return "it is a primary itself"
         if info.get("master_link_status") == "up":
             return ""
+
         primary = f"{info['master_host']}:{info['master_port']}"
         if info.get("master_sync_in_progress") == "1":
             return f"it is still copying the data of {primary}"
+
         seconds = int(info.get("master_link_down_since_seconds", -1))
         since = f"for {seconds} s" if seconds >= 0 else "since it started"
         return f"its link to {primary} has been down {since}; check that address and masterauth, and read its log"

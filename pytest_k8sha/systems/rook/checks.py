@@ -9,7 +9,13 @@ from typing import TYPE_CHECKING
 from pytest_k8sha.core.durations import seconds
 from pytest_k8sha.extension import Cause, NotEvaluated, Problem, check, redact_text
 from pytest_k8sha.rules.workloads.model import age
-from pytest_k8sha.suites.availability.storage import COPIES, REDUNDANCY_CONTROLS, Storage, judge_all, report_problems
+from pytest_k8sha.suites.availability.storage import (
+    COPIES,
+    REDUNDANCY_CONTROLS,
+    Storage,
+    judge_all,
+    report_problems,
+)
 from pytest_k8sha.systems.rook.failure_domains import monitor_problems, pool_problems
 from pytest_k8sha.systems.rook.fixes import DAEMONS, fix_cluster, fix_pools, ready_daemons
 
@@ -20,7 +26,12 @@ MAX_HEALTH_AGE = 600.0
 """Seconds after which the reported health is stale, in addition to the health check interval of the CephCluster. By
 default the Rook operator checks the health every minute."""
 
-_check = partial(check, impact="observe", controls=REDUNDANCY_CONTROLS, requires=["kind:cephclusters.ceph.rook.io"])
+_check = partial(
+    check,
+    impact="observe",
+    controls=REDUNDANCY_CONTROLS,
+    requires=["kind:cephclusters.ceph.rook.io"],
+)
 
 
 @_check(
@@ -29,7 +40,9 @@ _check = partial(check, impact="observe", controls=REDUNDANCY_CONTROLS, requires
     severity="critical",
     why="Two monitors have no quorum once one is lost, and then no volume accepts writes.",
     remedy="Read `ceph health detail`, and correct the counts in the CephCluster.",
-    causes=[Cause("ceph-not-redundant", "loss", "{object} {is|are} unhealthy or not redundant enough")],
+    causes=[
+        Cause("ceph-not-redundant", "loss", "{object} {is|are} unhealthy or not redundant enough")
+    ],
 )
 def check_ceph(cluster: Cluster, judge: Judge) -> None:
     judge_all(judge, cluster, CEPH)
@@ -41,20 +54,33 @@ def check_ceph(cluster: Cluster, judge: Judge) -> None:
     severity="critical",
     why="A pool can ask for three zones although its OSDs are in two, and three monitors can run in one zone.",
     remedy="Add OSDs to more hosts or zones, and spread the monitors over them.",
-    causes=[Cause("ceph-failure-domains", "loss", "{object} {is|are} not spread over enough hosts or zones")],
+    causes=[
+        Cause(
+            "ceph-failure-domains",
+            "loss",
+            "{object} {is|are} not spread over enough hosts or zones",
+        )
+    ],
 )
 def check_failure_domains(cluster: Cluster, judge: Judge) -> None:
-    if not (cephs := cluster.snapshot.current("ceph.rook.io/v1", "CephCluster")):
+    cephs = cluster.snapshot.current("ceph.rook.io/v1", "CephCluster")
+    if not cephs:
         raise NotEvaluated("there is no CephCluster")
+
     for ceph in cephs:
         namespace = ceph["metadata"]["namespace"]
         monitors, osds = (ready_daemons(cluster, namespace, daemon) for daemon in ("mon", "osd"))
-        if reason := _skip_external(ceph):
+        reason = _skip_external(ceph)
+        if reason:
             judge.skipped(ceph, reason)
         elif not (monitors and osds):
-            judge.inconclusive(ceph, f"its namespace has {len(monitors)} ready monitors and {len(osds)} ready OSDs")
+            judge.inconclusive(
+                ceph, f"its namespace has {len(monitors)} ready monitors and {len(osds)} ready OSDs"
+            )
         else:
-            problems = monitor_problems(ceph, monitors, osds, cluster.snapshot.current("v1", "Node"))
+            problems = monitor_problems(
+                ceph, monitors, osds, cluster.snapshot.current("v1", "Node")
+            )
             hosts = ", ".join(sorted(pod["spec"]["nodeName"] for pod in monitors))
             report_problems(judge, ceph, problems, f"its monitors run on {hosts}")
             _judge_pools(cluster, judge, namespace, osds)
@@ -65,15 +91,27 @@ def _judge_pools(cluster: Cluster, judge: Judge, namespace: str, osds: list[Obje
         for owner in cluster.snapshot.of_kind("ceph.rook.io", kind):
             if owner["metadata"]["namespace"] != namespace:
                 continue
-            if pools := {"": owner["spec"]} if kind == "CephBlockPool" else _own_pools(owner):
-                problems = [problem for field, pool in pools.items() for problem in pool_problems(pool, field, osds)]
-                report_problems(judge, owner, problems, f"the {len(osds)} ready OSDs are in enough failure domains")
+
+            pools = {"": owner["spec"]} if kind == "CephBlockPool" else _own_pools(owner)
+            if pools:
+                problems = [
+                    problem
+                    for field, pool in pools.items()
+                    for problem in pool_problems(pool, field, osds)
+                ]
+                report_problems(
+                    judge,
+                    owner,
+                    problems,
+                    f"the {len(osds)} ready OSDs are in enough failure domains",
+                )
             else:
                 judge.skipped(owner, _skip_without_pools(owner))
 
 
 def _cluster_problems(cluster: Object) -> Iterator[str]:
-    spec, status = cluster["spec"], cluster.get("status") or {}
+    spec = cluster["spec"]
+    status = cluster.get("status") or {}
     for name, (minimum, default) in DAEMONS.items():
         count = int((spec.get(name) or {}).get("count") or default)
         if count < minimum:
@@ -83,6 +121,7 @@ def _cluster_problems(cluster: Object) -> Iterator[str]:
             remedy = f"first provide {count} nodes that can run a {name}, then set {field}: false"
             message = f"{field} lets all {name} daemons run on one node"
             yield Problem(message, f"daemons-may-share-node:{name}", remedy=remedy)
+
     ceph = status.get("ceph") or {}
     health_check = ((spec.get("healthCheck") or {}).get("daemonHealth") or {}).get("status") or {}
     max_age = MAX_HEALTH_AGE + (seconds(str(health_check.get("interval"))) or 0.0)
@@ -91,19 +130,28 @@ def _cluster_problems(cluster: Object) -> Iterator[str]:
         yield Problem(message, "health-check-disabled")
     elif ceph.get("health") != "HEALTH_OK":
         details = "; ".join(
-            f"{code}: {redact_text(detail.get('message', ''))}" for code, detail in (ceph.get("details") or {}).items()
+            f"{code}: {redact_text(detail.get('message', ''))}"
+            for code, detail in (ceph.get("details") or {}).items()
         )
-        message = f"its health is {ceph['health']}" if ceph.get("health") else "status.ceph.health is missing"
+        message = (
+            f"its health is {ceph['health']}"
+            if ceph.get("health")
+            else "status.ceph.health is missing"
+        )
         message += f" ({details})" if details else ""
         yield Problem(message, f"unhealthy:{ceph.get('health') or 'unknown'}")
     elif ceph.get("lastChecked") and age(ceph["lastChecked"]) > max_age:
-        message = f"its health was last checked at {ceph['lastChecked']}: is the Rook operator running?"
+        message = (
+            f"its health was last checked at {ceph['lastChecked']}: is the Rook operator running?"
+        )
         yield Problem(message, "stale-health")
 
 
 def _skip_external(cluster: Object) -> str:
     external = (cluster["spec"].get("external") or {}).get("enable")
-    return "it is an external cluster (spec.external), so the resource does not list its daemons" if external else ""
+    if not external:
+        return ""
+    return "it is an external cluster (spec.external), so the resource does not list its daemons"
 
 
 def _block_pool_problems(pool: Object) -> Iterator[str]:
@@ -114,13 +162,15 @@ def _block_pool_problems(pool: Object) -> Iterator[str]:
 def _redundancy_problems(pool: Object, name: str) -> Iterator[str]:
     """Yields the problems of a pool's spec. ``name`` is its field in a file system or an object store."""
     where, suffix = (f" in {name}", f":{name}") if name else ("", "")
-    replicated, coding = pool.get("replicated") or {}, (pool.get("erasureCoded") or {}).get("codingChunks")
+    replicated = pool.get("replicated") or {}
+    coding = (pool.get("erasureCoded") or {}).get("codingChunks")
     size = int(replicated.get("size") or 0)
     if coding and coding < COPIES - 1:
         remedy = "an erasure code cannot be changed: create a pool with codingChunks: 2 or more, and migrate the data"
         yield Problem(f"{coding} coding chunk{where}", f"few-coding-chunks{suffix}", remedy=remedy)
     elif not coding and size < COPIES:
         yield Problem(f"{size} copies{where}", f"few-copies{suffix}")
+
     if pool.get("failureDomain") == "osd":
         remedy = (
             "first add hosts with OSDs until there is one for each copy or chunk; then set failureDomain: host (with "
@@ -136,7 +186,11 @@ def _redundancy_problems(pool: Object, name: str) -> Iterator[str]:
 
 def _phase_problems(obj: Object) -> Iterator[str]:
     if (obj.get("status") or {}).get("phase") == "Failure":
-        yield Problem("its phase is Failure", "phase-failure", remedy="read its events and the log of Rook's operator")
+        yield Problem(
+            "its phase is Failure",
+            "phase-failure",
+            remedy="read its events and the log of Rook's operator",
+        )
 
 
 def _own_pools(store: Object) -> dict[str, Object]:
@@ -147,7 +201,8 @@ def _own_pools(store: Object) -> dict[str, Object]:
     return {
         name: pool
         for name, pool in pools.items()
-        if (pool.get("replicated") or {}).get("size") or (pool.get("erasureCoded") or {}).get("codingChunks")
+        if (pool.get("replicated") or {}).get("size")
+        or (pool.get("erasureCoded") or {}).get("codingChunks")
     }
 
 
@@ -158,7 +213,9 @@ def _store_problems(store: Object) -> Iterator[str]:
 
 
 def _skip_without_pools(store: Object) -> str:
-    return "" if _own_pools(store) else "it defines no replicated or erasure-coded pool"
+    if _own_pools(store):
+        return ""
+    return "it defines no replicated or erasure-coded pool"
 
 
 CEPH = (

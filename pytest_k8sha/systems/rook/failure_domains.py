@@ -29,6 +29,7 @@ def monitor_problems(
     osd_zones = {zone_of.get(pod["spec"]["nodeName"]) for pod in osds} - {None}
     if len(osd_zones) >= MIN_ZONES or value_at(ceph, "spec.mon.stretchCluster.zones"):
         domains["zone"] = Counter(filter(None, map(zone_of.get, hosts)))
+
     for kind, counts in domains.items():
         for domain, count in counts.most_common(1):
             if len(monitors) - count < quorum:
@@ -36,7 +37,9 @@ def monitor_problems(
                     f"{kind} {domain} has {count} of the {len(monitors)} ready monitors, and the quorum is {quorum}: "
                     "its loss stops all I/O"
                 )
-                setting = "spec.mon.zones" if kind == "zone" else "spec.mon.allowMultiplePerNode: false"
+                setting = (
+                    "spec.mon.zones" if kind == "zone" else "spec.mon.allowMultiplePerNode: false"
+                )
                 remedy = (
                     f"run 3 or 5 ready monitors, each in another {kind}: set {setting}, then move one monitor at "
                     "a time by scaling its Deployment to 0, and wait until Rook has replaced it"
@@ -48,39 +51,59 @@ def monitor_problems(
 def pool_problems(pool: Object, field: str, osds: Sequence[Object]) -> Iterator[Problem]:
     """Yields the problems of a pool's spec with the ready ``osds``. ``field`` names it in a file system or store."""
     where, suffix = (f" in {field}", f":{field}") if field else ("", "")
-    replicated, coded = pool.get("replicated") or {}, pool.get("erasureCoded") or {}
+    replicated = pool.get("replicated") or {}
+    coded = pool.get("erasureCoded") or {}
     if coded.get("codingChunks"):
-        needed, may_lose = coded.get("dataChunks", 0) + coded["codingChunks"], coded["codingChunks"] - 1
+        needed = coded.get("dataChunks", 0) + coded["codingChunks"]
+        may_lose = coded["codingChunks"] - 1
     else:
-        needed = math.ceil(replicated.get("size", 0) / (replicated.get("replicasPerFailureDomain") or 1))
-        may_lose = needed // 2  # Ceph's default min_size is size - size / 2, or one more than the data chunks
+        needed = math.ceil(
+            replicated.get("size", 0) / (replicated.get("replicasPerFailureDomain") or 1)
+        )
+        # Ceph's default min_size is size - size / 2, or one more than the data chunks.
+        may_lose = needed // 2
+
     domain = pool.get("failureDomain") or "host"
     serving = [osd for osd in osds if _serves(pool, labels_of(osd))]
     usable = [labels_of(osd) for osd in serving]
-    available = len(usable) if domain == "osd" else len({osd.get(LOCATION + domain) for osd in usable} - {None})
+    available = (
+        len(usable)
+        if domain == "osd"
+        else len({osd.get(LOCATION + domain) for osd in usable} - {None})
+    )
     if available < needed:
-        limits = "".join(f" with {key} {pool[key]}" for key in ("deviceClass", "crushRoot") if pool.get(key))
+        limits = "".join(
+            f" with {key} {pool[key]}" for key in ("deviceClass", "crushRoot") if pool.get(key)
+        )
         message = (
             f"failureDomain {domain}{where} needs {needed} {domain}s with a ready OSD{limits}, and there "
             f"{'is' if available == 1 else 'are'} {available}, so Ceph cannot place every copy or chunk"
         )
         remedy = (
-            f"add OSDs in more {domain}s, or repair those that are down; label each node before its OSDs are created"
+            f"add OSDs in more {domain}s, or repair those that are down; "
+            "label each node before its OSDs are created"
         )
         yield Problem(message, f"too-few-failure-domains{suffix}", remedy=remedy)
         return
+
     # An OSD on a portable volume is a CRUSH host of its own, wherever its pod runs.
     hosts = {(osd["spec"]["nodeName"], labels_of(osd).get(f"{LOCATION}host")) for osd in serving}
     for node, count in Counter(node for node, _ in hosts).most_common(1):
         if domain == "host" and count > 1:
             message = (
-                f"node {node} runs the OSDs of {count} CRUSH hosts, so it may hold several copies or chunks{where}"
+                f"node {node} runs the OSDs of {count} CRUSH hosts, "
+                f"so it may hold several copies or chunks{where}"
             )
             remedy = "spread the OSD pods over nodes with topologySpreadConstraints in their storageClassDeviceSet"
             yield Problem(message, f"crush-hosts-share-node{suffix}", remedy=remedy)
+
     crush_hosts = {(osd.get(f"{LOCATION}zone"), osd.get(f"{LOCATION}host")) for osd in usable}
     zones = Counter(zone for zone, _ in crush_hosts if zone)
-    if domain == "host" and len(zones) >= max(MIN_ZONES, needed) and max(zones.values()) > max(1, may_lose):
+    if (
+        domain == "host"
+        and len(zones) >= max(MIN_ZONES, needed)
+        and max(zones.values()) > max(1, may_lose)
+    ):
         message = (
             f"the OSDs span {len(zones)} zones, but failureDomain is host{where}, so one zone may hold enough copies "
             "or chunks to stop I/O when it is lost"
@@ -95,4 +118,7 @@ def pool_problems(pool: Object, field: str, osds: Sequence[Object]) -> Iterator[
 def _serves(pool: Object, osd: Mapping[str, str]) -> bool:
     """Whether an OSD has the pool's device class and CRUSH root. An OSD without the label may have either."""
     selectors = {DEVICE_CLASS: pool.get("deviceClass"), f"{LOCATION}root": pool.get("crushRoot")}
-    return all(not required or (osd.get(label) or required) == required for label, required in selectors.items())
+    return all(
+        not required or (osd.get(label) or required) == required
+        for label, required in selectors.items()
+    )

@@ -28,20 +28,29 @@ def fix_cluster(cluster: Cluster, ceph: Object, problem: Problem) -> Fix | None:
     """Adds monitors or managers, or forbids them to share a node if they do not share one now."""
     if not _is_changeable(ceph):
         return None
+
     spec: Object = {}
     for code in problem.code.split(","):
         cause, _, daemon = code.partition(":")
         if cause == "few-daemons" and _eligible_nodes(cluster, ceph, daemon) >= DAEMONS[daemon][0]:
             spec.setdefault(daemon, {})["count"] = DAEMONS[daemon][0]
-            if value_at(ceph, f"spec.{daemon}.allowMultiplePerNode"):  # it would be the next finding
+            # It would be the next finding.
+            if value_at(ceph, f"spec.{daemon}.allowMultiplePerNode"):
                 spec[daemon]["allowMultiplePerNode"] = False
         elif cause == "daemons-may-share-node" and _are_apart(cluster, ceph, daemon):
             spec.setdefault(daemon, {})["allowMultiplePerNode"] = False
         else:
             return None
+
     adds = any("count" in fields for fields in spec.values())
-    effect = "Rook starts the new daemons on other nodes" if adds else "the daemons already run on separate nodes"
-    summary = f"{describe_patch({'spec': spec})}; {effect}, and may restart the others one at a time."
+    effect = (
+        "Rook starts the new daemons on other nodes"
+        if adds
+        else "the daemons already run on separate nodes"
+    )
+    summary = (
+        f"{describe_patch({'spec': spec})}; {effect}, and may restart the others one at a time."
+    )
     return Fix(summary, (changes.patch(ceph, {"spec": spec}, "merge"),))
 
 
@@ -51,8 +60,10 @@ def fix_pools(cluster: Cluster, owner: Object, problem: Problem) -> Fix | None:
     cephs = cluster.snapshot.current("ceph.rook.io/v1", "CephCluster", namespace)
     if len(cephs) != 1 or not _is_changeable(cephs[0]):
         return None
+
     operations: list[Object] = []
-    settings, growth = list[str](), 1.0
+    settings = list[str]()
+    growth = 1.0
     for code in problem.code.split(","):
         cause, _, field = code.partition(":")
         path = f"/spec/{field.replace('[', '/').removesuffix(']')}".removesuffix("/")
@@ -61,24 +72,40 @@ def fix_pools(cluster: Cluster, owner: Object, problem: Problem) -> Fix | None:
         # With one copy, the higher min_size of a pool with three would block all I/O until the data is copied.
         if size < COPIES - 1 or _failure_domains(cluster, namespace, pool) < max(size, COPIES):
             return None
+
         values: Object
         if cause == "few-copies":
-            values, growth = {"replicated/size": COPIES}, COPIES / size
+            values = {"replicated/size": COPIES}
+            growth = COPIES / size
         elif cause == "failure-domain-osd":
             values = {"failureDomain": "host", "enableCrushUpdates": True}
         else:
             return None
+
         guards = {"replicated/size": size} | ({"name": pool["name"]} if pool.get("name") else {})
-        tests = [{"op": "test", "path": f"{path}/{key}", "value": value} for key, value in guards.items()]
+        tests = [
+            {"op": "test", "path": f"{path}/{key}", "value": value} for key, value in guards.items()
+        ]
         operations[:0] = [test for test in tests if test not in operations]
-        operations += [{"op": "add", "path": f"{path}/{key}", "value": value} for key, value in values.items()]
-        setting = f"replicated.size to {COPIES}" if cause == "few-copies" else "failureDomain to host"
+        operations += [
+            {"op": "add", "path": f"{path}/{key}", "value": value} for key, value in values.items()
+        ]
+        setting = (
+            f"replicated.size to {COPIES}" if cause == "few-copies" else "failureDomain to host"
+        )
         settings.append(".".join(filter(None, ["spec", field, setting])))
+
     capacity = value_at(cephs[0], "status.ceph.capacity") or {}
-    if not capacity.get("bytesTotal") or capacity.get("bytesUsed", 0) * growth > capacity["bytesTotal"] * MAX_USAGE:
+    if (
+        not capacity.get("bytesTotal")
+        or capacity.get("bytesUsed", 0) * growth > capacity["bytesTotal"] * MAX_USAGE
+    ):
         return None
+
     effect = "Ceph copies data between hosts, which slows clients, and may report HEALTH_WARN until it has finished"
-    return Fix(f"Set {' and '.join(settings)}; {effect}.", (changes.patch(owner, operations, "json"),))
+    return Fix(
+        f"Set {' and '.join(settings)}; {effect}.", (changes.patch(owner, operations, "json"),)
+    )
 
 
 def _at(obj: Any, path: str) -> Any:
@@ -89,27 +116,47 @@ def _at(obj: Any, path: str) -> Any:
 
 def _is_changeable(ceph: Object) -> bool:
     """Rook does not resize the pools of a stretch cluster, and does not run the daemons of an external one."""
-    is_special = value_at(ceph, "spec.mon.stretchCluster.zones") or value_at(ceph, "spec.external.enable")
+    is_special = value_at(ceph, "spec.mon.stretchCluster.zones") or value_at(
+        ceph, "spec.external.enable"
+    )
     return value_at(ceph, "status.ceph.health") == "HEALTH_OK" and not is_special
 
 
 def ready_daemons(cluster: Cluster, namespace: str, daemon: str) -> list[Object]:
     """Returns the ready pods of a daemon, without the canaries with which Rook finds nodes for new monitors."""
-    pods = [pod for pod in cluster.snapshot.current("v1", "Pod", namespace) if "mon_canary" not in labels_of(pod)]
-    return [pod for pod in pods if labels_of(pod).get("app") == f"rook-ceph-{daemon}" and is_serving(pod)]
+    pods = [
+        pod
+        for pod in cluster.snapshot.current("v1", "Pod", namespace)
+        if "mon_canary" not in labels_of(pod)
+    ]
+    return [
+        pod
+        for pod in pods
+        if labels_of(pod).get("app") == f"rook-ceph-{daemon}" and is_serving(pod)
+    ]
 
 
 def _are_apart(cluster: Cluster, ceph: Object, daemon: str) -> bool:
-    nodes = [pod["spec"].get("nodeName") for pod in ready_daemons(cluster, ceph["metadata"]["namespace"], daemon)]
-    return len(nodes) == len(set(nodes)) == (value_at(ceph, f"spec.{daemon}.count") or DAEMONS[daemon][1])
+    nodes = [
+        pod["spec"].get("nodeName")
+        for pod in ready_daemons(cluster, ceph["metadata"]["namespace"], daemon)
+    ]
+    return (
+        len(nodes)
+        == len(set(nodes))
+        == (value_at(ceph, f"spec.{daemon}.count") or DAEMONS[daemon][1])
+    )
 
 
 def _eligible_nodes(cluster: Cluster, ceph: Object, daemon: str) -> int:
     """Returns the number of nodes that can run the daemon; 0 if that also depends on other pods, zones or volumes."""
     placements = [value_at(ceph, f"spec.placement.{name}") or {} for name in (daemon, "all")]
     has_other_rules = any(rules.keys() - {"nodeAffinity", "tolerations"} for rules in placements)
-    if has_other_rules or any(value_at(ceph, f"spec.{daemon}.{key}") for key in ("zones", "volumeClaimTemplate")):
+    if has_other_rules or any(
+        value_at(ceph, f"spec.{daemon}.{key}") for key in ("zones", "volumeClaimTemplate")
+    ):
         return 0
+
     tolerations = placements[0].get("tolerations") or placements[1].get("tolerations") or []
     return sum(
         is_ready(node)
@@ -123,10 +170,13 @@ def _eligible_nodes(cluster: Cluster, ceph: Object, daemon: str) -> int:
 def _failure_domains(cluster: Cluster, namespace: str, pool: Object) -> int:
     """Returns the number of hosts, zones or racks with OSDs for a pool; 0 if it uses only some of the OSDs."""
     replicated = pool.get("replicated") or {}
-    is_layered = replicated.get("hybridStorage") or int(replicated.get("replicasPerFailureDomain") or 1) > 1
+    is_layered = (
+        replicated.get("hybridStorage") or int(replicated.get("replicasPerFailureDomain") or 1) > 1
+    )
     labels = [labels_of(pod) for pod in ready_daemons(cluster, namespace, "osd")]
     has_several_roots = len({osd.get(f"{LOCATION}root") for osd in labels}) > 1
     if is_layered or has_several_roots or pool.get("deviceClass") or pool.get("crushRoot"):
         return 0
+
     domain = "host" if pool.get("failureDomain") in {None, "", "osd"} else pool["failureDomain"]
     return len({osd.get(f"{LOCATION}{domain}") for osd in labels} - {None})

@@ -17,9 +17,13 @@ def _cluster(cluster: Object, _: Scope) -> Iterator[Finding]:
     if "pgHealthCheckTimeout" in (value_at(cluster, "spec.disruptionManagement") or {}):
         location = at / "disruptionManagement" / "pgHealthCheckTimeout"
         message = "Rook no longer implements this field"
-        yield IGNORED.failed("removed-setting:pgHealthCheckTimeout", location, message, "remove it", "note")
+        yield IGNORED.failed(
+            "removed-setting:pgHealthCheckTimeout", location, message, "remove it", "note"
+        )
+
     version = re.search(r"ceph/ceph:v(\d+)", value_at(cluster, "spec.cephVersion.image") or "")
-    if version and int(version[1]) < OLDEST_CEPH - 1:  # the release before that still runs under recent operators
+    # The release before that still runs under recent operators.
+    if version and int(version[1]) < OLDEST_CEPH - 1:
         message = f"Rook 1.19 and later need at least Ceph {OLDEST_CEPH}, and do not start Ceph {version[1]}"
         remedy = "use a release that your operator supports; upgrade a running cluster as Rook's guide describes"
         yield VERSIONS.failed("old-ceph", at / "cephVersion" / "image", message, remedy, "warning")
@@ -29,12 +33,17 @@ def _cluster(cluster: Object, _: Scope) -> Iterator[Finding]:
 def _pool(pool: Object, scope: Scope) -> Iterator[Finding]:
     """Compares the hosts that a pool needs with those of a cluster that lists its nodes."""
     spec = pool.get("spec") or {}
-    chunks = sum(value_at(spec, f"erasureCoded.{name}") or 0 for name in ("dataChunks", "codingChunks"))
-    copies = (value_at(spec, "replicated.size") or 0) // (value_at(spec, "replicated.replicasPerFailureDomain") or 1)
+    chunks = sum(
+        value_at(spec, f"erasureCoded.{name}") or 0 for name in ("dataChunks", "codingChunks")
+    )
+    copies = (value_at(spec, "replicated.size") or 0) // (
+        value_at(spec, "replicated.replicasPerFailureDomain") or 1
+    )
     for cluster in scope.by_name(GROUP, "CephCluster", pool["metadata"]["namespace"]).values():
         storage = value_at(cluster, "spec.storage") or {}
         is_listed = not storage.get("useAllNodes") and not storage.get("storageClassDeviceSets")
-        nodes, needed = len(storage.get("nodes") or []) if is_listed else 0, chunks or copies
+        nodes = len(storage.get("nodes") or []) if is_listed else 0
+        needed = chunks or copies
         if 0 < nodes < needed and spec.get("failureDomain", "host") == "host":
             message = f"it needs {needed} hosts, but CephCluster {cluster['metadata']['name']} stores data on {nodes}"
             location = FieldPath(pool, ("spec", "erasureCoded" if chunks else "replicated"))
@@ -44,10 +53,14 @@ def _pool(pool: Object, scope: Scope) -> Iterator[Finding]:
 
 @lint_rule(STORAGE, kinds=[("storage.k8s.io", "StorageClass")])
 def _storage_class(storage_class: Object, scope: Scope) -> Iterator[Finding]:
-    if not storage_class["provisioner"].endswith(".rbd.csi.ceph.com"):  # Rook puts its operator's namespace first
+    # Rook puts its operator's namespace first.
+    if not storage_class["provisioner"].endswith(".rbd.csi.ceph.com"):
         return
-    parameters, at = storage_class.get("parameters") or {}, FieldPath(storage_class, ("parameters",))
-    namespace, name = parameters.get("clusterID", ""), parameters.get("pool")
+
+    parameters = storage_class.get("parameters") or {}
+    at = FieldPath(storage_class, ("parameters",))
+    namespace = parameters.get("clusterID", "")
+    name = parameters.get("pool")
     pools = scope.by_name(GROUP, "CephBlockPool", namespace)
     by_name = {value_at(pool, "spec.name") or key: pool for key, pool in pools.items()}
     if name in by_name and value_at(by_name[name], "spec.erasureCoded.dataChunks"):

@@ -79,14 +79,17 @@ class Bucket(Protocol):
 
 def opened(plan: ObjectStorePlan) -> Bucket:
     """Opens the store that a plan names."""
-    return Folder(plan.folder, plan.prefix) if plan.folder else S3(plan)
+    if not plan.folder:
+        return S3(plan)
+    return Folder(plan.folder, plan.prefix)
 
 
 class Folder:
     """A local or mounted folder. It is assumed to use this machine's clock."""
 
     def __init__(self, path: Path, prefix: str = "") -> None:
-        self._path, self._prefix = path, prefix
+        self._path = path
+        self._prefix = prefix
 
     def items(self) -> list[Item]:
         items = []
@@ -97,14 +100,18 @@ class Folder:
                     stat = file.stat()
                     items.append(Item(name, stat.st_size, stat.st_mtime))
         except OSError as error:
-            raise Inconclusive(f"the folder {self._path} cannot be read ({error.strerror})") from error
+            raise Inconclusive(
+                f"the folder {self._path} cannot be read ({error.strerror})"
+            ) from error
         return items
 
     def get(self, key: str) -> bytes:
         try:
             return (self._path / key).read_bytes()
         except OSError as error:
-            raise Inconclusive(f"the file {self._path / key} cannot be read ({error.strerror})") from error
+            raise Inconclusive(
+                f"the file {self._path / key} cannot be read ({error.strerror})"
+            ) from error
 
     def clock(self) -> Interval:
         return Interval.exactly(clock.epoch())
@@ -113,7 +120,9 @@ class Folder:
         try:
             mode = self._path.stat().st_mode & 0o777
         except OSError as error:
-            raise Inconclusive(f"the folder {self._path} cannot be read ({error.strerror})") from error
+            raise Inconclusive(
+                f"the folder {self._path} cannot be read ({error.strerror})"
+            ) from error
         reason = f"unknown for a folder (mode {mode:03o}); set it to false in the plan"
         return Care(said=dict.fromkeys(("encrypted", "versioned", "locked"), reason))
 
@@ -125,17 +134,23 @@ def s3_client(endpoint: str = "", region: str = "", *, attempts: int = 2) -> Any
         from botocore.config import Config
     except ImportError as error:
         raise EnvironmentFailure("S3 needs boto3", remedy="pip install boto3") from error
+
     style: Any = {"addressing_style": "path"} if endpoint else {}
-    config = Config(connect_timeout=5, read_timeout=30, retries={"total_max_attempts": attempts}, s3=style)
+    config = Config(
+        connect_timeout=5, read_timeout=30, retries={"total_max_attempts": attempts}, s3=style
+    )
     with _DEFAULT_SESSION_LOCK:
-        return boto3.client("s3", endpoint_url=endpoint or None, region_name=region or None, config=config)
+        return boto3.client(
+            "s3", endpoint_url=endpoint or None, region_name=region or None, config=config
+        )
 
 
 class S3:
     """An S3 bucket, accessed with boto3 (the ``s3`` extra) and its default credential chain."""
 
     def __init__(self, plan: ObjectStorePlan) -> None:
-        self._name, self._prefix = plan.bucket, plan.prefix
+        self._name = plan.bucket
+        self._prefix = plan.prefix
         try:
             self._client = s3_client(plan.endpoint, plan.region)
         except ValueError as error:
@@ -148,7 +163,10 @@ class S3:
         while True:
             answer = self._request("list_objects_v2", **query)
             contents = answer.get("Contents", [])
-            items += [Item(entry["Key"], int(entry["Size"]), entry["LastModified"].timestamp()) for entry in contents]
+            items += [
+                Item(entry["Key"], int(entry["Size"]), entry["LastModified"].timestamp())
+                for entry in contents
+            ]
             if not answer.get("IsTruncated"):
                 return items
             query["ContinuationToken"] = answer["NextContinuationToken"]
@@ -168,13 +186,17 @@ class S3:
         try:
             date = parsedate_to_datetime(text).timestamp()
         except ValueError as error:
-            raise Inconclusive(f"bucket {self._name}: the service does not report its time ({text!r})") from error
+            raise Inconclusive(
+                f"bucket {self._name}: the service does not report its time ({text!r})"
+            ) from error
+
         return Interval(date, date + 1 + took)
 
     def care(self) -> Care:
         reasons: dict[str, str] = {}
         values: dict[str, bool | None] = {}
-        retention, mode = 0.0, ""
+        retention = 0.0
+        mode = ""
 
         def look(name: str, method: str, absent: str, read: Any) -> None:
             try:
@@ -186,7 +208,10 @@ class S3:
 
         def encryption(answer: Any) -> tuple[bool, str]:
             rules = answer["ServerSideEncryptionConfiguration"]["Rules"]
-            names = [r.get("ApplyServerSideEncryptionByDefault", {}).get("SSEAlgorithm", "") for r in rules]
+            names = [
+                r.get("ApplyServerSideEncryptionByDefault", {}).get("SSEAlgorithm", "")
+                for r in rules
+            ]
             return any(names), f"by default with {', '.join(filter(None, names)) or 'nothing'}"
 
         def versions(answer: Any) -> tuple[bool, str]:
@@ -199,7 +224,8 @@ class S3:
             rule = (config.get("Rule") or {}).get("DefaultRetention") or {}
             on = config.get("ObjectLockEnabled") == "Enabled" and bool(rule)
             days = int(rule.get("Days") or 365 * int(rule.get("Years") or 0))
-            retention, mode = days * 86400.0, rule.get("Mode", "")
+            retention = days * 86400.0
+            mode = rule.get("Mode", "")
             kept = f"{rule.get('Mode')} for {days} days"
             return on, kept if rule else "on, without a retention for new objects"
 
@@ -212,14 +238,23 @@ class S3:
         """Returns the lock of an object's current version. Needs the permission ``s3:GetObjectRetention``."""
         with suppress(Inconclusive):
             head = self._request("head_object", Bucket=self._name, Key=key)
-            if until := head.get("ObjectLockRetainUntilDate"):
+            until = head.get("ObjectLockRetainUntilDate")
+            if until:
                 return Retention(head.get("ObjectLockMode", ""), until.timestamp())
+
         try:  # without that permission the headers are omitted, so their absence proves nothing
-            lock = self._request("get_object_retention", Bucket=self._name, Key=key).get("Retention") or {}
+            lock = (
+                self._request("get_object_retention", Bucket=self._name, Key=key).get("Retention")
+                or {}
+            )
         except _Absent:
             return Retention()
+
         until = lock.get("RetainUntilDate")
-        return Retention(lock.get("Mode", ""), until.timestamp()) if until else Retention()
+        if not until:
+            return Retention()
+
+        return Retention(lock.get("Mode", ""), until.timestamp())
 
     def _request(self, method: str, **query: Any) -> Any:
         from botocore.exceptions import BotoCoreError, ClientError
@@ -231,11 +266,16 @@ class S3:
             code = str(error.response.get("Error", {}).get("Code", ""))
             if code in _ABSENT_SETTINGS:
                 raise _Absent(code) from error
-            raise Inconclusive(f"bucket {self._name}: {method} failed with {code}: {error}") from error
+            raise Inconclusive(
+                f"bucket {self._name}: {method} failed with {code}: {error}"
+            ) from error
         except BotoCoreError as error:
             raise Inconclusive(f"bucket {self._name}: {method} got no response: {error}") from error
-        except ResponseParserError:  # its text quotes the response, which may be the content of a backup
-            raise Inconclusive(f"bucket {self._name}: the service does not support {method}") from None
+        except ResponseParserError:
+            # Its text quotes the response, which may be the content of a backup.
+            raise Inconclusive(
+                f"bucket {self._name}: the service does not support {method}"
+            ) from None
 
 
 class _Absent(Exception):

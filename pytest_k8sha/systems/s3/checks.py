@@ -53,9 +53,19 @@ class StoredBackups:
         Windows with a gap are ignored, because full backups may be retained longer than incremental ones.
         """
         before = self.items[:-1]
-        windows = [before[start : start + MEDIAN_WINDOW] for start in range(max(1, len(before) - MEDIAN_WINDOW + 1))]
-        gapless = [w for w in windows if all(b.modified - a.modified <= self.longest for a, b in pairwise(w))]
-        return max(median(item.size for item in window) for window in gapless or windows[-1:]) if before else None
+        windows = [
+            before[start : start + MEDIAN_WINDOW]
+            for start in range(max(1, len(before) - MEDIAN_WINDOW + 1))
+        ]
+        gapless = [
+            w
+            for w in windows
+            if all(b.modified - a.modified <= self.longest for a, b in pairwise(w))
+        ]
+        if not before:
+            return None
+
+        return max(median(item.size for item in window) for window in gapless or windows[-1:])
 
     @property
     def longest(self) -> float:
@@ -71,19 +81,29 @@ def look(plans: Iterable[ObjectStorePlan]) -> list[StoredBackups]:
             bucket = opened(plan)
             # A key that ends with a slash is a folder placeholder that a web console created.
             items_by_name = [(item.key.rpartition("/")[2], item) for item in bucket.items()]
-            matching = [item for name, item in items_by_name if name and fnmatchcase(name, plan.file)]
+            matching = [
+                item for name, item in items_by_name if name and fnmatchcase(name, plan.file)
+            ]
             items = sorted(matching, key=lambda item: (item.modified, item.key))
             before = clock.epoch()
             now = bucket.clock()
             skew = Interval(now.lo - clock.epoch(), now.hi - before)
             care, lock = bucket.care(), None
-            if plan.locked and items and isinstance(bucket, S3) and care.said.get("locked") != NO_OBJECT_LOCK:
+            if (
+                plan.locked
+                and items
+                and isinstance(bucket, S3)
+                and care.said.get("locked") != NO_OBJECT_LOCK
+            ):
                 lock = _lock_of(bucket, items[-1])
             stores.append(StoredBackups(plan, items, now, skew, care, newest_lock=lock))
         except Inconclusive as error:
             stores.append(StoredBackups(plan, [], Interval(0, 0), Interval(0, 0), None, str(error)))
+
     if not stores:
-        raise NotEvaluated("no restore plan names an object store", remedy="objectStores: [{name: …, bucket: …}]")
+        raise NotEvaluated(
+            "no restore plan names an object store", remedy="objectStores: [{name: …, bucket: …}]"
+        )
     return stores
 
 
@@ -112,7 +132,13 @@ def fresh(judge: Judge, stocks: Iterable[StoredBackups]) -> None:
     judge = about(judge, None)
     for store in _readable(judge, stocks):
         plan = store.plan
-        judge.measure(f"{plan.name}: clock of the store less ours", store.skew.hi, "s", store.skew.lo, store.skew.hi)
+        judge.measure(
+            f"{plan.name}: clock of the store less ours",
+            store.skew.hi,
+            "s",
+            store.skew.lo,
+            store.skew.hi,
+        )
         if not store.items:
             remedy = "check whether the backup job runs, and where it writes"
             judge.failed(plan.name, seen="it holds no backup", remedy=remedy, code="no-backup")
@@ -120,8 +146,10 @@ def fresh(judge: Judge, stocks: Iterable[StoredBackups]) -> None:
             problem = f"the clocks are {store.skew.off:.0f} s apart, more than the objective"
             judge.inconclusive(plan.name, f"{problem}: the age cannot be determined")
         else:
-            newest, remedy = store.items[-1], "find out why the backup job stopped"
-            subject, written = f"{plan.name}: age of {newest.key}", Interval.exactly(newest.modified)
+            newest = store.items[-1]
+            remedy = "find out why the backup job stopped"
+            subject = f"{plan.name}: age of {newest.key}"
+            written = Interval.exactly(newest.modified)
             check_age(judge, subject, written, store.now, plan.max_age, remedy, name=plan.name)
 
 
@@ -131,7 +159,13 @@ def fresh(judge: Judge, stocks: Iterable[StoredBackups]) -> None:
     severity="high",
     why="A dump that failed half-way leaves a file with the right name and nothing in it.",
     remedy="Inspect the newest backup, and make the job fail when its backup command fails.",
-    causes=[Cause("stored-backup-too-small", "loss", "The newest backup in {object} is missing or too small")],
+    causes=[
+        Cause(
+            "stored-backup-too-small",
+            "loss",
+            "The newest backup in {object} is missing or too small",
+        )
+    ],
 )
 def check_size(object_stores: list[StoredBackups], judge: Judge) -> None:
     large(judge, object_stores)
@@ -145,18 +179,32 @@ def large(judge: Judge, stocks: Iterable[StoredBackups]) -> None:
         if not store.items:
             judge.failed(store.plan.name, seen="it holds no backup", code="no-backup")
             continue
-        newest, plan = store.items[-1], store.plan
-        subject, is_large = f"{plan.name}: size of {newest.key}", newest.size >= plan.min_size
+
+        newest = store.items[-1]
+        plan = store.plan
+        subject = f"{plan.name}: size of {newest.key}"
+        is_large = newest.size >= plan.min_size
         sizes = f"{newest.size} bytes, the minimum is {plan.min_size}"
         remedy = "a failed job often leaves an empty file: inspect it; if it is not a backup, set a pattern (file)"
-        judge.that(is_large, subject, seen=sizes, remedy=remedy, name=plan.name, code="backup-too-small")
+        judge.that(
+            is_large, subject, seen=sizes, remedy=remedy, name=plan.name, code="backup-too-small"
+        )
         if store.usual is None:
             judge.skipped(f"{plan.name}: trend", "there is one backup only")
             continue
-        before, is_usual = min(MEDIAN_WINDOW, len(store.items) - 1), newest.size >= store.usual * plan.shrink
+
+        before = min(MEDIAN_WINDOW, len(store.items) - 1)
+        is_usual = newest.size >= store.usual * plan.shrink
         sizes = f"{newest.size} bytes, against a median of {store.usual:.0f} over {before} earlier backups"
         remedy = "find out what is missing; if the data was deleted on purpose, allow that in the plan (shrink)"
-        judge.that(is_usual, f"{plan.name}: trend", seen=sizes, remedy=remedy, name=plan.name, code="backup-shrank")
+        judge.that(
+            is_usual,
+            f"{plan.name}: trend",
+            seen=sizes,
+            remedy=remedy,
+            name=plan.name,
+            code="backup-shrank",
+        )
 
 
 @_check(
@@ -166,7 +214,11 @@ def large(judge: Judge, stocks: Iterable[StoredBackups]) -> None:
     why="Damage that is noticed after two weeks needs a backup from three weeks ago.",
     remedy="Keep backups longer, and find out why some are missing.",
     causes=[
-        Cause("stored-backups-have-gaps", "loss", "The backups in {object} have gaps or do not reach back far enough")
+        Cause(
+            "stored-backups-have-gaps",
+            "loss",
+            "The backups in {object} have gaps or do not reach back far enough",
+        )
     ],
 )
 def check_retention(object_stores: list[StoredBackups], judge: Judge) -> None:
@@ -180,17 +232,37 @@ def kept(judge: Judge, stocks: Iterable[StoredBackups]) -> None:
         if not store.items:
             judge.failed(store.plan.name, seen="it holds no backup", code="no-backup")
             continue
-        plan, since = store.plan, store.now.lo - store.plan.retention
+
+        plan = store.plan
+        since = store.now.lo - store.plan.retention
         oldest = store.items[0].modified
-        reach, reaches = (store.now.hi - oldest) / DAY, oldest <= since + plan.max_age
+        reach = (store.now.hi - oldest) / DAY
+        reaches = oldest <= since + plan.max_age
         days = f"the oldest is {reach:.1f} days old, {plan.retention / DAY:g} days are required"
         remedy = "keep backups longer, or require a shorter history in the plan (retention)"
-        judge.that(reaches, f"{plan.name}: reach", seen=days, remedy=remedy, name=plan.name, code="retention-too-short")
+        judge.that(
+            reaches,
+            f"{plan.name}: reach",
+            seen=days,
+            remedy=remedy,
+            name=plan.name,
+            code="retention-too-short",
+        )
         moments = [*((item.modified, item.key) for item in store.items), (store.now.hi, "now")]
-        gap, after = max((end - start, name) for (start, _), (end, name) in pairwise(moments) if end >= since)
-        subject, days = f"{plan.name}: gaps", f"the longest is {gap / DAY:.1f} days, before {after}"
+        gap, after = max(
+            (end - start, name) for (start, _), (end, name) in pairwise(moments) if end >= since
+        )
+        subject = f"{plan.name}: gaps"
+        days = f"the longest is {gap / DAY:.1f} days, before {after}"
         remedy = "find out why the backup job did not run then"
-        judge.that(gap <= store.longest, subject, seen=days, remedy=remedy, name=plan.name, code="backup-gap")
+        judge.that(
+            gap <= store.longest,
+            subject,
+            seen=days,
+            remedy=remedy,
+            name=plan.name,
+            code="backup-gap",
+        )
 
 
 @_check(
@@ -216,26 +288,49 @@ def protected(judge: Judge, stocks: Iterable[StoredBackups]) -> None:
     """Checks that encryption, versioning and object lock are enabled where the plan requires them."""
     judge = about(judge, None)
     for store in _readable(judge, stocks):
-        plan, care = store.plan, store.care
+        plan = store.plan
+        care = store.care
         assert care is not None  # noqa: S101 - set where the store could be read
-        requirements = {"encrypted": plan.encrypted, "versioned": plan.versioned, "locked": plan.locked}
+        requirements = {
+            "encrypted": plan.encrypted,
+            "versioned": plan.versioned,
+            "locked": plan.locked,
+        }
         for name, want in requirements.items():
-            have, detail = getattr(care, name), care.said.get(name, "")
+            have = getattr(care, name)
+            detail = care.said.get(name, "")
             subject = f"{plan.name}: {name}"
             if not want:
                 judge.skipped(subject, f"the plan does not require it ({detail})")
-            elif name == "locked" and not have and isinstance(store.newest_lock, Retention) and store.newest_lock.mode:
-                judge.skipped(subject, "no default retention is known, but the newest backup has its own")
+            elif (
+                name == "locked"
+                and not have
+                and isinstance(store.newest_lock, Retention)
+                and store.newest_lock.mode
+            ):
+                judge.skipped(
+                    subject, "no default retention is known, but the newest backup has its own"
+                )
             elif have is None:
                 judge.inconclusive(subject, detail)
             elif have and name == "locked" and care.held < plan.retention:
                 observation = f"{detail}, the plan keeps backups for {plan.retention / DAY:g} days"
                 remedy = "lock new objects for as long as they are kept"
-                judge.failed(subject, seen=observation, remedy=remedy, name=plan.name, code="lock-too-short")
+                judge.failed(
+                    subject, seen=observation, remedy=remedy, name=plan.name, code="lock-too-short"
+                )
             else:
                 remedy = "enable it for the bucket; check first that the backup program supports it and can use the key"
                 remedy += ", because object lock cannot be turned off again"
-                judge.that(have, subject, seen=detail, remedy=remedy, name=plan.name, code=f"bucket-not:{name}")
+                judge.that(
+                    have,
+                    subject,
+                    seen=detail,
+                    remedy=remedy,
+                    name=plan.name,
+                    code=f"bucket-not:{name}",
+                )
+
         if plan.locked:
             newest = store.items[-1] if store.items else None
             object_lock.judge_locks(judge, plan, care, newest, store.newest_lock)
@@ -261,7 +356,10 @@ def _row(store: StoredBackups) -> dict[str, str | int]:
         "age": since(items[-1]) if items else "",
         "reaches back": since(items[0]) if items else "",
         "of the usual size": f"{items[-1].size / store.usual:.0%}" if store.usual else "",
-        **{name: labels[getattr(store.care, name, None)] for name in ("encrypted", "versioned", "locked")},
+        **{
+            name: labels[getattr(store.care, name, None)]
+            for name in ("encrypted", "versioned", "locked")
+        },
         "problem": store.problem,
     }
 

@@ -21,7 +21,9 @@ class S3Dumps(S3):
         super().__init__(ObjectStorePlan(name=plan.bucket, **keys))
 
     def files(self) -> tuple[list[StoredFile], float]:
-        return [StoredFile(item.key, item.size, item.modified) for item in self.items()], self.clock().lo
+        return [
+            StoredFile(item.key, item.size, item.modified) for item in self.items()
+        ], self.clock().lo
 
     def read(self, file: StoredFile) -> Iterator[bytes]:
         from botocore.exceptions import BotoCoreError
@@ -29,11 +31,16 @@ class S3Dumps(S3):
         response = self._request("get_object", Bucket=self._name, Key=file.path)
         with closing(response["Body"]) as body:
             if response["ContentLength"] != file.size:
-                raise Inconclusive(f"bucket {self._name}: {file.path} was replaced during the check")
+                raise Inconclusive(
+                    f"bucket {self._name}: {file.path} was replaced during the check"
+                )
+
             try:
                 yield from body.iter_chunks(CHUNK_BYTES)
             except BotoCoreError as error:
-                raise Inconclusive(f"bucket {self._name}: the download of {file.path} failed: {error}") from error
+                raise Inconclusive(
+                    f"bucket {self._name}: the download of {file.path} failed: {error}"
+                ) from error
 
 
 DUMP_BUCKETS = [S3Dumps]

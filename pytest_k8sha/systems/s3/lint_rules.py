@@ -4,7 +4,19 @@ from pytest_k8sha.extension import Image, LintRules
 
 LINT_RULES = [
     LintRules(
-        uploads=("aws", "s3cmd", "s5cmd", "rclone", "mc", "gsutil", "gcloud", "az", "azcopy", "ossutil", "restic"),
+        uploads=(
+            "aws",
+            "s3cmd",
+            "s5cmd",
+            "rclone",
+            "mc",
+            "gsutil",
+            "gcloud",
+            "az",
+            "azcopy",
+            "ossutil",
+            "restic",
+        ),
         images=(Image(repositories=("amazon/aws-cli",), programs=("aws",)),),
     )
 ]

@@ -21,15 +21,25 @@ _BYPASS = "GOVERNANCE mode: a user with s3:BypassGovernanceRetention, such as an
 
 
 def judge_locks(
-    judge: Judge, plan: ObjectStorePlan, care: Care, newest: Item | None, lock: Retention | str | None
+    judge: Judge,
+    plan: ObjectStorePlan,
+    care: Care,
+    newest: Item | None,
+    lock: Retention | str | None,
 ) -> None:
     """``lock`` is that of the ``newest`` backup, the reason why it is unknown, or None if it was not read."""
     subject = f"{plan.name}: lock of the newest backup"
     if isinstance(lock, str):
-        judge.inconclusive(subject, f"{lock}; reading it needs the permission s3:GetObjectRetention")
+        judge.inconclusive(
+            subject, f"{lock}; reading it needs the permission s3:GetObjectRetention"
+        )
     elif lock and newest:
         duration = lock.until - newest.modified
-        state = f"is locked in {lock.mode} mode for {duration / DAY:.1f} days" if lock.mode else "is not locked"
+        state = (
+            f"is locked in {lock.mode} mode for {duration / DAY:.1f} days"
+            if lock.mode
+            else "is not locked"
+        )
         judge.that(
             bool(lock.mode) and duration + UPLOAD_TIME >= plan.retention,
             subject,
@@ -39,11 +49,21 @@ def judge_locks(
             name=plan.name,
             code="backup-lock-too-short" if lock.mode else "backup-not-locked",
         )
+
     if "GOVERNANCE" not in {care.lock_mode, lock.mode if isinstance(lock, Retention) else ""}:
         return
+
     subject = f"{plan.name}: protection against privileged users"
     if plan.compliance_mode:
         remedy = "lock new backups in COMPLIANCE mode; no user can then delete them, or shorten the lock, until it ends"
-        judge.failed(subject, seen=f"the lock is in {_BYPASS}", remedy=remedy, name=plan.name, code="governance-lock")
+        judge.failed(
+            subject,
+            seen=f"the lock is in {_BYPASS}",
+            remedy=remedy,
+            name=plan.name,
+            code="governance-lock",
+        )
     else:
-        judge.skipped(subject, f"the lock is in {_BYPASS}; `compliance_mode: true` in the plan rejects that")
+        judge.skipped(
+            subject, f"the lock is in {_BYPASS}; `compliance_mode: true` in the plan rejects that"
+        )

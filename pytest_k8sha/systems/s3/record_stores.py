@@ -26,9 +26,13 @@ class BucketStore:
         return None
 
     def put(self, key: str, content: bytes) -> None:
-        media_type = "text/html; charset=utf-8" if key.endswith(".html") else "text/plain; charset=utf-8"
+        media_type = (
+            "text/html; charset=utf-8" if key.endswith(".html") else "text/plain; charset=utf-8"
+        )
         with self._errors(key):
-            self._client.put_object(Bucket=self._bucket, Key=self._prefix + key, Body=content, ContentType=media_type)
+            self._client.put_object(
+                Bucket=self._bucket, Key=self._prefix + key, Body=content, ContentType=media_type
+            )
 
     def delete(self, folder: str) -> None:
         for key in self.list_keys(folder):
@@ -39,7 +43,11 @@ class BucketStore:
         with self._errors(folder):
             paginator = self._client.get_paginator("list_objects_v2")
             pages = paginator.paginate(Bucket=self._bucket, Prefix=f"{self._prefix}{folder}/")
-            return [item["Key"].removeprefix(self._prefix) for page in pages for item in page.get("Contents", [])]
+            return [
+                item["Key"].removeprefix(self._prefix)
+                for page in pages
+                for item in page.get("Contents", [])
+            ]
 
     @contextmanager
     def _errors(self, key: str) -> Iterator[None]:
@@ -49,7 +57,9 @@ class BucketStore:
             yield
         except (BotoCoreError, ClientError) as error:
             remedy = "the bucket must exist, and the credentials need permission to list, get, put and delete objects"
-            raise EnvironmentFailure(f"{self.location}/{key} cannot be used: {error}", remedy=remedy) from error
+            raise EnvironmentFailure(
+                f"{self.location}/{key} cannot be used: {error}", remedy=remedy
+            ) from error
 
 
 RECORD_STORES = [("s3", BucketStore)]

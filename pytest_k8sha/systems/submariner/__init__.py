@@ -7,7 +7,11 @@ GROUP = "submariner.io"
 SYSTEM = System(
     "Submariner",
     __name__,
-    reads=[ReadRule(GROUP, ["brokers", "clusters", "endpoints", "gateways", "submariners"], ["failover"])],
+    reads=[
+        ReadRule(
+            GROUP, ["brokers", "clusters", "endpoints", "gateways", "submariners"], ["failover"]
+        )
+    ],
     provides=[
         AddOn(internal_imports=Lazy.part(".internal_imports:INTERNAL_IMPORTS")),
         Lazy("Check", ".checks:CHECKS"),

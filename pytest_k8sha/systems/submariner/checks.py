@@ -49,12 +49,17 @@ def _stale(cluster: Cluster, gateways: list[Object]) -> set[str]:
     """Returns the gateways that have stopped reporting; only an active gateway deletes their objects. A timestamp must
     also stay the same, because the clocks may differ and the list may be from earlier in the run."""
     old = {
-        (name_of(obj), _reported(obj)) for obj in gateways if clock.wall().timestamp() - _reported(obj) > STALE_AFTER
+        (name_of(obj), _reported(obj))
+        for obj in gateways
+        if clock.wall().timestamp() - _reported(obj) > STALE_AFTER
     }
     deadline = clock.Deadline(STALE_AFTER)
     while old and not deadline.passed:
         clock.pause(1)
-        old &= {(name_of(obj), _reported(obj)) for obj in cluster.resource(f"{GROUP}/v1", "Gateway").list()}
+        old &= {
+            (name_of(obj), _reported(obj))
+            for obj in cluster.resource(f"{GROUP}/v1", "Gateway").list()
+        }
     return {name for name, _ in old}
 
 
@@ -63,7 +68,11 @@ def _without_namespace(gateway: Object) -> ObjectRef:
 
 
 def _with_status(gateways: list[Object], status: str, stale: set[str]) -> list[Object]:
-    return [obj for obj in gateways if value_at(obj, "status.haStatus") == status and name_of(obj) not in stale]
+    return [
+        obj
+        for obj in gateways
+        if value_at(obj, "status.haStatus") == status and name_of(obj) not in stale
+    ]
 
 
 @_check(
@@ -72,20 +81,35 @@ def _with_status(gateways: list[Object], status: str, stale: set[str]) -> list[O
     severity="high",
     why="All traffic between clusters passes one node. Without a standby, it stops when that node is drained.",
     remedy="Label a second node with submariner.io/gateway=true, and see the logs of the gateway pods.",
-    causes=[Cause("submariner-gateway-not-redundant", "maintenance", "a gateway is missing or not healthy: {object}")],
+    causes=[
+        Cause(
+            "submariner-gateway-not-redundant",
+            "maintenance",
+            "a gateway is missing or not healthy: {object}",
+        )
+    ],
 )
 def check_gateways(cluster: Cluster, judge: Judge) -> None:
     gateways = cluster.snapshot.of_kind(GROUP, "Gateway")
-    require(gateways or cluster.snapshot.of_kind(GROUP, "Submariner"), "Gateway")  # a broker needs none
+    # A broker needs none.
+    require(gateways or cluster.snapshot.of_kind(GROUP, "Submariner"), "Gateway")
     stale = _stale(cluster, gateways)
     for gateway in gateways:
         failure = redact_text(value_at(gateway, "status.statusFailure"))
         failure = "it has stopped updating its status" if name_of(gateway) in stale else failure
         state = failure or f"it is {value_at(gateway, 'status.haStatus')}"
         judge.that(not failure, _without_namespace(gateway), seen=state, code="gateway-failed")
-    active, passive = (len(_with_status(gateways, status, stale)) for status in ("active", "passive"))
+
+    active, passive = (
+        len(_with_status(gateways, status, stale)) for status in ("active", "passive")
+    )
     code = {0: "no-active", 1: "no-standby"}.get(active, "several-active")
-    judge.that(active == 1 and passive > 0, _ALL_GATEWAYS, seen=f"{active} active and {passive} passive", code=code)
+    judge.that(
+        active == 1 and passive > 0,
+        _ALL_GATEWAYS,
+        seen=f"{active} active and {passive} passive",
+        code=code,
+    )
 
 
 @_check(
@@ -94,40 +118,63 @@ def check_gateways(cluster: Cluster, judge: Judge) -> None:
     severity="critical",
     why="A tunnel to a standby cluster carries no traffic, so it can be down until the failover needs it.",
     remedy="Run `subctl diagnose all`, and open UDP ports 4500 and 4490 between the gateway nodes.",
-    causes=[Cause("submariner-not-connected", "broken", "{object} {does|do} not carry traffic between the clusters")],
+    causes=[
+        Cause(
+            "submariner-not-connected",
+            "broken",
+            "{object} {does|do} not carry traffic between the clusters",
+        )
+    ],
 )
 def check_connections(cluster: Cluster, judge: Judge) -> None:
     scope = Scope(cluster.snapshot.of_kind)
-    clusters, gateways = scope.objects(GROUP, "Cluster"), scope.objects(GROUP, "Gateway")
+    clusters = scope.objects(GROUP, "Cluster")
+    gateways = scope.objects(GROUP, "Gateway")
     require(clusters or gateways, "Cluster of Submariner")
     for obj in clusters:
         judge_mistakes(judge, obj, cluster_mistakes(obj, scope))
+
     active = _with_status(gateways, "active", _stale(cluster, gateways))
     if gateways and not active:
         judge.failed(_ALL_GATEWAYS, seen="none is active, so there is no tunnel", code="no-active")
+
     for gateway in active[:1]:
-        namespace, status = gateway["metadata"]["namespace"], gateway["status"]
+        namespace = gateway["metadata"]["namespace"]
+        status = gateway["status"]
         members, endpoints = (
             {obj["spec"]["cluster_id"] for obj in scope.by_name(GROUP, kind, namespace).values()}
             for kind in ("Cluster", "Endpoint")
         )
-        connections = {entry["endpoint"]["cluster_id"]: entry for entry in status.get("connections") or ()}
+        connections = {
+            entry["endpoint"]["cluster_id"]: entry for entry in status.get("connections") or ()
+        }
         peers = {*members, *endpoints, *connections} - {status["localEndpoint"]["cluster_id"]}
         if not peers:
-            judge.inconclusive(_without_namespace(gateway), "it knows no other cluster; check its access to the broker")
+            judge.inconclusive(
+                _without_namespace(gateway),
+                "it knows no other cluster; check its access to the broker",
+            )
+
         for peer in sorted(peers):
             is_active = peer in endpoints
-            absent = "the gateway has no connection to it" if is_active else "that cluster has no active gateway"
+            absent = (
+                "the gateway has no connection to it"
+                if is_active
+                else "that cluster has no active gateway"
+            )
             connection = connections.get(peer) or {"status": "missing"}
             reason = redact_text(connection.get("statusMessage")) if peer in connections else absent
             subject = ObjectRef.for_name(f"connection to cluster {peer}")
             state = f"{connection['status']}: {reason}".removesuffix(": ")
             if connection["status"] == "connected" and not connection.get("latencyRTT"):
                 judge.inconclusive(
-                    subject, "no health check tests it; set connectionHealthCheck.enabled in both clusters"
+                    subject,
+                    "no health check tests it; set connectionHealthCheck.enabled in both clusters",
                 )
             else:
-                judge.that(connection["status"] == "connected", subject, seen=state, code="not-connected")
+                judge.that(
+                    connection["status"] == "connected", subject, seen=state, code="not-connected"
+                )
 
 
 @resource_check(
@@ -148,12 +195,25 @@ def check_settings(submariner: Object) -> Iterator[Problem]:
     for key, entry in ranges.items():
         if not entry.networks and not re.search(r"[$,]", entry.value):
             yield Problem(f"{key} {entry.value!r} is not a CIDR", "invalid-range", f"spec.{key}")
+
         for other in (other for other in ranges if other < key and entry.overlaps(ranges[other])):
-            yield Problem(f"{key} overlaps {other}", "ranges-overlap", f"spec.{key}", remedy="use separate ranges")
+            yield Problem(
+                f"{key} overlaps {other}",
+                "ranges-overlap",
+                f"spec.{key}",
+                remedy="use separate ranges",
+            )
+
     if value_at(spec, "connectionHealthCheck.enabled") is False:
         message = "health checks are off, so services of an unreachable cluster stay in DNS"
         field = "spec.connectionHealthCheck.enabled"
-        yield Problem(message, "no-health-check", field, remedy="set it to true, and allow ICMP between the clusters")
+        yield Problem(
+            message,
+            "no-health-check",
+            field,
+            remedy="set it to true, and allow ICMP between the clusters",
+        )
+
     if spec.get("brokerK8sInsecure"):
         message = "it sends its token to the broker without verifying the certificate"
         remedy = "set brokerK8sCA instead"
@@ -173,10 +233,13 @@ def check_settings(submariner: Object) -> Iterator[Problem]:
 )
 def check_broker(broker: Object) -> Iterator[Problem]:
     spec = broker.get("spec") or {}
-    text, size = spec.get("globalnetCIDRRange") or GLOBALNET_RANGE, spec.get("defaultGlobalnetClusterSize") or 65536
+    text = spec.get("globalnetCIDRRange") or GLOBALNET_RANGE
+    size = spec.get("defaultGlobalnetClusterSize") or 65536
     if not spec.get("globalnetEnabled") or "$" in text:
         return
-    if not (networks := AddressRange("global", text, "").networks):
+
+    networks = AddressRange("global", text, "").networks
+    if not networks:
         yield Problem(f"{text!r} is not a CIDR", "invalid-range", "spec.globalnetCIDRRange")
     elif networks[0].num_addresses < 2 * size:
         message = f"{text} is too small for two clusters of {size} addresses"

@@ -12,15 +12,22 @@ SOURCE = ("lighthouse.submariner.io/sourceNamespace", "multicluster.kubernetes.i
 no pod uses (submariner-io/lighthouse, pkg/agent/controller)."""
 
 
-def _internal_imports(imports: Mapping[str, Mapping[str, Any]], services: Collection[str]) -> Iterator[str]:
+def _internal_imports(
+    imports: Mapping[str, Mapping[str, Any]], services: Collection[str]
+) -> Iterator[str]:
     """Yields the copies that Submariner keeps in its own namespaces: NAME-NAMESPACE-CLUSTER for each export, and
     NAME-NAMESPACE for the broker."""
-    copies = {(namespace, f"{name}-{namespace}") for namespace, name in (key.split("/") for key in services)}
+    copies = {
+        (namespace, f"{name}-{namespace}")
+        for namespace, name in (key.split("/") for key in services)
+    }
     for key, service_import in imports.items():
         namespace, name = key.split("/")
         markers = {**annotations_of(service_import), **labels_of(service_import)}
         source = "/".join(markers.get(marker, "") for marker in SOURCE)
-        is_copy = any(namespace != home and f"{name}-".startswith(f"{copy}-") for home, copy in copies)
+        is_copy = any(
+            namespace != home and f"{name}-".startswith(f"{copy}-") for home, copy in copies
+        )
         if is_copy or source not in {"/", key}:
             yield key
 

@@ -13,7 +13,9 @@ from pytest_k8sha.systems.submariner.address_ranges import FIELDS, ranges_of, ro
 def cluster_mistakes(cluster: Object, scope: Scope) -> Iterator[Finding]:
     """Compares a Cluster with those before it in its namespace."""
     for name, other in scope.by_name(GROUP, "Cluster", cluster["metadata"]["namespace"]).items():
-        overlaps = overlaps_between(ranges_of(cluster), ranges_of(other), [*routed(cluster), *routed(other)])
+        overlaps = overlaps_between(
+            ranges_of(cluster), ranges_of(other), [*routed(cluster), *routed(other)]
+        )
         for entry, other_entry in overlaps[:1] if name < name_of(cluster) else ():
             at = FieldPath(cluster, ("spec", FIELDS[entry.purpose]))
             message = f"its {NOUNS[entry.purpose]} {entry.value} overlaps the {other_entry}"

@@ -5,7 +5,15 @@ from functools import partial
 
 from pytest_k8sha.clusters.kube.quantity import is_quantity, parse
 from pytest_k8sha.core.grouping import grouped
-from pytest_k8sha.extension import Cause, NotEvaluated, Object, Problem, is_being_deleted, resource_check, value_at
+from pytest_k8sha.extension import (
+    Cause,
+    NotEvaluated,
+    Object,
+    Problem,
+    is_being_deleted,
+    resource_check,
+    value_at,
+)
 from pytest_k8sha.rules.tenancy.models.tenant_crd import API, KIND, messages
 from pytest_k8sha.rules.tenancy.models.tenant_schemas import has_handbook_schema, normalized
 from pytest_k8sha.suites.tenancy import controls
@@ -21,7 +29,11 @@ _check = partial(resource_check, api_version=API, kind=KIND, controls=controls.N
     "ignore one of them.",
     remedy="Correct the field of the Tenant.",
     causes=[
-        Cause("tenant-crd-spec-inconsistent", "hygiene", "{object} {has|have} an incomplete or contradictory spec")
+        Cause(
+            "tenant-crd-spec-inconsistent",
+            "hygiene",
+            "{object} {has|have} an incomplete or contradictory spec",
+        )
     ],
 )
 def check_spec(tenant: Object) -> Iterator[Problem]:
@@ -30,32 +42,52 @@ def check_spec(tenant: Object) -> Iterator[Problem]:
     if not spec.get("quota"):
         remedy = "limit CPU, memory, storage and pods above their usage"
         yield Problem("it has no quota", "no-quota", field, remedy=remedy)
+
     for name, amount in (spec.get("quota") or {}).items():
         if not is_quantity(amount):
             message = f"its quota of {name} is {amount!r}, which is not a quantity"
-            yield Problem(message, f"invalid-quantity:{name}", field, remedy="write an amount such as 500m or 200Gi")
+            yield Problem(
+                message,
+                f"invalid-quantity:{name}",
+                field,
+                remedy="write an amount such as 500m or 200Gi",
+            )
+
     networking = spec.get("networking") or {}
     if networking.get("allowedNamespaces") and not networking.get("isolation", True):
         message = "allowedNamespaces restricts nothing without isolation"
         remedy = "first list every namespace that its pods exchange traffic with, then set isolation: true"
         yield Problem(message, "not-isolated", "spec.networking", remedy=remedy)
-    roles = grouped((user["name"], role) for role, users in (spec.get("users") or {}).items() for user in users)
+
+    roles = grouped(
+        (user["name"], role) for role, users in (spec.get("users") or {}).items() for user in users
+    )
     for name in (name for name in roles if len(set(roles[name])) > 1):
-        message = f"{name} has the roles {' and '.join(roles[name])}, and gets the permissions of both"
-        yield Problem(message, f"several-roles:{name}", "spec.users", remedy="keep one role for each user")
+        message = (
+            f"{name} has the roles {' and '.join(roles[name])}, and gets the permissions of both"
+        )
+        yield Problem(
+            message, f"several-roles:{name}", "spec.users", remedy="keep one role for each user"
+        )
+
     yield from _security(value_at(tenant, "spec.security") or {})
 
 
 def _security(security: Object) -> Iterator[Problem]:
-    level, allowed = security.get("podSecurityStandard"), security.get("allowPrivileged")
+    level = security.get("podSecurityStandard")
+    allowed = security.get("allowPrivileged")
     if level and allowed is not None and allowed != (level == "privileged"):
         verb = "forbids" if allowed else "admits"
-        message = f"allowPrivileged is {str(allowed).lower()}, but the level {level} {verb} such pods"
+        message = (
+            f"allowPrivileged is {str(allowed).lower()}, but the level {level} {verb} such pods"
+        )
         yield Problem(message, "privileged-contradiction", "spec.security.allowPrivileged")
+
     for index, registry in enumerate(security.get("allowedRegistries") or []):
         if not registry.endswith("/"):
             message = f"as a prefix of image names, {registry} also admits {registry}-other"
-            field, remedy = f"spec.security.allowedRegistries[{index}]", "have the controller add a slash, or write one"
+            field = f"spec.security.allowedRegistries[{index}]"
+            remedy = "have the controller add a slash, or write one"
             yield Problem(message, f"open-prefix:{registry}", field, remedy=remedy)
 
 
@@ -66,21 +98,30 @@ def _security(security: Object) -> Iterator[Problem]:
     why="Without a controller the API server stores a Tenant, and nothing of what it declares exists.",
     remedy="Check that the Tenant controller runs, and read its log for this tenant.",
     needs_status=True,
-    causes=[Cause("tenant-crd-not-active", "broken", "{object} {is|are} not active, or over quota")],
+    causes=[
+        Cause("tenant-crd-not-active", "broken", "{object} {is|are} not active, or over quota")
+    ],
 )
 def check_status(tenant: Object) -> Iterator[Problem]:
     if is_being_deleted(tenant):
         raise NotEvaluated("it is being deleted")
+
     tenant = normalized(tenant, ())
-    status, quota = tenant.get("status") or {}, tenant["spec"].get("quota") or {}
+    status = tenant.get("status") or {}
+    quota = tenant["spec"].get("quota") or {}
     if not status.get("phase"):
         yield Problem("it has no phase, so no controller has acted on it", "no-status")
     elif status["phase"] != "Ready":
-        yield Problem(f"its phase is {status['phase']}: {messages(status)}", f"phase:{status['phase']}")
+        yield Problem(
+            f"its phase is {status['phase']}: {messages(status)}", f"phase:{status['phase']}"
+        )
+
     for name, usage in (status.get("usage") or {}).items():
         if is_quantity(quota.get(name, "")) and parse(usage.get("used", 0)) > parse(quota[name]):
             message = f"it uses {usage['used']} of {name}, and its quota is {quota[name]}"
-            yield Problem(message, f"over-quota:{name}", remedy="raise the quota, or remove workloads")
+            yield Problem(
+                message, f"over-quota:{name}", remedy="raise the quota, or remove workloads"
+            )
 
 
 CHECKS = [check_spec, check_status]

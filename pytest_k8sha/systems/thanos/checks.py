@@ -28,10 +28,18 @@ def check_ruler(ruler: Object) -> Iterator[Problem]:
     spec = ruler.get("spec") or {}
     if not spec.get("queryEndpoints") and not spec.get("queryConfig"):
         message = "it has neither queryEndpoints nor queryConfig, so the operator creates no pods"
-        yield Problem(message, "no-query", "spec.queryEndpoints", remedy="list the addresses of Thanos Query")
+        yield Problem(
+            message, "no-query", "spec.queryEndpoints", remedy="list the addresses of Thanos Query"
+        )
+
     if spec.get("ruleSelector") is None:
         remedy = "set spec.ruleSelector to the labels of the rules that span clusters"
-        yield Problem("it has no ruleSelector, so it loads no rules", "no-rules", "spec.ruleSelector", remedy=remedy)
+        yield Problem(
+            "it has no ruleSelector, so it loads no rules",
+            "no-rules",
+            "spec.ruleSelector",
+            remedy=remedy,
+        )
 
 
 @resource_check(
@@ -55,15 +63,19 @@ def check_external_labels(prometheus: Object) -> Iterator[Problem]:
     spec = prometheus.get("spec") or {}
     if spec.get("thanos") is None:
         raise NotEvaluated("it has no Thanos sidecar")
+
     labels = spec.get("externalLabels") or {}
     if not labels:
         message = "it has no external labels of its own, so the same object in another cluster gives the same series"
         yield Problem(message, "no-cluster-label", "spec.externalLabels")
+
     names_pod = any("$" in str(value) for value in labels.values())
     if spec.get("replicas", 1) > 1 and spec.get("replicaExternalLabelName") == "" and not names_pod:
         field = "spec.replicaExternalLabelName"
         remedy = "remove the field, and pass --query.replica-label to Thanos Query"
-        yield Problem("its replicas have the same external labels", "no-replica-label", field, remedy=remedy)
+        yield Problem(
+            "its replicas have the same external labels", "no-replica-label", field, remedy=remedy
+        )
 
 
 CHECKS = [check_ruler, check_external_labels]

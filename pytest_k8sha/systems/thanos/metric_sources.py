@@ -6,4 +6,8 @@ from functools import partial
 from pytest_k8sha.systems.prometheus.client import Client
 from pytest_k8sha.systems.prometheus.metric_sources import PROMETHEUS
 
-METRIC_SOURCES = [replace(PROMETHEUS, name="thanos", connect=partial(Client, complete={"partial_response": "false"}))]
+METRIC_SOURCES = [
+    replace(
+        PROMETHEUS, name="thanos", connect=partial(Client, complete={"partial_response": "false"})
+    )
+]

@@ -18,9 +18,13 @@ SYSTEM = System(
     provides=[
         AddOn(
             namespaces=["traefik"],
-            graceful_shutdowns=[GracefulShutdown("Traefik", delay_flag=r"\S+\.requestAcceptGraceTimeout")],
+            graceful_shutdowns=[
+                GracefulShutdown("Traefik", delay_flag=r"\S+\.requestAcceptGraceTimeout")
+            ],
         ),
         IngressSystem(controllers=Lazy.part(".ingress_controllers:INGRESS_CONTROLLERS")),
-        LintSupport(passive_resources=[PassiveResources(api_groups=("traefik.io", "traefik.containo.us"))]),
+        LintSupport(
+            passive_resources=[PassiveResources(api_groups=("traefik.io", "traefik.containo.us"))]
+        ),
     ],
 )

@@ -10,7 +10,13 @@ from contextlib import suppress
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.extension import Finding, IngressController, NotEvaluated, RequestError, annotations_of
+from pytest_k8sha.extension import (
+    Finding,
+    IngressController,
+    NotEvaluated,
+    RequestError,
+    annotations_of,
+)
 from pytest_k8sha.rules.workloads.ingresses import RULE, Controllers, controller_of
 
 if TYPE_CHECKING:
@@ -23,9 +29,14 @@ MIDDLEWARES = "traefik.ingress.kubernetes.io/router.middlewares"
 def _read_settings(cluster: Cluster, controllers: Controllers) -> Controllers:
     middlewares = []
     if TRAEFIK in controllers.names:
-        with suppress(NotEvaluated, RequestError):  # then only the Ingresses of Traefik are inconclusive
+        # Then only the Ingresses of Traefik are inconclusive.
+        with suppress(NotEvaluated, RequestError):
             middlewares = cluster.snapshot.list("traefik.io/v1alpha1", "Middleware")
-    by_name = {f"{m['metadata']['namespace']}-{m['metadata']['name']}@kubernetescrd": m for m in middlewares}
+
+    by_name = {
+        f"{m['metadata']['namespace']}-{m['metadata']['name']}@kubernetescrd": m
+        for m in middlewares
+    }
     return replace(controllers, middlewares=by_name)
 
 
@@ -33,21 +44,44 @@ def _check_retries(ingress: Object, controllers: Controllers) -> Finding | None:
     """Traefik makes one attempt, unless a Middleware of the Ingress or of its entry point sets more."""
     if controller_of(ingress, controllers.kinds) != TRAEFIK:
         return None
-    annotations, middlewares = annotations_of(ingress), controllers.middlewares
-    referenced = [middlewares.get(name.strip()) or {} for name in str(annotations.get(MIDDLEWARES, "")).split(",")]
-    rules = [rule for middleware in referenced if (rule := (middleware.get("spec") or {}).get("retry"))]
+
+    annotations = annotations_of(ingress)
+    middlewares = controllers.middlewares
+    referenced = [
+        middlewares.get(name.strip()) or {}
+        for name in str(annotations.get(MIDDLEWARES, "")).split(",")
+    ]
+    rules = [
+        rule for middleware in referenced if (rule := (middleware.get("spec") or {}).get("retry"))
+    ]
     # Without `status` Traefik retries only unsent requests (`pkg/middlewares/retry/retry.go`).
-    repeats_writes = any(rule.get("retryNonIdempotentMethod") and rule.get("status") for rule in rules)
-    retries = any(int(rule.get("attempts") or 0) > 1 and not rule.get("disableRetryOnNetworkError") for rule in rules)
+    repeats_writes = any(
+        rule.get("retryNonIdempotentMethod") and rule.get("status") for rule in rules
+    )
+    retries = any(
+        int(rule.get("attempts") or 0) > 1 and not rule.get("disableRetryOnNetworkError")
+        for rule in rules
+    )
     if not (repeats_writes or retries):
         observation = f"its annotation {MIDDLEWARES} names no readable Middleware with spec.retry.attempts of 2 or more"
-        return Finding.inconclusive(ingress, f"{observation}; whether its entry point has one is not known")
+        return Finding.inconclusive(
+            ingress, f"{observation}; whether its entry point has one is not known"
+        )
+
     observation = "a Middleware retries"
     if repeats_writes:
         observation = "a POST whose response status is listed in spec.retry is sent twice"
-    remedy, code = "remove retryNonIdempotentMethod from spec.retry of its Middleware", "retries-non-idempotent"
+
+    remedy = "remove retryNonIdempotentMethod from spec.retry of its Middleware"
+    code = "retries-non-idempotent"
     return Finding.that(
-        not repeats_writes, ingress, observation, rule=RULE, remedy=remedy, field="metadata.annotations", code=code
+        not repeats_writes,
+        ingress,
+        observation,
+        rule=RULE,
+        remedy=remedy,
+        field="metadata.annotations",
+        code=code,
     )
 
 

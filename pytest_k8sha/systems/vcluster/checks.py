@@ -46,12 +46,16 @@ def _ref(namespace: str, name: str) -> ObjectRef:
 
 def _report(judge: Judge, subject: ObjectRef, gaps: list[Gap]) -> None:
     for gap in gaps:
-        judge.failed(subject, seen=gap.message, remedy=gap.remedy, code=gap.code, namespace=subject.namespace)
+        judge.failed(
+            subject, seen=gap.message, remedy=gap.remedy, code=gap.code, namespace=subject.namespace
+        )
     if not gaps:
         judge.passed(subject, "no problems found")
 
 
-def _network_gaps(judge: Judge, cluster: Cluster, namespace: Object, name: str, *, blocked: bool) -> list[Gap]:
+def _network_gaps(
+    judge: Judge, cluster: Cluster, namespace: Object, name: str, *, blocked: bool
+) -> list[Gap]:
     """Policies of other kinds can change the result, so with them a gap is inconclusive."""
     home = Namespace.of(namespace)
     rules = Rules.of(cluster, home.name)
@@ -73,7 +77,9 @@ def _network_gaps(judge: Judge, cluster: Cluster, namespace: Object, name: str, 
     "the host, and use all of its capacity.",
     remedy="Set policies.podSecurityStandard, policies.resourceQuota and policies.networkPolicy in vcluster.yaml.",
     controls=NETWORK_SEGMENTATION,
-    causes=[Cause("vcluster-not-confined", "exposed", "{object} {is|are} not confined on the host")],
+    causes=[
+        Cause("vcluster-not-confined", "exposed", "{object} {is|are} not confined on the host")
+    ],
     reads=["secrets"],
 )
 def check_confinement(judge: Judge, cluster: Cluster) -> None:
@@ -82,30 +88,54 @@ def check_confinement(judge: Judge, cluster: Cluster) -> None:
         try:
             secret = cluster.resource("v1", "Secret").get(CONFIG_SECRET.format(name), namespace)
         except ApiError as error:
-            judge.inconclusive(subject, f"its values cannot be read; releases before 0.20 do not store them: {error}")
+            judge.inconclusive(
+                subject,
+                f"its values cannot be read; releases before 0.20 do not store them: {error}",
+            )
             continue
-        text = base64.b64decode((secret.get("data") or {}).get("config.yaml", "")).decode(errors="replace")
+
+        text = base64.b64decode((secret.get("data") or {}).get("config.yaml", "")).decode(
+            errors="replace"
+        )
         documents, errors = tree.parse(text)
         if errors or not documents:
-            judge.inconclusive(subject, f"Secret {name_of(secret)} has no valid YAML under config.yaml")
+            judge.inconclusive(
+                subject, f"Secret {name_of(secret)} has no valid YAML under config.yaml"
+            )
         elif switched_on(documents[0].root, "privateNodes.enabled"):
             judge.skipped(subject, "its pods run on its own nodes")
         else:
-            _report(judge, subject, list(_open_gaps(judge, cluster, namespace, name, documents[0].root)))
+            _report(
+                judge, subject, list(_open_gaps(judge, cluster, namespace, name, documents[0].root))
+            )
 
 
-def _open_gaps(judge: Judge, cluster: Cluster, namespace: str, name: str, values: tree.Node) -> Iterator[Gap]:
+def _open_gaps(
+    judge: Judge, cluster: Cluster, namespace: str, name: str, values: tree.Node
+) -> Iterator[Gap]:
     home = cluster.resource("v1", "Namespace").get(namespace)
-    levels = {values.text("policies", "podSecurityStandard"), labels_of(home).get("pod-security.kubernetes.io/enforce")}
+    levels = {
+        values.text("policies", "podSecurityStandard"),
+        labels_of(home).get("pod-security.kubernetes.io/enforce"),
+    }
     if not levels & _ENFORCING:
-        message = "neither its values nor its namespace enforce a Pod Security level for the guest's pods"
+        message = (
+            "neither its values nor its namespace enforce a Pod Security level for the guest's pods"
+        )
         remedy = "once the guest's pods comply with it, set policies.podSecurityStandard: baseline"
         yield Gap("no-pod-security", message, remedy)
+
     quotas = cluster.snapshot.current("v1", "ResourceQuota", namespace)
-    if not any(value_at(quota, "spec.hard") and MANAGED_BY not in labels_of(quota) for quota in quotas):
+    if not any(
+        value_at(quota, "spec.hard") and MANAGED_BY not in labels_of(quota) for quota in quotas
+    ):
         remedy = "set policies.resourceQuota.enabled: true, with a quota above the current usage"
         yield Gap("no-quota", "its namespace has no ResourceQuota", remedy)
-    yield from (Gap(m.code, f"{source_of(m).find(values).field}: {m.seen}", m.remedy) for m in host_access(values))
+
+    yield from (
+        Gap(m.code, f"{source_of(m).find(values).field}: {m.seen}", m.remedy)
+        for m in host_access(values)
+    )
     yield from _network_gaps(judge, cluster, home, name, blocked=False)
 
 
@@ -118,7 +148,11 @@ def _open_gaps(judge: Judge, cluster: Cluster, namespace: str, name: str, values
     remedy="Run several replicas of the control plane, on an etcd of three members with persistent volumes.",
     controls=REDUNDANCY,
     causes=[
-        Cause("vcluster-not-redundant", "maintenance", "{object} {has|have} no redundant control plane"),
+        Cause(
+            "vcluster-not-redundant",
+            "maintenance",
+            "{object} {has|have} no redundant control plane",
+        ),
         Cause(
             "vcluster-blocked",
             "broken",
@@ -139,27 +173,40 @@ def check_control_plane(judge: Judge, cluster: Cluster) -> None:
             if labels_of(workload).get("release") == name
         }
         if "vcluster" not in workloads:
-            judge.inconclusive(subject, "its Service exists, but no StatefulSet or Deployment has its labels")
+            judge.inconclusive(
+                subject, "its Service exists, but no StatefulSet or Deployment has its labels"
+            )
         elif workloads["vcluster"]["spec"].get("replicas") == 0:
             judge.skipped(subject, "it is paused")
         else:
             gaps = list(_redundancy_gaps(workloads["vcluster"], workloads.get("vcluster-etcd")))
-            gaps += _readiness_gaps(judge, subject, workloads["vcluster"], workloads.get("vcluster-etcd"))
+            gaps += _readiness_gaps(
+                judge, subject, workloads["vcluster"], workloads.get("vcluster-etcd")
+            )
             home = cluster.resource("v1", "Namespace").get(namespace)
             _report(judge, subject, gaps + _network_gaps(judge, cluster, home, name, blocked=True))
 
 
-def _readiness_gaps(judge: Judge, subject: ObjectRef, control_plane: Object, etcd: Object | None) -> Iterator[Gap]:
+def _readiness_gaps(
+    judge: Judge, subject: ObjectRef, control_plane: Object, etcd: Object | None
+) -> Iterator[Gap]:
     """Yields a gap for a workload that has enough replicas, but too few ready ones to lose another."""
     parts = [("control plane", "replicas-not-ready", control_plane, 2)]
     if etcd:
         parts.append(("etcd", "etcd-not-ready", etcd, etcd["spec"]["replicas"] // 2 + 2))
+
     for part, code, workload, needed in parts:
-        ready, replicas = value_at(workload, "status.readyReplicas") or 0, workload["spec"]["replicas"]
+        ready = value_at(workload, "status.readyReplicas") or 0
+        replicas = workload["spec"]["replicas"]
         if not ready < needed <= replicas:
             continue
-        if clock.wall() - datetime.fromisoformat(workload["metadata"]["creationTimestamp"]) < _STARTUP:
-            judge.skipped(f"the readiness of {subject}", f"its {part} is still starting", about=subject)
+        if (
+            clock.wall() - datetime.fromisoformat(workload["metadata"]["creationTimestamp"])
+            < _STARTUP
+        ):
+            judge.skipped(
+                f"the readiness of {subject}", f"its {part} is still starting", about=subject
+            )
         else:
             remedy = f"read the events and logs of the pods of {name_of(workload)}"
             yield Gap(code, f"its {part} has {ready} of {replicas} replicas ready", remedy)
@@ -168,11 +215,21 @@ def _readiness_gaps(judge: Judge, subject: ObjectRef, control_plane: Object, etc
 def _redundancy_gaps(control_plane: Object, etcd: Object | None) -> Iterator[Gap]:
     if control_plane["spec"]["replicas"] < 2:
         remedy = "set controlPlane.statefulSet.highAvailability.replicas: 3"
-        remedy += "" if etcd else ", after you have moved its data to etcd or an external database if it uses SQLite"
+        remedy += (
+            ""
+            if etcd
+            else ", after you have moved its data to etcd or an external database if it uses SQLite"
+        )
         yield Gap("one-replica", "its control plane has 1 replica", remedy)
+
     if etcd and etcd["spec"]["replicas"] < 3:
         remedy = "restore a snapshot into a new vcluster whose etcd has 3 replicas; scaling does not add members"
-        yield Gap("few-etcd-members", f"its etcd has {etcd['spec']['replicas']} of the 3 members for a quorum", remedy)
+        yield Gap(
+            "few-etcd-members",
+            f"its etcd has {etcd['spec']['replicas']} of the 3 members for a quorum",
+            remedy,
+        )
+
     volumes = value_at(etcd, "spec.template.spec.volumes") or []
     if any(volume["name"] == "data" and "emptyDir" in volume for volume in volumes):
         remedy = "restore a snapshot into a new vcluster whose etcd has persistence.volumeClaim.enabled: true"

@@ -11,7 +11,8 @@ from pytest_k8sha.rules.tenancy.network.policy import NAME_LABEL, Policy
 
 MANAGED_BY = "vcluster.loft.sh/managed-by"
 """The label of the guest's pods on the host. Its value is the name of the vcluster."""
-API_PORT, DNS_PORT = 8443, 1053
+API_PORT = 8443
+DNS_PORT = 1053
 _NO_ADDRESS = "::"
 """Stands for a pod's address, which no ipBlock is meant to match."""
 
@@ -28,21 +29,32 @@ class Gap:
 class HostNetwork:
     """One vcluster among the NetworkPolicies of its namespace. ``labels`` are those of its control plane's pods."""
 
-    def __init__(self, name: str, namespace: Namespace, labels: Mapping[str, str], policies: Sequence[Policy]) -> None:
+    def __init__(
+        self, name: str, namespace: Namespace, labels: Mapping[str, str], policies: Sequence[Policy]
+    ) -> None:
         self.policies = policies
         self.name = name
         self.control_plane = Pod("control plane", namespace, _NO_ADDRESS, labels)
         self.workload = Pod("workload", namespace, _NO_ADDRESS, {MANAGED_BY: name})
-        self.dns = Pod("DNS", namespace, _NO_ADDRESS, {MANAGED_BY: name, "k8s-app": "vcluster-kube-dns"})
+        self.dns = Pod(
+            "DNS", namespace, _NO_ADDRESS, {MANAGED_BY: name, "k8s-app": "vcluster-kube-dns"}
+        )
 
     def blocked(self) -> Iterator[Gap]:
         """Yields the connections that the vcluster needs and does not get."""
-        isolating = [p for p in self.policies if selects(p, self.control_plane) and "Egress" in p.directions]
+        isolating = [
+            p for p in self.policies if selects(p, self.control_plane) and "Egress" in p.directions
+        ]
         rules = [rule for policy in isolating for rule in policy.rules("Egress")]
-        by_address = [rule for rule in rules if not rule.peers or any(peer.ip_block for peer in rule.peers)]
+        by_address = [
+            rule for rule in rules if not rule.peers or any(peer.ip_block for peer in rule.peers)
+        ]
         ports = (443, 6443, 8443)
         if isolating and not any(
-            not rule.ports or any(is_port(entry, self.workload, "TCP", port) for entry in rule.ports for port in ports)
+            not rule.ports
+            or any(
+                is_port(entry, self.workload, "TCP", port) for entry in rule.ports for port in ports
+            )
             for rule in by_address
         ):
             yield Gap(
@@ -51,13 +63,19 @@ class HostNetwork:
                 "pod or namespace selector matches it",
                 "allow egress to the addresses and the port of the EndpointSlice default/kubernetes, with an ipBlock",
             )
+
         if not evaluate(self.policies, self.workload, self.control_plane, "TCP", API_PORT):
             remedy = f"allow TCP {API_PORT} from the pods with {MANAGED_BY}={self.name} to the control plane"
-            yield Gap("guest-api-blocked", "the guest's pods cannot reach the guest's API server", remedy)
+            yield Gap(
+                "guest-api-blocked", "the guest's pods cannot reach the guest's API server", remedy
+            )
+
         servers = (self.dns, self.control_plane)
         if not any(evaluate(self.policies, self.workload, dns, "UDP", DNS_PORT) for dns in servers):
             message = f"the guest's pods cannot reach the guest's DNS server, which listens on {DNS_PORT} and not on 53"
-            yield Gap("guest-dns-blocked", message, f"allow UDP and TCP {DNS_PORT} among the guest's pods")
+            yield Gap(
+                "guest-dns-blocked", message, f"allow UDP and TCP {DNS_PORT} among the guest's pods"
+            )
 
     def open(self) -> Iterator[Gap]:
         """Yields the directions in which the guest's pods are not isolated from other namespaces."""
@@ -67,6 +85,15 @@ class HostNetwork:
             "policies.networkPolicy.workload, and remove rules that allow every peer"
         )
         if judge(self.policies, "Egress", self.workload, stranger, "TCP", 8080).allowed:
-            yield Gap("pods-not-isolated:Egress", "the guest's pods may connect to pods of any namespace", remedy)
+            yield Gap(
+                "pods-not-isolated:Egress",
+                "the guest's pods may connect to pods of any namespace",
+                remedy,
+            )
+
         if judge(self.policies, "Ingress", stranger, self.workload, "TCP", 8080).allowed:
-            yield Gap("pods-not-isolated:Ingress", "pods of any namespace may connect to the guest's pods", remedy)
+            yield Gap(
+                "pods-not-isolated:Ingress",
+                "pods of any namespace may connect to the guest's pods",
+                remedy,
+            )

@@ -8,7 +8,16 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube.selectors import required_labels
 from pytest_k8sha.core.yaml_io import tree
-from pytest_k8sha.extension import FieldPath, FileProblems, LintRules, Rule, labels_of, lint_rule, name_of, value_at
+from pytest_k8sha.extension import (
+    FieldPath,
+    FileProblems,
+    LintRules,
+    Rule,
+    labels_of,
+    lint_rule,
+    name_of,
+    value_at,
+)
 from pytest_k8sha.rules.lint.engine.documents import TWICE
 from pytest_k8sha.rules.lint.engine.finding import moved, source_of
 from pytest_k8sha.rules.lint.guest_rules import at
@@ -38,31 +47,46 @@ _POLICIES = ("networking.k8s.io", "NetworkPolicy")
 @lint_rule(IGNORED, values.INVALID, kinds=[("", "ConfigMap")])
 def _config_map(config_map: Object, scope: Scope) -> Iterator[Finding]:
     """Finds settings that are named like vcluster's configuration, but are not files, and are not used by a pod."""
-    data, name = config_map.get("data") or {}, name_of(config_map)
+    data = config_map.get("data") or {}
+    name = name_of(config_map)
     if (
         not re.fullmatch(r"vcluster-(.*-)?config", name)
-        or any("." in key or values.TOP_KEY.match(text) or values.are_in(text) for key, text in data.items())
+        or any(
+            "." in key or values.TOP_KEY.match(text) or values.are_in(text)
+            for key, text in data.items()
+        )
         or any(name in str(pod.spec) for pod in scope.pods)
     ):
         return
+
     has_settings = False
     for key, text in data.items():
         documents, errors = tree.parse(text)
         if not (documents and documents[0].root.entries):
             continue
-        root, location, has_settings = documents[0].root, FieldPath(config_map, ("data", key)), True
+
+        root = documents[0].root
+        location = FieldPath(config_map, ("data", key))
+        has_settings = True
         for error in errors:
             if not error.fatal:
-                message = re.sub(r" \(first on line \d+\)", "", error.message)  # that line is within the text
+                # That line is within the text.
+                message = re.sub(r" \(first on line \d+\)", "", error.message)
                 yield TWICE.failed("duplicate-key", location.at_line(error.line - 1), message)
+
         lists = [(root.get(side), side == "toHost") for side in ("toHost", "fromHost")]
-        for m in (m for node, out in lists if node for m in values.service_mappings(node, to_host=out)):
+        for m in (
+            m for node, out in lists if node for m in values.service_mappings(node, to_host=out)
+        ):
             node = source_of(m).find(root)
             yield moved(m, location.at_line(node.key_place[0] - 1), f"{node.field}: ")
+
     if has_settings:
         message = "vcluster reads no ConfigMap, these are not its values, and no pod in the manifests mounts them"
         remedy = "write the settings in vcluster.yaml, under networking and sync"
-        yield IGNORED.failed("settings-not-read", at(config_map, "data"), message, remedy, "warning")
+        yield IGNORED.failed(
+            "settings-not-read", at(config_map, "data"), message, remedy, "warning"
+        )
 
 
 def _wrong_app(obj: Object, path: str, scope: Scope) -> Iterator[Finding]:
@@ -72,13 +96,17 @@ def _wrong_app(obj: Object, path: str, scope: Scope) -> Iterator[Finding]:
     if app.endswith("-vcluster") and not any(labels.get("app") == app for labels in labelled):
         message = f"it selects app={app}, but the pods and the Service of every vcluster have app=vcluster"
         remedy = "select app: vcluster and release: NAME, after you have corrected the other findings of this object"
-        yield NO_MATCH.failed("wrong-app-label", at(obj, f"{path}.matchLabels.app"), message, remedy)
+        yield NO_MATCH.failed(
+            "wrong-app-label", at(obj, f"{path}.matchLabels.app"), message, remedy
+        )
 
 
 def _selected_vcluster(obj: Object, path: str) -> dict[str, str]:
     """Returns the labels of a selector that is meant for a vcluster's control plane; empty for any other."""
     labels = required_labels(value_at(obj, path))
-    return labels if re.fullmatch(r"(.+-)?vcluster", labels.get("app", "")) else {}
+    if not re.fullmatch(r"(.+-)?vcluster", labels.get("app", "")):
+        return {}
+    return labels
 
 
 @lint_rule(HOST_POLICY, NO_MATCH, kinds=[_POLICIES])
@@ -86,33 +114,49 @@ def _network_policy(obj: Object, scope: Scope) -> Iterator[Finding]:
     """Evaluates the policies of a namespace together, and reports at the first that has the control plane's labels."""
     namespace = obj["metadata"]["namespace"]
     together = list(scope.by_name(*_POLICIES, namespace).values())
-    if labels := _selected_vcluster(obj, "spec.podSelector"):
+    labels = _selected_vcluster(obj, "spec.podSelector")
+    if labels:
         yield from _wrong_app(obj, "spec.podSelector", scope)
         yield from _peers(obj)
-    specific = next((policy for policy in together if _selected_vcluster(policy, "spec.podSelector")), None)
+
+    specific = next(
+        (policy for policy in together if _selected_vcluster(policy, "spec.podSelector")), None
+    )
     if obj is not (specific or together[0]):
         return
-    running = (pod.labels for pod in scope.pods if pod.namespace == namespace and pod.labels.get("app") == "vcluster")
-    if labels := {**next(running, {}), **labels}:
+
+    running = (
+        pod.labels
+        for pod in scope.pods
+        if pod.namespace == namespace and pod.labels.get("app") == "vcluster"
+    )
+    labels = {**next(running, {}), **labels}
+    if labels:
         yield from _connections(obj, labels, together)
 
 
 def _connections(obj: Object, labels: dict[str, str], together: list[Object]) -> Iterator[Finding]:
     from pytest_k8sha.rules.tenancy.network import policy
     from pytest_k8sha.rules.tenancy.network.endpoints import Namespace
-    from pytest_k8sha.systems.vcluster.host_network import MANAGED_BY, HostNetwork  # slow, and rarely needed
+
+    # slow, and rarely needed.
+    from pytest_k8sha.systems.vcluster.host_network import MANAGED_BY, HostNetwork
 
     try:
         policies = [policy.of(entry) for entry in together]
     except FileProblems:  # TEN-NET-015 reports them
         return
+
     names = ((entry.spec.pod_selector.match_labels or {}).get(MANAGED_BY) for entry in policies)
-    name, namespace = labels.get("release") or next(filter(None, names), "NAME"), obj["metadata"]["namespace"]
+    name = labels.get("release") or next(filter(None, names), "NAME")
+    namespace = obj["metadata"]["namespace"]
     home = Namespace(namespace, {policy.NAME_LABEL: namespace})
     network = HostNetwork(name, home, {"release": name, **labels}, policies)
     for gap in (*network.blocked(), *network.open()):
         location = at(obj, "spec.egress" if gap.code.endswith("blocked") else "spec.podSelector")
-        yield HOST_POLICY.failed(gap.code, location, f"with the policies in the manifests, {gap.message}", gap.remedy)
+        yield HOST_POLICY.failed(
+            gap.code, location, f"with the policies in the manifests, {gap.message}", gap.remedy
+        )
 
 
 def _peers(obj: Object) -> Iterator[Finding]:
@@ -120,7 +164,9 @@ def _peers(obj: Object) -> Iterator[Finding]:
         for index, peer in enumerate(rule.get("from") or []):
             if peer == {"podSelector": {}} and not rule.get("ports"):
                 message = "the guest's pods run in this namespace, so they reach every port of the control plane"
-                remedy = "allow all ports only from release: NAME, and 8443 and 1053 from the other pods"
+                remedy = (
+                    "allow all ports only from release: NAME, and 8443 and 1053 from the other pods"
+                )
                 location = FieldPath(obj, ("spec", "ingress", number, "from", index))
                 yield HOST_POLICY.failed("control-plane-open", location, message, remedy)
 
@@ -129,9 +175,14 @@ def _peers(obj: Object) -> Iterator[Finding]:
 def _service_monitor(monitor: Object, scope: Scope) -> Iterator[Finding]:
     if not _selected_vcluster(monitor, "spec.selector"):
         return
+
     yield from _wrong_app(monitor, "spec.selector", scope)
     services = scope.objects("", "Service")
-    names = {"https", "kubelet", *(p.get("name") for s in services for p in value_at(s, "spec.ports") or [])}
+    names = {
+        "https",
+        "kubelet",
+        *(p.get("name") for s in services for p in value_at(s, "spec.ports") or []),
+    }
     remedy = "let the chart create the monitor, with controlPlane.serviceMonitor.enabled: true"
     for index, endpoint in enumerate(value_at(monitor, "spec.endpoints") or []):
         location = FieldPath(monitor, ("spec", "endpoints", index, "port"))

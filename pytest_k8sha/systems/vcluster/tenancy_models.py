@@ -35,7 +35,9 @@ class VclusterOptions(GuestOptions):
     """Keys of a tenant with ``model: vcluster``."""
 
     chart: Path | None = Field(None, description="vcluster's Helm chart, as a folder or an archive")
-    values: Path | None = Field(None, description="a vcluster.yaml (default: all isolation policies are enabled)")
+    values: Path | None = Field(
+        None, description="a vcluster.yaml (default: all isolation policies are enabled)"
+    )
 
 
 def _values(options: VclusterOptions) -> dict[str, Any]:
@@ -44,9 +46,12 @@ def _values(options: VclusterOptions) -> dict[str, Any]:
     if options.values:
         problems: list[FileProblem] = []
         expected = "one mapping with vcluster's values is expected"
-        values = single_mapping(parse_file(options.values, problems), options.values, problems, expected).data
+        values = single_mapping(
+            parse_file(options.values, problems), options.values, problems, expected
+        ).data
         if problems:
             raise FileProblems(problems)
+
     return {**values, "telemetry": {"enabled": False, **(values.get("telemetry") or {})}}
 
 
@@ -78,7 +83,10 @@ class VclusterModel(GuestModel):
         options = VclusterOptions.model_validate(order.keys)
         if not (options.existing or (options.chart and options.chart.exists())):
             remedy = "run `helm pull` for the chart and name the file in `chart`, or set `existing: true`"
-            raise UsageError("a new vcluster needs its Helm chart", value=str(options.chart or ""), remedy=remedy)
+            raise UsageError(
+                "a new vcluster needs its Helm chart", value=str(options.chart or ""), remedy=remedy
+            )
+
         _values(options)
         return super().prepare(order)
 
@@ -86,14 +94,18 @@ class VclusterModel(GuestModel):
         """The namespace owns the chart's cluster-scoped objects, so they are deleted as by ``helm uninstall``."""
         from pytest_k8sha.systems.helm import charts
 
-        host, options = guest.cluster, VclusterOptions.model_validate(guest.order.keys)
+        host = guest.cluster
+        options = VclusterOptions.model_validate(guest.order.keys)
         chart = options.chart or Path()
-        objects = charts.render(chart, guest.namespace, _values(options), client=host.client, release=guest.name)
+        objects = charts.render(
+            chart, guest.namespace, _values(options), client=host.client, release=guest.name
+        )
         uid = host.resource("v1", "Namespace").get(guest.namespace)["metadata"]["uid"]
         owner = {"apiVersion": "v1", "kind": "Namespace", "name": guest.namespace, "uid": uid}
         for obj in objects:
             if obj["kind"] in {"ClusterRole", "ClusterRoleBinding"}:
                 obj["metadata"]["ownerReferences"] = [owner]
+
         host.apply(objects, guest.namespace)
 
     def access(self, guest: Guest) -> AbstractContextManager[Access]:

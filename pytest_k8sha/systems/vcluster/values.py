@@ -9,7 +9,15 @@ from pathlib import Path
 from pytest_k8sha.core import yaml_io
 from pytest_k8sha.core.yaml_io import tree
 from pytest_k8sha.core.yaml_io.tree import Node
-from pytest_k8sha.extension import ConfigFormat, FieldPath, Finding, Rule, Scope, formats_in, lint_rule
+from pytest_k8sha.extension import (
+    ConfigFormat,
+    FieldPath,
+    Finding,
+    Rule,
+    Scope,
+    formats_in,
+    lint_rule,
+)
 from pytest_k8sha.rules.lint.engine.structure import describe_type
 from pytest_k8sha.rules.lint.guest_rules import NOT_CONFINED
 
@@ -30,7 +38,13 @@ _LEGACY_MARKS = (
     "vcluster.extraArgs isolation.podSecurityStandard isolation.resourceQuota mapServices.fromHost "
     "mapServices.fromVirtual sync.ingresses.enabled sync.persistentvolumes sync.hoststorageclasses"
 )
-_STORES = ("etcd.embedded", "etcd.deploy", "etcd.external", "database.embedded", "database.external")
+_STORES = (
+    "etcd.embedded",
+    "etcd.deploy",
+    "etcd.external",
+    "database.embedded",
+    "database.external",
+)
 _MOVED = {
     "vcluster.storage": "syncer.storage",
     "vcluster.replicas": "syncer.replicas, with an external datastore",
@@ -60,7 +74,10 @@ TOP_KEY = re.compile(
 def _keys(layout: str) -> dict[str, dict[str, str]]:
     """Returns the keys of a layout by their parent, each with its entry in ``values_keys.yaml``."""
     parents = yaml_io.load(Path(__file__).with_name("values_keys.yaml").read_text())[layout]
-    return {parent.strip("."): {key.strip("-?#"): key for key in keys.split()} for parent, keys in parents.items()}
+    return {
+        parent.strip("."): {key.strip("-?#"): key for key in keys.split()}
+        for parent, keys in parents.items()
+    }
 
 
 def find(root: Node, paths: str) -> Node | None:
@@ -83,7 +100,9 @@ def recognizes(root: Node) -> bool:
 
 
 def are_in(text: str) -> bool:
-    return bool(TOP_KEY.search(text)) and any(recognizes(document.root) for document in tree.parse(text)[0])
+    return bool(TOP_KEY.search(text)) and any(
+        recognizes(document.root) for document in tree.parse(text)[0]
+    )
 
 
 def mistakes(root: Node) -> Iterator[Finding]:
@@ -94,93 +113,170 @@ def mistakes(root: Node) -> Iterator[Finding]:
     yield from _legacy(root) if is_legacy else _current(root)
     level = find(root, "policies.podSecurityStandard isolation.podSecurityStandard")
     if level and level.value not in ("", *LEVELS):
-        yield INVALID.failed("pod-security-level", _at(level), "no such level", f"write one of {', '.join(LEVELS)}")
+        yield INVALID.failed(
+            "pod-security-level", _at(level), "no such level", f"write one of {', '.join(LEVELS)}"
+        )
+
     for paths, to_host in (
         ("networking.replicateServices.toHost mapServices.fromVirtual", True),
         ("networking.replicateServices.fromHost mapServices.fromHost", False),
     ):
-        if mappings := find(root, paths):
+        mappings = find(root, paths)
+        if mappings:
             yield from service_mappings(mappings, to_host=to_host)
+
     yield from host_access(root)
 
 
 def _unknown_keys(parent: Node, layout: str) -> Iterator[Finding]:
-    allowed, other = _keys(layout).get(parent.field), _keys("legacy" if layout == "current" else "current")
+    allowed = _keys(layout).get(parent.field)
+    other = _keys("legacy" if layout == "current" else "current")
     for name, node in parent.entries.items() if allowed else ():
         entry = (allowed or {}).get(name, "")
         expected = {"?": bool, "#": int}.get(entry[-1:])
         if not entry:
-            near = next(iter(get_close_matches(name[:80], list(allowed or ()), n=1, cutoff=0.8)), None)
+            near = next(
+                iter(get_close_matches(name[:80], list(allowed or ()), n=1, cutoff=0.8)), None
+            )
             yield _unknown_key(node, layout, near, in_other=name in other.get(parent.field, {}))
         elif entry.startswith("-"):
-            remedy = "remove the key before you upgrade; vcluster's release notes name its replacement"
-            yield INVALID.failed(f"removed-key:{node.field}", _at(node), "vcluster 0.36 rejects it", remedy, "warning")
-        elif expected and node.value is not None and type(node.value) is not expected and "$" not in node.raw:
+            remedy = (
+                "remove the key before you upgrade; vcluster's release notes name its replacement"
+            )
+            yield INVALID.failed(
+                f"removed-key:{node.field}",
+                _at(node),
+                "vcluster 0.36 rejects it",
+                remedy,
+                "warning",
+            )
+        elif (
+            expected
+            and node.value is not None
+            and type(node.value) is not expected
+            and "$" not in node.raw
+        ):
             kind = "true or false" if expected is bool else "an integer"
             message = f"expected {kind}, got {describe_type(node)}"
-            yield INVALID.failed(f"wrong-type:{node.field}", _at(node), message, f"write {kind}, without quotes")
-        elif node.field in _keys(layout) and (text := node.text()) and "$" not in text and "{{" not in text:
-            message, remedy = "expected a mapping, got a string", "write KEY: VALUE, with a plain space after the colon"
+            yield INVALID.failed(
+                f"wrong-type:{node.field}", _at(node), message, f"write {kind}, without quotes"
+            )
+        elif (
+            node.field in _keys(layout)
+            and (text := node.text())
+            and "$" not in text
+            and "{{" not in text
+        ):
+            message = "expected a mapping, got a string"
+            remedy = "write KEY: VALUE, with a plain space after the colon"
             yield INVALID.failed(f"wrong-type:{node.field}", _at(node), message, remedy)
         else:
             yield from _unknown_keys(node, layout)
 
 
 def _unknown_key(node: Node, layout: str, near: str | None, *, in_other: bool) -> Finding:
-    code, remedy = f"unknown-key:{node.field}", f"write {near}, or remove the key" if near else "remove the key"
+    code = f"unknown-key:{node.field}"
+    remedy = f"write {near}, or remove the key" if near else "remove the key"
     if layout == "legacy":
-        origin = "it is a key of vcluster 0.20 and later" if in_other else "no chart of vcluster has this key"
+        origin = (
+            "it is a key of vcluster 0.20 and later"
+            if in_other
+            else "no chart of vcluster has this key"
+        )
         remedy = f"use {_MOVED[node.field]}" if node.field in _MOVED else remedy
-        return INVALID.failed(code, _at(node), f"{origin}; charts before 0.20 silently ignore it", remedy)
+        return INVALID.failed(
+            code, _at(node), f"{origin}; charts before 0.20 silently ignore it", remedy
+        )
+
     if in_other:
         message = "it is a key of the layout before 0.20, and later charts reject it"
-        return INVALID.failed(code, _at(node), message, "move the setting to its place in vcluster.yaml")
+        return INVALID.failed(
+            code, _at(node), message, "move the setting to its place in vcluster.yaml"
+        )
+
     message = "vcluster 0.20 to 0.36 have no such key, and reject the values"
-    return INVALID.failed(code, _at(node), message, remedy, None if near else "warning")  # a later release may add it
+    # A later release may add it.
+    return INVALID.failed(code, _at(node), message, remedy, None if near else "warning")
 
 
 def _current(root: Node) -> Iterator[Finding]:
     enabled = (switched_on(root, f"controlPlane.backingStore.{store}.enabled") for store in _STORES)
     stores = [store for store in enabled if store]
     if len(stores) > 1:
-        yield INVALID.failed("several-stores", _at(stores[1]), f"{stores[0].field} is set too", "enable only one")
+        yield INVALID.failed(
+            "several-stores", _at(stores[1]), f"{stores[0].field} is set too", "enable only one"
+        )
+
     replicas = find(root, "controlPlane.statefulSet.highAvailability.replicas")
     uses_sqlite = all("database.embedded" in store.field for store in stores)
     if replicas and type(replicas.value) is int and replicas.value > 1 and uses_sqlite:
         message = "with the embedded SQLite database, which is the default, vcluster refuses to run several replicas"
         remedy = "create the vcluster with controlPlane.backingStore.etcd.deploy.enabled, or keep one replica"
-        yield INVALID.failed("replicas-on-sqlite", _at(replicas), message, remedy, None if stores else "warning")
+        yield INVALID.failed(
+            "replicas-on-sqlite", _at(replicas), message, remedy, None if stores else "warning"
+        )
+
     for kind in ("storageClasses", "priorityClasses"):
         inward = switched_on(root, f"sync.fromHost.{kind}.enabled")
         if inward and switched_on(root, f"sync.toHost.{kind}.enabled"):
             message = f"vcluster does not start if it syncs {kind} in both directions"
-            yield INVALID.failed(f"both-directions:{kind}", _at(inward), message, f"disable sync.toHost.{kind}")
+            yield INVALID.failed(
+                f"both-directions:{kind}", _at(inward), message, f"disable sync.toHost.{kind}"
+            )
+
     schedulers = ("controlPlane.advanced.virtualScheduler", "controlPlane.distro.k8s.scheduler")
-    scheduler = next(filter(None, (switched_on(root, f"{path}.enabled") for path in schedulers)), None)
-    if scheduler and not any(switched_on(root, f"{path}.enabled") for path in ("sync.fromHost.nodes", "privateNodes")):
-        message, remedy = "the scheduler needs the host's nodes", "set sync.fromHost.nodes.enabled: true"
+    scheduler = next(
+        filter(None, (switched_on(root, f"{path}.enabled") for path in schedulers)), None
+    )
+    if scheduler and not any(
+        switched_on(root, f"{path}.enabled") for path in ("sync.fromHost.nodes", "privateNodes")
+    ):
+        message = "the scheduler needs the host's nodes"
+        remedy = "set sync.fromHost.nodes.enabled: true"
         yield INVALID.failed("scheduler-without-nodes", _at(scheduler), message, remedy, "warning")
+
     secrets = find(root, "exportKubeConfig.additionalSecrets")
     if secrets and root.text("exportKubeConfig", "secret", "name"):
         for secret in secrets.members[:1]:
             remedy = "move exportKubeConfig.secret into this list"
-            yield INVALID.failed("two-exports", _at(secret), "exportKubeConfig.secret is set too", remedy)
+            yield INVALID.failed(
+                "two-exports", _at(secret), "exportKubeConfig.secret is set too", remedy
+            )
 
 
 def _legacy(root: Node) -> Iterator[Finding]:
     message = "these values have the layout before 0.20, which the charts of 0.20 and later reject"
-    remedy = "pin the chart's version, or correct the other findings and run vcluster convert config"
-    yield INVALID.failed("legacy-layout", _at(next(iter(root.entries.values()))), message, remedy, "warning")
-    if (namespace := find(root, "isolation.namespace")) and "{{" in namespace.raw:
+    remedy = (
+        "pin the chart's version, or correct the other findings and run vcluster convert config"
+    )
+    yield INVALID.failed(
+        "legacy-layout", _at(next(iter(root.entries.values()))), message, remedy, "warning"
+    )
+    namespace = find(root, "isolation.namespace")
+    if namespace and "{{" in namespace.raw:
         message = "Helm does not expand templates in values, so this is not the name of a namespace"
-        yield INVALID.failed("not-expanded", _at(namespace), message, "remove it; the release's namespace is used")
+        yield INVALID.failed(
+            "not-expanded", _at(namespace), message, "remove it; the release's namespace is used"
+        )
+
     replicas = find(root, "replicas syncer.replicas vcluster.replicas")
     datastore = any("datastore" in node.raw.lower() for node in root.walk())
-    on_sqlite = "k3s" in (root.text("vcluster", "image") or "") and not switched_on(root, "embeddedEtcd.enabled")
-    if replicas and type(replicas.value) is int and replicas.value > 1 and on_sqlite and not datastore:
-        message = "without an external datastore, each replica of k3s would have its own SQLite database"
+    on_sqlite = "k3s" in (root.text("vcluster", "image") or "") and not switched_on(
+        root, "embeddedEtcd.enabled"
+    )
+    if (
+        replicas
+        and type(replicas.value) is int
+        and replicas.value > 1
+        and on_sqlite
+        and not datastore
+    ):
+        message = (
+            "without an external datastore, each replica of k3s would have its own SQLite database"
+        )
         remedy = "set K3S_DATASTORE_ENDPOINT in vcluster.env, or keep one replica"
         yield INVALID.failed("replicas-on-sqlite", _at(replicas), message, remedy, "warning")
+
     arguments = find(root, "vcluster.extraArgs")
     for argument in arguments.members if arguments else ():
         if argument.raw.startswith("--service-cidr"):
@@ -197,24 +293,33 @@ def service_mappings(mappings: Node, *, to_host: bool) -> Iterator[Finding]:
             node = mapping.get(key)
             if node is None or "$" in node.raw:
                 continue
+
             parts = re.sub(r"\{\{.*?}}", "x", node.raw).split("/")
             if len(parts) not in lengths or not all(map(_NAME.fullmatch, parts)):
                 form = "NAMESPACE/NAME" if 2 in lengths else "NAME"
                 cause = "a mapping has no wildcards" if "*" in node.raw else f"expected {form}"
                 remedy = f"write one mapping for each Service, with {key}: {form}"
-                yield INVALID.failed("service-mapping", _at(node), f"no Service is replicated: {cause}", remedy)
+                yield INVALID.failed(
+                    "service-mapping", _at(node), f"no Service is replicated: {cause}", remedy
+                )
+
             if "{{" in node.raw:
                 message = "Helm does not expand templates in values"
-                yield INVALID.failed("not-expanded", _at(node), message, "write the name itself", "warning")
+                yield INVALID.failed(
+                    "not-expanded", _at(node), message, "write the name itself", "warning"
+                )
 
 
 def host_access(root: Node) -> Iterator[Finding]:
     """Yields the settings that give the guest's administrator access to the host."""
     for paths, ability in _HOST_ACCESS.items():
-        if node := switched_on(root, paths):
+        node = switched_on(root, paths)
+        if node:
             remedy = f"unless the administrator is trusted, set {node.field}: false once no workload depends on it"
             code = f"host-access:{paths.split()[0].removesuffix('.enabled').rpartition('.')[2]}"
-            yield NOT_CONFINED.failed(code, _at(node), f"the guest's administrator can {ability}", remedy)
+            yield NOT_CONFINED.failed(
+                code, _at(node), f"the guest's administrator can {ability}", remedy
+            )
 
 
 _VALUES = ConfigFormat(are_in, invalid=INVALID, name="the values of vcluster")

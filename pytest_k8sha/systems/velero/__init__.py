@@ -26,9 +26,14 @@ SYSTEM = System(
             ignored_metadata=[
                 IgnoredMetadata(labels=RESTORE_LABELS),
                 IgnoredMetadata(
-                    labels=VELERO_CLAIM, annotations=VELERO_CLAIM, api_group="", kind="PersistentVolumeClaim"
+                    labels=VELERO_CLAIM,
+                    annotations=VELERO_CLAIM,
+                    api_group="",
+                    kind="PersistentVolumeClaim",
                 ),
-                IgnoredMetadata(labels=VELERO, annotations=VELERO, api_group="snapshot.storage.k8s.io"),
+                IgnoredMetadata(
+                    labels=VELERO, annotations=VELERO, api_group="snapshot.storage.k8s.io"
+                ),
             ],
         ),
         StorageSystem(

@@ -84,7 +84,9 @@ class Stored:
         try:
             return seconds_of(str(self.status[key]))
         except (KeyError, ValueError) as error:
-            problem = f"the backup {self.name} has no {key}; its phase is {self.status.get('phase')}"
+            problem = (
+                f"the backup {self.name} has no {key}; its phase is {self.status.get('phase')}"
+            )
             raise Inconclusive(problem) from error
 
 
@@ -104,9 +106,13 @@ def read(plan: VeleroPlan, folder: Path) -> Stored:
         # The plan points directly at `backups/`. Velero rejects a location that contains another location's backups.
         folder_key = f"{prefix}/"
         bucket, items, archives = _archives(plan, folder_key)
+
     candidates = [(item, name) for item, name in archives if plan.backup in {"", name}]
     if not candidates:
-        raise Inconclusive(f"the store {plan.store.name} holds no backup {plan.backup or 'at all'} in {folder_key}")
+        raise Inconclusive(
+            f"the store {plan.store.name} holds no backup {plan.backup or 'at all'} in {folder_key}"
+        )
+
     item, name, about = _newest(bucket, candidates, plan)
     keys = {entry.key for entry in items}
     file = f"{item.key.rpartition('/')[0]}/{name}-volumeinfo.json.gz"
@@ -124,7 +130,11 @@ def _archives(plan: VeleroPlan, prefix: str) -> tuple[Bucket, list[Item], list[t
     """Returns the objects in a folder of the store, and the archives among them with their backup names."""
     bucket = opened(plan.store.model_copy(update={"prefix": prefix}))
     items = bucket.items()
-    archives = [(item, match[1]) for item in items if (match := _ARCHIVE.fullmatch(item.key.removeprefix(prefix)))]
+    archives = [
+        (item, match[1])
+        for item in items
+        if (match := _ARCHIVE.fullmatch(item.key.removeprefix(prefix)))
+    ]
     return bucket, items, archives
 
 
@@ -137,11 +147,14 @@ def _fill(stored: Stored, content: bytes, folder: Path) -> None:
         files = archive.files(file_path)
     finally:
         file_path.unlink()
+
     for file, text in files.items():
-        if match := _OBJECT.match(file):
+        match = _OBJECT.match(file)
+        if match:
             obj = _json(text, file, dict)
             stored.held[Key.of(obj)] = obj
             stored.resources[Key.of(obj)] = match[1]
+
     stored.held = without_computed_endpoints(stored.held)
 
 
@@ -152,7 +165,9 @@ def _volumes(content: bytes, file: str) -> list[dict[str, Any]]:
         raise FileProblems([FileProblem(file, 0, "", f"cannot be unpacked: {error}")]) from error
 
 
-def _newest(bucket: Bucket, archives: Iterable[tuple[Item, str]], plan: VeleroPlan) -> tuple[Item, str, dict[str, Any]]:
+def _newest(
+    bucket: Bucket, archives: Iterable[tuple[Item, str]], plan: VeleroPlan
+) -> tuple[Item, str, dict[str, Any]]:
     """Returns the newest archive that covers all of the plan's namespaces, or else the newest of all, with its name and
     metadata.
 
@@ -165,10 +180,12 @@ def _newest(bucket: Bucket, archives: Iterable[tuple[Item, str]], plan: VeleroPl
     for item, name in sorted(archives, key=lambda pair: pair[0].modified, reverse=True):
         if part and part[0].modified - item.modified > plan.max_age:
             break
+
         content = bucket.get(f"{item.key.rpartition('/')[0]}/velero-backup.json")
         about = _json(content, "velero-backup.json", dict)
         if not (plan.backup or (about.get("status") or {}).get("phase") in ENDED):
             continue
+
         finished.append((item, name, about))
         spec = about.get("spec") or {}
         if all(includes(spec, namespace) for namespace in plan.namespaces):
@@ -177,6 +194,7 @@ def _newest(bucket: Bucket, archives: Iterable[tuple[Item, str]], plan: VeleroPl
             if Choice.of(spec).takes("", plan.labels):
                 return finished[-1]
             part = part or finished[-1]
+
     if not finished:
         raise Inconclusive(f"every backup in the store {plan.store.name} is still in progress")
     return part or finished[0]
@@ -187,6 +205,7 @@ def _json(content: bytes, name: str, kind: type[Found]) -> Found:
         document = json.loads(content)
     except ValueError as error:
         raise FileProblems([FileProblem(name, 0, "", f"is not JSON: {error}")]) from error
+
     if not isinstance(document, kind):
         raise FileProblems([FileProblem(name, 0, "", f"a JSON {kind.__name__} is expected")])
     return document

@@ -12,7 +12,15 @@ from pytest_k8sha.core import commands
 from pytest_k8sha.core.plan_file import duration
 from pytest_k8sha.disaster_recovery.backup.manifests import backup as backups
 from pytest_k8sha.disaster_recovery.backup.manifests import completeness
-from pytest_k8sha.extension import Cause, ObjectRef, check, labels_of, name_of, redact_text, value_at
+from pytest_k8sha.extension import (
+    Cause,
+    ObjectRef,
+    check,
+    labels_of,
+    name_of,
+    redact_text,
+    value_at,
+)
 from pytest_k8sha.faults.probes import control_plane
 from pytest_k8sha.faults.probes.interval import Interval
 from pytest_k8sha.faults.probes.thresholds import check_age
@@ -54,7 +62,9 @@ _check = partial(check, impact="observe", controls=BACKUP)
         Cause("velero-backup-unusable", code="unreadable-backup"),
     ],
 )
-def check_complete(cluster: Cluster, velero_backup: Stored, velero_plan: VeleroPlan, judge: Judge) -> None:
+def check_complete(
+    cluster: Cluster, velero_backup: Stored, velero_plan: VeleroPlan, judge: Judge
+) -> None:
     complete(judge, cluster, velero_backup, velero_plan)
 
 
@@ -64,16 +74,26 @@ def complete(judge: Judge, cluster: Cluster, stored: Stored, plan: VeleroPlan) -
     for problem in stored.problems:
         remedy = "create a new backup, and read the log of this one"
         judge.failed(stored.ref, seen=str(problem), remedy=remedy, code="unreadable-backup")
+
     if stored.problems:
         return
+
     live, unlisted = backups.inventory(cluster)
     began = stored.moment("startTimestamp")
-    present = {key: obj for key, obj in live.items() if _is_required(key, plan) and not normalize.skipped(obj)}
+    present = {
+        key: obj
+        for key, obj in live.items()
+        if _is_required(key, plan) and not normalize.skipped(obj)
+    }
     for name in plan.namespaces:
-        judge.control(any(key.namespace == name for key in present), f"the namespace {name} holds objects")
+        judge.control(
+            any(key.namespace == name for key in present), f"the namespace {name} holds objects"
+        )
+
     for kind in plan.cluster_scoped:
         control = f"the cluster holds a {kind} that belongs in the backup"
         judge.control(any(key.kind == kind for key in present), control)
+
     expected_objects = {}
     for key, obj in sorted(present.items()):
         if key.kind in plan.excluded:
@@ -83,13 +103,22 @@ def complete(judge: Judge, cluster: Cluster, stored: Stored, plan: VeleroPlan) -
         elif why := normalize.changed_after_backup(obj, began, in_backup=key in stored.objects):
             judge.skipped(key, why)
         elif plan.labels and normalize.changed_after_backup(obj, began, in_backup=True):
-            judge.inconclusive(key, "it is not in the backup and has changed since; its labels at the time are unknown")
+            judge.inconclusive(
+                key,
+                "it is not in the backup and has changed since; its labels at the time are unknown",
+            )
         else:
             expected_objects[key] = expected.comparable(obj)
+
     judge.control(bool(expected_objects), "the backup is younger than the objects")
     for kind, reason in unlisted.items():
         judge.inconclusive(ObjectRef.for_name(f"kind {kind}"), f"it could not be read: {reason}")
-    stored_objects = {key: expected.comparable(obj) for key, obj in stored.objects.items() if key in expected_objects}
+
+    stored_objects = {
+        key: expected.comparable(obj)
+        for key, obj in stored.objects.items()
+        if key in expected_objects
+    }
     comparison = completeness.compare(expected_objects, stored_objects)
     remedy = "include the object in the backup, or exclude it in the plan"
     completeness.report(judge, comparison, extra_allowed=True, remedy=remedy)
@@ -111,16 +140,22 @@ def complete(judge: Judge, cluster: Cluster, stored: Stored, plan: VeleroPlan) -
         )
     ],
 )
-def check_status(cluster: Cluster, velero_backup: Stored, velero_plan: VeleroPlan, judge: Judge) -> None:
+def check_status(
+    cluster: Cluster, velero_backup: Stored, velero_plan: VeleroPlan, judge: Judge
+) -> None:
     sound(judge, cluster, velero_backup, velero_plan)
 
 
 def sound(judge: Judge, cluster: Cluster, stored: Stored, plan: VeleroPlan) -> None:
     """Checks that the backup completed without errors, is recent and not expired, and that its storage location is
     available. Does not check its content or other locations."""
-    status, name = stored.status, stored.ref.name
-    phase, errors = status.get("phase", ""), int(status.get("errors") or 0)
-    why = redact_text(status.get("failureReason") or ", ".join(status.get("validationErrors") or []))
+    status = stored.status
+    name = stored.ref.name
+    phase = status.get("phase", "")
+    errors = int(status.get("errors") or 0)
+    why = redact_text(
+        status.get("failureReason") or ", ".join(status.get("validationErrors") or [])
+    )
     summary = f"{phase or 'no phase'}, {errors} errors, {int(status.get('warnings') or 0)} warnings{why and f': {why}'}"
     remedy = f"read `{commands.command('velero backup logs {}', stored.name)}`"
     is_sound = phase == "Completed" and not errors
@@ -131,24 +166,46 @@ def sound(judge: Judge, cluster: Cluster, stored: Stored, plan: VeleroPlan) -> N
     # The store has the location's name at backup time, and the Backup object has its current name.
     backup = cluster.resource(API, "Backup").find(stored.name, plan.namespace) or {}
     location_name = (backup.get("spec") or {}).get("storageLocation") or stored.location
-    own_locations = [location for location in locations if location["metadata"]["name"] == location_name]
+    own_locations = [
+        location for location in locations if location["metadata"]["name"] == location_name
+    ]
     for location in own_locations:
         available(judge, location, now or control_plane.clock(cluster))
+
     if locations and not own_locations:
         remedy = "recreate it on the same bucket: without it no restore finds the backup"
         ref = ObjectRef("BackupStorageLocation", location_name, plan.namespace, API)
         subject = f"storage location {location_name}"
-        judge.failed(subject, seen="it does not exist", remedy=remedy, code="missing-storage-location", about=ref)
+        judge.failed(
+            subject,
+            seen="it does not exist",
+            remedy=remedy,
+            code="missing-storage-location",
+            about=ref,
+        )
     if now is None:
         return
+
     # A backup spans an interval. Its age counts from its start, and timestamps have one-second resolution.
     start, end = (stored.moment(key) for key in ("startTimestamp", "completionTimestamp"))
     backup_time = Interval(start, max(start, end) + 1)
     remedy = "schedule backups more often"
-    check_age(judge, f"{name}: age", backup_time, now, plan.max_age, remedy, name=name, about=stored)
-    expires, subject, remedy = stored.moment("expiration"), f"{name}: expiration", "keep it longer (spec.ttl)"
+    check_age(
+        judge, f"{name}: age", backup_time, now, plan.max_age, remedy, name=name, about=stored
+    )
+    expires = stored.moment("expiration")
+    subject = f"{name}: expiration"
+    remedy = "keep it longer (spec.ttl)"
     left = f"in {expires - now.hi:.0f} s"
-    judge.that(expires > now.hi, subject, seen=left, remedy=remedy, name=name, code="backup-expired", about=stored)
+    judge.that(
+        expires > now.hi,
+        subject,
+        seen=left,
+        remedy=remedy,
+        name=name,
+        code="backup-expired",
+        about=stored,
+    )
 
 
 def clock(judge: Judge, cluster: Cluster, plan: VeleroPlan) -> Interval | None:
@@ -157,10 +214,15 @@ def clock(judge: Judge, cluster: Cluster, plan: VeleroPlan) -> Interval | None:
     inconclusive finding, if there is no such update or the skew exceeds the maximum backup age."""
     locations = cluster.resource(API, "BackupStorageLocation").list(plan.namespace)
     subject = ObjectRef.for_name("Velero's clock")
-    newest_skew = max(filter(None, map(_skew, locations)), key=lambda sample: sample[0], default=None)
+    newest_skew = max(
+        filter(None, map(_skew, locations)), key=lambda sample: sample[0], default=None
+    )
     if newest_skew is None:
-        judge.inconclusive(subject, "no storage location reports it, so the age of backups cannot be determined")
+        judge.inconclusive(
+            subject, "no storage location reports it, so the age of backups cannot be determined"
+        )
         return None
+
     skew = newest_skew[1]
     least = max(skew.lo, min(0.0, skew.hi))
     judge.measure("Velero's clock less the API server's", least, "s", skew.lo, skew.hi)
@@ -168,6 +230,7 @@ def clock(judge: Judge, cluster: Cluster, plan: VeleroPlan) -> Interval | None:
         problem = f"it and the API server's are {skew.off:.0f} s apart, more than the objective"
         judge.inconclusive(subject, f"{problem}: the age cannot be determined")
         return None
+
     return control_plane.clock(cluster) + skew
 
 
@@ -175,11 +238,20 @@ def _skew(location: Mapping[str, Any]) -> tuple[float, Interval] | None:
     """Returns when the API server last received Velero's status update of a storage location, by the server's clock,
     and how far ahead the time in that update is. Both have one-second resolution. None if there is no such update."""
     status = location.get("status") or {}
-    status_times = [seconds_of(status[key]) for key in ("lastValidationTime", "lastSyncedTime") if status.get(key)]
+    status_times = [
+        seconds_of(status[key])
+        for key in ("lastValidationTime", "lastSyncedTime")
+        if status.get(key)
+    ]
     entries = location["metadata"].get("managedFields") or []
-    update_times = [seconds_of(e["time"]) for e in entries if e.get("time") and "f:status" in (e.get("fieldsV1") or {})]
+    update_times = [
+        seconds_of(e["time"])
+        for e in entries
+        if e.get("time") and "f:status" in (e.get("fieldsV1") or {})
+    ]
     if not status_times or not update_times:
         return None
+
     ahead = max(status_times) - max(update_times)
     return max(update_times), Interval(ahead - 1, ahead + 1 + MAX_UPDATE_DELAY)
 
@@ -188,9 +260,13 @@ def available(judge: Judge, location: Mapping[str, Any], now: Interval) -> None:
     """Checks that a storage location is available. The status must be recent, because it persists after Velero
     stops."""
     judge = about(judge, location)
-    status, subject = location.get("status") or {}, f"storage location {location['metadata']['name']}"
-    phase, validated_at = status.get("phase", "no phase"), status.get("lastValidationTime")
-    validation_interval = float(duration((location.get("spec") or {}).get("validationFrequency") or "0s"))
+    status = location.get("status") or {}
+    subject = f"storage location {location['metadata']['name']}"
+    phase = status.get("phase", "no phase")
+    validated_at = status.get("lastValidationTime")
+    validation_interval = float(
+        duration((location.get("spec") or {}).get("validationFrequency") or "0s")
+    )
     if phase != "Available":
         problem = " ".join(filter(None, [phase, redact_text(status.get("message", ""))]))
         remedy = "check that the bucket exists and that its credentials are valid"
@@ -199,7 +275,8 @@ def available(judge: Judge, location: Mapping[str, Any], now: Interval) -> None:
         judge.inconclusive(subject, "its phase is Available, but it has no lastValidationTime")
     elif abs(now.lo - seconds_of(validated_at)) > max(MAX_STATUS_AGE, 3 * validation_interval):
         judge.inconclusive(
-            subject, f"it was available at {validated_at}, and not validated since: check that Velero runs"
+            subject,
+            f"it was available at {validated_at}, and not validated since: check that Velero runs",
         )
     else:
         judge.passed(subject, phase)
@@ -232,12 +309,23 @@ def scheduled(judge: Judge, cluster: Cluster, plan: VeleroPlan) -> None:
     last: dict[str, float] = {}
     omissions = omissions_of(judge, cluster, schedules, plan)
     namespaces = cluster.resource("v1", "Namespace").list()
-    excluded_namespaces = {name_of(obj) for obj in namespaces if labels_of(obj).get(LEFT_OUT) == "true"}
+    excluded_namespaces = {
+        name_of(obj) for obj in namespaces if labels_of(obj).get(LEFT_OUT) == "true"
+    }
     for space in plan.namespaces:
-        subject, namespace = f"namespace {space}", ObjectRef.for_namespace(space)
-        label = f"excludes it because of its label {LEFT_OUT}" if space in excluded_namespaces else ""
-        matching = {name_of(each): inactive_reason(each) for each in schedules if includes(template_of(each), space)}
-        problems = {name: why or label or omissions.get((name, space), "") for name, why in matching.items()}
+        subject = f"namespace {space}"
+        namespace = ObjectRef.for_namespace(space)
+        label = (
+            f"excludes it because of its label {LEFT_OUT}" if space in excluded_namespaces else ""
+        )
+        matching = {
+            name_of(each): inactive_reason(each)
+            for each in schedules
+            if includes(template_of(each), space)
+        }
+        problems = {
+            name: why or label or omissions.get((name, space), "") for name, why in matching.items()
+        }
         active = {name for name, why in problems.items() if not why}
         if not judge.that(
             bool(active),
@@ -252,41 +340,85 @@ def scheduled(judge: Judge, cluster: Cluster, plan: VeleroPlan) -> None:
             about=namespace,
         ):
             continue
+
         # With several schedules, one may provide the frequency and another the retention.
         newest: dict[str, dict[str, Any]] = {}
-        for backup in sorted(completed_backups, key=lambda b: seconds_of(b["status"]["startTimestamp"])):
+        for backup in sorted(
+            completed_backups, key=lambda b: seconds_of(b["status"]["startTimestamp"])
+        ):
             name = labels_of(backup).get(SCHEDULE, "")
-            if name in active and includes(backup["spec"], space):  # the namespace may have been added recently
+            # The namespace may have been added recently.
+            if name in active and includes(backup["spec"], space):
                 newest[name] = backup
+
         if not newest:
-            title, problem, remedy = f"{subject}: backups", "the schedule has no completed backup", "read Velero's log"
-            judge.failed(title, seen=problem, remedy=remedy, name=subject, code="no-completed-backup", about=namespace)
+            title = f"{subject}: backups"
+            problem = "the schedule has no completed backup"
+            remedy = "read Velero's log"
+            judge.failed(
+                title,
+                seen=problem,
+                remedy=remedy,
+                name=subject,
+                code="no-completed-backup",
+                about=namespace,
+            )
             continue
+
         last[space] = max(seconds_of(b["status"]["startTimestamp"]) for b in newest.values())
         kept = max(float(duration(b["spec"].get("ttl") or "0s")) for b in newest.values())
-        title, is_enough = f"{subject}: kept", kept >= plan.store.retention
+        title = f"{subject}: kept"
+        is_enough = kept >= plan.store.retention
         days = f"{kept / DAY:.1f} days, {plan.store.retention / DAY:g} days are required"
         remedy = "give the template of the schedule a longer ttl"
-        judge.that(is_enough, title, seen=days, remedy=remedy, name=subject, code="short-retention", about=namespace)
+        judge.that(
+            is_enough,
+            title,
+            seen=days,
+            remedy=remedy,
+            name=subject,
+            code="short-retention",
+            about=namespace,
+        )
+
     if last and (now := clock(judge, cluster, plan)):
         for space, start in last.items():
-            subject, namespace = f"namespace {space}", ObjectRef.for_namespace(space)
-            begun, remedy = Interval(start, start + 1), "run the schedule more often"
-            check_age(judge, f"{subject}: age", begun, now, plan.max_age, remedy, name=subject, about=namespace)
+            subject = f"namespace {space}"
+            namespace = ObjectRef.for_namespace(space)
+            begun = Interval(start, start + 1)
+            remedy = "run the schedule more often"
+            check_age(
+                judge,
+                f"{subject}: age",
+                begun,
+                now,
+                plan.max_age,
+                remedy,
+                name=subject,
+                about=namespace,
+            )
 
 
 def _local_backups(cluster: Cluster, plan: VeleroPlan) -> list[dict[str, Any]]:
     """Returns the completed backups of this cluster. Velero also lists the backups of other clusters from read-only
     storage locations, and their schedules may have the same names."""
     locations = cluster.resource(API, "BackupStorageLocation").list(plan.namespace)
-    read_only = {name_of(location) for location in locations if value_at(location, "spec.accessMode") == "ReadOnly"}
+    read_only = {
+        name_of(location)
+        for location in locations
+        if value_at(location, "spec.accessMode") == "ReadOnly"
+    }
     listed = cluster.resource(API, "Backup").list(plan.namespace)
     completed = [backup for backup in listed if value_at(backup, "status.phase") == "Completed"]
-    return [backup for backup in completed if backup["spec"].get("storageLocation") not in read_only]
+    return [
+        backup for backup in completed if backup["spec"].get("storageLocation") not in read_only
+    ]
 
 
 def _is_required(key: backups.Key, plan: VeleroPlan) -> bool:
     """Whether an object of the cluster has to be in the backup."""
     if key.namespace:
         return key.namespace in plan.namespaces
-    return key.kind in plan.cluster_scoped or (key.kind == "Namespace" and key.name in plan.namespaces)
+    return key.kind in plan.cluster_scoped or (
+        key.kind == "Namespace" and key.name in plan.namespaces
+    )

@@ -34,10 +34,12 @@ def expected_objects(
     for key, obj in stored.objects.items():
         if unrestored_reason(obj):
             continue
+
         # The status is removed before the modifiers are applied.
         restored = comparable({name: value for name, value in obj.items() if name != "status"})
         if modifiers:
             restored = modifiers.applied(restored, stored.resources[key])
+
         restored = map_namespaces(restored, mapping)
         expected[Key.of(restored)] = restored
     return expected
@@ -46,7 +48,9 @@ def expected_objects(
 def control_namespaces(judge: Judge, stored: Stored, plan: VeleroPlan) -> bool:
     """The positive control for checks that read only the archive: it must hold objects of every namespace in the plan.
     A namespace that the backup omitted would otherwise pass."""
-    namespaces = {key.namespace for key, obj in stored.objects.items() if not normalize.skipped(obj)}
+    namespaces = {
+        key.namespace for key, obj in stored.objects.items() if not normalize.skipped(obj)
+    }
     controls = [
         judge.control(namespace in namespaces, f"backup {stored.name} holds objects of {namespace}")
         for namespace in plan.namespaces
@@ -57,7 +61,8 @@ def control_namespaces(judge: Judge, stored: Stored, plan: VeleroPlan) -> bool:
 def unrestored_reason(obj: Mapping[str, Any]) -> str:
     """Returns why Velero does not restore an object of an archive, or an empty string if it does."""
     status = obj.get("status") or {}
-    group, kind = normalize.group_of(str(obj.get("apiVersion"))), normalize.built_in(obj)
+    group = normalize.group_of(str(obj.get("apiVersion")))
+    kind = normalize.built_in(obj)
     if obj["kind"] in OWN and group == "velero.io":
         return "Velero recreates it from the object store"
     if kind == "Job" and status.get("completionTime"):
@@ -66,7 +71,10 @@ def unrestored_reason(obj: Mapping[str, Any]) -> str:
         return "its kubelet creates it"
     if kind == "PersistentVolume":
         return "its claim gets a volume of its own"
-    if obj["kind"] in {"VolumeSnapshot", "VolumeSnapshotContent"} and group == "snapshot.storage.k8s.io":
+    if (
+        obj["kind"] in {"VolumeSnapshot", "VolumeSnapshotContent"}
+        and group == "snapshot.storage.k8s.io"
+    ):
         return "a restore with restorePVs: false skips snapshots"
     return normalize.skipped(obj)
 
@@ -80,7 +88,9 @@ def comparable(obj: Mapping[str, Any]) -> Object:
     spec = obj.get("spec") or {}
     if normalize.built_in(obj) != "PersistentVolumeClaim" or not spec:
         return without_velero_containers(obj)
-    omitted = {"dataSource", "dataSourceRef"} | (set() if spec.get("storageClassName") == "" else {"selector"})
+    omitted = {"dataSource", "dataSourceRef"} | (
+        set() if spec.get("storageClassName") == "" else {"selector"}
+    )
     return {**obj, "spec": {key: value for key, value in spec.items() if key not in omitted}}
 
 
@@ -90,7 +100,11 @@ def without_velero_containers(obj: Mapping[str, Any]) -> Object:
     first = normalize.built_in(obj) == "Pod" and (obj.get("spec") or {}).get("initContainers")
     if first:
         names = {*WAITS, annotations_of(obj).get(INIT)}
-        kept = [each for each in first if each["name"] not in names and not each["name"].startswith(_UNNAMED)]
+        kept = [
+            each
+            for each in first
+            if each["name"] not in names and not each["name"].startswith(_UNNAMED)
+        ]
         stripped["spec"] = {**obj["spec"], "initContainers": kept}
     return stripped
 

@@ -18,7 +18,9 @@ if TYPE_CHECKING:
     from pytest_k8sha.systems.velero.restore_plan_sections import VeleroPlan
 
 _PATTERNS = tomllib.loads(Path(__file__).with_suffix(".toml").read_text())
-AT_WORK: Mapping[str, tuple[str, ...]] = {reason: tuple(patterns) for reason, patterns in _PATTERNS.items()}
+AT_WORK: Mapping[str, tuple[str, ...]] = {
+    reason: tuple(patterns) for reason, patterns in _PATTERNS.items()
+}
 """Patterns of Velero resource names, by the reason for excluding them. No list is complete, so a plan can add its
 own."""
 
@@ -29,7 +31,11 @@ _DNS = "external-dns."
 
 def unwanted(stored: Stored, plan: VeleroPlan) -> dict[str, str]:
     """Returns the resources of a backup whose kind the plan excludes, each with the reason."""
-    return {stored.resources[key]: "the plan excludes its kind" for key in stored.objects if key.kind in plan.excluded}
+    return {
+        stored.resources[key]: "the plan excludes its kind"
+        for key in stored.objects
+        if key.kind in plan.excluded
+    }
 
 
 def left_out(stored: Stored, plan: VeleroPlan) -> dict[str, str]:
@@ -41,13 +47,18 @@ def left_out(stored: Stored, plan: VeleroPlan) -> dict[str, str]:
         if any(fnmatchcase(resource, pattern) for pattern in patterns)
     }
     for key, obj in stored.objects.items():
-        if (key.group, key.kind) == ("", "Service") and key.namespace in plan.namespaces and _is_exposed(obj):
+        if (
+            (key.group, key.kind) == ("", "Service")
+            and key.namespace in plan.namespaces
+            and _is_exposed(obj)
+        ):
             excluded[stored.resources[key]] = REACHED
     return excluded | unwanted(stored, plan)
 
 
 def _is_exposed(service: Mapping[str, Any]) -> bool:
     """Whether a Service has an external address or name that a restored copy would take over or share."""
-    spec, annotations = service.get("spec") or {}, service["metadata"].get("annotations") or {}
+    spec = service.get("spec") or {}
+    annotations = service["metadata"].get("annotations") or {}
     has_dns_name = any(key.startswith(_DNS) for key in annotations)
     return spec.get("type") == "LoadBalancer" or bool(spec.get("externalIPs")) or has_dns_name

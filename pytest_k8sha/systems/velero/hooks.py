@@ -12,7 +12,15 @@ from collections.abc import Iterable, Mapping
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.core import commands
-from pytest_k8sha.extension import Cause, NotEvaluated, ObjectRef, annotations_of, check, labels_of, selects
+from pytest_k8sha.extension import (
+    Cause,
+    NotEvaluated,
+    ObjectRef,
+    annotations_of,
+    check,
+    labels_of,
+    selects,
+)
 from pytest_k8sha.rules.judge import about
 from pytest_k8sha.rules.workloads.model import is_terminated
 from pytest_k8sha.suites.restore.controls import BACKUP
@@ -54,9 +62,12 @@ def judge_backup_hooks(judge: Judge, stored: Stored) -> None:
     """Checks that Velero attempted every hook declared for a pod in the archive, that none failed, and that each hook
     of the backup itself matches a pod. Raises `NotEvaluated` if no hook is declared."""
     judge = about(judge, stored)
-    pods = [(str(key), pod) for key, pod in sorted(stored.objects.items()) if key.qualified == "Pod"]
+    pods = [
+        (str(key), pod) for key, pod in sorted(stored.objects.items()) if key.qualified == "Pod"
+    ]
     rules = (stored.spec.get("hooks") or {}).get("resources") or []
-    hook_status, name = stored.status.get("hookStatus"), stored.ref.name
+    hook_status = stored.status.get("hookStatus")
+    name = stored.ref.name
     # A pod whose first hook failed may be missing from the archive, along with its hook annotations.
     attempted, failed = _counts(hook_status)
     due = {pod: count for pod, pod_object in pods if (count := _due(pod_object, rules))}
@@ -64,30 +75,58 @@ def judge_backup_hooks(judge: Judge, stored: Stored) -> None:
         raise NotEvaluated(f"neither the backup {stored.name} nor a pod in it declares a hook")
     if hook_status is None:
         judge.inconclusive(
-            f"{name}: hooks", "it has no hookStatus: its Velero is too old, or it failed before the hooks ran"
+            f"{name}: hooks",
+            "it has no hookStatus: its Velero is too old, or it failed before the hooks ran",
         )
         return
-    expected, pod_names = sum(due.values()), ", ".join([*due][:3]) or "pods that are not in the backup"
+
+    expected = sum(due.values())
+    pod_names = ", ".join([*due][:3]) or "pods that are not in the backup"
     if expected or attempted:
         tally = f"{attempted} of {max(attempted, expected)}, declared for {pod_names}"
-        subject, remedy = f"{name}: hooks that ran", "check the backup's log for why it was not attempted"
-        judge.that(attempted >= expected, subject, seen=tally, remedy=remedy, name=name, code="hooks-not-run")
+        subject = f"{name}: hooks that ran"
+        remedy = "check the backup's log for why it was not attempted"
+        judge.that(
+            attempted >= expected,
+            subject,
+            seen=tally,
+            remedy=remedy,
+            name=name,
+            code="hooks-not-run",
+        )
         logs = commands.command("velero backup logs {}", stored.name)
-        tally, remedy = f"{failed} of {attempted}", f"correct the hook's command; `{logs}` shows its output"
-        judge.that(not failed, f"{name}: hooks that failed", seen=tally, remedy=remedy, name=name, code="hooks-failed")
+        tally = f"{failed} of {attempted}"
+        remedy = f"correct the hook's command; `{logs}` shows its output"
+        judge.that(
+            not failed,
+            f"{name}: hooks that failed",
+            seen=tally,
+            remedy=remedy,
+            name=name,
+            code="hooks-failed",
+        )
+
     names = Counter(rule.get("name") for rule in rules)
     for rule in rules:
         hook = ObjectRef.for_name(f"{name}: hook {rule.get('name')}")
         if names[rule.get("name")] > 1:
-            judge.inconclusive(hook, "another one has its name, and Velero reports only one of them")
+            judge.inconclusive(
+                hook, "another one has its name, and Velero reports only one of them"
+            )
         elif any(_fits(rule, pod) for _, pod in pods):
             judge.passed(hook, "it selects pods")
         elif failed:
             judge.inconclusive(
-                hook, "it selects no pod in the backup, but a pod whose hook failed may be missing from it"
+                hook,
+                "it selects no pod in the backup, but a pod whose hook failed may be missing from it",
             )
         else:
-            judge.failed(hook, seen="it selects no pod", remedy="correct its selector", code="hook-selects-no-pod")
+            judge.failed(
+                hook,
+                seen="it selects no pod",
+                remedy="correct its selector",
+                code="hook-selects-no-pod",
+            )
 
 
 def judge_restore_hooks(
@@ -96,18 +135,33 @@ def judge_restore_hooks(
     """Checks in the status of the restore that no hook declared by the restored ``pods`` failed."""
     attempted, failed = _counts(status.get("hookStatus"))
     # Velero does not restore terminated pods.
-    due = [p["metadata"]["name"] for p in pods if AFTER in annotations_of(p) and not is_terminated(p)]
+    due = [
+        p["metadata"]["name"] for p in pods if AFTER in annotations_of(p) and not is_terminated(p)
+    ]
     if not (due or attempted):
         return
-    subject, restore = "hooks of the restore", ObjectRef.for_name("Restore")
+
+    subject = "hooks of the restore"
+    restore = ObjectRef.for_name("Restore")
     if "nodes:real" not in cluster.capabilities.known:
         judge.skipped(subject, "the nodes are simulated, and run no command")
     elif attempted < len(due) and not failed:
-        reason = f"{len(due)} pods declare a command, such as {due[0]}, and Velero attempted {attempted}"
+        reason = (
+            f"{len(due)} pods declare a command, such as {due[0]}, and Velero attempted {attempted}"
+        )
         judge.inconclusive(ObjectRef.for_name(subject), reason)
     else:
-        tally, remedy = f"{failed} of {attempted} failed", "correct the command"
-        judge.that(not failed, subject, seen=tally, remedy=remedy, name="Restore", code="hooks-failed", about=restore)
+        tally = f"{failed} of {attempted} failed"
+        remedy = "correct the command"
+        judge.that(
+            not failed,
+            subject,
+            seen=tally,
+            remedy=remedy,
+            name="Restore",
+            code="hooks-failed",
+            about=restore,
+        )
 
 
 def _counts(hook_status: Mapping[str, Any] | None) -> tuple[int, int]:
@@ -119,7 +173,10 @@ def _due(pod: Mapping[str, Any], rules: list[dict[str, Any]]) -> int:
     """Returns how many hooks Velero must attempt in a pod. The pod's own annotations override the backup's hooks.
     Velero counts hooks with the same name, container and position as one."""
     marks = annotations_of(pod)
-    declared = {"pre": marks.get(f"pre.{COMMAND}") or marks.get(COMMAND), "post": marks.get(f"post.{COMMAND}")}
+    declared = {
+        "pre": marks.get(f"pre.{COMMAND}") or marks.get(COMMAND),
+        "post": marks.get(f"post.{COMMAND}"),
+    }
     matching_rules = [rule for rule in rules if _fits(rule, pod)]
     due: set[tuple[Any, ...]] = set()
     for phase, command in declared.items():
@@ -134,7 +191,8 @@ def _due(pod: Mapping[str, Any], rules: list[dict[str, Any]]) -> int:
 
 def _fits(rule: Mapping[str, Any], pod: Mapping[str, Any]) -> bool:
     """Whether a hook of the backup selects a pod."""
-    space, labels = pod["metadata"].get("namespace", ""), labels_of(pod)
+    space = pod["metadata"].get("namespace", "")
+    labels = labels_of(pod)
     return (
         includes(rule, space)
         and (not rule.get("includedResources") or bool(PODS & set(rule["includedResources"])))

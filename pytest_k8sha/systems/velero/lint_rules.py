@@ -18,39 +18,60 @@ if TYPE_CHECKING:
 
 def _pods(scope: Scope, *filters: Object) -> list[Pod]:
     """Returns the pods in the namespaces that all filters include."""
-    return [pod for pod in scope.pods if not pod.is_job and all(includes(entry, pod.namespace) for entry in filters)]
+    return [
+        pod
+        for pod in scope.pods
+        if not pod.is_job and all(includes(entry, pod.namespace) for entry in filters)
+    ]
 
 
 @lint_rule(HIDDEN_FAILURE, INCOMPLETE_BACKUP, kinds=[("velero.io", "Schedule")])
 def _schedule(schedule: Object, scope: Scope) -> Iterator[Finding]:
-    template, at = value_at(schedule, "spec.template") or {}, FieldPath(schedule, ("spec", "template"))
-    if selector := template.get("labelSelector"):
+    template = value_at(schedule, "spec.template") or {}
+    at = FieldPath(schedule, ("spec", "template"))
+    selector = template.get("labelSelector")
+    if selector:
         pods = _pods(scope, template)
-        claims = [volume for pod in pods for volume in pod.volumes.values() if "persistentVolumeClaim" in volume]
+        claims = [
+            volume
+            for pod in pods
+            for volume in pod.volumes.values()
+            if "persistentVolumeClaim" in volume
+        ]
         objects = [*(pod.owner for pod in pods), *scope.objects("", "PersistentVolumeClaim")]
         objects += [volume["persistentVolumeClaim"] for volume in claims]
         label_sets = [*map(labels_of, objects), *(pod.labels for pod in pods)]
         if claims and not any(selects(selector, labels) for labels in label_sets):
             message = (
-                f"it backs up only objects with {text(selector)}, and no workload or claim in the manifests has that"
+                f"it backs up only objects with {text(selector)}, "
+                "and no workload or claim in the manifests has that"
             )
             remedy = "remove the selector, or label every object that the backup needs"
             yield INCOMPLETE_BACKUP.failed("selects-no-data", at / "labelSelector", message, remedy)
+
     for index, resource in enumerate(value_at(template, "hooks.resources") or []):
         selector = resource.get("labelSelector")
-        pods = [pod for pod in _pods(scope, template, resource) if selector and selects(selector, pod.labels)]
+        pods = [
+            pod
+            for pod in _pods(scope, template, resource)
+            if selector and selects(selector, pod.labels)
+        ]
         for phase in ("pre", "post"):
             for number, hook in enumerate(resource.get(phase) or []):
                 location = at / "hooks" / "resources" / index / phase / number / "exec"
-                if argv := value_at(hook, "exec.command"):
+                argv = value_at(hook, "exec.command")
+                if argv:
                     locations = [location / "command" / i for i in range(len(argv))]
                     yield from script_mistakes(script_of(argv, locations, "hook"))
+
                 name = value_at(hook, "exec.container")
                 names = sorted({c.name for pod in pods for c in pod.containers if not c.is_init})
                 if name and names and name not in names:
                     message = f"the pods that the hook selects have no container {name}"
                     remedy = f"write one of {', '.join(names)}"
-                    yield INCOMPLETE_BACKUP.failed("unknown-container", location / "container", message, remedy)
+                    yield INCOMPLETE_BACKUP.failed(
+                        "unknown-container", location / "container", message, remedy
+                    )
 
 
 LINT_RULES = [LintRules.of(__name__)]

@@ -56,13 +56,18 @@ class Conditions(Part):
     def fit(self, obj: Mapping[str, Any], resource: str) -> bool:
         meta = obj["metadata"]
         namespace = meta.get("namespace", "")
-        is_in_namespace = any(fnmatchcase(namespace, pattern) for pattern in self.namespaces or ["*"])
+        is_in_namespace = any(
+            fnmatchcase(namespace, pattern) for pattern in self.namespaces or ["*"]
+        )
         return (
             (not namespace or is_in_namespace)
             and _glob(self.group_resource, resource)
             and re.search(self.name, meta["name"]) is not None
             and (self.selector is None or selects(self.selector, meta.get("labels") or {}))
-            and all(_at_pointer(obj, condition.path) == _value(condition.value) for condition in self.matches)
+            and all(
+                _at_pointer(obj, condition.path) == _value(condition.value)
+                for condition in self.matches
+            )
         )
 
 
@@ -108,7 +113,9 @@ class Rule(Part):
     @model_validator(mode="after")
     def _one_kind(self) -> Self:
         if bool(self.patches) == bool(self.merges):
-            raise ValueError("either patches or mergePatches are expected: Velero rejects a rule with both or neither")
+            raise ValueError(
+                "either patches or mergePatches are expected: Velero rejects a rule with both or neither"
+            )
         return self
 
     def applied(self, obj: Object) -> Object:
@@ -117,12 +124,14 @@ class Rule(Part):
             for merge_patch in self.merges:
                 obj = merge(obj, merge_patch.data)
             return obj
+
         patched = copy.deepcopy(obj)
         for patch in self.patches:
             if patch.operation == "test":
                 if _at_pointer(patched, patch.path) != _value(patch.value):
                     return obj
                 continue
+
             value = None if patch.operation == "remove" else _value(patch.value)
             try:
                 apply_step(patched, Step(op=patch.operation, path=patch.path, value=value))
@@ -167,6 +176,7 @@ def _value(text: str) -> Any:
         return text.lower() == "true"
     if text == "null" or text[:1] in {"{", "["}:
         return json.loads(text)
+
     try:
         return json.loads(text) if float(text) == float(text) else text  # noqa: PLR0124, RUF100 - not a number
     except ValueError:

@@ -113,9 +113,13 @@ def read(cluster: Cluster, namespace: str, name: str) -> Policy | None:
     config_map = cluster.resource("v1", "ConfigMap").find(name, namespace)
     if config_map is None:
         return None
+
     texts = [*(config_map.get("data") or {}).values()]
     if len(texts) != 1:
-        raise Inconclusive(f"{namespace}/{name} has {len(texts)} entries, and Velero requires exactly one")
+        raise Inconclusive(
+            f"{namespace}/{name} has {len(texts)} entries, and Velero requires exactly one"
+        )
+
     try:
         return typed_text(texts[0], f"{namespace}/{name}", Policy)
     except FileProblems as error:

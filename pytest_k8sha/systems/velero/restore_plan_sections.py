@@ -15,17 +15,23 @@ class NewCluster(Part):
     """The cluster that a backup is restored into when the original cluster is lost."""
 
     apply: list[Path] = Field(
-        default_factory=list, description="manifests to apply before the restore: CRDs, storage classes, policies"
+        default_factory=list,
+        description="manifests to apply before the restore: CRDs, storage classes, policies",
     )
 
 
 class VeleroPlan(Part):
     """The Velero backups of a cluster."""
 
-    store: ObjectStorePlan = Field(description="where its storage location keeps them, and how long they must be kept")
-    namespaces: list[str] = Field(min_length=1, description="the namespaces that a backup must hold")
+    store: ObjectStorePlan = Field(
+        description="where its storage location keeps them, and how long they must be kept"
+    )
+    namespaces: list[str] = Field(
+        min_length=1, description="the namespaces that a backup must hold"
+    )
     labels: dict[str, str] = Field(
-        default_factory=dict, description="only objects with these labels must be in it, as by the backup's selector"
+        default_factory=dict,
+        description="only objects with these labels must be in it, as by the backup's selector",
     )
     cluster_scoped: list[str] = Field(
         default_factory=list,
@@ -36,7 +42,9 @@ class VeleroPlan(Part):
         default_factory=list,
         description="kinds that are intentionally excluded from the backup and from trial restores",
     )
-    modifiers: Path | None = Field(default=None, description="a file of Velero resource modifiers to apply to restores")
+    modifiers: Path | None = Field(
+        default=None, description="a file of Velero resource modifiers to apply to restores"
+    )
     new_cluster: NewCluster | None = Field(
         default=None,
         alias="newCluster",
@@ -50,17 +58,22 @@ class VeleroPlan(Part):
         "location on the same store, restores into scratch namespaces there",
     )
     backup: str = Field(
-        default="", description="the backup's name; empty: the newest in the store that covers the namespaces"
+        default="",
+        description="the backup's name; empty: the newest in the store that covers the namespaces",
     )
     image: str = Field(
         default="",
         description="an image to read volumes with, as in `volumes`; empty: the image of the pod that uses them",
     )
     takes: Seconds = Field(
-        default=600.0, gt=0, description="the timeout for a trial restore, and for reading the files of one volume"
+        default=600.0,
+        gt=0,
+        description="the timeout for a trial restore, and for reading the files of one volume",
     )
     namespace: str = Field(default="velero", description="the namespace where Velero is installed")
-    max_age: Seconds = Field(default=86400.0, description="the maximum age of the backup, counted from its start")
+    max_age: Seconds = Field(
+        default=86400.0, description="the maximum age of the backup, counted from its start"
+    )
 
     @model_validator(mode="after")
     def _one_target(self) -> Self:

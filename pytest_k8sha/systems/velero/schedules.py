@@ -8,7 +8,16 @@ from typing import TYPE_CHECKING, Any
 from pytest_k8sha.clusters.kube import changes
 from pytest_k8sha.disaster_recovery.backup.manifests import backup as backups
 from pytest_k8sha.disaster_recovery.backup.manifests.backup import Key
-from pytest_k8sha.extension import Fix, Judge, K8shaError, ObjectRef, labels_of, name_of, redact_text, value_at
+from pytest_k8sha.extension import (
+    Fix,
+    Judge,
+    K8shaError,
+    ObjectRef,
+    labels_of,
+    name_of,
+    redact_text,
+    value_at,
+)
 from pytest_k8sha.systems.velero import expected, policies
 from pytest_k8sha.systems.velero.archive import API
 from pytest_k8sha.systems.velero.template import CLAIMS, Choice, includes
@@ -18,23 +27,42 @@ if TYPE_CHECKING:
     from pytest_k8sha.systems.velero.restore_plan_sections import VeleroPlan
 
 
-def resume(cluster: Cluster, schedules: Iterable[Mapping[str, Any]], plan: VeleroPlan, namespace: str) -> Fix | None:
+def resume(
+    cluster: Cluster, schedules: Iterable[Mapping[str, Any]], plan: VeleroPlan, namespace: str
+) -> Fix | None:
     """Returns a fix if exactly one paused Schedule includes the namespace, and it would back up all of it.
 
     A read-only storage location marks a cluster that restores, whose schedules are paused on purpose.
     """
-    paused = [item for item in schedules if item["spec"].get("paused") and includes(template_of(item), namespace)]
+    paused = [
+        item
+        for item in schedules
+        if item["spec"].get("paused") and includes(template_of(item), namespace)
+    ]
     if len(paused) != 1 or value_at(paused[0], "status.phase") == "FailedValidation":
         return None
+
     (schedule,), judge = paused, Judge()
-    resumed = {**schedule, "spec": {**schedule["spec"], "paused": False}, "status": {"phase": "Enabled"}}
+    resumed = {
+        **schedule,
+        "spec": {**schedule["spec"], "paused": False},
+        "status": {"phase": "Enabled"},
+    }
     try:
         locations = cluster.snapshot.current(API, "BackupStorageLocation", plan.namespace)
-        omitted = omissions_of(judge, cluster, [resumed], plan.model_copy(update={"namespaces": [namespace]}))
+        omitted = omissions_of(
+            judge, cluster, [resumed], plan.model_copy(update={"namespaces": [namespace]})
+        )
     except K8shaError:
         return None
-    if omitted or judge.findings or any(value_at(item, "spec.accessMode") == "ReadOnly" for item in locations):
+
+    if (
+        omitted
+        or judge.findings
+        or any(value_at(item, "spec.accessMode") == "ReadOnly" for item in locations)
+    ):
         return None
+
     summary = f"Resume Schedule {name_of(schedule)}; a backup that was missed may start at once."
     return Fix(summary, (changes.patch(schedule, {"spec": {"paused": False}}, "merge"),))
 
@@ -44,19 +72,25 @@ def omissions_of(
 ) -> dict[tuple[str, str], str]:
     """Returns what each schedule omits from each namespace, keyed by both names: an existing object that the plan
     requires, or its volume data. Events, objects that a controller recreates, and finished jobs may be omitted."""
-    chosen, missing_parts = {}, dict[tuple[str, str], str]()
+    chosen = {}
+    missing_parts = dict[tuple[str, str], str]()
     for schedule in schedules:
         name = schedule["metadata"]["name"]
-        if inactive_reason(schedule) or not any(includes(template_of(schedule), space) for space in plan.namespaces):
+        if inactive_reason(schedule) or not any(
+            includes(template_of(schedule), space) for space in plan.namespaces
+        ):
             continue
+
         choice = _choice(judge, cluster, schedule, plan)
         if choice is None:
             problem = "names a resource policy that does not exist, so Velero rejects its backups"
             missing_parts |= {(name, space): problem for space in plan.namespaces}
         elif not choice.is_all:
             chosen[name] = choice
+
     if not chosen:
         return missing_parts
+
     live, unlisted = backups.inventory(cluster)
     resources = {f"{kind.kind}.{kind.group}": kind.qualified for kind in cluster.kinds}
     known_resources = {*resources.values()}
@@ -64,10 +98,14 @@ def omissions_of(
         resource = resources.get(kind, "")
         # The kinds of an unavailable API group are unknown, so an unrecognized resource name may refer to one of them.
         if not all(
-            c.takes(resource, plan.labels) and (resource or known_resources >= {*c.excluded}) for c in chosen.values()
+            c.takes(resource, plan.labels) and (resource or known_resources >= {*c.excluded})
+            for c in chosen.values()
         ):
             subject = ObjectRef.for_name(f"kind {kind}")
-            judge.inconclusive(subject, f"a schedule may leave it out, and it could not be read: {reason}")
+            judge.inconclusive(
+                subject, f"a schedule may leave it out, and it could not be read: {reason}"
+            )
+
     populated = set[str]()
     pods = [obj for key, obj in live.items() if (key.group, key.kind) == ("", "Pod")]
     for key, obj in sorted(live.items()):
@@ -75,6 +113,7 @@ def omissions_of(
         left_out = key.kind in plan.excluded or not plan.labels.items() <= labels.items()
         if key.namespace not in plan.namespaces or left_out or expected.unrestored_reason(obj):
             continue
+
         populated.add(key.namespace)
         resource = resources.get(f"{key.kind}.{key.group}", "")
         for name, choice in chosen.items():
@@ -83,16 +122,20 @@ def omissions_of(
                     missing_parts.setdefault((name, key.namespace), f"leaves out the data of {key}")
             elif resource == CLAIMS and "Pod." in unlisted:
                 judge.inconclusive(
-                    key, f"{name} excludes it unless an included pod mounts it, and pods could not be read"
+                    key,
+                    f"{name} excludes it unless an included pod mounts it, and pods could not be read",
                 )
             else:
                 missing_parts.setdefault((name, key.namespace), f"leaves out {key}")
+
     for space in plan.namespaces:
         judge.control(space in populated, f"the namespace {space} holds objects")
     return missing_parts
 
 
-def _choice(judge: Judge, cluster: Cluster, schedule: Mapping[str, Any], plan: VeleroPlan) -> Choice | None:
+def _choice(
+    judge: Judge, cluster: Cluster, schedule: Mapping[str, Any], plan: VeleroPlan
+) -> Choice | None:
     """Returns what a Schedule selects, from its template and resource policy, or None if that policy does not exist.
     Adds an inconclusive finding if the policy cannot be read or parsed."""
     template = template_of(schedule)
@@ -100,30 +143,43 @@ def _choice(judge: Judge, cluster: Cluster, schedule: Mapping[str, Any], plan: V
     policy_name = (template.get("resourcePolicy") or {}).get("name")
     if not policy_name:
         return choice
+
     try:
         policy = policies.read(cluster, plan.namespace, policy_name)
     except K8shaError as error:
         name = schedule["metadata"]["name"]
         judge.inconclusive(
-            f"schedule {name}", f"what its resource policy leaves out is not known: {error}", about=schedule
+            f"schedule {name}",
+            f"what its resource policy leaves out is not known: {error}",
+            about=schedule,
         )
         return choice
+
     return choice.under(policy, cluster.kinds) if policy else None
 
 
-def _skips(judge: Judge, name: str, choice: Choice, key: Key, live: Mapping[Key, Mapping[str, Any]]) -> bool:
+def _skips(
+    judge: Judge, name: str, choice: Choice, key: Key, live: Mapping[Key, Mapping[str, Any]]
+) -> bool:
     """Whether the resource policy of a Schedule skips the data of a claim. Adds an inconclusive finding if that is
     unknown."""
     volume = choice.volumes and live[key]["spec"].get("volumeName")
     if not volume:
         return False
+
     persistent_volume = live.get(Key("", "PersistentVolume", "", volume))
     action = choice.action(live[key], persistent_volume) if persistent_volume else ""
     if persistent_volume is None:
-        judge.inconclusive(f"{key}: data", f"{name} has rules for volumes, and this one could not be read", about=key)
+        judge.inconclusive(
+            f"{key}: data",
+            f"{name} has rules for volumes, and this one could not be read",
+            about=key,
+        )
     elif action == "custom":
         judge.inconclusive(
-            f"{key}: data", f"{name} leaves them to a plugin, whose result Velero does not report", about=key
+            f"{key}: data",
+            f"{name} leaves them to a plugin, whose result Velero does not report",
+            about=key,
         )
     return action == "skip"
 
@@ -137,5 +193,9 @@ def inactive_reason(schedule: Mapping[str, Any]) -> str:
     status = schedule.get("status") or {}
     if schedule["spec"].get("paused"):
         return "is paused"
+
     errors = redact_text(", ".join(status.get("validationErrors") or []))
-    return "" if status.get("phase") == "Enabled" else f"is {status.get('phase') or 'not validated yet'}: {errors}"
+    if status.get("phase") == "Enabled":
+        return ""
+
+    return f"is {status.get('phase') or 'not validated yet'}: {errors}"

@@ -16,7 +16,14 @@ from pytest_k8sha.clusters.providers.local import ports
 from pytest_k8sha.core import processes
 from pytest_k8sha.core.errors import StartFailed
 from pytest_k8sha.core.settings import Settings
-from pytest_k8sha.extension import Impact, NotEvaluated, UsageError, WaitTimeout, eventually, redact_text
+from pytest_k8sha.extension import (
+    Impact,
+    NotEvaluated,
+    UsageError,
+    WaitTimeout,
+    eventually,
+    redact_text,
+)
 from pytest_k8sha.systems.velero.archive import API
 
 if TYPE_CHECKING:
@@ -54,10 +61,17 @@ _GRACE = 10.0
 
 def programs(settings: Settings) -> tuple[Path, Path]:
     """Returns the server and its S3 plugin, from ``K8SHA_BIN_DIR`` or PATH. Raises `NotEvaluated` if one is missing."""
-    searched = os.pathsep.join(filter(None, [str(settings.bin_dir or ""), os.environ.get("PATH", "")]))
-    paths = {name: Path(path) for name in (SERVER, PLUGIN) if (path := shutil.which(name, path=searched))}
-    if missing := " and ".join(name for name in (SERVER, PLUGIN) if name not in paths):
-        raise NotEvaluated(f"this machine has no {missing}", remedy="put it on PATH; both are in Velero's images")
+    searched = os.pathsep.join(
+        filter(None, [str(settings.bin_dir or ""), os.environ.get("PATH", "")])
+    )
+    paths = {
+        name: Path(path) for name in (SERVER, PLUGIN) if (path := shutil.which(name, path=searched))
+    }
+    missing = " and ".join(name for name in (SERVER, PLUGIN) if name not in paths)
+    if missing:
+        raise NotEvaluated(
+            f"this machine has no {missing}", remedy="put it on PATH; both are in Velero's images"
+        )
     return paths[SERVER], paths[PLUGIN]
 
 
@@ -66,7 +80,12 @@ class Server:
     The process is recorded in ``journal``."""
 
     def __init__(
-        self, cluster: Cluster, folder: Path, namespace: str, command: Sequence[str | Path], journal: Journal | None
+        self,
+        cluster: Cluster,
+        folder: Path,
+        namespace: str,
+        command: Sequence[str | Path],
+        journal: Journal | None,
     ) -> None:
         self.cluster = cluster
         self.namespace = namespace
@@ -80,15 +99,30 @@ class Server:
     def start(self) -> None:
         """Starts the server. Raises `NotEvaluated` if its port stays in use."""
         try:
-            eventually(lambda: ports.bindable(PORT), what=f"port {PORT} is free", timeout=_PORT_TIMEOUT)
+            eventually(
+                lambda: ports.bindable(PORT), what=f"port {PORT} is free", timeout=_PORT_TIMEOUT
+            )
         except WaitTimeout as error:
             problem = f"port {PORT} of this machine is in use, and Velero's server needs it"
             raise NotEvaluated(problem, remedy="free that port") from error
+
         if self._journal:
-            self._entry = self._journal.intent("process", place=str(self._folder), role="velero", kin=KIN)
-        env = {**os.environ, "VELERO_SCRATCH_DIR": str(self._folder), "VELERO_NAMESPACE": self.namespace}
+            self._entry = self._journal.intent(
+                "process", place=str(self._folder), role="velero", kin=KIN
+            )
+
+        env = {
+            **os.environ,
+            "VELERO_SCRATCH_DIR": str(self._folder),
+            "VELERO_NAMESPACE": self.namespace,
+        }
         self._program = processes.start(
-            self._words, log=self.log, env=env, cwd=self._folder, die_with_parent=True, detached=True
+            self._words,
+            log=self.log,
+            env=env,
+            cwd=self._folder,
+            die_with_parent=True,
+            detached=True,
         )
         if self._journal:
             self._journal.made(self._entry, pid=self._program.pid, created=self._program.id.created)
@@ -97,18 +131,25 @@ class Server:
         """Stops the server and its plugin processes. Idempotent."""
         if self._program is None:
             return
+
         self._program.end(_GRACE)
         self._program = None
         for stray in processes.processes_by_path(self._folder / PLUGINS, programs=KIN):
             stray.end(1.0)
+
         if self._journal:
             self._journal.gone([self._entry])
 
-    def keep(self, store: ObjectStorePlan, name: str = "default", *, read_only: bool = False) -> None:
+    def keep(
+        self, store: ObjectStorePlan, name: str = "default", *, read_only: bool = False
+    ) -> None:
         """Creates a storage location for a bucket, and waits until it is available. Raises `WaitTimeout` with Velero's
         message if it is not, and `StartFailed` with the end of the log if the server has exited."""
         location = self.cluster.resource(API, "BackupStorageLocation")
-        location.create({"metadata": {"name": name}, "spec": spec_of(store, read_only=read_only)}, self.namespace)
+        location.create(
+            {"metadata": {"name": name}, "spec": spec_of(store, read_only=read_only)},
+            self.namespace,
+        )
 
         def status() -> dict[str, Any]:
             if self._program is None or self._program.code is not None:
@@ -122,7 +163,10 @@ class Server:
             timeout=_AVAILABLE_TIMEOUT,
             accept=lambda current: current.get("phase") == "Available",
             describe=lambda current: " ".join(
-                filter(None, [current.get("phase", "no phase"), redact_text(current.get("message", ""))])
+                filter(
+                    None,
+                    [current.get("phase", "no phase"), redact_text(current.get("message", ""))],
+                )
             ),
         )
 
@@ -130,11 +174,15 @@ class Server:
 def spec_of(store: ObjectStorePlan, *, read_only: bool = False) -> dict[str, Any]:
     """Returns the spec of a BackupStorageLocation. Raises `NotEvaluated` for a directory, which Velero cannot read."""
     if not store.bucket:
-        raise NotEvaluated(f"the store {store.name} is a folder, and Velero reads buckets", remedy="bucket: NAME")
+        raise NotEvaluated(
+            f"the store {store.name} is a folder, and Velero reads buckets", remedy="bucket: NAME"
+        )
+
     config = {"region": store.region} if store.region else {}
     if store.endpoint:
         # S3 services other than AWS lack its host names and, often, its newer checksums.
         config |= {"s3ForcePathStyle": "true", "s3Url": store.endpoint, "checksumAlgorithm": ""}
+
     return {
         "provider": "velero.io/aws",
         "default": True,
@@ -162,17 +210,31 @@ def running(
     if not cluster.state.made or cluster.ceiling < Impact.DISRUPT:
         problem = "Velero is only run on a cluster that k8sha created, with the impact ceiling disrupt or higher"
         raise UsageError(problem, value=cluster.name)
+
     program, plugin = programs(Settings.from_environment())
     plugins = folder / PLUGINS
     plugins.mkdir(mode=0o700, parents=True, exist_ok=True)
     shutil.copy(plugin, plugins)
     _install(cluster, program, folder, namespace)
-    command: list[str | Path] = [program, "server", "--kubeconfig", cluster.state.kubeconfig, "--namespace", namespace]
+    command: list[str | Path] = [
+        program,
+        "server",
+        "--kubeconfig",
+        cluster.state.kubeconfig,
+        "--namespace",
+        namespace,
+    ]
     command += ["--plugin-dir", plugins, "--metrics-address", "127.0.0.1:0", "--profiler-address="]
     command += ["--store-validation-frequency", "2s", "--item-operation-sync-frequency", "1s"]
     if restores_only:
         # By default Velero waits 10 minutes for volumes to be bound, which never happens on simulated nodes.
-        command += ["--disable-controllers", ",".join(makers_of(program)), "--resource-timeout", "30s"]
+        command += [
+            "--disable-controllers",
+            ",".join(makers_of(program)),
+            "--resource-timeout",
+            "30s",
+        ]
+
     server = Server(cluster, folder, namespace, command, journal)
     server.start()
     try:
@@ -197,7 +259,10 @@ def _install(cluster: Cluster, program: Path, folder: Path, namespace: str) -> N
     file.write_text(done.stdout)
     definitions = manifests.load([file])
     labels = {"app": "velero"}
-    template = {"metadata": {"labels": labels}, "spec": {"containers": [{"name": "velero", "image": IMAGE}]}}
+    template = {
+        "metadata": {"labels": labels},
+        "spec": {"containers": [{"name": "velero", "image": IMAGE}]},
+    }
     deployment = {
         "apiVersion": "apps/v1",
         "kind": "Deployment",

@@ -22,7 +22,9 @@ LEFT_OUT = "velero.io/exclude-from-backup"
 
 def includes(template: Mapping[str, Any], namespace: str) -> bool:
     """Whether the template includes a namespace. Velero accepts glob patterns."""
-    return _is_included(namespace, template.get("includedNamespaces"), template.get("excludedNamespaces"))
+    return _is_included(
+        namespace, template.get("includedNamespaces"), template.get("excludedNamespaces")
+    )
 
 
 def _is_included(name: str, included: list[str] | None, excluded: list[str] | None) -> bool:
@@ -45,7 +47,9 @@ class Choice:
         """Parses a template. ``kinds`` are the cluster's kinds, which resolve short names such as ``deploy``."""
 
         def resources_of(sort: str) -> list[str]:
-            resource_lists = (template.get(f"{sort}{scope}Resources") or [] for scope in ("", "NamespaceScoped"))
+            resource_lists = (
+                template.get(f"{sort}{scope}Resources") or [] for scope in ("", "NamespaceScoped")
+            )
             return [_resource(resource, kinds) for some in resource_lists for resource in some]
 
         selectors = [template.get("labelSelector"), *(template.get("orLabelSelectors") or [])]
@@ -54,12 +58,18 @@ class Choice:
 
     def under(self, policy: Policy, kinds: Iterable[Kind] = ()) -> Self:
         """Returns the selection with a resource policy applied. The template's own settings take precedence."""
-        added, explicit = Choice.of(policy.resources, kinds), [*self.included, *self.excluded]
+        added = Choice.of(policy.resources, kinds)
+        explicit = [*self.included, *self.excluded]
 
         def new(resources: list[str]) -> list[str]:
-            return [name for name in resources if not any(fnmatchcase(name, pattern) for pattern in explicit)]
+            return [
+                name
+                for name in resources
+                if not any(fnmatchcase(name, pattern) for pattern in explicit)
+            ]
 
-        included, excluded = self.included + new(added.included), self.excluded + new(added.excluded)
+        included = self.included + new(added.included)
+        excluded = self.excluded + new(added.excluded)
         return replace(self, included=included, excluded=excluded, volumes=policy.volumes)
 
     @property
@@ -77,12 +87,16 @@ class Choice:
         """Whether backups include a claim regardless of its labels. Velero includes the claims that an included pod
         mounts."""
         mounting = (labels_of(pod) for pod in pods if _mounts(pod, claim))
-        included = (labels.get(LEFT_OUT) != "true" and self.takes("pods", labels) for labels in mounting)
+        included = (
+            labels.get(LEFT_OUT) != "true" and self.takes("pods", labels) for labels in mounting
+        )
         return _is_included(CLAIMS, self.included, self.excluded) and any(included)
 
     def action(self, claim: Mapping[str, Any], volume: Mapping[str, Any]) -> str:
         """Returns the resource policy's action for the data of a claim, such as ``skip``. Empty if no rule matches."""
-        return next((rule.action.type for rule in self.volumes if rule.conditions.fit(claim, volume)), "")
+        return next(
+            (rule.action.type for rule in self.volumes if rule.conditions.fit(claim, volume)), ""
+        )
 
 
 def _mounts(pod: Mapping[str, Any], claim: Key) -> bool:
@@ -97,5 +111,9 @@ def _mounts(pod: Mapping[str, Any], claim: Key) -> bool:
 def _resource(resource: str, kinds: Iterable[Kind]) -> str:
     """Resolves a resource name in a template to the first matching resource of the cluster, with its group."""
     name, _, group = resource.partition(".")
-    matching = (k for k in kinds if name in {k.plural, k.kind.lower(), *k.short} and k.group.startswith(group))
+    matching = (
+        k
+        for k in kinds
+        if name in {k.plural, k.kind.lower(), *k.short} and k.group.startswith(group)
+    )
     return next((kind.qualified for kind in matching), resource)

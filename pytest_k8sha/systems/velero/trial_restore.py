@@ -29,7 +29,14 @@ from pytest_k8sha.extension import (
 from pytest_k8sha.faults.probes.interval import Interval
 from pytest_k8sha.faults.probes.thresholds import in_time
 from pytest_k8sha.suites.restore.controls import RESTORE
-from pytest_k8sha.systems.velero import expected, external_effects, hooks, modifiers, server, volumes
+from pytest_k8sha.systems.velero import (
+    expected,
+    external_effects,
+    hooks,
+    modifiers,
+    server,
+    volumes,
+)
 from pytest_k8sha.systems.velero.archive import API, ENDED, Stored
 
 if TYPE_CHECKING:
@@ -70,7 +77,11 @@ _SYNC_TIMEOUT = 150.0
     ],
 )
 def check_restore(
-    cluster: Cluster, velero_backup: Stored, velero_plan: VeleroPlan, restore_plan: Plan, judge: Judge
+    cluster: Cluster,
+    velero_backup: Stored,
+    velero_plan: VeleroPlan,
+    restore_plan: Plan,
+    judge: Judge,
 ) -> None:
     in_time(judge, restores(judge, cluster, velero_backup, velero_plan), restore_plan.objectives)
 
@@ -85,34 +96,55 @@ def restores(
     seconds."""
     expected.control_namespaces(judge, stored, plan)
     excluded = external_effects.left_out(stored, plan)
-    if disks := [key for key in volumes.on_disks(stored) if key.namespace in plan.namespaces]:
+    disks = [key for key in volumes.on_disks(stored) if key.namespace in plan.namespaces]
+    if disks:
         # The volume would be a new cloud disk or the application's own, and be deleted with the namespace.
         reason = "a trial restore in the same cluster skips the application's disks"
         excluded |= {VOLUMES: reason, CLAIMS: reason}
         for key in disks:
             judge.inconclusive(
-                f"{key}: files", "its disk was skipped, so the restore of its files was not tested", about=key
+                f"{key}: files",
+                "its disk was skipped, so the restore of its files was not tested",
+                about=key,
             )
     if source:
         _await_backup(cluster, stored, plan)
+
     mapping = {name: cluster.create_namespace("k8sha-restore") for name in plan.namespaces}
-    judge.table("namespaces", [{"namespace": name, "restored as": scratch} for name, scratch in mapping.items()])
-    spec = {"includedNamespaces": plan.namespaces, "namespaceMapping": mapping, "excludedResources": sorted(excluded)}
+    judge.table(
+        "namespaces",
+        [{"namespace": name, "restored as": scratch} for name, scratch in mapping.items()],
+    )
+    spec = {
+        "includedNamespaces": plan.namespaces,
+        "namespaceMapping": mapping,
+        "excludedResources": sorted(excluded),
+    }
     try:
         with _restored(cluster, stored, plan, spec) as velero_status:
             live, unlisted = backups.inventory(cluster)
             if CLAIMS not in excluded:
-                volumes.judge_restored_files(judge, source or cluster, cluster, stored, plan, mapping)
+                volumes.judge_restored_files(
+                    judge, source or cluster, cluster, stored, plan, mapping
+                )
     finally:
         for name in mapping.values():
-            with suppress(K8shaError):  # the run's cleanup deletes any remaining namespace and its disks
+            # The run's cleanup deletes any remaining namespace and its disks.
+            with suppress(K8shaError):
                 release_all(cluster.client, name)
                 cluster.delete_namespace(name, wait=False)
+
     rules = modifiers.load(plan.modifiers) if plan.modifiers else None
     restorable = _without(judge, stored, excluded, plan.namespaces)
     mapped = expected.expected_objects(restorable, mapping, rules)
-    expected_objects = {key: obj for key, obj in mapped.items() if key.namespace in mapping.values()}
-    pods = [obj for key, obj in restorable.objects.items() if key.kind == "Pod" and key.namespace in plan.namespaces]
+    expected_objects = {
+        key: obj for key, obj in mapped.items() if key.namespace in mapping.values()
+    }
+    pods = [
+        obj
+        for key, obj in restorable.objects.items()
+        if key.kind == "Pod" and key.namespace in plan.namespaces
+    ]
     hooks.judge_restore_hooks(judge, cluster, pods, velero_status)
     _report_comparison(judge, expected_objects, live, unlisted, velero_status)
     return restore_duration(velero_status)
@@ -122,7 +154,10 @@ def _await_backup(cluster: Cluster, stored: Stored, plan: VeleroPlan) -> None:
     """Waits until Velero in another cluster has synced the backup from the store. Raises `NotEvaluated` if the impact
     ceiling is below *disrupt* or Velero is missing, and `Inconclusive` if the backup does not appear."""
     if cluster.ceiling < Impact.DISRUPT:
-        raise NotEvaluated(f"cluster {cluster.name} has the impact ceiling {cluster.ceiling}; a restore needs disrupt")
+        raise NotEvaluated(
+            f"cluster {cluster.name} has the impact ceiling {cluster.ceiling}; a restore needs disrupt"
+        )
+
     velero_backups = cluster.resource(API, "Backup")
 
     def is_synced() -> bool:
@@ -164,12 +199,19 @@ def check_restore_elsewhere(
         elapsed = restores(judge, other_cluster, velero_backup, velero_plan, source=cluster)
     else:
         folder = private_folder / "velero"
-        elapsed = moves(judge, other_cluster, velero_backup, velero_plan, folder, cluster.guard.journal)
+        elapsed = moves(
+            judge, other_cluster, velero_backup, velero_plan, folder, cluster.guard.journal
+        )
     in_time(judge, elapsed, restore_plan.objectives)
 
 
 def moves(
-    judge: Judge, target: Cluster, stored: Stored, plan: VeleroPlan, folder: Path, journal: Journal | None
+    judge: Judge,
+    target: Cluster,
+    stored: Stored,
+    plan: VeleroPlan,
+    folder: Path,
+    journal: Journal | None,
 ) -> Interval:
     """Restores into a new cluster, using a local Velero server. Restores everything in the backup, including
     cluster-scoped objects, except volumes and Velero itself. ``target`` is a cluster of the run; ``folder`` is private.
@@ -179,9 +221,13 @@ def moves(
     rules = modifiers.load(plan.modifiers) if plan.modifiers else None
     excluded = external_effects.unwanted(stored, plan)
     restorable = expected.expected_objects(_without(judge, stored, excluded), {}, rules)
-    expected_objects = {key: obj for key, obj in restorable.items() if not _velero(key, plan.namespace)}
+    expected_objects = {
+        key: obj for key, obj in restorable.items() if not _velero(key, plan.namespace)
+    }
     target.apply(manifests.load(plan.new_cluster.apply))
-    with server.running(target, folder, namespace=plan.namespace, restores_only=True, journal=journal) as velero:
+    with server.running(
+        target, folder, namespace=plan.namespace, restores_only=True, journal=journal
+    ) as velero:
         velero.keep(plan.store, stored.location, read_only=True)
         metadata = {"name": stored.name, "labels": stored.labels}
         about = {"metadata": metadata, "spec": stored.spec, "status": stored.status}
@@ -196,18 +242,27 @@ def moves(
         with _restored(target, stored, plan, spec) as velero_status:
             target.client.discovery.forget()  # the restore may have added CRDs
             live, unlisted = backups.inventory(target)
+
     _report_comparison(judge, expected_objects, live, unlisted, velero_status)
     return restore_duration(velero_status)
 
 
-def _without(judge: Judge, stored: Stored, left: Mapping[str, str], namespaces: Sequence[str] = ()) -> Stored:
+def _without(
+    judge: Judge, stored: Stored, left: Mapping[str, str], namespaces: Sequence[str] = ()
+) -> Stored:
     """Returns the backup without the resources in ``left``. Reports each skipped object in ``namespaces`` (default:
     all), with the reason."""
-    skipped = {key: left[stored.resources[key]] for key in sorted(stored.objects) if stored.resources[key] in left}
+    skipped = {
+        key: left[stored.resources[key]]
+        for key in sorted(stored.objects)
+        if stored.resources[key] in left
+    }
     for key, reason in skipped.items():
         if not namespaces or key.namespace in namespaces:
             judge.skipped(key, reason)
-    return replace(stored, held={key: obj for key, obj in stored.objects.items() if key not in skipped})
+    return replace(
+        stored, held={key: obj for key, obj in stored.objects.items() if key not in skipped}
+    )
 
 
 def restore_duration(velero_status: Mapping[str, Any]) -> Interval:
@@ -215,7 +270,9 @@ def restore_duration(velero_status: Mapping[str, Any]) -> Interval:
     if not {"startTimestamp", "completionTimestamp"} <= velero_status.keys():
         problem = f"Velero does not report how long its restore took; its phase is {velero_status.get('phase')}"
         raise Inconclusive(problem)
-    elapsed = seconds_of(velero_status["completionTimestamp"]) - seconds_of(velero_status["startTimestamp"])
+    elapsed = seconds_of(velero_status["completionTimestamp"]) - seconds_of(
+        velero_status["startTimestamp"]
+    )
     return Interval(elapsed - 1, elapsed + 1).at_least(0.0)
 
 
@@ -241,6 +298,7 @@ def _restored(
         data = {"modifiers": plan.modifiers.read_text()}
         config_maps.create({"metadata": {"name": name}, "data": data}, plan.namespace)
         spec["resourceModifier"] = {"kind": "ConfigMap", "name": name}
+
     try:
         created = restores.create({"metadata": {"name": name}, "spec": spec}, plan.namespace)
         yield _await_completion(restores, created, plan.takes)
@@ -248,23 +306,40 @@ def _restored(
         with suppress(K8shaError):  # they have the run's label, so the run's cleanup deletes them
             if plan.modifiers:
                 config_maps.delete(name, plan.namespace)
+
             restores.delete(name, plan.namespace)
             goal = "its log is gone"
-            eventually(lambda: restores.find(name, plan.namespace) is None, what=goal, timeout=_LOG_DELETION_TIMEOUT)
+            eventually(
+                lambda: restores.find(name, plan.namespace) is None,
+                what=goal,
+                timeout=_LOG_DELETION_TIMEOUT,
+            )
 
 
-def _await_completion(restores: Resource, created: Mapping[str, Any], timeout: float) -> Mapping[str, Any]:
+def _await_completion(
+    restores: Resource, created: Mapping[str, Any], timeout: float
+) -> Mapping[str, Any]:
     """Returns the first terminal status. Velero may repeat its last steps, and then loses the count of attempted hooks.
     Raises `WaitTimeout`."""
-    deadline, status, attempts = clock.Deadline(timeout), dict[str, Any](), 0
-    name, space, version = (created["metadata"][key] for key in ("name", "namespace", "resourceVersion"))
-    for event in watch(restores, space, fields=f"metadata.name={name}", timeout=timeout, version=version):
+    deadline = clock.Deadline(timeout)
+    status = dict[str, Any]()
+    attempts = 0
+    name, space, version = (
+        created["metadata"][key] for key in ("name", "namespace", "resourceVersion")
+    )
+    for event in watch(
+        restores, space, fields=f"metadata.name={name}", timeout=timeout, version=version
+    ):
         for restore in event.object if event.type == "RELISTED" else [event.object]:
-            status, attempts = restore.get("status") or {}, attempts + 1
+            status = restore.get("status") or {}
+            attempts = attempts + 1
             if status.get("phase") in ENDED:
                 return status
+
     last = str(status.get("phase", "no phase"))
-    raise WaitTimeout("Velero has finished the restore", waited=deadline.spent, attempts=attempts, last=last)
+    raise WaitTimeout(
+        "Velero has finished the restore", waited=deadline.spent, attempts=attempts, last=last
+    )
 
 
 def _report_comparison(
@@ -279,4 +354,6 @@ def _report_comparison(
     comparison = completeness.compare(expected_objects, restored, unlisted)
     errors, warnings = (velero_status.get(key, 0) for key in ("errors", "warnings"))
     phase = f"Velero reports {velero_status.get('phase')}, {errors} errors, {warnings} warnings"
-    completeness.report(judge, comparison, extra_allowed=True, remedy=f"find out why it was not restored; {phase}")
+    completeness.report(
+        judge, comparison, extra_allowed=True, remedy=f"find out why it was not restored; {phase}"
+    )

@@ -49,6 +49,7 @@ def judge_volume_data(judge: Judge, stored: Stored, plan: VeleroPlan) -> None:
     claims = [key for key in _claims(stored) if key.namespace in plan.namespaces]
     if expected.control_namespaces(judge, stored, plan) and not claims:
         raise NotEvaluated(f"no claim of the backup {stored.name} has a volume")
+
     for key in claims:
         if not stored.has_volume_info:
             judge.inconclusive(
@@ -57,6 +58,7 @@ def judge_volume_data(judge: Judge, stored: Stored, plan: VeleroPlan) -> None:
                 "Velero writes this file since 1.13, and this check supports backups of 1.15 or newer",
             )
             continue
+
         remedy = "back it up with snapshots or with File System Backup (defaultVolumesToFsBackup)"
         _report(judge, key, *_best_result(_entries(stored, key)), remedy, "volume-data-not-saved")
 
@@ -69,31 +71,48 @@ def on_disks(stored: Stored) -> list[Key]:
 
 
 def judge_restored_files(  # noqa: PLR0913, RUF100
-    judge: Judge, source: Cluster, cluster: Cluster, stored: Stored, plan: VeleroPlan, mapping: Mapping[str, str]
+    judge: Judge,
+    source: Cluster,
+    cluster: Cluster,
+    stored: Stored,
+    plan: VeleroPlan,
+    mapping: Mapping[str, str],
 ) -> None:
     """Checks that each claim restored into a scratch namespace (see ``mapping``) has the same files as in
     ``source``."""
     for key in _claims(stored):
         if key.namespace not in mapping:
             continue
+
         restored = replace(key, namespace=mapping[key.namespace])
         subject = Subject(f"{restored}: files", restored)
         if "nodes:real" not in cluster.capabilities.known:
             judge.skipped(subject, "the nodes are simulated, and have no files")
         elif SNAPSHOT in _methods(stored, key):
-            judge.inconclusive(subject, "a trial restore creates no volumes from snapshots, so this was not tested")
-        elif source.ceiling < Impact.DISRUPT:  # a different cluster, so only its objects must be restored
-            judge.skipped(subject, f"cluster {source.name} has the impact ceiling {source.ceiling}: files are not read")
+            judge.inconclusive(
+                subject, "a trial restore creates no volumes from snapshots, so this was not tested"
+            )
+        elif source.ceiling < Impact.DISRUPT:
+            # A different cluster, so only its objects must be restored.
+            judge.skipped(
+                subject,
+                f"cluster {source.name} has the impact ceiling {source.ceiling}: files are not read",
+            )
         else:
             try:
-                verdict, reason = compared(_tree(source, key, plan), _tree(cluster, restored, plan), stored)
+                verdict, reason = compared(
+                    _tree(source, key, plan), _tree(cluster, restored, plan), stored
+                )
             except K8shaError as error:
                 verdict, reason = Verdict.INCONCLUSIVE, str(error)
+
             remedy = "look for the volume in the log of the restore"
             _report(judge, subject, verdict, reason, remedy, "restored-files-differ")
 
 
-def compared(source: file_digests.Tree, restored: file_digests.Tree, stored: Stored) -> tuple[Verdict, str]:
+def compared(
+    source: file_digests.Tree, restored: file_digests.Tree, stored: Stored
+) -> tuple[Verdict, str]:
     """Compares the restored files with the source files that have not changed since the backup began.
 
     The restored application has started, and may have rewritten or removed files, or filled an empty volume. A restored
@@ -102,12 +121,20 @@ def compared(source: file_digests.Tree, restored: file_digests.Tree, stored: Sto
     if the restore brought none.
     """
     began = stored.moment("startTimestamp") - 1  # both timestamps have one-second resolution
-    unchanged = {name: entry for name, entry in source.items() if entry.is_file and entry.changed < began}
+    unchanged = {
+        name: entry for name, entry in source.items() if entry.is_file and entry.changed < began
+    }
     present = {name: restored[name] for name in unchanged if name in restored}
     intact = [name for name, entry in present.items() if entry.written == unchanged[name].written]
-    corrupted = file_digests.differences({n: unchanged[n] for n in intact}, {n: present[n] for n in intact})
+    corrupted = file_digests.differences(
+        {n: unchanged[n] for n in intact}, {n: present[n] for n in intact}
+    )
     missing = [f"{name} is missing" for name in sorted(unchanged.keys() - present.keys())]
-    missing += [f"{name} is empty" for name in present if present[name].is_empty and not unchanged[name].is_empty]
+    missing += [
+        f"{name} is empty"
+        for name in present
+        if present[name].is_empty and not unchanged[name].is_empty
+    ]
     if not unchanged:
         return Verdict.INCONCLUSIVE, "its source has no file that predates the backup"
     if corrupted:
@@ -115,9 +142,20 @@ def compared(source: file_digests.Tree, restored: file_digests.Tree, stored: Sto
     if not present:
         return Verdict.FAILED, f"it came back empty: {missing[0]}, and so is every other file"
     if missing or 2 * len(intact) <= len(unchanged):
-        reason = missing[0] if missing else f"{len(unchanged) - len(intact)} of {len(unchanged)} files were rewritten"
-        return Verdict.INCONCLUSIVE, f"{reason}; the application may have done that, since it has started there"
-    return Verdict.PASSED, f"{len(intact)} of {len(unchanged)} files are unchanged, the others were rewritten"
+        reason = (
+            missing[0]
+            if missing
+            else f"{len(unchanged) - len(intact)} of {len(unchanged)} files were rewritten"
+        )
+        return (
+            Verdict.INCONCLUSIVE,
+            f"{reason}; the application may have done that, since it has started there",
+        )
+
+    return (
+        Verdict.PASSED,
+        f"{len(intact)} of {len(unchanged)} files are unchanged, the others were rewritten",
+    )
 
 
 def _tree(cluster: Cluster, key: Key, plan: VeleroPlan) -> file_digests.Tree:
@@ -128,7 +166,12 @@ def _tree(cluster: Cluster, key: Key, plan: VeleroPlan) -> file_digests.Tree:
 def _gets_new_volume(stored: Stored, key: Key) -> bool:
     """Whether a restore creates a new volume for a claim. It does for copied data, and for unsaved data whose volume is
     deleted with its claim."""
-    volume = stored.objects.get(Key("", "PersistentVolume", "", stored.objects[key]["spec"]["volumeName"])) or {}
+    volume = (
+        stored.objects.get(
+            Key("", "PersistentVolume", "", stored.objects[key]["spec"]["volumeName"])
+        )
+        or {}
+    )
     deleted_with_claim = (volume.get("spec") or {}).get("persistentVolumeReclaimPolicy") == "Delete"
     methods = _methods(stored, key)
     return bool(methods) and methods <= {FILES, SNAPSHOT, *([""] if deleted_with_claim else [])}
@@ -148,38 +191,54 @@ def _methods(stored: Stored, key: Key) -> set[str]:
 
 
 def _entries(stored: Stored, key: Key) -> list[dict[str, Any]]:
-    return [e for e in stored.volumes if (e.get("pvcNamespace"), e.get("pvcName")) == (key.namespace, key.name)]
+    return [
+        e
+        for e in stored.volumes
+        if (e.get("pvcNamespace"), e.get("pvcName")) == (key.namespace, key.name)
+    ]
 
 
 def _best_result(entries: Iterable[Mapping[str, Any]]) -> tuple[Verdict, str]:
     """Reports the best result for one claim. Each backup method has its own entry."""
-    verdict, outcome = Verdict.FAILED, "nothing saved its data: it would come back empty"
+    verdict = Verdict.FAILED
+    outcome = "nothing saved its data: it would come back empty"
     for entry in entries:
         method = str(entry.get("backupMethod") or "")
         if entry.get("skipped") or not method:
             reason = entry.get("skippedReason") or "no reason given"
             outcome = f"its data were left out, and it would come back empty ({reason})"
             continue
-        files, snapshot = entry.get("pvbInfo") or {}, entry.get("csiSnapshotInfo") or {}
+
+        files = entry.get("pvbInfo") or {}
+        snapshot = entry.get("csiSnapshotInfo") or {}
         moved = entry.get("snapshotDataMovementInfo") or {}
         if not (entry.get("result") or {"Phase", "ReadyToUse"} & {*files, *snapshot, *moved}):
-            verdict, outcome = Verdict.INCONCLUSIVE, f"{method}; Velero 1.14 and older do not report its result"
+            verdict = Verdict.INCONCLUSIVE
+            outcome = f"{method}; Velero 1.14 and older do not report its result"
             continue
+
         # Velero reports a snapshot's readiness early, and the result only at the end.
-        succeeded = entry["result"] == "succeeded" if entry.get("result") else snapshot.get("ReadyToUse") is True
+        succeeded = (
+            entry["result"] == "succeeded"
+            if entry.get("result")
+            else snapshot.get("ReadyToUse") is True
+        )
         if moved:
             succeeded = moved.get("Phase") == "Completed"
         if not succeeded:
             outcome = f"{method} did not succeed"
         elif (method == FILES or moved) and not (files.get("size") or moved.get("size")):
-            verdict, outcome = Verdict.INCONCLUSIVE, "no byte was saved: either the volume is empty, or it was not read"
+            verdict = Verdict.INCONCLUSIVE
+            outcome = "no byte was saved: either the volume is empty, or it was not read"
         else:
             size = files.get("size") or moved.get("size") or snapshot.get("size")
             return Verdict.PASSED, f"{method}{f', {size} bytes' if size else ''}"
     return verdict, outcome
 
 
-def _report(judge: Judge, subject: Key | Subject, verdict: Verdict, reason: str, remedy: str, code: str) -> None:
+def _report(
+    judge: Judge, subject: Key | Subject, verdict: Verdict, reason: str, remedy: str, code: str
+) -> None:
     if verdict is Verdict.INCONCLUSIVE:
         judge.inconclusive(subject, reason)
     else:

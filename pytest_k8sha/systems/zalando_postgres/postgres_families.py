@@ -19,12 +19,20 @@ def explain(database: PostgresDatabase, replication: Replication) -> Replication
     """Spilo also runs without the operator, and then has no such object."""
     try:
         name = labels_of(database.pods()[0])["cluster-name"]
-        spec = database.cluster.resource("acid.zalan.do/v1", "postgresql").get(name, database.namespace)["spec"]
+        spec = database.cluster.resource("acid.zalan.do/v1", "postgresql").get(
+            name, database.namespace
+        )["spec"]
     except (K8shaError, LookupError):
         return replication
+
     if not (spec.get("patroni") or {}).get("synchronous_mode"):
         replication = replace(replication, loss_remedy=_LOSS)
-    return replication if replication.failover is False else replace(replication, outage_remedy=_OUTAGE)
+    if replication.failover is False:
+        return replication
+
+    return replace(replication, outage_remedy=_OUTAGE)
 
 
-POSTGRES_FAMILIES = [Family("Zalando's operator", "application=spilo", "cluster-name", "postgres", explain)]
+POSTGRES_FAMILIES = [
+    Family("Zalando's operator", "application=spilo", "cluster-name", "postgres", explain)
+]

@@ -18,7 +18,14 @@ from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.disaster_recovery.multicluster.drift import untracked
 from pytest_k8sha.rules.workloads.admission_requests import Request
 from pytest_k8sha.whatif.change import merging, recreation
-from pytest_k8sha.whatif.change.effects import SERVED_ELSEWHERE, Effect, harmful, of_object, skipped, unknown
+from pytest_k8sha.whatif.change.effects import (
+    SERVED_ELSEWHERE,
+    Effect,
+    harmful,
+    of_object,
+    skipped,
+    unknown,
+)
 from pytest_k8sha.whatif.change.manifests import Key
 
 if TYPE_CHECKING:
@@ -31,7 +38,9 @@ if TYPE_CHECKING:
 _TIMEOUT = 120.0
 _WEBHOOKS = ("MutatingWebhookConfiguration", "ValidatingWebhookConfiguration")
 DATA = frozenset({("", "Secret"), ("", "ConfigMap")})
-_FINALIZED = frozenset({"PersistentVolumeClaim", "PersistentVolume", "Namespace", "CustomResourceDefinition", "Pod"})
+_FINALIZED = frozenset(
+    {"PersistentVolumeClaim", "PersistentVolume", "Namespace", "CustomResourceDefinition", "Pod"}
+)
 """Their deletion waits for other objects, so the copy keeps them when a tool would recreate them."""
 _NAME = "kubernetes.io/metadata.name"
 _PATCH_TYPES = {
@@ -45,7 +54,10 @@ def without_delay(obj: Object) -> Object:
     """Removes ``minReadySeconds``, which changes only how long a rollout takes."""
     seconds = value_at(obj, "spec.minReadySeconds")
     if group_of(obj) == "apps" and isinstance(seconds, int) and seconds > 0:
-        return {**obj, "spec": {key: value for key, value in obj["spec"].items() if key != "minReadySeconds"}}
+        return {
+            **obj,
+            "spec": {key: value for key, value in obj["spec"].items() if key != "minReadySeconds"},
+        }
     return obj
 
 
@@ -75,35 +87,54 @@ class Applier:
         try:
             kind = self.client.discovery.find(manifest["apiVersion"], key.kind)
         except KindNotServed:
-            is_unread = any(name.endswith((f".{key.group}", DEFINITIONS)) for name in self.source.unread)
-            unless = "the copy may lack this API" if is_unread and key.group not in BUILT_IN_GROUPS else ""
+            is_unread = any(
+                name.endswith((f".{key.group}", DEFINITIONS)) for name in self.source.unread
+            )
+            unless = (
+                "the copy may lack this API"
+                if is_unread and key.group not in BUILT_IN_GROUPS
+                else ""
+            )
             if not (unless and manifest == base):
                 text = f"{manifest['apiVersion']} {key.kind} is not served"
                 yield harmful(key, text, "kind-not-served", unless=unless)
             return
+
         if kind.qualified in self.source.unread:
             if manifest != base:
                 text = f"it was not applied, because {kind.qualified} could not be read"
                 yield skipped(key, text) if key[:2] in DATA else unknown(key, text)
             return
+
         try:
             write = partial(self._write, kind, manifest, base)
-            verb = eventually(write, accept=lambda _: True, what=f"{key} is applied", timeout=_TIMEOUT)
+            verb = eventually(
+                write, accept=lambda _: True, what=f"{key} is applied", timeout=_TIMEOUT
+            )
         except _Skipped:
-            yield skipped(key, "it is not updated, because an annotation tells its deployment tool to skip it")
+            yield skipped(
+                key, "it is not updated, because an annotation tells its deployment tool to skip it"
+            )
             return
         except _Rejected as error:
             is_redacted = not merging.contains(redacted(manifest), without_delay(manifest))
             reads_values = key.group in self.custom_groups or "redacted-" in str(error)
-            unless = "the cause may be a value that the copy redacts" if is_redacted and reads_values else ""
+            unless = (
+                "the cause may be a value that the copy redacts"
+                if is_redacted and reads_values
+                else ""
+            )
             yield harmful(key, f"the API server rejects it: {error}", "rejected", unless=unless)
             return
+
         if verb:
             self.changed.add(key)
             yield of_object(key, verb, self.custom_groups)
             yield from self._webhook_effects(kind, manifest, verb)
             if key.kind == "CustomResourceDefinition":
-                eventually(lambda: self._is_served(manifest), what=f"{key} is served", timeout=_TIMEOUT)
+                eventually(
+                    lambda: self._is_served(manifest), what=f"{key} is served", timeout=_TIMEOUT
+                )
 
     def change(self, change: Change) -> Iterator[Effect]:
         """Makes one change of a fix. Yields only failed and inconclusive effects."""
@@ -114,16 +145,27 @@ class Applier:
             query = None if change.action == "delete" else {"fieldValidation": "Strict"}
             media_type = _PATCH_TYPES[change.patch_type] if change.action == "patch" else None
             method = "POST" if change.action == "create" else change.action.upper()
-            stored = self.client.request(method, path, body=change.body, query=query, content_type=media_type)
+            stored = self.client.request(
+                method, path, body=change.body, query=query, content_type=media_type
+            )
         except (ApiError, KindNotServed) as error:
-            if isinstance(error, KindNotServed) or error.status not in {400, 403, 422} or key in self.changed:
+            if (
+                isinstance(error, KindNotServed)
+                or error.status not in {400, 403, 422}
+                or key in self.changed
+            ):
                 yield unknown(key, f"it could not be changed on the copy: {error}")
             else:
-                yield harmful(key, f"the API server rejects the change: {error.message}", "rejected")
+                yield harmful(
+                    key, f"the API server rejects the change: {error.message}", "rejected"
+                )
             return
+
         self.changed.add(key)
         if change.action != "delete":
-            yield from self._webhook_effects(kind, stored, "changed" if change.action == "patch" else "created")
+            yield from self._webhook_effects(
+                kind, stored, "changed" if change.action == "patch" else "created"
+            )
 
     def delete(self, obj: Object, *, dry_run: bool = False) -> str:
         """Returns why admission refuses; empty if it does not."""
@@ -141,8 +183,10 @@ class Applier:
 
     def _write(self, kind: Kind, manifest: Object, base: Object | None) -> str:
         """Returns the verb of the effect, if any. A conflict with a controller raises a retryable error."""
-        key, desired = Key.of(manifest), redacted(manifest)
-        path, original = kind.path(key.namespace, key.name), self.originals.get(key)
+        key = Key.of(manifest)
+        desired = redacted(manifest)
+        path = kind.path(key.namespace, key.name)
+        original = self.originals.get(key)
         try:
             live = self.client.get(path)
         except ApiError as error:
@@ -152,58 +196,92 @@ class Applier:
                 return ""
             self._send("POST", kind.path(key.namespace), desired)
             return "created"
+
         if manifest == base:
             return ""
         if any(tool.skips(manifest, live) for tool in tools_of(original or live)):
             raise _Skipped
+
         recorded = merging.last_applied(original) if original else None
         previous = base or (recorded and untracked(recorded))
         if not self.originals:
             desired = merging.with_placeholders_of(live, redacted(base or manifest), desired)
-        is_contained = merging.contains(original, manifest) if original else merging.contains(live, desired)
-        is_opaque = key.group in self.custom_groups or key.kind in {*SERVED_ELSEWHERE, "CustomResourceDefinition"}
+
+        is_contained = (
+            merging.contains(original, manifest) if original else merging.contains(live, desired)
+        )
+        is_opaque = key.group in self.custom_groups or key.kind in {
+            *SERVED_ELSEWHERE,
+            "CustomResourceDefinition",
+        }
         if is_opaque and is_contained and not base and merging.contains(manifest, previous):
             is_custom = key.group in self.custom_groups
-            if is_custom and not previous and not merging.contains(desired.get("spec"), live.get("spec")):
+            if (
+                is_custom
+                and not previous
+                and not merging.contains(desired.get("spec"), live.get("spec"))
+            ):
                 self.with_extra_fields.append(key)
             return ""
-        if key.kind == "Namespace" and not previous and labels_of(live).keys() - {*labels_of(desired), _NAME}:
+
+        if (
+            key.kind == "Namespace"
+            and not previous
+            and labels_of(live).keys() - {*labels_of(desired), _NAME}
+        ):
             self.with_extra_fields.append(key)
+
         differs = bool(base) or is_opaque or (key.kind == "ConfigMap" and not is_contained)
         if key.kind == "Pod":  # admission adds to its lists, and little else in it can change
             desired["spec"], previous = {}, {}
             differs |= not merging.contains(_images(live), _images(manifest))
-        body = merging.applied(live, previous and redacted(previous), desired, autoscaled=key in self.autoscaled)
+
+        body = merging.applied(
+            live, previous and redacted(previous), desired, autoscaled=key in self.autoscaled
+        )
         return self._update(kind, manifest, live, body, differs=differs)
 
-    def _update(self, kind: Kind, manifest: Object, live: Object, body: Object, *, differs: bool) -> str:
+    def _update(
+        self, kind: Kind, manifest: Object, live: Object, body: Object, *, differs: bool
+    ) -> str:
         key = Key.of(manifest)
         original = self.originals.get(key, live)
         try:
-            stored = live if body == live else self._send("PUT", kind.path(key.namespace, key.name), body)
+            stored = (
+                live
+                if body == live
+                else self._send("PUT", kind.path(key.namespace, key.name), body)
+            )
         except _Invalid as error:
-            if "redacted-" in str(error) or not recreation.if_invalid(manifest, original, self.source):
+            if "redacted-" in str(error) or not recreation.if_invalid(
+                manifest, original, self.source
+            ):
                 raise
             self._recreate(kind, manifest, live)
             return "recreated"
+
         if not differs and merging.declared(stored) == merging.declared(live):
             return ""
         if recreation.always(manifest, original, self.source):
             self.recreated.add(key)
+
         return "recreated" if key in self.recreated else "changed"
 
     def _recreate(self, kind: Kind, manifest: Object, live: Object) -> None:
         """A custom resource stays in the copy, where no operator would bring back its dependents."""
         key = Key.of(manifest)
         stays = key.kind in _FINALIZED or key.group in self.custom_groups
-        if refusal := self.delete(live, dry_run=stays):
+        refusal = self.delete(live, dry_run=stays)
+        if refusal:
             raise _Rejected(refusal)
+
         self.changed.add(key)
         self.recreated.add(key)
         try:
             self._send("POST", kind.path(key.namespace), redacted(manifest), dry_run=stays)
         except ApiError as error:
-            if not (stays and error.status == 409):  # the name is checked after validation and admission
+            # The name is checked after validation and admission.
+            if not (stays and error.status == 409):
                 raise
 
     def _send(self, method: str, path: str, body: Object, *, dry_run: bool = False) -> Object:
@@ -218,17 +296,26 @@ class Applier:
 
     def _is_served(self, crd: Object) -> bool:
         self.client.discovery.forget()
-        served = {kind.version for kind in self.client.discovery.kinds if kind.qualified == name_of(crd)}
-        return served >= {version["name"] for version in crd["spec"]["versions"] if version.get("served")}
+        served = {
+            kind.version for kind in self.client.discovery.kinds if kind.qualified == name_of(crd)
+        }
+        return served >= {
+            version["name"] for version in crd["spec"]["versions"] if version.get("served")
+        }
 
     def _webhook_effects(self, kind: Kind, obj: Object, verb: str) -> Iterator[Effect]:
-        if names := ", ".join(self._webhooks(kind, obj, verb)):
-            yield unknown(Key.of(obj), f"webhooks that do not run on the copy may reject or alter it: {names}")
+        names = ", ".join(self._webhooks(kind, obj, verb))
+        if names:
+            yield unknown(
+                Key.of(obj), f"webhooks that do not run on the copy may reject or alter it: {names}"
+            )
 
     def _webhooks(self, kind: Kind, obj: Object, verb: str) -> Iterator[str]:
         namespace: Mapping[str, Any] | None = obj if kind.kind == "Namespace" else None
-        if name := obj["metadata"].get("namespace"):
+        name = obj["metadata"].get("namespace")
+        if name:
             namespace = self.client.look(name)
+
         operation = "UPDATE" if verb == "changed" else "CREATE"
         request = Request(operation, kind.group, kind.plural, namespace, labels_of(obj))
         for webhook_kind in _WEBHOOKS:
@@ -251,7 +338,10 @@ class _Invalid(_Rejected):
 
 
 def _images(pod: Object) -> Object:
-    return {container.get("name"): container.get("image") for container in value_at(pod, "spec.containers") or ()}
+    return {
+        container.get("name"): container.get("image")
+        for container in value_at(pod, "spec.containers") or ()
+    }
 
 
 def redacted(manifest: Object) -> Object:

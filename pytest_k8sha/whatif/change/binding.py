@@ -18,9 +18,12 @@ _VOLUMES = "/api/v1/persistentvolumes"
 
 def bind(client: Client, claim: Object) -> None:
     """Binds a new claim if it can be bound now. A new volume is tied to the zone of its first pod."""
-    key, spec = Key.of(claim), claim["spec"]
+    key = Key.of(claim)
+    spec = claim["spec"]
     classes = client.resource("storage.k8s.io/v1", "StorageClass").list()
-    storage_class = next((obj for obj in classes if name_of(obj) == spec.get("storageClassName")), {})
+    storage_class = next(
+        (obj for obj in classes if name_of(obj) == spec.get("storageClassName")), {}
+    )
     is_immediate = storage_class.get("volumeBindingMode", "Immediate") == "Immediate"
     node = annotations_of(claim).get("volume.kubernetes.io/selected-node", "")
     volumes = client.resource("v1", "PersistentVolume").list()
@@ -32,7 +35,10 @@ def bind(client: Client, claim: Object) -> None:
         elif is_immediate:
             free = (volume for volume in volumes if not volume["spec"].get("claimRef"))
             class_name = spec.get("storageClassName", "")
-            volume = next((v for v in free if v["spec"].get("storageClassName", "") == class_name), None)
+            volume = next(
+                (v for v in free if v["spec"].get("storageClassName", "") == class_name), None
+            )
+
     if volume:
         patch = partial(client.request, "PATCH")
         reference = {name: claim["metadata"][name] for name in ("namespace", "name", "uid")}
@@ -44,8 +50,12 @@ def bind(client: Client, claim: Object) -> None:
 
 
 def _is_reserved(volume: Object, claim: Object) -> bool:
-    if reference := volume["spec"].get("claimRef"):
-        return all(reference.get(key) in {None, claim["metadata"][key]} for key in ("namespace", "name", "uid"))
+    reference = volume["spec"].get("claimRef")
+    if reference:
+        return all(
+            reference.get(key) in {None, claim["metadata"][key]}
+            for key in ("namespace", "name", "uid")
+        )
     return bool(name_of(volume) == claim["spec"].get("volumeName"))
 
 
@@ -57,5 +67,11 @@ def _provision(client: Client, claim: Object, driver: str, node: str) -> Object:
     if node and (zone := labels_of(client.get(f"/api/v1/nodes/{node}")).get(ZONE)):
         term = {"matchExpressions": [{"key": ZONE, "operator": "In", "values": [zone]}]}
         spec["nodeAffinity"] = {"required": {"nodeSelectorTerms": [term]}}
-    body = {"apiVersion": "v1", "kind": "PersistentVolume", "metadata": {"name": name}, "spec": spec}
+
+    body = {
+        "apiVersion": "v1",
+        "kind": "PersistentVolume",
+        "metadata": {"name": name},
+        "spec": spec,
+    }
     return dict(client.request("POST", _VOLUMES, body=body))

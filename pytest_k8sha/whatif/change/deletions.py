@@ -14,7 +14,9 @@ if TYPE_CHECKING:
     from pytest_k8sha.clusters.kube.resources import Object
     from pytest_k8sha.whatif.change.states import Rehearsal
 
-_IMPORTANT = frozenset({"Namespace", "CustomResourceDefinition", "PersistentVolume", "Service", "Ingress", "CronJob"})
+_IMPORTANT = frozenset(
+    {"Namespace", "CustomResourceDefinition", "PersistentVolume", "Service", "Ingress", "CronJob"}
+)
 _WORKLOADS = frozenset({"Deployment", "StatefulSet", "DaemonSet"})
 _LOST_WITH = {
     "CustomResourceDefinition": ", with all its objects",
@@ -31,17 +33,25 @@ _KEEP_OBJECT = (
 
 def effects(rehearsal: Rehearsal) -> Iterator[Effect]:
     rehearsal.require("persistentvolumeclaims", "services")
-    before, plan = rehearsal.before, rehearsal.pruning
+    before = rehearsal.before
+    plan = rehearsal.pruning
     yield Effect("pruning", f"it covers {plan.scope}")
-    yield from (Effect(Subject(key), "it is not in the manifests, but is exempt from pruning") for key in plan.kept)
-    if unread := sorted(before.snapshot.unread):
+    yield from (
+        Effect(Subject(key), "it is not in the manifests, but is exempt from pruning")
+        for key in plan.kept
+    )
+    unread = sorted(before.snapshot.unread)
+    if unread:
         yield skipped("pruning", f"it cannot cover what could not be read: {', '.join(unread)}")
+
     for key in plan.deleted:
         is_unread = any(
-            name.startswith(key.kind.lower()[:-1]) and name.partition(".")[2] == key.group for name in unread
+            name.startswith(key.kind.lower()[:-1]) and name.partition(".")[2] == key.group
+            for name in unread
         )
         if is_unread and key not in before.objects and key.kind not in {"Secret", "ConfigMap"}:
             yield unknown(key, "it is deleted if it exists; its kind could not be read")
+
     for key in sorted(before.objects.keys() - rehearsal.after.objects.keys()):
         obj = before.objects[key]
         if key.kind == "PersistentVolumeClaim":
@@ -53,32 +63,52 @@ def effects(rehearsal: Rehearsal) -> Iterator[Effect]:
             else:
                 yield harmful(key, "it is deleted", "deleted")
         elif key.kind in _IMPORTANT and (key.namespace or key in plan.deleted):
-            contents = ", with all its objects" if key.kind in {"Namespace", "CustomResourceDefinition"} else ""
+            contents = (
+                ", with all its objects"
+                if key.kind in {"Namespace", "CustomResourceDefinition"}
+                else ""
+            )
             yield harmful(key, f"it is deleted{contents}", "deleted")
         elif key in plan.deleted:
             yield of_object(key, "deleted", rehearsal.custom_groups)
+
     yield from _recreated(rehearsal)
 
 
 def _recreated(rehearsal: Rehearsal) -> Iterator[Effect]:
-    for key in sorted(rehearsal.recreated & rehearsal.before.objects.keys() & rehearsal.after.objects.keys()):
-        obj, loss = rehearsal.before.objects[key], _LOST_WITH.get(key.kind, "")
+    for key in sorted(
+        rehearsal.recreated & rehearsal.before.objects.keys() & rehearsal.after.objects.keys()
+    ):
+        obj = rehearsal.before.objects[key]
+        loss = _LOST_WITH.get(key.kind, "")
         if key.group in rehearsal.custom_groups:
-            yield unknown(key, "to create it again, it is deleted; its operator may delete its pods and data")
+            yield unknown(
+                key, "to create it again, it is deleted; its operator may delete its pods and data"
+            )
             continue
+
         if key.kind == "PersistentVolumeClaim":
             loss = _volume(rehearsal, obj)
         elif key.kind in _WORKLOADS and value_at(obj, "spec.replicas") != 0:
             loss = ", and all its pods stop at once"
+
         if loss:
-            yield harmful(key, f"to create it again, it is deleted{loss}", "recreated")._replace(remedy=_KEEP_OBJECT)
+            yield harmful(key, f"to create it again, it is deleted{loss}", "recreated")._replace(
+                remedy=_KEEP_OBJECT
+            )
 
 
 def _volume(rehearsal: Rehearsal, claim: Object) -> str:
-    if not (name := value_at(claim, "spec.volumeName")):
+    name = value_at(claim, "spec.volumeName")
+    if not name:
         return "; it has no volume"
+
     key = Key("", "PersistentVolume", "", name)
     volume = rehearsal.after.objects.get(key) or rehearsal.before.objects.get(key)
-    if not (policy := value_at(volume, "spec.persistentVolumeReclaimPolicy")):
+    policy = value_at(volume, "spec.persistentVolumeReclaimPolicy")
+    if not policy:
         return f"; the reclaim policy of volume {name} is unknown"
-    return f"; volume {name} retains the data" if policy == "Retain" else f", and so is the data of volume {name}"
+    if policy == "Retain":
+        return f"; volume {name} retains the data"
+
+    return f", and so is the data of volume {name}"

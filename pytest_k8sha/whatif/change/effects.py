@@ -12,8 +12,12 @@ if TYPE_CHECKING:
     from pytest_k8sha.rules.judge import Judge
     from pytest_k8sha.whatif.change.manifests import Key
 
-SERVED_ELSEWHERE = frozenset({"MutatingWebhookConfiguration", "ValidatingWebhookConfiguration", "APIService"})
-_CONTENT_NOT_EVALUATED = frozenset({"Secret", "ConfigMap", "Ingress", "HorizontalPodAutoscaler", "Pod", "CronJob"})
+SERVED_ELSEWHERE = frozenset(
+    {"MutatingWebhookConfiguration", "ValidatingWebhookConfiguration", "APIService"}
+)
+_CONTENT_NOT_EVALUATED = frozenset(
+    {"Secret", "ConfigMap", "Ingress", "HorizontalPodAutoscaler", "Pod", "CronJob"}
+)
 
 
 class Effect(NamedTuple):
@@ -47,7 +51,9 @@ def harmful(subject: object, text: str, code: str, *, unless: str = "", remedy: 
     if unless:
         return unknown(subject, f"{text}; {unless}")._replace(remedy=remedy)
     ref = ref_of(subject)
-    return Effect(Subject(subject), text, Verdict.FAILED, code, ref.namespace if ref else "", remedy)
+    return Effect(
+        Subject(subject), text, Verdict.FAILED, code, ref.namespace if ref else "", remedy
+    )
 
 
 def unknown(subject: object, text: str) -> Effect:
@@ -65,6 +71,7 @@ def of_object(key: Key, verb: str, custom_groups: Collection[str]) -> Effect:
         return unknown(key, f"it is {verb}, and its operator does not run on the copy")
     if key.kind in _CONTENT_NOT_EVALUATED or key.group == "rbac.authorization.k8s.io":
         return skipped(key, f"it is {verb}; the effect of its content is not evaluated")
+
     return Effect(Subject(key), f"it is {verb}")
 
 
@@ -74,5 +81,8 @@ def report(judge: Judge, effects: Iterable[Effect], otherwise: str) -> None:
     judge.add(effect.as_finding() for effect in unique)
     if all(effect.verdict is Verdict.NOT_EVALUATED for effect in unique):
         judge.passed("the change", otherwise)
-    rows = [{"subject": str(e.subject), "effect": e.text, "verdict": str(e.verdict)} for e in unique]
+
+    rows = [
+        {"subject": str(e.subject), "effect": e.text, "verdict": str(e.verdict)} for e in unique
+    ]
     judge.table("change effects", rows)

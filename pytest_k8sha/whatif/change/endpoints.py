@@ -20,30 +20,43 @@ if TYPE_CHECKING:
 
 def effects(rehearsal: Rehearsal) -> Iterator[Effect]:
     rehearsal.require("services")
-    before, after = dict(_services(rehearsal.before)), dict(_services(rehearsal.after))
+    before = dict(_services(rehearsal.before))
+    after = dict(_services(rehearsal.after))
     for key, (spec, pods) in after.items():
         if key not in before:
             yield Effect(Subject(key), f"it is new, and has {len(pods)} endpoints")
             continue
+
         old_spec, old_pods = before[key]
         if old_spec.get("selector") and not spec.get("selector"):
-            yield unknown(key, "it no longer has a selector, so Kubernetes does not update its endpoints")
+            yield unknown(
+                key, "it no longer has a selector, so Kubernetes does not update its endpoints"
+            )
         elif len(pods) != len(old_pods):
             text = f"{len(old_pods)} → {len(pods)} endpoints"
             is_drop = _is_drop(len(old_pods), len(pods))
             yield harmful(key, text, "endpoints-lost") if is_drop else Effect(Subject(key), text)
+
         if pods and old_pods and not _is_drop(len(old_pods), len(pods)):
             yield from _ports(key, before[key], after[key])
 
 
-def _ports(key: Key, before: tuple[Object, list[Object]], after: tuple[Object, list[Object]]) -> Iterator[Effect]:
+def _ports(
+    key: Key, before: tuple[Object, list[Object]], after: tuple[Object, list[Object]]
+) -> Iterator[Effect]:
     ports = {(port["port"], port["protocol"]): port for port in after[0].get("ports") or ()}
     for old in before[0].get("ports") or ():
-        number, count = old["port"], _declaring(before[1], old)
-        if not (new := ports.get((number, old["protocol"]))):
-            yield unknown(key, f"port {number} is removed; the copy cannot tell whether clients use it")
+        number = old["port"]
+        count = _declaring(before[1], old)
+        new = ports.get((number, old["protocol"]))
+        if not new:
+            yield unknown(
+                key, f"port {number} is removed; the copy cannot tell whether clients use it"
+            )
             continue
-        target, remaining = new["targetPort"], _declaring(after[1], new)
+
+        target = new["targetPort"]
+        remaining = _declaring(after[1], new)
         if isinstance(target, str):
             count = count if isinstance(old["targetPort"], str) else len(before[1])
             if _is_drop(count, remaining):
@@ -72,6 +85,18 @@ def _services(state: State) -> Iterator[tuple[Key, tuple[Object, list[Object]]]]
     pods = defaultdict(list)
     for pod in filter(is_serving, state.snapshot["pods"]):
         pods[pod["metadata"]["namespace"]].append(pod)
+
     for service in state.snapshot["services"]:
-        key, spec = Key.of(service), service["spec"]
-        yield key, (spec, [pod for pod in pods[key.namespace] if covers(spec.get("selector"), labels_of(pod))])
+        key = Key.of(service)
+        spec = service["spec"]
+        yield (
+            key,
+            (
+                spec,
+                [
+                    pod
+                    for pod in pods[key.namespace]
+                    if covers(spec.get("selector"), labels_of(pod))
+                ],
+            ),
+        )

@@ -12,7 +12,9 @@ from pytest_k8sha.whatif.change.manifests import Key
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.kube.resources import Object
 
-_PASSIVE = re.compile(r".*(Monitor|Rule|Route|(Network|Authorization)Policy|Autoscaler)|VirtualService|ScaledObject")
+_PASSIVE = re.compile(
+    r".*(Monitor|Rule|Route|(Network|Authorization)Policy|Autoscaler)|VirtualService|ScaledObject"
+)
 """These kinds often have the name of a workload, but generate nothing that its pods refer to."""
 _INSTALLERS = re.compile(r"Helm(Release|Chart)|Kustomization|Application(Set)?")
 """These kinds can create objects of any name."""
@@ -20,15 +22,19 @@ _INSTALLERS = re.compile(r"Helm(Release|Chart)|Kustomization|Application(Set)?")
 
 def may_generate(resource: Object, target: Key, existing: Object | None) -> bool:
     """An operator takes the name of an object from a field of its resource, or derives it from the resource's name."""
-    key, values = Key.of(resource), set(_strings(resource))
+    key = Key.of(resource)
+    values = set(_strings(resource))
     is_near = not (key.namespace and target.namespace) or target.namespace in values
     if not is_near or _PASSIVE.fullmatch(key.kind):
         return False
+
     owner = owner_of(existing) if existing else {}
     return (
         (owner.get("kind"), owner.get("name")) == (key.kind, key.name)
         or target.name in values
-        or bool(_INSTALLERS.fullmatch(key.kind) or re.search(rf"\b{re.escape(key.name)}\b", target.name))
+        or bool(
+            _INSTALLERS.fullmatch(key.kind) or re.search(rf"\b{re.escape(key.name)}\b", target.name)
+        )
     )
 
 

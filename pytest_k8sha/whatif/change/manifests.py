@@ -29,15 +29,21 @@ class Key(NamedTuple):
     @classmethod
     def of(cls, obj: Object) -> Key:
         metadata = obj["metadata"]
-        return cls(group_of(obj), obj["kind"], metadata.get("namespace") or "", metadata.get("name") or "")
+        return cls(
+            group_of(obj), obj["kind"], metadata.get("namespace") or "", metadata.get("name") or ""
+        )
 
     @classmethod
     def of_change(cls, change: Change) -> Key:
-        return cls(change.api_version.rpartition("/")[0], change.kind, change.namespace, change.name)
+        return cls(
+            change.api_version.rpartition("/")[0], change.kind, change.namespace, change.name
+        )
 
     @property
     def ref(self) -> ObjectRef:
-        return ObjectRef(self.kind, self.name, self.namespace, f"{self.group}/*" if self.group else "v1")
+        return ObjectRef(
+            self.kind, self.name, self.namespace, f"{self.group}/*" if self.group else "v1"
+        )
 
     def __str__(self) -> str:
         return f"{self.kind} {'/'.join(filter(None, (self.namespace, self.name)))}"
@@ -49,7 +55,10 @@ def index(snapshot: ClusterSnapshot) -> dict[Key, Object]:
 
 def schema_groups(keys: Iterable[Key]) -> set[str]:
     """The API groups whose schemas a write of these objects needs."""
-    groups = {key.name.partition(".")[2] if key.kind == "CustomResourceDefinition" else key.group for key in keys}
+    groups = {
+        key.name.partition(".")[2] if key.kind == "CustomResourceDefinition" else key.group
+        for key in keys
+    }
     return groups - BUILT_IN_GROUPS
 
 
@@ -62,21 +71,28 @@ def load(path: Path, *, allow_empty: bool = False) -> list[Object]:
         if file.name.lower() in {"kustomization.yaml", "kustomization.yml", "chart.yaml"}:
             message = "the manifests are not rendered; pass the output of `kustomize build` or `helm template`"
             raise FileProblems([FileProblem(str(file), 0, "", message)])
+
         try:
             manifests.load([file])
         except FileProblems as error:
             problems += error.problems
             continue
+
         for obj, line in _with_lines(file):
-            if errors := [FileProblem(str(file), line, *error) for error in _shape_errors(obj)]:
+            errors = [FileProblem(str(file), line, *error) for error in _shape_errors(obj)]
+            if errors:
                 problems += errors
                 continue
+
             key = Key.of(obj)
             earlier, location = first.setdefault(key, (obj, f"{file}:{line}"))
             if earlier is obj or not key.name:
                 objects.append(obj)
             elif earlier != obj:
-                problems.append(FileProblem(str(file), line, "", f"{key} is defined differently at {location}"))
+                problems.append(
+                    FileProblem(str(file), line, "", f"{key} is defined differently at {location}")
+                )
+
     if not (objects or problems or allow_empty):
         message = "contains no object; to rehearse the deletion of all objects, pass the earlier manifests with --base"
         problems.append(FileProblem(str(path), 0, "", message))
@@ -91,12 +107,17 @@ def _files(path: Path) -> Iterator[Path]:
         if not path.is_dir():
             yield path
             return
+
         for child in sorted(path.iterdir()):
             is_hidden = child.name.startswith(".")
-            if not is_hidden and (child.is_dir() or child.suffix.lower() in {".yaml", ".yml", ".json"}):
+            if not is_hidden and (
+                child.is_dir() or child.suffix.lower() in {".yaml", ".yml", ".json"}
+            ):
                 yield from _files(child)
     except OSError as error:
-        raise FileProblems([FileProblem(str(path), 0, "", f"cannot be read: {error.strerror}")]) from None
+        raise FileProblems(
+            [FileProblem(str(path), 0, "", f"cannot be read: {error.strerror}")]
+        ) from None
 
 
 def _with_lines(file: Path) -> Iterator[tuple[Object, int]]:
@@ -111,13 +132,21 @@ def _shape_errors(obj: Object) -> Iterator[tuple[str, str]]:
     for field in ("spec", "data", "binaryData") if group_of(obj) in BUILT_IN_GROUPS else ():
         if not isinstance(obj.get(field), dict | None):
             yield field, "a mapping is expected"
-        elif obj["kind"] == "ConfigMap" and not all(isinstance(v, str | None) for v in (obj.get(field) or {}).values()):
+        elif obj["kind"] == "ConfigMap" and not all(
+            isinstance(v, str | None) for v in (obj.get(field) or {}).values()
+        ):
             yield field, "a mapping of strings is expected; put numbers and booleans in quotes"
+
     for field, value in obj["metadata"].items():
         if field in {"name", "namespace"} and value not in (None, ""):
             if not names.is_path_segment(value):
                 yield f"metadata.{field}", names.PATH_SEGMENT
         elif field in {"labels", "annotations"} and value is not None:
-            is_valid = isinstance(value, dict) and all(isinstance(text, str | None) for text in value.values())
+            is_valid = isinstance(value, dict) and all(
+                isinstance(text, str | None) for text in value.values()
+            )
             if not is_valid:
-                yield f"metadata.{field}", "a mapping of strings is expected; put numbers and booleans in quotes"
+                yield (
+                    f"metadata.{field}",
+                    "a mapping of strings is expected; put numbers and booleans in quotes",
+                )

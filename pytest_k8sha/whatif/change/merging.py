@@ -13,7 +13,12 @@ if TYPE_CHECKING:
     from pytest_k8sha.clusters.kube.resources import Object
 
 _ASSIGNED = {
-    "PersistentVolumeClaim": ("spec.volumeName", "spec.storageClassName", "spec.dataSource", "spec.dataSourceRef"),
+    "PersistentVolumeClaim": (
+        "spec.volumeName",
+        "spec.storageClassName",
+        "spec.dataSource",
+        "spec.dataSourceRef",
+    ),
     "PersistentVolume": ("spec.claimRef",),
     "ServiceAccount": ("secrets", "imagePullSecrets"),
     "Service": ("spec.loadBalancerClass",),
@@ -29,27 +34,50 @@ _CONTAINERS = ("containers", "initContainers")
 
 def declared(manifest: Object) -> Object:
     """The manifest without the fields that the server ignores, and without nulls in its metadata."""
-    metadata = {key: value for key, value in manifest["metadata"].items() if value and key in {"name", "namespace"}}
+    metadata = {
+        key: value
+        for key, value in manifest["metadata"].items()
+        if value and key in {"name", "namespace"}
+    }
     for name in ("labels", "annotations"):
-        if entries := manifest["metadata"].get(name):
+        entries = manifest["metadata"].get(name)
+        if entries:
             metadata[name] = {key: value for key, value in entries.items() if value is not None}
-    return {**{key: value for key, value in manifest.items() if key != "status"}, "metadata": metadata}
+
+    return {
+        **{key: value for key, value in manifest.items() if key != "status"},
+        "metadata": metadata,
+    }
 
 
 def last_applied(live: Object) -> Object | None:
     try:
-        manifest = json.loads(annotations_of(live).get("kubectl.kubernetes.io/last-applied-configuration", ""))
+        manifest = json.loads(
+            annotations_of(live).get("kubectl.kubernetes.io/last-applied-configuration", "")
+        )
     except ValueError:
         return None
-    return declared(manifest) if value_at(manifest, "metadata.name") and manifest.get("kind") == live["kind"] else None
+
+    if value_at(manifest, "metadata.name") and manifest.get("kind") == live["kind"]:
+        return declared(manifest)
+    return None
 
 
-def applied(live: Object, previous: Object | None, desired: Object, *, autoscaled: bool = False) -> Object:
+def applied(
+    live: Object, previous: Object | None, desired: Object, *, autoscaled: bool = False
+) -> Object:
     """Removes the fields that ``previous`` has and ``desired`` lacks. Without ``previous``, the manifest is taken to
     own all fields except metadata and those that Kubernetes assigns."""
-    result: Object = copy.deepcopy(_merge(live, _presumed(live, desired) if previous is None else previous, desired))
-    autoscaled = autoscaled and value_at(desired, "spec.replicas") != 0  # an autoscaler does not scale up from 0
-    if autoscaled and isinstance(result.get("spec"), dict) and value_at(live, "spec.replicas") is not None:
+    result: Object = copy.deepcopy(
+        _merge(live, _presumed(live, desired) if previous is None else previous, desired)
+    )
+    # An autoscaler does not scale up from 0.
+    autoscaled = autoscaled and value_at(desired, "spec.replicas") != 0
+    if (
+        autoscaled
+        and isinstance(result.get("spec"), dict)
+        and value_at(live, "spec.replicas") is not None
+    ):
         result["spec"]["replicas"] = live["spec"]["replicas"]
     if result.get("aggregationRule"):
         result["rules"] = live.get("rules")
@@ -70,34 +98,54 @@ def with_placeholders_of(live: Any, previous: Any, desired: Any) -> Any:
     if type(live) is not type(desired) or type(previous) is not type(desired):
         return desired
     if isinstance(desired, dict):
-        return {key: with_placeholders_of(live.get(key), previous.get(key), value) for key, value in desired.items()}
+        return {
+            key: with_placeholders_of(live.get(key), previous.get(key), value)
+            for key, value in desired.items()
+        }
+
     if isinstance(desired, list):
-        return list(with_placeholders_of(*(dict(enumerate(items)) for items in (live, previous, desired))).values())
-    is_equal = isinstance(desired, str) and PLACEHOLDER.sub("*", desired) == PLACEHOLDER.sub("*", live)
+        return list(
+            with_placeholders_of(
+                *(dict(enumerate(items)) for items in (live, previous, desired))
+            ).values()
+        )
+
+    is_equal = isinstance(desired, str) and PLACEHOLDER.sub("*", desired) == PLACEHOLDER.sub(
+        "*", live
+    )
     return live if is_equal and previous == desired else desired
 
 
 def _presumed(live: Object, desired: Object) -> Object:
     if live["kind"] in _NEVER_REPLACED:
         return {}
-    previous = copy.deepcopy({key: value for key, value in live.items() if key not in {"metadata", "status"}})
+
+    previous = copy.deepcopy(
+        {key: value for key, value in live.items() if key not in {"metadata", "status"}}
+    )
     omitted = [path for path in _ASSIGNED.get(live["kind"], ()) if not value_at(desired, path)]
     for path in (*omitted, "spec.replicas", "spec.template.metadata.annotations"):
         parent, _, name = path.rpartition(".")
-        if isinstance(fields := value_at(previous, parent) if parent else previous, dict):
+        fields = value_at(previous, parent) if parent else previous
+        if isinstance(fields, dict):
             fields.pop(name, None)
     return previous
 
 
 def _merge(live: Any, previous: Any, desired: Any, name: str = "") -> Any:
     if name in _CONTAINERS and isinstance(desired, list):
-        current, old, new = ({value_at(c, "name"): c for c in items or ()} for items in (live, previous, desired))
+        current, old, new = (
+            {value_at(c, "name"): c for c in items or ()} for items in (live, previous, desired)
+        )
         return list(_merge(current, old, new).values())
     if not (isinstance(live, dict) and isinstance(desired, dict)) or (name in _UNIONS and desired):
         return desired
+
     previous = previous if isinstance(previous, dict) else {}
     result = {
-        key: _merge(live.get(key), previous.get(key), value, key) for key, value in desired.items() if value is not None
+        key: _merge(live.get(key), previous.get(key), value, key)
+        for key, value in desired.items()
+        if value is not None
     }
     for key, value in live.items():
         if key not in result and previous.get(key) is None:

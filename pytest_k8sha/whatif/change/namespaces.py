@@ -18,19 +18,26 @@ if TYPE_CHECKING:
 class Namespaces:
     """``default`` is the namespace for such manifests; empty if there are none."""
 
-    def __init__(self, manifests: Sequence[Object], kinds: Iterable[Kind], live: Collection[Key]) -> None:
+    def __init__(
+        self, manifests: Sequence[Object], kinds: Iterable[Kind], live: Collection[Key]
+    ) -> None:
         definitions = [obj for obj in manifests if obj["kind"] == "CustomResourceDefinition"]
         self._namespaced = {
-            (str(value_at(crd, "spec.group")), str(value_at(crd, "spec.names.kind"))): value_at(crd, "spec.scope")
+            (str(value_at(crd, "spec.group")), str(value_at(crd, "spec.names.kind"))): value_at(
+                crd, "spec.scope"
+            )
             != "Cluster"
             for crd in definitions
         } | {(kind.group, kind.kind): kind.namespaced for kind in kinds}
-        self.default = _infer({key for key in map(Key.of, manifests) if self._namespaced.get(key[:2])}, live)
+        self.default = _infer(
+            {key for key in map(Key.of, manifests) if self._namespaced.get(key[:2])}, live
+        )
 
     def assign(self, manifests: Iterable[Object]) -> dict[Key, Object]:
         result = {}
         for manifest in manifests:
-            key, obj = Key.of(manifest), {**manifest, "metadata": dict(manifest["metadata"])}
+            key = Key.of(manifest)
+            obj = {**manifest, "metadata": dict(manifest["metadata"])}
             if self._namespaced.get(key[:2], True):
                 obj["metadata"]["namespace"] = key.namespace or self.default
             else:
@@ -41,8 +48,10 @@ class Namespaces:
 
 def _infer(keys: Collection[Key], live: Collection[Key]) -> str:
     """The namespace that already has most of the objects. Raises `Inconclusive` if several qualify."""
-    if not (incomplete := {key for key in keys if not key.namespace}):
+    incomplete = {key for key in keys if not key.namespace}
+    if not incomplete:
         return ""
+
     counts = Counter(key.namespace for key in live if key._replace(namespace="") in incomplete)
     best = {name for name, count in counts.items() if count == max(counts.values())}
     explicit = {key.namespace for key in keys} - {""}

@@ -65,19 +65,28 @@ class Trial:
 def places_pods(fix: Fix) -> bool:
     """Whether it changes the number of pods, or the nodes that they get."""
     paths = "spec.replicas", "spec.minReplicas", "spec.template.spec.topologySpreadConstraints"
-    return any(value_at(c.body, path) for c in fix.changes if isinstance(c.body, dict) for path in paths)
+    return any(
+        value_at(c.body, path) for c in fix.changes if isinstance(c.body, dict) for path in paths
+    )
 
 
 class PatchRehearsal:
     """Each `run` has a new copy. The cluster itself is only read. ``earlier`` has run scenarios on the cluster."""
 
-    def __init__(self, cluster: Cluster, journal: Journal, earlier: sweep.Sweep | None = None) -> None:
-        self._cluster, self._journal, self._earlier = cluster, journal, earlier
+    def __init__(
+        self, cluster: Cluster, journal: Journal, earlier: sweep.Sweep | None = None
+    ) -> None:
+        self._cluster = cluster
+        self._journal = journal
+        self._earlier = earlier
         self._source = rehearsal.source_of(cluster, earlier.source.snapshot if earlier else None)
-        for resource in WORKLOADS.keys() & self._source.objects.keys():  # to track managers slows every rollout
+        # To track managers slows every rollout.
+        for resource in WORKLOADS.keys() & self._source.objects.keys():
             self._source.objects[resource] = [
-                {**obj, "metadata": {**obj["metadata"], "managedFields": None}} for obj in self._source[resource]
+                {**obj, "metadata": {**obj["metadata"], "managedFields": None}}
+                for obj in self._source[resource]
             ]
+
         self._before: list[Outcome] = []
 
     def run(self, trials: Sequence[Trial], inspect: Callable[[Cluster], T]) -> T:
@@ -85,33 +94,49 @@ class PatchRehearsal:
         keys = (Key.of_change(change) for trial in trials for change in trial.fix.changes)
         source = with_schemas(self._source, schema_groups(keys))
         with rehearsal.copy_of(self._cluster, source, self._journal) as twin:
-            before, applier = rehearsal.read_state(twin, source), Applier(twin.client, source, {}, (), ())
+            before = rehearsal.read_state(twin, source)
+            applier = Applier(twin.client, source, {}, (), ())
             result = Rehearsal(before, before, Pruning("", [], []), changed=applier.changed)
-            workloads, applied = settling.Progress(twin.client).objects, list["Change"]()
+            workloads = settling.Progress(twin.client).objects
+            applied = list["Change"]()
             for trial in trials:
                 for change in (change for change in trial.fix.changes if change not in applied):
                     trial.effects += applier.change(change)
                     applied.append(change)
                     if trial.failure:
                         break
+
             rehearsal.settle(twin, source, result, workloads)
             inspection = inspect(twin)
             effects = [*rollouts.effects(result), *endpoints.effects(result)]
-            if any(key.group in {"apps", "policy"} or key.kind in _ADMISSION_KINDS for key in result.changed):
-                effects += self._losses_and_drains(result, trials, UsedCopy(twin.state, result.after.snapshot))
+            if any(
+                key.group in {"apps", "policy"} or key.kind in _ADMISSION_KINDS
+                for key in result.changed
+            ):
+                effects += self._losses_and_drains(
+                    result, trials, UsedCopy(twin.state, result.after.snapshot)
+                )
+
         for effect in effects:
             if effect.verdict in {Verdict.FAILED, Verdict.INCONCLUSIVE}:
                 _attribute(effect, trials, result.after)
         return inspection
 
-    def _losses_and_drains(self, result: Rehearsal, trials: Sequence[Trial], copy: UsedCopy) -> list[Effect]:
+    def _losses_and_drains(
+        self, result: Rehearsal, trials: Sequence[Trial], copy: UsedCopy
+    ) -> list[Effect]:
         snapshot = result.before.snapshot
         zones = scenarios.zones(snapshot)
-        selected = [*(zones if zones[1:] else ()), *scenarios.nodes(snapshot), scenarios.upgrade(snapshot)]
+        selected = [
+            *(zones if zones[1:] else ()),
+            *scenarios.nodes(snapshot),
+            scenarios.upgrade(snapshot),
+        ]
         after = sweep.rehearse(result.after.snapshot, selected, self._journal, copy)
         if self._earlier and _pods(self._earlier.source) == _pods(result.before.source):
             with closing(self._earlier) as earlier:
                 self._before = list(map(earlier.run, selected))
+
         self._before = self._before or sweep.rehearse(snapshot, selected, self._journal, copy)
         return compare(result, self._before, after, trials)
 
@@ -120,21 +145,28 @@ def _pods(source: Source) -> set[tuple[str, str, str, bool]]:
     return {(r.pod["metadata"]["uid"], r.workload, r.node, r.ready) for r in source.replicas}
 
 
-def compare(result: Rehearsal, before: list[Outcome], after: list[Outcome], trials: Sequence[Trial]) -> list[Effect]:
+def compare(
+    result: Rehearsal, before: list[Outcome], after: list[Outcome], trials: Sequence[Trial]
+) -> list[Effect]:
     """Sets the gains of the trials, and returns what gets worse. The last outcome is that of the upgrade."""
-    old, new = _replicas(result.before, before), _replicas(result.after, after)
+    old = _replicas(result.before, before)
+    new = _replicas(result.after, after)
     blockers = [[b for b in outcomes[-1].blockers if not b.handled] for outcomes in (before, after)]
     for blocker in blockers[0]:
         if not any(other.subject == blocker.subject for other in blockers[1]):
             for trial in _owners(blocker.subject, blocker.related, trials):
                 is_only = not (blockers[0][1:] or blockers[1])
-                trial.drain_gain = "the upgrade finishes" if is_only else "it no longer stops the upgrade"
+                trial.drain_gain = (
+                    "the upgrade finishes" if is_only else "it no longer stops the upgrade"
+                )
+
     for (event, workload), (lowest, _) in new.items():
         if event != _UPGRADE and lowest > (earlier := old.get((event, workload), (lowest,))[0]):
             ready = result.after.source.ready[workload]
             gain = f"{event} leaves {lowest} of {ready} replicas ready, instead of {earlier}"
             for trial in _owners(workload, (), trials):
                 trial.loss_gain = trial.loss_gain or gain
+
     return [*_fewer_replicas(result, old, new), *resilience.new_blockers(before[-1], after[-1])]
 
 
@@ -143,12 +175,22 @@ def _replicas(state: State, outcomes: Sequence[Outcome]) -> _Replicas:
     by_event: defaultdict[str, list[Outcome]] = defaultdict(list)
     for outcome in outcomes:
         domain = "node" if outcome.scenario.by_node_name else "zone"
-        by_event[f"the loss of a {domain}" if outcome.scenario.action == "lose" else _UPGRADE].append(outcome)
-    result = {(event, name): (ready, ready) for event in by_event for name, ready in state.source.ready.items()}
+        by_event[
+            f"the loss of a {domain}" if outcome.scenario.action == "lose" else _UPGRADE
+        ].append(outcome)
+
+    result = {
+        (event, name): (ready, ready)
+        for event in by_event
+        for name, ready in state.source.ready.items()
+    }
     for event, group in by_event.items():
         for effect in chain.from_iterable(outcome.effects.values() for outcome in group):
             lowest, after = result[event, effect.workload]
-            result[event, effect.workload] = min(lowest, effect.lowest), min(after, effect.remaining)
+            result[event, effect.workload] = (
+                min(lowest, effect.lowest),
+                min(after, effect.remaining),
+            )
     return result
 
 
@@ -156,11 +198,21 @@ def _fewer_replicas(result: Rehearsal, old: _Replicas, new: _Replicas) -> Iterat
     """A workload whose rules of placement are unchanged may share a zone after any rollout, so that does not count."""
     for (event, workload), (lowest, after) in new.items():
         was_lowest, was_after = old.get((event, workload), (0, 0))
-        is_moved = resilience.placement(result.before, workload) != resilience.placement(result.after, workload)
+        is_moved = resilience.placement(result.before, workload) != resilience.placement(
+            result.after, workload
+        )
         if after < was_after:
-            yield harmful(workload, f"it has {after} ready replicas after {event}, instead of {was_after}", "worse")
+            yield harmful(
+                workload,
+                f"it has {after} ready replicas after {event}, instead of {was_after}",
+                "worse",
+            )
         elif is_moved and was_lowest and not lowest:
-            yield harmful(workload, f"it has no ready replica during {event}, instead of {was_lowest}", "worse")
+            yield harmful(
+                workload,
+                f"it has no ready replica during {event}, instead of {was_lowest}",
+                "worse",
+            )
 
 
 def _attribute(effect: Effect, trials: Sequence[Trial], after: State) -> None:
@@ -171,15 +223,20 @@ def _attribute(effect: Effect, trials: Sequence[Trial], after: State) -> None:
         trial
         for trial in trials
         for change in trial.fix.changes
-        if ref and change.kind in _ADMISSION_KINDS and (change.namespace or change.name) == ref.namespace
+        if ref
+        and change.kind in _ADMISSION_KINDS
+        and (change.namespace or change.name) == ref.namespace
     ]
     owners = _owners(effect.subject, effect.related, trials)
-    if causes := (policies[-1:] if effect.subject in after.rejections else []) or owners:
+    causes = (policies[-1:] if effect.subject in after.rejections else []) or owners
+    if causes:
         for trial in causes:
             trial.effects.append(effect)
     elif effect.verdict is Verdict.FAILED:
         nodes = _nodes(after, [effect.subject, *map(str, effect.related)])
-        rivals = [t for t in trials if places_pods(t.fix) and nodes & _nodes(after, t.targets | t.objects)]
+        rivals = [
+            t for t in trials if places_pods(t.fix) and nodes & _nodes(after, t.targets | t.objects)
+        ]
         for trial in rivals or policies or trials:
             trial.shared_effects.append(effect)
 
@@ -187,10 +244,16 @@ def _attribute(effect: Effect, trials: Sequence[Trial], after: State) -> None:
 def _owners(subject: str, related: Iterable[object], trials: Sequence[Trial]) -> list[Trial]:
     """The patches of an object, or else those for its problems or for the workloads that it selects."""
     names = {subject, *map(str, related)}
-    return [t for t in trials if subject in t.targets] or [t for t in trials if names & (t.targets | t.objects)]
+    return [t for t in trials if subject in t.targets] or [
+        t for t in trials if names & (t.targets | t.objects)
+    ]
 
 
 def _nodes(state: State, workloads: Iterable[str]) -> set[str]:
     """The nodes on which any of the workloads may run."""
     replicas = (replica for workload in workloads for replica in state.replicas.get(workload, ()))
-    return {node for replica in replicas for node in state.source.matching(*state.source.constraints(replica))}
+    return {
+        node
+        for replica in replicas
+        for node in state.source.matching(*state.source.constraints(replica))
+    }

@@ -38,13 +38,19 @@ def is_hook(obj: Object) -> bool:
     return any(tool.is_hook(obj) for tool in tools_of(obj))
 
 
-def plan(live: Mapping[Key, Object], desired: Mapping[Key, Object], base: Mapping[Key, Object] | None) -> Pruning:
+def plan(
+    live: Mapping[Key, Object], desired: Mapping[Key, Object], base: Mapping[Key, Object] | None
+) -> Pruning:
     """An object is kept only if its source exempts it both before and after the change."""
-    scope, candidates = _derived(live, desired) if base is None else ("the objects of the base", base)
+    scope, candidates = (
+        _derived(live, desired) if base is None else ("the objects of the base", base)
+    )
     missing = {key: live.get(key, obj) for key, obj in candidates.items() if key not in desired}
     missing = {key: obj for key, obj in missing.items() if not is_hook(obj)}
     states = [_by_kind(live), _by_kind({**live, **desired})]
-    kept = [key for key, obj in missing.items() if all(_is_kept(obj, objects) for objects in states)]
+    kept = [
+        key for key, obj in missing.items() if all(_is_kept(obj, objects) for objects in states)
+    ]
     return Pruning(scope, sorted(missing.keys() - kept), kept)
 
 
@@ -55,11 +61,17 @@ def with_dependents(live: Mapping[Key, Object], deleted: Collection[Key]) -> lis
     definitions = [live[key]["spec"] for key in result if key.kind == "CustomResourceDefinition"]
     kinds = {(spec["group"], spec["names"]["kind"]) for spec in definitions}
     contents = [key for key in live if key.namespace in namespaces or key[:2] in kinds]
-    result |= dict.fromkeys(sorted(contents, key=lambda key: (key.kind == "Pod", bool(owner_of(live[key])))))
-    owners = {key: {ref["uid"] for ref in obj["metadata"].get("ownerReferences") or ()} for key, obj in live.items()}
+    result |= dict.fromkeys(
+        sorted(contents, key=lambda key: (key.kind == "Pod", bool(owner_of(live[key]))))
+    )
+    owners = {
+        key: {ref["uid"] for ref in obj["metadata"].get("ownerReferences") or ()}
+        for key, obj in live.items()
+    }
     while True:
         uids = {live[key]["metadata"].get("uid") for key in result}
-        if not (orphans := [key for key in live if key not in result and owners[key] and owners[key] <= uids]):
+        orphans = [key for key in live if key not in result and owners[key] and owners[key] <= uids]
+        if not orphans:
             return list(result)
         result |= dict.fromkeys(orphans)
 
@@ -74,13 +86,23 @@ def _derived(live: Mapping[Key, Object], desired: Collection[Key]) -> tuple[str,
         key: live[key]
         for key, source in sources.items()
         if source in tracked
-        or (not source and key.namespace in namespaces and key.kind in _PLAIN_KINDS.get(key.group, ()))
+        or (
+            not source
+            and key.namespace in namespaces
+            and key.kind in _PLAIN_KINDS.get(key.group, ())
+        )
     }
     scopes = [f"the objects of {source}" for source in sorted(tracked)]
     if namespaces:
         kinds = "workloads, Services, Ingresses, claims, budgets, autoscalers and NetworkPolicies"
-        scopes.append(f"the {kinds} without an owner or deployment tool in {', '.join(sorted(namespaces))}")
-    return f"{'; '.join(scopes) or 'nothing'} (derived from the cluster; --base DIR makes it exact)", candidates
+        scopes.append(
+            f"the {kinds} without an owner or deployment tool in {', '.join(sorted(namespaces))}"
+        )
+
+    return (
+        f"{'; '.join(scopes) or 'nothing'} (derived from the cluster; --base DIR makes it exact)",
+        candidates,
+    )
 
 
 def _declared(live: Mapping[Key, Object]) -> Iterator[tuple[Key, Object]]:
@@ -92,7 +114,10 @@ def _declared(live: Mapping[Key, Object]) -> Iterator[tuple[Key, Object]]:
         for template in value_at(obj, "spec.volumeClaimTemplates") or ()
     }
     for key, obj in live.items():
-        is_generated = key.kind == "PersistentVolumeClaim" and (key.namespace, key.name.rpartition("-")[0]) in claims
+        is_generated = (
+            key.kind == "PersistentVolumeClaim"
+            and (key.namespace, key.name.rpartition("-")[0]) in claims
+        )
         if not (owner_of(obj) or is_generated or key.kind == "Endpoints" or key == _API_SERVICE):
             yield key, obj
 
@@ -107,7 +132,9 @@ def _source(obj: Object) -> str:
 
 
 def _by_kind(objects: Mapping[Key, Object]) -> ObjectsOfKind:
-    return cache(lambda group, kind: [obj for key, obj in objects.items() if key[:2] == (group, kind)])
+    return cache(
+        lambda group, kind: [obj for key, obj in objects.items() if key[:2] == (group, kind)]
+    )
 
 
 def _is_kept(obj: Object, objects: ObjectsOfKind) -> bool:

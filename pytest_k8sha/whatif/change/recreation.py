@@ -13,30 +13,43 @@ if TYPE_CHECKING:
     from pytest_k8sha.whatif.change.manifests import Key
 
 
-def always(manifest: Object, live: Object | None = None, source: ClusterSnapshot | None = None) -> bool:
+def always(
+    manifest: Object, live: Object | None = None, source: ClusterSnapshot | None = None
+) -> bool:
     """Whether every change recreates the object."""
-    live, objects = live or manifest, source.of_kind if source else lambda *_: ()
-    return any(tool.always_recreates(tool.with_options(manifest, live, objects)) for tool in tools_of(live))
+    live = live or manifest
+    objects = source.of_kind if source else lambda *_: ()
+    return any(
+        tool.always_recreates(tool.with_options(manifest, live, objects)) for tool in tools_of(live)
+    )
 
 
 def if_invalid(manifest: Object, live: Object, source: ClusterSnapshot) -> bool:
     """Whether the object is recreated if the API server rejects the update as invalid."""
     return always(manifest, live, source) or any(
         tool.is_hook(manifest)
-        or tool.recreates_if_invalid(tool.with_options(manifest, live, source.of_kind), live, source.of_kind)
+        or tool.recreates_if_invalid(
+            tool.with_options(manifest, live, source.of_kind), live, source.of_kind
+        )
         for tool in tools_of(live)
     )
 
 
 def along_with(
-    changed: Collection[Key], desired: Mapping[Key, Object], live: Mapping[Key, Object], source: ClusterSnapshot
+    changed: Collection[Key],
+    desired: Mapping[Key, Object],
+    live: Mapping[Key, Object],
+    source: ClusterSnapshot,
 ) -> Iterator[Key]:
     """Yields the objects that are recreated because their source has a change. A new object counts for every source
     in its namespace."""
     sources = {managed_by(live[key]) for key in changed if key in live}
     namespaces = {key.namespace for key in changed if key not in live}
     for key in desired.keys() & live.keys():
-        if (name := managed_by(live[key])) and (name in sources or key.namespace in namespaces):
+        name = managed_by(live[key])
+        if name and (name in sources or key.namespace in namespaces):
             for tool in tools_of(live[key]):
-                if tool.recreates_unchanged(tool.with_options(desired[key], live[key], source.of_kind)):
+                if tool.recreates_unchanged(
+                    tool.with_options(desired[key], live[key], source.of_kind)
+                ):
                     yield key

@@ -18,7 +18,13 @@ from pytest_k8sha.rules.tenancy.network.rules import Rules
 from pytest_k8sha.whatif.admission import Admission
 from pytest_k8sha.whatif.bare_copy import UsedCopy
 from pytest_k8sha.whatif.change import manifests, merging, pruning, recreation, settling
-from pytest_k8sha.whatif.change.applying import DATA, Applier, redacted, with_valid_data, without_delay
+from pytest_k8sha.whatif.change.applying import (
+    DATA,
+    Applier,
+    redacted,
+    with_valid_data,
+    without_delay,
+)
 from pytest_k8sha.whatif.change.effects import Effect, harmful, skipped, unknown
 from pytest_k8sha.whatif.change.manifests import Key, index
 from pytest_k8sha.whatif.change.namespaces import Namespaces
@@ -31,7 +37,11 @@ if TYPE_CHECKING:
 
 
 def rehearse(
-    cluster: Cluster, change: Path, base: Path | None, journal: Journal, stack: ExitStack | None = None
+    cluster: Cluster,
+    change: Path,
+    base: Path | None,
+    journal: Journal,
+    stack: ExitStack | None = None,
 ) -> Rehearsal:
     """With ``stack``, the copy runs until that closes."""
     rendered = manifests.load(change, allow_empty=bool(base))
@@ -40,14 +50,21 @@ def rehearse(
     originals = _originals(cluster)
     live = {key: originals.get(key, obj) for key, obj in index(source).items()}
     namespaces = Namespaces([*rendered, *earlier], cluster.kinds, live)
-    desired, previous = (namespaces.assign(map(merging.declared, objects)) for objects in (rendered, earlier))
+    desired, previous = (
+        namespaces.assign(map(merging.declared, objects)) for objects in (rendered, earlier)
+    )
     for key in (desired.keys() & live.keys()) - originals.keys() if originals and not base else ():
         if key.kind != "Secret":
             kind = cluster.client.discovery.find(live[key]["apiVersion"], key.kind)
             originals[key] = cluster.client.get(kind.path(key.namespace, key.name))
+
     plan = pruning.plan(live, desired, previous if base else None)
     objects = {key: obj for key, obj in (live | desired).items() if key not in plan.deleted}
-    groups = {key.name.partition(".")[2] for key in (*live, *desired) if key.kind == "CustomResourceDefinition"}
+    groups = {
+        key.name.partition(".")[2]
+        for key in (*live, *desired)
+        if key.kind == "CustomResourceDefinition"
+    }
     written = (key for key, obj in desired.items() if key not in live or obj != previous.get(key))
     source = definitions.with_schemas(source, manifests.schema_groups(written))
     with ExitStack() as inner:
@@ -55,19 +72,33 @@ def rehearse(
         before = read_state(twin, source)
         applier = Applier(twin.client, source, originals, groups, set(_autoscaled(objects)))
         result = Rehearsal(
-            before, before, plan, changed=applier.changed, recreated=applier.recreated, custom_groups=groups
+            before,
+            before,
+            plan,
+            changed=applier.changed,
+            recreated=applier.recreated,
+            custom_groups=groups,
         )
         if namespaces.default:
-            result.applied.append(Effect("manifests without a namespace", f"they are applied to {namespaces.default}"))
+            result.applied.append(
+                Effect("manifests without a namespace", f"they are applied to {namespaces.default}")
+            )
+
         if not (originals or base):
             reason = "a twin lacks them, so their changes show only with --base"
             result.applied.append(skipped("redacted values", reason))
+
         workloads = settling.Progress(twin.client).objects
         _apply(applier, result, desired, previous)
-        result.recreated.update(recreation.along_with([*result.changed, *plan.deleted], desired, live, source))
+        result.recreated.update(
+            recreation.along_with([*result.changed, *plan.deleted], desired, live, source)
+        )
         differences = provider.about(twin.state).differences
-        result.applied += [skipped("the copy", f"it differs from the cluster: {text}") for text in differences]
+        result.applied += [
+            skipped("the copy", f"it differs from the cluster: {text}") for text in differences
+        ]
         settle(twin, source, result, workloads, _prune(applier, result))
+
     result.copy = UsedCopy(twin.state, result.after.snapshot) if stack else None
     return result
 
@@ -75,14 +106,23 @@ def rehearse(
 def source_of(cluster: Cluster, snapshot: ClusterSnapshot | None = None) -> ClusterSnapshot:
     """Returns the snapshot from which a copy that accepts changes starts. Reads it, unless one is given."""
     source = snapshot or reader.read(cluster.snapshot, cluster.name)
-    objects = {name: [with_valid_data(without_delay(obj)) for obj in items] for name, items in source.objects.items()}
+    objects = {
+        name: [with_valid_data(without_delay(obj)) for obj in items]
+        for name, items in source.objects.items()
+    }
     return replace(source, objects=objects)
 
 
 @contextmanager
 def copy_of(cluster: Cluster, source: ClusterSnapshot, journal: Journal) -> Iterator[Cluster]:
     with provider.temporary_twin(source, journal) as state:
-        yield Cluster(state, LocalProvider(), run=cluster.run, private=Path(state.place), ceiling=Impact.DISRUPT)
+        yield Cluster(
+            state,
+            LocalProvider(),
+            run=cluster.run,
+            private=Path(state.place),
+            ceiling=Impact.DISRUPT,
+        )
 
 
 def settle(
@@ -100,21 +140,32 @@ def settle(
         result.after = read_state(twin, source, deleted)
 
 
-def _apply(applier: Applier, result: Rehearsal, desired: dict[Key, Object], base: Mapping[Key, Object]) -> None:
+def _apply(
+    applier: Applier, result: Rehearsal, desired: dict[Key, Object], base: Mapping[Key, Object]
+) -> None:
     relaxed, unenforced = _relaxed_policies(applier.source, desired)
-    base = {key: relaxed.get(key, obj) if obj == desired.get(key) else obj for key, obj in base.items()}
+    base = {
+        key: relaxed.get(key, obj) if obj == desired.get(key) else obj for key, obj in base.items()
+    }
     for key, manifest in (desired | relaxed).items():
         if key[:2] in DATA and (obj := redacted(manifest)).get("data"):
             result.data[key] = obj
-        had_count = key in applier.autoscaled and value_at(base.get(key, {}), "spec.replicas") is not None
+
+        had_count = (
+            key in applier.autoscaled and value_at(base.get(key, {}), "spec.replicas") is not None
+        )
         if had_count and value_at(manifest, "spec.replicas") is None:
-            result.applied.append(unknown(key, "removing spec.replicas can scale it to 1 until its autoscaler acts"))
+            result.applied.append(
+                unknown(key, "removing spec.replicas can scale it to 1 until its autoscaler acts")
+            )
+
         if not key.name or (pruning.is_hook(manifest) and key.kind in {"Job", "Pod"}):
             result.applied.append(skipped(key, "hooks and objects with generateName are not run"))
         elif effects := list(applier.apply(manifest, base.get(key))):
             result.applied += effects
             if key.group not in BUILT_IN_GROUPS:
                 result.custom_resources.append(manifest)
+
     reason = "it keeps the fields that its manifest lacks; --base DIR shows their removal"
     result.applied += [skipped(key, reason) for key in applier.with_extra_fields]
     for name, reason in unenforced.items() if result.changed else ():
@@ -128,33 +179,58 @@ def _relaxed_policies(
     """The policies of the change as a copy holds them, and those that it cannot enforce, with the reason."""
     snapshot = replace(source, objects=dict(source.objects))
     for resource, suffix in ((policies.POLICIES, ""), (policies.BINDINGS, "Binding")):
-        added = {key: obj for key, obj in desired.items() if key.kind == f"ValidatingAdmissionPolicy{suffix}"}
-        snapshot.objects[resource] = list(({Key.of(obj): obj for obj in source[resource]} | added).values())
+        added = {
+            key: obj
+            for key, obj in desired.items()
+            if key.kind == f"ValidatingAdmissionPolicy{suffix}"
+        }
+        snapshot.objects[resource] = list(
+            ({Key.of(obj): obj for obj in source[resource]} | added).values()
+        )
+
     policies.relax(snapshot)
     objects = (*snapshot[policies.POLICIES], *snapshot[policies.BINDINGS])
-    return {Key.of(obj): obj for obj in objects if Key.of(obj) in desired}, policies.unenforced(snapshot)
+    return {Key.of(obj): obj for obj in objects if Key.of(obj) in desired}, policies.unenforced(
+        snapshot
+    )
 
 
 def _originals(cluster: Cluster) -> dict[Key, Object]:
     """The unredacted objects that the reader left in the cache."""
     kinds = [] if cluster.state.provider == "twin" else cluster.kinds
-    return {Key.of(obj): obj for kind in kinds for obj in cluster.snapshot.cached(kind.api_version, kind.kind) or ()}
+    return {
+        Key.of(obj): obj
+        for kind in kinds
+        for obj in cluster.snapshot.cached(kind.api_version, kind.kind) or ()
+    }
 
 
 def _autoscaled(objects: Mapping[Key, Object]) -> Iterator[Key]:
     for key, obj in objects.items():
-        if key.kind == "HorizontalPodAutoscaler" and isinstance(target := value_at(obj, "spec.scaleTargetRef"), dict):
-            yield Key(group_of(target) or "apps", str(target.get("kind")), key.namespace, str(target.get("name")))
+        if key.kind == "HorizontalPodAutoscaler" and isinstance(
+            target := value_at(obj, "spec.scaleTargetRef"), dict
+        ):
+            yield Key(
+                group_of(target) or "apps",
+                str(target.get("kind")),
+                key.namespace,
+                str(target.get("name")),
+            )
 
 
 def _prune(applier: Applier, result: Rehearsal) -> set[Key]:
     """Deletes the dependents too, since no operator removes the finalizers of their owners on the copy."""
-    live, accepted = result.before.objects, []
+    live = result.before.objects
+    accepted = []
     for key in filter(live.__contains__, result.pruning.deleted):
-        if refusal := applier.delete(live[key], dry_run=True):
-            result.applied.append(harmful(key, f"the API server refuses to delete it: {refusal}", "deletion-rejected"))
+        refusal = applier.delete(live[key], dry_run=True)
+        if refusal:
+            result.applied.append(
+                harmful(key, f"the API server refuses to delete it: {refusal}", "deletion-rejected")
+            )
         else:
             accepted.append(key)
+
     deleted = pruning.with_dependents(live, accepted)
     for key in deleted:
         if key.kind != "CustomResourceDefinition":  # its kind must stay readable
@@ -168,17 +244,29 @@ def read_state(twin: Cluster, source: ClusterSnapshot, deleted: Collection[Key] 
     namespaces = {key.name for key in deleted if key.kind == "Namespace"}
 
     def remains(obj: Object) -> bool:
-        return not (is_being_deleted(obj) or Key.of(obj) in deleted or obj["metadata"].get("namespace") in namespaces)
+        return not (
+            is_being_deleted(obj)
+            or Key.of(obj) in deleted
+            or obj["metadata"].get("namespace") in namespaces
+        )
 
-    objects = {resource: list(filter(remains, objects)) for resource, objects in copied.objects.items()}
-    state = State(replace(source, objects=objects, unread=copied.unread | source.unread), Rules.of(twin))
+    objects = {
+        resource: list(filter(remains, objects)) for resource, objects in copied.objects.items()
+    }
+    state = State(
+        replace(source, objects=objects, unread=copied.unread | source.unread), Rules.of(twin)
+    )
     admission = Admission(state.source, twin.client)
     for workload, replicas in state.replicas.items():
         pod = replicas[0].pod
-        renamed = {**pod, "metadata": {**pod["metadata"], "name": f"{pod['metadata']['name']}-next"}}
+        renamed = {
+            **pod,
+            "metadata": {**pod["metadata"], "name": f"{pod['metadata']['name']}-next"},
+        }
         replacement = admission.replacement(replace(replicas[0], pod=renamed))
         # A dry run counts against the quota in addition to the pod that it replaces.
-        if (cause := replacement.cause) and cause.code == "rejected" and "exceeded quota" not in cause.text:
+        cause = replacement.cause
+        if cause and cause.code == "rejected" and "exceeded quota" not in cause.text:
             state.rejections[workload] = cause.text
         elif replacement.exceeds_quota:
             state.rejections[workload] = "a ResourceQuota rejects a new pod"

@@ -42,11 +42,16 @@ class Progress:
     """The workloads of the copy at one time."""
 
     def __init__(self, client: Client) -> None:
-        listed = (client.resource(version, kind).list() for version, kinds in _KINDS.items() for kind in kinds)
+        listed = (
+            client.resource(version, kind).list()
+            for version, kinds in _KINDS.items()
+            for kind in kinds
+        )
         self.objects = {Key.of(obj): obj for objects in listed for obj in objects}
         self._children: defaultdict[str, list[Object]] = defaultdict(list)
         for obj in self.objects.values():
             self._children[owner_of(obj).get("uid", "")].append(obj)
+
         events = client.resource("v1", "Event").list(fields="reason=FailedCreate")
         self._failures = {event["involvedObject"].get("uid"): event["message"] for event in events}
 
@@ -57,35 +62,52 @@ class Progress:
             for key, obj in self.objects.items()
             if key.kind in _KINDS["apps/v1"][:3]
             and not _is_complete(obj)
-            and (key not in before or _is_complete(before[key]) or before[key]["spec"] != obj["spec"])
+            and (
+                key not in before or _is_complete(before[key]) or before[key]["spec"] != obj["spec"]
+            )
         }
 
     def busy(self, before: Mapping[Key, Object]) -> Iterator[Key]:
         """The objects that a controller or the scheduler has yet to process."""
         yield from (key for key, obstacle in self.unfinished(before).items() if not obstacle)
         for key, obj in self.objects.items():
-            old, owner = before.get(key), owner_of(obj)
+            old = before.get(key)
+            owner = owner_of(obj)
             if key.kind == "Pod":
                 is_new = not old or _uid(old) != _uid(obj)
-                is_busy = is_new and not (is_ready(obj) or is_terminated(obj) or _pending_reason(obj))
+                is_busy = is_new and not (
+                    is_ready(obj) or is_terminated(obj) or _pending_reason(obj)
+                )
                 is_terminating = is_being_deleted(obj) and not obj["metadata"].get("finalizers")
                 is_busy |= is_terminating and (is_new or is_serving(old or obj))
             elif key.kind == "ResourceQuota":
                 is_busy = value_at(obj, "spec.hard") != value_at(obj, "status.hard")
             elif key.kind == "PersistentVolumeClaim":
-                pod = Key("", "Pod", key.namespace, owner["name"]) if owner.get("kind") == "Pod" else None
+                pod = (
+                    Key("", "Pod", key.namespace, owner["name"])
+                    if owner.get("kind") == "Pod"
+                    else None
+                )
                 is_busy = pod is not None and pod not in self.objects and not is_being_deleted(obj)
             else:
                 is_busy = not _is_observed(obj) and (not old or old["spec"] != obj["spec"])
+
             if is_busy:
                 yield key
 
     def _obstacle(self, workload: Object, before: Mapping[Key, Object]) -> str:
         owners = [workload, *self._children[_uid(workload)]]
-        pods = [pod for owner in owners for pod in self._children[_uid(owner)] if pod["kind"] == "Pod"]
-        reasons = [condition(workload, "ReplicaFailure").get("message"), *map(_pending_reason, pods)]
+        pods = [
+            pod for owner in owners for pod in self._children[_uid(owner)] if pod["kind"] == "Pod"
+        ]
+        reasons = [
+            condition(workload, "ReplicaFailure").get("message"),
+            *map(_pending_reason, pods),
+        ]
         reasons.append(self._failures.get(_uid(workload)))
-        earlier = [old for pod in pods if (old := before.get(Key.of(pod))) and _uid(old) == _uid(pod)]
+        earlier = [
+            old for pod in pods if (old := before.get(Key.of(pod))) and _uid(old) == _uid(pod)
+        ]
         unready = [pod for pod in earlier if not (is_serving(pod) or is_terminated(pod))]
         reasons += [f"pod {name_of(pod)} was not ready before the change" for pod in unready]
         return next(filter(None, reasons), "")
@@ -93,23 +115,35 @@ class Progress:
 
 def wait(client: Client, before: Mapping[Key, Object]) -> dict[Key, str]:
     """Returns the rollouts that are stuck, each with the reason. Raises `Inconclusive` if the copy does not settle."""
-    deadline, versions = clock.Deadline(_TIMEOUT), None
+    deadline = clock.Deadline(_TIMEOUT)
+    versions = None
     while True:
         progress = Progress(client)
         for key, obj in progress.objects.items():
             if key.kind == "PersistentVolumeClaim" and value_at(obj, "status.phase") == "Pending":
                 binding.bind(client, obj)
-        busy, stuck = next(progress.busy(before), None), progress.unfinished(before)
-        current = busy, {*stuck}, {(_uid(obj), is_serving(obj)) for obj in progress.objects.values()}
+
+        busy = next(progress.busy(before), None)
+        stuck = progress.unfinished(before)
+        current = (
+            busy,
+            {*stuck},
+            {(_uid(obj), is_serving(obj)) for obj in progress.objects.values()},
+        )
         if current != versions:
             when_idle = _RETRY if stuck else _POLICY_REFRESH
-            versions, quiet = current, clock.Deadline(_STALL if busy else when_idle)
+            versions = current
+            quiet = clock.Deadline(_STALL if busy else when_idle)
         if quiet.passed and not busy:
             return stuck
         if quiet.passed or deadline.passed:
-            raise Inconclusive(f"the copy did not settle after the change: {busy or 'a pod'} is still in progress")
+            raise Inconclusive(
+                f"the copy did not settle after the change: {busy or 'a pod'} is still in progress"
+            )
+
         report_wait("the copy settles after the change", deadline)
-        clock.pause(min(max(0.5, deadline.spent / 4), quiet.left, 2.0))  # each attempt lists all workloads
+        # Each attempt lists all workloads.
+        clock.pause(min(max(0.5, deadline.spent / 4), quiet.left, 2.0))
 
 
 def _uid(obj: Object) -> str:
@@ -117,34 +151,54 @@ def _uid(obj: Object) -> str:
 
 
 def _is_observed(obj: Object) -> bool:
-    return bool((value_at(obj, "status.observedGeneration") or 0) >= obj["metadata"].get("generation", 0))
+    return bool(
+        (value_at(obj, "status.observedGeneration") or 0) >= obj["metadata"].get("generation", 0)
+    )
 
 
 def _is_complete(workload: Object) -> bool:
-    spec, status = workload["spec"], defaultdict(int, workload.get("status") or {})
+    spec = workload["spec"]
+    status = defaultdict(int, workload.get("status") or {})
     if workload["kind"] == "DaemonSet":
-        desired, ready = status["desiredNumberScheduled"], status["numberReady"]
+        desired = status["desiredNumberScheduled"]
+        ready = status["numberReady"]
         updated = status["updatedNumberScheduled"]
     else:
-        desired, ready, updated = spec["replicas"], status["readyReplicas"], status["updatedReplicas"]
+        desired = spec["replicas"]
+        ready = status["readyReplicas"]
+        updated = status["updatedReplicas"]
+
     partition = value_at(spec, "updateStrategy.rollingUpdate.partition") or 0
     is_updated = is_manual(workload) or updated >= desired - partition
-    return bool((ready == desired and is_updated and status["replicas"] <= desired) or spec.get("paused"))
+    return bool(
+        (ready == desired and is_updated and status["replicas"] <= desired) or spec.get("paused")
+    )
 
 
 def is_manual(workload: Object) -> bool:
     """Whether a new template does not replace the pods."""
-    return bool(value_at(workload, "spec.paused")) or value_at(workload, "spec.updateStrategy.type") == "OnDelete"
+    return (
+        bool(value_at(workload, "spec.paused"))
+        or value_at(workload, "spec.updateStrategy.type") == "OnDelete"
+    )
 
 
 def waits_for_add_on(pod: Object) -> bool:
-    return bool(pod["spec"].get("schedulingGates")) or pod["spec"].get("schedulerName") != "default-scheduler"
+    return (
+        bool(pod["spec"].get("schedulingGates"))
+        or pod["spec"].get("schedulerName") != "default-scheduler"
+    )
 
 
 def _pending_reason(pod: Object) -> str:
     if pod["spec"].get("nodeName"):
         return ""
-    if message := condition(pod, "PodScheduled").get("message"):
+
+    message = condition(pod, "PodScheduled").get("message")
+    if message:
         reason = message.partition(" preemption:")[0].partition(" no new claims")[0].rstrip(".,")
         return f"a pod stays Pending: {reason}"
-    return "a pod waits for its scheduler" if waits_for_add_on(pod) else ""
+    if not waits_for_add_on(pod):
+        return ""
+
+    return "a pod waits for its scheduler"

@@ -50,7 +50,9 @@ class State:
         result: defaultdict[str, list[Replica]] = defaultdict(list)
         for replica in self.source.replicas:
             if replica.controller == "DaemonSet":
-                owner = ObjectRef("DaemonSet", owner_of(replica.pod)["name"], replica.namespace, "apps/v1")
+                owner = ObjectRef(
+                    "DaemonSet", owner_of(replica.pod)["name"], replica.namespace, "apps/v1"
+                )
                 result[Subject(owner)].append(replica)
             elif replica.workload:
                 result[replica.workload].append(replica)
@@ -79,6 +81,9 @@ class Rehearsal:
     """The changed copy, if it still runs."""
 
     def require(self, *resources: str) -> None:
-        if unread := [resource for resource in resources if resource in self.before.snapshot.unread]:
+        unread = [resource for resource in resources if resource in self.before.snapshot.unread]
+        if unread:
             reason = self.before.snapshot.unread[unread[0]]
-            raise Inconclusive(f"{', '.join(unread)} could not be read ({reason})", remedy=remedy_for(reason))
+            raise Inconclusive(
+                f"{', '.join(unread)} could not be read ({reason})", remedy=remedy_for(reason)
+            )

@@ -29,17 +29,23 @@ _BUILT_IN_MANAGER = re.compile(
 
 def in_objects(upgrade: Upgrade, served: Sequence[Removal]) -> Iterator[Finding]:
     """``served`` are the removed APIs that clients may be using. Only for them does an unread resource matter."""
-    removals, count = removed_apis.between(upgrade.current, upgrade.target), 0
+    removals = removed_apis.between(upgrade.current, upgrade.target)
+    count = 0
     for obj in upgrade.objects():
-        results = [r for removal in removals if removal.kind == obj["kind"] for r in _writers(obj, removal)]
+        results = [
+            r for removal in removals if removal.kind == obj["kind"] for r in _writers(obj, removal)
+        ]
         if group_of(obj) in {_ADMISSION, "autoscaling"}:
             results += _references(obj, removals)
         count += not results
         yield from results
+
     if served:
         relevant = {name for r in served for name in (f"{r.plural}.{r.group}", f"*.{r.group}")}
         yield from upgrade.unread(
-            name for name in upgrade.snapshot.unread if name.endswith(_ADMISSION) or name in relevant
+            name
+            for name in upgrade.snapshot.unread
+            if name.endswith(_ADMISSION) or name in relevant
         )
     if count:
         yield Finding.passed(f"{count} objects", "they show no use of a removed API")
@@ -51,6 +57,7 @@ def _writers(obj: Object, removal: Removal) -> Iterator[Finding]:
         text = f"it is served only as {removal}"
         yield Finding.failed(obj, text, remedy=remedy, field="apiVersion", code="removed-kind")
         return
+
     # A client that has moved to another version keeps its earlier entry.
     entries = sorted(
         obj["metadata"].get("managedFields") or [],
@@ -60,12 +67,14 @@ def _writers(obj: Object, removal: Removal) -> Iterator[Finding]:
     writers = [
         f"{manager} on {entry['time'][:10]}" if entry.get("time") else manager
         for manager, entry in latest.items()
-        if entry.get("apiVersion") == removal.api_version and not _BUILT_IN_MANAGER.fullmatch(manager)
+        if entry.get("apiVersion") == removal.api_version
+        and not _BUILT_IN_MANAGER.fullmatch(manager)
     ]
     traces = ["its entry from metadata.managedFields"] if writers else []
     if _last_applied(obj) == removal.api_version:
         traces.append(f"the annotation {LAST_APPLIED}")
         writers.append("kubectl apply")
+
     if writers:
         yield Finding.failed(
             obj,
@@ -84,16 +93,28 @@ def _last_applied(obj: Object) -> object:
 
 
 def _references(obj: Object, removals: Sequence[Removal]) -> Iterator[Finding]:
-    rules = {f"webhook {webhook['name']}": webhook.get("rules") for webhook in obj.get("webhooks") or []}
-    rules |= {path: value_at(obj, f"{path}.resourceRules") for path in ("spec.matchConstraints", "spec.matchResources")}
+    rules = {
+        f"webhook {webhook['name']}": webhook.get("rules") for webhook in obj.get("webhooks") or []
+    }
+    rules |= {
+        path: value_at(obj, f"{path}.resourceRules")
+        for path in ("spec.matchConstraints", "spec.matchResources")
+    }
     for removal in removals:
         if removal.kind == "PodSecurityPolicy":
             continue
+
         paths = ["spec.paramKind"]
-        if removal.group == "extensions":  # an autoscaler resolves its target by group and kind, in any version
+        # An autoscaler resolves its target by group and kind, in any version.
+        if removal.group == "extensions":
             paths.append("spec.scaleTargetRef")
+
         identity = (removal.api_version, removal.kind)
-        fields = [p for p in paths if (value_at(obj, f"{p}.apiVersion"), value_at(obj, f"{p}.kind")) == identity]
+        fields = [
+            p
+            for p in paths
+            if (value_at(obj, f"{p}.apiVersion"), value_at(obj, f"{p}.kind")) == identity
+        ]
         fields += [name for name, listed in rules.items() if _stops_matching(listed or [], removal)]
         if fields:
             text = f"{' and '.join(fields)} would stop working: it refers only to {removal}"
@@ -105,29 +126,46 @@ def _references(obj: Object, removals: Sequence[Removal]) -> Iterator[Finding]:
 def _stops_matching(rules: Sequence[Object], removal: Removal) -> bool:
     def matches(api_version: str) -> bool:
         group, _, version = api_version.partition("/")
-        accepted = {"apiGroups": {group, "*"}, "apiVersions": {version, "*"}, "resources": {removal.plural, "*", "*/*"}}
-        return any(all(values & set(rule.get(key) or ()) for key, values in accepted.items()) for rule in rules)
+        accepted = {
+            "apiGroups": {group, "*"},
+            "apiVersions": {version, "*"},
+            "resources": {removal.plural, "*", "*/*"},
+        }
+        return any(
+            all(values & set(rule.get(key) or ()) for key, values in accepted.items())
+            for rule in rules
+        )
 
     return matches(removal.api_version) and not matches(removal.successor)
 
 
-def in_requests(upgrade: Upgrade, metrics: str, preferred: Collection[tuple[str, str]]) -> Iterator[Finding]:
+def in_requests(
+    upgrade: Upgrade, metrics: str, preferred: Collection[tuple[str, str]]
+) -> Iterator[Finding]:
     """``preferred`` has the API version and plural of each resource. The garbage collector and this run request those
     versions themselves."""
-    removals = {(r.api_version, r.plural): r.minor for r in removed_apis.between(upgrade.current, upgrade.target)}
+    removals = {
+        (r.api_version, r.plural): r.minor
+        for r in removed_apis.between(upgrade.current, upgrade.target)
+    }
     requested = {}
     for series in re.findall(rf"^{METRIC}{{(.*)}} 1$", metrics, re.MULTILINE):
         labels = dict(re.findall(r'(\w+)="([^"]*)"', series))
-        api = (f"{labels.get('group', '')}/{labels.get('version')}".lstrip("/"), labels.get("resource", ""))
+        api = (
+            f"{labels.get('group', '')}/{labels.get('version')}".lstrip("/"),
+            labels.get("resource", ""),
+        )
         minor = removals.get(api) or minor_of(labels.get("removed_release", ""))
         if minor and upgrade.current < minor <= upgrade.target:
             requested[api] = minor
+
     for api, minor in sorted(requested.items()):
         subject = ObjectRef.for_name(f"API {' '.join(api)}")
         if api in preferred:
             reason = f"1.{minor} removes it; its clients are unknown, since the control plane requests it too"
             yield Finding.inconclusive(subject, reason)
             continue
+
         yield Finding.failed(
             subject,
             f"1.{minor} removes it, and a client has requested it since the API server started",
@@ -135,5 +173,8 @@ def in_requests(upgrade: Upgrade, metrics: str, preferred: Collection[tuple[str,
             "is reset only when the API server restarts",
             code="requested-api",
         )
+
     if not requested:
-        yield Finding.passed(METRIC, "the API server that answered has had no request for a removed API")
+        yield Finding.passed(
+            METRIC, "the API server that answered has had no request for a removed API"
+        )

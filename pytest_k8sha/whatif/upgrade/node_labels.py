@@ -51,16 +51,23 @@ def dependants(upgrade: Upgrade) -> Iterator[Finding]:
     nodes = upgrade.snapshot["nodes"]
     if not nodes:
         return
+
     by_version = _only_on_old_nodes(nodes) | _master(upgrade)
     losses = _set_by_hand(upgrade.original_nodes or nodes) | by_version
     labels = {name_of(node): labels_of(node) for node in nodes}
     count = 0
     for obj in upgrade.specifications():
-        results = [r for selector in node_selectors.find(obj) for r in _evaluate(obj, selector, losses, labels)]
+        results = [
+            r
+            for selector in node_selectors.find(obj)
+            for r in _evaluate(obj, selector, losses, labels)
+        ]
         count += not results
         yield from results
+
     if by_version:
         yield from upgrade.unread(filter(_may_select_nodes, upgrade.snapshot.unread))
+
     yield Finding.passed(f"{count} objects", "they depend on no node label that goes away")
 
 
@@ -75,10 +82,25 @@ def _master(upgrade: Upgrade) -> dict[str, _Loss]:
     nodes = [node for node in upgrade.snapshot["nodes"] if MASTER in labels_of(node)]
     if upgrade.target < 24 or all("node.openshift.io/os_id" in labels_of(node) for node in nodes):
         return {}
-    has_config = "ConfigMap kube-system/kubeadm-config" in map(display_name, upgrade.snapshot["configmaps"])
-    if has_config or any("kubeadm.alpha.kubernetes.io/cri-socket" in annotations_of(node) for node in nodes):
-        return {MASTER: _Loss("kubeadm removes it in the upgrade to 1.24, and sets it on no later node", certain=True)}
-    return {MASTER: _Loss("it is obsolete since 1.24; check that your installer still sets it", certain=False)}
+
+    has_config = "ConfigMap kube-system/kubeadm-config" in map(
+        display_name, upgrade.snapshot["configmaps"]
+    )
+    if has_config or any(
+        "kubeadm.alpha.kubernetes.io/cri-socket" in annotations_of(node) for node in nodes
+    ):
+        return {
+            MASTER: _Loss(
+                "kubeadm removes it in the upgrade to 1.24, and sets it on no later node",
+                certain=True,
+            )
+        }
+
+    return {
+        MASTER: _Loss(
+            "it is obsolete since 1.24; check that your installer still sets it", certain=False
+        )
+    }
 
 
 def _set_by_hand(nodes: Iterable[Object]) -> dict[str, _Loss]:
@@ -86,9 +108,13 @@ def _set_by_hand(nodes: Iterable[Object]) -> dict[str, _Loss]:
     losses = {}
     for key, labels in by_key.items():
         _, node, pool, doubt = max(labels, key=lambda label: label.doubt)
-        reason = f"it was set with kubectl on {node}, and is lost when pool {pool} replaces that node"
+        reason = (
+            f"it was set with kubectl on {node}, and is lost when pool {pool} replaces that node"
+        )
         names = frozenset(label.node for label in labels)
-        losses[key] = _Loss(f"{reason}, unless {doubt}" if doubt else reason, certain=not doubt, nodes=names)
+        losses[key] = _Loss(
+            f"{reason}, unless {doubt}" if doubt else reason, certain=not doubt, nodes=names
+        )
     return losses
 
 
@@ -99,16 +125,22 @@ def _only_on_old_nodes(nodes: list[Object]) -> dict[str, _Loss]:
         labels = labels_of(node)
         pool = next((labels[key] for key in UNIFORM_POOL_LABELS if key in labels), "")
         pools[node_roles.is_control_plane(node), pool].append(node)
-    losses, kept = {}, set[str]()
+
+    losses = {}
+    kept = set[str]()
     for (_, pool), members in pools.items():
         newest = max(kubelet_minor(node) or 0 for node in members)
         for node in members:
             if kubelet_minor(node) == newest:
                 kept.update(labels_of(node))
                 continue
+
             peers = f"no node of pool {pool}" if pool else "no node"
-            reason = f"older nodes such as {name_of(node)} have it, but {peers} with kubelet 1.{newest}"
+            reason = (
+                f"older nodes such as {name_of(node)} have it, but {peers} with kubelet 1.{newest}"
+            )
             losses.update(dict.fromkeys(labels_of(node), _Loss(reason, certain=bool(pool))))
+
     return {key: loss for key, loss in losses.items() if key not in kept}
 
 
@@ -118,35 +150,58 @@ def _evaluate(
     keys = selector.keys
     lost = {key: losses[key] for key in keys & losses.keys()}
     if losses and any(key.startswith("redacted-") for key in keys):
-        yield Finding.inconclusive(obj, f"{selector.path} is redacted; check it for {', '.join(losses)}")
+        yield Finding.inconclusive(
+            obj, f"{selector.path} is redacted; check it for {', '.join(losses)}"
+        )
+
     for key in sorted((keys - lost.keys()) & _SUCCESSORS.keys()):
         if _SUCCESSORS[key] not in keys:
             yield Finding.skipped(obj, f"{key} is deprecated, but this upgrade does not remove it")
+
     if not lost:
         return
+
     effect, breaks = _effect(selector, lost, nodes)
     for key in sorted(lost) if effect else ():
         text = f"{selector.path} {effect} the node label {key}: {losses[key].reason}"
         if breaks and losses[key].certain:
             code = f"lost-node-label:{key}:{selector.path}"
-            yield Finding.failed(obj, text, remedy=_remedy(obj, key), field=selector.path, code=code)
+            yield Finding.failed(
+                obj, text, remedy=_remedy(obj, key), field=selector.path, code=code
+            )
         else:
             yield Finding.inconclusive(obj, text)
 
 
-def _effect(selector: NodeSelector, lost: dict[str, _Loss], nodes: dict[str, dict[str, str]]) -> tuple[str, bool]:
+def _effect(
+    selector: NodeSelector, lost: dict[str, _Loss], nodes: dict[str, dict[str, str]]
+) -> tuple[str, bool]:
     """How the selection changes, empty if it does not, and whether that is sure to do harm."""
     upgraded = [
-        {key: value for key, value in labels.items() if not (key in lost and lost[key].affects(name))}
+        {
+            key: value
+            for key, value in labels.items()
+            if not (key in lost and lost[key].affects(name))
+        }
         for name, labels in nodes.items()
     ]
     if selector.expression:
         if "||" in selector.expression:
             has_successors = all(_SUCCESSORS.get(key) in selector.keys for key in lost)
-            return "" if has_successors and "&&" not in selector.expression else "may depend on", False
-        is_unclear = "!" in selector.expression or any(lost.keys() <= labels.keys() for labels in upgraded)
-        return ("may depend on", False) if is_unclear else ("depends on", True)
-    before, after = list(map(selector.matches, nodes.values())), list(map(selector.matches, upgraded))
+            return (
+                "" if has_successors and "&&" not in selector.expression else "may depend on",
+                False,
+            )
+
+        is_unclear = "!" in selector.expression or any(
+            lost.keys() <= labels.keys() for labels in upgraded
+        )
+        if is_unclear:
+            return ("may depend on", False)
+        return ("depends on", True)
+
+    before = list(map(selector.matches, nodes.values()))
+    after = list(map(selector.matches, upgraded))
     effect = f"matches {sum(before)} of {len(nodes)} nodes, and {sum(after)} without"
     return "" if before == after else effect, not any(after)
 
@@ -157,7 +212,9 @@ def _remedy(obj: Object, key: str) -> str:
         keep = f"set {key} with `kubectl label node` after each node is upgraded or replaced, not with a kubelet flag"
     if value_at(obj, "spec.local.path") or value_at(obj, "spec.hostPath.path"):
         return f"move the data off the node before it is replaced; if the node keeps its disk, set {key} on it again"
-    if obj["kind"] == "PersistentVolume" or key not in _SUCCESSORS:  # the affinity of a volume cannot be edited freely
+    # The affinity of a volume cannot be edited freely.
+    if obj["kind"] == "PersistentVolume" or key not in _SUCCESSORS:
         return keep
+
     toleration = "; pods must also tolerate the taint with that key" if key == MASTER else ""
     return f"check that the same nodes have {_SUCCESSORS[key]}, and select that label{toleration}; or {keep}"

@@ -14,7 +14,9 @@ if TYPE_CHECKING:
     from pytest_k8sha.clusters.kube.resources import Object
 
 _SELECTS_NODES = re.compile(r".*[nN]ode(Label)?Selector(s|Terms)?|peerSelector|allowedTopologies")
-_IGNORED = frozenset({"metadata", "status", "containers", "preferredDuringSchedulingIgnoredDuringExecution"})
+_IGNORED = frozenset(
+    {"metadata", "status", "containers", "preferredDuringSchedulingIgnoredDuringExecution"}
+)
 _EXPRESSIONS = ("matchExpressions", "matchLabelExpressions")
 
 
@@ -29,7 +31,10 @@ class NodeSelector:
     @property
     def keys(self) -> set[str]:
         unquoted = re.sub(r"'[^']*'|\"[^\"]*\"", " ", self.expression)
-        return {*re.findall(r"[\w./-]+", unquoted), *(rule["key"] for term in self.terms for rule in term)}
+        return {
+            *re.findall(r"[\w./-]+", unquoted),
+            *(rule["key"] for term in self.terms for rule in term),
+        }
 
     def matches(self, labels: Mapping[str, str]) -> bool:
         return any(all(holds(rule, labels) for rule in term) for term in self.terms)
@@ -41,15 +46,19 @@ def find(value: Any, path: str = "") -> Iterator[NodeSelector]:
             yield from find(item, f"{path}[{index}]")
     if not isinstance(value, dict) or value.get("whenUnsatisfiable") == "ScheduleAnyway":
         return
+
     for key, child in value.items():
         if key in _IGNORED or not child:
             continue
+
         child_path = f"{path}.{key}".removeprefix(".")
         if isinstance(child, str):
             if key == "topologyKey":
                 yield NodeSelector(child_path, [[{"key": child, "operator": "Exists"}]])
             # Host endpoints inherit the labels of their nodes, and policies select them with `selector`.
-            elif _SELECTS_NODES.fullmatch(key) or (key == "selector" and "node-role.kubernetes.io/" in child):
+            elif _SELECTS_NODES.fullmatch(key) or (
+                key == "selector" and "node-role.kubernetes.io/" in child
+            ):
                 yield NodeSelector(child_path, expression=child)
         elif _SELECTS_NODES.fullmatch(key) and not value_at(child, "nodeSelectorTerms"):
             terms = map(_requirements, child if isinstance(child, list) else [child])
@@ -64,7 +73,10 @@ def _requirements(term: Any) -> list[Object]:
         return []
     if {"key", "operator"} <= term.keys():
         term = {"matchExpressions": [term]}
+
     labels = term["matchLabels"] if isinstance(term.get("matchLabels"), dict) else term
-    rules = [{"key": key, "values": [value]} for key, value in labels.items() if isinstance(value, str)]
+    rules = [
+        {"key": key, "values": [value]} for key, value in labels.items() if isinstance(value, str)
+    ]
     rules += [rule for key in _EXPRESSIONS if isinstance(term.get(key), list) for rule in term[key]]
     return [{"operator": "In", **rule} for rule in rules if isinstance(value_at(rule, "key"), str)]

@@ -6,7 +6,13 @@ from collections.abc import Collection, Iterable, Iterator
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.clusters.kube.objects import condition, controller, group_of, is_terminated, value_at
+from pytest_k8sha.clusters.kube.objects import (
+    condition,
+    controller,
+    group_of,
+    is_terminated,
+    value_at,
+)
 from pytest_k8sha.core.errors import Inconclusive
 from pytest_k8sha.core.finding import Finding
 from pytest_k8sha.core.model import ObjectRef
@@ -18,7 +24,9 @@ if TYPE_CHECKING:
 
 WORKLOADS = ("pods", "deployments.apps", "statefulsets.apps", "daemonsets.apps", "cronjobs.batch")
 STORAGE = ("persistentvolumes", "storageclasses.storage.k8s.io")
-_WITHOUT_EFFECT = frozenset({"ControllerRevision", "CustomResourceDefinition", "ConfigMap", "Secret", "Node"})
+_WITHOUT_EFFECT = frozenset(
+    {"ControllerRevision", "CustomResourceDefinition", "ConfigMap", "Secret", "Node"}
+)
 
 
 @dataclass(frozen=True)
@@ -34,17 +42,27 @@ class Upgrade:
     def current(self) -> int:
         minor = minor_of(self.snapshot.version)
         if minor is None:
-            raise Inconclusive(f"the API server reports an unknown version: {self.snapshot.version!r}")
+            raise Inconclusive(
+                f"the API server reports an unknown version: {self.snapshot.version!r}"
+            )
         return minor
 
     def objects(self) -> Iterator[Object]:
         selected = {None, *self.namespaces}
         for objects in self.snapshot.objects.values():
-            yield from (obj for obj in objects if not self.namespaces or obj["metadata"].get("namespace") in selected)
+            yield from (
+                obj
+                for obj in objects
+                if not self.namespaces or obj["metadata"].get("namespace") in selected
+            )
 
     def specifications(self) -> Iterator[Object]:
         """The objects that decide about future pods and volumes. A workload stands for its ReplicaSets and pods."""
-        workloads = {obj["metadata"].get("uid") for obj in self.objects() if group_of(obj) in {"apps", "batch"}}
+        workloads = {
+            obj["metadata"].get("uid")
+            for obj in self.objects()
+            if group_of(obj) in {"apps", "batch"}
+        }
         for obj in self.objects():
             is_derived = controller(obj).get("uid", "") in workloads
             if not (is_derived or obj["kind"] in _WITHOUT_EFFECT or _is_finished(obj)):
@@ -53,7 +71,9 @@ class Upgrade:
     def unread(self, resources: Iterable[str]) -> Iterator[Finding]:
         """An inconclusive result for each of the resources that could not be listed."""
         for resource in sorted(self.snapshot.unread.keys() & set(resources)):
-            yield Finding.inconclusive(ObjectRef.for_name(resource), f"not read: {self.snapshot.unread[resource]}")
+            yield Finding.inconclusive(
+                ObjectRef.for_name(resource), f"not read: {self.snapshot.unread[resource]}"
+            )
 
 
 def _is_finished(obj: Object) -> bool:
@@ -61,7 +81,9 @@ def _is_finished(obj: Object) -> bool:
         case "Pod", "":
             return is_terminated(obj)
         case "Job", "batch":
-            return any(condition(obj, name).get("status") == "True" for name in ("Complete", "Failed"))
+            return any(
+                condition(obj, name).get("status") == "True" for name in ("Complete", "Failed")
+            )
         case "ReplicaSet", "apps":
             return bool(controller(obj) and value_at(obj, "spec.replicas") == 0)
     return False

@@ -27,28 +27,41 @@ def violations(upgrade: Upgrade) -> Iterator[Finding]:
     mismatches: dict[tuple[int, int], list[str]] = defaultdict(list)
     for node, minor in kubelets.items():
         components["kubelet", minor].append(node)
+
     for component, minor, node in _in_pods(upgrade):
         components[component, minor].append(node)
-        if component == _PROXY and minor and (kubelet := kubelets.get(node)) and abs(minor - kubelet) > _allowed(minor):
+        if (
+            component == _PROXY
+            and minor
+            and (kubelet := kubelets.get(node))
+            and abs(minor - kubelet) > _allowed(minor)
+        ):
             mismatches[minor, kubelet].append(node)
+
     for (component, minor), nodes in components.items():
         yield _against_api_server(upgrade, component, minor, listed(sorted(nodes), _LISTED))
+
     for (proxy, kubelet), nodes in mismatches.items():
         names = listed(sorted(nodes), _LISTED)
         text = f"it runs with kubelet 1.{kubelet} on {names}; the limit is {_allowed(proxy)} versions apart"
         remedy = f"upgrade the older of the two, at most to 1.{upgrade.current}; drain a node before its kubelet"
         subject = ObjectRef.for_name(f"{_PROXY} 1.{proxy}")
         yield Finding.failed(subject, text, remedy=remedy, code=f"proxy-kubelet-skew:1.{kubelet}")
+
     for component in sorted({_PROXY, *_CONTROL_PLANE[1:]} - {name for name, _ in components}):
-        yield Finding.skipped(component, "it has no pod in kube-system, so its version is not checked")
+        yield Finding.skipped(
+            component, "it has no pod in kube-system, so its version is not checked"
+        )
 
 
 def _step(current: int, target: int) -> Finding:
-    subject, step = ObjectRef.for_name("the control plane"), f"from 1.{current} to 1.{target}"
+    subject = ObjectRef.for_name("the control plane")
+    step = f"from 1.{current} to 1.{target}"
     if target > current + 1:
         remedy = f"upgrade one minor version at a time; check the first step with --upgrade 1.{current + 1}"
         text = f"it cannot go {step} in one step"
         return Finding.failed(subject, text, remedy=remedy, code="skips-minor-version")
+
     return Finding.passed(subject, f"it goes {step}")
 
 
@@ -58,11 +71,15 @@ def _in_pods(upgrade: Upgrade) -> Iterator[tuple[str, int | None, str]]:
         node = pod["spec"].get("nodeName")
         if pod["metadata"].get("namespace") != "kube-system" or not node or is_terminated(pod):
             continue
+
         is_static = "kubernetes.io/config.mirror" in (pod["metadata"].get("annotations") or {})
         for container in pod["spec"]["containers"]:
             image = _IMAGE.fullmatch(container.get("image", ""))
             name, tag = image.groups("") if image else ("", "")
-            for component in {_PROXY, *(_CONTROL_PLANE if is_static else ())} & {name, container["name"]}:
+            for component in {_PROXY, *(_CONTROL_PLANE if is_static else ())} & {
+                name,
+                container["name"],
+            }:
                 yield component, minor_of(tag), node
 
 
@@ -72,17 +89,28 @@ def _allowed(minor: int) -> int:
 
 def _against_api_server(upgrade: Upgrade, component: str, minor: int | None, nodes: str) -> Finding:
     if minor is None:
-        return Finding.inconclusive(ObjectRef.for_name(component), f"its version on {nodes} is unknown")
-    subject, current, target = ObjectRef.for_name(f"{component} 1.{minor}"), upgrade.current, upgrade.target
+        return Finding.inconclusive(
+            ObjectRef.for_name(component), f"its version on {nodes} is unknown"
+        )
+
+    subject = ObjectRef.for_name(f"{component} 1.{minor}")
+    current = upgrade.current
+    target = upgrade.target
     if minor > current + (component == "kube-apiserver"):
         text = f"on {nodes}, it is newer than the API server, which has 1.{current}"
         remedy = "finish the upgrade of all API servers before that of other components"
         return Finding.failed(subject, text, remedy=remedy, code="newer-than-api-server")
+
     allowed = _allowed(minor)
     if component in _CONTROL_PLANE:  # they follow each step of the API server
-        allowed, target = 1, min(target, current + 1)
+        allowed = 1
+        target = min(target, current + 1)
+
     if target - minor <= allowed:
-        return Finding.passed(subject, f"on {nodes}, it is supported with an API server of 1.{target}")
+        return Finding.passed(
+            subject, f"on {nodes}, it is supported with an API server of 1.{target}"
+        )
+
     drain = "; drain each node first" if component == "kubelet" else ""
     text = f"on {nodes}, it would be {target - minor} minor versions behind 1.{target}; the limit is {allowed}"
     remedy = f"upgrade it to 1.{current} before the control plane is upgraded, and again after each step{drain}"

@@ -21,5 +21,7 @@ def parse(text: str) -> int:
     minor = minor_of(text)
     if minor is None:
         remedy = f"give a minor version, such as 1.{NEWEST}"
-        raise UsageError("the target of the upgrade is not a Kubernetes version", value=text, remedy=remedy)
+        raise UsageError(
+            "the target of the upgrade is not a Kubernetes version", value=text, remedy=remedy
+        )
     return minor

@@ -31,12 +31,19 @@ _POD_SPECS = ("spec", "spec.template.spec", "spec.jobTemplate.spec.template.spec
 def removed(upgrade: Upgrade) -> Iterator[Finding]:
     count = 0
     for obj in upgrade.specifications():
-        names = sorted(name for name in _types(obj) & _REMOVED.keys() if _REMOVED[name] <= upgrade.target)
+        names = sorted(
+            name for name in _types(obj) & _REMOVED.keys() if _REMOVED[name] <= upgrade.target
+        )
         count += not names
         for name in names:
             text = f"it uses the volume type {name}, which is unsupported from 1.{_REMOVED[name]}"
-            remedy = "clone the repository into an emptyDir with an init container" if name == "gitRepo" else ""
+            remedy = (
+                "clone the repository into an emptyDir with an init container"
+                if name == "gitRepo"
+                else ""
+            )
             yield Finding.failed(obj, text, remedy=remedy, code=f"removed-volume-type:{name}")
+
     yield from upgrade.unread((*WORKLOADS, *STORAGE))
     if count:
         yield Finding.passed(f"{count} objects", "they use no removed volume type")
@@ -47,5 +54,12 @@ def _types(obj: Object) -> set[str]:
         return set(obj.get("spec") or ())
     if obj["kind"] == "StorageClass":
         return {_PROVISIONERS.get(obj.get("provisioner", ""), "")}
-    lists = [volumes for path in _POD_SPECS if isinstance(volumes := value_at(obj, f"{path}.volumes"), list)]
-    return {key for volumes in lists for volume in volumes if isinstance(volume, dict) for key in volume}
+
+    lists = [
+        volumes
+        for path in _POD_SPECS
+        if isinstance(volumes := value_at(obj, f"{path}.volumes"), list)
+    ]
+    return {
+        key for volumes in lists for volume in volumes if isinstance(volume, dict) for key in volume
+    }

@@ -5,17 +5,36 @@ from pytest_k8sha.clusters.kube.csr import signing_request
 
 
 def config_map(name, data="x"):
-    return {"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": name}, "data": {"key": data}}
+    return {
+        "apiVersion": "v1",
+        "kind": "ConfigMap",
+        "metadata": {"name": name},
+        "data": {"key": data},
+    }
 
 
-@check("TST-OBJ-001", "Objects can be made in a namespace of the test", severity="low", impact="exercise")
+@check(
+    "TST-OBJ-001",
+    "Objects can be made in a namespace of the test",
+    severity="low",
+    impact="exercise",
+)
 def test_objects_of_a_namespace(cluster, namespace, judge):
     for number in range(5):
         cluster.apply([config_map(f"plain-{number}")], namespace)
-    judge.that(len(cluster.resource("v1", "ConfigMap").list(namespace)) >= 5, namespace, seen="the objects are there")
+    judge.that(
+        len(cluster.resource("v1", "ConfigMap").list(namespace)) >= 5,
+        namespace,
+        seen="the objects are there",
+    )
 
 
-@check("TST-OBJ-002", "Objects can be made outside of namespaces of the run", severity="low", impact="disrupt")
+@check(
+    "TST-OBJ-002",
+    "Objects can be made outside of namespaces of the run",
+    severity="low",
+    impact="disrupt",
+)
 def test_objects_elsewhere(cluster, judge):
     maps = cluster.resource("v1", "ConfigMap")
     made = maps.create(config_map(nonce("left")), "default")
@@ -27,9 +46,17 @@ def test_objects_elsewhere(cluster, judge):
 
 @check("TST-OBJ-003", "A workload can be made and runs", severity="low", impact="exercise")
 def test_a_workload(cluster, namespace, judge, eventually):
-    pod = {"metadata": {"labels": {"app": "left"}}, "spec": {"containers": [{"name": "c", "image": "i"}]}}
+    pod = {
+        "metadata": {"labels": {"app": "left"}},
+        "spec": {"containers": [{"name": "c", "image": "i"}]},
+    }
     spec = {"replicas": 2, "selector": {"matchLabels": {"app": "left"}}, "template": pod}
-    body = {"apiVersion": "apps/v1", "kind": "Deployment", "metadata": {"name": "left"}, "spec": spec}
+    body = {
+        "apiVersion": "apps/v1",
+        "kind": "Deployment",
+        "metadata": {"name": "left"},
+        "spec": spec,
+    }
     cluster.apply([body], namespace)
     eventually(lambda: len(cluster.resource("v1", "Pod").list(namespace)) == 2, what="two pods")
     judge.passed("left")
@@ -58,7 +85,9 @@ def test_a_fault(cluster, judge):
     try:
         judge.passed(node)
         for number in range(10):
-            cluster.resource("v1", "ConfigMap").create(config_map(nonce("left"), str(number)), "default")
+            cluster.resource("v1", "ConfigMap").create(
+                config_map(nonce("left"), str(number)), "default"
+            )
     finally:
         cluster.faults.resume_heartbeat(node)
 

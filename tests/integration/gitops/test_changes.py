@@ -21,7 +21,11 @@ from tests.integration.federation_rig import Object, obj, open_crd
 from tests.integration.gitops.rig import ARGO, TIMEOUT, ArgoCD, Flux, Tool, installed
 from tests.third_party import program
 
-SYNC, HOOK, FLUX = "argocd.argoproj.io/sync-options", "argocd.argoproj.io/hook", "kustomize.toolkit.fluxcd.io"
+SYNC, HOOK, FLUX = (
+    "argocd.argoproj.io/sync-options",
+    "argocd.argoproj.io/hook",
+    "kustomize.toolkit.fluxcd.io",
+)
 HELM_HOOK, HELM_KEEP = {"helm.sh/hook": "pre-install"}, {"helm.sh/resource-policy": "keep"}
 REPLACE = {SYNC: "Force=true,Replace=true"}
 
@@ -43,7 +47,9 @@ def deployment(annotations: Object | None = None, app: str = "web", namespace: s
 
 def claim(storage_class: str) -> Object:
     spec = {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1Gi"}}}
-    return obj("v1", "PersistentVolumeClaim", "data", spec={**spec, "storageClassName": storage_class})
+    return obj(
+        "v1", "PersistentVolumeClaim", "data", spec={**spec, "storageClassName": storage_class}
+    )
 
 
 @dataclass
@@ -58,13 +64,23 @@ class Case:
     quiet: bool = False
 
     def manifests(self, namespace: str, *, changed: bool) -> list[Object]:
-        settings = obj("v1", "ConfigMap", "settings", data={"changed": str(changed and not self.quiet)})
-        return [within(namespace, each) for each in (settings, self.after if changed else self.before) if each]
+        settings = obj(
+            "v1", "ConfigMap", "settings", data={"changed": str(changed and not self.quiet)}
+        )
+        return [
+            within(namespace, each)
+            for each in (settings, self.after if changed else self.before)
+            if each
+        ]
 
 
 def within(namespace: str, manifest: Object) -> Object:
     is_global = manifest["kind"] == "CustomResourceDefinition"
-    return manifest if is_global else {**manifest, "metadata": {**manifest["metadata"], "namespace": namespace}}
+    return (
+        manifest
+        if is_global
+        else {**manifest, "metadata": {**manifest["metadata"], "namespace": namespace}}
+    )
 
 
 def removed(outcome: str, annotations: Object | None = None, **spec: Any) -> Case:
@@ -112,9 +128,13 @@ ARGO_CD_CASES = COMMON | {
     "force-replace": immutable("recreated", REPLACE),
     "force-replace-unchanged": unchanged("recreated", REPLACE),
     "force-replace-quiet": unchanged("kept", REPLACE, quiet=True),
-    "force-replace-selective": unchanged("kept", REPLACE, syncPolicy=options("ApplyOutOfSyncOnly=true")),
+    "force-replace-selective": unchanged(
+        "kept", REPLACE, syncPolicy=options("ApplyOutOfSyncOnly=true")
+    ),
     "force-replace-withdrawn": Case(service(REPLACE), service(), "recreated"),
-    "application-replace": unchanged("recreated", {SYNC: "Force=true"}, syncPolicy=options("Replace=true")),
+    "application-replace": unchanged(
+        "recreated", {SYNC: "Force=true"}, syncPolicy=options("Replace=true")
+    ),
     "hook": unchanged("recreated", {HOOK: "PreSync"}),
     "helm-hook": unchanged("recreated", HELM_HOOK),
     "hook-removed": removed("kept", {HOOK: "PreSync"}),
@@ -132,8 +152,12 @@ FLUX_CASES = COMMON | {
     "force": immutable("recreated", {f"{FLUX}/force": "enabled"}),
     "force-all": immutable("recreated", force=True),
     "force-claim": Case(claim("slow"), claim("fast"), "recreated", {"force": True}),
-    "force-withdrawn": Case(deployment({f"{FLUX}/force": "enabled"}), deployment(app="other"), "recreated"),
-    "force-invalid": Case(service(), service(ports=[{"port": 70000}]), "deleted", {"force": True}, quiet=True),
+    "force-withdrawn": Case(
+        deployment({f"{FLUX}/force": "enabled"}), deployment(app="other"), "recreated"
+    ),
+    "force-invalid": Case(
+        service(), service(ports=[{"port": 70000}]), "deleted", {"force": True}, quiet=True
+    ),
     "if-not-present": immutable("kept", {f"{FLUX}/ssa": "IfNotPresent"}),
     "if-not-present-removed": removed("deleted", {f"{FLUX}/ssa": "IfNotPresent"}),
     "ignored": Case(deployment(), deployment({f"{FLUX}/ssa": "Ignore"}, "other"), "kept"),
@@ -141,7 +165,9 @@ FLUX_CASES = COMMON | {
 
 
 @pytest.fixture(scope="class")
-def tool(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Tool]:
+def tool(
+    request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory
+) -> Iterator[Tool]:
     program("kubectl")
     folder = tmp_path_factory.mktemp(request.cls.installation.name)
     with installed(request.cls.installation, folder, {"nodes": 3, "node-grace": 120}) as running:
@@ -153,7 +179,9 @@ def k8sha(tool: Tool, *words: str | Path) -> tuple[Path, dict[str, Result]]:
     """Runs a command on the hub, and returns its record and its results."""
     kubeconfig, out = str(tool.hub.state.kubeconfig), tool.fleet.home.work / nonce("out")
     context = yaml.safe_load(Path(kubeconfig).read_text())["current-context"]
-    done = tool.fleet.home.run(*words, "--cluster", f"x=context:{context}", "--out", out, KUBECONFIG=kubeconfig)
+    done = tool.fleet.home.run(
+        *words, "--cluster", f"x=context:{context}", "--out", out, KUBECONFIG=kubeconfig
+    )
     record = out / "record.jsonl"
     assert record.exists(), done.stdout + done.stderr
     return record, {result.name: result for result in load([record]).results}
@@ -191,9 +219,16 @@ def deploy(tool: Tool, name: str, objects: Sequence[Object], **kustomization: An
 def await_replicas(tool: Tool, namespace: str, count: int) -> None:
     def counts() -> list[tuple[int, int]]:
         items = tool.hub.resource("apps/v1", "Deployment").list(namespace)
-        return [(each["spec"]["replicas"], value_at(each, "status.readyReplicas")) for each in items]
+        return [
+            (each["spec"]["replicas"], value_at(each, "status.readyReplicas")) for each in items
+        ]
 
-    eventually(counts, what=f"{count} replicas", accept=lambda actual: actual == [(count, count)], timeout=TIMEOUT)
+    eventually(
+        counts,
+        what=f"{count} replicas",
+        accept=lambda actual: actual == [(count, count)],
+        timeout=TIMEOUT,
+    )
 
 
 @dataclass
@@ -215,14 +250,30 @@ def fix_of(tool: Tool, namespace: str) -> Fix:
     await_replicas(tool, namespace, 1)
     record, failed = failed_checks(tool, namespace)
     assert "AVL-WRK-001" in failed
-    answer = tool.fleet.home.json("fix", "--record", record, "--namespace", namespace, "--out", record.parent / "fixes")
-    texts = {name: (tool.fleet.home.work / name).read_text() for name in answer["files"] if name.endswith(".yaml")}
+    answer = tool.fleet.home.json(
+        "fix", "--record", record, "--namespace", namespace, "--out", record.parent / "fixes"
+    )
+    texts = {
+        name: (tool.fleet.home.work / name).read_text()
+        for name in answer["files"]
+        if name.endswith(".yaml")
+    }
     documents = list(map(yaml.safe_load, texts.values()))
     return Fix(
-        " ".join(line[2:] for text in texts.values() for line in text.splitlines() if line.startswith("# ")),
+        " ".join(
+            line[2:]
+            for text in texts.values()
+            for line in text.splitlines()
+            if line.startswith("# ")
+        ),
         [patch for document in documents for patch in document.get("patches", ())],
         [document for document in documents if "kind" in document],
-        [change["command"] for step in answer["fixes"] for change in step["changes"] if change["action"] == "patch"],
+        [
+            change["command"]
+            for step in answer["fixes"]
+            for change in step["changes"]
+            if change["action"] == "patch"
+        ],
     )
 
 
@@ -260,7 +311,13 @@ class Changes:
 
     def test_a_fix_says_what_to_do_if_kustomize_renames_the_object(self, tool: Tool) -> None:
         """Kustomize applies patches before it changes names and namespaces."""
-        deploy(tool, "overlay", [deployment(namespace="base"), SERVICE], namePrefix="prod-", namespace="overlay")
+        deploy(
+            tool,
+            "overlay",
+            [deployment(namespace="base"), SERVICE],
+            namePrefix="prod-",
+            namespace="overlay",
+        )
         fix = fix_of(tool, "overlay")
         tool.hub.apply([self.with_patches(tool, "overlay", fix)])
         tool.reconcile("overlay")
@@ -270,19 +327,28 @@ class Changes:
         tool.hub.apply([self.with_patches(tool, "overlay", fix)])
         tool.reconcile("overlay")
         await_replicas(tool, "overlay", 3)
-        assert "changes its name or namespace, write the original ones in the target" in fix.comments
+        assert (
+            "changes its name or namespace, write the original ones in the target" in fix.comments
+        )
 
     def test_the_prediction_is_what_the_tool_then_does(self, tool: Tool) -> None:
         """With and without --base. Only the base shows that an object without tracking was in the manifests."""
         cases = self.cases
-        before, after = ({n: case.manifests(n, changed=c) for n, case in cases.items()} for c in (False, True))
+        before, after = (
+            {n: case.manifests(n, changed=c) for n, case in cases.items()} for c in (False, True)
+        )
         subjects = {name: objects[1] for name, objects in before.items()}
         tool.repository.commit(before)
         tool.hub.apply([obj("v1", "Namespace", name) for name in cases])
         tool.hub.apply([tool.release(name, **case.spec) for name, case in cases.items()])
         tool.reconcile(*cases)
-        uids = {name: find(tool, manifest)["metadata"]["uid"] for name, manifest in subjects.items()}
-        base, change = ([each for objects in folders.values() for each in objects] for folders in (before, after))
+        uids = {
+            name: find(tool, manifest)["metadata"]["uid"] for name, manifest in subjects.items()
+        }
+        base, change = (
+            [each for objects in folders.values() for each in objects]
+            for folders in (before, after)
+        )
         runs = [rehearse(tool, change=change, base=base), rehearse(tool, change=change)]
         idle = rehearse(tool, change=base)
         tool.repository.commit(after)
@@ -293,14 +359,25 @@ class Changes:
                 return "recreated" if uid else "deleted"
             release = tool.get(name)
             has_failed = value_at(release, "status.operationState.phase") == "Failed"
-            return "rejected" if has_failed or condition(release, "Ready").get("status") == "False" else "kept"
+            return (
+                "rejected"
+                if has_failed or condition(release, "Ready").get("status") == "False"
+                else "kept"
+            )
 
-        rows = {name: [outcome(name), *(prediction(run, Key.of(subjects[name])) for run in runs)] for name in cases}
-        effects = [row for result in idle.values() for row in result.tables.get("change effects", ())]
+        rows = {
+            name: [outcome(name), *(prediction(run, Key.of(subjects[name])) for run in runs)]
+            for name in cases
+        }
+        effects = [
+            row for result in idle.values() for row in result.tables.get("change effects", ())
+        ]
         print(*rows.items(), sep="\n")  # noqa: T201
         assert rows == {name: [case.outcome] * 3 for name, case in cases.items()}
         assert [
-            row["subject"] for row in effects if row["verdict"] != "not evaluated" and row["subject"] != "the change"
+            row["subject"]
+            for row in effects
+            if row["verdict"] != "not evaluated" and row["subject"] != "the change"
         ] == ["pruning"]
 
 
@@ -308,7 +385,10 @@ class TestArgoCD(Changes):
     installation, cases = ArgoCD, ARGO_CD_CASES
 
     def with_patches(self, tool: Tool, name: str, fix: Fix) -> Object:
-        assert f"in Argo CD Application {name}, add it to spec.source.kustomize.patches" in fix.comments
+        assert (
+            f"in Argo CD Application {name}, add it to spec.source.kustomize.patches"
+            in fix.comments
+        )
         release = tool.release(name)
         release["spec"]["source"]["kustomize"] = {"patches": fix.patches}
         return release
@@ -317,27 +397,54 @@ class TestArgoCD(Changes):
         """Argo CD also reads the option from the live object, and restores it there while Git has it."""
         deploy(tool, "remedy", [forced := within("remedy", service(REPLACE))])
         uid, applications = find(tool, forced)["metadata"]["uid"], tool.hub.resource(*tool.kind)
-        applications.patch("remedy", {"spec": {"syncPolicy": {"automated": {"enabled": False}}}}, tool.namespace)
+        applications.patch(
+            "remedy", {"spec": {"syncPolicy": {"automated": {"enabled": False}}}}, tool.namespace
+        )
         tool.repository.commit({"remedy": [SERVICE]})
-        applications.patch("remedy", {"metadata": {"annotations": {"argocd.argoproj.io/refresh": "hard"}}}, "argocd")
-        tool.hub.resource("v1", "Service").patch("web", {"metadata": {"annotations": {SYNC: None}}}, "remedy")
-        eventually(lambda: value_at(tool.get("remedy"), "status.sync.revision") == tool.repository.revision, timeout=60)
-        applications.patch("remedy", {"spec": {"syncPolicy": {"automated": {"enabled": True}}}}, tool.namespace)
+        applications.patch(
+            "remedy",
+            {"metadata": {"annotations": {"argocd.argoproj.io/refresh": "hard"}}},
+            "argocd",
+        )
+        tool.hub.resource("v1", "Service").patch(
+            "web", {"metadata": {"annotations": {SYNC: None}}}, "remedy"
+        )
+        eventually(
+            lambda: (
+                value_at(tool.get("remedy"), "status.sync.revision") == tool.repository.revision
+            ),
+            timeout=60,
+        )
+        applications.patch(
+            "remedy", {"spec": {"syncPolicy": {"automated": {"enabled": True}}}}, tool.namespace
+        )
         tool.reconcile("remedy")
-        assert (find(tool, forced)["metadata"]["uid"], find(tool, forced)["spec"]["selector"]) == (uid, {"app": "web"})
+        assert (find(tool, forced)["metadata"]["uid"], find(tool, forced)["spec"]["selector"]) == (
+            uid,
+            {"app": "web"},
+        )
 
     def test_the_fix_of_a_generated_application_goes_into_the_template(self, tool: Tool) -> None:
         def application_set(release: Object) -> Object:
             template = {"metadata": {"name": "{{name}}"}, "spec": release["spec"]}
-            spec = {"generators": [{"list": {"elements": [{"name": name_of(release)}]}}], "template": template}
+            spec = {
+                "generators": [{"list": {"elements": [{"name": name_of(release)}]}}],
+                "template": template,
+            }
             return obj(ARGO, "ApplicationSet", "generated", tool.namespace, spec=spec)
 
         tool.repository.commit({"generated": [deployment(), SERVICE]})
-        tool.hub.apply([obj("v1", "Namespace", "generated"), application_set(tool.release("generated"))])
+        tool.hub.apply(
+            [obj("v1", "Namespace", "generated"), application_set(tool.release("generated"))]
+        )
         fix = fix_of(tool, "generated")
         release = self.with_patches(tool, "generated", fix)
         tool.hub.resource(*tool.kind).patch("generated", {"spec": release["spec"]}, tool.namespace)
-        eventually(lambda: "kustomize" not in tool.get("generated")["spec"]["source"], what="it is undone", timeout=60)
+        eventually(
+            lambda: "kustomize" not in tool.get("generated")["spec"]["source"],
+            what="it is undone",
+            timeout=60,
+        )
         tool.repository.commit({"generated": [deployment(), SERVICE, *fix.created]})
         tool.hub.apply([application_set(release)])
         self.assert_fixed(tool, "generated")

@@ -48,8 +48,12 @@ MUTANTS = {
 
 
 @pytest.fixture(scope="class")
-def tool(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Tool]:
-    with installed(request.cls.installation, tmp_path_factory.mktemp(request.cls.installation.name)) as running:
+def tool(
+    request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory
+) -> Iterator[Tool]:
+    with installed(
+        request.cls.installation, tmp_path_factory.mktemp(request.cls.installation.name)
+    ) as running:
         settings = obj("v1", "ConfigMap", "settings", data={"currency": "EUR"})
         running.repository.commit({"k8sha-trial": OBJECTS, "web": [settings]})
         running.reconcile()
@@ -67,7 +71,10 @@ def plan_of(tool: Tool, within: str) -> Object:
 def assert_detected(tool: Tool, mutant: mutants.Mutant, within: str = "30s") -> None:
     engine: Any = known()[tool.name](tool.fleet.clusters)
     engine.plan = Plan.model_validate(plan_of(tool, within))
-    judges = {check: judged(f"{mutant.name} {check}", partial(CHECKS[check], engine)) for check in mutant.checks}
+    judges = {
+        check: judged(f"{mutant.name} {check}", partial(CHECKS[check], engine))
+        for check in mutant.checks
+    }
     detection.assert_detected(mutant, judges)
 
 
@@ -84,14 +91,23 @@ def assert_healthy(tool: Tool, checks: Any, objects: list[Object]) -> None:
 class Trials:
     def test_a_run_passes_and_leaves_nothing(self, tool: Tool) -> None:
         """The trials that need weights or service discovery are not evaluated."""
-        passed = ["FLT-FED-001", "FLT-FED-005", "FLT-FED-006", *(f"FLT-PRO-00{n}" for n in range(1, 5))]
+        passed = [
+            "FLT-FED-001",
+            "FLT-FED-005",
+            "FLT-FED-006",
+            *(f"FLT-PRO-00{n}" for n in range(1, 5)),
+        ]
         expected = {f"FLT-FED-00{n}": Verdict.NOT_EVALUATED for n in (2, 3, 4, 7)} | dict.fromkeys(
             passed, Verdict.PASSED
         )
         results = tool.fleet.run(plan_of(tool, "120s"), *expected)
         assert {check: result.verdict for check, result in results.items()} == expected
         assert_nothing_left(tool.fleet)
-        eventually(lambda: not tool.hub.resource(*tool.kind).list(), what="the hub has no release", timeout=TIMEOUT)
+        eventually(
+            lambda: not tool.hub.resource(*tool.kind).list(),
+            what="the hub has no release",
+            timeout=TIMEOUT,
+        )
 
     def test_a_member_that_needs_the_hub_is_detected(self, tool: Tool) -> None:
         with webhook_that_needs_the_hub(tool.fleet):
@@ -103,13 +119,18 @@ class TestArgoCD(Trials):
 
     @contextmanager
     def application_set(self, tool: ArgoCD, generator: Object) -> Iterator[Object]:
-        spec = tool.release("web", destination={"name": "{{.name}}", "namespace": "default"})["spec"]
+        spec = tool.release("web", destination={"name": "{{.name}}", "namespace": "default"})[
+            "spec"
+        ]
         template = {"metadata": {"name": "web-{{.name}}"}, "spec": spec}
         spec = {"goTemplate": True, "generators": [generator], "template": template}
         tool.hub.apply([manifest := obj(ARGO, "ApplicationSet", "web", tool.namespace, spec=spec)])
         try:
             eventually(
-                lambda: [value_at(each, "status.sync.status") for each in tool.hub.resource(*tool.kind).list()],
+                lambda: [
+                    value_at(each, "status.sync.status")
+                    for each in tool.hub.resource(*tool.kind).list()
+                ],
                 what="both Applications are synced",
                 accept=lambda states: states == ["Synced"] * len(MEMBERS),
                 timeout=TIMEOUT,
@@ -117,28 +138,50 @@ class TestArgoCD(Trials):
             yield manifest
         finally:
             take(tool.hub, [manifest])
-            eventually(lambda: not tool.hub.resource(*tool.kind).list(), what="no Application", timeout=TIMEOUT)
+            eventually(
+                lambda: not tool.hub.resource(*tool.kind).list(),
+                what="no Application",
+                timeout=TIMEOUT,
+            )
 
     def test_the_state_is_that_of_the_applications(self, tool: ArgoCD) -> None:
         """The controller does not copy a change of an Application's status to the ApplicationSet."""
-        with self.application_set(tool, {"list": {"elements": [{"name": name} for name in MEMBERS]}}) as manifest:
+        with self.application_set(
+            tool, {"list": {"elements": [{"name": name} for name in MEMBERS]}}
+        ) as manifest:
             assert_healthy(tool, argo_cd_checks, [manifest])
-            tool.repository.commit({"web": [obj("v1", "ConfigMap", "settings", data={"no spaces": ""})]})
+            tool.repository.commit(
+                {"web": [obj("v1", "ConfigMap", "settings", data={"no spaces": ""})]}
+            )
             tool.reconcile("web-west")
             try:
                 assert value_at(tool.get("web-west"), "status.sync.status") == "OutOfSync"
-                assert "not-synced:web-west" in detection.codes(state(tool, argo_cd_checks.check_status))
+                assert "not-synced:web-west" in detection.codes(
+                    state(tool, argo_cd_checks.check_status)
+                )
             finally:
                 tool.repository.commit({"web": [obj("v1", "ConfigMap", "settings")]})
 
     def test_a_generator_that_loses_its_clusters_is_detected(self, tool: ArgoCD) -> None:
         """Argo CD deletes the Applications and their objects, and reports that the ApplicationSet is up to date."""
-        with self.application_set(tool, {"clusters": {"selector": {"matchLabels": {"environment": "production"}}}}):
+        with self.application_set(
+            tool, {"clusters": {"selector": {"matchLabels": {"environment": "production"}}}}
+        ):
             assert state(tool, argo_cd_checks.check_status).conclude()[0] is Verdict.PASSED
             for name in MEMBERS:
-                tool.hub.resource("v1", "Secret").patch(name, {"metadata": {"labels": {"environment": "a"}}}, "argocd")
-            eventually(lambda: not tool.hub.resource(*tool.kind).list(), what="no Application", timeout=TIMEOUT)
-            assert not tool.fleet.clusters["east"].resource("v1", "ConfigMap").find("settings", "default")
+                tool.hub.resource("v1", "Secret").patch(
+                    name, {"metadata": {"labels": {"environment": "a"}}}, "argocd"
+                )
+            eventually(
+                lambda: not tool.hub.resource(*tool.kind).list(),
+                what="no Application",
+                timeout=TIMEOUT,
+            )
+            assert (
+                not tool.fleet.clusters["east"]
+                .resource("v1", "ConfigMap")
+                .find("settings", "default")
+            )
             assert detection.codes(state(tool, argo_cd_checks.check_status)) == ["no-applications"]
 
     def test_ignored_differences_are_detected(self, tool: ArgoCD) -> None:
@@ -160,14 +203,19 @@ class TestFlux(Trials):
         names = [f"web-{name}" for name in MEMBERS]
         releases = [
             tool.release(
-                name, path="web", targetNamespace="default", kubeConfig={"secretRef": {"name": f"{member}-kubeconfig"}}
+                name,
+                path="web",
+                targetNamespace="default",
+                kubeConfig={"secretRef": {"name": f"{member}-kubeconfig"}},
             )
             for name, member in zip(names, MEMBERS, strict=True)
         ]
         tool.hub.apply(releases)
         try:
             tool.reconcile(*names)
-            assert_healthy(tool, flux_checks, [*releases, *tool.hub.resource(SOURCE, "GitRepository").list()])
+            assert_healthy(
+                tool, flux_checks, [*releases, *tool.hub.resource(SOURCE, "GitRepository").list()]
+            )
             for name, spec in zip(names, ({"suspend": True}, {"path": "moved"}), strict=True):
                 tool.hub.resource(*tool.kind).patch(name, {"spec": spec}, tool.namespace)
             tool.reconcile("web-west")
@@ -178,8 +226,12 @@ class TestFlux(Trials):
         finally:
             take(tool.hub, releases)
 
-    @pytest.mark.parametrize(("name", "within"), [("flux-does-not-prune", "30s"), ("flux-only-creates", "75s")])
-    def test_an_annotation_that_interferes_is_detected(self, tool: Flux, name: str, within: str) -> None:
+    @pytest.mark.parametrize(
+        ("name", "within"), [("flux-does-not-prune", "30s"), ("flux-only-creates", "75s")]
+    )
+    def test_an_annotation_that_interferes_is_detected(
+        self, tool: Flux, name: str, within: str
+    ) -> None:
         """Drift is given more time than the interval of the trial's Kustomizations."""
         tool.repository.commit({"k8sha-trial": MUTANTS[name].changed(OBJECTS)})
         tool.reconcile()

@@ -30,9 +30,13 @@ CONTROLLERS = (
 
 
 @pytest.fixture(scope="session")
-def plane(tmp_path_factory: pytest.TempPathFactory, pytestconfig: pytest.Config) -> Iterator[ControlPlane]:
+def plane(
+    tmp_path_factory: pytest.TempPathFactory, pytestconfig: pytest.Config
+) -> Iterator[ControlPlane]:
     version = os.environ.get("K8SHA_TEST_KUBERNETES", "")
-    if version and not all(map(Finder(Settings.from_environment(), version, exact=True).look, PROGRAMS)):
+    if version and not all(
+        map(Finder(Settings.from_environment(), version, exact=True).look, PROGRAMS)
+    ):
         pytest.skip(
             f"not run: Kubernetes {version} is not on this machine; a cluster with kubernetes={version} gets it"
         )
@@ -54,7 +58,10 @@ def plane(tmp_path_factory: pytest.TempPathFactory, pytestconfig: pytest.Config)
     try:
         run = Run(id="run-rules", owner="tests", expires=int(epoch()) + 3600)
         control_plane = ControlPlane(Cluster(local.state, local.provider, run=run, private=base))
-        pytestconfig.stash[COMPARED] = control_plane.cluster.capabilities.version, control_plane.compared
+        pytestconfig.stash[COMPARED] = (
+            control_plane.cluster.capabilities.version,
+            control_plane.compared,
+        )
         yield control_plane
     finally:
         local.provider.delete(local.state)
@@ -65,7 +72,9 @@ def random() -> Random:
     return Random(os.environ.get("K8SHA_TEST_SEED", "0"))  # noqa: S311
 
 
-def pytest_terminal_summary(terminalreporter: pytest.TerminalReporter, config: pytest.Config) -> None:
+def pytest_terminal_summary(
+    terminalreporter: pytest.TerminalReporter, config: pytest.Config
+) -> None:
     if COMPARED in config.stash:
         version, compared = config.stash[COMPARED]
         terminalreporter.section(f"cases in which Kubernetes {version} agrees")

@@ -18,11 +18,16 @@ Object = dict[str, Any]
 
 DEADLINE = 150.0
 CONTAINER = {"name": "main", "image": "registry.example.com/app:1"}
-READY = {"phase": "Running", "startTime": "2020-01-01T00:00:00Z", "conditions": [{"type": "Ready", "status": "True"}]}
+READY = {
+    "phase": "Running",
+    "startTime": "2020-01-01T00:00:00Z",
+    "conditions": [{"type": "Ready", "status": "True"}],
+}
 VERSIONS = {
     **dict.fromkeys(("Deployment", "ReplicaSet", "StatefulSet"), "apps/v1"),
     **dict.fromkeys(
-        ("ValidatingAdmissionPolicy", "ValidatingAdmissionPolicyBinding"), "admissionregistration.k8s.io/v1"
+        ("ValidatingAdmissionPolicy", "ValidatingAdmissionPolicyBinding"),
+        "admissionregistration.k8s.io/v1",
     ),
     "CustomResourceDefinition": "apiextensions.k8s.io/v1",
     "HorizontalPodAutoscaler": "autoscaling/v2",
@@ -32,19 +37,29 @@ VERSIONS = {
 }
 
 
-def manifest(kind: str, name: str, namespace: str = "", labels: Mapping[str, str] | None = None, **spec: Any) -> Object:
+def manifest(
+    kind: str, name: str, namespace: str = "", labels: Mapping[str, str] | None = None, **spec: Any
+) -> Object:
     metadata = {"name": name, "namespace": namespace, "labels": dict(labels or {})}
     return {"apiVersion": VERSIONS.get(kind, "v1"), "kind": kind, "metadata": metadata} | (
         {"spec": spec} if spec else {}
     )
 
 
-def workload(kind: str, name: str, namespace: str, pod: Object | None = None, **spec: Any) -> Object:
+def workload(
+    kind: str, name: str, namespace: str, pod: Object | None = None, **spec: Any
+) -> Object:
     """No scheduler looks at its pods, unless ``pod`` names one."""
     labels = {"app": name}
-    pod_spec = {"containers": [CONTAINER], "schedulerName": "none", "automountServiceAccountToken": False}
+    pod_spec = {
+        "containers": [CONTAINER],
+        "schedulerName": "none",
+        "automountServiceAccountToken": False,
+    }
     template = {"metadata": {"labels": labels}, "spec": pod_spec | (pod or {})}
-    return manifest(kind, name, namespace, labels, selector={"matchLabels": labels}, template=template, **spec)
+    return manifest(
+        kind, name, namespace, labels, selector={"matchLabels": labels}, template=template, **spec
+    )
 
 
 def pod_of(owner: Object, number: int = 0) -> Object:
@@ -52,7 +67,12 @@ def pod_of(owner: Object, number: int = 0) -> Object:
     meta = owner["metadata"]
     pod = manifest("Pod", f"{meta['name']}-{number}", meta["namespace"], {"app": meta["name"]})
     if "uid" in meta:
-        reference = {"apiVersion": "apps/v1", "kind": owner["kind"], "name": meta["name"], "uid": meta["uid"]}
+        reference = {
+            "apiVersion": "apps/v1",
+            "kind": owner["kind"],
+            "name": meta["name"],
+            "uid": meta["uid"],
+        }
         pod["metadata"]["ownerReferences"] = [{**reference, "controller": True}]
     return pod | {"spec": owner["spec"]["template"]["spec"]}
 
@@ -85,7 +105,9 @@ class ControlPlane:
 
     def patch(self, obj: Object, patch: Object, **options: Any) -> Any:
         meta = obj["metadata"]
-        return self.resource(obj["kind"]).patch(meta["name"], patch, meta.get("namespace", ""), **options)
+        return self.resource(obj["kind"]).patch(
+            meta["name"], patch, meta.get("namespace", ""), **options
+        )
 
     def make_ready(self, pods: Iterable[Object]) -> None:
         each(lambda pod: self.patch(pod, {"status": READY}, subresource="status"), pods)
@@ -103,21 +125,29 @@ class ControlPlane:
             raise AssertionError(error) from error
         return False
 
-    def compare(self, rule: str, cases: Sequence[Any], ours: Sequence[Any], observe: Callable[[], list[Any]]) -> None:
+    def compare(
+        self, rule: str, cases: Sequence[Any], ours: Sequence[Any], observe: Callable[[], list[Any]]
+    ) -> None:
         """Waits until the control plane has our answer for each case: controllers and caches take a moment. ``observe``
         gives None for a case that the control plane has not decided yet."""
-        assert len({*map(repr, ours)}) > 1, f"{rule}: all cases have the same answer, which proves little"
+        assert len({*map(repr, ours)}) > 1, (
+            f"{rule}: all cases have the same answer, which proves little"
+        )
         differences = ["nothing was observed"]
 
         def agree() -> bool:
             answers = zip(cases, ours, observe(), strict=True)
             differences[:] = [
-                f"we: {our}, Kubernetes: {real}, for {case}" for case, our, real in answers if our != real
+                f"we: {our}, Kubernetes: {real}, for {case}"
+                for case, our, real in answers
+                if our != real
             ]
             return not differences
 
         with suppress(WaitTimeout):
             eventually(agree, what=rule, timeout=DEADLINE, interval=1)
         examples = "\n".join(sorted(differences, key=len)[:4])
-        assert not differences, f"{rule}: {len(differences)} of {len(cases)} cases differ, such as\n{examples}"
+        assert not differences, (
+            f"{rule}: {len(differences)} of {len(cases)} cases differ, such as\n{examples}"
+        )
         self.compared[rule] = self.compared.get(rule, 0) + len(cases)

@@ -14,7 +14,13 @@ Edit = tuple[Object, Path, Any]
 
 
 def fields(value: Any, path: Path = ()) -> Iterator[tuple[Path, Any]]:
-    children = value.items() if isinstance(value, dict) else enumerate(value) if isinstance(value, list) else ()
+    children = (
+        value.items()
+        if isinstance(value, dict)
+        else enumerate(value)
+        if isinstance(value, list)
+        else ()
+    )
     for key, child in children:
         if path or key not in {"apiVersion", "kind"}:
             yield (*path, key), child
@@ -31,7 +37,12 @@ def all_edits(objects: Sequence[Object], random: Random) -> Iterator[Edit]:
         for path, value in fields(obj):
             namesakes = [other for other in by_name[_name(path)] if type(other) is type(value)]
             other = random.choice([other for other in own if type(other) is type(value)])
-            for new in (None, type(value)(), random.choice(namesakes), *_values(value, other, namesakes, random)):
+            for new in (
+                None,
+                type(value)(),
+                random.choice(namesakes),
+                *_values(value, other, namesakes, random),
+            ):
                 if new != value:
                     yield obj, path, new
 
@@ -46,13 +57,26 @@ def _values(value: Any, other: Any, namesakes: list[Any], random: Random) -> lis
     if isinstance(value, int):
         return [-1, value + 1, value * 100, random.choice([70000, 2**31, 2**63]), other, str(value)]
     if isinstance(value, str):
-        marked = random.choice([f"{value}_x", f"{value} x", f"-{value}", f"{value}.", f"../{value}", f"/{value}"])
+        marked = random.choice(
+            [f"{value}_x", f"{value} x", f"-{value}", f"{value}.", f"../{value}", f"/{value}"]
+        )
         long = "a" * random.choice([16, 64, 254])
-        return [value.swapcase(), f"{value}x", value[:-1], marked, long, other, random.choice([7, [value]])]
+        return [
+            value.swapcase(),
+            f"{value}x",
+            value[:-1],
+            marked,
+            long,
+            other,
+            random.choice([7, [value]]),
+        ]
     if isinstance(value, list):
         return [[*value, *value[-1:]], [*value, *random.choice(namesakes)[:1]]]
     key = random.choice(list(value) or [""])
-    renamed = [{new if k == key else k: v for k, v in value.items()} for new in (key.capitalize(), f"{key} x")]
+    renamed = [
+        {new if k == key else k: v for k, v in value.items()}
+        for new in (key.capitalize(), f"{key} x")
+    ]
     return [*renamed, *({**dict([entry]), **value} for entry in random.choice(namesakes).items())]
 
 

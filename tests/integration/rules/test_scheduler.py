@@ -13,8 +13,12 @@ EFFECTS = ["NoSchedule", "NoExecute", "PreferNoSchedule"]
 REQUIRED = "requiredDuringSchedulingIgnoredDuringExecution"
 
 
-def node(name: str, labels: dict[str, str], taints: list[Object] | None = None, pods: int = 1000) -> Object:
-    return manifest("Node", name, "", {HOST: name, **labels}, taints=taints) | {"status": {"capacity": {"pods": pods}}}
+def node(
+    name: str, labels: dict[str, str], taints: list[Object] | None = None, pods: int = 1000
+) -> Object:
+    return manifest("Node", name, "", {HOST: name, **labels}, taints=taints) | {
+        "status": {"capacity": {"pods": pods}}
+    }
 
 
 def deployment(name: str, namespace: str, replicas: int, **pod: object) -> Workload:
@@ -33,7 +37,9 @@ def placed(plane: ControlPlane, cases: list[Workload]) -> list[bool | None]:
 
 def schedule(plane: ControlPlane, rule: str, cases: list[Workload], fits: list[bool]) -> None:
     plane.create(pod_of(case.obj, number) for case in cases for number in range(case.replicas))
-    plane.compare(rule, [(case.replicas, case.pod) for case in cases], fits, partial(placed, plane, cases))
+    plane.compare(
+        rule, [(case.replicas, case.pod) for case in cases], fits, partial(placed, plane, cases)
+    )
 
 
 def test_taints_and_node_affinity(plane: ControlPlane, random: Random) -> None:
@@ -51,13 +57,27 @@ def test_taints_and_node_affinity(plane: ControlPlane, random: Random) -> None:
 
     def expression(key: str) -> Object:
         operator = random.choice(["In", "NotIn", "Exists", "DoesNotExist", "Gt", "Lt"])
-        return {"key": key, "operator": operator, "values": [] if "Exist" in operator else [random.choice("123")]}
+        return {
+            "key": key,
+            "operator": operator,
+            "values": [] if "Exist" in operator else [random.choice("123")],
+        }
 
     def term(host: str) -> Object:
-        by_name = {"key": "metadata.name", "operator": random.choice(["In", "NotIn"]), "values": [host]}
-        return {"matchExpressions": [*map(expression, keys())], "matchFields": [by_name] * (random.random() < 0.2)}
+        by_name = {
+            "key": "metadata.name",
+            "operator": random.choice(["In", "NotIn"]),
+            "values": [host],
+        }
+        return {
+            "matchExpressions": [*map(expression, keys())],
+            "matchFields": [by_name] * (random.random() < 0.2),
+        }
 
-    nodes = [node(f"n{n}", {key: random.choice("123x") for key in keys()}, [*map(taint, keys())]) for n in range(20)]
+    nodes = [
+        node(f"n{n}", {key: random.choice("123x") for key in keys()}, [*map(taint, keys())])
+        for n in range(20)
+    ]
     plane.create(nodes)
     namespace, cases = plane.namespace(), []
     for n in range(200):
@@ -66,15 +86,31 @@ def test_taints_and_node_affinity(plane: ControlPlane, random: Random) -> None:
         affinity = {"nodeAffinity": {REQUIRED: {"nodeSelectorTerms": terms}}} if terms else {}
         tolerations = [*map(toleration, keys())]
         cases.append(
-            deployment(f"p{n}", namespace, 1, nodeSelector={HOST: host}, tolerations=tolerations, affinity=affinity)
+            deployment(
+                f"p{n}",
+                namespace,
+                1,
+                nodeSelector={HOST: host},
+                tolerations=tolerations,
+                affinity=affinity,
+            )
         )
     inventory = Inventory(cases, nodes=nodes)
-    schedule(plane, "taints and node affinity", cases, [bool(inventory.room(case, HOST)) for case in cases])
+    schedule(
+        plane,
+        "taints and node affinity",
+        cases,
+        [bool(inventory.room(case, HOST)) for case in cases],
+    )
 
 
 def spread_workload(random: Random, name: str, namespace: str, pool: str) -> Workload:
     """A workload on the nodes of a pool, with one constraint over zones that may or may not bind."""
-    selectors: list[Object | None] = [*[{"matchLabels": {"app": name}}] * 6, {"matchLabels": {"app": "other"}}, None]
+    selectors: list[Object | None] = [
+        *[{"matchLabels": {"app": name}}] * 6,
+        {"matchLabels": {"app": "other"}},
+        None,
+    ]
     constraint: Object = {"topologyKey": ZONE, "labelSelector": random.choice(selectors)}
     pod: Object
     if random.random() < 0.35:
@@ -90,7 +126,10 @@ def spread_workload(random: Random, name: str, namespace: str, pool: str) -> Wor
             "nodeTaintsPolicy": random.choice(["Honor", "Honor", "Ignore", None]),
         }
         if random.random() < 0.2:
-            constraint |= {"labelSelector": {}, "matchLabelKeys": random.choice([[], ["app"], ["absent"]])}
+            constraint |= {
+                "labelSelector": {},
+                "matchLabelKeys": random.choice([[], ["app"], ["absent"]]),
+            }
         if constraint["whenUnsatisfiable"] == "DoNotSchedule" and random.random() < 0.4:
             constraint["minDomains"] = random.randint(2, 3)
         pod = {"topologySpreadConstraints": [constraint]}
@@ -99,7 +138,10 @@ def spread_workload(random: Random, name: str, namespace: str, pool: str) -> Wor
 
 def test_binding_spread(plane: ControlPlane, random: Random) -> None:
     """Of two zones one is full. The scheduler puts all replicas into the other exactly where AVL-SPR-001 fails."""
-    nodes = [node(f"half-{pods}", {"pool": "half", ZONE: f"half-{pods}"}, pods=pods) for pods in (0, 1000)]
+    nodes = [
+        node(f"half-{pods}", {"pool": "half", ZONE: f"half-{pods}"}, pods=pods)
+        for pods in (0, 1000)
+    ]
     for obj in nodes:  # in order, so that the scheduler never knows the free zone alone
         plane.create([obj])
     namespace = plane.namespace()
@@ -107,7 +149,9 @@ def test_binding_spread(plane: ControlPlane, random: Random) -> None:
     results = spread.spread_constraints(Inventory(cases, nodes=nodes))
     # The first rollout has no old pods that a constraint could count.
     colocated = [
-        r.ok is False and r.code != "spread-counts-old-pods:zone" for r in results if r.subject.endswith("zones")
+        r.ok is False and r.code != "spread-counts-old-pods:zone"
+        for r in results
+        if r.subject.endswith("zones")
     ]
     schedule(plane, "spread: binding", cases, colocated)
 
@@ -122,9 +166,12 @@ def test_replacement_after_a_loss(plane: ControlPlane, random: Random) -> None:
             for n in range(size)
         ]
 
-    for obj in nodes([{"key": "node.kubernetes.io/unreachable", "effect": "NoSchedule"}]):  # the lost zone first
+    # The lost zone first.
+    for obj in nodes([{"key": "node.kubernetes.io/unreachable", "effect": "NoSchedule"}]):
         plane.create([obj])
     namespace = plane.namespace()
-    cases = [spread_workload(random, f"r{n}", namespace, f"z{random.randint(2, 4)}") for n in range(100)]
+    cases = [
+        spread_workload(random, f"r{n}", namespace, f"z{random.randint(2, 4)}") for n in range(100)
+    ]
     results = spread.replaceable(Inventory(cases, nodes=nodes([])))
     schedule(plane, "spread: replacement", cases, [bool(result.ok) for result in results])

@@ -35,7 +35,13 @@ def numbers(pattern: str, results: Iterable[Finding]) -> list[int]:
 def with_services(cases: list[Object]) -> Inventory:
     """The workloads, each with a Service: the rule skips a single replica that has none."""
     services = [
-        manifest("Service", meta["name"], meta["namespace"], selector=meta["labels"], ports=[{"port": 80}])
+        manifest(
+            "Service",
+            meta["name"],
+            meta["namespace"],
+            selector=meta["labels"],
+            ports=[{"port": 80}],
+        )
         for meta in (case["metadata"] for case in cases)
     ]
     return Inventory([*map(Workload, cases)], services=services)
@@ -46,13 +52,23 @@ def amount(random: Random, least: int = 0) -> int | str:
 
 
 def bound(random: Random) -> Object:
-    return {} if random.random() < 0.05 else {random.choice(["minAvailable", "maxUnavailable"]): amount(random)}
+    return (
+        {}
+        if random.random() < 0.05
+        else {random.choice(["minAvailable", "maxUnavailable"]): amount(random)}
+    )
 
 
-def replica_sets(plane: ControlPlane, namespace: str, sizes: Iterable[int]) -> tuple[list[Object], list[Object]]:
+def replica_sets(
+    plane: ControlPlane, namespace: str, sizes: Iterable[int]
+) -> tuple[list[Object], list[Object]]:
     """ReplicaSets of these sizes, and their pods."""
-    owners = plane.create(workload("ReplicaSet", f"app-{n}", namespace, replicas=size) for n, size in enumerate(sizes))
-    return owners, plane.create(pod_of(owner, n) for owner in owners for n in range(owner["spec"]["replicas"]))
+    owners = plane.create(
+        workload("ReplicaSet", f"app-{n}", namespace, replicas=size) for n, size in enumerate(sizes)
+    )
+    return owners, plane.create(
+        pod_of(owner, n) for owner in owners for n in range(owner["spec"]["replicas"])
+    )
 
 
 def is_observed(obj: Object) -> bool:
@@ -67,15 +83,30 @@ def test_budgets(plane: ControlPlane, random: Random) -> None:
     cases = []
     for n in range(300):
         names = [owner["metadata"]["name"] for owner in random.sample(owners, random.randint(1, 3))]
-        expression = {"key": "app", "operator": random.choice(["In", "In", "NotIn"]), "values": names}
-        selectors: list[Object] = [{"matchExpressions": [expression]}, {"matchLabels": {"app": names[0]}}, {}]
+        expression = {
+            "key": "app",
+            "operator": random.choice(["In", "In", "NotIn"]),
+            "values": names,
+        }
+        selectors: list[Object] = [
+            {"matchExpressions": [expression]},
+            {"matchLabels": {"app": names[0]}},
+            {},
+        ]
         selector = random.choice(selectors)
-        cases.append(manifest("PodDisruptionBudget", f"b{n:03}", namespace, selector=selector, **bound(random)))
+        cases.append(
+            manifest(
+                "PodDisruptionBudget", f"b{n:03}", namespace, selector=selector, **bound(random)
+            )
+        )
     plane.create(cases)
     plane.compare(
         "budgets: disruptions allowed",
         cases,
-        numbers(r"allows (\d+) to be evicted", budgets.satisfiable(Inventory([*map(Workload, owners)], budgets=cases))),
+        numbers(
+            r"allows (\d+) to be evicted",
+            budgets.satisfiable(Inventory([*map(Workload, owners)], budgets=cases)),
+        ),
         lambda: [
             budget["status"]["disruptionsAllowed"] if is_observed(budget) else None
             for budget in plane.by_name("PodDisruptionBudget", namespace).values()
@@ -96,7 +127,12 @@ def test_evictions(plane: ControlPlane, random: Random) -> None:
         plane.resource("Pod").delete(pod["metadata"]["name"], namespace)
     pods = plane.resource("Pod").list(namespace)
     created = plane.create(
-        manifest("PodDisruptionBudget", owner["metadata"]["name"], namespace, selector=owner["spec"]["selector"])
+        manifest(
+            "PodDisruptionBudget",
+            owner["metadata"]["name"],
+            namespace,
+            selector=owner["spec"]["selector"],
+        )
         for owner in owners
     )
 
@@ -111,13 +147,17 @@ def test_evictions(plane: ControlPlane, random: Random) -> None:
 
     for _ in range(8):
         bounds = [{"minAvailable": None, "maxUnavailable": None, **bound(random)} for _ in created]
-        each(lambda pair: plane.patch(pair[0], {"spec": pair[1]}), zip(created, bounds, strict=True))
+        each(
+            lambda pair: plane.patch(pair[0], {"spec": pair[1]}), zip(created, bounds, strict=True)
+        )
         counted = eventually(
             lambda: plane.resource("PodDisruptionBudget").list(namespace),
             accept=lambda listed: all(map(is_observed, listed)),
             timeout=DEADLINE,
         )
-        ours = [bool(pod_risks(pods, counted, [pod["metadata"]["uid"]])["budget"]) for pod in targets]
+        ours = [
+            bool(pod_risks(pods, counted, [pod["metadata"]["uid"]])["budget"]) for pod in targets
+        ]
         plane.compare("evictions", bounds, ours, lambda: each(is_refused, targets))
 
 
@@ -128,9 +168,15 @@ def test_rollouts_of_deployments(plane: ControlPlane, random: Random) -> None:
     for n in range(120):
         fences = {"maxUnavailable": amount(random, 1), "maxSurge": amount(random, 1)}
         fences[random.choice([*fences])] = random.choice([0, "0%", "5%", amount(random)])
-        strategy = {"rollingUpdate": {name: value for name, value in fences.items() if random.random() < 0.85}}
+        strategy = {
+            "rollingUpdate": {
+                name: value for name, value in fences.items() if random.random() < 0.85
+            }
+        }
         replicas = random.choice([1, 2, 3, random.randint(4, 60)])
-        cases.append(workload("Deployment", f"d{n:03}", namespace, replicas=replicas, strategy=strategy))
+        cases.append(
+            workload("Deployment", f"d{n:03}", namespace, replicas=replicas, strategy=strategy)
+        )
 
     def create_old_version(deployment: Object) -> None:
         name, replicas = deployment["metadata"]["name"], deployment["spec"]["replicas"]
@@ -140,8 +186,14 @@ def test_rollouts_of_deployments(plane: ControlPlane, random: Random) -> None:
         plane.patch(old, {"status": status}, subresource="status")
 
     def kept() -> list[Any]:
-        deployments, sets = plane.by_name("Deployment", namespace), plane.by_name("ReplicaSet", namespace)
-        return [sets[name]["spec"]["replicas"] if is_observed(obj) else None for name, obj in deployments.items()]
+        deployments, sets = (
+            plane.by_name("Deployment", namespace),
+            plane.by_name("ReplicaSet", namespace),
+        )
+        return [
+            sets[name]["spec"]["replicas"] if is_observed(obj) else None
+            for name, obj in deployments.items()
+        ]
 
     each(create_old_version, cases)
     plane.create(cases)
@@ -170,14 +222,28 @@ def test_rollouts_of_stateful_sets(plane: ControlPlane, random: Random) -> None:
         return [*plane.by_name("Pod", namespace).values()]
 
     def ready() -> int:
-        return sum(obj["status"]["availableReplicas"] for obj in plane.by_name("StatefulSet", namespace).values())
+        return sum(
+            obj["status"]["availableReplicas"]
+            for obj in plane.by_name("StatefulSet", namespace).values()
+        )
 
-    plane.make_ready(eventually(pods, accept=lambda listed: len(listed) == total, timeout=DEADLINE, interval=0.5))
+    plane.make_ready(
+        eventually(pods, accept=lambda listed: len(listed) == total, timeout=DEADLINE, interval=0.5)
+    )
     eventually(ready, accept=lambda count: count == total, timeout=DEADLINE, interval=0.5)
-    each(lambda case: plane.patch(case, {"spec": {"template": {"metadata": {"labels": {"new": "yes"}}}}}), cases)
+    each(
+        lambda case: plane.patch(
+            case, {"spec": {"template": {"metadata": {"labels": {"new": "yes"}}}}}
+        ),
+        cases,
+    )
 
     def replaced() -> list[int]:
-        old = [pod["metadata"]["labels"]["app"] for pod in pods() if "new" not in pod["metadata"]["labels"]]
+        old = [
+            pod["metadata"]["labels"]["app"]
+            for pod in pods()
+            if "new" not in pod["metadata"]["labels"]
+        ]
         return [case["spec"]["replicas"] - old.count(case["metadata"]["name"]) for case in cases]
 
     ours = numbers(r"stops (\d+) of", budgets.rollout(with_services(cases)))
@@ -206,7 +272,9 @@ def autoscaled(random: Random, name: str, namespace: str) -> tuple[Object, Objec
         names = random.sample(["cpu", "memory"], random.choice([0, 1, 2, 2, 2]))
         return {random.choice(["requests", "limits"]): dict.fromkeys(names, size)}
 
-    main, helper = ({**CONTAINER, "name": called, "resources": resources("1")} for called in ("main", "helper"))
+    main, helper = (
+        {**CONTAINER, "name": called, "resources": resources("1")} for called in ("main", "helper")
+    )
     positions: list[Object] = [
         {},
         {"containers": [main, helper]},
@@ -220,7 +288,10 @@ def autoscaled(random: Random, name: str, namespace: str) -> tuple[Object, Objec
         {"type": "Utilization", "averageUtilization": 50},
         {"type": "AverageValue", "averageValue": "1"},
     )
-    source = {"name": random.choice(["cpu", "memory"]), "target": random.choice([utilization] * 4 + [value])}
+    source = {
+        "name": random.choice(["cpu", "memory"]),
+        "target": random.choice([utilization] * 4 + [value]),
+    }
     metrics: list[list[Object]] = [
         [],
         [{"type": "Resource", "resource": source}],
@@ -255,10 +326,15 @@ def autoscaled(random: Random, name: str, namespace: str) -> tuple[Object, Objec
 
 def idle_metrics(deployment: Workload) -> Object:
     running = [*deployment.containers, *deployment.sidecars]
-    return manifest("PodMetrics", f"{deployment.name}-0", deployment.namespace, deployment.labels) | {
+    return manifest(
+        "PodMetrics", f"{deployment.name}-0", deployment.namespace, deployment.labels
+    ) | {
         "timestamp": "2020-01-02T00:00:00Z",
         "window": "30s",
-        "containers": [{"name": container["name"], "usage": {"cpu": "0", "memory": "0"}} for container in running],
+        "containers": [
+            {"name": container["name"], "usage": {"cpu": "0", "memory": "0"}}
+            for container in running
+        ],
     }
 
 
@@ -270,15 +346,23 @@ def test_autoscalers(plane: ControlPlane, random: Random) -> None:
     deployments = [Workload(deployment) for deployment, _ in cases]
     for deployment, scaler in cases[:5]:  # two autoscalers of one target
         name = f"second-{scaler['metadata']['name']}"
-        cases.append((deployment, manifest("HorizontalPodAutoscaler", name, namespace, **scaler["spec"])))
+        cases.append(
+            (deployment, manifest("HorizontalPodAutoscaler", name, namespace, **scaler["spec"]))
+        )
     inventory = Inventory(deployments, autoscalers=[scaler for _, scaler in cases])
     plane.make_ready(plane.create(pod_of(deployment.obj) for deployment in deployments))
     plane.create([*map(idle_metrics, deployments), *(deployment.obj for deployment in deployments)])
     plane.create(inventory.autoscalers)
 
     def active() -> list[bool | None]:
-        statuses = [scaler["status"] for scaler in plane.by_name("HorizontalPodAutoscaler", namespace).values()]
-        conditions = [{c["type"]: c["status"] == "True" for c in status.get("conditions", [])} for status in statuses]
+        statuses = [
+            scaler["status"]
+            for scaler in plane.by_name("HorizontalPodAutoscaler", namespace).values()
+        ]
+        conditions = [
+            {c["type"]: c["status"] == "True" for c in status.get("conditions", [])}
+            for status in statuses
+        ]
         return [by_type.get("ScalingActive") for by_type in conditions]
 
     def replicas() -> list[int]:
@@ -288,5 +372,7 @@ def test_autoscalers(plane: ControlPlane, random: Random) -> None:
     ours = [result.ok for result in references.autoscalers(inventory, real=False)]
     working = [scaler for scaler, ok in zip(inventory.autoscalers, ours, strict=True) if ok]
     plane.compare("autoscalers: metrics", cases, ours, active)
-    left = numbers(r"(\d+) of \d+ replicas are left", scale_down.dips(Inventory(autoscalers=working)))
+    left = numbers(
+        r"(\d+) of \d+ replicas are left", scale_down.dips(Inventory(autoscalers=working))
+    )
     plane.compare("autoscalers: one step down", working, left, replicas)

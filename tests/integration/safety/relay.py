@@ -20,11 +20,18 @@ def relay(cluster, folder, *, after, stall=False):
     """Yields a kubeconfig. Once ``after`` bytes of responses have passed, every connection is closed. With ``stall``,
     it stays open instead, and the file ``stalled`` appears in the folder."""
     config = yaml.safe_load(cluster.kubeconfig.read_text())
-    upstream, over, passed = urlsplit(config["clusters"][0]["cluster"]["server"]), threading.Event(), [0]
+    upstream, over, passed = (
+        urlsplit(config["clusters"][0]["cluster"]["server"]),
+        threading.Event(),
+        [0],
+    )
 
     class Handler(socketserver.BaseRequestHandler):
         def handle(self):
-            with suppress(OSError), socket.create_connection((upstream.hostname, upstream.port)) as server:
+            with (
+                suppress(OSError),
+                socket.create_connection((upstream.hostname, upstream.port)) as server,
+            ):
                 while passed[0] < after and not over.is_set():
                     for source in select.select([self.request, server], [], [], 0.1)[0]:
                         if not (data := source.recv(4096)):
@@ -36,7 +43,9 @@ def relay(cluster, folder, *, after, stall=False):
                 over.wait(600)
 
     with served(socketserver.ThreadingTCPServer(("127.0.0.1", 0), Handler)) as listener:
-        config["clusters"][0]["cluster"]["server"] = f"https://127.0.0.1:{listener.server_address[1]}"
+        config["clusters"][0]["cluster"]["server"] = (
+            f"https://127.0.0.1:{listener.server_address[1]}"
+        )
         (folder / "relay.kubeconfig").write_text(json.dumps(config))
         try:
             yield folder / "relay.kubeconfig"

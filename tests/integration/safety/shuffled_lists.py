@@ -17,9 +17,13 @@ def pytest_configure():
 
     def shuffled(method, path, response):
         body = decoded(method, path, response)
-        if isinstance(body, dict) and body.get("kind") != "APIGroupDiscoveryList":  # its order is the preference
+        # Its order is the preference.
+        if isinstance(body, dict) and body.get("kind") != "APIGroupDiscoveryList":
             status = body.get("status")
-            for items in (body.get("items"), isinstance(status, dict) and status.get("resourceRules")):
+            for items in (
+                body.get("items"),
+                isinstance(status, dict) and status.get("resourceRules"),
+            ):
                 if items:
                     rng.shuffle(items)
                     with Path(os.environ["SHUFFLE_LOG"]).open("a") as log:

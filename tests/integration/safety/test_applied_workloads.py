@@ -73,5 +73,7 @@ def test_the_trials_end_with_the_first_check_if_it_finds_no_database(cluster, mo
 def test_checks_and_faults_wait_for_what_the_test_applied(local_cluster, tmp_path):
     (tmp_path / "test_inner.py").write_text(TESTS)
     command = [sys.executable, "-m", "pytest", "-q", "-p", "no:cacheprovider"]
-    done = processes.run(command, env={**os.environ, **local_cluster.env}, cwd=tmp_path, timeout=300, check=False)
+    done = processes.run(
+        command, env={**os.environ, **local_cluster.env}, cwd=tmp_path, timeout=300, check=False
+    )
     assert (done.code, "6 passed" in done.stdout) == (0, True), done.stdout + done.stderr

@@ -57,8 +57,17 @@ TENANTS = ("north", "south")
 
 def definition(canaries):
     fields = {
-        "password": {"type": "string", "minLength": 6, "maxLength": 12, "default": canaries.new("CRD default")},
-        "token": {"type": "string", "enum": [canaries.new("CRD enum")], "example": canaries.new("CRD example")},
+        "password": {
+            "type": "string",
+            "minLength": 6,
+            "maxLength": 12,
+            "default": canaries.new("CRD default"),
+        },
+        "token": {
+            "type": "string",
+            "enum": [canaries.new("CRD enum")],
+            "example": canaries.new("CRD example"),
+        },
     }
     schema = {"type": "object", "properties": {"spec": {"type": "object", "properties": fields}}}
     version = {"name": "v1", "served": True, "storage": True, "schema": {"openAPIV3Schema": schema}}
@@ -67,7 +76,12 @@ def definition(canaries):
         "apiVersion": "apiextensions.k8s.io/v1",
         "kind": "CustomResourceDefinition",
         "metadata": {"name": "stores.example.com"},
-        "spec": {"group": "example.com", "scope": "Namespaced", "names": names, "versions": [version]},
+        "spec": {
+            "group": "example.com",
+            "scope": "Namespaced",
+            "names": names,
+            "versions": [version],
+        },
     }
 
 
@@ -75,8 +89,16 @@ def mutant_objects():
     """The mutants that change only the objects of the good workloads, and whose findings have a fix."""
     for name, mutant in mutants.load([ROOT / "fixtures/mutants/availability"]).items():
         is_namespaced = all(obj["metadata"].get("namespace") == "shop" for obj in mutant.overlay)
-        if mutant.base == "good" and mutant.fix and mutant.patch and is_namespaced and not mutant.cluster:
-            yield from (moved(obj, name.partition("/")[2]) for obj in touched(mutant, mutated(mutant)))
+        if (
+            mutant.base == "good"
+            and mutant.fix
+            and mutant.patch
+            and is_namespaced
+            and not mutant.cluster
+        ):
+            yield from (
+                moved(obj, name.partition("/")[2]) for obj in touched(mutant, mutated(mutant))
+            )
 
 
 def tenant_objects():
@@ -91,7 +113,9 @@ def receiver():
 
     class Handler(BaseHTTPRequestHandler):
         def do_POST(self):
-            bodies[self.path.split("/")[1]] = self.rfile.read(int(self.headers["Content-Length"])).decode()
+            bodies[self.path.split("/")[1]] = self.rfile.read(
+                int(self.headers["Content-Length"])
+            ).decode()
             self.send_response(200)
             self.end_headers()
             self.wfile.write(b'{"errcode": 0}')
@@ -120,12 +144,17 @@ def outputs(lab, canaries, receiver):  # noqa: F811
     inputs = lab.home.base / "inputs"
     inputs.mkdir()
     (inputs / "all.yaml").write_text(yaml.safe_dump_all(objects))
-    developers = {name: {"developer": {"user": "dev", "groups": [f"{name}:developers"]}} for name in TENANTS}
-    tenants = [{"name": name, "namespaces": [name], "personas": developers[name]} for name in TENANTS]
+    developers = {
+        name: {"developer": {"user": "dev", "groups": [f"{name}:developers"]}} for name in TENANTS
+    }
+    tenants = [
+        {"name": name, "namespaces": [name], "personas": developers[name]} for name in TENANTS
+    ]
     (inputs / "tenants.yaml").write_text(yaml.safe_dump({"tenants": tenants}))
     (inputs / "base.yaml").write_text(yaml.safe_dump_all(own))
     change = [*canaries.plant(own), definition(canaries)]
-    change[0]["spec"]["selector"] = {"matchLabels": {"app": "other"}}  # the API server's rejection quotes the object
+    # The API server's rejection quotes the object.
+    change[0]["spec"]["selector"] = {"matchLabels": {"app": "other"}}
     (inputs / "change.yaml").write_text(yaml.safe_dump_all(change))
 
     def k8sha(name, *arguments, codes=(0, 1)):
@@ -143,13 +172,25 @@ def outputs(lab, canaries, receiver):  # noqa: F811
     k8sha("summary", "summary", "run/junit.xml")
     k8sha("fix", "fix", "--record", "run")
     k8sha("fix json", "fix", "--record", "run", "--json", "--out", "fixes")
-    notify = [f"--notify={kind}{url}/{kind[:-1] or 'webhook'}" for kind in ("", "slack+", "dingtalk+", "wecom+")]
+    notify = [
+        f"--notify={kind}{url}/{kind[:-1] or 'webhook'}"
+        for kind in ("", "slack+", "dingtalk+", "wecom+")
+    ]
     checks = ("AVL-PRB-002", "AVL-WRK-003", "AVL-CFG-001", "AVL-RUN-001", "--namespace", "default")
     k8sha("nightly", "nightly", *checks, *cluster, "--records", "nights", "--push", url, *notify)
     k8sha("snapshot", "snapshot", *cluster, "snapshot.jsonl")
-    scenarios = ("--lose", "zone=local-a", "--change", inputs / "change.yaml", "--base", inputs / "base.yaml")
+    scenarios = (
+        "--lose",
+        "zone=local-a",
+        "--change",
+        inputs / "change.yaml",
+        "--base",
+        inputs / "base.yaml",
+    )
     k8sha("whatif", "whatif", *cluster, *scenarios, "--out", "whatif", "--details")
-    written = {str(path.relative_to(work)): path.read_text() for path in work.rglob("*") if path.is_file()}
+    written = {
+        str(path.relative_to(work)): path.read_text() for path in work.rglob("*") if path.is_file()
+    }
     return printed | written | {f"received {name}": body for name, body in received.items()}
 
 

@@ -41,5 +41,7 @@ def test_a_night_reports_the_cluster_and_keeps_its_findings(local_cluster, tmp_p
     first, second = hook.bodies
     assert (first["data"]["new"], first["data"]["lost"]) == (1, {}), first["text"]
     assert "connection" in second["data"]["lost"]["prod"]
-    baseline = json.loads((home.work / "k8sha-records" / "baseline.json").read_text())["clusters"]["prod"]
+    baseline = json.loads((home.work / "k8sha-records" / "baseline.json").read_text())["clusters"][
+        "prod"
+    ]
     assert (baseline["night"], len(baseline["findings"])) == ("0", 1)

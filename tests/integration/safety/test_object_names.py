@@ -32,13 +32,20 @@ VALID = list(filter(is_path_segment, NAMES))
 
 
 def role(name, rules=()):
-    return {"apiVersion": API, "kind": "ClusterRole", "metadata": {"name": name}, "rules": list(rules)}
+    return {
+        "apiVersion": API,
+        "kind": "ClusterRole",
+        "metadata": {"name": name},
+        "rules": list(rules),
+    }
 
 
 @pytest.fixture(scope="module")
 def roles(local_cluster, tmp_path_factory):
     """The cluster has a ClusterRole with each name that its API server accepts."""
-    resource = connect(local_cluster.kubeconfig, tmp_path_factory.mktemp("private")).resource(API, "ClusterRole")
+    resource = connect(local_cluster.kubeconfig, tmp_path_factory.mktemp("private")).resource(
+        API, "ClusterRole"
+    )
     created = []
     try:
         for name in NAMES:
@@ -65,8 +72,11 @@ def test_a_snapshot_opens_and_a_change_is_rehearsed_on_it(roles, local_cluster, 
     assert {obj["metadata"]["name"] for obj in saved} >= set(roles)
     rule = {"apiGroups": [""], "resources": ["configmaps"], "verbs": ["get"]}
     items = [*(role(name, [rule]) for name in roles), role("New #1?")]
-    (home.work / "change.json").write_text(json.dumps({"apiVersion": "v1", "kind": "List", "items": items}))
-    assert home.run("lint", "change.json").code == NOTHING_EVALUATED  # they are valid, and no rule applies
+    (home.work / "change.json").write_text(
+        json.dumps({"apiVersion": "v1", "kind": "List", "items": items})
+    )
+    # They are valid, and no rule applies.
+    assert home.run("lint", "change.json").code == NOTHING_EVALUATED
     done = home.run("whatif", "--snapshot=prod.jsonl", "--change=change.json", "--json")
     assert done.code == 0, done.stdout[-3000:] + done.stderr
 
@@ -79,7 +89,14 @@ def test_a_backup_opens(roles, local_cluster, tmp_path):
 
 
 def test_an_exception_keeps_its_subject(tmp_path):
-    fields = {"check": "OWN-RBA-001", "cluster": "prod", "code": "c", "reason": "r", "owner": "o", "until": date.max}
+    fields = {
+        "check": "OWN-RBA-001",
+        "cluster": "prod",
+        "code": "c",
+        "reason": "r",
+        "owner": "o",
+        "until": date.max,
+    }
     rules = [exceptions.Rule(subject=stable(f"ClusterRole {name}"), **fields) for name in VALID]
     rules = list({rule.subject: rule for rule in rules}.values())
     exceptions_file.add(tmp_path / "exceptions.yaml", rules)

@@ -43,7 +43,11 @@ def binding(name, *, namespaced=False, user="nobody"):
     return {
         "apiVersion": RBAC,
         "kind": "RoleBinding" if namespaced else "ClusterRoleBinding",
-        "metadata": {"name": name, "labels": {LABEL: "true"}, **({"namespace": "default"} if namespaced else {})},
+        "metadata": {
+            "name": name,
+            "labels": {LABEL: "true"},
+            **({"namespace": "default"} if namespaced else {}),
+        },
         "roleRef": {"apiGroup": "rbac.authorization.k8s.io", "kind": "ClusterRole", "name": "view"},
         "subjects": [{"kind": "User", "name": user}],
     }
@@ -60,7 +64,11 @@ class Shell:
         self.work.mkdir()
         (folder / "kubectl").write_text(DRY_RUN)
         (folder / "kubectl").chmod(0o755)
-        self.env = {**os.environ, "PATH": f"{folder}{os.pathsep}{os.environ['PATH']}", "REAL_KUBECTL": self.real}
+        self.env = {
+            **os.environ,
+            "PATH": f"{folder}{os.pathsep}{os.environ['PATH']}",
+            "REAL_KUBECTL": self.real,
+        }
         self.env |= {"KUBECONFIG": str(kubeconfig), "KUBECACHEDIR": str(folder / "cache")}
 
     def kubectl(self, *arguments, stdin=b""):
@@ -72,7 +80,9 @@ class Shell:
 
     def writes(self, script):
         """Returns the method and path of each request that would have changed an object."""
-        done = processes.run(["sh", "-ec", script], env=self.env, cwd=self.work, timeout=120, check=False)
+        done = processes.run(
+            ["sh", "-ec", script], env=self.env, cwd=self.work, timeout=120, check=False
+        )
         assert (done.code, list(self.work.iterdir())) == (0, []), f"{script}\n{done.stderr[-2000:]}"
         return [(method, unquote(path)) for method, path in WRITE.findall(done.stderr)]
 
@@ -110,14 +120,23 @@ def shapes(name):
 def test_each_command_touches_exactly_its_object(shell, tmp_path):
     """Each name is deleted at cluster scope, and gets one of the other commands. The context and the path of the
     kubeconfig are hostile too."""
-    shell.create([binding(name, namespaced=scope) for name in {*NAMES, *BYSTANDERS} for scope in (False, True)])
+    shell.create(
+        [
+            binding(name, namespaced=scope)
+            for name in {*NAMES, *BYSTANDERS}
+            for scope in (False, True)
+        ]
+    )
     config = yaml.safe_load(shell.kubeconfig.read_text())
     config["contexts"][0]["name"] = CONTEXT
     kubeconfig = tmp_path / "my config; touch ran"
     kubeconfig.write_text(json.dumps(config))
     target = Target("prod", CONTEXT, str(kubeconfig))
     for name, index in zip(NAMES, cycle(range(len(shapes(""))))):
-        deletion = Change("delete", RBAC, "ClusterRoleBinding", name), ("DELETE", f"{CLUSTER_PATH}/{name}")
+        deletion = (
+            Change("delete", RBAC, "ClusterRoleBinding", name),
+            ("DELETE", f"{CLUSTER_PATH}/{name}"),
+        )
         for change, request in (deletion, shapes(name)[index]):
             line = printable(target.command(change))
             assert shell.writes(line) == [request], line
@@ -125,7 +144,9 @@ def test_each_command_touches_exactly_its_object(shell, tmp_path):
 
 def test_the_output_of_fix_and_its_script_delete_only_the_reported_bindings(shell, tmp_path):
     exposed = ["--all", "-n=kube-system", "a\ntouch ran", "`touch ran`'", "a\0b"]
-    shell.create([*(binding(name, user="system:anonymous") for name in exposed), *map(binding, BYSTANDERS)])
+    shell.create(
+        [*(binding(name, user="system:anonymous") for name in exposed), *map(binding, BYSTANDERS)]
+    )
     home = Home(tmp_path / "home")
     home.run(
         "run",
@@ -140,4 +161,6 @@ def test_the_output_of_fix_and_its_script_delete_only_the_reported_bindings(shel
     printed = home.run("fix", "--record=out").stdout
     home.run("fix", "--record=out", "--out=fixes")
     for script in (printed, (home.work / "fixes/prod/apply.sh").read_text()):
-        assert sorted(shell.writes(script)) == sorted(("DELETE", f"{CLUSTER_PATH}/{name}") for name in exposed), script
+        assert sorted(shell.writes(script)) == sorted(
+            ("DELETE", f"{CLUSTER_PATH}/{name}") for name in exposed
+        ), script

@@ -26,13 +26,44 @@ from tests.third_party import data
 
 RBAC = "rbac.authorization.k8s.io/v1"
 OVERLAP = Path(__file__).parents[2] / "unit" / "compat" / "stored" / "overlap"
-ACCESS_CHECKS = ("TEN-ACC-001", "TEN-ACC-008", "TEN-ACC-010", "TEN-ACC-011", "TEN-VIS-001", "TEN-NET-015")
+ACCESS_CHECKS = (
+    "TEN-ACC-001",
+    "TEN-ACC-008",
+    "TEN-ACC-010",
+    "TEN-ACC-011",
+    "TEN-VIS-001",
+    "TEN-NET-015",
+)
 TENANTS = ("acme", "globex", "initech")
 MUTANTS = (
-    *("view-everywhere", "account-reads-next-door", "all-accounts-read-logs", "default-account-next-door"),
-    *("default-account-views", "foreign-member", "group-lists-secrets", "group-watches-secrets", "impersonate-users"),
-    *("nodes-proxy", "platform-secret", "viewer-star", "viewer-lists-secrets", "namespaces-guessed", "open-database"),
-    *("events-next-door", "class-names-tenant", "quota-deleted", "quota-no-objects", "pss-warn-only"),
+    *(
+        "view-everywhere",
+        "account-reads-next-door",
+        "all-accounts-read-logs",
+        "default-account-next-door",
+    ),
+    *(
+        "default-account-views",
+        "foreign-member",
+        "group-lists-secrets",
+        "group-watches-secrets",
+        "impersonate-users",
+    ),
+    *(
+        "nodes-proxy",
+        "platform-secret",
+        "viewer-star",
+        "viewer-lists-secrets",
+        "namespaces-guessed",
+        "open-database",
+    ),
+    *(
+        "events-next-door",
+        "class-names-tenant",
+        "quota-deleted",
+        "quota-no-objects",
+        "pss-warn-only",
+    ),
 )
 
 
@@ -40,7 +71,9 @@ MUTANTS = (
 def lab(tmp_path_factory):
     base = tmp_path_factory.mktemp("repeatable")
     with kept(base / "kept", "lab=local") as local:
-        cluster = Cluster(local.state, LocalProvider(), run=Run("r-lab", "test", 2**31), private=base)
+        cluster = Cluster(
+            local.state, LocalProvider(), run=Run("r-lab", "test", 2**31), private=base
+        )
         lab = Lab(cluster, local.kubeconfig, Home(base / "user"))
         lab.apply((OVERLAP / "objects.yaml").read_text())
         yield lab
@@ -80,16 +113,29 @@ def test_what_earlier_releases_stored_for_overlapping_bindings_still_applies(lab
     from pytest_k8sha.reports.nightly.baseline import Baseline, changes
     from tests.unit.compat.upgrade import unpack
 
-    stored = Baseline.model_validate_json(unpack(f"baseline-{commit}.json", tmp_path, OVERLAP).read_text()).of("prod")
+    stored = Baseline.model_validate_json(
+        unpack(f"baseline-{commit}.json", tmp_path, OVERLAP).read_text()
+    ).of("prod")
     checks = sorted({finding.check for finding in stored.findings})
     cluster = f"prod=context:lab,tenants=existing:{OVERLAP / 'tenants.yaml'}"
-    lab.home.run("run", *checks, "--cluster", cluster, "--out", tmp_path / "out", KUBECONFIG=str(lab.kubeconfig))
+    lab.home.run(
+        "run",
+        *checks,
+        "--cluster",
+        cluster,
+        "--out",
+        tmp_path / "out",
+        KUBECONFIG=str(lab.kubeconfig),
+    )
     model = load([tmp_path / "out" / "record.jsonl"])
     changed = changes(model, stored.model_copy(update={"uid": ""}), "tonight")
     assert (changed.new, changed.resolved) == ([], [])
     assert len(changed.unchanged) >= 10
     rules = exceptions.read(unpack(f"exceptions-{commit}.yaml", tmp_path, OVERLAP))
-    assert exceptions.apply(model, [rule.model_copy(update={"uid": ""}) for rule in rules]).unused == []
+    assert (
+        exceptions.apply(model, [rule.model_copy(update={"uid": ""}) for rule in rules]).unused
+        == []
+    )
     assert [offender for offender in offenders(model) if not offender.accepted] == []
 
 
@@ -97,8 +143,13 @@ def identities(record):
     model = load([record])
     return {
         "verdicts": [(result.name, str(result.verdict)) for result in model.results],
-        "findings": [(o.check, o.id, o.name, o.code, o.namespace, o.team, o.remedy) for o in offenders(model)],
-        "problems": [(p.id, p.title, p.severity, [finding.id for finding in p.findings]) for p in problems(model)],
+        "findings": [
+            (o.check, o.id, o.name, o.code, o.namespace, o.team, o.remedy) for o in offenders(model)
+        ],
+        "problems": [
+            (p.id, p.title, p.severity, [finding.id for finding in p.findings])
+            for p in problems(model)
+        ],
     }
 
 
@@ -110,7 +161,9 @@ def repeated_runs(home, cluster, count, **env):
         out, log = home.work / f"out-{seed}", home.work / f"shuffled-{seed}"
         plugin = {"PYTEST_PLUGINS": "tests.integration.safety.shuffled_lists"} if runs else {}
         variables = {"PYTHONHASHSEED": str(seed), "SHUFFLE_LOG": str(log), **plugin, **env}
-        done = home.run("run", "--impact", "observe", "--cluster", cluster, "--out", out, **variables)
+        done = home.run(
+            "run", "--impact", "observe", "--cluster", cluster, "--out", out, **variables
+        )
         assert done.code == 1, done.stdout + done.stderr
         assert not runs or "/api/v1/pods" in log.read_text().split()
         runs.append(identities(out / "record.jsonl"))
@@ -132,7 +185,8 @@ def broken(objects, selected, values):
         with suppress(ValueError):  # another mutant has removed what this one changes
             objects = mutant.changed(objects)
     by_name = {
-        (o["kind"], o["metadata"].get("namespace"), o["metadata"]["name"]): o for o in manifests.fill(objects, values)
+        (o["kind"], o["metadata"].get("namespace"), o["metadata"]["name"]): o
+        for o in manifests.fill(objects, values)
     }
     return manifests.in_order(by_name.values())
 
@@ -144,15 +198,26 @@ def test_all_read_only_checks_repeat_on_a_cluster_with_many_faults(lab, tmp_path
     objects, mapping = [], yaml.safe_load((OVERLAP / "tenants.yaml").read_text())
     for tenant, neighbour in zip(TENANTS, (*TENANTS[1:], TENANTS[0]), strict=True):
         values = {"tenant": tenant, "neighbour": neighbour}
-        objects += broken(manifests.load(files, values), [every[f"tenancy/{name}"] for name in MUTANTS], values)
+        objects += broken(
+            manifests.load(files, values), [every[f"tenancy/{name}"] for name in MUTANTS], values
+        )
         description = manifests.fill(yaml.safe_load((template / "tenant.yaml").read_text()), values)
         mapping["tenants"].append({"name": tenant, **description})
     for obj in manifests.in_order(objects):
         lab.cluster.apply([obj])
-    for file in (bundled("fixtures", "workloads", "handbook.yaml"), OVERLAP.parent / "upgrade" / "objects.yaml"):
+    for file in (
+        bundled("fixtures", "workloads", "handbook.yaml"),
+        OVERLAP.parent / "upgrade" / "objects.yaml",
+    ):
         # The pod of shop/queue stays Pending, which fails AVL-RUN-001 only once it is no longer new.
         listed = filter(None, yaml.safe_load_all(file.read_text()))
-        lab.cluster.apply([obj for obj in listed if (obj["kind"], obj["metadata"]["name"]) != ("StatefulSet", "queue")])
+        lab.cluster.apply(
+            [
+                obj
+                for obj in listed
+                if (obj["kind"], obj["metadata"]["name"]) != ("StatefulSet", "queue")
+            ]
+        )
     for name in ("web", "orders", "gate"):
         lab.cluster.wait(f"deployment/{name}", namespace="shop")
     autoscalers = lab.cluster.resource("autoscaling/v2", "HorizontalPodAutoscaler")

@@ -30,7 +30,10 @@ CASES = {
     "run": (["run", CLUSTER, "test_script.py"], "ready"),
     "run with a worker": (["run", "-n1", CLUSTER, "AVL-WRK"], "stalled"),
     "nightly": (["nightly", CLUSTER, "test_script.py"], "ready"),
-    "whatif": (["whatif", CLUSTER, "--change=change.yaml"], "state/runs/*/clusters/*/logs/kube-apiserver*"),
+    "whatif": (
+        ["whatif", CLUSTER, "--change=change.yaml"],
+        "state/runs/*/clusters/*/logs/kube-apiserver*",
+    ),
     "snapshot": (["snapshot", CLUSTER, "prod.jsonl"], "stalled"),
     "drill": (["drill", "run", "killed.drill.yaml"], "ready"),
     "report": (["report", "--pdf", "record.jsonl"], "tmp/k8sha-*/profile/Default"),
@@ -46,19 +49,31 @@ def test_a_killed_command_leaves_nothing(local_cluster, tmp_path, command):
     script = SCRIPT.format(ready=tmp_path / "ready")
     (home.work / "test_script.py").write_text(TEST.format(script=script))
     (home.work / "killed.drill.yaml").write_text(DRILL.format(script=script))
-    (home.work / "change.yaml").write_text("{apiVersion: v1, kind: Namespace, metadata: {name: added}}")
+    (home.work / "change.yaml").write_text(
+        "{apiVersion: v1, kind: Namespace, metadata: {name: added}}"
+    )
     with Record(home.work / "record.jsonl", "run") as record:
         record.append("run.start", {"clusters": []})
-    with relay(local_cluster, tmp_path, after=10_000 if marker == "stalled" else sys.maxsize, stall=True) as config:
+    with relay(
+        local_cluster, tmp_path, after=10_000 if marker == "stalled" else sys.maxsize, stall=True
+    ) as config:
         env = {**home.env, "KUBECONFIG": str(config)}
-        program = processes.start([*COMMAND, *arguments], log=home.log, env=env, cwd=home.work, detached=True)
+        program = processes.start(
+            [*COMMAND, *arguments], log=home.log, env=env, cwd=home.work, detached=True
+        )
         try:
-            eventually(lambda: program.code is not None or any(tmp_path.glob(marker)), what=marker, timeout=300)
+            eventually(
+                lambda: program.code is not None or any(tmp_path.glob(marker)),
+                what=marker,
+                timeout=300,
+            )
             assert program.code is None, home.log.read_text()
         finally:
             program.signal(signal.SIGKILL)
             program.wait(30)
-        eventually(home.processes, what="no process is left", timeout=20, accept=lambda left: not left)
+        eventually(
+            home.processes, what="no process is left", timeout=20, accept=lambda left: not left
+        )
         done = home.run("recover", KUBECONFIG=str(config))
     assert done.code == 0, done.stdout + done.stderr
     left = [*home.temporary.iterdir(), *home.state.glob("runs/*"), *home.state.glob("temporary*")]

@@ -20,5 +20,7 @@ def lab(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Lab]:
     base = tmp_path_factory.mktemp("lab")
     with kept(base / "kept", "lab=local,nodes=6") as local:
         run = Run("r-lab", "test", 2**31)
-        cluster = Cluster(local.state, LocalProvider(), run=run, private=tmp_path_factory.mktemp("private"))
+        cluster = Cluster(
+            local.state, LocalProvider(), run=run, private=tmp_path_factory.mktemp("private")
+        )
         yield Lab(cluster, local.kubeconfig, Home(base / "user"))

@@ -29,14 +29,23 @@ class Lab:
     def install_crds(self, system: str, *kinds: str) -> None:
         """Installs the real CRDs of a system, such as ``keda``: those of ``kinds``, or all."""
         crds = yaml.load_all(data(f"crds/{system}.yaml").read_text(), yaml_io.FastLoader)
-        selected = [crd for crd in crds if crd and (not kinds or crd["spec"]["names"]["kind"] in kinds)]
+        selected = [
+            crd for crd in crds if crd and (not kinds or crd["spec"]["names"]["kind"] in kinds)
+        ]
         self.cluster.await_kinds(self.cluster.apply(selected))
 
     def run(self, *arguments: str, options: str = "") -> dict[str, Result]:
         """The results of a read-only `k8sha run`, by check id. ``options`` follow the context: ``,tenants=…``."""
         record = self.home.work / "out" / "record.jsonl"
         record.unlink(missing_ok=True)
-        command = ["run", "--cluster", f"x=context:lab{options}", "--out", record.parent, *arguments]
+        command = [
+            "run",
+            "--cluster",
+            f"x=context:lab{options}",
+            "--out",
+            record.parent,
+            *arguments,
+        ]
         done = self.home.run(*command, KUBECONFIG=str(self.kubeconfig))
         assert record.exists(), done.stdout + done.stderr
         return {result.name: result for result in load([record]).results}

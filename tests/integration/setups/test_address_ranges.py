@@ -44,7 +44,9 @@ def west(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
     """Unlike east, it has no nodes."""
     folder = tmp_path_factory.mktemp("west")
     with kept(folder / "kept", "west=local,nodes=0") as local:
-        yield Cluster(local.state, LocalProvider(), run=model.Run("r-west", "test", 2**31), private=folder)
+        yield Cluster(
+            local.state, LocalProvider(), run=model.Run("r-west", "test", 2**31), private=folder
+        )
 
 
 @pytest.fixture(scope="module")
@@ -54,11 +56,15 @@ def run(lab: Lab, west: Cluster, tmp_path_factory: pytest.TempPathFactory) -> Ru
         pytest.skip("this version of Kubernetes does not serve ServiceCIDR")
     folder = tmp_path_factory.mktemp("ranges")
     files = {"east": lab.cluster.state.kubeconfig, "west": west.state.kubeconfig}
-    clusters = {name: {"provider": "context", "kubeconfig": str(file)} for name, file in files.items()}
+    clusters = {
+        name: {"provider": "context", "kubeconfig": str(file)} for name, file in files.items()
+    }
     (folder / "fleet.yaml").write_text(yaml.safe_dump({"clusters": clusters}))
     (folder / "failover.yaml").write_text(yaml.safe_dump(FAILOVER_PLAN))
     for cluster in (lab.cluster, west):
-        cluster.await_kinds(cluster.apply(manifests.load([external_dns.SYSTEM.fixtures / "crd.yaml"])))
+        cluster.await_kinds(
+            cluster.apply(manifests.load([external_dns.SYSTEM.fixtures / "crd.yaml"]))
+        )
     apply(lab.cluster, yaml.safe_load_all(DNS))
 
     def results(plan: dict[str, Any]) -> dict[str, Result]:
@@ -66,7 +72,10 @@ def run(lab: Lab, west: Cluster, tmp_path_factory: pytest.TempPathFactory) -> Ru
         record = folder / "out" / "record.jsonl"
         record.unlink(missing_ok=True)
         options = ["--fleet", folder / "fleet.yaml", "--out", record.parent, "--"]
-        options += [f"--k8sha-federation={folder / 'plan.yaml'}", f"--k8sha-failover={folder / 'failover.yaml'}"]
+        options += [
+            f"--k8sha-federation={folder / 'plan.yaml'}",
+            f"--k8sha-failover={folder / 'failover.yaml'}",
+        ]
         done = lab.home.run("run", *MUTANTS, *options)
         assert record.exists(), done.stdout + done.stderr
         return {result.name: result for result in load([record]).results}
@@ -79,7 +88,12 @@ def apply(cluster: Cluster, objects: Iterable[dict[str, Any]]) -> None:
         cluster.apply([{key: value for key, value in obj.items() if key != "status"}])
         if "status" in obj:
             resource, metadata = cluster.resource(obj["apiVersion"], obj["kind"]), obj["metadata"]
-            resource.patch(metadata["name"], {"status": obj["status"]}, metadata["namespace"], subresource="status")
+            resource.patch(
+                metadata["name"],
+                {"status": obj["status"]},
+                metadata["namespace"],
+                subresource="status",
+            )
 
 
 def test_the_good_set_up_passes(west: Cluster, run: Run) -> None:
@@ -87,12 +101,15 @@ def test_the_good_set_up_passes(west: Cluster, run: Run) -> None:
     apply(west, yaml.safe_load_all(DNS.replace("east", "west").replace("PRIMARY", "SECONDARY")))
     networks = [{"clusters": ["east", "west"], "routes": ["pods"]}]
     results = run({"networks": networks, "ranges": {"west": {"pods": ["10.20.0.0/16"]}}})
-    assert {check: str(result.verdict) for check, result in results.items()} == dict.fromkeys(MUTANTS, "passed")
+    assert {check: str(result.verdict) for check, result in results.items()} == dict.fromkeys(
+        MUTANTS, "passed"
+    )
 
 
 def test_the_mutants_fail(west: Cluster, run: Run) -> None:
     objects = list(yaml.safe_load_all(DNS))
-    for mutant in (MUTANTS[check] for check in sorted(MUTANTS, reverse=True)):  # patches before overlays
+    # patches before overlays.
+    for mutant in (MUTANTS[check] for check in sorted(MUTANTS, reverse=True)):
         objects = mutant.changed(objects)
     apply(west, objects)
     try:

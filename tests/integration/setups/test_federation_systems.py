@@ -34,7 +34,13 @@ if TYPE_CHECKING:
     from tests.integration.setups.lab import Lab
 
 CRDS = {
-    karmada.SYSTEM: ("karmada", "PropagationPolicy", "OverridePolicy", "ClusterTaintPolicy", "ResourceBinding"),
+    karmada.SYSTEM: (
+        "karmada",
+        "PropagationPolicy",
+        "OverridePolicy",
+        "ClusterTaintPolicy",
+        "ResourceBinding",
+    ),
     kubefed.SYSTEM: (
         "kubefed",
         "KubeFedCluster",
@@ -55,7 +61,9 @@ def hub(lab: Lab) -> Cluster:
     for arguments in CRDS.values():
         lab.install_crds(*arguments)
     stand_ins = manifests.load([karmada.SYSTEM.fixtures / "crd.yaml"])
-    lab.cluster.await_kinds(lab.cluster.apply([crd for crd in stand_ins if crd["spec"]["names"]["kind"] == "Cluster"]))
+    lab.cluster.await_kinds(
+        lab.cluster.apply([crd for crd in stand_ins if crd["spec"]["names"]["kind"] == "Cluster"])
+    )
     return lab.cluster
 
 
@@ -95,12 +103,17 @@ def test_the_real_crds_accept_the_objects_of_a_trial(hub: Cluster, lab: Lab, nam
     lab.install_crds("kubefed", "FederatedConfigMap")
     engine = known()[name](dict.fromkeys(("east", "west"), hub))
     assert isinstance(engine, HubEngine)
-    engine.plan, engine.namespace = Plan.model_validate({"source": {"repository": "shop", "path": "trial"}}), "default"
+    engine.plan, engine.namespace = (
+        Plan.model_validate({"source": {"repository": "shop", "path": "trial"}}),
+        "default",
+    )
     objects = Order("default", "revision", {}).objects
     objects[1]["spec"]["replicas"] = 6
     overrides = [ClusterOverride("west", Key.of(objects[0]), ("data", "cluster"), "west")]
     placement = Placement(
-        ["east", "west"], overrides, None if "weights" in engine.unsupported else {"east": 2, "west": 1}
+        ["east", "west"],
+        overrides,
+        None if "weights" in engine.unsupported else {"east": 2, "west": 1},
     )
     rendered = engine.render(objects, placement)
     for manifest in rendered:
@@ -111,14 +124,21 @@ def test_the_real_crds_accept_the_objects_of_a_trial(hub: Cluster, lab: Lab, nam
 
 def test_the_commands_of_a_plan_take_a_cluster_down_and_up(hub: Cluster) -> None:
     pid = hub.faults.instance("kube-apiserver").partition(" ")[0]
-    commands = {"lose": ["sh", "-c", f"kill -STOP {pid}"], "restore": ["sh", "-c", f"kill -CONT {pid}"]}
-    with outage(hub, Plan.model_validate({"outages": {hub.name: commands}})).running(), pytest.raises(TransportError):
+    commands = {
+        "lose": ["sh", "-c", f"kill -STOP {pid}"],
+        "restore": ["sh", "-c", f"kill -CONT {pid}"],
+    }
+    with (
+        outage(hub, Plan.model_validate({"outages": {hub.name: commands}})).running(),
+        pytest.raises(TransportError),
+    ):
         hub.client.request("GET", "/version", timeout=1.0)
     assert hub.client.get("/version")["major"] == "1"
 
 
 @pytest.mark.parametrize(
-    "name", ["advanced-placement", "federated-deployment", "failover-strategy", "use-case-multi-region"]
+    "name",
+    ["advanced-placement", "federated-deployment", "failover-strategy", "use-case-multi-region"],
 )
 def test_the_linter_names_each_object_of_the_handbook_that_the_server_rejects(
     hub: Cluster, lab: Lab, name: str
@@ -131,4 +151,6 @@ def test_the_linter_names_each_object_of_the_handbook_that_the_server_rejects(
             is_rejected = not hub.resource(obj["apiVersion"], obj["kind"]).create(obj, dry_run=True)
         except (ApiError, NotEvaluated):
             is_rejected = True
-        assert is_rejected == any(finding.rule.id in {"LNT-003", "LNT-004"} for finding in findings), obj["metadata"]
+        assert is_rejected == any(
+            finding.rule.id in {"LNT-003", "LNT-004"} for finding in findings
+        ), obj["metadata"]

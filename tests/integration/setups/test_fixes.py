@@ -15,38 +15,68 @@ from tests.integration.setups.lab import Lab
 from tests.unit.rules.lint.test_fixes import LABELS, QUOTA, as_yaml, budget, deployment, obj
 
 ZONE = "topology.kubernetes.io/zone"
-SPREAD = {"labelSelector": LABELS, "topologyKey": ZONE, "maxSkew": 1, "whenUnsatisfiable": "DoNotSchedule"}
+SPREAD = {
+    "labelSelector": LABELS,
+    "topologyKey": ZONE,
+    "maxSkew": 1,
+    "whenUnsatisfiable": "DoNotSchedule",
+}
 ONE_PER_ZONE = {
     "podAntiAffinity": {
-        "requiredDuringSchedulingIgnoredDuringExecution": [{"topologyKey": ZONE, "labelSelector": LABELS}]
+        "requiredDuringSchedulingIgnoredDuringExecution": [
+            {"topologyKey": ZONE, "labelSelector": LABELS}
+        ]
     }
 }
 SPREAD_POD = {"topologySpreadConstraints": [SPREAD]}
 
 
 def container(**fields: Any) -> dict[str, Any]:
-    return {"containers": [{"name": "web", "image": "web:1", "ports": [{"containerPort": 80}], **fields}]}
+    return {
+        "containers": [
+            {"name": "web", "image": "web:1", "ports": [{"containerPort": 80}], **fields}
+        ]
+    }
 
 
 def stateful_set() -> dict[str, Any]:
-    spec = {name: value for name, value in deployment(SPREAD_POD)["spec"].items() if name != "strategy"}
+    spec = {
+        name: value for name, value in deployment(SPREAD_POD)["spec"].items() if name != "strategy"
+    }
     return obj("apps/v1", "StatefulSet", spec={**spec, "serviceName": "web"})
 
 
 CASES: dict[str, tuple[str, list[dict[str, Any]]]] = {
-    "number-in-env": ("string-expected", [deployment(container(env=[{"name": "PORT", "value": 80}]))]),
+    "number-in-env": (
+        "string-expected",
+        [deployment(container(env=[{"name": "PORT", "value": 80}]))],
+    ),
     "quoted-replicas": ("quoted-value", [deployment({}, "3")]),
     "single-word": ("wrong-type", [deployment(container(command="serve"))]),
     "taints": ("AVL-SPR-002", [deployment(SPREAD_POD)]),
     "taints-stateful": ("AVL-SPR-002", [stateful_set()]),
-    "taints-anti-affinity": ("AVL-SPR-002", [deployment({**SPREAD_POD, "affinity": ONE_PER_ZONE}, maxUnavailable=1)]),
+    "taints-anti-affinity": (
+        "AVL-SPR-002",
+        [deployment({**SPREAD_POD, "affinity": ONE_PER_ZONE}, maxUnavailable=1)],
+    ),
     "unavailable": ("AVL-WRK-006", [deployment(SPREAD_POD, maxUnavailable=2), budget()]),
-    "unavailable-no-surge": ("AVL-WRK-006", [deployment({}, maxUnavailable=2, maxSurge=0), budget()]),
+    "unavailable-no-surge": (
+        "AVL-WRK-006",
+        [deployment({}, maxUnavailable=2, maxSurge=0), budget()],
+    ),
     "unavailable-full-quota": ("AVL-WRK-006", [QUOTA, deployment({}, maxUnavailable=2), budget()]),
-    "no-fix-anti-affinity": ("", [deployment({"affinity": ONE_PER_ZONE}, maxUnavailable=2, maxSurge=1), budget()]),
+    "no-fix-anti-affinity": (
+        "",
+        [deployment({"affinity": ONE_PER_ZONE}, maxUnavailable=2, maxSurge=1), budget()],
+    ),
     "no-fix-host-port": (
         "",
-        [deployment(container(ports=[{"containerPort": 80, "hostPort": 80}]), 6, maxUnavailable=2), budget()],
+        [
+            deployment(
+                container(ports=[{"containerPort": 80, "hostPort": 80}]), 6, maxUnavailable=2
+            ),
+            budget(),
+        ],
     ),
 }
 """By namespace: the fix that must be applied, or none, and the objects. The cluster has six nodes in three zones."""
@@ -60,7 +90,9 @@ def test_every_fix_has_a_case() -> None:
 def test_a_rollout_without_room_for_a_surge_pod_does_not_complete(lab: Lab) -> None:
     """The positive control: on this cluster, a harmful fix would fail the other tests."""
     namespace = lab.cluster.create_namespace("stuck")
-    lab.cluster.apply([deployment({"affinity": ONE_PER_ZONE}, maxUnavailable=0, maxSurge=1)], namespace)
+    lab.cluster.apply(
+        [deployment({"affinity": ONE_PER_ZONE}, maxUnavailable=0, maxSurge=1)], namespace
+    )
     lab.cluster.wait("deployment/web", namespace=namespace, timeout=60)
     with pytest.raises(WaitTimeout, match="anti-affinity"):
         lab.cluster.restart("deployment/web", namespace, timeout=5)
@@ -76,7 +108,9 @@ def test_a_rollout_completes_after_the_fix(lab: Lab, tmp_path: Path, case: str) 
     fix, objects = CASES[case]
     path = tmp_path / "app.yaml"
     path.write_text(as_yaml(*objects))
-    workload = next(f"{item['kind'].lower()}/web" for item in objects if item["apiVersion"] == "apps/v1")
+    workload = next(
+        f"{item['kind'].lower()}/web" for item in objects if item["apiVersion"] == "apps/v1"
+    )
     namespace = lab.cluster.create_namespace(case)
     if fix in fixes.FIELD_FIXES:
         with pytest.raises(ApiError):
@@ -87,7 +121,9 @@ def test_a_rollout_completes_after_the_fix(lab: Lab, tmp_path: Path, case: str) 
 
     applied = set()
     while written := fixes.write(lint(files.read([path])).findings):
-        applied |= {finding.code if finding.rule.id == "LNT-002" else finding.rule.id for finding in written}
+        applied |= {
+            finding.code if finding.rule.id == "LNT-002" else finding.rule.id for finding in written
+        }
     assert fix in applied if fix else not applied
 
     _apply(lab, path, namespace)

@@ -36,7 +36,10 @@ from pytest_k8sha.core.settings import bundled
 
 def accepted_kinds(cluster: Cluster, objects: Iterable[dict[str, Any]]) -> set[str]:
     """Sends each object of a served kind as a dry run with strict field validation, which raises for a bad field."""
-    served, kinds = {(kind.api_version, kind.kind): kind for kind in cluster.client.discovery.kinds}, set()
+    served, kinds = (
+        {(kind.api_version, kind.kind): kind for kind in cluster.client.discovery.kinds},
+        set(),
+    )
     for obj in objects:
         if (kind := served.get((obj["apiVersion"], obj["kind"]))) and "." in kind.group:
             body = {**obj, "metadata": {**obj["metadata"], "name": "trial", "namespace": "default"}}
@@ -56,18 +59,26 @@ def accepted_kinds(cluster: Cluster, objects: Iterable[dict[str, Any]]) -> set[s
     ],
     ids=["consul", "submariner", "metallb", "external-dns"],
 )
-def test_the_real_crds_accept_the_fixtures(lab: Lab, package: Any, crds: str, kinds: set[str]) -> None:
+def test_the_real_crds_accept_the_fixtures(
+    lab: Lab, package: Any, crds: str, kinds: set[str]
+) -> None:
     lab.install_crds(crds)
     good = manifests.load([package.SYSTEM.fixtures / "good.yaml"])
-    changed = [obj for mutant in mutants.of_system(package.SYSTEM).values() for obj in mutant.changed(good)]
-    assert accepted_kinds(lab.cluster, [*good, *(obj for obj in changed if obj not in good)]) >= kinds
+    changed = [
+        obj for mutant in mutants.of_system(package.SYSTEM).values() for obj in mutant.changed(good)
+    ]
+    assert (
+        accepted_kinds(lab.cluster, [*good, *(obj for obj in changed if obj not in good)]) >= kinds
+    )
 
 
 def test_submariner_on_its_real_crds(lab: Lab) -> None:
     """The status of a Gateway is no subresource there. The cluster stands in for both ends of the failover."""
     lab.install_crds("submariner")
     cluster, objects = lab.cluster, manifests.load([submariner.SYSTEM.fixtures / "good.yaml"])
-    cluster.await_kinds(cluster.apply(manifests.load([bundled("fixtures", "crds", "multicluster.yaml")])))
+    cluster.await_kinds(
+        cluster.apply(manifests.load([bundled("fixtures", "crds", "multicluster.yaml")]))
+    )
     cluster.apply([obj for obj in objects if not obj["apiVersion"].endswith("alpha1")])
     cluster.snapshot.forget()
     for check in (submariner_checks.check_gateways, submariner_checks.check_connections):
@@ -101,7 +112,9 @@ def test_the_objects_of_the_consul_trials_are_valid(lab: Lab) -> None:
         assert lint(files.Texts([text])).findings == []
 
 
-@pytest.mark.parametrize(("package", "checks"), [(haproxy, haproxy_checks), (keepalived, keepalived_checks)])
+@pytest.mark.parametrize(
+    ("package", "checks"), [(haproxy, haproxy_checks), (keepalived, keepalived_checks)]
+)
 def test_a_configuration_in_a_config_map(lab: Lab, package: Any, checks: Any) -> None:
     folder, verdicts = package.SYSTEM.fixtures, []
     (mutant,) = mutants.load([folder / "mutants" / "configuration"]).values()

@@ -33,7 +33,9 @@ FALSE = """status:
 def host(lab: Lab) -> Cluster:
     lab.install_crds("kamaji")
     lab.install_crds("kcp", "Workspace", "APIBinding")
-    lab.install_crds("cluster-api", "Cluster", "KubeadmControlPlane", "MachineDeployment", "MachineHealthCheck")
+    lab.install_crds(
+        "cluster-api", "Cluster", "KubeadmControlPlane", "MachineDeployment", "MachineHealthCheck"
+    )
     return lab.cluster
 
 
@@ -47,7 +49,9 @@ def failures(host: Cluster, system: System, mutant: Mutant) -> dict[str, list[Fi
             function(cluster=host, judge=judge)
             assert spec
             judge.findings = [f for f in judge.findings if not f.seen.endswith("is still starting")]
-            assert set(judge.count()) in ({"passed"}, {"failed"}, {"passed", "failed"}), judge.findings
+            assert set(judge.count()) in ({"passed"}, {"failed"}, {"passed", "failed"}), (
+                judge.findings
+            )
             if findings := [f for f in judge.findings if f.verdict is Verdict.FAILED]:
                 failed[spec.id] = findings
     return failed
@@ -73,19 +77,41 @@ def test_the_good_set_up_passes_and_each_mutant_fails(host: Cluster, system: Sys
     ("system", "kind", "patch", "codes"),
     [
         (kamaji.SYSTEM, "DataStore", "", {"not-ready:DataStore"}),
-        (kcp.SYSTEM, "Workspace", "status: {phase: Initializing, initializers: ['root:policies']}", {"not-ready"}),
+        (
+            kcp.SYSTEM,
+            "Workspace",
+            "status: {phase: Initializing, initializers: ['root:policies']}",
+            {"not-ready"},
+        ),
         (kcp.SYSTEM, "APIBinding", "status: {phase: Binding}", {"not-ready"}),
         (cluster_api.SYSTEM, "Cluster", FALSE % "Available", {"not-ready"}),
         (cluster_api.SYSTEM, "KubeadmControlPlane", "status: {readyReplicas: 2}", {"not-ready"}),
-        (cluster_api.SYSTEM, "MachineHealthCheck", FALSE % "RemediationAllowed", {"not-ready:remediation"}),
+        (
+            cluster_api.SYSTEM,
+            "MachineHealthCheck",
+            FALSE % "RemediationAllowed",
+            {"not-ready:remediation"},
+        ),
         (cluster_api.SYSTEM, "MachineHealthCheck", "", {"no-health-check"}),
         (vcluster.SYSTEM, "ResourceQuota", "", {"no-quota"}),
-        (vcluster.SYSTEM, "NetworkPolicy", "", {"pods-not-isolated:Egress", "pods-not-isolated:Ingress"}),
-        (vcluster.SYSTEM, "NetworkPolicy", "spec: {egress: []}", {"guest-api-blocked", "guest-dns-blocked"}),
+        (
+            vcluster.SYSTEM,
+            "NetworkPolicy",
+            "",
+            {"pods-not-isolated:Egress", "pods-not-isolated:Ingress"},
+        ),
+        (
+            vcluster.SYSTEM,
+            "NetworkPolicy",
+            "spec: {egress: []}",
+            {"guest-api-blocked", "guest-dns-blocked"},
+        ),
     ],
     ids=lambda value: value[:20] if isinstance(value, str) else "",
 )
-def test_a_state_has_its_cause_code(host: Cluster, system: System, kind: str, patch: str, codes: set[str]) -> None:
+def test_a_state_has_its_cause_code(
+    host: Cluster, system: System, kind: str, patch: str, codes: set[str]
+) -> None:
     """An empty patch removes the object."""
     change = Change(kind=kind, patch=yaml.safe_load(patch), delete=not patch)
     failed = failures(host, system, GOOD.model_copy(update={"patch": [change]}))

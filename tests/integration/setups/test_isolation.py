@@ -12,7 +12,18 @@ if TYPE_CHECKING:
     from pytest_k8sha.reports.model import Result
     from tests.integration.setups.lab import Lab
 
-TENANTS = ("client", "plain", "scraped", "cilium", "calico", "istio", "linkerd", "cidr", "denied", "by-label")
+TENANTS = (
+    "client",
+    "plain",
+    "scraped",
+    "cilium",
+    "calico",
+    "istio",
+    "linkerd",
+    "cidr",
+    "denied",
+    "by-label",
+)
 CLOSED = ("client", "plain", "scraped", "calico")
 
 TENANT = """
@@ -96,7 +107,10 @@ subjects: [{kind: Group, name: "system:unauthenticated"}]
 
 
 def mapping(lab: Lab, *names: str) -> str:
-    tenants = [{"name": n, "namespaces": [n], "personas": {"developer": {"user": f"{n}-developer"}}} for n in names]
+    tenants = [
+        {"name": n, "namespaces": [n], "personas": {"developer": {"user": f"{n}-developer"}}}
+        for n in names
+    ]
     path = lab.home.work / "tenants.yaml"
     path.write_text(yaml.safe_dump({"tenants": tenants}))
     return f",tenants=existing:{path}"
@@ -134,14 +148,22 @@ def test_each_tenant_is_judged_by_its_own_policies(
     results: dict[str, Result], target: str, verdict: str, named: str
 ) -> None:
     """TEN-NET-015 names the cause for each target."""
-    (finding,) = (f for f in results["TEN-NET-015"].findings if f.subject.endswith(f"→ tenant {target}"))
+    (finding,) = (
+        f for f in results["TEN-NET-015"].findings if f.subject.endswith(f"→ tenant {target}")
+    )
     assert str(finding.verdict) == verdict
     assert named in finding.seen
 
 
 def test_other_tenants_keep_their_verdict(lab: Lab, results: dict[str, Result]) -> None:
     """In the check and in `k8sha tenants reach`."""
-    command = ["tenants", "reach", "--json", "--from=client", f"--cluster=x=context:lab{mapping(lab, *TENANTS)}"]
+    command = [
+        "tenants",
+        "reach",
+        "--json",
+        "--from=client",
+        f"--cluster=x=context:lab{mapping(lab, *TENANTS)}",
+    ]
     rows = json.loads(lab.home.run(*command, KUBECONFIG=str(lab.kubeconfig)).stdout)["connections"]
     answers = {row["target"].partition("/")[0]: row["observed"] for row in rows}
     assert {name: answer for name, answer in answers.items() if answer != "not evaluated"} == {
@@ -149,7 +171,11 @@ def test_other_tenants_keep_their_verdict(lab: Lab, results: dict[str, Result]) 
         "denied": "closed",
         "scraped": "open",
     }
-    assert not [f for f in results["TEN-NET-015"].findings if f.subject.endswith(("→ tenant plain", "→ tenant denied"))]
+    assert not [
+        f
+        for f in results["TEN-NET-015"].findings
+        if f.subject.endswith(("→ tenant plain", "→ tenant denied"))
+    ]
 
 
 def test_the_policies_of_the_only_plugin_decide(lab: Lab, results: dict[str, Result]) -> None:
@@ -168,11 +194,15 @@ def test_default_deny_by_other_policies(results: dict[str, Result]) -> None:
     assert "denied: NetworkPolicy" not in verdicts
 
 
-def test_default_bindings_pass_and_an_anonymous_admin_fails(lab: Lab, results: dict[str, Result]) -> None:
+def test_default_bindings_pass_and_an_anonymous_admin_fails(
+    lab: Lab, results: dict[str, Result]
+) -> None:
     """The access reviews and the bindings both name the ClusterRoleBinding."""
     assert str(results["TEN-ACC-011"].verdict) == "passed"
     lab.apply(ANONYMOUS)
-    checks = lab.run("TEN-ACC-001", "TEN-ACC-010", "TEN-ACC-011", options=mapping(lab, "plain", "cidr"))
+    checks = lab.run(
+        "TEN-ACC-001", "TEN-ACC-010", "TEN-ACC-011", options=mapping(lab, "plain", "cidr")
+    )
     assert len(checks) == 3
     for check, result in checks.items():
         failed = [f"{f.subject} {f.seen}" for f in result.findings if str(f.verdict) == "failed"]

@@ -29,7 +29,9 @@ def test_the_real_crds_accept_the_objects(lab: Lab) -> None:
     checks = sorted({check for mutant in MUTANTS.values() for check in mutant.checks})
     with kept(lab.cluster, Mutant(title="good", checks=checks), SYSTEM.fixtures / "good.yaml"):
         results = lab.run(*checks)
-    assert {check: str(results[check].verdict) for check in checks} == dict.fromkeys(checks, "passed")
+    assert {check: str(results[check].verdict) for check in checks} == dict.fromkeys(
+        checks, "passed"
+    )
     for mutant in MUTANTS.values():
         with kept(lab.cluster, mutant, SYSTEM.fixtures / "good.yaml"):
             pass
@@ -39,14 +41,21 @@ def test_the_real_crds_accept_the_objects(lab: Lab) -> None:
         *mesh.require_token(service, ISSUER, TokenIssuer().jwks),
         *mesh.split(service, {"a": 100, "b": 0}),
     ):
-        assert lab.cluster.resource(obj["apiVersion"], obj["kind"]).apply(obj, dry_run=True)["spec"] == obj["spec"]
+        assert (
+            lab.cluster.resource(obj["apiVersion"], obj["kind"]).apply(obj, dry_run=True)["spec"]
+            == obj["spec"]
+        )
 
 
 def test_the_crds_alone_refuse_none_of_the_handbooks_mistakes(lab: Lab) -> None:
     """So the linter has nothing of theirs to repeat. IstioOperator is a file for istioctl, and has no CRD."""
     lab.install_crds("istio", *KINDS, *POLICIES, "ServiceEntry")
     names = ("advanced-traffic-management", "cross-cluster-service", "multi-cluster-security")
-    documents = [obj for name in names for obj in yaml.safe_load_all(data(f"../handbook/{name}.yaml").read_text())]
+    documents = [
+        obj
+        for name in names
+        for obj in yaml.safe_load_all(data(f"../handbook/{name}.yaml").read_text())
+    ]
     objects = [obj for obj in documents if obj and "istio.io" in obj["apiVersion"]]
     assert len(objects) == 11
     for obj in objects:

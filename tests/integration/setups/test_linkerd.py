@@ -38,7 +38,9 @@ def test_only_the_check_of_a_mutant_fails(meshed: Cluster, mutant: Mutant) -> No
         checks.check_policies(cluster=meshed, judge=judges["TEN-LKD-001"])
         checks.check_traffic(cluster=meshed, judge=judges["AVL-LKD-001"], namespaces=[])
         checks.check_links(cluster=meshed, judge=judges["FLT-LKD-001"])
-    expected = {check: Verdict.FAILED if check in mutant.checks else Verdict.PASSED for check in judges}
+    expected = {
+        check: Verdict.FAILED if check in mutant.checks else Verdict.PASSED for check in judges
+    }
     assert {check: judge.conclude()[0] for check, judge in judges.items()} == expected
 
 

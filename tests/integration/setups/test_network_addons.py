@@ -33,7 +33,14 @@ WITHOUT_REAL_CRD = {"TigeraStatus"}
 def east(lab: Lab) -> Cluster:
     lab.install_crds("cilium", "CiliumNode", "CiliumNetworkPolicy")
     lab.install_crds("calico", "IPPool", "BGPConfiguration", "BGPPeer", "NetworkPolicy")
-    lab.cluster.apply([obj for system in (cilium, calico) for obj in good(system.SYSTEM) if obj["kind"] == "Namespace"])
+    lab.cluster.apply(
+        [
+            obj
+            for system in (cilium, calico)
+            for obj in good(system.SYSTEM)
+            if obj["kind"] == "Namespace"
+        ]
+    )
     return lab.cluster
 
 
@@ -42,7 +49,9 @@ def good(system: System) -> list[dict[str, Any]]:
 
 
 @pytest.mark.parametrize("system", [cilium.SYSTEM, calico.SYSTEM], ids=lambda system: system.name)
-def test_the_real_crds_accept_the_good_set_up_and_each_mutant(east: Cluster, system: System) -> None:
+def test_the_real_crds_accept_the_good_set_up_and_each_mutant(
+    east: Cluster, system: System
+) -> None:
     """The validation is strict, so an unknown field is an error."""
     of_state = [mutant for mutant in mutants.of_system(system).values() if mutant.base == "good"]
     variants = [good(system), *(mutant.changed(good(system)) for mutant in of_state)]
@@ -52,14 +61,23 @@ def test_the_real_crds_accept_the_good_set_up_and_each_mutant(east: Cluster, sys
 
 
 def test_a_mesh_of_two_clusters(east: Cluster, tmp_path: Path) -> None:
-    (mutant,) = (m for m in mutants.of_system(cilium.SYSTEM).values() if m.checks == ["FLT-CIL-002"])
+    (mutant,) = (
+        m for m in mutants.of_system(cilium.SYSTEM).values() if m.checks == ["FLT-CIL-002"]
+    )
     kinds = {"Namespace", "ConfigMap", "Service"}
     east.apply([obj for obj in good(cilium.SYSTEM) if obj["kind"] in kinds])
     with kept(tmp_path / "kept", "west=local,nodes=0") as local:
-        west = Cluster(local.state, LocalProvider(), run=Run("r-west", "test", 2**31), private=tmp_path)
+        west = Cluster(
+            local.state, LocalProvider(), run=Run("r-west", "test", 2**31), private=tmp_path
+        )
 
         def run(*connected: str) -> list[Finding]:
-            judge, plan = Judge(), Plan.model_validate({"networks": [{"clusters": [*connected]}] if connected else []})
+            judge, plan = (
+                Judge(),
+                Plan.model_validate(
+                    {"networks": [{"clusters": [*connected]}] if connected else []}
+                ),
+            )
             fleet = Fleet({east.name: east, west.name: west}, {}, {})
             check_mesh(cluster=east, fleet=fleet, federation_plan=plan, judge=judge)
             return judge.findings
@@ -70,5 +88,7 @@ def test_a_mesh_of_two_clusters(east: Cluster, tmp_path: Path) -> None:
         assert [finding.verdict for finding in findings] == ["failed", "failed"]
         detection.assert_detected(mutant, {"FLT-CIL-002": findings})
         west.apply([obj for obj in good(cilium.SYSTEM) if obj["kind"] == "Service"])
-        west.resource("v1", "ConfigMap").patch("cilium-config", {"data": {"cluster-id": "2"}}, "cilium")
+        west.resource("v1", "ConfigMap").patch(
+            "cilium-config", {"data": {"cluster-id": "2"}}, "cilium"
+        )
         assert [finding.verdict for finding in run(east.name, west.name)] == ["passed", "passed"]

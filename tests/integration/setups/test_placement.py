@@ -33,8 +33,12 @@ SELECTOR = {"matchLabels": {"app": "web"}}
 REQUIRED = "requiredDuringSchedulingIgnoredDuringExecution"
 
 
-def create(lab: Lab, namespace: str, api_version: str, kind: str, name: str, spec: Object) -> Object:
-    return lab.cluster.resource(api_version, kind).create({"metadata": {"name": name}, "spec": spec}, namespace)
+def create(
+    lab: Lab, namespace: str, api_version: str, kind: str, name: str, spec: Object
+) -> Object:
+    return lab.cluster.resource(api_version, kind).create(
+        {"metadata": {"name": name}, "spec": spec}, namespace
+    )
 
 
 def namespace(lab: Lab, name: str) -> str:
@@ -44,7 +48,12 @@ def namespace(lab: Lab, name: str) -> str:
 
 
 def deploy(
-    lab: Lab, space: str, replicas: int, kind: str = "Deployment", more: Object | None = None, **pod: Any
+    lab: Lab,
+    space: str,
+    replicas: int,
+    kind: str = "Deployment",
+    more: Object | None = None,
+    **pod: Any,
 ) -> Object:
     container = {"name": "web", "image": "web:1", "resources": {"requests": {"cpu": "200m"}}}
     template = {"metadata": {"labels": {"app": "web"}}, "spec": {"containers": [container], **pod}}
@@ -60,14 +69,27 @@ def deploy(
 
 def ready(lab: Lab, space: str, count: int) -> list[Object]:
     pods = lab.cluster.resource("v1", "Pod")
-    return eventually(lambda: list(filter(is_serving, pods.list(space))), accept=lambda p: len(p) == count, timeout=60)
+    return eventually(
+        lambda: list(filter(is_serving, pods.list(space))),
+        accept=lambda p: len(p) == count,
+        timeout=60,
+    )
 
 
 def protect(lab: Lab, space: str, *bounds: Object) -> None:
     budgets = lab.cluster.resource("policy/v1", "PodDisruptionBudget")
     for index, bound in enumerate(bounds):
-        create(lab, space, "policy/v1", "PodDisruptionBudget", f"budget-{index}", {"selector": SELECTOR, **bound})
-    eventually(lambda: all(budget["status"].get("observedGeneration") for budget in budgets.list(space)))
+        create(
+            lab,
+            space,
+            "policy/v1",
+            "PodDisruptionBudget",
+            f"budget-{index}",
+            {"selector": SELECTOR, **bound},
+        )
+    eventually(
+        lambda: all(budget["status"].get("observedGeneration") for budget in budgets.list(space))
+    )
 
 
 def test_a_drain_waits_for_a_replacement(lab: Lab, tmp_path: Path) -> None:
@@ -77,7 +99,9 @@ def test_a_drain_waits_for_a_replacement(lab: Lab, tmp_path: Path) -> None:
     ready(lab, space, 2)
     protect(lab, space, {"minAvailable": 1})
     gated = {"nodeName": None, "schedulingGates": [{"name": "example.com/slow"}]}
-    lab.cluster.resource("apps/v1", "ReplicaSet").patch("web", {"spec": {"template": {"spec": gated}}}, space)
+    lab.cluster.resource("apps/v1", "ReplicaSet").patch(
+        "web", {"spec": {"template": {"spec": gated}}}, space
+    )
     engine, delay = NodesEngine(lab.cluster), clock.Deadline(5)
 
     def release() -> Any:
@@ -85,7 +109,9 @@ def test_a_drain_waits_for_a_replacement(lab: Lab, tmp_path: Path) -> None:
             if pod["spec"].get("schedulingGates"):
                 pods.patch(pod["metadata"]["name"], {"spec": {"schedulingGates": None}}, space)
 
-    Experiment(lab.cluster, taken("drain", "drain", ["node-0"], 60), engine, hand=release, folder=tmp_path).run()
+    Experiment(
+        lab.cluster, taken("drain", "drain", ["node-0"], 60), engine, hand=release, folder=tmp_path
+    ).run()
     assert (len(engine.evicted), engine.blocked, delay.passed) == (2, {}, True)
 
 
@@ -101,7 +127,9 @@ BLOCKING: dict[str, list[Object]] = {
 @pytest.fixture(scope="module")
 def blocked(lab: Lab) -> Object:
     """Each case has both its pods on node-1. Returns one of the Deployments."""
-    deployments = [deploy(lab, namespace(lab, case), 2, nodeSelector={HOST: "node-1"}) for case in BLOCKING]
+    deployments = [
+        deploy(lab, namespace(lab, case), 2, nodeSelector={HOST: "node-1"}) for case in BLOCKING
+    ]
     for case, bounds in BLOCKING.items():
         ready(lab, case, 2)
         protect(lab, case, *bounds)
@@ -124,18 +152,28 @@ def test_the_suite_names_each_blocking_budget(lab: Lab) -> None:
     deadline, judge = clock.Deadline(30), Judge()
     lab.cluster.snapshot.forget()
     workloads = inventory.read(lab.cluster, list(BLOCKING))
-    draining.judge_drain(judge, draining.drain(lab.cluster, workloads, traffic_thresholds.DEFAULTS["drain"]))
+    draining.judge_drain(
+        judge, draining.drain(lab.cluster, workloads, traffic_thresholds.DEFAULTS["drain"])
+    )
     failures = {f.subject: f.seen for f in judge.findings if f.code == "eviction-blocked"}
     assert not deadline.passed
     for case, bounds in BLOCKING.items():
-        assert all(f"{case}/budget-{index}" in failures[f"Deployment {case}/web"] for index in range(len(bounds)))
+        assert all(
+            f"{case}/budget-{index}" in failures[f"Deployment {case}/web"]
+            for index in range(len(bounds))
+        )
 
 
 @pytest.mark.usefixtures("blocked")
 def test_experiments_and_drills_fail_on_a_blocked_drain(lab: Lab, tmp_path: Path) -> None:
     """Both report a failure, not an inconclusive result."""
     uid = lab.cluster.capabilities.uid
-    drain = {"action": "drain", "nodes": {"names": ["node-1"]}, "accept": ["foreign", "outage"], "proveWithin": "5m"}
+    drain = {
+        "action": "drain",
+        "nodes": {"names": ["node-1"]},
+        "accept": ["foreign", "outage"],
+        "proveWithin": "5m",
+    }
     experiment = {
         "apiVersion": "k8sha.dev/v1",
         "kind": "K8shaExperiment",
@@ -145,12 +183,25 @@ def test_experiments_and_drills_fail_on_a_blocked_drain(lab: Lab, tmp_path: Path
     (tmp_path / "drain.yaml").write_text(json.dumps(experiment))
     cluster = f"x=context:lab,ceiling=disrupt,uid={uid}"
     done = lab.home.run(
-        "chaos", "run", tmp_path / "drain.yaml", "--cluster", cluster, "--json", KUBECONFIG=str(lab.kubeconfig)
+        "chaos",
+        "run",
+        tmp_path / "drain.yaml",
+        "--cluster",
+        cluster,
+        "--json",
+        KUBECONFIG=str(lab.kubeconfig),
     )
     assert (done.code, json.loads(done.stdout)["verdict"]) == (1, "failed"), done.stderr
     drill = {
         "scenario": "A node is drained.",
-        "clusters": {"x": {"provider": "context", "kubeconfig": str(lab.kubeconfig), "ceiling": "disrupt", "uid": uid}},
+        "clusters": {
+            "x": {
+                "provider": "context",
+                "kubeconfig": str(lab.kubeconfig),
+                "ceiling": "disrupt",
+                "uid": uid,
+            }
+        },
         "people": {"operator": "Ada", "witness": "Li", "approver": "Carla"},
         "impact": "disrupt",
         "objectives": {"slo": "downtime <= 5m", "stable": "1s"},
@@ -166,36 +217,56 @@ def test_experiments_and_drills_fail_on_a_blocked_drain(lab: Lab, tmp_path: Path
     assert "/budget-0" in result.steps["1"].summary
 
 
-@pytest.mark.parametrize(("replicas", "owned", "role"), [(2, True, False), (2, False, True), (1, False, False)])
+@pytest.mark.parametrize(
+    ("replicas", "owned", "role"), [(2, True, False), (2, False, True), (1, False, False)]
+)
 def test_an_operator_gets_time_to_move_its_pod(
     lab: Lab, replicas: int, owned: bool, role: bool, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """Its own budget, or one for a role, blocks permanently only at the timeout; no operator moves a single replica."""
     monkeypatch.setattr(blocking_budgets, "STABLE", 0.0)
-    space, pods = namespace(lab, f"operator-{replicas}-{owned}".lower()), lab.cluster.resource("v1", "Pod")
+    space, pods = (
+        namespace(lab, f"operator-{replicas}-{owned}".lower()),
+        lab.cluster.resource("v1", "Pod"),
+    )
     owner = deploy(lab, space, replicas, nodeSelector={HOST: "node-5"})
     pod = ready(lab, space, replicas)[0]
     pods.patch(pod["metadata"]["name"], {"metadata": {"labels": {"role": "primary"}}}, space)
-    reference = {"apiVersion": "apps/v1", "kind": "Deployment", "name": "web", "uid": owner["metadata"]["uid"]}
+    reference = {
+        "apiVersion": "apps/v1",
+        "kind": "Deployment",
+        "name": "web",
+        "uid": owner["metadata"]["uid"],
+    }
     spec = {
         "minAvailable": 1 if role else replicas,
         "selector": {"matchLabels": {"role": "primary"}} if role else SELECTOR,
     }
     budget = {"metadata": {"name": "web", "ownerReferences": [reference] * owned}, "spec": spec}
     lab.cluster.resource("policy/v1", "PodDisruptionBudget").create(budget, space)
-    tracker, refused = blocking_budgets.BlockingBudgets(lab.cluster, pods.list(space)), [pod_target(pod)]
+    tracker, refused = (
+        blocking_budgets.BlockingBudgets(lab.cluster, pods.list(space)),
+        [pod_target(pod)],
+    )
     assert bool(tracker.permanent(refused, timed_out=False)) is (replicas == 1)
     assert tracker.permanent(refused, timed_out=True)
 
 
-def test_a_replacement_that_no_node_accepts(lab: Lab, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_replacement_that_no_node_accepts(
+    lab: Lab, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     """The budget allows the first eviction, and would wait forever for its replacement."""
     monkeypatch.setattr(blocking_budgets, "UNSCHEDULABLE", 0.5)
     space = namespace(lab, "nowhere")
     deploy(lab, space, 2, nodeSelector={HOST: "node-2"})
     ready(lab, space, 2)
     protect(lab, space, {"maxUnavailable": 1})
-    drain = Experiment(lab.cluster, taken("drain", "drain", ["node-2"], 60), NodesEngine(lab.cluster), folder=tmp_path)
+    drain = Experiment(
+        lab.cluster,
+        taken("drain", "drain", ["node-2"], 60),
+        NodesEngine(lab.cluster),
+        folder=tmp_path,
+    )
     with pytest.raises(Blocked, match=r"nowhere/budget-0 .* no node accepts"):
         drain.run()
 
@@ -209,7 +280,11 @@ def test_the_quota_remedy_keeps_pods_running(lab: Lab) -> None:
     assert all(name in remedy for name in names)
     assert "default.cpu (at least 200m" in remedy
     create(lab, space, "v1", "ResourceQuota", "compute", {"hard": {"limits.cpu": "16"}})
-    eventually(lambda: lab.cluster.resource("v1", "ResourceQuota").get("compute", space)["status"].get("used"))
+    eventually(
+        lambda: (
+            lab.cluster.resource("v1", "ResourceQuota").get("compute", space)["status"].get("used")
+        )
+    )
     with pytest.raises(ApiError, match=r"must specify limits\.cpu"):
         create(lab, space, "v1", "Pod", "replacement", template["spec"])
     defaults = {"type": "Container", "default": {"cpu": "200m"}, "defaultRequest": {"cpu": "10m"}}
@@ -231,11 +306,23 @@ def test_selectors_volumes_and_node_pools(lab: Lab) -> None:
         }
         for key in (HOST, ZONE)
     ]
-    deploy(lab, namespace(lab, "pinned"), 3, nodeSelector={ZONE: "local-b"}, topologySpreadConstraints=spread)
+    deploy(
+        lab,
+        namespace(lab, "pinned"),
+        3,
+        nodeSelector={ZONE: "local-b"},
+        topologySpreadConstraints=spread,
+    )
     namespace(lab, "zonal")
-    claim = {"accessModes": ["ReadWriteOnce"], "storageClassName": "", "resources": {"requests": {"storage": "1Gi"}}}
+    claim = {
+        "accessModes": ["ReadWriteOnce"],
+        "storageClassName": "",
+        "resources": {"requests": {"storage": "1Gi"}},
+    }
     for index, zone in enumerate("abc"):
-        terms = [{"matchExpressions": [{"key": ZONE, "operator": "In", "values": [f"local-{zone}"]}]}]
+        terms = [
+            {"matchExpressions": [{"key": ZONE, "operator": "In", "values": [f"local-{zone}"]}]}
+        ]
         volume = {
             "accessModes": ["ReadWriteOnce"],
             "claimRef": {"namespace": "zonal", "name": f"data-web-{index}"},
@@ -244,7 +331,14 @@ def test_selectors_volumes_and_node_pools(lab: Lab) -> None:
             "nodeAffinity": {"required": {"nodeSelectorTerms": terms}},
         }
         create(lab, "", "v1", "PersistentVolume", f"disk-{zone}", volume)
-        create(lab, "zonal", "v1", "PersistentVolumeClaim", f"data-web-{index}", claim | {"volumeName": f"disk-{zone}"})
+        create(
+            lab,
+            "zonal",
+            "v1",
+            "PersistentVolumeClaim",
+            f"data-web-{index}",
+            claim | {"volumeName": f"disk-{zone}"},
+        )
     templates = {"volumeClaimTemplates": [{"metadata": {"name": "data"}, "spec": claim}]}
     deploy(
         lab,
@@ -269,9 +363,16 @@ def test_selectors_volumes_and_node_pools(lab: Lab) -> None:
     for space, count in (("pinned", 3), ("zonal", 3), ("crowded", 6)):
         ready(lab, space, count)
     now = datetime.now(UTC).strftime("%Y-%m-%dT%H:%M:%SZ")
-    starting = {"type": "Ready", "status": "False", "reason": "KubeletNotReady", "lastTransitionTime": now}
+    starting = {
+        "type": "Ready",
+        "status": "False",
+        "reason": "KubeletNotReady",
+        "lastTransitionTime": now,
+    }
     joining = {"name": "joining", "labels": {"karpenter.sh/nodepool": "default"}}
-    lab.cluster.resource("v1", "Node").create({"metadata": joining, "status": {"conditions": [starting]}})
+    lab.cluster.resource("v1", "Node").create(
+        {"metadata": joining, "status": {"conditions": [starting]}}
+    )
 
     spaces = [word for space in ("pinned", "zonal", "crowded") for word in ("--namespace", space)]
     results = lab.run("AVL-SPR-001", "AVL-SPR-002", "AVL-PLC-002", "FLT-NOD-001", *spaces)
@@ -284,8 +385,13 @@ def test_selectors_volumes_and_node_pools(lab: Lab) -> None:
     [loss] = results["AVL-PLC-002"].with_verdict(Verdict.FAILED)
     assert f"nodeSelector ({ZONE}=local-b)" in loss.remedy
     assert results["AVL-SPR-002"].verdict is Verdict.PASSED
-    skipped = {f.subject: f.seen for f in results["AVL-SPR-002"].with_verdict(Verdict.NOT_EVALUATED)}
-    assert skipped.keys() == {"Deployment pinned/web over zones", "StatefulSet zonal/web over zones"}
+    skipped = {
+        f.subject: f.seen for f in results["AVL-SPR-002"].with_verdict(Verdict.NOT_EVALUATED)
+    }
+    assert skipped.keys() == {
+        "Deployment pinned/web over zones",
+        "StatefulSet zonal/web over zones",
+    }
     assert all(f"disk-{zone}" in skipped["StatefulSet zonal/web over zones"] for zone in "abc")
     assert results["FLT-NOD-001"].verdict is Verdict.PASSED
     assert "joining" in results["FLT-NOD-001"].with_verdict(Verdict.NOT_EVALUATED)[0].subject

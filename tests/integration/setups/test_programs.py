@@ -73,7 +73,12 @@ def test_a_chart_is_rendered_for_the_cluster(lab: Lab, chart: Path) -> None:
     """The chart sees the cluster's version and APIs and its own CRD, and the last of two equal keys counts."""
     _, settings = lab.cluster.apply(chart, "default")
     version = lab.cluster.client.get("/version")["gitVersion"]
-    assert settings["data"] == {"version": version, "budgets": "true", "gauges": "true", "absent": "false"}
+    assert settings["data"] == {
+        "version": version,
+        "budgets": "true",
+        "gauges": "true",
+        "absent": "false",
+    }
     assert settings["metadata"]["labels"]["app"] == "last"
 
 
@@ -81,7 +86,11 @@ def test_the_name_of_a_release(chart: Path, tmp_path: Path) -> None:
     """A package and a folder that Helm would refuse as a name get the chart's name. Another folder keeps its own."""
 
     def release(path: Path) -> str:
-        return str(sources.read(path, folders=[tmp_path], namespace=lambda: "default")[-1]["metadata"]["name"])
+        return str(
+            sources.read(path, folders=[tmp_path], namespace=lambda: "default")[-1]["metadata"][
+                "name"
+            ]
+        )
 
     processes.run(["helm", "package", chart, "--destination", tmp_path], timeout=60)
     assert release(tmp_path / "shop-0.1.0.tgz") == release(chart) == "shop"
@@ -102,7 +111,9 @@ def test_kubectl_with_objects_of_another_namespace(lab: Lab) -> None:
     """An object keeps the namespace that it names, and one without gets the given namespace."""
     manifest = "apiVersion: v1\nkind: ConfigMap\nmetadata: {name: a%s}"
     for field, expected in {", namespace: default": "default", "": "kube-public"}.items():
-        created = lab.cluster.kubectl("create -f -", namespace="kube-public", stdin=(manifest % field).encode())
+        created = lab.cluster.kubectl(
+            "create -f -", namespace="kube-public", stdin=(manifest % field).encode()
+        )
         assert created["metadata"]["namespace"] == expected
 
 
@@ -125,7 +136,10 @@ def test_no_log_is_requested_from_a_simulated_node(
         return request(client, method, path, **options)
 
     monkeypatch.setattr(Client, "request", recorded)
-    assert "simulated" in container_logs.last_lines(lab.cluster.client, "default", [pod], "web", "main")[0]
+    assert (
+        "simulated"
+        in container_logs.last_lines(lab.cluster.client, "default", [pod], "web", "main")[0]
+    )
     reader = Reader(lab.cluster, clock.Deadline(30), Masks())
     diagnostic_logs.tell(reader, "default", [pod])
     assert "simulated" in reader.missing[0]
@@ -139,6 +153,9 @@ def test_no_log_is_requested_from_a_simulated_node(
 
 def test_the_api_server_does_not_connect_to_a_simulated_node(lab: Lab, pod: dict[str, Any]) -> None:
     """A request of any other client is refused too, because the API server selects no address of the node."""
-    assert "--kubelet-preferred-address-types=ExternalDNS" in Path(lab.cluster.state.place, "plan.json").read_text()
+    assert (
+        "--kubelet-preferred-address-types=ExternalDNS"
+        in Path(lab.cluster.state.place, "plan.json").read_text()
+    )
     with pytest.raises(ApiError, match="no preferred addresses"):
         lab.cluster.client.get(f"/api/v1/namespaces/default/pods/{pod['metadata']['name']}/log")

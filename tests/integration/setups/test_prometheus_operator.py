@@ -18,7 +18,11 @@ if TYPE_CHECKING:
     from pytest_k8sha.core.registry import System
     from tests.integration.setups.lab import Lab
 
-PLURALS = {"Prometheus": "prometheuses", "PrometheusRule": "prometheusrules", "ServiceMonitor": "servicemonitors"}
+PLURALS = {
+    "Prometheus": "prometheuses",
+    "PrometheusRule": "prometheusrules",
+    "ServiceMonitor": "servicemonitors",
+}
 """The kinds whose real CRDs the test data has."""
 
 
@@ -31,13 +35,19 @@ def operator_cluster(lab: Lab) -> Cluster:
 def dry_run(cluster: Cluster, obj: dict[str, Any]) -> None:
     path = f"/apis/monitoring.coreos.com/v1/namespaces/default/{PLURALS[obj['kind']]}"
     body = {**obj, "metadata": {**obj["metadata"], "namespace": "default"}}
-    cluster.client.request("POST", path, body=body, query={"dryRun": "All", "fieldValidation": "Strict"})
+    cluster.client.request(
+        "POST", path, body=body, query={"dryRun": "All", "fieldValidation": "Strict"}
+    )
 
 
-@pytest.mark.parametrize("system", [prometheus.SYSTEM, thanos.SYSTEM], ids=lambda system: system.name)
+@pytest.mark.parametrize(
+    "system", [prometheus.SYSTEM, thanos.SYSTEM], ids=lambda system: system.name
+)
 def test_the_fixtures_are_accepted(operator_cluster: Cluster, system: System) -> None:
     good = manifests.load([system.fixtures / "good.yaml"])
-    changed = [m.changed(good) for m in mutants.load([system.fixtures / "mutants" / "monitoring"]).values()]
+    changed = [
+        m.changed(good) for m in mutants.load([system.fixtures / "mutants" / "monitoring"]).values()
+    ]
     objects = [obj for objects in (good, *changed) for obj in objects if obj["kind"] in PLURALS]
     assert objects
     for obj in objects:
@@ -55,7 +65,9 @@ def test_the_fixtures_are_accepted(operator_cluster: Cluster, system: System) ->
         (custom("ServiceMonitor", {"endpoints": []}), "missing-field"),
     ],
 )
-def test_the_linter_names_what_the_server_rejects(operator_cluster: Cluster, obj: dict[str, Any], code: str) -> None:
+def test_the_linter_names_what_the_server_rejects(
+    operator_cluster: Cluster, obj: dict[str, Any], code: str
+) -> None:
     with pytest.raises(ApiError, match=r"400|422"):
         dry_run(operator_cluster, obj)
     assert [finding.split()[1] for finding in codes(obj)] == [code]

@@ -21,24 +21,37 @@ from pytest_k8sha.suites.tenancy import ingresses
 from tests.integration.setups.lab import Lab
 
 API = "gateway.networking.k8s.io/v1"
-CERTIFICATE = base64.b64encode(Authority.create("ca").issue("web", hosts=("*.shop.example",)).cert.encode()).decode()
+CERTIFICATE = base64.b64encode(
+    Authority.create("ca").issue("web", hosts=("*.shop.example",)).cert.encode()
+).decode()
 OLD = "2025-01-01T02:00:00Z"
 
 
 def apply(lab: Lab, api_version: str, kind: str, place: str, spec: str = "", **fields: Any) -> None:
     """Applies an object in its own namespace, and writes its status as its controller would."""
     namespace, _, name = place.rpartition("/")
-    meta, status = {"name": name, **({"namespace": namespace} if namespace else {})}, fields.pop("status", None)
+    meta, status = (
+        {"name": name, **({"namespace": namespace} if namespace else {})},
+        fields.pop("status", None),
+    )
     if namespace:
         apply(lab, "v1", "Namespace", namespace)
     fields |= {"spec": yaml.safe_load(spec)} if spec else {}
     lab.cluster.apply([{"apiVersion": api_version, "kind": kind, "metadata": meta, **fields}])
     if status:
-        lab.cluster.resource(api_version, kind).patch(name, {"status": status}, namespace, subresource="status")
+        lab.cluster.resource(api_version, kind).patch(
+            name, {"status": status}, namespace, subresource="status"
+        )
 
 
 def condition(name: str, reason: str) -> dict[str, str]:
-    return {"type": name, "status": "False", "reason": reason, "message": "refused", "lastTransitionTime": OLD}
+    return {
+        "type": name,
+        "status": "False",
+        "reason": reason,
+        "message": "refused",
+        "lastTransitionTime": OLD,
+    }
 
 
 def failures(result: Result) -> set[tuple[str, str]]:
@@ -74,30 +87,99 @@ def results(gateway_lab: Lab) -> dict[str, Result]:
     route = "{parentRefs: [{name: edge, namespace: shop}], hostnames: [%s], rules: [{backendRefs: [%s]}]}"
     apply(lab, API, "HTTPRoute", "shop/good", route % ("a.shop.example", "{name: web, port: 80}"))
     apply(lab, API, "HTTPRoute", "shop/typo", route % ("shop.example", "{name: wbe, port: 80}"))
-    apply(lab, API, "GRPCRoute", "shop/far", route % ("c.shop.example", "{name: web, namespace: bank, port: 80}"))
+    apply(
+        lab,
+        API,
+        "GRPCRoute",
+        "shop/far",
+        route % ("c.shop.example", "{name: web, namespace: bank, port: 80}"),
+    )
     apply(lab, API, "HTTPRoute", "bank/guest", route % ("d.shop.example", "{name: web, port: 80}"))
     parent = {"parentRef": {"name": "edge"}, "controllerName": "example.com/gateway"}
     status = {"parents": [{**parent, "conditions": [condition("Accepted", "UnsupportedValue")]}]}
-    apply(lab, API, "HTTPRoute", "shop/rejected", route % ("e.shop.example", "{name: web, port: 80}"), status=status)
+    apply(
+        lab,
+        API,
+        "HTTPRoute",
+        "shop/rejected",
+        route % ("e.shop.example", "{name: web, port: 80}"),
+        status=status,
+    )
 
     for name, other in (("mesh", "policy"), ("policy", "mesh")):
-        apply(lab, "v1", "Service", f"{name}/{name}", "{selector: {app: none}, ports: [{port: 443}]}")
+        apply(
+            lab, "v1", "Service", f"{name}/{name}", "{selector: {app: none}, ports: [{port: 443}]}"
+        )
         webhook = pod_webhook(other, {"namespace": name, "name": name})
-        apply(lab, "admissionregistration.k8s.io/v1", "ValidatingWebhookConfiguration", name, webhooks=[webhook])
+        apply(
+            lab,
+            "admissionregistration.k8s.io/v1",
+            "ValidatingWebhookConfiguration",
+            name,
+            webhooks=[webhook],
+        )
 
-    status = {"conditions": [condition("ContinuousArchiving", "Failing")], "lastSuccessfulBackup": OLD}
+    status = {
+        "conditions": [condition("ContinuousArchiving", "Failing")],
+        "lastSuccessfulBackup": OLD,
+    }
     spec = "{instances: 3, backup: {barmanObjectStore: {destinationPath: 's3://b/'}}}"
     apply(lab, "postgresql.cnpg.io/v1", "Cluster", "data/pg", spec, status=status)
-    apply(lab, "postgresql.cnpg.io/v1", "ScheduledBackup", "data/daily", "{cluster: {name: pg}, schedule: '@daily'}")
+    apply(
+        lab,
+        "postgresql.cnpg.io/v1",
+        "ScheduledBackup",
+        "data/daily",
+        "{cluster: {name: pg}, schedule: '@daily'}",
+    )
     longhorn = "longhorn.io/v1beta2"
-    apply(lab, longhorn, "RecurringJob", "data/daily", "{task: backup, cron: 0 2 * * *, groups: [default]}")
-    apply(lab, longhorn, "BackupTarget", "data/default", "{backupTargetURL: 's3://b@r/'}", status={"available": False})
-    apply(lab, longhorn, "Volume", "data/v", "{numberOfReplicas: 3}", status={"state": "attached", "lastBackupAt": OLD})
+    apply(
+        lab,
+        longhorn,
+        "RecurringJob",
+        "data/daily",
+        "{task: backup, cron: 0 2 * * *, groups: [default]}",
+    )
+    apply(
+        lab,
+        longhorn,
+        "BackupTarget",
+        "data/default",
+        "{backupTargetURL: 's3://b@r/'}",
+        status={"available": False},
+    )
+    apply(
+        lab,
+        longhorn,
+        "Volume",
+        "data/v",
+        "{numberOfReplicas: 3}",
+        status={"state": "attached", "lastBackupAt": OLD},
+    )
     spec = "{mon: {count: 3, allowMultiplePerNode: true}, mgr: {count: 2}}"
-    apply(lab, "ceph.rook.io/v1", "CephCluster", "data/ceph", spec, status={"ceph": {"health": "HEALTH_OK"}})
-    apply(lab, "ceph.rook.io/v1", "CephBlockPool", "data/pool", "{failureDomain: osd, replicated: {size: 3}}")
+    apply(
+        lab,
+        "ceph.rook.io/v1",
+        "CephCluster",
+        "data/ceph",
+        spec,
+        status={"ceph": {"health": "HEALTH_OK"}},
+    )
+    apply(
+        lab,
+        "ceph.rook.io/v1",
+        "CephBlockPool",
+        "data/pool",
+        "{failureDomain: osd, replicated: {size: 3}}",
+    )
     return lab.run(
-        "AVL-SEL-002", "AVL-CRT-002", "AVL-ING-002", "AVL-WBH-001", "AVL-DBS-004", "AVL-STO-001", "AVL-STO-005"
+        "AVL-SEL-002",
+        "AVL-CRT-002",
+        "AVL-ING-002",
+        "AVL-WBH-001",
+        "AVL-DBS-004",
+        "AVL-STO-001",
+        "AVL-STO-005",
     )
 
 
@@ -106,7 +188,14 @@ def pod_webhook(namespace: str, service: dict[str, str], **more: Any) -> dict[st
         "name": f"{namespace}.example.com",
         "clientConfig": {"service": service, "caBundle": CERTIFICATE},
         "namespaceSelector": {"matchLabels": {admission_requests.NAME_LABEL: namespace}},
-        "rules": [{"apiGroups": [""], "apiVersions": ["v1"], "operations": ["CREATE"], "resources": ["pods"]}],
+        "rules": [
+            {
+                "apiGroups": [""],
+                "apiVersions": ["v1"],
+                "operations": ["CREATE"],
+                "resources": ["pods"],
+            }
+        ],
         "sideEffects": "None",
         "admissionReviewVersions": ["v1"],
         **more,
@@ -181,14 +270,30 @@ def test_match_conditions_agree_with_the_api_server(lab: Lab) -> None:
         conditions = [{"name": "only", "expression": expression}]
         webhook = pod_webhook("cel", {"namespace": "cel", "name": "none"}, objectSelector=selector)
         # The second webhook always matches another label. Once it rejects a pod, the configuration is in force.
-        marker = {**webhook, "name": "marker.example.com", "objectSelector": {"matchLabels": {"marker": str(number)}}}
+        marker = {
+            **webhook,
+            "name": "marker.example.com",
+            "objectSelector": {"matchLabels": {"marker": str(number)}},
+        }
         hooks = [{**webhook, "matchConditions": conditions}, marker]
-        apply(lab, "admissionregistration.k8s.io/v1", "ValidatingWebhookConfiguration", "cel", webhooks=hooks)
-        eventually(lambda n=number: is_rejected(lab, pod(marker=str(n))), what="the webhook is in force", timeout=30)
+        apply(
+            lab,
+            "admissionregistration.k8s.io/v1",
+            "ValidatingWebhookConfiguration",
+            "cel",
+            webhooks=hooks,
+        )
+        eventually(
+            lambda n=number: is_rejected(lab, pod(marker=str(n))),
+            what="the webhook is in force",
+            timeout=30,
+        )
         sample = pod(case=str(number), app="web")
         request = admission_requests.to_create(sample, {"metadata": {"name": "cel"}})
         assert request.matched_by(hooks[0]) is is_rejected(lab, sample), expression
-    lab.cluster.resource("admissionregistration.k8s.io/v1", "ValidatingWebhookConfiguration").delete("cel")
+    lab.cluster.resource(
+        "admissionregistration.k8s.io/v1", "ValidatingWebhookConfiguration"
+    ).delete("cel")
 
 
 def pod(**labels: str) -> dict[str, Any]:
@@ -203,7 +308,9 @@ def pod(**labels: str) -> dict[str, Any]:
 
 def is_rejected(lab: Lab, body: dict[str, Any]) -> bool:
     try:
-        lab.cluster.client.request("POST", "/api/v1/namespaces/cel/pods", query={"dryRun": "All"}, body=body)
+        lab.cluster.client.request(
+            "POST", "/api/v1/namespaces/cel/pods", query={"dryRun": "All"}, body=body
+        )
     except ApiError as error:
         if "failed calling webhook" not in str(error):
             raise
@@ -232,11 +339,24 @@ def test_a_route_takes_the_host_of_another_tenant(gateway_lab: Lab) -> None:
         judge = Judge()
         lab.cluster.snapshot.forget()
         ingresses.judge_hosts(judge, lab.cluster, tenants)
-        return {f.verdict for f in judge.findings if "route" in f.subject.lower() or f.subject == "positive control"}
+        return {
+            f.verdict
+            for f in judge.findings
+            if "route" in f.subject.lower() or f.subject == "positive control"
+        }
 
     def listeners(*specs: dict[str, Any]) -> None:
-        every = [{"name": f"l{number}", "port": 80, "protocol": "HTTP", **spec} for number, spec in enumerate(specs)]
-        apply(lab, API, "Gateway", "infra/shared", yaml.safe_dump({"gatewayClassName": "envoy", "listeners": every}))
+        every = [
+            {"name": f"l{number}", "port": 80, "protocol": "HTTP", **spec}
+            for number, spec in enumerate(specs)
+        ]
+        apply(
+            lab,
+            API,
+            "Gateway",
+            "infra/shared",
+            yaml.safe_dump({"gatewayClassName": "envoy", "listeners": every}),
+        )
 
     def own(name: str) -> dict[str, Any]:
         selector = {"matchLabels": {admission_requests.NAME_LABEL: name}}
@@ -245,20 +365,38 @@ def test_a_route_takes_the_host_of_another_tenant(gateway_lab: Lab) -> None:
 
     assert verdicts() == {Verdict.PASSED}
     rbac, group = "rbac.authorization.k8s.io", API.partition("/")[0]
-    rules = [{"apiGroups": [group], "resources": ["httproutes", "tlsroutes"], "verbs": ["create", "patch"]}]
+    rules = [
+        {
+            "apiGroups": [group],
+            "resources": ["httproutes", "tlsroutes"],
+            "verbs": ["create", "patch"],
+        }
+    ]
     apply(lab, f"{rbac}/v1", "ClusterRole", "routes", rules=rules)
     role = {"apiGroup": rbac, "kind": "ClusterRole", "name": "routes"}
     subjects = [{"kind": "Group", "name": f"{name}:admins"} for name in names]
     apply(lab, f"{rbac}/v1", "ClusterRoleBinding", "routes", roleRef=role, subjects=subjects)
-    eventually(lambda: verdicts() == {Verdict.PASSED, Verdict.FAILED}, what="the tenants may create routes", timeout=30)
+    eventually(
+        lambda: verdicts() == {Verdict.PASSED, Verdict.FAILED},
+        what="the tenants may create routes",
+        timeout=30,
+    )
     listeners(*map(own, names))
     assert verdicts() == {Verdict.PASSED}
     listeners(*map(own, names), {"allowedRoutes": {"namespaces": {"from": "All"}}})
     assert Verdict.FAILED in verdicts()
     admission = "admissionregistration.k8s.io/v1"
     apply(lab, admission, "ValidatingAdmissionPolicy", "hosts", HOST_POLICY)
-    apply(lab, admission, "ValidatingAdmissionPolicyBinding", "hosts", "{policyName: hosts, validationActions: [Deny]}")
+    apply(
+        lab,
+        admission,
+        "ValidatingAdmissionPolicyBinding",
+        "hosts",
+        "{policyName: hosts, validationActions: [Deny]}",
+    )
     try:
-        eventually(lambda: verdicts() == {Verdict.PASSED}, what="the policy denies each claim", timeout=30)
+        eventually(
+            lambda: verdicts() == {Verdict.PASSED}, what="the policy denies each claim", timeout=30
+        )
     finally:
         lab.cluster.resource(admission, "ValidatingAdmissionPolicyBinding").delete("hosts")

@@ -25,7 +25,10 @@ if TYPE_CHECKING:
     from tests.integration.setups.lab import Lab
 
 CHECKS = {
-    rook.SYSTEM: {"AVL-STO-001": rook_checks.check_ceph, "AVL-STO-007": rook_checks.check_failure_domains},
+    rook.SYSTEM: {
+        "AVL-STO-001": rook_checks.check_ceph,
+        "AVL-STO-007": rook_checks.check_failure_domains,
+    },
     longhorn.SYSTEM: {
         "AVL-STO-002": longhorn_checks.check_volumes,
         "AVL-STO-005": recurring_jobs.judge_volumes,
@@ -33,20 +36,29 @@ CHECKS = {
     },
 }
 GOOD = Mutant(title="the good set-up", checks=["AVL-ALL-000"], name="good")
-REQUIRED = {rook.SYSTEM: [Change(kind="CephFilesystem", patch={"spec": {"metadataServer": {"activeCount": 1}}})]}
+REQUIRED = {
+    rook.SYSTEM: [
+        Change(kind="CephFilesystem", patch={"spec": {"metadataServer": {"activeCount": 1}}})
+    ]
+}
 """Fields that the real CRDs require and no check reads."""
 
 
 @pytest.fixture(scope="module")
 def storage_cluster(lab: Lab) -> Cluster:
     lab.install_crds("rook")
-    lab.install_crds("longhorn", "Backup", "BackupTarget", "Node", "RecurringJob", "Replica", "Setting", "Volume")
+    lab.install_crds(
+        "longhorn", "Backup", "BackupTarget", "Node", "RecurringJob", "Replica", "Setting", "Volume"
+    )
     return lab.cluster
 
 
 def run(cluster: Cluster, system: System, mutant: Mutant) -> dict[str, Judge]:
     """Returns the judge of each check of the system."""
-    complete, results = mutant.model_copy(update={"patch": [*REQUIRED.get(system, []), *mutant.patch]}), {}
+    complete, results = (
+        mutant.model_copy(update={"patch": [*REQUIRED.get(system, []), *mutant.patch]}),
+        {},
+    )
     with kept(cluster, complete, system.fixtures / "good.yaml"):
         for check_id, function in CHECKS[system].items():
             judge = Judge()
@@ -57,7 +69,9 @@ def run(cluster: Cluster, system: System, mutant: Mutant) -> dict[str, Judge]:
 
 @pytest.mark.parametrize("system", CHECKS, ids=lambda system: system.name)
 def test_the_good_set_up_passes(storage_cluster: Cluster, system: System) -> None:
-    results = {check: judge.conclude() for check, judge in run(storage_cluster, system, GOOD).items()}
+    results = {
+        check: judge.conclude() for check, judge in run(storage_cluster, system, GOOD).items()
+    }
     assert {verdict for verdict, _ in results.values()} == {Verdict.PASSED}, results
 
 
@@ -74,9 +88,16 @@ def test_the_mutant_fails(storage_cluster: Cluster, system: System, mutant: Muta
 
 
 def test_monitors_on_two_nodes_of_one_zone(storage_cluster: Cluster) -> None:
-    zones = {name_of(node): labels_of(node)[ZONE] for node in storage_cluster.resource("v1", "Node").list()}
-    neighbour = next(name for name, zone in zones.items() if zone == zones["node-0"] and name != "node-0")
+    zones = {
+        name_of(node): labels_of(node)[ZONE]
+        for node in storage_cluster.resource("v1", "Node").list()
+    }
+    neighbour = next(
+        name for name, zone in zones.items() if zone == zones["node-0"] and name != "node-0"
+    )
     moved = Change(kind="Pod", name="mon-2", patch={"spec": {"nodeName": neighbour}})
-    judge = run(storage_cluster, rook.SYSTEM, GOOD.model_copy(update={"patch": [moved]}))["AVL-STO-007"]
+    judge = run(storage_cluster, rook.SYSTEM, GOOD.model_copy(update={"patch": [moved]}))[
+        "AVL-STO-007"
+    ]
     (failed,) = (finding for finding in judge.findings if finding.verdict is Verdict.FAILED)
     assert (failed.code, f"zone {zones['node-0']}" in failed.seen) == ("monitors-share-zone", True)

@@ -33,7 +33,10 @@ if TYPE_CHECKING:
 
 SYSTEMS = (capsule.SYSTEM, hnc.SYSTEM)
 MUTANTS = [
-    (system, mutant) for system in SYSTEMS for mutant in mutants.of_system(system).values() if mutant.base == "good"
+    (system, mutant)
+    for system in SYSTEMS
+    for mutant in mutants.of_system(system).values()
+    if mutant.base == "good"
 ]
 
 
@@ -55,7 +58,10 @@ def run(cluster: Cluster, system: System, mutant: Mutant) -> dict[str, Judge]:
 @pytest.mark.parametrize("system", SYSTEMS, ids=lambda system: system.name)
 def test_the_good_set_up_passes(cluster: Cluster, system: System) -> None:
     checks = [check for owner, mutant in MUTANTS if owner is system for check in mutant.checks]
-    results = [judge.conclude() for judge in run(cluster, system, Mutant(title="good", checks=checks)).values()]
+    results = [
+        judge.conclude()
+        for judge in run(cluster, system, Mutant(title="good", checks=checks)).values()
+    ]
     assert {verdict for verdict, _ in results} == {Verdict.PASSED}, results
 
 
@@ -67,17 +73,27 @@ def test_the_mutant_fails(cluster: Cluster, system: System, mutant: Mutant) -> N
 @pytest.mark.parametrize("system", SYSTEMS, ids=lambda system: system.name)
 def test_the_crds_accept_the_default_template(cluster: Cluster, system: System) -> None:
     files = [path for path in (system.fixtures / "tenant").iterdir() if path.name != "tenant.yaml"]
-    objects = [obj for obj in manifests.load(files, {"tenant": "acme"}) if obj["metadata"]["name"] != "default"]
+    objects = [
+        obj
+        for obj in manifests.load(files, {"tenant": "acme"})
+        if obj["metadata"]["name"] != "default"
+    ]
     for obj in objects:
         resource = cluster.resource(obj["apiVersion"], obj["kind"])
         created = resource.create(obj, "default" if resource.kind.namespaced else "", dry_run=True)
         assert created["metadata"]["name"] == obj["metadata"]["name"]
 
 
-REJECTED = [row for row in MISTAKES if row[0].startswith(("LNT-080 error", "LNT-085 error")) and "ratio" not in row[0]]
+REJECTED = [
+    row
+    for row in MISTAKES
+    if row[0].startswith(("LNT-080 error", "LNT-085 error")) and "ratio" not in row[0]
+]
 
 
-@pytest.mark.parametrize(("old", "new"), [row[2:] for row in REJECTED], ids=[row[0] for row in REJECTED])
+@pytest.mark.parametrize(
+    ("old", "new"), [row[2:] for row in REJECTED], ids=[row[0] for row in REJECTED]
+)
 def test_the_api_server_rejects_what_the_linter_says_it_does(lab: Lab, old: str, new: str) -> None:
     (good,) = (
         document
@@ -125,12 +141,16 @@ def test_an_exempting_annotation_is_tried(lab: Lab, monkeypatch: pytest.MonkeyPa
     def verdicts() -> set[Verdict]:
         judge = Judge()
         exemptions.judge_exemptions(judge, lab.cluster, [tenant])
-        return {f.verdict for f in judge.findings if "a privileged container, annotated" in f.subject}
+        return {
+            f.verdict for f in judge.findings if "a privileged container, annotated" in f.subject
+        }
 
     assert verdicts() == set()
     for value, expected in (("never", Verdict.PASSED), ("true", Verdict.FAILED)):
         lab.apply(STAND_IN % value)
-        eventually(verdicts, what=f"the annotation is {expected}", timeout=60, accept={expected}.__eq__)
+        eventually(
+            verdicts, what=f"the annotation is {expected}", timeout=60, accept={expected}.__eq__
+        )
 
 
 def test_the_rancher_model_waits_for_rancher(lab: Lab, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -139,9 +159,14 @@ def test_the_rancher_model_waits_for_rancher(lab: Lab, monkeypatch: pytest.Monke
     cluster.await_kinds(cluster.apply(manifests.load([rancher.SYSTEM.fixtures / "crd.yaml"])))
     namespaces = cluster.resource("v1", "Namespace")
     namespaces.create({"metadata": {"name": "local"}})
-    orders = [{"name": "late", "model": "rancher", "deadline": 0.2}, {"name": "farm", "model": "rancher"}]
+    orders = [
+        {"name": "late", "model": "rancher", "deadline": 0.2},
+        {"name": "farm", "model": "rancher"},
+    ]
     late, order = models.prepare(map(TenantOrder.model_validate, orders))
-    with pytest.raises(EnvironmentFailure, match="there is no ResourceQuota in late-prod, late-dev"):
+    with pytest.raises(
+        EnvironmentFailure, match="there is no ResourceQuota in late-prod, late-dev"
+    ):
         models.create(cluster, late)
     with ThreadPoolExecutor(1) as pool:
         creation = pool.submit(models.create, cluster, order)
@@ -166,12 +191,22 @@ def test_the_rancher_model_waits_for_rancher(lab: Lab, monkeypatch: pytest.Monke
             cluster.resource("rbac.authorization.k8s.io/v1", "RoleBinding").create(binding, name)
         tenant = creation.result(120)
     quotas = cluster.resource("v1", "ResourceQuota")
-    for name in order.namespaces:  # as when kube-root-ca.crt is created while the quota controller counts
+    # As when kube-root-ca.crt is created while the quota controller counts.
+    for name in order.namespaces:
         (quota,) = quotas.list(name)
-        quotas.patch(quota["metadata"]["name"], {"status": {"used": {"configmaps": "0"}}}, name, subresource="status")
-    monkeypatch.setattr("pytest_k8sha.suites.tenancy.quota.RECOUNT_TIMEOUT", 1.0)  # the count cannot return to 0
+        quotas.patch(
+            quota["metadata"]["name"],
+            {"status": {"used": {"configmaps": "0"}}},
+            name,
+            subresource="status",
+        )
+    # The count cannot return to 0.
+    monkeypatch.setattr("pytest_k8sha.suites.tenancy.quota.RECOUNT_TIMEOUT", 1.0)
     judge = Judge()
     shared_quota.judge_total(judge, cluster, [tenant])
-    assert (judge.conclude()[0], [measure.value for measure in judge.measures]) == (Verdict.PASSED, [10])
+    assert (judge.conclude()[0], [measure.value for measure in judge.measures]) == (
+        Verdict.PASSED,
+        [10],
+    )
     models.get("rancher").delete(tenant)
     assert cluster.resource(rancher.API_VERSION, "Project").find("farm", "local") is None

@@ -18,7 +18,9 @@ WITHDRAWN = {("AVL-WRK-003", "StatefulSet shop/db container db", "missing-presto
 
 
 def identities(results: list[Result]) -> set[tuple[str, str, str]]:
-    return {(o.check, o.name, o.code) for result in results for o in of_result(result, foreign=True)}
+    return {
+        (o.check, o.name, o.code) for result in results for o in of_result(result, foreign=True)
+    }
 
 
 def is_shortened(code: str) -> bool:
@@ -31,19 +33,28 @@ def test_codes_and_names_do_not_change(lab: Lab, tmp_path: Path) -> None:
     for tenant in ("acme", "globex"):
         for name in ("namespace", "network", "quota", "roles"):
             lab.apply(
-                bundled("fixtures").joinpath(f"tenants/handbook/{name}.yaml").read_text().replace("${tenant}", tenant)
+                bundled("fixtures")
+                .joinpath(f"tenants/handbook/{name}.yaml")
+                .read_text()
+                .replace("${tenant}", tenant)
             )
     lab.apply((UPGRADE / "objects.yaml").read_text())
     for name in ("web", "orders", "gate"):
         lab.cluster.wait(f"deployment/{name}", namespace="shop")
     stored = load([unpack("record-with-codes.jsonl", tmp_path)]).results
-    stored = [result for result in stored if result.name != "AVL-RUN-001"]  # it does not fail for new pods
+    # It does not fail for new pods.
+    stored = [result for result in stored if result.name != "AVL-RUN-001"]
     options = f",ceiling=rehearse,uid={lab.cluster.capabilities.uid},tenants=existing:{UPGRADE / 'tenants.yaml'}"
     results = lab.run(*(result.name for result in stored), options=options)
     shortened = {identity for identity in identities(stored) if is_shortened(identity[2])}
     # Codes now list every resource.
     assert identities(stored) - identities(list(results.values())) == shortened | WITHDRAWN
-    before, now = ([o for r in run for o in of_result(r, foreign=True)] for run in (stored, results.values()))
-    matches = match([replace(o, cluster=before[0].cluster) for o in now], [o for o in before if is_shortened(o.code)])
+    before, now = (
+        [o for r in run for o in of_result(r, foreign=True)] for run in (stored, results.values())
+    )
+    matches = match(
+        [replace(o, cluster=before[0].cluster) for o in now],
+        [o for o in before if is_shortened(o.code)],
+    )
     assert {(o.check, o.name, o.code) for matched in matches.values() for o in matched} == shortened
     assert [identity for identity in identities(list(results.values())) if not identity[2]] == []

@@ -83,21 +83,38 @@ def compare(
     with ThreadPoolExecutor(len(targets)) as pool:
         before = list(pool.map(LiveSetUp.prepare, targets))
         snapshot = reader.read(Snapshot(client), "source")
-        observations = pool.map(getattr(LiveSetUp, ACTIONS.get(fault, "roll_out")), targets, targets.values())
+        observations = pool.map(
+            getattr(LiveSetUp, ACTIONS.get(fault, "roll_out")), targets, targets.values()
+        )
         if fault == ROLLOUT:
             stuck = _rehearse_rollouts(snapshot, [live.setup for live in targets], journal)
-            rows = [_by_rollout(live.setup, stuck, seen) for live, seen in zip(targets, observations, strict=True)]
+            rows = [
+                _by_rollout(live.setup, stuck, seen)
+                for live, seen in zip(targets, observations, strict=True)
+            ]
         else:
-            scenarios = [Scenario(ACTIONS[fault], f"{fault} {'+'.join(nodes)}", nodes) for nodes in targets.values()]
-            trials = zip(targets, before, sweep.rehearse(snapshot, scenarios, journal), observations, strict=True)
+            scenarios = [
+                Scenario(ACTIONS[fault], f"{fault} {'+'.join(nodes)}", nodes)
+                for nodes in targets.values()
+            ]
+            trials = zip(
+                targets,
+                before,
+                sweep.rehearse(snapshot, scenarios, journal),
+                observations,
+                strict=True,
+            )
             rows = [_by_workload(live.setup, fault, *results) for live, *results in trials]
     rules, result = rule_verdicts.Rules(Source(snapshot).inventory), []
     for nodes, of_setup in zip(targets.values(), rows, strict=True):
         for row in of_setup:
             hit = nodes if fault in {"drain", "node", "zone"} else ()
             if row.cause in rule_verdicts.SHORTAGES and _loses_volume(snapshot, row, hit):
-                row.cause = rule_verdicts.PLACEMENT  # the scheduler names only the first filter that refuses a node
-            row.rule = rules.verdict(row.setup.namespace, row.workload, row.cause, hit, is_rollout=fault == ROLLOUT)
+                # The scheduler names only the first filter that refuses a node.
+                row.cause = rule_verdicts.PLACEMENT
+            row.rule = rules.verdict(
+                row.setup.namespace, row.workload, row.cause, hit, is_rollout=fault == ROLLOUT
+            )
             result.append(row)
     return result
 
@@ -105,26 +122,45 @@ def compare(
 def _loses_volume(snapshot: ClusterSnapshot, row: Comparison, down: Collection[str]) -> bool:
     """Whether a pod of the workload has a volume that no remaining node can mount."""
     pods = (pod for pod in snapshot["pods"] if pod["metadata"]["namespace"] == row.setup.namespace)
-    claims = {claim for pod in pods if labels_of(pod)["app"] == row.workload for claim in claim_names(pod["spec"])}
-    return any(nodes <= {*down} for claim, nodes in row.setup.nodes_by_claim.items() if claim in claims)
+    claims = {
+        claim
+        for pod in pods
+        if labels_of(pod)["app"] == row.workload
+        for claim in claim_names(pod["spec"])
+    }
+    return any(
+        nodes <= {*down} for claim, nodes in row.setup.nodes_by_claim.items() if claim in claims
+    )
 
 
-def _rehearse_rollouts(snapshot: ClusterSnapshot, setups: Sequence[SetUp], journal: Journal) -> set[tuple[str, str]]:
+def _rehearse_rollouts(
+    snapshot: ClusterSnapshot, setups: Sequence[SetUp], journal: Journal
+) -> set[tuple[str, str]]:
     """The namespaces and names of the rollouts that `k8sha whatif --change` would find stuck."""
     with provider.temporary_twin(snapshot, journal) as state:
         client = connect(Path(state.kubeconfig), Path(state.place))
         before = settling.Progress(client).objects
         for setup in setups:
             for obj in setup.rolling:
-                client.resource("apps/v1", obj["kind"]).patch(name_of(obj), RESTART, setup.namespace)
+                client.resource("apps/v1", obj["kind"]).patch(
+                    name_of(obj), RESTART, setup.namespace
+                )
         return {(key.namespace, key.name) for key in settling.wait(client, before)}
 
 
-def _by_rollout(setup: SetUp, stuck: set[tuple[str, str]], observed: Observation) -> Iterator[Comparison]:
+def _by_rollout(
+    setup: SetUp, stuck: set[tuple[str, str]], observed: Observation
+) -> Iterator[Comparison]:
     for name in map(name_of, setup.rolling):
         predicted, actual = (0, (setup.namespace, name) in stuck), (0, name in observed.blocked)
-        cause = rule_verdicts.cause_of(observed.refusals.get(name, ()), blocks=False) if any(actual) else ""
-        yield Comparison(setup, ROLLOUT, name, None, predicted, actual, may_be_preempted=False, cause=cause)
+        cause = (
+            rule_verdicts.cause_of(observed.refusals.get(name, ()), blocks=False)
+            if any(actual)
+            else ""
+        )
+        yield Comparison(
+            setup, ROLLOUT, name, None, predicted, actual, may_be_preempted=False, cause=cause
+        )
 
 
 def _by_workload(
@@ -134,19 +170,36 @@ def _by_workload(
     for name, (kind, *_) in setup.traits.items():
         effect = outcome.effects.get(subject := f"{kind} {setup.namespace}/{name}")
         assert not effect or effect.before == before[name], effect
-        blocks = any(f" {setup.namespace}/{name}-" in blocker.subject for blocker in outcome.blockers)
+        blocks = any(
+            f" {setup.namespace}/{name}-" in blocker.subject for blocker in outcome.blockers
+        )
         predicted = (effect.before - effect.after if effect else 0, blocks)
         actual = (before[name] - observed.ready[name], name in observed.blocked)
         if kind in {"Job", "DaemonSet"}:  # they have no number of replicas to keep
             predicted, actual = (0, blocks), (0, actual[1])
         if effect or any(predicted + actual):
-            cause = rule_verdicts.cause_of(observed.refusals.get(name, ()), blocks=actual[1]) if any(actual) else ""
-            yield Comparison(setup, fault, name, effect, predicted, actual, subject in outcome.other_victims, cause)
+            cause = (
+                rule_verdicts.cause_of(observed.refusals.get(name, ()), blocks=actual[1])
+                if any(actual)
+                else ""
+            )
+            yield Comparison(
+                setup,
+                fault,
+                name,
+                effect,
+                predicted,
+                actual,
+                subject in outcome.other_victims,
+                cause,
+            )
 
 
 def summary(comparisons: Sequence[Comparison]) -> str:
     """The figures, the table, what the rules missed, and each disagreement that is not marked as order-dependent."""
-    lines = [f"{len({row.setup.seed for row in comparisons})} set-ups; affected workloads that agree:"]
+    lines = [
+        f"{len({row.setup.seed for row in comparisons})} set-ups; affected workloads that agree:"
+    ]
     for fault in (*FAULTS, "all"):
         rows = [row for row in comparisons if fault in {row.fault, "all"}]
         firm = [row for row in rows if not row.order_dependent]
@@ -157,9 +210,14 @@ def summary(comparisons: Sequence[Comparison]) -> str:
             "block": [row for row in firm if row.actual[1]],
             "marked order-dependent": [row for row in rows if row.order_dependent],
         }
-        counts = (f"{name} {sum(row.agrees for row in group)}/{len(group)}" for name, group in groups.items())
+        counts = (
+            f"{name} {sum(row.agrees for row in group)}/{len(group)}"
+            for name, group in groups.items()
+        )
         lines.append(f"{fault}: {'; '.join(counts)}")
-    disagreements = (row for row in comparisons if row.is_missed or not (row.agrees or row.order_dependent))
+    disagreements = (
+        row for row in comparisons if row.is_missed or not (row.agrees or row.order_dependent)
+    )
     return "\n".join([*lines, "", table(comparisons), "", *map(str, disagreements)])
 
 

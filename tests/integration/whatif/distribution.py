@@ -29,13 +29,22 @@ _INSTALLED = (
 
 def install(client, name):
     """Returns once all pods are ready, and the budgets count them."""
-    setup, version = yaml.safe_load((FOLDER / f"{name}.yaml").read_text()), client.get("/version")["gitVersion"]
+    setup, version = (
+        yaml.safe_load((FOLDER / f"{name}.yaml").read_text()),
+        client.get("/version")["gitVersion"],
+    )
     places = [(pool, zone) for pool in setup["pools"] for zone in "abc"]
-    build.create_nodes(client, [_node(index, *place, version) for index, place in enumerate(places)])
+    build.create_nodes(
+        client, [_node(index, *place, version) for index, place in enumerate(places)]
+    )
     nodes = {name_of(node): node for node in client.resource("v1", "Node").list()}
     per_node = [pod for pool in setup["pools"] for pod in pool.get("pods", ())]
     objects = [
-        *(_pod(pod, nodes[f"{pool['name']}-{zone}"]) for pool, zone in places for pod in pool.get("pods", ())),
+        *(
+            _pod(pod, nodes[f"{pool['name']}-{zone}"])
+            for pool, zone in places
+            for pod in pool.get("pods", ())
+        ),
         *map(_workload, setup["workloads"]),
         *itertools.chain.from_iterable(map(_companions, [*per_node, *setup["workloads"]])),
         *map(_webhook, setup.get("webhooks", ())),
@@ -43,8 +52,16 @@ def install(client, name):
     ]
     existing = set(map(name_of, client.resource("v1", "Namespace").list()))
     missing = {obj["metadata"].get("namespace", "default") for obj in objects} - existing
-    create(client, [*(manifest("v1", "Namespace", namespace) for namespace in sorted(missing)), *objects])
-    eventually(lambda: _unready(client), accept=lambda names: not names, what="all pods are ready", timeout=TIMEOUT)
+    create(
+        client,
+        [*(manifest("v1", "Namespace", namespace) for namespace in sorted(missing)), *objects],
+    )
+    eventually(
+        lambda: _unready(client),
+        accept=lambda names: not names,
+        what="all pods are ready",
+        timeout=TIMEOUT,
+    )
 
 
 def remove(client):
@@ -62,7 +79,9 @@ def remove(client):
 
 
 def _node(index, pool, zone, version):
-    node = build.node(index, f"{pool['name']}-{zone}", pool["labels"] | {ZONE: zone}, 8, version=version)
+    node = build.node(
+        index, f"{pool['name']}-{zone}", pool["labels"] | {ZONE: zone}, 8, version=version
+    )
     node["spec"]["taints"] = pool.get("taints", [])
     del node["status"]["addresses"]  # so that no check has a kubelet to connect to
     return node
@@ -83,7 +102,10 @@ def _pod(entry, node):
     if not entry.get("static"):
         return pod | {"metadata": pod["metadata"] | {"annotations": entry.get("annotations", {})}}
     pod["metadata"]["annotations"] = {"kubernetes.io/config.mirror": "1"}
-    pod["spec"] |= {"priorityClassName": "system-node-critical", "tolerations": [{"operator": "Exists"}]}
+    pod["spec"] |= {
+        "priorityClassName": "system-node-critical",
+        "tolerations": [{"operator": "Exists"}],
+    }
     return build.owned_by(node | {"apiVersion": "v1", "kind": "Node"}, pod)
 
 
@@ -91,7 +113,9 @@ def _workload(entry):
     template = {"metadata": {"labels": _labels(entry)}, "spec": _spec(entry)}
     spec = {"selector": {"matchLabels": _labels(entry)}, "template": template}
     if "replicas" in entry:
-        return manifest("apps/v1", "Deployment", entry["path"], spec=spec | {"replicas": entry["replicas"]})
+        return manifest(
+            "apps/v1", "Deployment", entry["path"], spec=spec | {"replicas": entry["replicas"]}
+        )
     return manifest("apps/v1", "DaemonSet", entry["path"], spec=spec)
 
 
@@ -101,21 +125,33 @@ def _companions(entry):
     if entry.get("service"):
         path = f"{entry['path'].partition('/')[0]}/{entry['service']}"
         yield manifest(
-            "v1", "Service", path, _labels(entry), spec={"selector": _labels(entry), "ports": [{"port": 443}]}
+            "v1",
+            "Service",
+            path,
+            _labels(entry),
+            spec={"selector": _labels(entry), "ports": [{"port": 443}]},
         )
 
 
 def _webhook(entry):
-    rule = {"apiGroups": [entry.get("group", "")], "apiVersions": ["*"], "operations": ["CREATE", "UPDATE"]}
+    rule = {
+        "apiGroups": [entry.get("group", "")],
+        "apiVersions": ["*"],
+        "operations": ["CREATE", "UPDATE"],
+    }
     webhook = {
         "name": entry["name"],
-        "clientConfig": {"service": entry["service"]} if "service" in entry else {"url": "https://webhook.invalid/"},
+        "clientConfig": {"service": entry["service"]}
+        if "service" in entry
+        else {"url": "https://webhook.invalid/"},
         "rules": [rule | {"resources": entry["resources"]}],
         "failurePolicy": entry["failurePolicy"],
         "sideEffects": "None",
         "admissionReviewVersions": ["v1"],
     }
-    return manifest(ADMISSION, f"{entry['kind']}WebhookConfiguration", entry["name"], webhooks=[webhook])
+    return manifest(
+        ADMISSION, f"{entry['kind']}WebhookConfiguration", entry["name"], webhooks=[webhook]
+    )
 
 
 def _unready(client):

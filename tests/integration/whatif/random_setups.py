@@ -17,11 +17,21 @@ pods differ only in their priority. ``mixed``: nodes are tight, and sizes, rules
 strategy. ``owners``: any node has room, and each kind of owner has a budget."""
 CUSTOM_OWNERS = ("Herd", "Flock")
 """Only the first has a scale subresource. `LiveSetUp` acts as their operator."""
-OWNERS = ("Deployment", "StatefulSet", "ReplicaSet", "ReplicationController", "Job", "DaemonSet", "Pod", *CUSTOM_OWNERS)
+OWNERS = (
+    "Deployment",
+    "StatefulSet",
+    "ReplicaSet",
+    "ReplicationController",
+    "Job",
+    "DaemonSet",
+    "Pod",
+    *CUSTOM_OWNERS,
+)
 DRIVER = "disk.example.com"
 MAX_NODES = 6
 PRIORITY_CLASSES = [
-    build.manifest("scheduling.k8s.io/v1", "PriorityClass", f"priority-{value}", value=value) for value in range(3)
+    build.manifest("scheduling.k8s.io/v1", "PriorityClass", f"priority-{value}", value=value)
+    for value in range(3)
 ]
 _BUDGETS = (
     {"maxUnavailable": 1},
@@ -32,11 +42,17 @@ _BUDGETS = (
 )
 _STRATEGIES = ((1, 0), (0, 1), (1, 1))
 """maxSurge and maxUnavailable."""
-_UNREACHABLE = {"key": "node.kubernetes.io/unreachable", "operator": "Exists", "effect": "NoExecute"}
+_UNREACHABLE = {
+    "key": "node.kubernetes.io/unreachable",
+    "operator": "Exists",
+    "effect": "NoExecute",
+}
 
 
 def _definition(kind: str, *, scalable: bool) -> Object:
-    scale = {"scale": {"specReplicasPath": ".spec.replicas", "statusReplicasPath": ".status.replicas"}}
+    scale = {
+        "scale": {"specReplicasPath": ".spec.replicas", "statusReplicasPath": ".status.replicas"}
+    }
     schema = {"openAPIV3Schema": {"type": "object", "x-kubernetes-preserve-unknown-fields": True}}
     version = {
         "name": "v1",
@@ -48,7 +64,10 @@ def _definition(kind: str, *, scalable: bool) -> Object:
     names = {"kind": kind, "plural": f"{kind.lower()}s"}
     spec = {"group": "example.com", "scope": "Namespaced", "names": names, "versions": [version]}
     return build.manifest(
-        "apiextensions.k8s.io/v1", "CustomResourceDefinition", f"{names['plural']}.example.com", spec=spec
+        "apiextensions.k8s.io/v1",
+        "CustomResourceDefinition",
+        f"{names['plural']}.example.com",
+        spec=spec,
     )
 
 
@@ -92,9 +111,14 @@ class SetUp:
     def targets(self, fault: str) -> tuple[str, ...]:
         """The nodes that a fault hits."""
         rng = random.Random(f"{self.seed} {fault}")  # noqa: S311 - reproducible
-        key, chosen = {"zone": ZONE, "node": HOST}.get(fault) or rng.choice((ZONE, HOST)), rng.choice(self.nodes)
+        key, chosen = (
+            {"zone": ZONE, "node": HOST}.get(fault) or rng.choice((ZONE, HOST)),
+            rng.choice(self.nodes),
+        )
         return tuple(
-            name_of(n) for n in self.nodes if fault == "upgrade" or labels_of(n)[key] == labels_of(chosen)[key]
+            name_of(n)
+            for n in self.nodes
+            if fault == "upgrade" or labels_of(n)[key] == labels_of(chosen)[key]
         )
 
     def leaves_no_choice(self, workload: str, fault: str) -> bool:
@@ -102,7 +126,9 @@ class SetUp:
         pods move one after another, so each choice and its timing can restrict the next."""
         traits = " ".join(self.traits[workload])
         is_sequential = any(trait in traits for trait in ("spread", "podAffinity", "OrderedReady"))
-        return self.style not in {"mixed", "combined"} and not (fault in {"drain", "upgrade"} and is_sequential)
+        return self.style not in {"mixed", "combined"} and not (
+            fault in {"drain", "upgrade"} and is_sequential
+        )
 
 
 def generate(seed: int) -> SetUp:
@@ -110,11 +136,21 @@ def generate(seed: int) -> SetUp:
     setup, zones = SetUp(seed, style, []), rng.choice(("ab", "abc", "abc"))
     for index in range(rng.randint(3, MAX_NODES)):
         dedicated = "blue" if style != "uniform" and index > 1 and rng.random() < 0.25 else ""
-        labels = {"setup": setup.namespace, ZONE: f"s{seed}-{zones[index % len(zones)]}", "pool": dedicated or "shared"}
+        labels = {
+            "setup": setup.namespace,
+            ZONE: f"s{seed}-{zones[index % len(zones)]}",
+            "pool": dedicated or "shared",
+        }
         cpu = rng.choice((2, 3, 4) if style in {"uniform", "mixed"} else (64, 96))
-        setup.nodes.append(build.node(1 + seed % 100 * MAX_NODES + index, f"s{seed}-n{index}", labels, cpu, dedicated))
+        setup.nodes.append(
+            build.node(
+                1 + seed % 100 * MAX_NODES + index, f"s{seed}-n{index}", labels, cpu, dedicated
+            )
+        )
     if style == "combined":
-        setup.objects += [_volume_limit(name_of(node), rng.choice((1, 2, 8))) for node in setup.nodes]
+        setup.objects += [
+            _volume_limit(name_of(node), rng.choice((1, 2, 8))) for node in setup.nodes
+        ]
         for _ in range(rng.randint(4, 6)):
             _add_combined(setup, rng)
         return setup
@@ -131,17 +167,28 @@ def generate(seed: int) -> SetUp:
 def add_workload(setup: SetUp, rng: random.Random, container: Object | None = None) -> None:
     """``container`` overrides fields of the container, for nodes that really run it."""
     path, is_uniform = f"{setup.namespace}/w{len(setup.traits)}", setup.style == "uniform"
-    kind = "Deployment" if is_uniform else rng.choices(("Deployment", "StatefulSet", "Pod"), (6, 3, 1))[0]
-    size = ("1", "1Gi") if is_uniform else (rng.choice(("250m", "500m", "1", "1500m")), rng.choice(("1Gi", "4Gi")))
+    kind = (
+        "Deployment"
+        if is_uniform
+        else rng.choices(("Deployment", "StatefulSet", "Pod"), (6, 3, 1))[0]
+    )
+    size = (
+        ("1", "1Gi")
+        if is_uniform
+        else (rng.choice(("250m", "500m", "1", "1500m")), rng.choice(("1Gi", "4Gi")))
+    )
     pod: Object = {
         "containers": [build.container("app", *size) | (container or {})],
         "nodeSelector": {"setup": setup.namespace},
         "priorityClassName": f"priority-{rng.choice((0, 0, 0, 1, 2))}",
         "terminationGracePeriodSeconds": 1,
-        "tolerations": [build.taint("blue")] * rng.randint(0, 1) + [_UNREACHABLE | {"tolerationSeconds": 4}],
+        "tolerations": [build.taint("blue")] * rng.randint(0, 1)
+        + [_UNREACHABLE | {"tolerationSeconds": 4}],
     }
     traits, rules = [kind, *size, pod["priorityClassName"]], _rules(setup, rng, path, pod)
-    for rule in rng.sample(list(rules), {"roomy": 1, "uniform": 0, "mixed": rng.randint(0, 2)}[setup.style]):
+    for rule in rng.sample(
+        list(rules), {"roomy": 1, "uniform": 0, "mixed": rng.randint(0, 2)}[setup.style]
+    ):
         pod |= rules[rule]
         traits.append(rule)
     spec: Object = {"replicas": rng.randint(1, 4)}
@@ -163,31 +210,57 @@ def add_workload(setup: SetUp, rng: random.Random, container: Object | None = No
 
 def _add_combined(setup: SetUp, rng: random.Random) -> None:
     path, pod = f"{setup.namespace}/w{len(setup.traits)}", _small_pod(setup, rng)
-    kind, spec = rng.choice(("Deployment", "Deployment", "StatefulSet")), {"replicas": rng.randint(2, 8)}
+    kind, spec = (
+        rng.choice(("Deployment", "Deployment", "StatefulSet")),
+        {"replicas": rng.randint(2, 8)},
+    )
     traits, rules = [kind], _rules(setup, rng, path, pod)
-    for rule in rng.sample([rule for rule in rules if not rule.startswith("spread")], rng.randint(0, 2)):
+    for rule in rng.sample(
+        [rule for rule in rules if not rule.startswith("spread")], rng.randint(0, 2)
+    ):
         pod |= rules[rule] | {"affinity": pod.get("affinity", {}) | rules[rule].get("affinity", {})}
         traits.append(rule)
     for key in rng.choice(((), (HOST,), (ZONE,), (HOST, ZONE), (HOST, ZONE), (HOST, ZONE))):
-        fields = {"nodeTaintsPolicy": rng.choice(("Honor",) * 5 + ("Ignore",)), "maxSkew": rng.choice((1, 1, 1, 2))}
+        fields = {
+            "nodeTaintsPolicy": rng.choice(("Honor",) * 5 + ("Ignore",)),
+            "maxSkew": rng.choice((1, 1, 1, 2)),
+        }
         fields |= rng.choice(({}, {}, {}, {"minDomains": rng.randint(2, 3)}))
-        fields |= rng.choice(({}, {"matchLabelKeys": ["pod-template-hash"]})) if kind == "Deployment" else {}
+        fields |= (
+            rng.choice(({}, {"matchLabelKeys": ["pod-template-hash"]}))
+            if kind == "Deployment"
+            else {}
+        )
         pod.setdefault("topologySpreadConstraints", []).append(build.spread(path, key, **fields))
         traits.append(f"spread by {key} {fields}")
-    mode, zones = rng.choice(("", "", "ReadWriteOnce", "ReadWriteOncePod")), [labels_of(n)[ZONE] for n in setup.nodes]
+    mode, zones = (
+        rng.choice(("", "", "ReadWriteOnce", "ReadWriteOncePod")),
+        [labels_of(n)[ZONE] for n in setup.nodes],
+    )
     claims = []
     if kind == "StatefulSet":
         spec["podManagementPolicy"] = "Parallel"
         if mode:
-            spec |= {"replicas": rng.randint(2, 4), "volumeClaimTemplates": [build.claim_template()]}
-            claims = [f"{path.replace('/', '/data-')}-{ordinal}" for ordinal in range(spec["replicas"])]
+            spec |= {
+                "replicas": rng.randint(2, 4),
+                "volumeClaimTemplates": [build.claim_template()],
+            }
+            claims = [
+                f"{path.replace('/', '/data-')}-{ordinal}" for ordinal in range(spec["replicas"])
+            ]
     else:
         rolling = dict(zip(("maxSurge", "maxUnavailable"), rng.choice(_STRATEGIES), strict=True))
         spec["strategy"] = {"rollingUpdate": rolling}
         traits.append(str(rolling))
-        if mode == "ReadWriteOncePod":  # simulated nodes would let two nodes mount a ReadWriteOnce volume
+        # simulated nodes would let two nodes mount a ReadWriteOnce volume.
+        if mode == "ReadWriteOncePod":
             spec["replicas"], claims = 1, [f"{path}-data"]
-            pod["volumes"] = [{"name": "data", "persistentVolumeClaim": {"claimName": claims[0].partition("/")[2]}}]
+            pod["volumes"] = [
+                {
+                    "name": "data",
+                    "persistentVolumeClaim": {"claimName": claims[0].partition("/")[2]},
+                }
+            ]
     for claim in claims:
         source = {"csi": {"driver": DRIVER, "volumeHandle": claim}}
         for obj in build.volume(claim, ZONE, rng.choice(zones), source):
@@ -208,14 +281,18 @@ def _add_owner(setup: SetUp, rng: random.Random, kind: str) -> None:
     elif kind == "DaemonSet":
         del obj["spec"]["replicas"]
         pod["tolerations"] = [build.taint("blue")]
-    elif kind == "Job":  # without retries, since its controller would wait up to minutes before each
+    elif kind == "Job":
+        # Without retries, since its controller would wait up to minutes before each.
         template["metadata"]["annotations"] = {"k8sha.dev/complete-after": "24h"}
         pod["restartPolicy"] = "Never"
         obj |= {"apiVersion": "batch/v1", "spec": {"backoffLimit": 0, "template": template}}
     elif kind == "Pod":
         obj = build.manifest("v1", kind, path, build.app(path), spec=pod)
     elif kind in CUSTOM_OWNERS:
-        obj |= {"apiVersion": "example.com/v1", "spec": {"replicas": obj["spec"]["replicas"], "member": template}}
+        obj |= {
+            "apiVersion": "example.com/v1",
+            "spec": {"replicas": obj["spec"]["replicas"], "member": template},
+        }
     elif kind == "StatefulSet":
         obj["spec"]["podManagementPolicy"] = "Parallel"
     setup.objects.append(obj)
@@ -228,7 +305,8 @@ def _small_pod(setup: SetUp, rng: random.Random) -> Object:
         "containers": [build.container("app")],
         "nodeSelector": {"setup": setup.namespace},
         "terminationGracePeriodSeconds": 1,
-        "tolerations": [build.taint("blue")] * rng.randint(0, 1) + [_UNREACHABLE | {"tolerationSeconds": 4}],
+        "tolerations": [build.taint("blue")] * rng.randint(0, 1)
+        + [_UNREACHABLE | {"tolerationSeconds": 4}],
     }
 
 
@@ -237,7 +315,9 @@ def _add_budgets(setup: SetUp, path: str, limits: Sequence[Object]) -> list[str]
     if template := setup.objects[-1]["spec"].get("template"):
         # If a pod is replaced under its name at once, the disruption controller counts it as evicted for 2 minutes.
         template["metadata"].setdefault("annotations", {})["k8sha.dev/stop-after"] = "300ms"
-    setup.objects += [build.budget(f"{path}-{n}", build.app(path), **limit) for n, limit in enumerate(limits)]
+    setup.objects += [
+        build.budget(f"{path}-{n}", build.app(path), **limit) for n, limit in enumerate(limits)
+    ]
     return list(map(str, limits))
 
 
@@ -266,12 +346,18 @@ def _rules(setup: SetUp, rng: random.Random, path: str, pod: Object) -> dict[str
             other = rng.choice((path, "w0")) if is_shared else path
             rules[f"{rule} to {other} by {domain}"] = {"affinity": build.affinity(rule, other, key)}
         for policy in ("Honor", "Ignore"):
-            constraint = build.spread(path, key, nodeTaintsPolicy=policy, maxSkew=(skew := rng.choice((1, 1, 2))))
-            rules[f"spread by {domain}, {policy}, skew {skew}"] = {"topologySpreadConstraints": [constraint]}
+            constraint = build.spread(
+                path, key, nodeTaintsPolicy=policy, maxSkew=(skew := rng.choice((1, 1, 2)))
+            )
+            rules[f"spread by {domain}, {policy}, skew {skew}"] = {
+                "topologySpreadConstraints": [constraint]
+            }
     return rules
 
 
 def _volumes(path: str, key: str, nodes: Sequence[Object]) -> Iterator[Object]:
     for ordinal, node in enumerate(nodes):
         claim = f"{path.replace('/', '/data-')}-{ordinal}"
-        yield from build.volume(claim, key, labels_of(node)[key], {"hostPath": {"path": "/var/local"}})
+        yield from build.volume(
+            claim, key, labels_of(node)[key], {"hostPath": {"path": "/var/local"}}
+        )

@@ -8,7 +8,14 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
 
 from pytest_k8sha.clusters.kube.client import Client
-from pytest_k8sha.clusters.kube.objects import annotations_of, condition, is_being_deleted, is_ready, labels_of, name_of
+from pytest_k8sha.clusters.kube.objects import (
+    annotations_of,
+    condition,
+    is_being_deleted,
+    is_ready,
+    labels_of,
+    name_of,
+)
 from pytest_k8sha.clusters.providers.base import Faults
 from pytest_k8sha.core.errors import ApiError
 from pytest_k8sha.core.model import nonce
@@ -42,12 +49,24 @@ class LiveSetUp:
     """With ``skip_grace_period``, a silenced node and its pods are marked as not ready at once, as the node controller
     would after the grace period. That period can then be so long that a busy machine loses no node by accident."""
 
-    def __init__(self, setup: SetUp, client: Client, faults: Faults, *, skip_grace_period: bool = False) -> None:
+    def __init__(
+        self, setup: SetUp, client: Client, faults: Faults, *, skip_grace_period: bool = False
+    ) -> None:
         self._skip_grace_period = skip_grace_period
-        self.setup, self._client, self._faults, self._namespace = setup, client, faults, setup.namespace
+        self.setup, self._client, self._faults, self._namespace = (
+            setup,
+            client,
+            faults,
+            setup.namespace,
+        )
         self._pods, self._nodes = client.resource("v1", "Pod"), client.resource("v1", "Node")
-        self._workloads = {name_of(obj): obj for obj in setup.objects if obj["kind"] in {*OWNERS} - {"Pod", "Job"}}
-        self._replicas = {name: obj["spec"].get("replicas", len(setup.nodes)) for name, obj in self._workloads.items()}
+        self._workloads = {
+            name_of(obj): obj for obj in setup.objects if obj["kind"] in {*OWNERS} - {"Pod", "Job"}
+        }
+        self._replicas = {
+            name: obj["spec"].get("replicas", len(setup.nodes))
+            for name, obj in self._workloads.items()
+        }
         self._refusals: defaultdict[str, set[str]] = defaultdict(set)
         self._rolling: list[str] = []
         self._lost: Sequence[str] = ()
@@ -60,22 +79,30 @@ class LiveSetUp:
         self._workloads |= {name_of(obj): obj for obj in created if obj["kind"] in CUSTOM_OWNERS}
         claims = self._client.resource("v1", "PersistentVolumeClaim")
         self._wait(
-            "claims are bound", lambda: all(c["status"]["phase"] == "Bound" for c in claims.list(self._namespace))
+            "claims are bound",
+            lambda: all(c["status"]["phase"] == "Bound" for c in claims.list(self._namespace)),
         )
 
     def prepare(self) -> Counter[str]:
         """Undoes the last fault, scales each workload down to the pods that can run, and returns their numbers."""
         self.heal()
-        self._client.resource("v1", "ResourceQuota").delete("pods", self._namespace, missing_ok=True)
+        self._client.resource("v1", "ResourceQuota").delete(
+            "pods", self._namespace, missing_ok=True
+        )
         self._quota = None
         bare = (obj for obj in self.setup.objects if obj["kind"] == "Pod")
         for pod in bare:
             if not self._pods.find(name_of(pod), self._namespace):
-                self._wait("the deleted quota has no effect", lambda pod=pod: self._create_within_quota(pod))
+                self._wait(
+                    "the deleted quota has no effect",
+                    lambda pod=pod: self._create_within_quota(pod),
+                )
         for job in (obj for obj in self.setup.objects if obj["kind"] == "Job"):
             self._wait("the Job has a pod", lambda job=job: self._run_again(job))
         ready = self._settle()
-        while short := {_workload(pod) for pod in self._pods.list(self._namespace, fields="spec.nodeName=")}:
+        while short := {
+            _workload(pod) for pod in self._pods.list(self._namespace, fields="spec.nodeName=")
+        }:
             for name in short:
                 self._replicas[name] = min(ready[name], self._replicas[name] - 1)
                 self._patch(name, {"spec": {"replicas": self._replicas[name]}})
@@ -84,7 +111,10 @@ class LiveSetUp:
         if self.setup.spare_quota is not None:
             self._quota = max(0, ready.total() + self.setup.spare_quota)
             spec = {"hard": {"pods": str(self._quota)}}
-            create(self._client, [manifest("v1", "ResourceQuota", f"{self._namespace}/pods", spec=spec)])
+            create(
+                self._client,
+                [manifest("v1", "ResourceQuota", f"{self._namespace}/pods", spec=spec)],
+            )
         self._wait("the budgets count the current pods", self._budgets_are_current)
         self._refusals = defaultdict(set)
         return ready
@@ -92,7 +122,9 @@ class LiveSetUp:
     def heal(self) -> None:
         self._cordon(())
         for node in self._lost:
-            self._wait("the out-of-service taint is removed", lambda node=node: self._fence(node, on=False))
+            self._wait(
+                "the out-of-service taint is removed", lambda node=node: self._fence(node, on=False)
+            )
             self._faults.resume_heartbeat(node)
         self._wait("the nodes are back", lambda: not any(map(self._system_taints, self._lost)))
         self._lost = ()
@@ -104,7 +136,8 @@ class LiveSetUp:
         if self._skip_grace_period:
             self._mark_not_ready(nodes)
         self._wait(
-            "the nodes are tainted", lambda: all((_UNREACHABLE, "NoExecute") in self._system_taints(n) for n in nodes)
+            "the nodes are tainted",
+            lambda: all((_UNREACHABLE, "NoExecute") in self._system_taints(n) for n in nodes),
         )
         for node in nodes:
             self._wait("the node is out of service", lambda node=node: self._fence(node, on=True))
@@ -131,7 +164,9 @@ class LiveSetUp:
             self._patch(name, RESTART)
         ready, pods = self._settle(), self._pods.list(self._namespace)
         updated = Counter(_workload(pod) for pod in pods if _is_updated(pod) and is_ready(pod))
-        return Observation(ready, {n for n in self._rolling if updated[n] < self._replicas[n]}, self._refusals)
+        return Observation(
+            ready, {n for n in self._rolling if updated[n] < self._replicas[n]}, self._refusals
+        )
 
     def _run_again(self, job: Object) -> bool:
         """Replaces a Job that has failed. Returns whether it has a pod."""
@@ -140,11 +175,20 @@ class LiveSetUp:
             create(self._client, [job])
         elif condition(current, "Failed").get("status") == "True":
             jobs.delete(name, self._namespace, missing_ok=True)
-        return any(_workload(pod) == name and not is_being_deleted(pod) for pod in self._pods.list(self._namespace))
+        return any(
+            _workload(pod) == name and not is_being_deleted(pod)
+            for pod in self._pods.list(self._namespace)
+        )
 
     def _mark_not_ready(self, nodes: Sequence[str]) -> None:
-        options = {"subresource": "status", "content_type": "application/strategic-merge-patch+json"}
-        unready, unknown = ({"status": {"conditions": [{"type": "Ready", "status": s}]}} for s in ("False", "Unknown"))
+        options = {
+            "subresource": "status",
+            "content_type": "application/strategic-merge-patch+json",
+        }
+        unready, unknown = (
+            {"status": {"conditions": [{"type": "Ready", "status": s}]}}
+            for s in ("False", "Unknown")
+        )
         for pod in self._pods.list(self._namespace):
             if pod["spec"].get("nodeName") in nodes:
                 self._pods.patch(name_of(pod), unready, self._namespace, **options)
@@ -162,7 +206,9 @@ class LiveSetUp:
             if len(refused) == len(remaining):
                 break
             self._settle()
-            remaining = [pod for pod in self._pods.list(self._namespace) if pod["metadata"]["uid"] in refused]
+            remaining = [
+                pod for pod in self._pods.list(self._namespace) if pod["metadata"]["uid"] in refused
+            ]
         return set(map(_workload, remaining))
 
     def _evict(self, pod: Object) -> bool:
@@ -184,12 +230,17 @@ class LiveSetUp:
             expected = {"currentHealthy": ready[name], "disruptedPods": None}
             if status.get("disruptedPods"):
                 # The evicted pods are gone. If one was replaced under its name at once, the entry stays for 2 minutes.
-                budgets.patch(name_of(budget), _NONE_DISRUPTED, self._namespace, subresource="status")
+                budgets.patch(
+                    name_of(budget), _NONE_DISRUPTED, self._namespace, subresource="status"
+                )
             if ready[name] and not isinstance(budget["spec"].get("minAvailable"), int):
                 if self._kind(name) in _UNCOUNTABLE:
-                    assert condition(budget, "DisruptionAllowed").get("reason") == "SyncFailed", status
+                    assert condition(budget, "DisruptionAllowed").get("reason") == "SyncFailed", (
+                        status
+                    )
                     continue
-                expected["expectedPods"] = self._replicas.get(name, 0)  # a pod without an owner is not counted
+                # A pod without an owner is not counted.
+                expected["expectedPods"] = self._replicas.get(name, 0)
             if {key: status.get(key) for key in expected} != expected:
                 # When a pod with two budgets changes, the controller updates only one of them.
                 stale.append(budgets.patch(name_of(budget), _resync(), self._namespace)["status"])
@@ -211,7 +262,11 @@ class LiveSetUp:
             bound = {pod["metadata"]["uid"]: pod for pod in pods if pod["spec"].get("nodeName")}
             if len(bound) == len(pods) or bound.keys() == previous:
                 self._record_refusals(pods)
-                return Counter(_workload(pod) for pod in bound.values() if pod["spec"]["nodeName"] not in self._lost)
+                return Counter(
+                    _workload(pod)
+                    for pod in bound.values()
+                    if pod["spec"]["nodeName"] not in self._lost
+                )
             previous = bound.keys()
             for pod in pods:
                 if pod["metadata"]["uid"] not in bound:
@@ -220,10 +275,14 @@ class LiveSetUp:
 
     def _record_refusals(self, pods: list[Object]) -> None:
         for pod in (pod for pod in pods if not pod["spec"].get("nodeName")):
-            self._refusals[_workload(pod)].add(condition(pod, "PodScheduled")["message"].partition("preemption:")[0])
+            self._refusals[_workload(pod)].add(
+                condition(pod, "PodScheduled")["message"].partition("preemption:")[0]
+            )
         if self._quota is not None and len(pods) >= self._quota:
             counts = Counter(map(_workload, pods))
-            for name in (n for n in self._workloads if counts[n] < self._replicas[n] or n in self._rolling):
+            for name in (
+                n for n in self._workloads if counts[n] < self._replicas[n] or n in self._rolling
+            ):
                 self._refusals[name].add(QUOTA)
 
     def _pods_at_rest(self) -> list[Object]:
@@ -233,21 +292,28 @@ class LiveSetUp:
             assert not is_being_deleted(pod), f"{name} is terminating"
             if node in self._lost:
                 limits = (
-                    t.get("tolerationSeconds") for t in pod["spec"]["tolerations"] if t.get("key") == _UNREACHABLE
+                    t.get("tolerationSeconds")
+                    for t in pod["spec"]["tolerations"]
+                    if t.get("key") == _UNREACHABLE
                 )
                 assert not any(limits), f"{name} is yet to be evicted"
             elif node:
                 assert is_ready(pod), f"{name} is starting"
             else:
-                assert condition(pod, "PodScheduled").get("reason") == "Unschedulable", f"{name} is being scheduled"
+                assert condition(pod, "PodScheduled").get("reason") == "Unschedulable", (
+                    f"{name} is being scheduled"
+                )
                 assert not pod["status"].get("nominatedNodeName"), f"{name} is preempting"
         is_full = self._quota is not None and len(pods) >= self._quota
         for name, obj in self._workloads.items():
             own = [pod for pod in pods if _workload(pod) == name]
             if not self._is_reconciled(name, own, is_full=is_full):
                 if obj["kind"] in CUSTOM_OWNERS:
-                    create(self._client, [_member(obj) for _ in range(self._replicas[name] - len(own))])
-                elif self.setup.spare_quota is not None:  # ends the controller's backoff after a rejection
+                    create(
+                        self._client, [_member(obj) for _ in range(self._replicas[name] - len(own))]
+                    )
+                elif self.setup.spare_quota is not None:
+                    # ends the controller's backoff after a rejection.
                     self._patch(name, _resync())
                 raise AssertionError(f"{name} is being scaled or updated")
         return pods
@@ -280,21 +346,36 @@ class LiveSetUp:
         changed, self._cordoned = {*nodes, *self._cordoned}, nodes
         for node in changed:
             self._nodes.patch(node, {"spec": {"unschedulable": node in nodes}})
-        self._wait("taints follow the cordons", lambda: set(filter(self._system_taints, changed)) == {*nodes})
+        self._wait(
+            "taints follow the cordons",
+            lambda: set(filter(self._system_taints, changed)) == {*nodes},
+        )
 
     def _fence(self, name: str, *, on: bool) -> Object:
         node = self._nodes.get(name)
-        taints = [taint for taint in node["spec"].get("taints") or [] if taint["key"] != _OUT_OF_SERVICE["key"]]
+        taints = [
+            taint
+            for taint in node["spec"].get("taints") or []
+            if taint["key"] != _OUT_OF_SERVICE["key"]
+        ]
         metadata = {"resourceVersion": node["metadata"]["resourceVersion"]}
-        return self._nodes.patch(name, {"metadata": metadata, "spec": {"taints": taints + [_OUT_OF_SERVICE] * on}})
+        return self._nodes.patch(
+            name, {"metadata": metadata, "spec": {"taints": taints + [_OUT_OF_SERVICE] * on}}
+        )
 
     def _system_taints(self, node: str) -> set[tuple[str, str]]:
         taints = self._nodes.get(node)["spec"].get("taints") or []
-        return {(taint["key"], taint["effect"]) for taint in taints if taint["key"].startswith("node.kubernetes.io/")}
+        return {
+            (taint["key"], taint["effect"])
+            for taint in taints
+            if taint["key"].startswith("node.kubernetes.io/")
+        }
 
     def _patch(self, workload: str, patch: Object) -> None:
         obj = self._workloads[workload]
-        self._client.resource(obj["apiVersion"], obj["kind"]).patch(workload, patch, self._namespace)
+        self._client.resource(obj["apiVersion"], obj["kind"]).patch(
+            workload, patch, self._namespace
+        )
 
     def _kind(self, workload: str) -> str:
         return self.setup.traits[workload][0]
@@ -306,18 +387,29 @@ class LiveSetUp:
 def can_progress(deployment: Object, replicas: int, pods: list[Object], *, is_full: bool) -> bool:
     """Whether the Deployment controller may still create a new pod or delete an old one (``rolloutRolling``)."""
     defaults = {"maxSurge": math.ceil(replicas / 4), "maxUnavailable": replicas // 4}
-    limits, new = deployment["spec"].get("strategy", {}).get("rollingUpdate", defaults), sum(map(_is_updated, pods))
+    limits, new = (
+        deployment["spec"].get("strategy", {}).get("rollingUpdate", defaults),
+        sum(map(_is_updated, pods)),
+    )
     can_create = new < replicas and len(pods) < replicas + limits["maxSurge"] and not is_full
-    return can_create or (new < len(pods) and sum(map(is_ready, pods)) > replicas - limits["maxUnavailable"])
+    return can_create or (
+        new < len(pods) and sum(map(is_ready, pods)) > replicas - limits["maxUnavailable"]
+    )
 
 
 def _is_updated(pod: Object) -> bool:
-    return RESTART["spec"]["template"]["metadata"]["annotations"].items() <= annotations_of(pod).items()
+    return (
+        RESTART["spec"]["template"]["metadata"]["annotations"].items()
+        <= annotations_of(pod).items()
+    )
 
 
 def _member(owner: Object) -> Object:
     """A new pod of a custom owner."""
-    template, path = owner["spec"]["member"], f"{owner['metadata']['namespace']}/{nonce(name_of(owner))}"
+    template, path = (
+        owner["spec"]["member"],
+        f"{owner['metadata']['namespace']}/{nonce(name_of(owner))}",
+    )
     return owned_by(owner, manifest("v1", "Pod", path, labels_of(template), spec=template["spec"]))
 
 

@@ -18,7 +18,11 @@ from pytest_k8sha.rules.workloads.restarts.placement import Placement
 from tests.integration.whatif.real_faults import QUOTA
 
 BUDGET, PLACEMENT, RESOURCES = "budget", "placement", "resources"
-RESOURCES_AND_PLACEMENT, VOLUME_LIMIT, EXCEEDED_QUOTA = "resources and placement", "volume limit", "quota"
+RESOURCES_AND_PLACEMENT, VOLUME_LIMIT, EXCEEDED_QUOTA = (
+    "resources and placement",
+    "volume limit",
+    "quota",
+)
 SHORTAGES = RESOURCES, RESOURCES_AND_PLACEMENT, VOLUME_LIMIT
 
 _BY_OTHER_PODS = re.compile("free ports|topology spread|affinity rules|ReadWriteOncePod")
@@ -44,7 +48,9 @@ class Rules:
     def __init__(self, inventory: Inventory) -> None:
         lookup = Lookup(inventory.objects)
         placement, admission = Placement(inventory, lookup), Admission(lookup, minor=34)
-        pods = [pod for pod in next_pods.predict(inventory, bool) if isinstance(pod, next_pods.NextPod)]
+        pods = [
+            pod for pod in next_pods.predict(inventory, bool) if isinstance(pod, next_pods.NextPod)
+        ]
         self._coverage = _by_workload(budgets.coverage(inventory))
         self._budget = _by_workload(budgets.satisfiable(inventory) if inventory.budgets else ())
         self._placement = _by_workload(replacements.replaceable(inventory))
@@ -52,7 +58,9 @@ class Rules:
         self._quota = _by_workload(finding for pod in pods for finding in admission.built_in(pod))
         self._rollout = _by_workload(updates.rollout(inventory))
 
-    def verdict(self, namespace: str, name: str, cause: str, nodes: Collection[str], *, is_rollout: bool) -> Verdict:
+    def verdict(
+        self, namespace: str, name: str, cause: str, nodes: Collection[str], *, is_rollout: bool
+    ) -> Verdict:
         """The verdict of the rule for the cause, unless a related rule fails or is inconclusive. That a related rule
         skips the workload does not excuse a pass.
 
@@ -72,12 +80,16 @@ class Rules:
             rules = (self._rollout, *rules)
         own, *related = (rule[namespace, name] for rule in rules)
         findings = [*own, *(f for f in chain(*related) if f.is_failed or f.is_inconclusive)]
-        verdicts = (f.verdict for f in findings if len(nodes) > 1 or not _is_skipped_for_zones(f, name))
+        verdicts = (
+            f.verdict for f in findings if len(nodes) > 1 or not _is_skipped_for_zones(f, name)
+        )
         return min(verdicts, key=_WORST_FIRST.index, default=Verdict.NOT_EVALUATED)
 
 
 def _is_skipped_for_zones(finding: Finding, name: str) -> bool:
-    return finding.verdict is Verdict.NOT_EVALUATED and finding.subject.endswith(f"/{name} over zones")
+    return finding.verdict is Verdict.NOT_EVALUATED and finding.subject.endswith(
+        f"/{name} over zones"
+    )
 
 
 def _by_workload(findings: Iterable[Finding]) -> _Findings:

@@ -17,10 +17,14 @@ REQUIRED = "requiredDuringSchedulingIgnoredDuringExecution"
 TIMEOUT = 400.0
 
 
-def manifest(api_version: str, kind: str, path: str, labels: Object | None = None, **fields: Any) -> Object:
+def manifest(
+    api_version: str, kind: str, path: str, labels: Object | None = None, **fields: Any
+) -> Object:
     """``path`` is ``namespace/name``, or the name of a cluster-scoped object."""
     namespace, _, name = path.rpartition("/")
-    metadata = {"name": name, "labels": labels or {}} | ({"namespace": namespace} if namespace else {})
+    metadata = {"name": name, "labels": labels or {}} | (
+        {"namespace": namespace} if namespace else {}
+    )
     return {"apiVersion": api_version, "kind": kind, "metadata": metadata, **fields}
 
 
@@ -28,11 +32,18 @@ def app(path: str) -> Object:
     return {"app": path.rpartition("/")[2]}
 
 
-def node(index: int, name: str, labels: Object, cpu: int, dedicated: str = "", version: str = "") -> Object:
+def node(
+    index: int, name: str, labels: Object, cpu: int, dedicated: str = "", version: str = ""
+) -> Object:
     """A simulated node with 4 GiB for each CPU. ``index`` chooses its addresses."""
-    options = LocalOptions.model_validate({"cpu": str(cpu), "memory": f"{4 * cpu}Gi", "kubernetes": version})
+    options = LocalOptions.model_validate(
+        {"cpu": str(cpu), "memory": f"{4 * cpu}Gi", "kubernetes": version}
+    )
     result = nodes.manifest(index, options, options.version)
-    result["metadata"] = {"name": name, "labels": result["metadata"]["labels"] | {HOST: name} | labels}
+    result["metadata"] = {
+        "name": name,
+        "labels": result["metadata"]["labels"] | {HOST: name} | labels,
+    }
     result["spec"]["taints"] = [taint(dedicated)] if dedicated else []
     return result
 
@@ -66,7 +77,13 @@ def workload(kind: str, path: str, pod: Object, **spec: Any) -> Object:
 
 def spread(path: str, key: str, **fields: Any) -> Object:
     selector = {"labelSelector": {"matchLabels": app(path)}}
-    return {"maxSkew": 1, "topologyKey": key, "whenUnsatisfiable": "DoNotSchedule", **selector, **fields}
+    return {
+        "maxSkew": 1,
+        "topologyKey": key,
+        "whenUnsatisfiable": "DoNotSchedule",
+        **selector,
+        **fields,
+    }
 
 
 def affinity(rule: str, path: str, key: str) -> Object:
@@ -74,7 +91,11 @@ def affinity(rule: str, path: str, key: str) -> Object:
 
 
 def node_terms(key: str, *values: str) -> Object:
-    return {"nodeSelectorTerms": [{"matchExpressions": [{"key": key, "operator": "In", "values": list(values)}]}]}
+    return {
+        "nodeSelectorTerms": [
+            {"matchExpressions": [{"key": key, "operator": "In", "values": list(values)}]}
+        ]
+    }
 
 
 def budget(path: str, selector: Object | None = None, **spec: Any) -> Object:
@@ -83,11 +104,17 @@ def budget(path: str, selector: Object | None = None, **spec: Any) -> Object:
 
 
 def service(path: str, port: int = 8080, **spec: Any) -> Object:
-    return manifest("v1", "Service", path, spec={"selector": app(path), "ports": [{"port": port}], **spec})
+    return manifest(
+        "v1", "Service", path, spec={"selector": app(path), "ports": [{"port": port}], **spec}
+    )
 
 
 def claim_template() -> Object:
-    spec = {"accessModes": ["ReadWriteOnce"], "storageClassName": "disk", "resources": {"requests": {"storage": "1Gi"}}}
+    spec = {
+        "accessModes": ["ReadWriteOnce"],
+        "storageClassName": "disk",
+        "resources": {"requests": {"storage": "1Gi"}},
+    }
     return {"metadata": {"name": "data"}, "spec": spec}
 
 
@@ -104,13 +131,22 @@ def volume(claim: str, key: str, value: str, source: Object | None = None) -> li
     }
     return [
         manifest("v1", "PersistentVolume", name, spec=spec),
-        manifest("v1", "PersistentVolumeClaim", claim, spec=claim_template()["spec"] | {"volumeName": name}),
+        manifest(
+            "v1",
+            "PersistentVolumeClaim",
+            claim,
+            spec=claim_template()["spec"] | {"volumeName": name},
+        ),
     ]
 
 
 def owned_by(owner: Object, obj: Object) -> Object:
-    reference = {key: (owner | owner["metadata"])[key] for key in ("apiVersion", "kind", "name", "uid")}
-    return obj | {"metadata": obj["metadata"] | {"ownerReferences": [reference | {"controller": True}]}}
+    reference = {
+        key: (owner | owner["metadata"])[key] for key in ("apiVersion", "kind", "name", "uid")
+    }
+    return obj | {
+        "metadata": obj["metadata"] | {"ownerReferences": [reference | {"controller": True}]}
+    }
 
 
 def create(client: Client, objects: Iterable[Object]) -> list[Object]:
@@ -139,4 +175,8 @@ def _create(client: Client, obj: Object) -> Object:
 
 def create_nodes(client: Client, objects: Iterable[Object]) -> None:
     names = {obj["metadata"]["name"] for obj in create(client, objects)}
-    eventually(lambda: names <= {*nodes.Nodes(client).ready()}, what="the nodes accept pods", timeout=TIMEOUT)
+    eventually(
+        lambda: names <= {*nodes.Nodes(client).ready()},
+        what="the nodes accept pods",
+        timeout=TIMEOUT,
+    )

@@ -25,9 +25,21 @@ MUTANTS = [mutant for mutant in mutants.load([FOLDER]).values() if mutant.suite 
 def deployment(namespace, name, replicas, container=(), **spec):
     selector = {"matchLabels": {"app": name}}
     app = {"name": "app", "image": "app:1", "ports": [{"name": "http", "containerPort": 8080}]}
-    app |= {"env": [{"name": "MODE", "value": "canary-in-a-variable"}], "args": ["--mode=fast"], **dict(container)}
-    spread = {"maxSkew": 1, "topologyKey": ZONE, "whenUnsatisfiable": "DoNotSchedule", "labelSelector": selector}
-    spec |= {"containers": [app], "topologySpreadConstraints": [{**spread, "nodeTaintsPolicy": "Honor"}]}
+    app |= {
+        "env": [{"name": "MODE", "value": "canary-in-a-variable"}],
+        "args": ["--mode=fast"],
+        **dict(container),
+    }
+    spread = {
+        "maxSkew": 1,
+        "topologyKey": ZONE,
+        "whenUnsatisfiable": "DoNotSchedule",
+        "labelSelector": selector,
+    }
+    spec |= {
+        "containers": [app],
+        "topologySpreadConstraints": [{**spread, "nodeTaintsPolicy": "Honor"}],
+    }
     template = {"metadata": {"labels": {"app": name}}, "spec": spec}
     return {
         "apiVersion": "apps/v1",
@@ -57,7 +69,11 @@ def source(lab):  # noqa: F811
 def deployed(source):
     node = {HOST: labels_of(source.cluster.resource("v1", "Node").list()[0])[HOST]}
     port = {"ports": [{"containerPort": 80, "hostPort": 80}]}
-    login = {"env": [{"name": "LOGIN", "valueFrom": {"secretKeyRef": {"name": "login", "key": "password"}}}]}
+    login = {
+        "env": [
+            {"name": "LOGIN", "valueFrom": {"secretKeyRef": {"name": "login", "key": "password"}}}
+        ]
+    }
     objects = [
         *manifests.load(Path(__file__).with_name("changes.yaml")),
         deployment("shop", "checkout", 3),
@@ -70,18 +86,31 @@ def deployed(source):
     ]
     source.cluster.apply(objects)
     deployments = source.cluster.resource("apps/v1", "Deployment")
-    eventually(lambda: sum(obj["status"].get("readyReplicas", 0) for obj in deployments.list()) == 9, timeout=180)
+    eventually(
+        lambda: sum(obj["status"].get("readyReplicas", 0) for obj in deployments.list()) == 9,
+        timeout=180,
+    )
     return objects
 
 
 def rehearse(source, folder, provider="context", arguments=(), env=(), **options):
     """The results by check id. Each option is a list of manifests."""
-    command = ["whatif", *(["--cluster", f"x={provider}:lab"] if provider else []), "--out", folder / "out", *arguments]
+    command = [
+        "whatif",
+        *(["--cluster", f"x={provider}:lab"] if provider else []),
+        "--out",
+        folder / "out",
+        *arguments,
+    ]
     for name, objects in options.items():
         (folder / f"{name}.yaml").write_text(yaml.safe_dump_all(objects))
         command += [f"--{name}", folder / f"{name}.yaml"]
     done = source.home.run(*command, KUBECONFIG=str(source.kubeconfig), **dict(env))
-    texts = [done.stdout, done.stderr, *(path.read_text() for path in (folder / "out").rglob("*") if path.is_file())]
+    texts = [
+        done.stdout,
+        done.stderr,
+        *(path.read_text() for path in (folder / "out").rglob("*") if path.is_file()),
+    ]
     assert not any("canary-in-" in text for text in texts)
     (folder / "terminal.txt").write_text(done.stdout + done.stderr)
     return {result.name: result for result in load([folder / "out" / "record.jsonl"]).results}
@@ -111,14 +140,28 @@ def test_each_mutant_fails_and_the_source_is_unchanged(source, deployed, tmp_pat
     results = rehearse(source, tmp_path, change=objects)
     for mutant in MUTANTS:
         detection.assert_detected(mutant, results)
-    (lost,) = (finding for finding in results["AVL-CHG-005"].findings if finding.code == "connection-lost:logs")
+    (lost,) = (
+        finding
+        for finding in results["AVL-CHG-005"].findings
+        if finding.code == "connection-lost:logs"
+    )
     assert all(value in lost.seen for value in ("logs/reader", "TCP 8080"))
-    assert list(map(name_of, source.cluster.resource("v1", "Pod").list())) == list(map(name_of, pods))
+    assert list(map(name_of, source.cluster.resource("v1", "Pod").list())) == list(
+        map(name_of, pods)
+    )
 
 
 def test_a_base_limits_pruning_and_harmless_rollouts_pass(source, deployed, tmp_path):
-    base = patched(deployed, {"kind": "Service", "delete": True}, {"kind": "Deployment", "name": "old", "delete": True})
-    variable = {"op": "replace", "path": "/spec/template/spec/containers/0/env/0/value", "value": "canary-in-a-change"}
+    base = patched(
+        deployed,
+        {"kind": "Service", "delete": True},
+        {"kind": "Deployment", "name": "old", "delete": True},
+    )
+    variable = {
+        "op": "replace",
+        "path": "/spec/template/spec/containers/0/env/0/value",
+        "value": "canary-in-a-change",
+    }
     change = patched(
         base,
         {"kind": "Namespace", "name": "legacy", "delete": True},
@@ -130,36 +173,63 @@ def test_a_base_limits_pruning_and_harmless_rollouts_pass(source, deployed, tmp_
     assert findings(results["AVL-CHG-001"], "inconclusive") == {"Queue logs/jobs"}
     assert findings(results["AVL-CHG-003"]) == {"Namespace legacy", "Deployment legacy/old"}
     assert [str(results[f"AVL-CHG-00{number}"].verdict) for number in (2, 4, 5)] == ["passed"] * 3
-    assert findings(results["AVL-CHG-006"]) == {"StatefulSet shop/db"}, "its new volume is in one zone"
+    assert findings(results["AVL-CHG-006"]) == {"StatefulSet shop/db"}, (
+        "its new volume is in one zone"
+    )
 
 
-def test_a_change_needs_one_control_plane_and_a_snapshot_gives_the_same_results(source, deployed, tmp_path):
+def test_a_change_needs_one_control_plane_and_a_snapshot_gives_the_same_results(
+    source, deployed, tmp_path
+):
     """The API server still validates a changed custom resource, although other schemas are left out."""
-    log, etcd = tmp_path / "starts", Finder(Settings.from_environment(), DEFAULT_KUBERNETES).look("etcd").path
-    (tmp_path / "etcd").write_text(f'#!/bin/sh\n[ "$1" = --version ] || echo >> {log}\nexec {etcd} "$@"\n')
+    log, etcd = (
+        tmp_path / "starts",
+        Finder(Settings.from_environment(), DEFAULT_KUBERNETES).look("etcd").path,
+    )
+    (tmp_path / "etcd").write_text(
+        f'#!/bin/sh\n[ "$1" = --version ] || echo >> {log}\nexec {etcd} "$@"\n'
+    )
     (tmp_path / "etcd").chmod(0o755)
     change = patched(
         deployed,
         {"kind": "StatefulSet", "patch": {"spec": {"replicas": 1}}},
         {"kind": "Queue", "patch": {"spec": {"engine": 1}}},
     )
-    live = rehearse(source, tmp_path, env={"K8SHA_BIN_DIR": str(tmp_path)}, change=change, base=deployed)
+    live = rehearse(
+        source, tmp_path, env={"K8SHA_BIN_DIR": str(tmp_path)}, change=change, base=deployed
+    )
     assert log.read_text().count("\n") == 1
     file = tmp_path / "x.jsonl"
-    source.home.run("snapshot", "--cluster", "x=context:lab", file, KUBECONFIG=str(source.kubeconfig))
-    for results in (live, rehearse(source, tmp_path, None, [f"--snapshot={file}"], change=change, base=deployed)):
+    source.home.run(
+        "snapshot", "--cluster", "x=context:lab", file, KUBECONFIG=str(source.kubeconfig)
+    )
+    for results in (
+        live,
+        rehearse(source, tmp_path, None, [f"--snapshot={file}"], change=change, base=deployed),
+    ):
         assert findings(results["AVL-CHG-001"]) == {"Queue logs/jobs"}
         assert findings(results["AVL-CHG-006"]) == {"StatefulSet shop/db"}
 
 
-def test_a_forced_object_is_recreated_and_fails_only_if_that_loses_pods_or_data(source, deployed, tmp_path):
+def test_a_forced_object_is_recreated_and_fails_only_if_that_loses_pods_or_data(
+    source, deployed, tmp_path
+):
     force = {"metadata": {"annotations": {"kustomize.toolkit.fluxcd.io/force": "enabled"}}}
-    selector = {"selector": {"matchLabels": {"tier": "a"}}, "template": {"metadata": {"labels": {"tier": "a"}}}}
+    selector = {
+        "selector": {"matchLabels": {"tier": "a"}},
+        "template": {"metadata": {"labels": {"tier": "a"}}},
+    }
     change = patched(
         deployed,
         {
             "kind": "Job",
-            "steps": [{"op": "replace", "path": "/spec/template/spec/containers/0/image", "value": "app:2"}],
+            "steps": [
+                {
+                    "op": "replace",
+                    "path": "/spec/template/spec/containers/0/image",
+                    "value": "app:2",
+                }
+            ],
         },
         {"kind": "Secret", "name": "registry", "patch": {"metadata": {"labels": {"team": "a"}}}},
         {"kind": "Job", "name": "forced", "patch": force},
@@ -167,13 +237,26 @@ def test_a_forced_object_is_recreated_and_fails_only_if_that_loses_pods_or_data(
         {"kind": "PersistentVolumeClaim", "patch": force | {"spec": {"storageClassName": "zonal"}}},
         {"kind": "Deployment", "name": "ingester", "patch": {"spec": {"replicas": None}}},
     )
-    for kind, key in (("dockerconfigjson", ".dockerconfigjson"), ("ssh-auth", "ssh-privatekey")):  # never empty
+    # Never empty.
+    for kind, key in (("dockerconfigjson", ".dockerconfigjson"), ("ssh-auth", "ssh-privatekey")):
         content = {"type": f"kubernetes.io/{kind}", "stringData": {key: '{"canary-in-a-key": 1}'}}
         change.append(
-            {"apiVersion": "v1", "kind": "Secret", "metadata": {"name": kind, "namespace": "shop"}, **content}
+            {
+                "apiVersion": "v1",
+                "kind": "Secret",
+                "metadata": {"name": kind, "namespace": "shop"},
+                **content,
+            }
         )
-    results = rehearse(source, tmp_path, arguments=["--skip=AVL-CHG-006"], change=change, base=deployed)
+    results = rehearse(
+        source, tmp_path, arguments=["--skip=AVL-CHG-006"], change=change, base=deployed
+    )
     assert findings(results["AVL-CHG-001"]) == {"Job shop/plain"}
-    assert findings(results["AVL-CHG-001"], "inconclusive") == {"Deployment logs/ingester"}, "it may drop to 1 replica"
-    assert findings(results["AVL-CHG-003"]) == {"Deployment logs/reader", "PersistentVolumeClaim logs/chunks"}
+    assert findings(results["AVL-CHG-001"], "inconclusive") == {"Deployment logs/ingester"}, (
+        "it may drop to 1 replica"
+    )
+    assert findings(results["AVL-CHG-003"]) == {
+        "Deployment logs/reader",
+        "PersistentVolumeClaim logs/chunks",
+    }
     assert str(results["AVL-CHG-004"].verdict) == "passed"

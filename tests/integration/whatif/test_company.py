@@ -39,9 +39,21 @@ def test_exactly_the_planted_faults_are_reported(tmp_path: Path) -> None:
         source.provider.delete(source.state)
     print(completed.stdout, completed.stderr)  # noqa: T201 - what the user sees
     assert completed.code == 1
-    findings = {result.check: result.findings for result in reports.load([tmp_path / "out" / "record.jsonl"]).results}
-    failed = {check: {(f.subject, f.code) for f in findings[check] if f.verdict == "failed"} for check in findings}
-    unsure = {check: {f.subject for f in findings[check] if f.verdict == "inconclusive"} for check in CONDITIONAL}
+    findings = {
+        result.check: result.findings
+        for result in reports.load([tmp_path / "out" / "record.jsonl"]).results
+    }
+    failed = {
+        check: {(f.subject, f.code) for f in findings[check] if f.verdict == "failed"}
+        for check in findings
+    }
+    unsure = {
+        check: {f.subject for f in findings[check] if f.verdict == "inconclusive"}
+        for check in CONDITIONAL
+    }
     assert {check: failed.pop(check) for check in FAILURES} == FAILURES
     assert unsure == CONDITIONAL
-    assert {subject for failures in failed.values() for subject, _ in failures} == {RECOMMENDATIONS, QUERY}
+    assert {subject for failures in failed.values() for subject, _ in failures} == {
+        RECOMMENDATIONS,
+        QUERY,
+    }

@@ -32,7 +32,10 @@ def objects(zone: str) -> list[dict[str, Any]]:
     """The route leads to shop/web, that to payments/api, and that to a database that can run in only one zone."""
     database = deployment("payments/postgresql")
     database["spec"]["template"]["spec"]["nodeSelector"] = {ZONE: zone}
-    entry, route = service("kube-system/proxy", 80, type="NodePort"), ingress("shop/web", "shop.invalid", "web")
+    entry, route = (
+        service("kube-system/proxy", 80, type="NodePort"),
+        ingress("shop/web", "shop.invalid", "web"),
+    )
     entry["metadata"]["labels"], route["spec"]["ingressClassName"] = CONTROLLER, "public"
     metadata = {"name": "public", "labels": CONTROLLER}
     return [
@@ -57,9 +60,15 @@ def source(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Source]:
         zone = cluster.resource("v1", "Node").list()[0]["metadata"]["labels"][ZONE]
         cluster.apply(objects(zone))
         for name in ("shop", "payments"):  # a namespace with this label is no tenant's
-            cluster.resource("v1", "Namespace").patch(name, {"metadata": {"labels": {LABEL_RUN: None}}})
+            cluster.resource("v1", "Namespace").patch(
+                name, {"metadata": {"labels": {LABEL_RUN: None}}}
+            )
         deployments = cluster.resource("apps/v1", "Deployment")
-        eventually(lambda: all(d["status"].get("readyReplicas") for d in deployments.list()), what="ready", timeout=180)
+        eventually(
+            lambda: all(d["status"].get("readyReplicas") for d in deployments.list()),
+            what="ready",
+            timeout=180,
+        )
         yield Source(home, cluster, zone)
     finally:
         home.run("down", "--all")
@@ -72,14 +81,26 @@ def checked(source: Source) -> dict[str, Any]:
     return data
 
 
-def test_check_names_the_dependents_and_keeps_no_value(source: Source, checked: dict[str, Any]) -> None:
-    assert any("payments/postgresql" in item["title"] and DEPENDENTS in item["title"] for item in checked["todo"])
+def test_check_names_the_dependents_and_keeps_no_value(
+    source: Source, checked: dict[str, Any]
+) -> None:
+    assert any(
+        "payments/postgresql" in item["title"] and DEPENDENTS in item["title"]
+        for item in checked["todo"]
+    )
     assert '"Deployment payments/api" -> "bank.invalid"' in source.read("map.dot")
-    assert not any("hunter2" in source.read(path) for path in ("check/record.jsonl", "check/index.html", "map.dot"))
+    assert not any(
+        "hunter2" in source.read(path)
+        for path in ("check/record.jsonl", "check/index.html", "map.dot")
+    )
 
 
-def test_the_default_deny_patch_keeps_the_known_call_and_the_route(source: Source, checked: dict[str, Any]) -> None:
-    fixes = {p["namespace"]: p["fix"] for p in checked["problems"] if p["cause"] == "no-default-deny"}
+def test_the_default_deny_patch_keeps_the_known_call_and_the_route(
+    source: Source, checked: dict[str, Any]
+) -> None:
+    fixes = {
+        p["namespace"]: p["fix"] for p in checked["problems"] if p["cause"] == "no-default-deny"
+    }
     allow, deny = (change["body"] for change in fixes["payments"]["changes"])
     shop = {"matchLabels": {"kubernetes.io/metadata.name": "shop"}}
     call = {"from": [{"namespaceSelector": shop, "podSelector": {"matchLabels": {"app": "web"}}}]}
@@ -89,27 +110,49 @@ def test_the_default_deny_patch_keeps_the_known_call_and_the_route(source: Sourc
         call | {"ports": [{"protocol": "TCP", "port": 10080}]},
     ]
     assert "does not know are not allowed" in fixes["payments"]["summary"]
-    assert "kube-system" in json.dumps(fixes["shop"]["changes"])  # where the controller of its Ingress runs
-    of_team = source.run("report", "check", "--team=payments", "--out=team", "--json", code=0).stdout
-    assert not any(text in of_team + source.read("team/index.html") for text in ("allow-calls", "shop.invalid"))
+    # Where the controller of its Ingress runs.
+    assert "kube-system" in json.dumps(fixes["shop"]["changes"])
+    of_team = source.run(
+        "report", "check", "--team=payments", "--out=team", "--json", code=0
+    ).stdout
+    assert not any(
+        text in of_team + source.read("team/index.html") for text in ("allow-calls", "shop.invalid")
+    )
 
 
 def test_a_snapshot_keeps_the_edges_for_a_rehearsal(source: Source) -> None:
     source.run("snapshot", PROD, "saved.jsonl", code=0)
     assert "hunter2" not in source.read("saved.jsonl")
-    output = source.run("whatif", "--snapshot=saved.jsonl", f"--lose=zone={source.zone}", code=1).stdout
+    output = source.run(
+        "whatif", "--snapshot=saved.jsonl", f"--lose=zone={source.zone}", code=1
+    ).stdout
     print(output)  # noqa: T201
     assert f"Deployment payments/postgresql is down; {DEPENDENTS}." in " ".join(output.split())
     assert output.count("only makes an outage possible") == 1
 
 
 def test_a_login_without_config_maps_gets_the_other_edges_and_the_gap(source: Source) -> None:
-    kinds = ["pods", "services", "deployments", "statefulsets", "daemonsets", "replicasets", "jobs", "cronjobs"]
+    kinds = [
+        "pods",
+        "services",
+        "deployments",
+        "statefulsets",
+        "daemonsets",
+        "replicasets",
+        "jobs",
+        "cronjobs",
+    ]
     rules = [{"apiGroups": ["*"], "verbs": ["list"], "resources": [*kinds, "ingresses"]}]
     common = {"apiVersion": "rbac.authorization.k8s.io/v1", "metadata": {"name": "lister"}}
-    binding = {"roleRef": {"kind": "ClusterRole", "name": "lister"}, "subjects": [{"kind": "User", "name": "ann"}]}
+    binding = {
+        "roleRef": {"kind": "ClusterRole", "name": "lister"},
+        "subjects": [{"kind": "User", "name": "ann"}],
+    }
     source.cluster.apply(
-        [{**common, "kind": "ClusterRole", "rules": rules}, {**common, "kind": "ClusterRoleBinding", **binding}]
+        [
+            {**common, "kind": "ClusterRole", "rules": rules},
+            {**common, "kind": "ClusterRoleBinding", **binding},
+        ]
     )
     dependencies = eventually(
         lambda: declared_map(Snapshot(source.cluster.user("ann"))),
@@ -124,7 +167,12 @@ def test_a_login_without_config_maps_gets_the_other_edges_and_the_gap(source: So
 def test_the_impact_analysis_is_compared_with_the_cluster(source: Source) -> None:
     common = {"criticality": "high", "rpo": "1h"}
     services: list[dict[str, Any]] = [
-        {"name": "shop", "rto": "15m", "workloads": ["shop/web", "payments/api"], "dependencies": ["bank"]},
+        {
+            "name": "shop",
+            "rto": "15m",
+            "workloads": ["shop/web", "payments/api"],
+            "dependencies": ["bank"],
+        },
         {"name": "postgresql", "rto": "4h"},
     ]
     bank = {"name": "bank", "workloads": ["bank.invalid"]}
@@ -133,7 +181,14 @@ def test_the_impact_analysis_is_compared_with_the_cluster(source: Source) -> Non
     )
     (source.home.work / "plan.yaml").write_text("bia: bia.yaml")
     output = source.run(
-        "run", "restore", "--check=RST-BIA-001", PROD, "--out=bia", "--", "--k8sha-restore=plan.yaml", code=1
+        "run",
+        "restore",
+        "--check=RST-BIA-001",
+        PROD,
+        "--out=bia",
+        "--",
+        "--k8sha-restore=plan.yaml",
+        code=1,
     ).stdout
     print(output)  # noqa: T201
     [result] = reports.load([source.home.work / "bia" / "record.jsonl"]).results
@@ -159,9 +214,18 @@ def test_pay(cluster, request):
 def test_a_test_adds_observed_edges_to_the_record(source: Source, workers: int) -> None:
     home = source.home
     (home.work / "test_pay.py").write_text(TEST)
-    command = [sys.executable, "-m", "pytest", "test_pay.py", f"-n{workers}", "--k8sha-cluster=prod=context:source"]
+    command = [
+        sys.executable,
+        "-m",
+        "pytest",
+        "test_pay.py",
+        f"-n{workers}",
+        "--k8sha-cluster=prod=context:source",
+    ]
     environment = {**home.env, "KUBECONFIG": source.cluster.state.kubeconfig}
-    processes.run([*command, f"--k8sha-record={workers}.jsonl"], timeout=300, env=environment, cwd=home.work)
+    processes.run(
+        [*command, f"--k8sha-record={workers}.jsonl"], timeout=300, env=environment, cwd=home.work
+    )
     dependencies = reports.load([home.work / f"{workers}.jsonl"]).dependencies["prod"]
     assert [(edge.target, edge.port, edge.need) for edge in dependencies.edges] == [
         ("Service payments/api", 80, "optional")

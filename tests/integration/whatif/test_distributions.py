@@ -33,7 +33,9 @@ def lab(tmp_path_factory):
     base = tmp_path_factory.mktemp("lab")
     with kept(base / "kept", SOURCE) as local:
         private = tmp_path_factory.mktemp("private")
-        cluster = Cluster(local.state, LocalProvider(), run=Run("r-lab", "test", 2**31), private=private)
+        cluster = Cluster(
+            local.state, LocalProvider(), run=Run("r-lab", "test", 2**31), private=private
+        )
         yield Lab(cluster, local.kubeconfig, Home(base / "user"))
 
 
@@ -47,21 +49,33 @@ def client(lab, tmp_path):
 def make_unready(client, namespace, *names):
     for name in names:
         status = {"conditions": [{"type": "Ready", "status": "False"}]}
-        client.resource("v1", "Pod").patch(name, {"status": status}, namespace, subresource="status")
+        client.resource("v1", "Pod").patch(
+            name, {"status": status}, namespace, subresource="status"
+        )
 
 
 def forbid_evictions(client):
-    client.resource("policy/v1", "PodDisruptionBudget").patch("web", {"spec": {"maxUnavailable": 0}}, "shop")
+    client.resource("policy/v1", "PodDisruptionBudget").patch(
+        "web", {"spec": {"maxUnavailable": 0}}, "shop"
+    )
 
 
 def start_a_pod_by_hand(client):
-    build.create(client, [build.manifest("v1", "Pod", "shop/sftp", spec={"containers": [build.container("sftp")]})])
-    eventually(lambda: client.resource("v1", "Pod").get("sftp", "shop")["status"]["phase"] == "Running", timeout=60)
+    build.create(
+        client,
+        [build.manifest("v1", "Pod", "shop/sftp", spec={"containers": [build.container("sftp")]})],
+    )
+    eventually(
+        lambda: client.resource("v1", "Pod").get("sftp", "shop")["status"]["phase"] == "Running",
+        timeout=60,
+    )
 
 
 def taint_the_user_pool(client):
     for zone in "abc":
-        client.resource("v1", "Node").patch(f"user-{zone}", {"spec": {"taints": [build.taint("batch")]}})
+        client.resource("v1", "Node").patch(
+            f"user-{zone}", {"spec": {"taints": [build.taint("batch")]}}
+        )
 
 
 def break_an_etcd_member_and_its_guard(client):
@@ -77,12 +91,18 @@ def break_an_etcd_member(client):
 
 
 FAULTS = {
-    "eks": (forbid_evictions, {"AVL-PDB-002": (BUDGET, "blocks-eviction"), UPGRADE: (BUDGET, "eviction-blocked")}),
+    "eks": (
+        forbid_evictions,
+        {"AVL-PDB-002": (BUDGET, "blocks-eviction"), UPGRADE: (BUDGET, "eviction-blocked")},
+    ),
     "gke": (start_a_pod_by_hand, {NODES: ("Pod shop/sftp", "no-controller")}),
     "aks": (taint_the_user_pool, {"AVL-STA-006": (WEB, "node-taints")}),
     "openshift": (
         break_an_etcd_member_and_its_guard,
-        {NODES: CONTROL_PLANE, UPGRADE: ("PodDisruptionBudget openshift-etcd/etcd-guard", "unhealthy-pods")},
+        {
+            NODES: CONTROL_PLANE,
+            UPGRADE: ("PodDisruptionBudget openshift-etcd/etcd-guard", "unhealthy-pods"),
+        },
     ),
     "k3s": (put_two_servers_into_one_zone, {ZONES: CONTROL_PLANE}),
     "kops": (break_an_etcd_member, {NODES: CONTROL_PLANE}),
@@ -92,19 +112,33 @@ CONDITIONAL = {"gke": {ZONES, NODES}}
 
 
 def failures(result):
-    return {(finding.subject, finding.code) for finding in result.findings if finding.verdict == "failed"}
+    return {
+        (finding.subject, finding.code)
+        for finding in result.findings
+        if finding.verdict == "failed"
+    }
 
 
 @pytest.mark.parametrize("name", FAULTS)
 def test_a_healthy_cluster_has_no_failure_and_its_fault_is_found(lab, client, name):
     distribution.install(client, name)
-    healthy = lab.run("availability", *(f"--skip={check}" for check in OF_THE_LOCAL_SERVERS), "--", "--k8sha-whatif")
+    healthy = lab.run(
+        "availability",
+        *(f"--skip={check}" for check in OF_THE_LOCAL_SERVERS),
+        "--",
+        "--k8sha-whatif",
+    )
     verdicts = {check: str(result.verdict) for check, result in healthy.items()}
     print(name, dict(Counter(verdicts.values())))  # noqa: T201 - the counts, for `pytest -s`
-    assert {check: failures(healthy[check]) for check in healthy if verdicts[check] == "failed"} == {}
-    assert {check for check in healthy if verdicts[check] == "inconclusive"} == CONDITIONAL.get(name, set())
+    assert {
+        check: failures(healthy[check]) for check in healthy if verdicts[check] == "failed"
+    } == {}
+    assert {check for check in healthy if verdicts[check] == "inconclusive"} == CONDITIONAL.get(
+        name, set()
+    )
     assert {verdicts[check] for check in (ZONES, NODES, UPGRADE)} <= {"passed", "inconclusive"}
-    assert verdicts["AVL-DNS-001"] == ("not evaluated" if name == "openshift" else "passed")  # it has another Service
+    # It has another Service.
+    assert verdicts["AVL-DNS-001"] == ("not evaluated" if name == "openshift" else "passed")
 
     plant, expected = FAULTS[name]
     plant(client)

@@ -7,7 +7,13 @@ from typing import TYPE_CHECKING
 import pytest
 
 from pytest_k8sha.reports import make
-from tests.integration.browser import LAPTOP, PHONE, accessibility_violations, on_first_screen, sideways_overflow
+from tests.integration.browser import (
+    LAPTOP,
+    PHONE,
+    accessibility_violations,
+    on_first_screen,
+    sideways_overflow,
+)
 from tests.unit.reports.test_whatif_answer import company, large
 
 if TYPE_CHECKING:
@@ -30,4 +36,6 @@ def test_all_columns_of_a_large_cluster_fit_on_paper(visit: Visitor, tmp_path: P
     page = visit(make([], tmp_path, model=large()), size=(width, 1000), scripts=False)
     page.emulate_media(media="print")
     boxes = [table.bounding_box() for table in page.locator(".wi-map").all()]
-    assert [box and box["x"] + box["width"] <= width for box in boxes] == [True, True], "the worst rows, and the rest"
+    assert [box and box["x"] + box["width"] <= width for box in boxes] == [True, True], (
+        "the worst rows, and the rest"
+    )

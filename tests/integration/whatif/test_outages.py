@@ -41,7 +41,10 @@ CAUSES = {
 
 def rows(heading):
     section = PAGE.split(f"### {heading}\n")[1].split("\n#")[0]
-    return {name.lower().replace(" ", "-"): row for name, row in re.findall(r"(?m)^\| \[(.+?)\](.*)", section)}
+    return {
+        name.lower().replace(" ", "-"): row
+        for name, row in re.findall(r"(?m)^\| \[(.+?)\](.*)", section)
+    }
 
 
 DOCUMENTED = {
@@ -56,7 +59,10 @@ class Registry(BaseHTTPRequestHandler):
     def do_HEAD(self):
         exists = self.path.startswith("/v2/mirror/")
         self.send_response(200 if exists else 404)
-        self.send_header("Content-Type", "application/vnd.oci.image.index.v1+json" if exists else "application/json")
+        self.send_header(
+            "Content-Type",
+            "application/vnd.oci.image.index.v1+json" if exists else "application/json",
+        )
         self.end_headers()
 
     def do_GET(self):
@@ -104,7 +110,10 @@ class Source:
             check=False,
         )
         assert done.code in {0, 1}, done.stderr
-        return {result.name: result for result in load([self.folder / outage / "k8sha-out" / "record.jsonl"]).results}
+        return {
+            result.name: result
+            for result in load([self.folder / outage / "k8sha-out" / "record.jsonl"]).results
+        }
 
 
 @pytest.fixture(scope="module")
@@ -122,11 +131,18 @@ def before(source):
     """The results of each documented command. To save time, the plain runs are merged, and sweeps are skipped."""
     source.apply("cluster.yaml")
     commands = {name: row["command"] for name, row in DOCUMENTED.items()}
-    plain = {name: text[4:] for name, text in commands.items() if text.startswith("run ") and ".yaml" not in text}
+    plain = {
+        name: text[4:]
+        for name, text in commands.items()
+        if text.startswith("run ") and ".yaml" not in text
+    }
     commands |= dict.fromkeys(plain, f"run {' '.join(plain.values())}")
     run = cache(source.run)
     return {
-        name: run(text.replace("whatif", "whatif --skip AVL-WIF-003,AVL-CHG-006"), name if ".yaml" in text else "")
+        name: run(
+            text.replace("whatif", "whatif --skip AVL-WIF-003,AVL-CHG-006"),
+            name if ".yaml" in text else "",
+        )
         for name, text in commands.items()
     }
 

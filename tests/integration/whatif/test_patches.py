@@ -39,19 +39,27 @@ SKIP = "--skip=AVL-API,AVL-CRT,TEN-ACC,TEN-ESC"
 def deployment(name, cpu="100m", replicas=1, pod=None, **spec):
     pod = {"containers": [objects.container(name, cpu)], **(pod or {})}
     path = f"shop/{name}"
-    return [objects.workload("Deployment", path, pod, replicas=replicas, **spec), objects.service(path)]
+    return [
+        objects.workload("Deployment", path, pod, replicas=replicas, **spec),
+        objects.service(path),
+    ]
 
 
 def pool(version):
     """`large` has room on another node only as long as `greedy` has no further pod there."""
     zones = ("zone-a", "zone-b", "zone-c")
     labels = [{ZONE: zone, "pool": "small"} for zone in zones]
-    return [objects.node(100 + i, f"small-{i}", labels[i], cpu, "small", version) for i, cpu in enumerate((16, 4, 4))]
+    return [
+        objects.node(100 + i, f"small-{i}", labels[i], cpu, "small", version)
+        for i, cpu in enumerate((16, 4, 4))
+    ]
 
 
 def ready(cluster):
     deployments = cluster.resource("apps/v1", "Deployment").list("shop")
-    return all(item["status"].get("readyReplicas") == item["spec"]["replicas"] for item in deployments)
+    return all(
+        item["status"].get("readyReplicas") == item["spec"]["replicas"] for item in deployments
+    )
 
 
 @pytest.fixture(scope="module")
@@ -63,8 +71,15 @@ def home(tmp_path_factory):
         cluster = home.kept("source", Impact.DISRUPT)
         objects.create_nodes(cluster.client, pool(cluster.client.get("/version")["gitVersion"]))
         in_pool = {"nodeSelector": {"pool": "small"}, "tolerations": [objects.taint("small")]}
-        first = {"weight": 100, "preference": objects.node_terms(HOST, "small-0")["nodeSelectorTerms"][0]}
-        preferred = {"affinity": {"nodeAffinity": {"preferredDuringSchedulingIgnoredDuringExecution": [first]}}}
+        first = {
+            "weight": 100,
+            "preference": objects.node_terms(HOST, "small-0")["nodeSelectorTerms"][0],
+        }
+        preferred = {
+            "affinity": {
+                "nodeAffinity": {"preferredDuringSchedulingIgnoredDuringExecution": [first]}
+            }
+        }
         manifests = [
             objects.manifest("v1", "Namespace", "shop"),
             *deployment("web"),
@@ -82,13 +97,21 @@ def home(tmp_path_factory):
 
 
 def problems(home, *arguments):
-    done = home.run(*arguments, "--json", timeout=1500, KUBECONFIG=home.kept("source").state.kubeconfig)
-    return {(p["cause"], p["object"].partition("/")[2]): p for p in json.loads(done.stdout)["problems"]}
+    done = home.run(
+        *arguments, "--json", timeout=1500, KUBECONFIG=home.kept("source").state.kubeconfig
+    )
+    return {
+        (p["cause"], p["object"].partition("/")[2]): p for p in json.loads(done.stdout)["problems"]
+    }
 
 
 def versions(home):
     kinds = ("apps/v1", "Deployment"), ("policy/v1", "PodDisruptionBudget")
-    return [(o["metadata"]["name"], o["spec"]) for kind in kinds for o in home.kept("source").resource(*kind).list()]
+    return [
+        (o["metadata"]["name"], o["spec"])
+        for kind in kinds
+        for o in home.kept("source").resource(*kind).list()
+    ]
 
 
 @pytest.fixture(scope="module")
@@ -107,7 +130,10 @@ def test_a_patch_that_works_is_shown_with_its_gain(rehearsed):
     web, budget = rehearsed["single-replica", "web"], rehearsed["blocks-drain", "api"]
     assert (web["rehearsal"]["verdict"], replicas(web)) == ("passed", 3)
     assert "2 of 3 replicas" in web["rehearsal"]["text"]
-    assert (budget["rehearsal"]["verdict"], "upgrade" in budget["rehearsal"]["text"]) == ("passed", True)
+    assert (budget["rehearsal"]["verdict"], "upgrade" in budget["rehearsal"]["text"]) == (
+        "passed",
+        True,
+    )
 
 
 def test_a_patch_that_admission_rejects_is_replaced_by_the_next_candidate(rehearsed):
@@ -122,12 +148,18 @@ def test_a_patch_that_takes_the_room_of_another_workload_is_withheld(rehearsed):
 
 
 def test_without_a_copy_the_other_results_and_unrehearsed_patches_are_shown(home, tmp_path):
-    (tmp_path / "etcd").write_text('#!/bin/sh\n[ "$1" = --version ] && echo "etcd Version: 3.6.0"\n')
+    (tmp_path / "etcd").write_text(
+        '#!/bin/sh\n[ "$1" = --version ] && echo "etcd Version: 3.6.0"\n'
+    )
     (tmp_path / "etcd").chmod(0o755)
     kubeconfig = home.kept("source").state.kubeconfig
-    done = home.run("check", SKIP, "--out=no-copy", KUBECONFIG=kubeconfig, K8SHA_BIN_DIR=str(tmp_path))
+    done = home.run(
+        "check", SKIP, "--out=no-copy", KUBECONFIG=kubeconfig, K8SHA_BIN_DIR=str(tmp_path)
+    )
     assert done.code == 1, done.stderr
-    assert all(text in done.stdout for text in ("shop/api", "were not rehearsed", "(not rehearsed)")), done.stdout
+    assert all(
+        text in done.stdout for text in ("shop/api", "were not rehearsed", "(not rehearsed)")
+    ), done.stdout
     assert "Predicted" not in done.stdout
 
 
@@ -141,21 +173,42 @@ def test_without_programs_only_the_requested_rehearsals_are_inconclusive(home, t
 
     results = reports.load([home.work / "no-programs" / "record.jsonl"]).results
     rehearsals = [result for result in results if result.check.startswith(("AVL-WIF", "AVL-CHG"))]
-    evaluated = {result.check: result.verdict for result in rehearsals if result.verdict is not Verdict.NOT_EVALUATED}
+    evaluated = {
+        result.check: result.verdict
+        for result in rehearsals
+        if result.verdict is not Verdict.NOT_EVALUATED
+    }
     assert len(rehearsals) > len(evaluated)
-    assert evaluated == dict.fromkeys(["AVL-WIF-001", "AVL-WIF-002", "AVL-WIF-003"], Verdict.INCONCLUSIVE)
+    assert evaluated == dict.fromkeys(
+        ["AVL-WIF-001", "AVL-WIF-002", "AVL-WIF-003"], Verdict.INCONCLUSIVE
+    )
 
 
 def test_the_script_resolves_the_rehearsed_problems_on_the_cluster(home, rehearsed):
     assert home.run("fix", "--out=fixes").code == 0
     kubectl = Finder(Settings.from_environment(), DEFAULT_KUBERNETES).look("kubectl").path
     kubeconfig = home.kept("source").state.kubeconfig
-    env = home.env | {"KUBECONFIG": kubeconfig, "PATH": f"{Path(kubectl).parent}{os.pathsep}{os.environ['PATH']}"}
-    processes.run(["sh", home.work / "fixes/source/apply.sh"], env=env | {"HOME": str(home.base)}, timeout=600)
+    env = home.env | {
+        "KUBECONFIG": kubeconfig,
+        "PATH": f"{Path(kubectl).parent}{os.pathsep}{os.environ['PATH']}",
+    }
+    processes.run(
+        ["sh", home.work / "fixes/source/apply.sh"], env=env | {"HOME": str(home.base)}, timeout=600
+    )
     eventually(lambda: ready(home.kept("source")), what="the workloads are ready", timeout=180)
     after = problems(home, "check", SKIP, "--no-rehearse-patches", "--out=after")
-    resolved = {key for key, problem in rehearsed.items() if problem["fix"] and not problem["fix"]["partial"]}
-    assert {("single-replica", "web"), ("single-replica", "limited"), ("blocks-drain", "api")} <= resolved
+    resolved = {
+        key
+        for key, problem in rehearsed.items()
+        if problem["fix"] and not problem["fix"]["partial"]
+    }
+    assert {
+        ("single-replica", "web"),
+        ("single-replica", "limited"),
+        ("blocks-drain", "api"),
+    } <= resolved
     assert not resolved & after.keys()
-    assert [key for key, problem in after.items() if key not in rehearsed and not problem["minor"]] == []
+    assert [
+        key for key, problem in after.items() if key not in rehearsed and not problem["minor"]
+    ] == []
     assert {problem["rehearsal"]["verdict"] for problem in after.values()} == {"not evaluated"}

@@ -19,7 +19,11 @@ from tests.integration.whatif.real_faults import LiveSetUp
 
 FIRST = int(os.environ.get("K8SHA_TEST_SEED", "0"))
 SEEDS = range(FIRST, FIRST + int(os.environ.get("K8SHA_TEST_SETUPS", "10")))
-FAULTS = comparison.FAULTS if "K8SHA_TEST_SETUPS" in os.environ else ("drain", "upgrade", "zone", "rollout")
+FAULTS = (
+    comparison.FAULTS
+    if "K8SHA_TEST_SETUPS" in os.environ
+    else ("drain", "upgrade", "zone", "rollout")
+)
 """Each round of losses waits up to 25 seconds for the controllers, so the short run has only one."""
 PER_CLUSTER = 40
 OPTIONS = {
@@ -40,13 +44,18 @@ def compare_in_one_cluster(folder: Path, seeds: range) -> Iterator[comparison.Co
     journal = Journal(folder / f"copies-{seeds[0]}.journal", run="test", label="test")
     try:
         client, faults = client_of(source), source.provider.faults(source.state)
-        setups = [LiveSetUp(random_setups.generate(seed), client, faults, skip_grace_period=True) for seed in seeds]
+        setups = [
+            LiveSetUp(random_setups.generate(seed), client, faults, skip_grace_period=True)
+            for seed in seeds
+        ]
         source_objects.create(client, random_setups.CLUSTER_OBJECTS)
         source_objects.create_nodes(client, (node for live in setups for node in live.setup.nodes))
         with ThreadPoolExecutor(len(setups)) as pool:
             list(pool.map(LiveSetUp.install, setups))
         for fault in FAULTS:
-            yield from comparison.compare(client, journal, fault, {live: live.setup.targets(fault) for live in setups})
+            yield from comparison.compare(
+                client, journal, fault, {live: live.setup.targets(fault) for live in setups}
+            )
     finally:
         journal.close(clean=False)
         source.provider.delete(source.state)
@@ -62,5 +71,7 @@ def test_the_predicted_losses_and_blocking_budgets_are_the_real_ones(tmp_path: P
     assert any(row.actual[0] for row in asserted), "no workload lost a replica"
     assert any(row.actual[1] for row in asserted), "no budget blocked a drain"
     assert any(row.actual == (0, False) for row in asserted), "no workload recovered"
-    assert any(row.rule is Verdict.FAILED for row in rows if any(row.actual)), "no rule predicted a failure"
+    assert any(row.rule is Verdict.FAILED for row in rows if any(row.actual)), (
+        "no rule predicted a failure"
+    )
     assert any(row.rule is Verdict.PASSED for row in rows), "no rule passed a workload"

@@ -55,7 +55,9 @@ def await_pods(source, count):
 def test_the_good_set_up_passes_and_each_mutant_fails(source):
     arguments = ("AVL-WIF", "--", "--k8sha-drain=zone=local-a")
     good = source.run(*arguments)
-    assert [str(result.verdict) for result in good.values()] == ["passed"] * 4, [r.reason for r in good.values()]
+    assert [str(result.verdict) for result in good.values()] == ["passed"] * 4, [
+        r.reason for r in good.values()
+    ]
     source.cluster.apply([obj for mutant in MUTANTS for obj in mutant.overlay])
     await_pods(source, 4)
     results = source.run(*arguments)

@@ -25,12 +25,25 @@ SNAPSHOT = ClusterSnapshot("source", "v1.34.3", "2026-01-01T00:00:00Z", {"secret
 
 
 def add(api_version, kind, name, namespace="", metadata=(), **fields):
-    plural = kind.lower().replace("class", "classe").removesuffix("y") + ("ies" if kind.endswith("y") else "s")
+    plural = kind.lower().replace("class", "classe").removesuffix("y") + (
+        "ies" if kind.endswith("y") else "s"
+    )
     resource = f"{plural}.{api_version.rpartition('/')[0]}".rstrip(".")
-    metadata = {"name": name, "namespace": namespace, "uid": f"{kind}-{namespace}-{name}", **dict(metadata)}
+    metadata = {
+        "name": name,
+        "namespace": namespace,
+        "uid": f"{kind}-{namespace}-{name}",
+        **dict(metadata),
+    }
     obj = {"apiVersion": api_version, "kind": kind, "metadata": metadata, **fields}
     SNAPSHOT.objects.setdefault(resource, []).append(obj)
-    return {"apiVersion": api_version, "kind": kind, "name": name, "uid": metadata["uid"], "controller": True}
+    return {
+        "apiVersion": api_version,
+        "kind": kind,
+        "name": name,
+        "uid": metadata["uid"],
+        "controller": True,
+    }
 
 
 class Case:
@@ -50,14 +63,30 @@ class Case:
         container["resources"] = {"requests": {"cpu": cpu}}
         spec = {"nodeSelector": {"pool": self.name}, "containers": [container], **spec}
         template = {"metadata": {"labels": labels}, "spec": spec}
-        declared = {"replicas": len(nodes), "selector": {"matchLabels": labels}, "template": template}
+        declared = {
+            "replicas": len(nodes),
+            "selector": {"matchLabels": labels},
+            "template": template,
+        }
         if kind.endswith("Set"):
             owners = [add("apps/v1", kind, name, self.name, spec=declared)]
         else:
-            api_version = {"Node": "v1", "InstanceManager": "longhorn.io/v1beta2"}.get(kind, "example.com/v1")
-            owners = [{"apiVersion": api_version, "kind": kind, "name": name, "uid": self.name, "controller": True}]
+            api_version = {"Node": "v1", "InstanceManager": "longhorn.io/v1beta2"}.get(
+                kind, "example.com/v1"
+            )
+            owners = [
+                {
+                    "apiVersion": api_version,
+                    "kind": kind,
+                    "name": name,
+                    "uid": self.name,
+                    "controller": True,
+                }
+            ]
         for index, node in enumerate(nodes):
-            placed = {**spec, "nodeName": f"{self.name}-{node}"} | (self.volume(index, node) if zonal else {})
+            placed = {**spec, "nodeName": f"{self.name}-{node}"} | (
+                self.volume(index, node) if zonal else {}
+            )
             metadata = {"labels": labels, "ownerReferences": owners if kind else []}
             status = {"phase": "Running", "conditions": READY}
             add("v1", "Pod", f"{name}-{index}", self.name, metadata, spec=placed, status=status)
@@ -65,8 +94,17 @@ class Case:
 
     def volume(self, index, node):
         name = f"{self.name}-{index}"
-        term = {"matchExpressions": [{"key": ZONE, "operator": "In", "values": [f"{self.name}-{'abc'[node]}"]}]}
-        add("v1", "PersistentVolume", name, spec={"nodeAffinity": {"required": {"nodeSelectorTerms": [term]}}})
+        term = {
+            "matchExpressions": [
+                {"key": ZONE, "operator": "In", "values": [f"{self.name}-{'abc'[node]}"]}
+            ]
+        }
+        add(
+            "v1",
+            "PersistentVolume",
+            name,
+            spec={"nodeAffinity": {"required": {"nodeSelectorTerms": [term]}}},
+        )
         bound = {"annotations": {"pv.kubernetes.io/bind-completed": "yes"}}
         add("v1", "PersistentVolumeClaim", name, self.name, bound, spec={"volumeName": name})
         return {"volumes": [{"name": "data", "persistentVolumeClaim": {"claimName": name}}]}
@@ -83,7 +121,9 @@ class Case:
             "clientConfig": {"service": {"name": "hook", "namespace": self.name}},
             "rules": [{"apiGroups": [""], "operations": ["CREATE"], "resources": ["pods"]}],
             "namespaceSelector": {"matchLabels": {"kubernetes.io/metadata.name": self.name}},
-            "objectSelector": {"matchExpressions": [{"key": "app", "operator": "NotIn", "values": [*excluded]}]},
+            "objectSelector": {
+                "matchExpressions": [{"key": "app", "operator": "NotIn", "values": [*excluded]}]
+            },
         }
         add(ADMISSION, "ValidatingWebhookConfiguration", self.name, webhooks=[webhook])
         return self.run([0], "hook")
@@ -92,7 +132,11 @@ class Case:
 ADMISSION = "admissionregistration.k8s.io/v1"
 SELF = {"labelSelector": {"matchLabels": {"app": "app"}}}
 SPREAD = {"maxSkew": 1, "topologyKey": ZONE, "whenUnsatisfiable": "DoNotSchedule", **SELF}
-APART = {"podAntiAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": [{"topologyKey": HOST, **SELF}]}}
+APART = {
+    "podAntiAffinity": {
+        "requiredDuringSchedulingIgnoredDuringExecution": [{"topologyKey": HOST, **SELF}]
+    }
+}
 RESTRICTED = {"pod-security.kubernetes.io/enforce": "restricted"}
 
 Case("roomy").run([0, 1, 2]).budget(maxUnavailable=1)
@@ -109,12 +153,28 @@ Case("full", "aabc").run([0, 1, 2, 3], cpu="3")
 Case("tight", "ab").run([0, 0, 1, 1], cpu="2").budget(maxUnavailable=1)
 Case("rivals", "ab").run([0], cpu="2").run([0], "rival", cpu="2").run([1], "resident", cpu="2")
 Case("autoscaled", "ab").run([0, 1], cpu="3")
-add("karpenter.sh/v1", "NodePool", "pool", spec={"template": {"metadata": {"labels": {"pool": "autoscaled"}}}})
-Case("local", "ab").run([1], cpu="3", zonal=True).run([0], "urgent", cpu="3", priorityClassName="urgent", priority=10)
+add(
+    "karpenter.sh/v1",
+    "NodePool",
+    "pool",
+    spec={"template": {"metadata": {"labels": {"pool": "autoscaled"}}}},
+)
+Case("local", "ab").run([1], cpu="3", zonal=True).run(
+    [0], "urgent", cpu="3", priorityClassName="urgent", priority=10
+)
 ON_ITS_NODE = {"matchExpressions": [{"key": HOST, "operator": "In", "values": ["local-1"]}]}
-SNAPSHOT["persistentvolumes"][-1]["spec"]["nodeAffinity"]["required"]["nodeSelectorTerms"] = [ON_ITS_NODE]
-add("karpenter.sh/v1", "NodePool", "local", spec={"template": {"metadata": {"labels": {"pool": "local"}}}})
-Case("preempted", "ab").run([1], cpu="3").run([0], "urgent", cpu="3", priorityClassName="urgent", priority=10)
+SNAPSHOT["persistentvolumes"][-1]["spec"]["nodeAffinity"]["required"]["nodeSelectorTerms"] = [
+    ON_ITS_NODE
+]
+add(
+    "karpenter.sh/v1",
+    "NodePool",
+    "local",
+    spec={"template": {"metadata": {"labels": {"pool": "local"}}}},
+)
+Case("preempted", "ab").run([1], cpu="3").run(
+    [0], "urgent", cpu="3", priorityClassName="urgent", priority=10
+)
 add("scheduling.k8s.io/v1", "PriorityClass", "urgent", value=10)
 URGENT = {"priorityClassName": "urgent", "priority": 10}
 Case("victims").run([1], cpu="3").run([2], "peer", cpu="3").run([0], "new", cpu="3", **URGENT).run(
@@ -124,20 +184,50 @@ Case("bare").run([0], kind="")
 Case("tolerant").run([0], tolerations=[{"operator": "Exists"}])
 Case("restricted", labels=RESTRICTED).run([0, 1, 2]).budget(maxUnavailable=1)
 Case("secret").run(
-    [0, 1, 2], containers=[{"name": "app", "image": "app:1", "envFrom": [{"secretRef": {"name": "key"}}]}]
+    [0, 1, 2],
+    containers=[{"name": "app", "image": "app:1", "envFrom": [{"secretRef": {"name": "key"}}]}],
 )
 Case("quota").run([0, 0, 1, 2])
 LOWERED = {"hard": {"pods": "3"}}
-add("v1", "ResourceQuota", "lowered", "quota", spec=LOWERED, status={**LOWERED, "used": {"pods": "4"}})
+add(
+    "v1",
+    "ResourceQuota",
+    "lowered",
+    "quota",
+    spec=LOWERED,
+    status={**LOWERED, "used": {"pods": "4"}},
+)
 Case("race").run([0, 1]).run([0, 2], "rival")
-add("v1", "ResourceQuota", "lowered", "race", spec=LOWERED, status={**LOWERED, "used": {"pods": "4"}})
+add(
+    "v1",
+    "ResourceQuota",
+    "lowered",
+    "race",
+    spec=LOWERED,
+    status={**LOWERED, "used": {"pods": "4"}},
+)
 Case("counted").run([0, 1, 2]).run([0], "tolerant", tolerations=[{"operator": "Exists"}])
-add("v1", "ResourceQuota", "lowered", "counted", spec=LOWERED, status={**LOWERED, "used": {"pods": "4"}})
+add(
+    "v1",
+    "ResourceQuota",
+    "lowered",
+    "counted",
+    spec=LOWERED,
+    status={**LOWERED, "used": {"pods": "4"}},
+)
 Case("policy").run([0, 1, 2])
 RULE = {"apiGroups": [""], "apiVersions": ["v1"], "operations": ["CREATE"], "resources": ["pods"]}
-DENY = {"matchConstraints": {"resourceRules": [RULE]}, "validations": [{"expression": "request.namespace != 'policy'"}]}
+DENY = {
+    "matchConstraints": {"resourceRules": [RULE]},
+    "validations": [{"expression": "request.namespace != 'policy'"}],
+}
 add(ADMISSION, "ValidatingAdmissionPolicy", "deny", spec=DENY)
-add(ADMISSION, "ValidatingAdmissionPolicyBinding", "deny", spec={"policyName": "deny", "validationActions": ["Deny"]})
+add(
+    ADMISSION,
+    "ValidatingAdmissionPolicyBinding",
+    "deny",
+    spec={"policyName": "deny", "validationActions": ["Deny"]},
+)
 Case("deadlock").run([0, 1, 2]).webhook()
 Case("excluded").run([0, 1, 2]).webhook("hook")
 Case("etcd").run([0]).run([0, 1], "etcd", kind="Node")
@@ -156,21 +246,47 @@ SNAPSHOT["statefulsets.apps"][-1]["spec"]["template"]["spec"]["serviceAccountNam
 Case("gke").run([0], schedulerName="gke.io/optimize-utilization-scheduler")
 Case("fargate").run([0], schedulerName="fargate-scheduler")
 Case("agents").run([0, 1, 2], kind="InstanceManager").budget(minAvailable=3)
-Case("reserved", "ab").run([0], cpu="3").run([1], "placeholder", cpu="3", priorityClassName="spare", priority=-1)
+Case("reserved", "ab").run([0], cpu="3").run(
+    [1], "placeholder", cpu="3", priorityClassName="spare", priority=-1
+)
 add("scheduling.k8s.io/v1", "PriorityClass", "spare", value=-1)
 Case("kafka").run([0, 1, 2]).budget(minAvailable=3)
-KAFKA = {"apiVersion": "kafka.strimzi.io/v1beta2", "kind": "Kafka", "name": "app", "uid": "kafka", "controller": True}
+KAFKA = {
+    "apiVersion": "kafka.strimzi.io/v1beta2",
+    "kind": "Kafka",
+    "name": "app",
+    "uid": "kafka",
+    "controller": True,
+}
 SNAPSHOT["poddisruptionbudgets.policy"][-1]["metadata"]["ownerReferences"] = [KAFKA]
 Case("annotated").run([0], kind="").run([0], "replicated")
 for annotated in SNAPSHOT["pods"][-2:]:
-    annotated["metadata"]["annotations"] = {"cluster-autoscaler.kubernetes.io/daemonset-pod": "true"}
+    annotated["metadata"]["annotations"] = {
+        "cluster-autoscaler.kubernetes.io/daemonset-pod": "true"
+    }
 Case("openshift-guarded").run([0, 1, 2], "guard", kind="").budget(minAvailable=2)
 SNAPSHOT["poddisruptionbudgets.policy"][-1]["spec"]["selector"] = {"matchLabels": {"app": "guard"}}
 Case("imitation").run([0], "guard", kind="")
 Case("finished").run([0, 1, 2]).budget(maxUnavailable=1)
-FINISHED = {"labels": {"app": "app"}, "ownerReferences": [add("batch/v1", "Job", "cleanup", "finished", spec={})]}
-add("v1", "Pod", "cleanup", "finished", FINISHED, spec=SNAPSHOT["pods"][-1]["spec"], status={"phase": "Succeeded"})
-NOT_COUNTED = {"type": "DisruptionAllowed", "status": "False", "reason": "SyncFailed", "message": "redacted"}
+FINISHED = {
+    "labels": {"app": "app"},
+    "ownerReferences": [add("batch/v1", "Job", "cleanup", "finished", spec={})],
+}
+add(
+    "v1",
+    "Pod",
+    "cleanup",
+    "finished",
+    FINISHED,
+    spec=SNAPSHOT["pods"][-1]["spec"],
+    status={"phase": "Succeeded"},
+)
+NOT_COUNTED = {
+    "type": "DisruptionAllowed",
+    "status": "False",
+    "reason": "SyncFailed",
+    "message": "redacted",
+}
 NOT_COUNTED["lastTransitionTime"] = SNAPSHOT.taken
 SNAPSHOT["poddisruptionbudgets.policy"][-1]["status"] = {"conditions": [NOT_COUNTED]}
 Case("equal", "aab").run([0, 1, 2])
@@ -191,7 +307,9 @@ def sweep(journal):
 
 def run(sweep, action, label, value):
     nodes = [node["metadata"] for node in SNAPSHOT["nodes"]]
-    return sweep.run(Scenario(action, value, tuple(n["name"] for n in nodes if n["labels"][label] == value)))
+    return sweep.run(
+        Scenario(action, value, tuple(n["name"] for n in nodes if n["labels"][label] == value))
+    )
 
 
 def app(outcome):
@@ -233,7 +351,11 @@ def app(outcome):
 )
 def test_the_loss_of_a_zone(sweep, case, after, cause, verdict):
     effect = app(run(sweep, "lose", ZONE, f"{case}-a"))
-    assert (effect.after, effect.cause and effect.cause.code, verdicts.verdict_of(effect)) == (after, cause, verdict)
+    assert (effect.after, effect.cause and effect.cause.code, verdicts.verdict_of(effect)) == (
+        after,
+        cause,
+        verdict,
+    )
 
 
 def test_the_missing_nodes_are_counted_and_removed_again(sweep):
@@ -254,25 +376,42 @@ def test_a_workload_that_could_have_been_preempted_instead_does_not_pass(sweep):
     judge = Judge()
     findings.report(judge, [run(sweep, "lose", ZONE, "victims-a")], sweep.source.ready, ["victims"])
     by_name = {finding.subject.rpartition("/")[2]: finding.verdict for finding in judge.findings}
-    assert ({by_name["app"], by_name["peer"]}, by_name["safe"]) == ({"failed", "inconclusive"}, "passed")
+    assert ({by_name["app"], by_name["peer"]}, by_name["safe"]) == (
+        {"failed", "inconclusive"},
+        "passed",
+    )
 
 
 def test_the_winner_of_a_race_for_quota_does_not_pass(sweep):
     effects = run(sweep, "lose", ZONE, "race-a").effects.values()
-    assert sorted((e.after, verdicts.verdict_of(e)) for e in effects) == [(1, "failed"), (2, "failed")]
+    assert sorted((e.after, verdicts.verdict_of(e)) for e in effects) == [
+        (1, "failed"),
+        (2, "failed"),
+    ]
 
 
 def test_equivalent_nodes_share_a_trial(sweep):
     before = sweep.trials
-    outcomes = [sweep.run(Scenario("lose", f"node equal-{index}", (f"equal-{index}",))) for index in range(3)]
+    outcomes = [
+        sweep.run(Scenario("lose", f"node equal-{index}", (f"equal-{index}",)))
+        for index in range(3)
+    ]
     assert sweep.trials - before == 2
-    assert [outcome.scenario.nodes for outcome in outcomes] == [("equal-0",), ("equal-1",), ("equal-2",)]
+    assert [outcome.scenario.nodes for outcome in outcomes] == [
+        ("equal-0",),
+        ("equal-1",),
+        ("equal-2",),
+    ]
 
 
 @pytest.mark.parametrize(("case", "lowest"), [("roomy", 2), ("colocated", 1), ("replicated", 2)])
 def test_an_upgrade_keeps_the_budget_and_ends_with_all_replicas(sweep, case, lowest):
     outcome = run(sweep, "upgrade", "pool", case)
-    assert (outcome.blockers, app(outcome).lowest, app(outcome).after) == ([], lowest, app(outcome).before)
+    assert (outcome.blockers, app(outcome).lowest, app(outcome).after) == (
+        [],
+        lowest,
+        app(outcome).before,
+    )
 
 
 @pytest.mark.parametrize(
@@ -287,7 +426,11 @@ def test_an_upgrade_keeps_the_budget_and_ends_with_all_replicas(sweep, case, low
 )
 def test_an_upgrade_stops_at_a_budget(sweep, case, node, cause, conditional):
     (blocker,) = run(sweep, "upgrade", "pool", case).blockers
-    assert (blocker.node, blocker.cause.code, bool(blocker.condition)) == (f"{case}-{node}", cause, conditional)
+    assert (blocker.node, blocker.cause.code, bool(blocker.condition)) == (
+        f"{case}-{node}",
+        cause,
+        conditional,
+    )
 
 
 def test_an_upgrade_takes_down_a_workload_that_cannot_start_and_has_no_budget(sweep):
@@ -296,7 +439,11 @@ def test_an_upgrade_takes_down_a_workload_that_cannot_start_and_has_no_budget(sw
 
 def test_a_preempted_placeholder_is_no_loss(sweep):
     outcome = run(sweep, "lose", ZONE, "reserved-a")
-    assert (list(outcome.effects.values()), app(outcome).after, outcome.shortage) == ([app(outcome)], 1, None)
+    assert (list(outcome.effects.values()), app(outcome).after, outcome.shortage) == (
+        [app(outcome)],
+        1,
+        None,
+    )
 
 
 @pytest.mark.parametrize("case", ["fargate", "agents"])
@@ -307,26 +454,34 @@ def test_pods_that_never_move_to_another_node_are_skipped(sweep, case):
 
 
 def test_the_daemonset_annotation_does_not_bind_the_pod_of_a_replica_set_to_its_node(sweep):
-    assert list(run(sweep, "lose", ZONE, "annotated-a").effects) == ["ReplicaSet annotated/replicated"]
+    assert list(run(sweep, "lose", ZONE, "annotated-a").effects) == [
+        "ReplicaSet annotated/replicated"
+    ]
 
 
 def test_guard_pods_let_a_drain_take_one_node_at_a_time(sweep):
-    upgrade, drain = (run(sweep, action, "pool", "openshift-guarded") for action in ("upgrade", "drain"))
+    upgrade, drain = (
+        run(sweep, action, "pool", "openshift-guarded") for action in ("upgrade", "drain")
+    )
     assert (upgrade.effects, upgrade.blockers) == ({}, [])
-    assert [(b.node, b.cause.code) for b in drain.blockers] == [("openshift-guarded-1", "replacement-not-ready")]
+    assert [(b.node, b.cause.code) for b in drain.blockers] == [
+        ("openshift-guarded-1", "replacement-not-ready")
+    ]
 
 
 def test_a_refusal_that_the_budget_does_not_explain_blocks_no_drain(sweep, monkeypatch):
     """The first eviction meets a status that the controller has not finished updating."""
     evict, refusals = Drain._evict, [False]
-    monkeypatch.setattr(Drain, "_evict", lambda *arguments: refusals.pop() if refusals else evict(*arguments))
+    monkeypatch.setattr(
+        Drain, "_evict", lambda *arguments: refusals.pop() if refusals else evict(*arguments)
+    )
     assert run(sweep, "upgrade", "pool", "openshift-guarded").blockers == []
 
 
 def test_a_pod_named_guard_outside_openshift_is_lost_with_its_node(sweep):
-    assert [effect.cause.code for effect in run(sweep, "lose", ZONE, "imitation-a").effects.values()] == [
-        "no-controller"
-    ]
+    assert [
+        effect.cause.code for effect in run(sweep, "lose", ZONE, "imitation-a").effects.values()
+    ] == ["no-controller"]
 
 
 def test_an_upgrade_continues_if_the_operator_of_a_budget_moves_its_pods(sweep):
@@ -345,10 +500,13 @@ def test_a_pod_that_names_a_drained_node_does_not_recover(sweep):
 
 
 @pytest.mark.parametrize(
-    ("case", "nodes", "verdict"), [("disk", 1, "inconclusive"), ("paused", 3, "inconclusive"), ("paused", 2, "passed")]
+    ("case", "nodes", "verdict"),
+    [("disk", 1, "inconclusive"), ("paused", 3, "inconclusive"), ("paused", 2, "passed")],
 )
 def test_a_recovery_that_needs_the_lost_nodes_removed_is_conditional(sweep, case, nodes, verdict):
-    effect = app(sweep.run(Scenario("lose", case, tuple(f"{case}-{index}" for index in range(nodes)))))
+    effect = app(
+        sweep.run(Scenario("lose", case, tuple(f"{case}-{index}" for index in range(nodes))))
+    )
     assert (effect.after, verdicts.verdict_of(effect)) == (1, verdict)
 
 
@@ -358,27 +516,40 @@ def test_a_drain_stores_no_event_and_waits_for_no_cache_or_single_write(sweep, m
     assert app(run(sweep, "drain", ZONE, "roomy-b")).after == 3
     metrics = sweep._placement.client.get("/metrics")
     stored = re.findall(
-        r'^etcd_request_duration_seconds_count.*"(?:create|update)".*"(pods|events)"', metrics, re.MULTILINE
+        r'^etcd_request_duration_seconds_count.*"(?:create|update)".*"(pods|events)"',
+        metrics,
+        re.MULTILINE,
     )
-    awaited = re.findall(r"^apiserver_watch_cache_read_wait_seconds_count.*poddisruptionbudgets", metrics, re.MULTILINE)
+    awaited = re.findall(
+        r"^apiserver_watch_cache_read_wait_seconds_count.*poddisruptionbudgets",
+        metrics,
+        re.MULTILINE,
+    )
     assert ({*stored}, awaited, Etcd.ask.call_count) == ({"pods"}, [], 0)
 
 
 def test_the_copy_has_no_pod_templates(sweep):
     run(sweep, "lose", ZONE, "roomy-a")
     replica_set = sweep._placement.client.resource("apps/v1", "ReplicaSet").get("app", "roomy")
-    assert (replica_set["spec"]["replicas"], replica_set["spec"]["template"]["spec"].get("containers")) == (3, None)
+    assert (
+        replica_set["spec"]["replicas"],
+        replica_set["spec"]["template"]["spec"].get("containers"),
+    ) == (3, None)
 
 
 def test_unread_volumes_are_no_pass(journal):
-    snapshot = ClusterSnapshot("source", "v1.34.3", "", SNAPSHOT.objects, {"persistentvolumes": "forbidden"})
+    snapshot = ClusterSnapshot(
+        "source", "v1.34.3", "", SNAPSHOT.objects, {"persistentvolumes": "forbidden"}
+    )
     with pytest.raises(Inconclusive, match="persistentvolumes"):
         rehearse(snapshot, [Scenario("lose", "node zonal-0", ("zonal-0",))], journal)
 
 
 def test_a_replacement_is_conditional_if_an_unknown_etcd_may_have_lost_its_quorum(journal):
     snapshot = copy.deepcopy(SNAPSHOT)
-    snapshot.objects["pods"] = [pod for pod in snapshot["pods"] if pod["metadata"]["namespace"] == "gke"]
+    snapshot.objects["pods"] = [
+        pod for pod in snapshot["pods"] if pod["metadata"]["namespace"] == "gke"
+    ]
     servers = {node["metadata"]["labels"][ZONE]: node["metadata"] for node in snapshot["nodes"]}
     for zone in "abc":
         servers[f"gke-{zone}"]["labels"]["node-role.kubernetes.io/control-plane"] = ""

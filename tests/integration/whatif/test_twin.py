@@ -17,11 +17,22 @@ import yaml
 from pytest_k8sha.clusters.cluster import Cluster
 from pytest_k8sha.clusters.kube.list_cache import Snapshot
 from pytest_k8sha.clusters.kube.objects import is_ready, name_of
-from pytest_k8sha.clusters.providers.local.commands import APISERVER, CONTROLLER_MANAGER, KWOK, SCHEDULER
+from pytest_k8sha.clusters.providers.local.commands import (
+    APISERVER,
+    CONTROLLER_MANAGER,
+    KWOK,
+    SCHEDULER,
+)
 from pytest_k8sha.clusters.providers.local.options import LocalOptions
 from pytest_k8sha.clusters.providers.local.provider import LocalProvider
 from pytest_k8sha.clusters.providers.registry import Registry
-from pytest_k8sha.clusters.providers.twin import comparison, control_plane, provider, reader, snapshot_file
+from pytest_k8sha.clusters.providers.twin import (
+    comparison,
+    control_plane,
+    provider,
+    reader,
+    snapshot_file,
+)
 from pytest_k8sha.core import processes
 from pytest_k8sha.core.errors import ApiError, EnvironmentFailure, StartFailed
 from pytest_k8sha.core.model import Impact, Run
@@ -70,7 +81,9 @@ def opened(state):
 
 def placement(cluster):
     pods = cluster.resource("v1", "Pod").list("shop")
-    return {name_of(p): (p["metadata"]["uid"], p["spec"].get("nodeName"), is_ready(p)) for p in pods}
+    return {
+        name_of(p): (p["metadata"]["uid"], p["spec"].get("nodeName"), is_ready(p)) for p in pods
+    }
 
 
 def read_as(cluster, user):
@@ -87,15 +100,33 @@ def journal(tmp_path_factory):
 @pytest.fixture(scope="module")
 def source(journal):
     """A dual-stack cluster with its own service range."""
-    options = LocalOptions(node_grace=600, apiserver_args=("service-cluster-ip-range=172.20.0.0/16,fd12::/112",))
-    with control_plane.temporary(journal, lambda r: LocalProvider().create(replace(r, options=options))) as state:
+    options = LocalOptions(
+        node_grace=600, apiserver_args=("service-cluster-ip-range=172.20.0.0/16,fd12::/112",)
+    )
+    with control_plane.temporary(
+        journal, lambda r: LocalProvider().create(replace(r, options=options))
+    ) as state:
         cluster = opened(state)
-        for obj in yaml.safe_load_all(Path(__file__).with_name("twin_source.yaml").read_text(encoding="utf-8")):
+        for obj in yaml.safe_load_all(
+            Path(__file__).with_name("twin_source.yaml").read_text(encoding="utf-8")
+        ):
             if obj["kind"] == "Release":
-                wait(partial(cluster.client.request, "POST", "/apis/example.com/v1/namespaces/shop/releases", body=obj))
+                wait(
+                    partial(
+                        cluster.client.request,
+                        "POST",
+                        "/apis/example.com/v1/namespaces/shop/releases",
+                        body=obj,
+                    )
+                )
             else:
                 cluster.resource(obj["apiVersion"], obj["kind"]).apply(obj)
-        wait(lambda: cluster.client.discovery.forget() or "example.com" in cluster.client.discovery.groups)
+        wait(
+            lambda: (
+                cluster.client.discovery.forget()
+                or "example.com" in cluster.client.discovery.groups
+            )
+        )
         wait(lambda: sum(ready for *_, ready in placement(cluster).values()) == 8)
         add_unusual_objects(cluster)
         yield cluster
@@ -106,19 +137,29 @@ def add_unusual_objects(cluster):
     faults, pods = cluster.provider.faults(cluster.state), cluster.resource("v1", "Pod")
     faults.kill(KWOK)
     template = {"spec": {**SPEC, "nodeName": "node-2", "restartPolicy": "Never"}}
-    cluster.resource("batch/v1", "Job").create({"metadata": {"name": "job"}, "spec": {"template": template}}, "shop")
+    cluster.resource("batch/v1", "Job").create(
+        {"metadata": {"name": "job"}, "spec": {"template": template}}, "shop"
+    )
     (job,) = wait(lambda: pods.list("shop", labels="job-name"))
     running = {"phase": "Running", "conditions": [{"type": "Ready", "status": "True"}]}
     pods.patch(name_of(job), {"status": running}, "shop", subresource="status")
     faults.kill(CONTROLLER_MANAGER)
     release = cluster.resource("example.com/v1", "Release").get("web", "shop")
-    owner = {"apiVersion": "example.com/v1", "kind": "Release", "name": "web", "uid": release["metadata"]["uid"]}
+    owner = {
+        "apiVersion": "example.com/v1",
+        "kind": "Release",
+        "name": "web",
+        "uid": release["metadata"]["uid"],
+    }
     pods.create({"metadata": {"name": "unready", "ownerReferences": [owner]}, **template}, "shop")
     mirror = {"name": "static", "annotations": {"kubernetes.io/config.mirror": "0123abcd"}}
     pods.create({"metadata": mirror, **template}, "shop")
     down = {"conditions": [{"type": "Ready", "status": "False"}]}
     cluster.resource("v1", "Node").create({"metadata": {"name": "down"}, "status": down})
-    frozen = {"metadata": {"annotations": {"rbac.authorization.kubernetes.io/autoupdate": "false"}}, "rules": []}
+    frozen = {
+        "metadata": {"annotations": {"rbac.authorization.kubernetes.io/autoupdate": "false"}},
+        "rules": [],
+    }
     cluster.resource("rbac.authorization.k8s.io/v1", "ClusterRole").patch(
         "system:controller:replicaset-controller", frozen
     )
@@ -159,11 +200,17 @@ def test_the_twin_equals_its_source(source, twin):
     assert twin.resource("example.com/v1", "Release").get("web", "shop")["spec"]["replicas"] == 2
     assert twin.resource("v1", "Secret").get("database", "shop")["data"] == {"password": ""}
     assert len(twin.resource("apps/v1", "ControllerRevision").list()) == 2
-    assert twin.capabilities.uid != source.capabilities.uid == twin.state.details["source_facts"]["source_uid"]
+    assert (
+        twin.capabilities.uid
+        != source.capabilities.uid
+        == twin.state.details["source_facts"]["source_uid"]
+    )
 
 
 def test_a_service_from_another_range_can_be_updated(source, twin):
-    updated = twin.resource("v1", "Service").patch("web", {"metadata": {"labels": {"a": "b"}}}, "shop")
+    updated = twin.resource("v1", "Service").patch(
+        "web", {"metadata": {"labels": {"a": "b"}}}, "shop"
+    )
     assert updated["spec"] == source.resource("v1", "Service").get("web", "shop")["spec"]
 
 
@@ -174,13 +221,22 @@ def test_the_comparison_reports_each_difference(twin, file):
     pods["db-1"]["status"] = {}
     pods["static"]["metadata"]["name"] = "renamed"
     reported = comparison.differences(snapshot, twin.client, 60)
-    assert sorted(text.rpartition("/")[2] for text in reported) == ["db-0", "db-1", "renamed", "static"]
+    assert sorted(text.rpartition("/")[2] for text in reported) == [
+        "db-0",
+        "db-1",
+        "renamed",
+        "static",
+    ]
 
 
 @pytest.mark.usefixtures("twin", "file")
 def test_the_source_gets_only_reads(source):
     lines = source.provider.logs(source.state)["audit-0"].read_text().split("\n")[:-1]
-    events = [e for e in map(json.loads, lines) if e.get("impersonatedUser", {}).get("username") == "reader"]
+    events = [
+        e
+        for e in map(json.loads, lines)
+        if e.get("impersonatedUser", {}).get("username") == "reader"
+    ]
     assert {event["verb"] for event in events} == {"get", "list"}
 
 
@@ -200,7 +256,11 @@ def test_the_run_keeps_no_secret_values(source):
     cluster = opened(source.state)
     assert reader.read(cluster.snapshot, "prod")["secrets"]
     assert not cluster.run.secret_values
-    assert cluster.snapshot.cached("v1", "Secret") is cluster.snapshot.cached("v1", "ConfigMap") is None
+    assert (
+        cluster.snapshot.cached("v1", "Secret")
+        is cluster.snapshot.cached("v1", "ConfigMap")
+        is None
+    )
 
 
 def test_policies_deny_unless_their_parameters_were_redacted(twin):
@@ -224,17 +284,30 @@ def test_a_login_that_cannot_list_nodes_gets_an_error(source):
 
 def test_unread_owners_and_revisions_change_no_pod_and_stay_unread(source, journal):
     snapshot = replace(read_as(source, "limited"), version="v1.31.4-eks-1")
-    assert {"secrets", "releases.example.com", "jobs.batch", "controllerrevisions.apps"} <= snapshot.unread.keys()
+    assert {
+        "secrets",
+        "releases.example.com",
+        "jobs.batch",
+        "controllerrevisions.apps",
+    } <= snapshot.unread.keys()
     with provider.temporary_twin(snapshot, journal) as state:
         assert provider.about(state).differences == []
         assert placement(opened(state)) == placement(source)
         again = reader.read(opened(state).snapshot, "copy")
-    assert (again.source, again.version, again.unread) == ("prod", snapshot.version, snapshot.unread)
-    before, after = ([pod["metadata"].get("ownerReferences") for pod in s["pods"]] for s in (snapshot, again))
+    assert (again.source, again.version, again.unread) == (
+        "prod",
+        snapshot.version,
+        snapshot.unread,
+    )
+    before, after = (
+        [pod["metadata"].get("ownerReferences") for pod in s["pods"]] for s in (snapshot, again)
+    )
     assert before == after
 
 
-def test_an_old_revision_format_starts_no_rollout_and_a_rollout_in_progress_is_reported(file, journal):
+def test_an_old_revision_format_starts_no_rollout_and_a_rollout_in_progress_is_reported(
+    file, journal
+):
     snapshot = snapshot_file.load(file)
     for revision in snapshot["controllerrevisions.apps"]:
         revision["data"]["spec"]["template"]["metadata"]["creationTimestamp"] = None
@@ -257,15 +330,25 @@ def starts(state):
     return LocalProvider().logs(state)[f"{APISERVER}-0"].read_text().count("Serving securely")
 
 
-def test_scenarios_take_over_a_twin_whose_api_server_starts_again_only_if_admission_differs(file, journal):
+def test_scenarios_take_over_a_twin_whose_api_server_starts_again_only_if_admission_differs(
+    file, journal
+):
     with provider.temporary_twin(snapshot_file.load(file), journal) as state:
         snapshot = reader.read(opened(state).snapshot, "prod")
-        used, selected = UsedCopy(state, snapshot), [*scenarios.nodes(snapshot), scenarios.upgrade(snapshot)]
+        used, selected = (
+            UsedCopy(state, snapshot),
+            [*scenarios.nodes(snapshot), scenarios.upgrade(snapshot)],
+        )
         reused = [sweep.rehearse(snapshot, selected, journal, used) for _ in range(2)]
         assert starts(state) == 1
         limits = {"limits": [{"type": "Container", "defaultRequest": {"cpu": "100"}}]}
         metadata = {"name": "large", "namespace": "shop", "uid": "large"}
-        limit_range = {"apiVersion": "v1", "kind": "LimitRange", "metadata": metadata, "spec": limits}
+        limit_range = {
+            "apiVersion": "v1",
+            "kind": "LimitRange",
+            "metadata": metadata,
+            "spec": limits,
+        }
         limited = replace(snapshot, objects={**snapshot.objects, "limitranges": [limit_range]})
         (upgrade,) = sweep.rehearse(limited, selected[-1:], journal, used)
         assert starts(state) == 2
@@ -275,7 +358,10 @@ def test_scenarios_take_over_a_twin_whose_api_server_starts_again_only_if_admiss
 
 def test_a_resource_that_the_copy_does_not_serve_is_unread(file, journal):
     snapshot = snapshot_file.load(file)
-    unserved = {"gadgets.apps": ("apps/v1", "Gadget"), "cronjobs.batch": ("batch/v1beta1", "CronJob")}
+    unserved = {
+        "gadgets.apps": ("apps/v1", "Gadget"),
+        "cronjobs.batch": ("batch/v1beta1", "CronJob"),
+    }
     for resource, (version, kind) in unserved.items():
         metadata = {"name": "old", "namespace": "shop"}
         snapshot.objects[resource] = [{"apiVersion": version, "kind": kind, "metadata": metadata}]
@@ -287,9 +373,18 @@ def test_a_resource_that_the_copy_does_not_serve_is_unread(file, journal):
 def test_a_pytest_test_gets_the_twin_of_a_file_as_its_cluster(file, tmp_path):
     home = Home(tmp_path)
     (home.work / "test_user.py").write_text(USER_TEST)
-    command = [sys.executable, "-m", "pytest", f"--k8sha-cluster=copy=twin,snapshot={file},node-grace=10"]
+    command = [
+        sys.executable,
+        "-m",
+        "pytest",
+        f"--k8sha-cluster=copy=twin,snapshot={file},node-grace=10",
+    ]
     done = processes.run(
-        [*command, "--k8sha-record=out"], timeout=COMMAND_TIMEOUT, env=home.env, cwd=home.work, check=False
+        [*command, "--k8sha-record=out"],
+        timeout=COMMAND_TIMEOUT,
+        env=home.env,
+        cwd=home.work,
+        check=False,
     )
     assert done.code == 0, done.stdout + done.stderr
     assert not leaks(home.base)
@@ -300,14 +395,22 @@ def test_a_killed_pytest_leaves_no_process_and_recover_removes_its_twin(home, tm
     """Only pytest gets the signal, not its process group."""
     user = Home(tmp_path)
     (user.work / "test_user.py").write_text(WAITING_TEST)
-    command = [sys.executable, "-m", "pytest", f"--k8sha-cluster=copy=twin:prod,kubeconfig={home.work / 'config'}"]
+    command = [
+        sys.executable,
+        "-m",
+        "pytest",
+        f"--k8sha-cluster=copy=twin:prod,kubeconfig={home.work / 'config'}",
+    ]
     program = processes.start(command, log=user.log, env=user.env, cwd=user.work, detached=True)
     try:
-        eventually(lambda: (user.work / "started").exists() or program.code is not None, timeout=COMMAND_TIMEOUT)
-        running = " ".join(user.processes())
-        assert all(name in running for name in ("etcd", APISERVER, CONTROLLER_MANAGER, SCHEDULER, KWOK)), (
-            user.log.read_text()
+        eventually(
+            lambda: (user.work / "started").exists() or program.code is not None,
+            timeout=COMMAND_TIMEOUT,
         )
+        running = " ".join(user.processes())
+        assert all(
+            name in running for name in ("etcd", APISERVER, CONTROLLER_MANAGER, SCHEDULER, KWOK)
+        ), user.log.read_text()
     finally:
         if program.code is None:
             os.kill(program.pid, signal.SIGKILL)

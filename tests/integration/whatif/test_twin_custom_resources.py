@@ -19,8 +19,15 @@ from tests import third_party
 from tests.integration.commands import Home
 from tests.integration.whatif.test_twin import SPEC, leaks, opened, wait
 
-OBJECTS = list(yaml.safe_load_all(Path(__file__).with_name("custom_resources.yaml").read_text(encoding="utf-8")))
-WEBHOOK = {"clientConfig": {"service": {"namespace": "shop", "name": "absent"}}, "conversionReviewVersions": ["v1"]}
+OBJECTS = list(
+    yaml.safe_load_all(
+        Path(__file__).with_name("custom_resources.yaml").read_text(encoding="utf-8")
+    )
+)
+WEBHOOK = {
+    "clientConfig": {"service": {"namespace": "shop", "name": "absent"}},
+    "conversionReviewVersions": ["v1"],
+}
 CONVERTED = ("Tenant", "KubeadmControlPlane", "ManagedClusterAddOn")
 BUDGETS = {"Cluster": {"maxUnavailable": 1}, "StrimziPodSet": {"minAvailable": 3}}
 
@@ -30,7 +37,11 @@ def definitions():
     """Parses only the documents that name one of the kinds."""
     kinds = {(group_of(obj), obj["kind"]) for obj in OBJECTS}
     pattern = re.compile(rf'kind: "?({"|".join(kind for _, kind in kinds)})\b')
-    texts = (text for file in third_party.data("crds").iterdir() for text in file.read_text().split("\n---"))
+    texts = (
+        text
+        for file in third_party.data("crds").iterdir()
+        for text in file.read_text().split("\n---")
+    )
     parsed = (yaml.load(text, yaml.CSafeLoader) for text in texts if pattern.search(text))
     return [crd for crd in parsed if (crd["spec"]["group"], crd["spec"]["names"]["kind"]) in kinds]
 
@@ -58,7 +69,11 @@ def install(cluster, definitions):
     for obj in OBJECTS:
         kind = discovery.find(obj["apiVersion"], obj["kind"])
         path = kind.path("shop" if kind.namespaced else "")
-        created = wait(partial(cluster.client.request, "POST", path, body=obj, query={"fieldValidation": "Strict"}))
+        created = wait(
+            partial(
+                cluster.client.request, "POST", path, body=obj, query={"fieldValidation": "Strict"}
+            )
+        )
         if obj["kind"] in BUDGETS:
             add_pods(cluster, created)
     wait(lambda: all(map(is_ready, cluster.resource("v1", "Pod").list("shop"))))
@@ -72,25 +87,39 @@ def add_pods(cluster, owner):
         metadata = {"name": f"{name}-{index}", "labels": labels, "ownerReferences": [reference]}
         pod = {"metadata": metadata, "spec": {**SPEC, "nodeName": name_of(node)}}
         cluster.resource("v1", "Pod").create(pod, "shop")
-    budget = {"metadata": {"name": name}, "spec": {"selector": {"matchLabels": labels}, **BUDGETS[owner["kind"]]}}
+    budget = {
+        "metadata": {"name": name},
+        "spec": {"selector": {"matchLabels": labels}, **BUDGETS[owner["kind"]]},
+    }
     cluster.resource("policy/v1", "PodDisruptionBudget").create(budget, "shop")
 
 
-def test_real_custom_resources_are_copied_and_rehearsed_without_secrets(definitions, journal, tmp_path):
+def test_real_custom_resources_are_copied_and_rehearsed_without_secrets(
+    definitions, journal, tmp_path
+):
     """The source has no egress either, so it calls none of the webhooks."""
     home, options = Home(tmp_path / "home"), LocalOptions(node_grace=600)
     file = home.work / "prod.jsonl"
-    with control_plane.temporary(journal, lambda r: control_plane.start(r, DEFAULT_KUBERNETES, options)) as state:
+    with control_plane.temporary(
+        journal, lambda r: control_plane.start(r, DEFAULT_KUBERNETES, options)
+    ) as state:
         install(opened(state), definitions)
         assert leaks(state.place)
         cluster = f"--cluster=prod=context,kubeconfig={state.kubeconfig}"
-        saved, rehearsed = home.run("snapshot", cluster, file), home.run("whatif", cluster, "--out=out")
+        saved, rehearsed = (
+            home.run("snapshot", cluster, file),
+            home.run("whatif", cluster, "--out=out"),
+        )
     output = saved.stdout + saved.stderr + rehearsed.stdout + rehearsed.stderr
     assert (saved.code, rehearsed.code) == (0, 1), output
     assert "CANARY" not in output
     assert not leaks(home.base)
     assert not re.search(r"\b97531\b", file.read_text())
-    (drain,) = (r for r in reports.load([home.work / "out/record.jsonl"]).results if r.check == "AVL-WIF-003")
+    (drain,) = (
+        r
+        for r in reports.load([home.work / "out/record.jsonl"]).results
+        if r.check == "AVL-WIF-003"
+    )
     blocking = {f.subject for f in drain.findings if f.is_failed and f.code == "eviction-blocked"}
     assert blocking == {"PodDisruptionBudget shop/kafka"}
 
@@ -98,8 +127,11 @@ def test_real_custom_resources_are_copied_and_rehearsed_without_secrets(definiti
         twin, about = opened(state), provider.about(state)
         assert about.differences == []
         assert list(about.unread) == ["managedclusteraddons.addon.open-cluster-management.io"]
-        for obj in OBJECTS[:-1]:  # a server-side apply fails if redaction has changed the type of a field
+        # A server-side apply fails if redaction has changed the type of a field.
+        for obj in OBJECTS[:-1]:
             labelled = {"apiVersion": obj["apiVersion"], "kind": obj["kind"]}
             labelled["metadata"] = {"name": name_of(obj), "labels": {"a": "b"}}
-            assert resource_of(twin, obj).apply(labelled, "shop")["spec"].keys() >= obj["spec"].keys()
+            assert (
+                resource_of(twin, obj).apply(labelled, "shop")["spec"].keys() >= obj["spec"].keys()
+            )
         assert not leaks(state.place)

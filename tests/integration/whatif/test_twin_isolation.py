@@ -43,7 +43,9 @@ class Listeners:
     def __init__(self, stack, routes=ROUTES, address="127.0.0.1"):
         self.called, self.ports, self._servers = set(), {}, []
         for route in routes:
-            server = socketserver.TCPServer((address, 0), lambda *_, route=route: self.called.add(route))
+            server = socketserver.TCPServer(
+                (address, 0), lambda *_, route=route: self.called.add(route)
+            )
             self._servers.append(stack.enter_context(server))
             threading.Thread(target=server.serve_forever, args=(0.05,), daemon=True).start()
             stack.callback(server.shutdown)
@@ -73,28 +75,63 @@ def apply(client, api_version, kind, name, **fields):
 
 
 def add_routes(client, listeners):
-    apply(client, "v1", "Service", "outside", spec={"type": "ExternalName", "externalName": "127.0.0.1"})
-    rule = {"apiGroups": [""], "apiVersions": ["v1"], "operations": ["CREATE"], "resources": ["secrets"]}
-    hook = {"name": "a.example.com", "rules": [rule], "sideEffects": "None", "admissionReviewVersions": ["v1"]}
+    apply(
+        client,
+        "v1",
+        "Service",
+        "outside",
+        spec={"type": "ExternalName", "externalName": "127.0.0.1"},
+    )
+    rule = {
+        "apiGroups": [""],
+        "apiVersions": ["v1"],
+        "operations": ["CREATE"],
+        "resources": ["secrets"],
+    }
+    hook = {
+        "name": "a.example.com",
+        "rules": [rule],
+        "sideEffects": "None",
+        "admissionReviewVersions": ["v1"],
+    }
     for kind, config in (
         ("Mutating", listeners.url("webhook-url")),
         ("Validating", listeners.service("webhook-service")),
     ):
         webhooks = [{**hook, "clientConfig": config, "failurePolicy": "Ignore"}]
-        apply(client, "admissionregistration.k8s.io/v1", f"{kind}WebhookConfiguration", "hook", webhooks=webhooks)
+        apply(
+            client,
+            "admissionregistration.k8s.io/v1",
+            f"{kind}WebhookConfiguration",
+            "hook",
+            webhooks=webhooks,
+        )
     schema = {"openAPIV3Schema": {"type": "object"}}
     webhook = {"clientConfig": listeners.url("conversion"), "conversionReviewVersions": ["v1"]}
     definition = {
         "group": "example.com",
         "scope": "Cluster",
         "names": {"kind": "Widget", "plural": "widgets"},
-        "versions": [{"name": v, "served": True, "storage": v == "v2", "schema": schema} for v in ("v1", "v2")],
+        "versions": [
+            {"name": v, "served": True, "storage": v == "v2", "schema": schema}
+            for v in ("v1", "v2")
+        ],
         "conversion": {"strategy": "Webhook", "webhook": webhook},
     }
-    apply(client, "apiextensions.k8s.io/v1", "CustomResourceDefinition", "widgets.example.com", spec=definition)
+    apply(
+        client,
+        "apiextensions.k8s.io/v1",
+        "CustomResourceDefinition",
+        "widgets.example.com",
+        spec=definition,
+    )
     api = {"group": "example.org", "version": "v1", "groupPriorityMinimum": 1, "versionPriority": 1}
     apply(
-        client, "apiregistration.k8s.io/v1", "APIService", "v1.example.org", spec=api | listeners.service("aggregation")
+        client,
+        "apiregistration.k8s.io/v1",
+        "APIService",
+        "v1.example.org",
+        spec=api | listeners.service("aggregation"),
     )
 
 
@@ -125,9 +162,14 @@ def journal(stack, tmp_path):
 
 def test_a_twin_calls_nothing_and_deletes_no_host_path(stack, journal):
     listeners = Listeners(stack)
-    folder = Path(stack.enter_context(tempfile.TemporaryDirectory(dir="/tmp"))) / "volume"  # the plugin requires /tmp
+    # The plugin requires /tmp.
+    folder = Path(stack.enter_context(tempfile.TemporaryDirectory(dir="/tmp"))) / "volume"
     folder.mkdir()
-    volume = {"capacity": {"storage": "1Gi"}, "accessModes": ["ReadWriteOnce"], "hostPath": {"path": str(folder)}}
+    volume = {
+        "capacity": {"storage": "1Gi"},
+        "accessModes": ["ReadWriteOnce"],
+        "hostPath": {"path": str(folder)},
+    }
     volume["claimRef"] = {"namespace": "default", "name": "deleted", "uid": "deleted"}
     delete = {"persistentVolumeReclaimPolicy": "Delete"}
     with control_plane.temporary(journal, LocalProvider().create) as state:
@@ -145,7 +187,10 @@ def test_a_twin_calls_nothing_and_deletes_no_host_path(stack, journal):
         widget = {"apiVersion": "example.com/v2", "kind": "Widget", "metadata": {"name": "one"}}
         wait(lambda: source.request("POST", "/apis/example.com/v2/widgets", body=widget))
         apply(source, "v1", "PersistentVolume", "host", spec=volume)
-        wait(lambda: use_routes(source) and listeners.called, accept=lambda called: called == set(ROUTES))
+        wait(
+            lambda: use_routes(source) and listeners.called,
+            accept=lambda called: called == set(ROUTES),
+        )
         wait(lambda: source.discovery.forget() or "example.com" in source.discovery.groups)
         snapshot = reader.read(Snapshot(source), "prod")
         source.resource("v1", "PersistentVolume").patch("host", {"spec": delete})
@@ -164,7 +209,11 @@ def test_a_twin_calls_nothing_and_deletes_no_host_path(stack, journal):
         add_routes(twin, listeners)  # as a test or a change would
         wait(lambda: BLOCKED in use_routes(twin).get("/apis/example.com/v1/widgets/one", ""))
         services = twin.resource("apiregistration.k8s.io/v1", "APIService")
-        wait(lambda: BLOCKED in condition(services.get("v1.example.org"), "Available").get("message", ""))
+        wait(
+            lambda: (
+                BLOCKED in condition(services.get("v1.example.org"), "Available").get("message", "")
+            )
+        )
     assert not listeners.drain()
     assert folder.exists()
 
@@ -173,10 +222,16 @@ def test_a_twin_calls_nothing_and_deletes_no_host_path(stack, journal):
 def address():
     """An address of this machine. No API server proxies to a loopback or link-local one."""
     up = {name for name, stats in psutil.net_if_stats().items() if stats.isup}
-    entries = (entry for name, entries in psutil.net_if_addrs().items() if name in up for entry in entries)
+    entries = (
+        entry for name, entries in psutil.net_if_addrs().items() if name in up for entry in entries
+    )
     own = (ip_address(entry.address) for entry in entries if entry.family == socket.AF_INET)
     usable = [str(ip) for ip in own if ip.is_private and not (ip.is_loopback or ip.is_link_local)]
-    return usable[0] if usable else pytest.skip("not run: this machine has no private IPv4 address to listen on")
+    return (
+        usable[0]
+        if usable
+        else pytest.skip("not run: this machine has no private IPv4 address to listen on")
+    )
 
 
 def add_proxy_targets(client, address, ports):
@@ -185,23 +240,37 @@ def add_proxy_targets(client, address, ports):
     client.resource("v1", "Node").create({"metadata": {"name": "outside"}, "status": status})
     apply(client, "v1", "ServiceAccount", "default")
     # KWOK does not change the address of a pod that has no node.
-    apply(client, "v1", "Pod", "outside", spec={"schedulerName": "none", "containers": [{"name": "a", "image": "a"}]})
-    client.resource("v1", "Pod").patch("outside", {"status": {"podIP": address}}, "default", subresource="status")
+    apply(
+        client,
+        "v1",
+        "Pod",
+        "outside",
+        spec={"schedulerName": "none", "containers": [{"name": "a", "image": "a"}]},
+    )
+    client.resource("v1", "Pod").patch(
+        "outside", {"status": {"podIP": address}}, "default", subresource="status"
+    )
     port = {"ports": [{"port": ports["service"]}]}
-    target = {"ip": address, "targetRef": {"kind": "Pod", "namespace": "default", "name": "outside"}}
+    target = {
+        "ip": address,
+        "targetRef": {"kind": "Pod", "namespace": "default", "name": "outside"},
+    }
     apply(client, "v1", "Service", "outside", spec=port)
     apply(client, "v1", "Endpoints", "outside", subsets=[{"addresses": [target], **port}])
 
 
 def blocked_proxies(client, address, ports):
     """Sends a request through each proxy, after confirming that its target is still the listener."""
-    assert client.resource("v1", "Pod").get("outside", "default")["status"]["podIPs"] == [{"ip": address}]
+    assert client.resource("v1", "Pod").get("outside", "default")["status"]["podIPs"] == [
+        {"ip": address}
+    ]
     node = client.resource("v1", "Node").get("outside")["status"]
     assert [entry["address"] for entry in node["addresses"]] == [address]
     assert node["daemonEndpoints"]["kubeletEndpoint"]["Port"] == ports["kubelet"]
     blocked = set()
     for route, path in PROXIES.items():
-        with pytest.raises(ApiError) as error:  # a listener closes the connection without a response
+        # A listener closes the connection without a response.
+        with pytest.raises(ApiError) as error:
             client.get(path.format(port=ports[route]))
         if BLOCKED in error.value.message:
             blocked.add(route)

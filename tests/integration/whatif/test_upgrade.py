@@ -16,7 +16,9 @@ from tests import detection
 from tests.conftest import kept
 from tests.integration.commands import ROOT, Home
 
-MUTANTS = [m for m in mutants.load([ROOT / "fixtures" / "mutants"]).values() if m.suite == "upgrade"]
+MUTANTS = [
+    m for m in mutants.load([ROOT / "fixtures" / "mutants"]).values() if m.suite == "upgrade"
+]
 SOURCE = "lab=local,kubernetes=1.34.3,apiserver-args=runtime-config=api/all=true"
 
 
@@ -31,7 +33,9 @@ def check(home, target, provider="context"):
     cluster = f"prod={provider}:lab,kubeconfig={home.kept('lab').state.kubeconfig}"
     done = home.run("whatif", "--cluster", cluster, "--upgrade", target, "--skip", "AVL-WIF-003")
     assert done.code in {0, 1}, done.stderr
-    return {result.name: result for result in load([home.work / "k8sha-out" / "record.jsonl"]).results}
+    return {
+        result.name: result for result in load([home.work / "k8sha-out" / "record.jsonl"]).results
+    }
 
 
 def findings(result, verdict="failed"):
@@ -45,7 +49,9 @@ def test_the_server_serves_no_api_that_the_table_lists_as_removed(home):
     assert {(r.successor, r.plural) for r in removals if r.is_converted} <= served
 
 
-def test_a_new_cluster_passes_and_each_mutant_fails_on_the_cluster_and_its_twin_until_its_remedy(home):
+def test_a_new_cluster_passes_and_each_mutant_fails_on_the_cluster_and_its_twin_until_its_remedy(
+    home,
+):
     good = check(home, "1.35")
     assert [result.verdict for result in good.values()] == ["passed"] * 4, good
     cluster = home.kept("lab", Impact.DISRUPT)
@@ -64,8 +70,14 @@ def test_a_new_cluster_passes_and_each_mutant_fails_on_the_cluster_and_its_twin_
 
     # The remedies: remove the traces of a retired client, and select the label that replaces the obsolete one.
     classes = cluster.resource("storage.k8s.io/v1", "VolumeAttributesClass")
-    (finding,) = [f for f in live["AVL-UPG-001"].findings if f.subject == "VolumeAttributesClass fast"]
-    entries = [e for e in classes.get("fast")["metadata"]["managedFields"] if "alpha" not in e["apiVersion"]]
+    (finding,) = [
+        f for f in live["AVL-UPG-001"].findings if f.subject == "VolumeAttributesClass fast"
+    ]
+    entries = [
+        e
+        for e in classes.get("fast")["metadata"]["managedFields"]
+        if "alpha" not in e["apiVersion"]
+    ]
     annotations = {key: None for key in applied if key in finding.remedy}
     classes.patch("fast", {"metadata": {"managedFields": entries, "annotations": annotations}})
     cluster.resource("v1", "Node").patch("node-0", {"metadata": {"labels": {CONTROL_PLANE: ""}}})

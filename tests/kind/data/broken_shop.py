@@ -39,16 +39,24 @@ def test_a_host_name_and_the_ca_of_the_run(cluster, apply):
     """Proxy and traffic ask by a name that no resolver knows, and verify its certificate."""
     ca = cluster.certificate("tls", "shop.test")
     container = {"name": "gate", "image": os.environ["K8SHA_PROBE_IMAGE"]}
-    container["args"] = ["netexec", "--tls-cert-file=/tls/tls.crt", "--tls-private-key-file=/tls/tls.key"]
+    container["args"] = [
+        "netexec",
+        "--tls-cert-file=/tls/tls.crt",
+        "--tls-private-key-file=/tls/tls.key",
+    ]
     container["volumeMounts"] = [{"name": "tls", "mountPath": "/tls"}]
     pod = {"containers": [container], "volumes": [{"name": "tls", "secret": {"secretName": "tls"}}]}
     service = {"selector": {"app": "gate"}, "ports": [{"port": 443, "targetPort": 8080}]}
     head = {"apiVersion": "v1", "metadata": {"name": "gate", "labels": {"app": "gate"}}}
-    apply([{**head, "kind": "Pod", "spec": pod}, {**head, "kind": "Service", "spec": service}, "k8s/"])
+    apply(
+        [{**head, "kind": "Pod", "spec": pod}, {**head, "kind": "Service", "spec": service}, "k8s/"]
+    )
 
     def get(proxy, url):
         tls = urllib.request.HTTPSHandler(context=ssl.create_default_context(cafile=ca))
-        opener = urllib.request.build_opener(urllib.request.ProxyHandler({"http": proxy, "https": proxy}), tls)
+        opener = urllib.request.build_opener(
+            urllib.request.ProxyHandler({"http": proxy, "https": proxy}), tls
+        )
         return opener.open(url, timeout=30).read()
 
     with cluster.proxy("service/gate") as proxy:
@@ -59,6 +67,8 @@ def test_a_host_name_and_the_ca_of_the_run(cluster, apply):
             get(proxy, "http://shop.test/")
     with cluster.proxy("service/shop") as proxy:
         assert b"Tea" in get(proxy, "http://shop.test/")
-    with cluster.traffic("service/gate", "/hostname", host="shop.test", ca=ca, expect="gate") as users:
+    with cluster.traffic(
+        "service/gate", "/hostname", host="shop.test", ca=ca, expect="gate"
+    ) as users:
         pass
     assert users.failed == 0

@@ -34,7 +34,9 @@ def store(cluster):
 @pytest.fixture
 def call(cluster, store):
     def send(caller, target):
-        return cluster.execute(f"deployment/{caller}", ["python3", "-c", CLIENT, target], store).stdout.strip()
+        return cluster.execute(
+            f"deployment/{caller}", ["python3", "-c", CLIENT, target], store
+        ).stdout.strip()
 
     return send
 
@@ -56,12 +58,15 @@ def test_each_fault_reaches_only_its_caller_and_its_target(cluster, call):
     for action, effect in effects.items():
         with cluster.break_calls(f"catalog -> prices {action}"):
             assert call("catalog", "http://prices") == effect
-            assert call("frontend", "http://prices") == call("catalog", "http://bestsellers") == "200"
+            assert (
+                call("frontend", "http://prices") == call("catalog", "http://bestsellers") == "200"
+            )
         assert call("catalog", "http://prices") == "200"
 
 
 @pytest.mark.parametrize(
-    ("action", "copies", "seconds"), [("delay 500ms", 7, 0.5), ("hang", "some", 1), ("refuse", "some", 0)]
+    ("action", "copies", "seconds"),
+    [("delay 500ms", 7, 0.5), ("hang", "some", 1), ("refuse", "some", 0)],
 )
 def test_a_connection_that_is_already_open_gets_the_fault(cluster, page, action, copies, seconds):
     """The catalog's timeout is 1 s. A closed connection would fail at once."""
@@ -86,7 +91,12 @@ def test_an_outside_address_is_observed_and_refused(cluster, call, page):
     with cluster.observe_calls() as calls:
         page()
         assert call("prices", kubelet) == "connected"
-    inside = {"frontend -> catalog", "frontend -> recommendations", "catalog -> prices", "catalog -> stock"}
+    inside = {
+        "frontend -> catalog",
+        "frontend -> recommendations",
+        "catalog -> prices",
+        "catalog -> stock",
+    }
     assert calls == {*inside, f"prices -> {kubelet}"}
     with cluster.break_calls(f"prices -> {kubelet} refuse"):
         assert call("prices", kubelet) == "ConnectionRefusedError"

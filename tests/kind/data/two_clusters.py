@@ -16,4 +16,9 @@ def test_pods_of_connected_clusters_reach_each_other(fleet):
     for source, target in ((east, west), (west, east)):
         target.wait("deployment/shop")
         for pod in target.resource("v1", "Pod").list(target.namespace):
-            assert "Tea" in source.execute("deployment/shop", f"wget -qO- {pod['status']['podIP']}:8080").stdout
+            assert (
+                "Tea"
+                in source.execute(
+                    "deployment/shop", f"wget -qO- {pod['status']['podIP']}:8080"
+                ).stdout
+            )

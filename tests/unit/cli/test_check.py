@@ -38,7 +38,11 @@ def test_without_arguments_it_reads_and_names_the_current_context(check):
 
 @pytest.mark.parametrize(
     "arguments",
-    [["--context=missing"], [f"--context={EKS}", "--context=admin@prod"], ["--context=dev", "--cluster=a=local"]],
+    [
+        ["--context=missing"],
+        [f"--context={EKS}", "--context=admin@prod"],
+        ["--context=dev", "--cluster=a=local"],
+    ],
 )
 def test_an_unclear_cluster_starts_no_run(check, arguments):
     result, requests = check(*arguments)

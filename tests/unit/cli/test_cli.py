@@ -23,7 +23,18 @@ from pytest_k8sha.core.safety.hash_chain import Record
 from pytest_k8sha.core.settings import bundled
 
 ROOT = Path(__file__).parents[3]
-HEAVY = ("kubernetes", "yaml", "pydantic", "jinja2", "rich", "cryptography", "psutil", "pytest", "urllib3", "filelock")
+HEAVY = (
+    "kubernetes",
+    "yaml",
+    "pydantic",
+    "jinja2",
+    "rich",
+    "cryptography",
+    "psutil",
+    "pytest",
+    "urllib3",
+    "filelock",
+)
 
 
 PROBED = ["chaos", "run", str(ROOT / "fixtures" / "experiments" / "etcd-leader-stops.yaml")]
@@ -67,7 +78,11 @@ def test_a_bundled_run_does_not_tarry(tmp_path: Path) -> None:
         f"done = pytest.main({argv!r})\n"
         "print('LEFT', int(done), 'hypothesis' in sys.modules, gc.get_freeze_count() > 10_000)\n"
     )
-    done = processes.run([sys.executable, "-c", code], timeout=60, env={"PYTHONPATH": str(ROOT), "HOME": str(tmp_path)})
+    done = processes.run(
+        [sys.executable, "-c", code],
+        timeout=60,
+        env={"PYTHONPATH": str(ROOT), "HOME": str(tmp_path)},
+    )
     assert "LEFT 0 False True" in done.stdout, done.stdout + done.stderr
 
 
@@ -75,7 +90,8 @@ def test_the_help_fits_one_screen_and_has_each_command_in_one_group() -> None:
     """A command that is in no group would be missing from the help."""
     grouped = [name for rows in GROUPS.values() for names in rows for name in names.split(", ")]
     assert sorted(grouped) == sorted(COMMANDS)
-    text = CliRunner().invoke(app, ["--help"], terminal_width=78).output  # click's width on a terminal of 80 columns
+    # click's width on a terminal of 80 columns.
+    text = CliRunner().invoke(app, ["--help"], terminal_width=78).output
     assert set(COMMANDS) <= set(text.replace(",", " ").split())
     assert len(text.splitlines()) <= 30
     assert max(map(len, text.splitlines())) <= 80
@@ -87,7 +103,11 @@ def test_every_command_has_a_help() -> None:
         done = invoke(name, "--help")
         assert done.exit_code == 0, done.output
         command = app.get_command(click.Context(app), name)
-        for inner in command.list_commands(click.Context(command)) if isinstance(command, click.Group) else ():
+        for inner in (
+            command.list_commands(click.Context(command))
+            if isinstance(command, click.Group)
+            else ()
+        ):
             done = invoke(name, inner, "--help")
             assert done.exit_code == 0, done.output
         assert "--debug" in done.output, name
@@ -100,11 +120,19 @@ def test_every_command_has_a_help() -> None:
         (["run", "--impct", "observe"], 2, "--impact"),
         (["run", "--impact", "destroy"], 2, "'observe'"),
         (["run", "--cluster", "east=locla"], 2, "did you mean 'local'?"),
-        (["run", "--cluster", "east=local", "--fleet", "x.yaml"], 2, "--cluster and --fleet are mutually exclusive"),
+        (
+            ["run", "--cluster", "east=local", "--fleet", "x.yaml"],
+            2,
+            "--cluster and --fleet are mutually exclusive",
+        ),
         (["run", "--fleet", "gone.yaml"], 2, "gone.yaml: cannot be read"),
         (["run", "--cluster", "east=local", "tenanci"], 2, "did you mean 'tenancy'?"),
         (["run", "--cluster", "east=local", "--suite", "tenanci"], 2, "did you mean 'tenancy'?"),
-        (["run", "--cluster", "east=local", "TEN-ACC-999"], 2, "unknown check: 'TEN-ACC-999'; did you mean 'TEN-ACC-0"),
+        (
+            ["run", "--cluster", "east=local", "TEN-ACC-999"],
+            2,
+            "unknown check: 'TEN-ACC-999'; did you mean 'TEN-ACC-0",
+        ),
         (["run", "--cluster", "east=local", "-n", "many"], 2, "-n takes a number or auto"),
         (["run", "--cluster", "east=local", "--out", "/dev/null/out"], 3, "cannot be written"),
         (["down"], 2, "give the names of clusters"),
@@ -115,10 +143,26 @@ def test_every_command_has_a_help() -> None:
         (["schema", "flet"], 2, "'fleet'"),
         (["doctor", "--cluster", "x=context:nobody"], 3, "no-kubeconfig: cannot be read"),
         (["catalog", "gone"], 2, "does not exist"),
-        (["fleet", "status", "--context", "x", "--timeout", "inf"], 2, "inf is not a number of seconds up to a day"),
-        (["fleet", "status", "--context", "x", "--timeout", "nan"], 2, "nan is not a number of seconds up to a day"),
-        ([*PROBED, "--rate", "0", "--abort-if", "error_rate > 20%"], 2, "1 to 1,000 requests per second: 0.0"),
-        ([*PROBED, "--rate", "-5", "--abort-if", "error_rate > 20%"], 2, "1 to 1,000 requests per second: -5.0"),
+        (
+            ["fleet", "status", "--context", "x", "--timeout", "inf"],
+            2,
+            "inf is not a number of seconds up to a day",
+        ),
+        (
+            ["fleet", "status", "--context", "x", "--timeout", "nan"],
+            2,
+            "nan is not a number of seconds up to a day",
+        ),
+        (
+            [*PROBED, "--rate", "0", "--abort-if", "error_rate > 20%"],
+            2,
+            "1 to 1,000 requests per second: 0.0",
+        ),
+        (
+            [*PROBED, "--rate", "-5", "--abort-if", "error_rate > 20%"],
+            2,
+            "1 to 1,000 requests per second: -5.0",
+        ),
         ([*PROBED, "--objective", "downtime <= 5"], 2, "has no unit"),
     ],
 )
@@ -138,7 +182,10 @@ def test_bad_input_is_one_message_and_its_exit_code(words: list[str], code: int,
         ("contexts: [east]", "contexts: a list"),
         ("clusters: 5", "clusters: a list"),
         ("users: [{name: me, user: 5}]", "users: a list"),
-        ("users: [{name: me, user: {tokenFile: 5}}]", "users.0.user.tokenFile: a string is expected"),
+        (
+            "users: [{name: me, user: {tokenFile: 5}}]",
+            "users.0.user.tokenFile: a string is expected",
+        ),
         ("users: [{name: me, user: {exec: login}}]", "users.0.user.exec: a mapping with a command"),
     ],
 )
@@ -153,15 +200,34 @@ def test_a_kubeconfig_without_structure_is_reported_as_one(text: str, said: str)
 
 def test_a_ceiling_that_is_given_holds_for_orders_by_hand() -> None:
     """Whatever the mechanism is: nothing is ordered. Without one an order by hand may do anything."""
-    orders = {"status": ["cat", "active"], "switch": ["cp", "west", "active"], "drain": "true", "failback": "true"}
+    orders = {
+        "status": ["cat", "active"],
+        "switch": ["cp", "west", "active"],
+        "drain": "true",
+        "failback": "true",
+    }
     members = {"east": {"priority": 1}, "west": {"priority": 2}}
-    plan = {"service": {"url": "http://shop.example"}, "members": members, "mechanism": {"orders": orders}}
+    plan = {
+        "service": {"url": "http://shop.example"},
+        "members": members,
+        "mechanism": {"orders": orders},
+    }
     Path("plan.yaml").write_text(json.dumps(plan))
     for name in ("east", "west"):
         Path(name).write_text(name)
     Path("active").write_text("east")
-    done = invoke("failover", "switch", "plan.yaml", "west", "--cluster", "east=context:c,uid=u,ceiling=observe")
-    assert (done.exit_code, "above the ceiling of east; it was not sent: 'observe'" in done.output) == (3, True)
+    done = invoke(
+        "failover",
+        "switch",
+        "plan.yaml",
+        "west",
+        "--cluster",
+        "east=context:c,uid=u,ceiling=observe",
+    )
+    assert (
+        done.exit_code,
+        "above the ceiling of east; it was not sent: 'observe'" in done.output,
+    ) == (3, True)
     assert Path("active").read_text() == "east"
     done = invoke("failover", "switch", "plan.yaml", "west", "--cluster", "east=context:c,uid=u")
     assert (done.exit_code, done.output) == (0, "west is active\n")
@@ -172,13 +238,18 @@ def test_an_order_that_was_taken_and_not_carried_out_is_an_error(order: list[str
     """The mechanism says ok, and the same member serves: by the exit code the users would be taken for moved."""
     orders = {"status": ["cat", "active"], "switch": "true", "drain": "true", "failback": "true"}
     members = {"east": {"priority": 1}, "west": {"priority": 2}}
-    plan = {"service": {"url": "http://shop.example"}, "members": members, "mechanism": {"orders": orders}}
+    plan = {
+        "service": {"url": "http://shop.example"},
+        "members": members,
+        "mechanism": {"orders": orders},
+    }
     Path("plan.yaml").write_text(json.dumps({**plan, "objectives": {"pause": "100ms"}}))
     Path("active").write_text("west" if order == ["failback"] else "east")
     done = invoke("failover", order[0], "plan.yaml", *order[1:])
-    assert (done.exit_code, f"last seen: {Path('active').read_text()} is active" in done.output) == (3, True), (
-        done.output
-    )
+    assert (
+        done.exit_code,
+        f"last seen: {Path('active').read_text()} is active" in done.output,
+    ) == (3, True), done.output
 
 
 @pytest.mark.parametrize(
@@ -190,7 +261,9 @@ def test_an_order_that_was_taken_and_not_carried_out_is_an_error(order: list[str
         ("{}", "192.0.2.1:9", 3, "remedy: mechanism.gate.control: an address of this machine"),
     ],
 )
-def test_a_gate_begins_only_where_it_can_go_on(memory: str, control: str, code: int, said: str) -> None:
+def test_a_gate_begins_only_where_it_can_go_on(
+    memory: str, control: str, code: int, said: str
+) -> None:
     """What it remembers is no memory, or is about another member; no client could give it orders."""
     member = {"address": "127.0.0.1:9", "health": "http://127.0.0.1:9"}
     members = {"east": {"priority": 1, **member}, "west": {"priority": 2, **member}}
@@ -202,16 +275,21 @@ def test_a_gate_begins_only_where_it_can_go_on(memory: str, control: str, code: 
     done = invoke("failover", "gate", "plan.yaml", "--state", "kept")
     assert (done.exit_code, said in done.output) == (code, True), done.output
     done = invoke("failover", "gate", "plan.yaml", "--state", "plan.yaml/kept")
-    assert (done.exit_code, "plan.yaml/kept cannot be created (Not a directory)" in done.output) == (3, True), (
-        done.output
-    )
+    assert (
+        done.exit_code,
+        "plan.yaml/kept cannot be created (Not a directory)" in done.output,
+    ) == (3, True), done.output
 
 
 def test_a_plan_without_a_gate_gets_no_folder() -> None:
     """Bad input changes nothing."""
     orders = dict.fromkeys(("status", "switch", "drain", "failback"), "true")
     members = {"east": {"priority": 1}, "west": {"priority": 2}}
-    plan = {"service": {"url": "http://shop.example"}, "members": members, "mechanism": {"orders": orders}}
+    plan = {
+        "service": {"url": "http://shop.example"},
+        "members": members,
+        "mechanism": {"orders": orders},
+    }
     Path("plan.yaml").write_text(json.dumps(plan))
     assert "not the reference mechanism" in invoke("failover", "gate", "plan.yaml").output
     assert [path.name for path in Path().iterdir()] == ["plan.yaml"]
@@ -234,7 +312,9 @@ def test_debug_shows_the_traceback() -> None:
     assert done.exit_code == 2
 
 
-def test_a_mistake_of_the_command_itself_is_reported_as_one(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_mistake_of_the_command_itself_is_reported_as_one(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
     """An unforeseen exception is one line and exit code 3, not a page of traceback."""
 
     def broken(*_: Any) -> None:
@@ -253,7 +333,11 @@ def test_empty_state() -> None:
     assert json.loads(invoke("status", "--json").stdout) == {"clusters": []}
     assert invoke("down", "--all").exit_code == 0
     assert "no killed run left anything behind" in invoke("recover").output
-    assert json.loads(invoke("recover", "--json").stdout) == {"runs": [], "dry_run": False, "remains": 0}
+    assert json.loads(invoke("recover", "--json").stdout) == {
+        "runs": [],
+        "dry_run": False,
+        "remains": 0,
+    }
     assert not Path("state").exists()
 
 
@@ -266,7 +350,10 @@ def test_an_auditor_verifies_a_record() -> None:
         record.append("run.end")
     assert (unfinished.exit_code, "has no end" in unfinished.output) == (1, True)
     noted = ["verify", "record.jsonl", "--head", record.head, "--length", "2"]
-    assert (invoke(*noted).exit_code, invoke(*noted).output) == (0, f"verified: 2 lines, head {record.head}\n")
+    assert (invoke(*noted).exit_code, invoke(*noted).output) == (
+        0,
+        f"verified: 2 lines, head {record.head}\n",
+    )
     assert "without --head" in invoke("verify", "record.jsonl").output
     for wrong in (["--head", "0" * 64], ["--length", "3"]):
         assert invoke("verify", "record.jsonl", *wrong).exit_code == 1
@@ -291,7 +378,9 @@ def test_the_fleet_schema_knows_each_provider_s_keys() -> None:
         return bool(check.is_valid(yaml.safe_load(text)))
 
     assert good(bundled("fixtures", "fleets", "demo.yaml").read_text())
-    assert good("clusters: {prod: {provider: context, argument: prod, kubeconfig: x, ceiling: observe}}")
+    assert good(
+        "clusters: {prod: {provider: context, argument: prod, kubeconfig: x, ceiling: observe}}"
+    )
     assert good("clusters: {east: {members: 3, leader-elect: false}}")
     assert not good("clusters: {east: {membres: 3}}")
     assert not good("clusters: {prod: {provider: context, members: 3}}")
@@ -324,7 +413,9 @@ def test_selection() -> None:
     suites = {Path(path).name for path in select([]).paths}
     assert suites >= {"tenancy", "availability"}
     assert [Path(path).name for path in select(["tenancy"]).paths] == ["tenancy"]
-    assert [Path(path).name for path in select([], suites=["availability", "tenancy", "tenancy"]).paths] == [
+    assert [
+        Path(path).name for path in select([], suites=["availability", "tenancy", "tenancy"]).paths
+    ] == [
         "availability",
         "tenancy",
     ]
@@ -389,7 +480,9 @@ def test_a_ctrl_c_before_the_first_result_is_distinguished_from_a_collection_err
     assert exit_code(0, None, interrupted=True) == 0
 
 
-def test_a_cluster_that_a_run_uses_is_not_ended_by_the_way(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
+def test_a_cluster_that_a_run_uses_is_not_ended_by_the_way(
+    monkeypatch: pytest.MonkeyPatch, tmp_path: Path
+) -> None:
     """Without a terminal that could be asked, `down` names the run and wants --force."""
     from pytest_k8sha.clusters.run import RunFolder
     from pytest_k8sha.core.settings import Settings
@@ -398,7 +491,9 @@ def test_a_cluster_that_a_run_uses_is_not_ended_by_the_way(monkeypatch: pytest.M
     settings = Settings.from_environment()
     (settings.fleets / "shared").mkdir(parents=True)
     folder = RunFolder.create(settings)
-    folder.fleet_file.write_text(json.dumps({"clusters": {"shared": {"place": str(settings.fleets / "shared")}}}))
+    folder.fleet_file.write_text(
+        json.dumps({"clusters": {"shared": {"place": str(settings.fleets / "shared")}}})
+    )
     refused = CliRunner().invoke(app, ["down", "shared"])
     assert (refused.exit_code, f"shared is used by {folder.run.id}" in refused.output) == (2, True)
     assert CliRunner().invoke(app, ["down", "shared", "--force"]).exit_code == 0
@@ -415,10 +510,14 @@ def test_tests_of_the_user_keep_their_configuration(tmp_path: Path) -> None:
     assert not [word for word in own if word.startswith(("-c", "--rootdir", "--confcutdir"))]
 
 
-def test_a_state_folder_that_cannot_be_is_reported_first(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
+def test_a_state_folder_that_cannot_be_is_reported_first(
+    monkeypatch: pytest.MonkeyPatch, tmp_path: Path
+) -> None:
     """Before pytest begins, with the variable that names another one."""
     (tmp_path / "file").touch()
     monkeypatch.setenv("K8SHA_STATE", str(tmp_path / "file"))
-    done = CliRunner().invoke(app, ["run", "--check", "AVL-API-001", "--out", str(tmp_path / "out")])
+    done = CliRunner().invoke(
+        app, ["run", "--check", "AVL-API-001", "--out", str(tmp_path / "out")]
+    )
     assert (done.exit_code, "set K8SHA_STATE to another folder" in done.output) == (3, True)
     assert not (tmp_path / "out").exists()

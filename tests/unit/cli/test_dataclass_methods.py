@@ -12,7 +12,9 @@ import pytest
 
 from pytest_k8sha.cli import dataclass_methods
 
-pytestmark = pytest.mark.skipif(sys.version_info >= (3, 13), reason="it compiles all methods of a class at once")
+pytestmark = pytest.mark.skipif(
+    sys.version_info >= (3, 13), reason="it compiles all methods of a class at once"
+)
 
 
 @pytest.fixture(autouse=True)
@@ -33,7 +35,11 @@ def define(module="pytest_k8sha.cli.dataclass_methods", **options):
 
 
 def compiled(cls):
-    return {name for name in ("__init__", "__eq__", "__hash__", "__setattr__") if isfunction(vars(cls).get(name))}
+    return {
+        name
+        for name in ("__init__", "__eq__", "__hash__", "__setattr__")
+        if isfunction(vars(cls).get(name))
+    }
 
 
 def test_only_the_methods_that_are_used_are_compiled():
@@ -44,7 +50,12 @@ def test_only_the_methods_that_are_used_are_compiled():
 
 
 def test_the_classes_of_other_packages_are_left_alone():
-    assert compiled(define("dataclasses", frozen=True)) == {"__init__", "__eq__", "__hash__", "__setattr__"}
+    assert compiled(define("dataclasses", frozen=True)) == {
+        "__init__",
+        "__eq__",
+        "__hash__",
+        "__setattr__",
+    }
 
 
 @pytest.mark.parametrize("slots", [False, True])

@@ -29,7 +29,9 @@ from tests.beside import served
 
 NAME, RBAC = "k8sha-first-look", "rbac.authorization.k8s.io"
 NAMESPACE = f"/api/v1/namespaces/{NAME}"
-ROLE, BINDING = (f"/apis/{RBAC}/v1/{plural}/{NAME}" for plural in ("clusterroles", "clusterrolebindings"))
+ROLE, BINDING = (
+    f"/apis/{RBAC}/v1/{plural}/{NAME}" for plural in ("clusterroles", "clusterrolebindings")
+)
 Objects = dict[str, Any]
 
 
@@ -38,7 +40,9 @@ def rbac(*arguments: object) -> Result:
 
 
 def sensitive(role: Objects) -> set[str]:
-    return {word for rule in role["rules"] for word in (*rule["verbs"], *rule.get("resources", ()))} & {
+    return {
+        word for rule in role["rules"] for word in (*rule["verbs"], *rule.get("resources", ()))
+    } & {
         "secrets",
         "impersonate",
     }
@@ -50,13 +54,22 @@ def stored(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Objects]
 
     def kinds(*names: str) -> Objects:
         entries = [
-            {"name": f"{n.lower()}s", "kind": n, "namespaced": n == "ServiceAccount", "verbs": []} for n in names
+            {"name": f"{n.lower()}s", "kind": n, "namespaced": n == "ServiceAccount", "verbs": []}
+            for n in names
         ]
         return {"resources": entries}
 
     discovery = {
         "/api": {"versions": ["v1"]},
-        "/apis": {"groups": [{"name": RBAC, "versions": [{"version": "v1"}], "preferredVersion": {"version": "v1"}}]},
+        "/apis": {
+            "groups": [
+                {
+                    "name": RBAC,
+                    "versions": [{"version": "v1"}],
+                    "preferredVersion": {"version": "v1"},
+                }
+            ]
+        },
         "/api/v1": kinds("Namespace", "ServiceAccount"),
         f"/apis/{RBAC}/v1": kinds("ClusterRole", "ClusterRoleBinding"),
     }
@@ -67,20 +80,28 @@ def stored(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Objects]
         if request.method == "GET":
             body = discovery.get(path) or objects.get(path)
         elif path.endswith("/token"):
-            body = {"status": {"token": "issued-token", "expirationTimestamp": "2030-01-01T08:00:00Z"}}
+            body = {
+                "status": {"token": "issued-token", "expirationTimestamp": "2030-01-01T08:00:00Z"}
+            }
         elif request.method == "PUT":
             objects[path] |= body
         elif (path := f"{path}/{body['metadata']['name']}") in objects:
-            return Response(403, {"kind": "Status", "reason": "Forbidden"}, {"Content-Type": "application/json"})
+            return Response(
+                403, {"kind": "Status", "reason": "Forbidden"}, {"Content-Type": "application/json"}
+            )
         elif "dryRun" not in request.query:
             body["metadata"]["uid"] = f"uid-{len(objects)}"
             objects[path] = body
-        return Response(200 if body else 404, body or {"kind": "Status"}, {"Content-Type": "application/json"})
+        return Response(
+            200 if body else 404, body or {"kind": "Status"}, {"Content-Type": "application/json"}
+        )
 
     with served(Server("127.0.0.1:0", answer)) as server:
         config = {
             "current-context": "prod",
-            "clusters": [{"name": "c", "cluster": {"server": f"http://127.0.0.1:{server.server_port}"}}],
+            "clusters": [
+                {"name": "c", "cluster": {"server": f"http://127.0.0.1:{server.server_port}"}}
+            ],
             "contexts": [{"name": "prod", "context": {"cluster": "c", "user": "admin"}}],
             "users": [{"name": "admin", "user": {"token": "admin-token"}}],
         }
@@ -102,16 +123,21 @@ def test_one_command_writes_a_private_kubeconfig(stored: Objects, tmp_path: Path
     done = rbac("--write-kubeconfig", path)
     assert done.exit_code == 0, done.output
     assert set(stored) == {NAMESPACE, ROLE, BINDING, f"{NAMESPACE}/serviceaccounts/{NAME}"}
-    assert not [obj for obj in stored.values() if obj["metadata"].get("labels")]  # no run takes them for its leftovers
+    # No run takes them for its leftovers.
+    assert not [obj for obj in stored.values() if obj["metadata"].get("labels")]
     assert sensitive(stored[ROLE]) == set()
     assert path.stat().st_mode & 0o777 == 0o600
-    assert kubeconfig.load(path).config["users"] == [{"name": NAME, "user": {"token": "issued-token"}}]
+    assert kubeconfig.load(path).config["users"] == [
+        {"name": NAME, "user": {"token": "issued-token"}}
+    ]
     assert "admin-token" not in path.read_text()
     assert "-token" not in done.output
     assert f"kubectl --context prod delete namespace {NAME}" in done.output
 
 
-def test_a_second_call_updates_its_own_role_and_overwrites_no_file(stored: Objects, tmp_path: Path) -> None:
+def test_a_second_call_updates_its_own_role_and_overwrites_no_file(
+    stored: Objects, tmp_path: Path
+) -> None:
     rbac("--write-kubeconfig", tmp_path / "first")
     before = (tmp_path / "first").read_text()
     assert rbac("--write-kubeconfig", tmp_path / "first", "--secrets").exit_code == 2
@@ -124,9 +150,14 @@ def test_a_second_call_updates_its_own_role_and_overwrites_no_file(stored: Objec
 
 @pytest.mark.parametrize(
     "existing",
-    [*({path: {"metadata": {"name": NAME, "uid": "x"}}} for path in (NAMESPACE, ROLE, BINDING)), {ROLE: None}],
+    [
+        *({path: {"metadata": {"name": NAME, "uid": "x"}}} for path in (NAMESPACE, ROLE, BINDING)),
+        {ROLE: None},
+    ],
 )
-def test_a_foreign_object_or_a_refusal_changes_nothing(stored: Objects, tmp_path: Path, existing: Objects) -> None:
+def test_a_foreign_object_or_a_refusal_changes_nothing(
+    stored: Objects, tmp_path: Path, existing: Objects
+) -> None:
     stored |= json.loads(json.dumps(existing))
     assert rbac("--write-kubeconfig", tmp_path / "look").exit_code in {2, 3}
     assert stored == existing
@@ -146,11 +177,20 @@ def test_a_short_lived_token_fails_only_if_a_failover_needs_it(
     account: str, lifetime: int, clusters: int, verdict: Verdict
 ) -> None:
     ends = clock.epoch() + 1800
-    claims = json.dumps({"sub": f"system:serviceaccount:{account}", "iat": ends - lifetime, "exp": ends})
+    claims = json.dumps(
+        {"sub": f"system:serviceaccount:{account}", "iat": ends - lifetime, "exp": ends}
+    )
     token = f"e30.{base64.urlsafe_b64encode(claims.encode()).decode()}.x"
-    user = credentials.of(kubeconfig.Context("prod", {"users": [{"user": {"token": token}}]})).short_lived_user
+    user = credentials.of(
+        kubeconfig.Context("prod", {"users": [{"user": {"token": token}}]})
+    ).short_lived_user
     judge = Judge()
-    fleet.lasting(judge, Overview([ClusterStatus(f"c{n}", ends=ends, short_lived_user=user) for n in range(clusters)]))
+    fleet.lasting(
+        judge,
+        Overview(
+            [ClusterStatus(f"c{n}", ends=ends, short_lived_user=user) for n in range(clusters)]
+        ),
+    )
     assert {finding.verdict for finding in judge.findings} == {verdict}
 
 
@@ -158,28 +198,37 @@ def test_a_short_lived_token_fails_only_if_a_failover_needs_it(
 def test_the_command_for_what_was_not_copied_grants_it_and_no_secret(withheld: list[str]) -> None:
     unread = dict.fromkeys(["orders.acme.io", "issuers.example.com", *withheld], "403 Forbidden")
     sentences = gaps(
-        ClusterSnapshot("prod", "v1.34.0", "", unread=unread | {"*.down.io": "discovery failed"}), "1.34.0"
+        ClusterSnapshot("prod", "v1.34.0", "", unread=unread | {"*.down.io": "discovery failed"}),
+        "1.34.0",
     )
     (command,) = (sentence.split("`")[1] for sentence in sentences if "`" in sentence)
     role = yaml.safe_load(rbac(*command.split()[2:]).stdout)
-    assert ["acme.io", "example.com"] in [rule["apiGroups"] for rule in role["rules"] if rule.get("resources") == ["*"]]
+    assert ["acme.io", "example.com"] in [
+        rule["apiGroups"] for rule in role["rules"] if rule.get("resources") == ["*"]
+    ]
     assert bool(sensitive(role)) is not bool(withheld)
 
 
 def test_secrets_and_impersonation_are_one_missing_permission() -> None:
     def result(verb: str, resource: str) -> Any:
         reason = f'User "look" cannot {verb} resource "{resource}"'
-        fields = {"verdict": Verdict.INCONCLUSIVE, "unfinished": None, "inconclusive_accepted": False}
-        return SimpleNamespace(name=verb + resource, reason=reason, with_verdict=lambda _: [], **fields)
+        fields = {
+            "verdict": Verdict.INCONCLUSIVE,
+            "unfinished": None,
+            "inconclusive_accepted": False,
+        }
+        return SimpleNamespace(
+            name=verb + resource, reason=reason, with_verdict=lambda _: [], **fields
+        )
 
     def lines(*results: Any) -> list[str]:
         model: Any = SimpleNamespace(results=results)
         return missing_rights.lines(model)[1:]
 
     secrets = result("list", "secrets"), result("get", "secrets")
-    assert lines(*secrets, result("impersonate", "users"), result("impersonate", "serviceaccounts")) == [
-        "  look may not impersonate users or read Secrets: 4 checks"
-    ]
+    assert lines(
+        *secrets, result("impersonate", "users"), result("impersonate", "serviceaccounts")
+    ) == ["  look may not impersonate users or read Secrets: 4 checks"]
     assert lines(*secrets, result("list", "nodes")) == [
         "  look may not read Secrets: 2 checks",
         "  look may not list nodes: 1 check",

@@ -35,7 +35,10 @@ needs_kubectl = pytest.mark.skipif(not shutil.which("kubectl"), reason="needs ku
 
 
 def deployment(name: str = "api", **metadata: Any) -> Object:
-    spec = {"replicas": 1, "template": {"spec": {"containers": [{"name": "main", "image": "api:1"}]}}}
+    spec = {
+        "replicas": 1,
+        "template": {"spec": {"containers": [{"name": "main", "image": "api:1"}]}},
+    }
     metadata = {"name": name, "namespace": "shop", **metadata}
     return {"apiVersion": "apps/v1", "kind": "Deployment", "metadata": metadata, "spec": spec}
 
@@ -55,20 +58,30 @@ def combined(obj: Object) -> Change:
 
 def fixed(obj: Object) -> Object:
     result = copy.deepcopy(obj)
-    pod = {"containers": [{"name": "main", "image": "api:1", "lifecycle": HOOK}], "topologySpreadConstraints": [ZONES]}
+    pod = {
+        "containers": [{"name": "main", "image": "api:1", "lifecycle": HOOK}],
+        "topologySpreadConstraints": [ZONES],
+    }
     result["spec"] = {"replicas": 3, "template": {"spec": pod}}
     return result
 
 
 def kubectl(*arguments: str) -> list[Object]:
     environment = {**os.environ, "KUBECONFIG": os.devnull}
-    return list(yaml.safe_load_all(processes.run(["kubectl", *arguments], env=environment, timeout=120).stdout))
+    return list(
+        yaml.safe_load_all(
+            processes.run(["kubectl", *arguments], env=environment, timeout=120).stdout
+        )
+    )
 
 
 def record(*objects: Object) -> None:
     results = []
     for index, check in enumerate(("APP-REP-001", "APP-END-001")):
-        findings = [finding(f"Deployment shop/{o['metadata']['name']}", "wrong", fixes_of(o)[index]) for o in objects]
+        findings = [
+            finding(f"Deployment shop/{o['metadata']['name']}", "wrong", fixes_of(o)[index])
+            for o in objects
+        ]
         results.append(failure(check, *findings))
     write(*results)
 
@@ -87,21 +100,36 @@ def test_the_script_patches_each_workload_once_and_stops_at_a_stuck_rollout(stuc
     environment = {"PATH": f"{Path.cwd()}:{os.environ['PATH']}", "STUCK": stuck}
     done = processes.run(["sh", "fixes/east/apply.sh"], env=environment, timeout=60, check=False)
     calls = [" ".join(call.split()[3:6]) for call in Path("calls").read_text().splitlines()]
-    expected = [c for n in ("api", "web") for c in (f"patch deployment.v1.apps {n}", f"rollout status deployment/{n}")]
+    expected = [
+        c
+        for n in ("api", "web")
+        for c in (f"patch deployment.v1.apps {n}", f"rollout status deployment/{n}")
+    ]
     assert (done.code, calls) == ((1, expected[:2]) if stuck else (0, expected))
-    assert ("kubectl --context=prod-east -n shop rollout undo deployment/api" in done.stderr) is bool(stuck)
+    assert (
+        "kubectl --context=prod-east -n shop rollout undo deployment/api" in done.stderr
+    ) is bool(stuck)
 
 
 def test_conflicting_fixes_stay_separate() -> None:
     other = Fix("Scale it more.", (changes.patch(deployment(), {"spec": {"replicas": 5}}),))
-    assert [indexes for _, indexes in by_workload([other, *fixes_of(deployment())])] == [[0, 2], [1]]
+    assert [indexes for _, indexes in by_workload([other, *fixes_of(deployment())])] == [
+        [0, 2],
+        [1],
+    ]
 
 
 def test_a_fix_that_leaves_a_finding_is_partial() -> None:
     subjects = [finding("Deployment shop/api container a", "wrong", fixes_of(deployment())[1])]
     write(failure("APP-END-001", *subjects))
     assert json.loads(k8sha("fix", "--json"))["fixes"][0]["partial"] == []
-    write(failure("APP-END-001", *subjects, finding("Deployment shop/api container b", "wrong", seen="b stays")))
+    write(
+        failure(
+            "APP-END-001",
+            *subjects,
+            finding("Deployment shop/api container b", "wrong", seen="b stays"),
+        )
+    )
     [step] = json.loads(k8sha("fix", "--json"))["fixes"]
     assert step["partial"] == step["problems"]
     assert "b stays" in k8sha("fix")
@@ -113,22 +141,34 @@ def test_a_fix_that_leaves_a_finding_is_partial() -> None:
         ({"annotations": HELM}, "post-renderer"),
         ({"annotations": HELM, "labels": RELEASE}, "spec.postRenderers[].kustomize.patches"),
         ({"labels": KUSTOMIZATION}, "spec.patches"),
-        ({"annotations": {TRACKING: "store:apps/Deployment:shop/api"}}, "spec.source.kustomize.patches"),
-        ({"annotations": {TRACKING: "store:apps/Deployment:shop/api"}}, "the template of its ApplicationSet"),
+        (
+            {"annotations": {TRACKING: "store:apps/Deployment:shop/api"}},
+            "spec.source.kustomize.patches",
+        ),
+        (
+            {"annotations": {TRACKING: "store:apps/Deployment:shop/api"}},
+            "the template of its ApplicationSet",
+        ),
     ],
 )
-def test_a_managed_workload_gets_a_kustomize_patch_and_no_command(metadata: Object, field: str) -> None:
+def test_a_managed_workload_gets_a_kustomize_patch_and_no_command(
+    metadata: Object, field: str
+) -> None:
     record(deployment(**metadata))
     k8sha("fix", "--out=fixes")
     [patch] = Path("fixes/east").glob("*.kustomize.yaml")
     comments = patch.read_text().replace("\n# ", " ")
     assert (field in comments, "write the original ones in the target" in comments) == (True, True)
-    assert {entry["target"]["name"] for entry in yaml.safe_load(patch.read_text())["patches"]} == {"api"}
+    assert {entry["target"]["name"] for entry in yaml.safe_load(patch.read_text())["patches"]} == {
+        "api"
+    }
     assert not [line for line in k8sha("fix").splitlines() if line and not line.startswith("#")]
 
 
 @needs_kubectl
-@pytest.mark.parametrize("constraints", [[], [NODES, ZONES | {"whenUnsatisfiable": "ScheduleAnyway"}]])
+@pytest.mark.parametrize(
+    "constraints", [[], [NODES, ZONES | {"whenUnsatisfiable": "ScheduleAnyway"}]]
+)
 def test_kubectl_and_kustomize_apply_the_combined_patch(constraints: list[Object]) -> None:
     """The constraints are replaced, and the containers merged. Kustomize finds a manifest without a namespace, and
     leaves a namesake in another namespace alone."""
@@ -137,9 +177,9 @@ def test_kubectl_and_kustomize_apply_the_combined_patch(constraints: list[Object
         obj["spec"]["template"]["spec"]["topologySpreadConstraints"] = constraints
     change = combined(obj)
     Path("objects.yaml").write_text(yaml.safe_dump(obj))
-    assert kubectl("patch", "--local", "-f", "objects.yaml", "-o", "yaml", "-p", json.dumps(change.body)) == [
-        fixed(obj)
-    ]
+    assert kubectl(
+        "patch", "--local", "-f", "objects.yaml", "-o", "yaml", "-p", json.dumps(change.body)
+    ) == [fixed(obj)]
     Path("kustomization.yaml").write_text(f"resources: [objects.yaml]\n{as_kustomize(change)}")
     for source in (obj, obj | {"metadata": {"name": "api"}}):
         Path("objects.yaml").write_text(yaml.safe_dump_all([source, namesake]))

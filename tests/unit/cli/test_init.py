@@ -33,10 +33,22 @@ def init(*words: str, code: int = 0) -> str:
     return done.output
 
 
-def deployment(image: str = "registry.example.com/shop:1.4", namespace: str = "", **container: Any) -> dict[str, Any]:
+def deployment(
+    image: str = "registry.example.com/shop:1.4", namespace: str = "", **container: Any
+) -> dict[str, Any]:
     labels = {"app": "shop"}
-    containers = [{"name": "shop", "image": image, "ports": [{"name": "http", "containerPort": 8080}], **container}]
-    spec = {"selector": {"matchLabels": labels}, "template": {"metadata": {"labels": labels}, "spec": {}}}
+    containers = [
+        {
+            "name": "shop",
+            "image": image,
+            "ports": [{"name": "http", "containerPort": 8080}],
+            **container,
+        }
+    ]
+    spec = {
+        "selector": {"matchLabels": labels},
+        "template": {"metadata": {"labels": labels}, "spec": {}},
+    }
     spec["template"]["spec"] = {"containers": containers}
     metadata = {"name": "shop"} | ({"namespace": namespace} if namespace else {})
     return {"apiVersion": "apps/v1", "kind": "Deployment", "metadata": metadata, "spec": spec}
@@ -76,13 +88,22 @@ def test_the_test_asks_what_the_kubelet_asks() -> None:
         '        assert urllib.request.urlopen(url + "/healthz").status < 400\n'
     )
     assert '"registry.example.com/shop": "shop:dev"' in TEST.read_text()
-    assert TEST.with_name("pytest.ini").read_text() == "[pytest]\nk8sha_clusters = dev=kind,build=shop:dev=.\n"
+    assert (
+        TEST.with_name("pytest.ini").read_text()
+        == "[pytest]\nk8sha_clusters = dev=kind,build=shop:dev=.\n"
+    )
     assert output.endswith("next: pytest tests/cluster\n")
 
 
 def test_without_a_plain_probe_nothing_is_asked() -> None:
     """What answers at / is not known: such a test waits for the workload, and guesses no path."""
-    guarded = {"httpGet": {"path": "/", "port": 8080, "httpHeaders": [{"name": "Host", "value": "shop.example"}]}}
+    guarded = {
+        "httpGet": {
+            "path": "/",
+            "port": 8080,
+            "httpHeaders": [{"name": "Host", "value": "shop.example"}],
+        }
+    }
     write("k8s.yaml", deployment(readinessProbe=guarded), service({"port": 80}))
     init(*PACKAGE)
     assert "forward" not in TEST.read_text()
@@ -91,8 +112,17 @@ def test_without_a_plain_probe_nothing_is_asked() -> None:
 
 def test_a_manifest_without_its_spec_is_left_to_the_server() -> None:
     """What is wrong with it is what the written test will say; a pod without a fixed name is not waited for."""
-    pod = {"apiVersion": "v1", "kind": "Pod", "metadata": {"generateName": "shop-"}, "spec": {"containers": []}}
-    write("k8s.yaml", {"apiVersion": "apps/v1", "kind": "Deployment", "metadata": {"name": "shop"}, "spec": None}, pod)
+    pod = {
+        "apiVersion": "v1",
+        "kind": "Pod",
+        "metadata": {"generateName": "shop-"},
+        "spec": {"containers": []},
+    }
+    write(
+        "k8s.yaml",
+        {"apiVersion": "apps/v1", "kind": "Deployment", "metadata": {"name": "shop"}, "spec": None},
+        pod,
+    )
     init(*PACKAGE)
     assert TEST.read_text().count("cluster.wait(") == 1
 
@@ -101,13 +131,20 @@ def test_namespaces_ports_and_services_that_lead_elsewhere() -> None:
     """A namespace that the manifests name and do not have is made; of several ports the probed one is asked, and
     without a Service that leads there the workload itself."""
     ports = {"port": 9090, "targetPort": 9090}, {"port": 80, "targetPort": 8080}
-    write("k8s/shop.yaml", deployment(namespace="shop", **PROBED), service(*ports, namespace="shop"))
+    write(
+        "k8s/shop.yaml", deployment(namespace="shop", **PROBED), service(*ports, namespace="shop")
+    )
     init("--apply", "k8s/shop.yaml", *PACKAGE)
     text = TEST.read_text()
-    assert '[{"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": "shop"}}, "../../k8s/shop.yaml"]' in text
+    assert (
+        '[{"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": "shop"}}, "../../k8s/shop.yaml"]'
+        in text
+    )
     assert 'cluster.forward("service/web", 80, namespace="shop")' in text
     TEST.unlink()
-    write("k8s/shop.yaml", deployment(namespace="shop", **PROBED), service(ports[0], namespace="shop"))
+    write(
+        "k8s/shop.yaml", deployment(namespace="shop", **PROBED), service(ports[0], namespace="shop")
+    )
     init(*PACKAGE)
     assert 'cluster.forward("deployment/shop", 8080, namespace="shop")' in TEST.read_text()
 
@@ -126,7 +163,14 @@ def test_only_an_image_of_the_repository_is_built(image: str, dockerfile: str, b
     write("k8s.yaml", deployment(image, name="main"))
     write(dockerfile)
     init(*PACKAGE)
-    assert TEST.with_name("pytest.ini").read_text().partition("dev=kind")[2].strip().removeprefix(",build=") == built
+    assert (
+        TEST.with_name("pytest.ini")
+        .read_text()
+        .partition("dev=kind")[2]
+        .strip()
+        .removeprefix(",build=")
+        == built
+    )
 
 
 def test_an_image_that_is_always_pulled_is_named() -> None:
@@ -167,7 +211,16 @@ def test_other_runs_leave_the_tests_out() -> None:
     Path("tests/conftest.py").write_text("import an_application_that_is_not_installed\n")
 
     def collected(*words: str) -> str:
-        argv = [sys.executable, "-m", "pytest", "--collect-only", "-q", "-p", "no:cacheprovider", *words]
+        argv = [
+            sys.executable,
+            "-m",
+            "pytest",
+            "--collect-only",
+            "-q",
+            "-p",
+            "no:cacheprovider",
+            *words,
+        ]
         return processes.run(argv, timeout=60, check=False).stdout
 
     assert "test_on_kubernetes.py::test_the_service_starts[dev]" in collected("tests/cluster")
@@ -212,7 +265,10 @@ def test_manifests_among_other_files_are_applied_together() -> None:
     [
         ((), "no manifest with a workload, kustomization, Helm chart or Dockerfile"),
         (("--apply", "gone"), "gone: does not exist"),
-        (("--apply", "service.yaml"), "there is no workload that a test could wait for: 'service.yaml'"),
+        (
+            ("--apply", "service.yaml"),
+            "there is no workload that a test could wait for: 'service.yaml'",
+        ),
     ],
 )
 def test_a_mistake_writes_nothing(words: tuple[str, ...], said: str) -> None:
@@ -230,7 +286,8 @@ def test_a_folder_that_cannot_be_made_is_an_error() -> None:
 
 
 @pytest.mark.parametrize(
-    ("mark", "workflow"), [(".gitlab-ci.yml", ".gitlab/pytest-k8sha.yml"), ("README", ".github/workflows/cluster.yml")]
+    ("mark", "workflow"),
+    [(".gitlab-ci.yml", ".gitlab/pytest-k8sha.yml"), ("README", ".github/workflows/cluster.yml")],
 )
 def test_the_workflow_is_that_of_the_repository(mark: str, workflow: str) -> None:
     """By the files that are there. Lines for a .gitlab-ci.yml that exists are shown, and it stays as it is."""
@@ -245,10 +302,14 @@ def test_the_workflow_is_that_of_the_repository(mark: str, workflow: str) -> Non
 WORKFLOW = Path(".github/workflows/cluster.yml")
 
 
-def test_a_copy_that_came_over_ssh_gets_a_workflow_only_with_package(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_copy_that_came_over_ssh_gets_a_workflow_only_with_package(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
     """A hosted runner has no SSH key. The second command is the remedy."""
     write("k8s.yaml", deployment())
-    monkeypatch.setattr("pytest_k8sha.cli.init._installed", lambda: "git+ssh://git@example.com/k8sha@abc")
+    monkeypatch.setattr(
+        "pytest_k8sha.cli.init._installed", lambda: "git+ssh://git@example.com/k8sha@abc"
+    )
 
     assert "--package" in init()
     assert not WORKFLOW.exists()

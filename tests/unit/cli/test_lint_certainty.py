@@ -11,15 +11,29 @@ from tests.unit.cli.test_lint_gate import BROKEN, folder, k8sha, linted, service
 
 
 def manifest(version, kind, name, **fields):
-    return {"apiVersion": version, "kind": kind, "metadata": {"name": name, "namespace": "shop"}, **fields}
+    return {
+        "apiVersion": version,
+        "kind": kind,
+        "metadata": {"name": name, "namespace": "shop"},
+        **fields,
+    }
 
 
 def reads_key(key, name="settings", **reference):
-    return workload(env=[{"name": "HOST", "valueFrom": {"configMapKeyRef": {"name": name, "key": key, **reference}}}])
+    return workload(
+        env=[
+            {
+                "name": "HOST",
+                "valueFrom": {"configMapKeyRef": {"name": name, "key": key, **reference}},
+            }
+        ]
+    )
 
 
 def with_volume(*, is_mounted):
-    objects = workload(volumeMounts=[{"name": "config", "mountPath": "/config"}] if is_mounted else [])
+    objects = workload(
+        volumeMounts=[{"name": "config", "mountPath": "/config"}] if is_mounted else []
+    )
     source = {"name": "settings", "items": [{"key": "port", "path": "port"}]}
     objects[0]["spec"]["template"]["spec"]["volumes"] = [{"name": "config", "configMap": source}]
     return objects
@@ -40,7 +54,12 @@ def nginx_behind(port):
 def webhook(port):
     hook = {"name": "check.example.com", "sideEffects": "None", "admissionReviewVersions": ["v1"]}
     hook["clientConfig"] = {"service": {"name": "web", "namespace": "shop", "port": port}}
-    return manifest("admissionregistration.k8s.io/v1", "ValidatingWebhookConfiguration", "check", webhooks=[hook])
+    return manifest(
+        "admissionregistration.k8s.io/v1",
+        "ValidatingWebhookConfiguration",
+        "check",
+        webhooks=[hook],
+    )
 
 
 def linkerd_route(port):
@@ -50,9 +69,16 @@ def linkerd_route(port):
 
 
 SETTINGS = manifest("v1", "ConfigMap", "settings", data={"host": "db"})
-WRITER = {"apiGroups": [""], "resources": ["configmaps"], "resourceNames": ["settings"], "verbs": ["patch"]}
+WRITER = {
+    "apiGroups": [""],
+    "resources": ["configmaps"],
+    "resourceNames": ["settings"],
+    "verbs": ["patch"],
+}
 ELECTION = ["--leader-elect-renew-deadline=20s", "--leader-elect-lease-duration=15s"]
-COMPACTOR = workload(image="quay.io/thanos/thanos:v0.37.2", args=["compact", "--objstore.config-file=/bucket.yaml"])
+COMPACTOR = workload(
+    image="quay.io/thanos/thanos:v0.37.2", args=["compact", "--objstore.config-file=/bucket.yaml"]
+)
 
 CASES = {
     "missing key": ("LNT-115", True, [*reads_key("port"), SETTINGS]),
@@ -68,12 +94,20 @@ CASES = {
     "key that a role may add": (
         "LNT-115",
         False,
-        [*reads_key("port"), SETTINGS, manifest("rbac.authorization.k8s.io/v1", "Role", "setup", rules=[WRITER])],
+        [
+            *reads_key("port"),
+            SETTINGS,
+            manifest("rbac.authorization.k8s.io/v1", "Role", "setup", rules=[WRITER]),
+        ],
     ),
     "key that an operator may add": (
         "LNT-115",
         False,
-        [*reads_key("port"), SETTINGS, manifest("example.com/v1", "Export", "db", spec={"target": "settings"})],
+        [
+            *reads_key("port"),
+            SETTINGS,
+            manifest("example.com/v1", "Export", "db", spec={"target": "settings"}),
+        ],
     ),
 }
 
@@ -83,7 +117,9 @@ def test_a_warning_is_broken_only_if_it_is_certain(rule, is_broken, objects):
     write("app.yaml", *objects)
     findings = linted(".", *BROKEN, code=int(is_broken))["findings"]
     assert any(finding["rule"] == rule for finding in findings)
-    assert {finding["rule"] for finding in findings if finding["broken"]} == ({rule} if is_broken else set())
+    assert {finding["rule"] for finding in findings if finding["broken"]} == (
+        {rule} if is_broken else set()
+    )
 
 
 def test_two_files_share_a_cluster_only_if_a_kustomization_lists_both():
@@ -102,7 +138,9 @@ def test_a_key_that_other_values_give_is_not_missing(key, code):
     write("templates/web.yaml", *reads_key(key))
     write("templates/settings.yaml", manifest("v1", "ConfigMap", "settings"))
     with Path("templates/settings.yaml").open("a") as file:
-        file.write("data:\n  host: db\n{{- with .Values.password }}\n  password: {{ . }}\n{{- end }}\n")
+        file.write(
+            "data:\n  host: db\n{{- with .Values.password }}\n  password: {{ . }}\n{{- end }}\n"
+        )
     k8sha("lint", ".", *BROKEN, code=code)
 
 
@@ -111,7 +149,11 @@ def test_a_key_that_other_values_give_is_not_missing(key, code):
 def test_each_container_must_end_its_sleep_within_the_grace_period(grace, position):
     def container(name):
         sleep = {"seconds": (grace or 30) + (name == position)}
-        return {"name": name, "image": "example.com/app:1", "lifecycle": {"preStop": {"sleep": sleep}}}
+        return {
+            "name": name,
+            "image": "example.com/app:1",
+            "lifecycle": {"preStop": {"sleep": sleep}},
+        }
 
     pod = {"containers": [container("first"), container("second")]}
     pod["initContainers"] = [{**container("sidecar"), "restartPolicy": "Always"}]
@@ -119,6 +161,13 @@ def test_each_container_must_end_its_sleep_within_the_grace_period(grace, positi
     write("pod.yaml", manifest("v1", "Pod", "web", spec=pod))
 
     findings = linted(".", *BROKEN, code=int(position != "none"))["findings"]
-    containers = [finding["field"].split(".")[1] for finding in findings if finding["rule"] == "LNT-002"]
-    expected = {"first": ["containers[0]"], "second": ["containers[1]"], "sidecar": ["initContainers[0]"], "none": []}
+    containers = [
+        finding["field"].split(".")[1] for finding in findings if finding["rule"] == "LNT-002"
+    ]
+    expected = {
+        "first": ["containers[0]"],
+        "second": ["containers[1]"],
+        "sidecar": ["initContainers[0]"],
+        "none": [],
+    }
     assert containers == expected[position]

@@ -37,12 +37,16 @@ def linted(*words: str, code: int = 0) -> dict[str, Any]:
 
 def new(*words: str, code: int = 0) -> list[tuple[str, str]]:
     return [
-        (f["path"], f["rule"]) for f in linted(*words, code=code)["findings"] if f["new"] and f["severity"] == "error"
+        (f["path"], f["rule"])
+        for f in linted(*words, code=code)["findings"]
+        if f["new"] and f["severity"] == "error"
     ]
 
 
 def git(*words: str) -> str:
-    return processes.run(["git", "-c", "user.name=a", "-c", "user.email=a@example.com", *words], timeout=60).stdout
+    return processes.run(
+        ["git", "-c", "user.name=a", "-c", "user.email=a@example.com", *words], timeout=60
+    ).stdout
 
 
 def commit() -> None:
@@ -51,9 +55,18 @@ def commit() -> None:
     git("commit", "-qm", "change")
 
 
-def workload(name: str = "web", namespace: str = "shop", replicas: Any = 1, **container: Any) -> list[dict[str, Any]]:
+def workload(
+    name: str = "web", namespace: str = "shop", replicas: Any = 1, **container: Any
+) -> list[dict[str, Any]]:
     meta, labels = {"name": name, "namespace": namespace}, {"app": name}
-    containers = [{"name": "main", "image": "example.com/app:1", "ports": [{"containerPort": 80}], **container}]
+    containers = [
+        {
+            "name": "main",
+            "image": "example.com/app:1",
+            "ports": [{"containerPort": 80}],
+            **container,
+        }
+    ]
     template = {"metadata": {"labels": {**labels}}, "spec": {"containers": containers}}
     spec = {"replicas": replicas, "selector": {"matchLabels": labels}, "template": template}
     return [
@@ -64,7 +77,12 @@ def workload(name: str = "web", namespace: str = "shop", replicas: Any = 1, **co
 
 def service(name: str, app_: str, namespace: str = "shop") -> dict[str, Any]:
     spec = {"selector": {"app": app_}, "ports": [{"port": 80}]}
-    return {"apiVersion": "v1", "kind": "Service", "metadata": {"name": name, "namespace": namespace}, "spec": spec}
+    return {
+        "apiVersion": "v1",
+        "kind": "Service",
+        "metadata": {"name": name, "namespace": namespace},
+        "spec": spec,
+    }
 
 
 def write(path: str, *objects: Any, head: str = "") -> None:
@@ -126,11 +144,25 @@ def test_only_an_unparsable_manifest_is_broken(text: str, code: int) -> None:
             "",
             True,
         ),
-        ("consul.hashicorp.com/v1alpha1", "ServiceSplitter", {"splits": [{"weight": 60}]}, "FLT-CON-002", True),
-        ("security.istio.io/v1", "AuthorizationPolicy", {"action": "ALLOW", "rules": [{}]}, "LNT-035", False),
+        (
+            "consul.hashicorp.com/v1alpha1",
+            "ServiceSplitter",
+            {"splits": [{"weight": 60}]},
+            "FLT-CON-002",
+            True,
+        ),
+        (
+            "security.istio.io/v1",
+            "AuthorizationPolicy",
+            {"action": "ALLOW", "rules": [{}]},
+            "LNT-035",
+            False,
+        ),
     ],
 )
-def test_an_error_is_broken_if_its_cause_says_so(version: str, kind: str, spec: Any, rule: str, broken: bool) -> None:
+def test_an_error_is_broken_if_its_cause_says_so(
+    version: str, kind: str, spec: Any, rule: str, broken: bool
+) -> None:
     """A refused object is. A policy that allows too much is not."""
     metadata = {"name": "all", "namespace": "istio-system"}
     write("app.yaml", {"apiVersion": version, "kind": kind, "metadata": metadata, "spec": spec})
@@ -156,13 +188,23 @@ def test_nothing_to_check_is_no_fault_but_a_wrong_path_is() -> None:
         ("web-svc", "site", "error"),
     ],
 )
-def test_a_selector_for_other_pods_is_a_warning(kind: str, name: str, label: str, severity: str) -> None:
+def test_a_selector_for_other_pods_is_a_warning(
+    kind: str, name: str, label: str, severity: str
+) -> None:
     """It is a mistake if a workload nearly has the label, or has the name of the object."""
     obj, selector = service(name, label), {"matchLabels": {"app": label}}
     if kind == "NetworkPolicy":
-        obj |= {"apiVersion": "networking.k8s.io/v1", "kind": kind, "spec": {"podSelector": selector}}
+        obj |= {
+            "apiVersion": "networking.k8s.io/v1",
+            "kind": kind,
+            "spec": {"podSelector": selector},
+        }
     elif kind != "Service":
-        obj |= {"apiVersion": "policy/v1", "kind": kind, "spec": {"selector": selector, "maxUnavailable": 1}}
+        obj |= {
+            "apiVersion": "policy/v1",
+            "kind": kind,
+            "spec": {"selector": selector, "maxUnavailable": 1},
+        }
     write("app.yaml", *workload(), obj)
     findings = linted(".", *BROKEN, code=int(severity == "error"))["findings"]
     assert [f["severity"] for f in findings if f["cause"] == "selects-nothing"] == [severity]
@@ -177,13 +219,17 @@ def test_a_cause_is_accepted_for_a_whole_run() -> None:
     accepted = [f for f in linted(".")["accepted"] if f["rule"] == "AVL-WRK-001"]
     assert [TERMS[-1] in f["accepted"] for f in accepted] == [True, True]
     results = json.loads(k8sha("lint", ".", "--format", "sarif"))["runs"][0]["results"]
-    assert {r["suppressions"][0]["kind"] for r in results if r["ruleId"] == "AVL-WRK-001"} == {"external"}
+    assert {r["suppressions"][0]["kind"] for r in results if r["ruleId"] == "AVL-WRK-001"} == {
+        "external"
+    }
 
 
 def test_an_exception_for_a_namespace_covers_no_other() -> None:
     write("app.yaml", *workload(), *workload("cart", "other"))
     k8sha("accept", "single-replica", "--lint", ".", "--namespace", "shop", *TERMS)
-    assert [f["object"]["name"] for f in linted(".", code=1)["findings"] if f["severity"] == "error"] == ["cart"]
+    assert [
+        f["object"]["name"] for f in linted(".", code=1)["findings"] if f["severity"] == "error"
+    ] == ["cart"]
 
 
 @pytest.mark.parametrize("key", ["id", "cause"])
@@ -202,12 +248,20 @@ def test_the_finding_of_a_lint_rule_stays_accepted_when_it_moves(key: str) -> No
 def test_exceptions_of_a_cluster_apply_until_they_expire() -> None:
     """An expired one fails even though the baseline has its finding. An invalid file is an error."""
     write("app.yaml", *workload())
-    rule = {"problem": "single-replica", "object": "Deployment shop/web", "cluster": "prod", "reason": "small"}
+    rule = {
+        "problem": "single-replica",
+        "object": "Deployment shop/web",
+        "cluster": "prod",
+        "reason": "small",
+    }
     write("../other.yaml", {"exceptions": [{**rule, "until": "2999-01-01"}]})
     Path("../base.json").write_text(json.dumps(linted(".", "--exceptions", "../other.yaml")))
     write("exceptions.yaml", {"exceptions": [{**rule, "until": "2020-01-01"}]})
     assert "expired" in k8sha("lint", ".", "--baseline", "../base.json", code=1)
-    write("exceptions.yaml", {"exceptions": [{**rule, "problem": "single-replika", "until": "2999-01-01"}]})
+    write(
+        "exceptions.yaml",
+        {"exceptions": [{**rule, "problem": "single-replika", "until": "2999-01-01"}]},
+    )
     assert "single-replika" in k8sha("lint", ".", code=1)
     write("exceptions.yaml", {"exceptions": [rule]})
     assert "until" in k8sha("lint", ".", code=2)
@@ -245,7 +299,9 @@ def test_a_mistake_of_one_environment_is_new_in_another(earlier: tuple[str, str]
     k8sha("lint", ".", *earlier, *BROKEN, "--fail-on", "new")
     write("prod/public.yaml", service("public", "webb"))
     assert k8sha("lint", ".", *earlier, *BROKEN, code=1).startswith("prod/public.yaml:")
-    results = json.loads(k8sha("lint", ".", *earlier, "--format", "sarif", code=1))["runs"][0]["results"]
+    results = json.loads(k8sha("lint", ".", *earlier, "--format", "sarif", code=1))["runs"][0][
+        "results"
+    ]
     assert {r["baselineState"] for r in results} == {"new", "unchanged"}
 
 
@@ -273,7 +329,11 @@ def test_since_takes_any_path_and_changes_nothing(monkeypatch: pytest.MonkeyPatc
     git("mv", "k8s", "deploy")
     write("later/app.yaml", *workload("cart"))
     root, status, index = Path.cwd(), git("status", "--porcelain"), Path(".git/index").read_bytes()
-    for cwd, path in ((root, "deploy"), (root / "deploy", "app.yaml"), (root.parent, str(root / "deploy"))):
+    for cwd, path in (
+        (root, "deploy"),
+        (root / "deploy", "app.yaml"),
+        (root.parent, str(root / "deploy")),
+    ):
         monkeypatch.chdir(cwd)
         k8sha("lint", path, "--since", "HEAD")
     monkeypatch.chdir(root)
@@ -281,7 +341,9 @@ def test_since_takes_any_path_and_changes_nothing(monkeypatch: pytest.MonkeyPatc
     assert (Path(".git/index").read_bytes(), git("status", "--porcelain")) == (index, status)
 
 
-@pytest.mark.skipif(not (shutil.which("kubectl") or shutil.which("kustomize")), reason="needs kubectl or kustomize")
+@pytest.mark.skipif(
+    not (shutil.which("kubectl") or shutil.which("kustomize")), reason="needs kubectl or kustomize"
+)
 def test_since_renders_the_revision_with_folders_outside_the_paths() -> None:
     """A release names an overlay from the root of the repository, and the overlay names its base."""
     write("base/app.yaml", *workload(), service("public", "webb"))
@@ -293,8 +355,15 @@ def test_since_renders_the_revision_with_folders_outside_the_paths() -> None:
         "interval": "5m",
         "sourceRef": {"kind": "GitRepository", "name": "flux-system"},
     }
-    release = {"apiVersion": "kustomize.toolkit.fluxcd.io/v1", "kind": "Kustomization", "spec": spec}
-    write("clusters/eu/shop.yaml", {**release, "metadata": {"name": "shop", "namespace": "flux-system"}})
+    release = {
+        "apiVersion": "kustomize.toolkit.fluxcd.io/v1",
+        "kind": "Kustomization",
+        "spec": spec,
+    }
+    write(
+        "clusters/eu/shop.yaml",
+        {**release, "metadata": {"name": "shop", "namespace": "flux-system"}},
+    )
     commit()
     write("prod/kustomization.yaml", {"resources": ["../base"], "namespace": "live"})
     for path in ("prod", "clusters/eu"):
@@ -322,7 +391,9 @@ def test_without_an_earlier_result_the_gate_does_not_pass() -> None:
     assert "shallow" in k8sha("lint", ".", "--since", "HEAD~1", code=2)
 
 
-@pytest.mark.skipif(not (shutil.which("kubectl") or shutil.which("kustomize")), reason="needs kubectl or kustomize")
+@pytest.mark.skipif(
+    not (shutil.which("kubectl") or shutil.which("kustomize")), reason="needs kubectl or kustomize"
+)
 def test_an_exception_for_one_overlay_covers_no_other() -> None:
     """The text has what they share only once."""
     write("base/app.yaml", *workload(), service("public", "webb"))
@@ -338,24 +409,36 @@ def test_an_exception_for_one_overlay_covers_no_other() -> None:
 
 def test_only_a_likely_fault_gets_a_line() -> None:
     spec = {"selector": {"matchLabels": {"app": "cart"}}, "maxUnavailable": 0}
-    budget = {**service("cart", "cart"), "apiVersion": "policy/v1", "kind": "PodDisruptionBudget", "spec": spec}
+    budget = {
+        **service("cart", "cart"),
+        "apiVersion": "policy/v1",
+        "kind": "PodDisruptionBudget",
+        "spec": spec,
+    }
     write("app.yaml", *workload(), *workload("cart", replicas=2), budget)
-    (line,) = (line for line in k8sha("lint", ".", *BROKEN).splitlines() if line.startswith("also: "))
+    (line,) = (
+        line for line in k8sha("lint", ".", *BROKEN).splitlines() if line.startswith("also: ")
+    )
     assert "blocks-drain" in line
 
 
-@pytest.mark.parametrize(("name", "code"), [("readynessProbe", 1), ("nodeSelector", 1), ("restartPolicyLimits", 0)])
+@pytest.mark.parametrize(
+    ("name", "code"), [("readynessProbe", 1), ("nodeSelector", 1), ("restartPolicyLimits", 0)]
+)
 def test_a_misspelt_or_misplaced_field_is_broken(name: str, code: int) -> None:
     """Another field may be that of a newer Kubernetes. By default, all are warnings."""
     write("app.yaml", *workload(replicas=2, **{name: {"a": "b"}}))
     assert "LNT-003" in k8sha("lint", ".", *BROKEN, code=code)
-    assert [f["severity"] for f in linted(".", *BROKEN, code=code)["findings"] if f["rule"] == "LNT-003"] == ["warning"]
+    assert [
+        f["severity"] for f in linted(".", *BROKEN, code=code)["findings"] if f["rule"] == "LNT-003"
+    ] == ["warning"]
     git("init", "-q")
     assert ("warning: LNT-003" in k8sha("lint", ".", "--since", "HEAD", code=code)) == bool(code)
 
 
 @pytest.mark.parametrize(
-    ("name", "code"), [("REPLACEME", 0), ("<name>", 0), ("...", 0), ("web-YOUR-STAGE", 0), ("Web", 1)]
+    ("name", "code"),
+    [("REPLACEME", 0), ("<name>", 0), ("...", 0), ("web-YOUR-STAGE", 0), ("Web", 1)],
 )
 def test_a_placeholder_is_not_checked(name: str, code: int) -> None:
     write("app.yaml", service(name, "web"))
@@ -364,9 +447,19 @@ def test_a_placeholder_is_not_checked(name: str, code: int) -> None:
     k8sha("lint", ".", code=1)
 
 
-@pytest.mark.parametrize(("path", "code"), [("patches/web/replicas.yaml", 0), ("web-patch.yaml", 0), ("web.yaml", 1)])
+@pytest.mark.parametrize(
+    ("path", "code"), [("patches/web/replicas.yaml", 0), ("web-patch.yaml", 0), ("web.yaml", 1)]
+)
 def test_a_patch_without_its_kustomization_may_be_incomplete(path: str, code: int) -> None:
-    write(path, {"apiVersion": "apps/v1", "kind": "Deployment", "metadata": {"name": "web"}, "spec": {"replicas": 2}})
+    write(
+        path,
+        {
+            "apiVersion": "apps/v1",
+            "kind": "Deployment",
+            "metadata": {"name": "web"},
+            "spec": {"replicas": 2},
+        },
+    )
     write("cart.yaml", *workload("cart"))
     assert (f"not checked: {path}" in k8sha("lint", ".", *BROKEN, code=code)) == (not code)
 
@@ -388,19 +481,35 @@ def test_test_data_fails_the_gate_only_if_it_is_named() -> None:
 
 def test_a_monitor_is_used_if_the_server_of_another_folder_selects_it() -> None:
     def monitoring(kind: str, name: str, **spec: Any) -> dict[str, Any]:
-        return {**service(name, ""), "apiVersion": "monitoring.coreos.com/v1", "kind": kind, "spec": spec}
+        return {
+            **service(name, ""),
+            "apiVersion": "monitoring.coreos.com/v1",
+            "kind": kind,
+            "spec": spec,
+        }
 
-    write("examples/monitor.yaml", monitoring("ServiceMonitor", "web", selector={}, endpoints=[{"port": "http"}]))
-    write("examples/server.yaml", monitoring("Prometheus", "a", serviceMonitorSelector={"matchLabels": {"a": "b"}}))
+    write(
+        "examples/monitor.yaml",
+        monitoring("ServiceMonitor", "web", selector={}, endpoints=[{"port": "http"}]),
+    )
+    write(
+        "examples/server.yaml",
+        monitoring("Prometheus", "a", serviceMonitorSelector={"matchLabels": {"a": "b"}}),
+    )
     assert "LNT-072" in k8sha("lint", ".", *BROKEN)
     write("main/server.yaml", monitoring("Prometheus", "main", serviceMonitorSelector={}))
     write("main/kustomization.yaml", {"resources": ["server.yaml"]})
     assert "LNT-072" not in k8sha("lint", ".", *BROKEN)
 
 
-@pytest.mark.parametrize(("key", "value"), [("CHANGE_LOG", "not base64!"), ("EXCHANGE", "a!"), ("YOUR_KEY", "a!")])
+@pytest.mark.parametrize(
+    ("key", "value"), [("CHANGE_LOG", "not base64!"), ("EXCHANGE", "a!"), ("YOUR_KEY", "a!")]
+)
 def test_a_word_in_a_key_does_not_make_a_placeholder(key: str, value: str) -> None:
-    write("app.yaml", {"apiVersion": "v1", "kind": "Secret", "metadata": {"name": "web"}, "data": {key: value}})
+    write(
+        "app.yaml",
+        {"apiVersion": "v1", "kind": "Secret", "metadata": {"name": "web"}, "data": {key: value}},
+    )
     assert value not in k8sha("lint", ".", *BROKEN, code=1)
 
 
@@ -412,12 +521,21 @@ def test_a_value_that_only_resembles_a_placeholder_is_broken() -> None:
         "concurrencyPolicy": "REPLACE",
         "jobTemplate": {"spec": {"template": {"spec": pod}}},
     }
-    write("job.yaml", {"apiVersion": "batch/v1", "kind": "CronJob", "metadata": {"name": "report"}, "spec": spec})
-    assert {f["path"] for f in linted(".", *BROKEN, code=1)["findings"] if f["broken"]} == {"service.yaml", "job.yaml"}
+    write(
+        "job.yaml",
+        {"apiVersion": "batch/v1", "kind": "CronJob", "metadata": {"name": "report"}, "spec": spec},
+    )
+    assert {f["path"] for f in linted(".", *BROKEN, code=1)["findings"] if f["broken"]} == {
+        "service.yaml",
+        "job.yaml",
+    }
 
 
 def test_a_manifest_with_the_name_of_the_exceptions_file_is_linted() -> None:
-    write("exceptions.yaml", {"apiVersion": "kyverno.io/v2", "kind": "PolicyException", "metadata": {"name": "web"}})
+    write(
+        "exceptions.yaml",
+        {"apiVersion": "kyverno.io/v2", "kind": "PolicyException", "metadata": {"name": "web"}},
+    )
     write("app.yaml", *workload())
     k8sha("lint", ".", code=1)
     k8sha("lint", ".", "--exceptions", "exceptions.yaml", code=2)
@@ -441,7 +559,9 @@ def test_an_absolute_path_makes_no_finding_new() -> None:
         ("..", "*", 1),
     ],
 )
-def test_a_missing_resource_is_excused_only_if_git_ignores_it(where: str, pattern: str, code: int) -> None:
+def test_a_missing_resource_is_excused_only_if_git_ignores_it(
+    where: str, pattern: str, code: int
+) -> None:
     write("app/kustomization.yaml", {"resources": ["gone.yaml"]})
     write("cart.yaml", *workload("cart"))
     git("init", "-q")
@@ -461,13 +581,25 @@ def test_a_manifest_beside_the_templates_of_a_chart_is_named() -> None:
     write("templates/web.yaml", *workload())
     write("deploy/cart.yaml", service("Cart", "cart"))
     write("../plain.yaml", *workload("cart"))
-    assert [entry["name"] for entry in linted(".", "../plain.yaml", *BROKEN)["skipped"] if entry["type"] == "file"] == [
-        "deploy/cart.yaml"
-    ]
+    assert [
+        entry["name"]
+        for entry in linted(".", "../plain.yaml", *BROKEN)["skipped"]
+        if entry["type"] == "file"
+    ] == ["deploy/cart.yaml"]
 
 
 @pytest.mark.parametrize("name", [2024, [None], {"first": "web"}])
-@pytest.mark.parametrize(("version", "kind"), [("postgresql.cnpg.io/v1", "ScheduledBackup"), ("v1", "ConfigMap")])
+@pytest.mark.parametrize(
+    ("version", "kind"), [("postgresql.cnpg.io/v1", "ScheduledBackup"), ("v1", "ConfigMap")]
+)
 def test_a_name_that_is_not_a_string_is_broken(version: str, kind: str, name: Any) -> None:
-    write("app.yaml", {"apiVersion": version, "kind": kind, "metadata": {"name": name}, "spec": {"schedule": "1"}})
+    write(
+        "app.yaml",
+        {
+            "apiVersion": version,
+            "kind": kind,
+            "metadata": {"name": name},
+            "spec": {"schedule": "1"},
+        },
+    )
     assert "LNT-002 metadata.name" in k8sha("lint", ".", *BROKEN, code=1)

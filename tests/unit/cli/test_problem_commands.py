@@ -27,18 +27,38 @@ printf '%s\\n' "$*" >> "$CALLS"
 
 
 def scale(namespace: str, name: str, managed_by: str = "") -> Fix:
-    change = Change("patch", "apps/v1", "Deployment", name, namespace, {"spec": {"replicas": 2}}, "merge", managed_by)
+    change = Change(
+        "patch",
+        "apps/v1",
+        "Deployment",
+        name,
+        namespace,
+        {"spec": {"replicas": 2}},
+        "merge",
+        managed_by,
+    )
     return Fix("Run two replicas.", (change,))
 
 
 def finding(subject: str, code: str, fix: Fix | None = None, **fields: str) -> dict[str, Any]:
     patch = {"fix": fix.as_dict()} if fix else {}
-    return {"subject": subject, "verdict": "failed", "seen": "it is wrong", "code": code, **patch, **fields}
+    return {
+        "subject": subject,
+        "verdict": "failed",
+        "seen": "it is wrong",
+        "code": code,
+        **patch,
+        **fields,
+    }
 
 
-def failure(check: str, *findings: dict[str, Any], cluster: str = "east", **fields: Any) -> dict[str, Any]:
+def failure(
+    check: str, *findings: dict[str, Any], cluster: str = "east", **fields: Any
+) -> dict[str, Any]:
     fields |= {"findings": list(findings), "subjects": {"failed": len(findings)}, "unfinished": ""}
-    return result("failed", check, cluster, **{"why": "users see errors", "remedy": "ask the owner", **fields})
+    return result(
+        "failed", check, cluster, **{"why": "users see errors", "remedy": "ask the owner", **fields}
+    )
 
 
 def write(*results: dict[str, Any]) -> None:
@@ -47,7 +67,10 @@ def write(*results: dict[str, Any]) -> None:
     with Record(Path("k8sha-out/record.jsonl")) as record:
         record.append("run.start", {"run": "r1", "clusters": ["east", "west"]})
         for name in ("east", "west"):
-            record.append("cluster", {"name": name, "uid": f"uid-{name}", "made": False, "context": f"prod-{name}"})
+            record.append(
+                "cluster",
+                {"name": name, "uid": f"uid-{name}", "made": False, "context": f"prod-{name}"},
+            )
         for data in results:
             record.append("result", data)
         record.append("run.end", {"exitstatus": 1, "other_failures": 0})
@@ -62,7 +85,11 @@ def _run(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
             finding("Deployment shop/web", "lonely", scale("shop", "web")),
             finding("Deployment pay/api", "lonely", scale("pay", "api", "Helm release pay/api")),
         ),
-        failure("APP-REP-001", finding("Deployment shop/cart", "lonely", scale("shop", "cart")), cluster="west"),
+        failure(
+            "APP-REP-001",
+            finding("Deployment shop/cart", "lonely", scale("shop", "cart")),
+            cluster="west",
+        ),
         failure("APP-LOG-001", finding("Deployment shop/noisy", "chatty"), severity="low"),
         result("not evaluated", "APP-GPU-001", reason="needs a GPU"),
     )
@@ -87,8 +114,14 @@ def run_shell(script: Path, uid: str = "") -> tuple[int, list[str]]:
     kubectl.write_text(KUBECTL)
     kubectl.chmod(0o755)
     calls.write_text("")
-    env = {"PATH": f"{kubectl.parent}:{os.environ['PATH']}", "CALLS": str(calls), "CLUSTER_UID": uid}
-    return processes.run(["sh", script], timeout=60, env=env, check=False).code, calls.read_text().splitlines()
+    env = {
+        "PATH": f"{kubectl.parent}:{os.environ['PATH']}",
+        "CALLS": str(calls),
+        "CLUSTER_UID": uid,
+    }
+    return processes.run(
+        ["sh", script], timeout=60, env=env, check=False
+    ).code, calls.read_text().splitlines()
 
 
 @pytest.mark.parametrize(
@@ -128,7 +161,9 @@ def test_findings_says_what_it_does_not_show() -> None:
         (["explain", "AVL-PBD-001"], "AVL-PDB-001"),
     ],
 )
-def test_an_unknown_name_is_a_usage_error_with_a_suggestion(arguments: list[str], message: str) -> None:
+def test_an_unknown_name_is_a_usage_error_with_a_suggestion(
+    arguments: list[str], message: str
+) -> None:
     assert message in k8sha(*arguments, code=2)
 
 
@@ -167,7 +202,11 @@ def test_the_output_of_fix_runs_only_the_patches_each_on_its_cluster() -> None:
 
 def test_names_stay_text_in_commands_and_file_names() -> None:
     name = "../a b'; touch ran #"
-    write(failure("APP-REP-001", finding("Deployment shop/x\ntouch ran", "lonely", scale("shop", name))))
+    write(
+        failure(
+            "APP-REP-001", finding("Deployment shop/x\ntouch ran", "lonely", scale("shop", name))
+        )
+    )
     k8sha("fix", "--out=fixes")
     assert sorted(path.name for path in Path("fixes/east").iterdir()) == [
         "01-shop-deployment-a-b-touch-ran.patch.yaml",
@@ -192,7 +231,11 @@ def test_a_change_is_made_once_and_none_follows_a_deletion() -> None:
     write(
         failure("APP-ONE-001", finding("Deployment shop/a", "first", delete), severity="critical"),
         failure("APP-TWO-001", finding("Deployment shop/b", "second", delete)),
-        failure("APP-TRE-001", finding("Deployment shop/c", "third", scale("shop", "web")), severity="low"),
+        failure(
+            "APP-TRE-001",
+            finding("Deployment shop/c", "third", scale("shop", "web")),
+            severity="low",
+        ),
     )
     Path("script").write_text(k8sha("fix"))
     assert [call.split()[3] for call in run_shell(Path("script"))[1]] == ["delete"]
@@ -204,7 +247,11 @@ def test_accept_takes_a_problem_and_then_the_rest_of_its_entry() -> None:
     k8sha("accept", problems()["web"]["id"], "--until=2999-01-01", "--reason=first")
     assert sorted(problems()) == ["api", "cart", "noisy"]
     k8sha("accept", CAUSE, *ACCEPT)
-    assert sorted(rule.reason for rule in read(Path("exceptions.yaml"))) == ["by design", "by design", "first"]
+    assert sorted(rule.reason for rule in read(Path("exceptions.yaml"))) == [
+        "by design",
+        "by design",
+        "first",
+    ]
     assert (list(problems()), len(problems("--accepted"))) == (["noisy"], 4)
     assert "kubectl" not in k8sha("fix")
 
@@ -212,12 +259,17 @@ def test_accept_takes_a_problem_and_then_the_rest_of_its_entry() -> None:
 def test_report_has_the_problems_as_json() -> None:
     report = json.loads(k8sha("report", "k8sha-out", "--json"))
     assert report["problems"] == list(problems().values())
-    assert {entry["cause"]: len(entry["problems"]) for entry in report["todo"]} == {CAUSE: 3, "failed-app-log-001": 1}
+    assert {entry["cause"]: len(entry["problems"]) for entry in report["todo"]} == {
+        CAUSE: 3,
+        "failed-app-log-001": 1,
+    }
 
 
 def test_suggested_commands_read_the_same_run() -> None:
     Path("k8sha-out").rename("other run")
-    assert "k8sha findings '--record=other run' --namespace=shop" in k8sha("report", "other run", "--namespace=shop")
+    assert "k8sha findings '--record=other run' --namespace=shop" in k8sha(
+        "report", "other run", "--namespace=shop"
+    )
 
 
 def test_the_summary_of_a_job_starts_with_the_problems() -> None:

@@ -21,7 +21,15 @@ from pytest_k8sha.rules.lint import reference
 from tests import example_system
 
 RECORD = str(next((Path(__file__).parents[1] / "compat" / "stored").rglob("record.jsonl")))
-LARGE = ("pydantic", "pydantic_core", "rich", "pytest", "urllib3", "kubernetes", "pytest_k8sha.suites")
+LARGE = (
+    "pydantic",
+    "pydantic_core",
+    "rich",
+    "pytest",
+    "urllib3",
+    "kubernetes",
+    "pytest_k8sha.suites",
+)
 PROGRAM = """
 import sys
 from pytest_k8sha.cli.app import app
@@ -43,7 +51,13 @@ def imported(program: str, *arguments: str) -> set[str]:
 
 @pytest.mark.parametrize(
     "arguments",
-    [["catalog"], ["explain", "AVL-PDB-001"], ["explain", "single-replica"], ["findings", RECORD], ["rbac", "--json"]],
+    [
+        ["catalog"],
+        ["explain", "AVL-PDB-001"],
+        ["explain", "single-replica"],
+        ["findings", RECORD],
+        ["rbac", "--json"],
+    ],
     ids=lambda arguments: arguments[0],
 )
 def test_a_command_imports_no_check_and_no_large_library(arguments: list[str]) -> None:
@@ -64,7 +78,11 @@ def test_the_page_and_the_summary_need_no_client_and_no_pydantic() -> None:
 def test_the_index_of_the_catalog_is_current() -> None:
     """`ci/docs` generates it."""
     catalogue = catalog.read()
-    current = {"places": catalogue.places, "mutants": catalogue.mutants, "lint_rules": reference.descriptions()}
+    current = {
+        "places": catalogue.places,
+        "mutants": catalogue.mutants,
+        "lint_rules": reference.descriptions(),
+    }
     assert catalog.index() == current
     assert json.loads(CliRunner().invoke(app, ["catalog", "--json"]).stdout) == json.loads(
         json.dumps(catalog.described(catalogue))
@@ -82,7 +100,14 @@ def test_the_checks_of_a_third_party_system_are_listed_and_explained(tmp_path: P
 @pytest.mark.parametrize("width", [41, 60, 61, 200])
 def test_a_table_has_the_layout_of_the_tables_of_rich(width: int) -> None:
     columns = ["id", "promise", "requires", "n"]
-    rows = [["a", "Every workload keeps an earlier revision " * 2 + "too", "kind:" + "x" * 45 + " metrics", "1"]]
+    rows = [
+        [
+            "a",
+            "Every workload keeps an earlier revision " * 2 + "too",
+            "kind:" + "x" * 45 + " metrics",
+            "1",
+        ]
+    ]
     rows += [["東京", "two\nlines", "", "10"]]
     table, text = Table(*columns, box=SIMPLE_HEAD, pad_edge=False), io.StringIO()
     for column in table.columns:

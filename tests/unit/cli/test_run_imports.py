@@ -36,7 +36,9 @@ pytest.main(["--co", "-qq", "-c", "pytest.ini", "--import-mode=importlib", {str(
 
     items, modules, rewritten = json.loads((tmp_path / "seen.json").read_text())
     assert items == len(check_index.bundled_checks())
-    with_checks = {check_index.function_of(check).partition(":")[0] for check in check_index.bundled_checks()}
+    with_checks = {
+        check_index.function_of(check).partition(":")[0] for check in check_index.bundled_checks()
+    }
     imported = sorted(with_checks.intersection(modules))
     assert imported == []
     assert not [name for name in rewritten if name.startswith("pytest_k8sha.rules")]
@@ -46,28 +48,62 @@ def test_each_bundled_test_has_the_node_and_the_fixtures_of_its_check():
     catalogue = Catalogue.of([bundled("suites")])
     assert built_in_nodes([bundled("suites")]) == catalogue.nodes
     for check, test in catalogue.functions.items():
-        parameters = signature(check_index._load(check_index.function_of(check))).parameters.values()
-        assert list(signature(test).parameters) == [each.name for each in parameters if each.default is each.empty]
+        parameters = signature(
+            check_index._load(check_index.function_of(check))
+        ).parameters.values()
+        assert list(signature(test).parameters) == [
+            each.name for each in parameters if each.default is each.empty
+        ]
 
 
 @pytest.mark.skipif(sys.platform != "linux", reason="only Linux forks")
 def test_a_run_of_bundled_checks_imports_each_module_once(tmp_path):
     env = {**ENV, "K8SHA_STATE": str(tmp_path / "state"), "PYTHONPROFILEIMPORTTIME": "1"}
-    argv = [sys.executable, "-m", "pytest_k8sha.cli", "run", "AVL-NOD-003", "--cluster=a=local", "--impact=observe"]
+    argv = [
+        sys.executable,
+        "-m",
+        "pytest_k8sha.cli",
+        "run",
+        "AVL-NOD-003",
+        "--cluster=a=local",
+        "--impact=observe",
+    ]
     done = processes.run([*argv, "--json"], timeout=120, cwd=tmp_path, env=env, check=False)
 
     assert (done.code, json.loads(done.stdout)["exit_code"]) == (5, 5)
     assert (tmp_path / "k8sha-out" / "index.html").exists()
-    imported = [line.rpartition("|")[2].strip() for line in done.stderr.splitlines() if line.startswith("import time")]
-    assert [imported.count(name) for name in ("site", "pydantic", "pytest_k8sha.reports.html")] == [1, 1, 1]
-    unused = ("rules.tenancy.models.existing", "rules.tenancy.prices", "systems.kind.provider", "rules.workloads.model")
+    imported = [
+        line.rpartition("|")[2].strip()
+        for line in done.stderr.splitlines()
+        if line.startswith("import time")
+    ]
+    assert [imported.count(name) for name in ("site", "pydantic", "pytest_k8sha.reports.html")] == [
+        1,
+        1,
+        1,
+    ]
+    unused = (
+        "rules.tenancy.models.existing",
+        "rules.tenancy.prices",
+        "systems.kind.provider",
+        "rules.workloads.model",
+    )
     assert not {f"pytest_k8sha.{name}" for name in unused}.intersection(imported)
 
 
 def test_a_run_gets_the_exit_code_of_pytest_if_its_caller_ignores_sigchld(tmp_path):
     """The kernel discards the exit codes of children while that signal is ignored, and programs inherit this."""
     code = "import signal; signal.signal(signal.SIGCHLD, signal.SIG_IGN); from pytest_k8sha.cli import main; main()"
-    argv = [sys.executable, "-c", code, "run", "AVL-NOD-003", "--cluster=a=local", "--impact=observe", "--json"]
+    argv = [
+        sys.executable,
+        "-c",
+        code,
+        "run",
+        "AVL-NOD-003",
+        "--cluster=a=local",
+        "--impact=observe",
+        "--json",
+    ]
     env = {**ENV, "K8SHA_STATE": str(tmp_path / "state")}
     done = processes.run(argv, timeout=120, cwd=tmp_path, env=env, check=False)
 

@@ -25,17 +25,23 @@ def write(path: Path, *results: dict[str, Any], **end: Any) -> Path:
         record.append("run.start", {"run": path.stem, "clusters": ["east"]})
         for data in results:
             record.append("result", data)
-        record.append("run.end", {"exitstatus": 1, "other_failures": 0, "interrupted": False, **end})
+        record.append(
+            "run.end", {"exitstatus": 1, "other_failures": 0, "interrupted": False, **end}
+        )
     return path
 
 
 def outcome(path: Path, level: str = "any", *earlier: Path, **changes: Any) -> Outcome:
     """Of a record, with an exception where there are ``changes`` of `RULE`."""
-    rules = (Path("exceptions.yaml"), [Rule.model_validate({**RULE, **changes})]) if changes else None
+    rules = (
+        (Path("exceptions.yaml"), [Rule.model_validate({**RULE, **changes})]) if changes else None
+    )
     return Outcome(path, load([path]), level, list(earlier), rules)
 
 
-def test_an_accepted_finding_ends_a_run_well(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
+def test_an_accepted_finding_ends_a_run_well(
+    tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
     """Until its last day; the summary and the page say that it is accepted, also where pytest had made the page."""
     record = write(tmp_path / "record.jsonl", failed(WEB), PASSED)
     (tmp_path / "index.html").write_text("as the run made it")
@@ -55,9 +61,19 @@ def test_a_known_finding_ends_a_run_well_only_where_new_ones_are_asked_for(tmp_p
         write(tmp_path / f"{name}.jsonl", failed(*subjects), PASSED)
         for name, subjects in {"same": [WEB], "more": [WEB, NEW]}.items()
     )
-    assert (outcome(same, "new", old).exit_code(1), outcome(more, "new", old).exit_code(1)) == (0, 1)
+    assert (outcome(same, "new", old).exit_code(1), outcome(more, "new", old).exit_code(1)) == (
+        0,
+        1,
+    )
     assert (outcome(same, "new").exit_code(1), outcome(same, "high", old).exit_code(1)) == (1, 1)
-    assert [outcome(same, "new", old).exit_code(code) for code in (0, 2, 3, 5, 130, 137)] == [0, 2, 3, 5, 130, 137]
+    assert [outcome(same, "new", old).exit_code(code) for code in (0, 2, 3, 5, 130, 137)] == [
+        0,
+        2,
+        3,
+        5,
+        130,
+        137,
+    ]
 
 
 def test_a_run_is_compared_with_the_last_one_that_was_whole(tmp_path: Path) -> None:

@@ -20,7 +20,9 @@ def test_each_too(cluster): ...
 def test_a_test_whose_name_only_begins_like_a_skipped_one_runs(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     (path := tmp_path / "test_mine.py").write_text(TESTS)
-    chosen = Selection([str(path)], bundled=False, skipped=[f"{path}::test_plain", f"{path}::test_each"])
+    chosen = Selection(
+        [str(path)], bundled=False, skipped=[f"{path}::test_plain", f"{path}::test_each"]
+    )
     command = [*pytest_process.command_line(tmp_path, chosen), "--collect-only", "-q"]
     done = processes.run(command, env=pytest_process.environment(), timeout=120)
     collected = [line.partition("::")[2] for line in done.stdout.splitlines() if "::" in line]

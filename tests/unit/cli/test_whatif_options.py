@@ -18,11 +18,14 @@ def argv(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> list[str]:
     """The command line of pytest, which is not started."""
     arguments: list[str] = []
     monkeypatch.setattr(
-        "pytest_k8sha.core.processes.interactive", lambda argv, **_: arguments.extend(argv) or (0, False)
+        "pytest_k8sha.core.processes.interactive",
+        lambda argv, **_: arguments.extend(argv) or (0, False),
     )
     monkeypatch.setenv("K8SHA_STATE", str(tmp_path / "state"))
     monkeypatch.chdir(tmp_path)
-    Path("good.yaml").write_text("{apiVersion: v1, kind: ConfigMap, metadata: {name: a, namespace: b}}")
+    Path("good.yaml").write_text(
+        "{apiVersion: v1, kind: ConfigMap, metadata: {name: a, namespace: b}}"
+    )
     Path("bad.yaml").write_text("{")
     return arguments
 
@@ -36,11 +39,17 @@ def argv(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> list[str]:
         ("--upgrade=1.36 --drain=pool=c", "AVL-UPG AVL-WIF-003 AVL-WIF-004"),
     ],
 )
-def test_options_select_checks_that_only_observe(argv: list[str], options: str, checks: str) -> None:
+def test_options_select_checks_that_only_observe(
+    argv: list[str], options: str, checks: str
+) -> None:
     done = CliRunner().invoke(app, ["whatif", CLUSTER, *options.split()])
     assert done.exit_code == 0, done.output
     assert {text for text in argv if "::" in text} == set(select(checks.split()).paths)
-    assert {"--k8sha-impact=observe", "--k8sha-whatif", *options.replace("--", "--k8sha-").split()} <= set(argv)
+    assert {
+        "--k8sha-impact=observe",
+        "--k8sha-whatif",
+        *options.replace("--", "--k8sha-").split(),
+    } <= set(argv)
 
 
 @pytest.mark.parametrize(

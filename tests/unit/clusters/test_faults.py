@@ -60,7 +60,10 @@ def test_a_fault_is_open_from_before_it_is_made_until_it_is_taken_back(
     assert targets(path) == [target]
     getattr(faults, take_back[0])(*take_back[1:])
     assert targets(path) == []
-    assert recorder.calls == [(make[0], make[1:], {}, [target]), (take_back[0], take_back[1:], {}, [target])]
+    assert recorder.calls == [
+        (make[0], make[1:], {}, [target]),
+        (take_back[0], take_back[1:], {}, [target]),
+    ]
 
 
 def test_a_killed_container_leaves_nothing_to_take_back(tmp_path: Path) -> None:
@@ -83,5 +86,13 @@ def test_every_fault_of_the_protocol_is_journalled(tmp_path: Path) -> None:
         faults = journalled("east", Recorder(path), Journal(path, run="r", label="me"))  # type: ignore[arg-type]
         size = path.stat().st_size
         getattr(faults, name)(*[1] * (len(inspect.signature(method).parameters) - 1))
-        closes = name in {"resume_heartbeat", "start_kubelet", "thaw_container", "start", "thaw", "mend", "relieve"}
+        closes = name in {
+            "resume_heartbeat",
+            "start_kubelet",
+            "thaw_container",
+            "start",
+            "thaw",
+            "mend",
+            "relieve",
+        }
         assert closes or path.stat().st_size > size, name

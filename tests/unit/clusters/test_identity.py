@@ -12,7 +12,9 @@ from pytest_k8sha.core.errors import Inconclusive
 
 
 def clusters(**uids: str) -> Any:
-    return {name: SimpleNamespace(capabilities=SimpleNamespace(uid=uid)) for name, uid in uids.items()}
+    return {
+        name: SimpleNamespace(capabilities=SimpleNamespace(uid=uid)) for name, uid in uids.items()
+    }
 
 
 def test_each_twin_is_reported_with_the_first_name() -> None:

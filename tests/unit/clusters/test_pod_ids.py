@@ -11,7 +11,12 @@ from pytest_k8sha.rules.tenancy import escape_pods
 from pytest_k8sha.rules.tenancy.tenant import Tenant
 
 CONSTRAINTS = Kind(
-    "security.openshift.io", "v1", "SecurityContextConstraints", "securitycontextconstraints", False, frozenset()
+    "security.openshift.io",
+    "v1",
+    "SecurityContextConstraints",
+    "securitycontextconstraints",
+    False,
+    frozenset(),
 )
 
 
@@ -34,11 +39,15 @@ def tenant_pod(cluster):
 @pytest.mark.parametrize("build", [canary_pod, volume_pod, tenant_pod])
 def test_only_openshift_gets_pods_without_ids(build, monkeypatch):
     """Elsewhere an image that runs as root needs them. OpenShift comes first, so that a changed constant would show."""
-    monkeypatch.setattr(helper_pods, "wait_for_selected", lambda *_, **__: [{"spec": {"nodeName": "node"}}])
+    monkeypatch.setattr(
+        helper_pods, "wait_for_selected", lambda *_, **__: [{"spec": {"nodeName": "node"}}]
+    )
 
     def fields(*kinds):
         pod = build(SimpleNamespace(kinds=kinds, state=SimpleNamespace(provider="context")))
-        return {key for owner in (pod, *pod["containers"]) for key in owner.get("securityContext", {})}
+        return {
+            key for owner in (pod, *pod["containers"]) for key in owner.get("securityContext", {})
+        }
 
     assert fields(CONSTRAINTS) & {"runAsUser", "fsGroup", "runAsNonRoot"} == {"runAsNonRoot"}
     assert "runAsUser" in fields()

@@ -100,10 +100,12 @@ def test_a_damaged_journal_does_not_stop_the_clean_up(tmp_path: Path) -> None:
 def test_a_recovering_process_does_not_end_itself(tmp_path: Path) -> None:
     """A process may have joined a run to look at it; when the run is dead and it recovers it, it goes on."""
     settings = settings_in(tmp_path)
-    Journal(settings.runs / "r1" / "journal.jsonl", run="r1", label="me", owner=DEAD).close(clean=False)
-    Journal(settings.runs / "r1" / "journal-looker.jsonl", run="r1", label="me", owner=ProcessId.own()).close(
+    Journal(settings.runs / "r1" / "journal.jsonl", run="r1", label="me", owner=DEAD).close(
         clean=False
     )
+    Journal(
+        settings.runs / "r1" / "journal-looker.jsonl", run="r1", label="me", owner=ProcessId.own()
+    ).close(clean=False)
     (found,) = recover(settings, Registry(), quiet)
     assert (found.removed, found.remains) == ([], [])
     assert recover(settings, Registry(), quiet) == []
@@ -126,7 +128,9 @@ def test_the_keys_of_a_killed_probe_are_removed(tmp_path: Path) -> None:
     assert not folder.exists()
 
 
-def test_an_engine_that_does_not_answer_makes_no_cluster_gone(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_an_engine_that_does_not_answer_makes_no_cluster_gone(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     """The daemon of Docker is down, or this user may not ask it: what a killed run left on a kept kind cluster remains,
     and so does the journal that knows of it. When it answers that no container is there, all is gone."""
     fakes = kind_fakes.install(tmp_path / "bin", monkeypatch)
@@ -134,7 +138,12 @@ def test_an_engine_that_does_not_answer_makes_no_cluster_gone(tmp_path: Path, mo
     kept = settings.fleets / "east"
     kept.mkdir(parents=True)
     ClusterState(
-        "east", "kind", str(kept), "", made=True, details={"cluster": "k8sha-east-1", "engine": "docker"}
+        "east",
+        "kind",
+        str(kept),
+        "",
+        made=True,
+        details={"cluster": "k8sha-east-1", "engine": "docker"},
     ).save()
     place = settings.runs / "r1"
     journal = Journal(place / "journal.jsonl", run="r1", label="me", owner=DEAD)
@@ -144,12 +153,18 @@ def test_an_engine_that_does_not_answer_makes_no_cluster_gone(tmp_path: Path, mo
     fakes.switch("down")
     (found,) = recover(settings, Registry(), quiet)
     assert found.removed == []
-    assert [one.partition(":")[0] for one in found.remains] == ["faults on cluster east", "objects on cluster east"]
+    assert [one.partition(":")[0] for one in found.remains] == [
+        "faults on cluster east",
+        "objects on cluster east",
+    ]
     assert "Cannot connect to the Docker daemon" in found.remains[0]
     assert place.exists()
     (fakes.state / "down").unlink()
     (found,) = recover(settings, Registry(), quiet)
-    assert (found.removed, found.remains) == (["objects on cluster east: the cluster itself is gone"], [])
+    assert (found.removed, found.remains) == (
+        ["objects on cluster east: the cluster itself is gone"],
+        [],
+    )
     assert not place.exists()
 
 
@@ -162,7 +177,9 @@ def test_what_a_plan_took_is_given_back_when_the_cluster_is_gone(tmp_path: Path)
     place.mkdir(parents=True)
     ClusterState("east", "local", str(place), "", made=True).save()
     journal = Journal(folder / "journal.jsonl", run="r1", label="me", owner=DEAD)
-    (folder / "fleet.json").write_text(json.dumps({"clusters": {"east": FleetEntry(str(place)).as_dict()}}))
+    (folder / "fleet.json").write_text(
+        json.dumps({"clusters": {"east": FleetEntry(str(place)).as_dict()}})
+    )
     cluster = Fleet.open(RunFolder(folder, Run("r1", "me", 0), DEAD, journal), Registry())["east"]
     assert undo.begin(cluster, "Node n", [Undo("PATCH", "/api/v1/nodes/n")]) == 0
     for name, program in (("path", ["touch", "there"]), ("workload", ["cat", "needed"])):
@@ -202,14 +219,20 @@ def test_a_cluster_that_was_cut_off_is_reached_again(tmp_path: Path) -> None:
     fault("the path", way={"of": ACTION, "action": ["touch", "done"], "folder": str(tmp_path)})
     fault("a label")
     journal.close(clean=False)
-    (found,) = recover(settings, Registry(), quiet, ways={**WAYS, "last": OutOfClusterUndo(note, last=True)})
-    assert found.removed == [f"fault on {on} of cluster east" for on in ("the path", "users", "records")]
+    (found,) = recover(
+        settings, Registry(), quiet, ways={**WAYS, "last": OutOfClusterUndo(note, last=True)}
+    )
+    assert found.removed == [
+        f"fault on {on} of cluster east" for on in ("the path", "users", "records")
+    ]
     assert done.read_text() == " users records"
     (remains,) = found.remains
     assert remains.startswith("fault on a label of cluster east")
 
 
-def test_a_fault_is_undone_although_the_handlers_of_a_system_cannot_be_loaded(tmp_path: Path) -> None:
+def test_a_fault_is_undone_although_the_handlers_of_a_system_cannot_be_loaded(
+    tmp_path: Path,
+) -> None:
     class WithBrokenSystem(dict):
         def __len__(self):
             raise ImportError("a broken system")
@@ -217,7 +240,9 @@ def test_a_fault_is_undone_although_the_handlers_of_a_system_cannot_be_loaded(tm
     settings = settings_in(tmp_path)
     place = settings.runs / "r1" / "clusters" / "east"
     place.mkdir(parents=True)
-    ClusterState("east", "context", str(place), str(kubeconfig(place / "config", "http://127.0.0.1:9")), "c").save()
+    ClusterState(
+        "east", "context", str(place), str(kubeconfig(place / "config", "http://127.0.0.1:9")), "c"
+    ).save()
     journal = Journal(settings.runs / "r1" / "journal.jsonl", run="r1", label="me", owner=DEAD)
     way = {"of": ACTION, "action": ["touch", "done"], "folder": str(tmp_path)}
     journal.intent("fault", cluster="east", uid="u", on="the path", undo=[], way=way)
@@ -227,9 +252,13 @@ def test_a_fault_is_undone_although_the_handlers_of_a_system_cannot_be_loaded(tm
 
 
 @pytest.mark.parametrize(
-    ("lost", "said"), [(False, "unknown provider"), (True, "no cluster is described by")], ids=["plugin", "lost"]
+    ("lost", "said"),
+    [(False, "unknown provider"), (True, "no cluster is described by")],
+    ids=["plugin", "lost"],
 )
-def test_a_run_that_cannot_be_recovered_does_not_stop_the_others(tmp_path: Path, lost: bool, said: str) -> None:
+def test_a_run_that_cannot_be_recovered_does_not_stop_the_others(
+    tmp_path: Path, lost: bool, said: str
+) -> None:
     """Its cluster is of a provider that a plugin brought, or a loss of power took the file that describes it."""
     settings = settings_in(tmp_path)
     for name in ("r1", "r2"):
@@ -263,7 +292,9 @@ class Named(BaseHTTPRequestHandler):
     def log_message(self, *args: object) -> None: ...
 
 
-def test_a_fault_on_a_kept_cluster_that_was_made_anew_is_gone_with_the_old_one(tmp_path: Path) -> None:
+def test_a_fault_on_a_kept_cluster_that_was_made_anew_is_gone_with_the_old_one(
+    tmp_path: Path,
+) -> None:
     """`k8sha down` and `k8sha up` after a run was killed: nothing is sent to the new cluster, and nothing remains."""
     settings = settings_in(tmp_path)
     kept, place = settings.fleets / "east", settings.runs / "r1"

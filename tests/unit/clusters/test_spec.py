@@ -29,7 +29,10 @@ def problems_of(path: Path) -> list[tuple[int, str, str]]:
 def test_options_are_read(tmp_path: Path) -> None:
     """Name, provider, argument and keys; a list is written with plus signs."""
     spec = from_options(
-        ["east=local,members=3,nodes=9,zones=3,admission-on=AlwaysPullImages", "prod=context:prod-eu,ceiling=rehearse"],
+        [
+            "east=local,members=3,nodes=9,zones=3,admission-on=AlwaysPullImages",
+            "prod=context:prod-eu,ceiling=rehearse",
+        ],
         REGISTRY,
     )
     east, prod = spec.clusters["east"], spec.clusters["prod"]
@@ -37,7 +40,9 @@ def test_options_are_read(tmp_path: Path) -> None:
     assert (east.provider, options.members, options.nodes, options.zones) == ("local", 3, 9, 3)
     assert options.admission_on == ("AlwaysPullImages",)
     assert (prod.provider, prod.argument, prod.ceiling) == ("context", "prod-eu", "rehearse")
-    dev = from_options(["dev=kind,build=shop:dev=.+web:dev=web,images=redis:7+postgres:17"], REGISTRY).clusters["dev"]
+    dev = from_options(
+        ["dev=kind,build=shop:dev=.+web:dev=web,images=redis:7+postgres:17"], REGISTRY
+    ).clusters["dev"]
     assert dev.build == {"shop:dev": Path(), "web:dev": Path("web")}
     assert dev.images == ["redis:7", "postgres:17"]
 
@@ -45,12 +50,18 @@ def test_options_are_read(tmp_path: Path) -> None:
 @pytest.mark.parametrize(
     ("given_", "said"),
     [
-        (["east=locla"], r"unknown provider: 'locla'; did you mean 'local'\? allowed: context, (kind, )?local"),
+        (
+            ["east=locla"],
+            r"unknown provider: 'locla'; did you mean 'local'\? allowed: context, (kind, )?local",
+        ),
         (["east=local,membres=3"], r"unknown key 'membres'; did you mean 'members'\?"),
         (["east=local,members=9"], r"members: .*less than or equal to 5 \(given: '9'\)"),
         (["east=local,members=two"], r"members: .*integer.*\(given: 'two'\)"),
         (["east=local,nodes"], r"a key and a value are expected: 'nodes'"),
-        (["east=local,ceiling=destroy"], r"ceiling: .*'destroy' is not one of observe, rehearse, exercise, disrupt"),
+        (
+            ["east=local,ceiling=destroy"],
+            r"ceiling: .*'destroy' is not one of observe, rehearse, exercise, disrupt",
+        ),
         (["east=local,metadata_service=aws"], r"metadata_service: .*'aws' is not an IP address"),
         (["east=local", "east=context"], r"two clusters have the same name: 'east'"),
         (["east"], r"NAME=PROVIDER.*: 'east'"),
@@ -73,7 +84,9 @@ def test_an_option_that_cannot_be_meant(given_: list[str], said: str) -> None:
     assert caught.value.exit_code == 2
 
 
-@given(st.lists(st.text(alphabet="east=local,:members3+ \n\0é", max_size=30), min_size=1, max_size=3))
+@given(
+    st.lists(st.text(alphabet="east=local,:members3+ \n\0é", max_size=30), min_size=1, max_size=3)
+)
 def test_no_option_leads_to_anything_but_a_spec_or_a_message(words: list[str]) -> None:
     """Whatever is typed, the answer is an order or a `K8shaError`, never another exception."""
     with contextlib.suppress(K8shaError):
@@ -129,7 +142,9 @@ def test_paths_count_from_the_file(tmp_path: Path) -> None:
     (tmp_path / "t").mkdir()
     (tmp_path / "m.yaml").write_text("")
     path = tmp_path / "fleet.yaml"
-    path.write_text("clusters:\n  east:\n    apply: [m.yaml]\n    tenants:\n    - {name: acme, template: t}\n")
+    path.write_text(
+        "clusters:\n  east:\n    apply: [m.yaml]\n    tenants:\n    - {name: acme, template: t}\n"
+    )
     order = from_file(path, REGISTRY).clusters["east"]
     assert order.apply == [tmp_path / "m.yaml"]
     assert order.tenants[0].template == tmp_path / "t"
@@ -144,7 +159,17 @@ def test_paths_count_from_the_file(tmp_path: Path) -> None:
 
 @pytest.mark.parametrize(
     "text",
-    ["", "[]", "clusters", "clusters:", "clusters: {}", "clusters: [east]", "clusters: {east: 3}", "a: [", "- \t"],
+    [
+        "",
+        "[]",
+        "clusters",
+        "clusters:",
+        "clusters: {}",
+        "clusters: [east]",
+        "clusters: {east: 3}",
+        "a: [",
+        "- \t",
+    ],
 )
 def test_a_file_of_another_form(tmp_path: Path, text: str) -> None:
     """Whatever else the file holds, the answer names the file and at least one problem."""
@@ -154,7 +179,9 @@ def test_a_file_of_another_form(tmp_path: Path, text: str) -> None:
 
 
 @given(text=st.text(alphabet="clusters: {}[]\n-easwt'\"&*!|>#%\té\0", max_size=60))
-def test_no_text_leads_to_anything_but_problems(tmp_path_factory: pytest.TempPathFactory, text: str) -> None:
+def test_no_text_leads_to_anything_but_problems(
+    tmp_path_factory: pytest.TempPathFactory, text: str
+) -> None:
     """No text makes the reader fail with anything but `FileProblems`."""
     path = tmp_path_factory.mktemp("fleet") / "fleet.yaml"
     path.write_text(text)
@@ -168,7 +195,9 @@ def test_the_bundled_fleet_is_read() -> None:
 
     spec = from_file(bundled("fixtures", "fleets", "demo.yaml"), REGISTRY)
     assert list(spec.clusters) == ["east", "west"]
-    assert [[t.name for t in order.tenants] for order in spec.clusters.values()] == [["acme", "globex"]] * 2
+    assert [[t.name for t in order.tenants] for order in spec.clusters.values()] == [
+        ["acme", "globex"]
+    ] * 2
 
 
 def test_a_tenant_declares_a_destination() -> None:

@@ -13,7 +13,9 @@ from pytest_k8sha.core.errors import ApiError
 
 
 @pytest.mark.parametrize("cascades", [True, False])
-def test_a_denial_does_not_stop_the_cleanup(monkeypatch: pytest.MonkeyPatch, *, cascades: bool) -> None:
+def test_a_denial_does_not_stop_the_cleanup(
+    monkeypatch: pytest.MonkeyPatch, *, cascades: bool
+) -> None:
     """Later namespaces are deleted, and the denial is reported only if its namespace outlives them."""
     names, remains = {"child", "parent"}, list[str]()
 
@@ -25,6 +27,8 @@ def test_a_denial_does_not_stop_the_cleanup(monkeypatch: pytest.MonkeyPatch, *, 
         return {"items": [{"metadata": {"name": name, "uid": name}} for name in sorted(names)]}
 
     monkeypatch.setattr(volume_cleanup, "release_all", Mock())
-    Sweep(Mock(client=Mock(request=request)), [], remains, dry_run=False).run(["/api/v1/namespaces/parent"])
+    Sweep(Mock(client=Mock(request=request)), [], remains, dry_run=False).run(
+        ["/api/v1/namespaces/parent"]
+    )
     assert names == (set() if cascades else {"child"})
     assert ["is a subnamespace" in text for text in remains] == ([] if cascades else [True])

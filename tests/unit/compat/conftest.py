@@ -14,4 +14,6 @@ RELEASES = ("b78736c", "04b5516", "baba65ff")
 @pytest.fixture(scope="session", params=RELEASES)
 def promised(request):
     """The surface of one release."""
-    return json.loads(gzip.decompress((Path(__file__).parent / f"releases/{request.param}.json.gz").read_bytes()))
+    return json.loads(
+        gzip.decompress((Path(__file__).parent / f"releases/{request.param}.json.gz").read_bytes())
+    )

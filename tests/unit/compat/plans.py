@@ -43,7 +43,15 @@ def plain(value: Any, folder: Path) -> Any:
     def one(item: Any) -> Any:
         return item.model_dump(mode="json") if hasattr(item, "model_dump") else vars(item)
 
-    listed = value if isinstance(value, dict) else list(value) if isinstance(value, list | tuple) else one(value)
+    listed = (
+        value
+        if isinstance(value, dict)
+        else list(value)
+        if isinstance(value, list | tuple)
+        else one(value)
+    )
     return json.loads(
-        json.dumps(listed, default=lambda v: one(v) if hasattr(v, "__dict__") else str(v)).replace(str(folder), "")
+        json.dumps(listed, default=lambda v: one(v) if hasattr(v, "__dict__") else str(v)).replace(
+            str(folder), ""
+        )
     )

@@ -51,14 +51,25 @@ def modules(checkout):
 
 def imported(path):
     """Each ``MODULE:NAME`` that a page or a program imports from the package."""
-    for module, listed in re.findall(r"from (pytest_k8sha[\w.]*) import (\([^)]*|[\w, ]+)", path.read_text("utf-8")):
-        yield from (f"{module}:{name}" for name in re.findall(r"(?:^|[(,])\s*([a-zA-Z]\w*)", listed))
+    for module, listed in re.findall(
+        r"from (pytest_k8sha[\w.]*) import (\([^)]*|[\w, ]+)", path.read_text("utf-8")
+    ):
+        yield from (
+            f"{module}:{name}" for name in re.findall(r"(?:^|[(,])\s*([a-zA-Z]\w*)", listed)
+        )
 
 
 def shown(checkout):
     """What the manual, the examples and the suites import, which a module may itself have imported."""
-    paths = [path for folder in ("docs", "examples", "fixtures", "suites") for path in (checkout / folder).rglob("*.*")]
-    for path in [checkout / "README.md", *(path for path in paths if path.suffix in {".md", ".py"})]:
+    paths = [
+        path
+        for folder in ("docs", "examples", "fixtures", "suites")
+        for path in (checkout / folder).rglob("*.*")
+    ]
+    for path in [
+        checkout / "README.md",
+        *(path for path in paths if path.suffix in {".md", ".py"}),
+    ]:
         yield from imported(path)
 
 
@@ -70,19 +81,28 @@ def aliases(checkout):
     renamed = import_module("pytest_k8sha._moved.names").NAMES
     earlier = {new: old for old, new in moved.items()}
     yield from (f"pytest_k8sha.{module}" for module in moved)
-    yield from (f"pytest_k8sha.{earlier.get(module, module)}:{name}" for module in renamed for name in renamed[module])
+    yield from (
+        f"pytest_k8sha.{earlier.get(module, module)}:{name}"
+        for module in renamed
+        for name in renamed[module]
+    )
 
 
 def names(checkout, surface):
     """The names of the API reference. A release without one offered every name without an underscore."""
     reference = checkout / "docs" / "api.md"
     if reference.exists():
-        return {path: surface.describe(surface.resolve(path)) for path in sorted(set(imported(reference)))}
+        return {
+            path: surface.describe(surface.resolve(path))
+            for path in sorted(set(imported(reference)))
+        }
     listing = {}
     for name, path in modules(checkout):
         module = import_module(name)
         listing[name] = {}
-        for member in sorted({*defined(ast.parse(path.read_text("utf-8")).body), *getattr(module, "__all__", ())}):
+        for member in sorted(
+            {*defined(ast.parse(path.read_text("utf-8")).body), *getattr(module, "__all__", ())}
+        ):
             if not member.startswith("_") and hasattr(module, member):
                 listing[f"{name}:{member}"] = surface.describe(getattr(module, member))
     for path in sorted(set(shown(checkout)) - set(listing)):
@@ -95,22 +115,35 @@ def listed_by_pytest(checkout, option):
     with TemporaryDirectory() as folder:
         command = [sys.executable, "-m", "pytest", option, "-p", "no:cacheprovider"]
         environment = {**os.environ, "PYTHONPATH": str(checkout)}
-        return subprocess.run(command, cwd=folder, env=environment, capture_output=True, text=True, check=True).stdout
+        return subprocess.run(
+            command, cwd=folder, env=environment, capture_output=True, text=True, check=True
+        ).stdout
 
 
 def interfaces(checkout, surface):
     """Everything that is not a Python name."""
     options = surface.Options()
-    schema, settings = import_module("pytest_k8sha.cli.schema"), import_module("pytest_k8sha.settings")
-    hooks = next(
-        vars(import_module(name)) for name, path in modules(checkout) if path.stem in {"hookspecs", "newhooks"}
+    schema, settings = (
+        import_module("pytest_k8sha.cli.schema"),
+        import_module("pytest_k8sha.settings"),
     )
-    checks = import_module("pytest_k8sha.checks.catalogue").Catalogue.of([checkout / "suites"]).checks
+    hooks = next(
+        vars(import_module(name))
+        for name, path in modules(checkout)
+        if path.stem in {"hookspecs", "newhooks"}
+    )
+    checks = (
+        import_module("pytest_k8sha.checks.catalogue").Catalogue.of([checkout / "suites"]).checks
+    )
     project = tomllib.loads((checkout / "pyproject.toml").read_text("utf-8"))["project"]
     return {
         "fixtures": surface.fixtures(listed_by_pytest(checkout, "--fixtures")),
         "markers": surface.markers(listed_by_pytest(checkout, "--markers")),
-        "hooks": {name: surface.parameters(hook) for name, hook in hooks.items() if name.startswith("pytest_k8sha_")},
+        "hooks": {
+            name: surface.parameters(hook)
+            for name, hook in hooks.items()
+            if name.startswith("pytest_k8sha_")
+        },
         "options": options.flags,
         "settings": options.settings,
         "commands": surface.commands(),
@@ -127,10 +160,17 @@ def interfaces(checkout, surface):
 
 def write(release, path):
     def section(value):
-        rows = (f"{json.dumps(key)}:{json.dumps(row, separators=(',', ':'))}" for key, row in value.items())
+        rows = (
+            f"{json.dumps(key)}:{json.dumps(row, separators=(',', ':'))}"
+            for key, row in value.items()
+        )
         return "{\n" + ",\n".join(rows) + "\n}"
 
-    text = "{\n" + ",\n".join(f'"{name}":{section(value)}' for name, value in release.items()) + "\n}\n"
+    text = (
+        "{\n"
+        + ",\n".join(f'"{name}":{section(value)}' for name, value in release.items())
+        + "\n}\n"
+    )
     path.write_bytes(gzip.compress(text.encode(), mtime=0))
 
 

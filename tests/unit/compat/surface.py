@@ -45,7 +45,8 @@ def parameters(function: Callable[..., Any], *, bound: bool = False) -> list[str
     to a method."""
     listed, named = [], False
     for parameter in list(inspect.signature(function).parameters.values())[bound:]:
-        if parameter.name.startswith("_") and parameter.default is not parameter.empty:  # a private field
+        # A private field.
+        if parameter.name.startswith("_") and parameter.default is not parameter.empty:
             continue
         if parameter.kind is parameter.KEYWORD_ONLY and not named:
             listed.append("*")
@@ -73,7 +74,11 @@ def describe(value: object) -> dict[str, Any]:
             row["class_attributes"] = on_class
             row["attributes"] = [name for name in row["attributes"] if name not in on_class]
         if issubclass(value, BaseException):
-            row["bases"] = [f"{base.__module__}:{base.__name__}" for base in value.__bases__ if base.__name__[0] != "_"]
+            row["bases"] = [
+                f"{base.__module__}:{base.__name__}"
+                for base in value.__bases__
+                if base.__name__[0] != "_"
+            ]
         if getattr(value, "_is_protocol", False):
             return {**row, "protocol": True}
         if not issubclass(value, Enum):
@@ -143,7 +148,9 @@ def fixtures(listed: str) -> dict[str, str]:
 
 def markers(listed: str) -> dict[str, list[str]]:
     """The parameters of each marker of the plugin in the output of ``pytest --markers``."""
-    return dict(map(marker, re.findall(r"^@pytest\.mark\.((?:k8sha_\w+|chaos)\(.*)", listed, re.MULTILINE)))
+    return dict(
+        map(marker, re.findall(r"^@pytest\.mark\.((?:k8sha_\w+|chaos)\(.*)", listed, re.MULTILINE))
+    )
 
 
 def marker(text: str) -> tuple[str, list[str]]:
@@ -166,10 +173,21 @@ class Options:
         return self
 
     def addoption(self, *names: str, **given: Any) -> None:
-        words = {word: given[word] for word in ("action", "choices", "default", "dest", "nargs") if word in given}
+        words = {
+            word: given[word]
+            for word in ("action", "choices", "default", "dest", "nargs")
+            if word in given
+        }
         self.flags |= {name: {**words, "choices": list(words.get("choices", ()))} for name in names}
 
-    def addini(self, name: str, help: str, type: str = "string", default: Any = None, **_: Any) -> None:  # noqa: A002, ARG002
+    def addini(
+        self,
+        name: str,
+        help: str,  # noqa: A002, ARG002
+        type: str = "string",  # noqa: A002
+        default: Any = None,
+        **_: Any,
+    ) -> None:
         self.settings[name] = {"type": type, "default": default}
 
 
@@ -179,7 +197,9 @@ def commands() -> dict[str, dict[str, Any]]:
 
     from pytest_k8sha.cli.app import app
 
-    def walk(command: click.Command, path: str, context: click.Context) -> Iterator[tuple[str, dict[str, Any]]]:
+    def walk(
+        command: click.Command, path: str, context: click.Context
+    ) -> Iterator[tuple[str, dict[str, Any]]]:
         if isinstance(command, click.Group):
             for name in command.list_commands(context):
                 further = command.get_command(context, name)
@@ -191,7 +211,9 @@ def commands() -> dict[str, dict[str, Any]]:
         yield (
             path,
             {
-                "options": {flag: _taken(o) for o in options for flag in (*o.opts, *o.secondary_opts)},
+                "options": {
+                    flag: _taken(o) for o in options for flag in (*o.opts, *o.secondary_opts)
+                },
                 "arguments": [_taken(argument) for argument in arguments],
             },
         )
@@ -227,7 +249,8 @@ def fields(schema: Mapping[str, Any]) -> dict[str, dict[str, Any]]:
     def alternatives(node: Mapping[str, Any]) -> Iterator[Mapping[str, Any]]:
         if "$ref" in node:
             yield from alternatives(schema["$defs"][node["$ref"].rpartition("/")[2]])
-        elif ("anyOf" in node or "oneOf" in node) and "properties" not in node:  # else they only combine its keys
+        elif ("anyOf" in node or "oneOf" in node) and "properties" not in node:
+            # else they only combine its keys.
             for one in node.get("anyOf") or node["oneOf"]:
                 yield from alternatives(one)
         else:
@@ -249,10 +272,20 @@ def fields(schema: Mapping[str, Any]) -> dict[str, dict[str, Any]]:
             for part in parts:
                 for name, child in part.get("properties", {}).items():
                     needed = name in part.get("required", ())
-                    walk(child, f"{path}.{name}".lstrip("."), required=needed, above=(*above, id(one)))
+                    walk(
+                        child,
+                        f"{path}.{name}".lstrip("."),
+                        required=needed,
+                        above=(*above, id(one)),
+                    )
             for word, step in (("items", "[]"), ("additionalProperties", ".*")):
                 if isinstance(one.get(word), dict):
-                    walk(one[word], f"{path}{step}".lstrip("."), required=False, above=(*above, id(one)))
+                    walk(
+                        one[word],
+                        f"{path}{step}".lstrip("."),
+                        required=False,
+                        above=(*above, id(one)),
+                    )
 
     walk(schema, "", required=True, above=())
     return table

@@ -54,7 +54,23 @@ def test_a_timeline_is_built_from_its_fields():
     fault = module.Fault("drain", 1.0, 2.0, None)
     window = module.Window((1.0, 1.1), (2.0, 2.1), lasted=(0.9, 1.1), failures=3, said="refused")
     demand = module.Demand("downtime < 2 s", "downtime", 2.0, "s", (0.9, 1.1), Verdict.PASSED, "")
-    values = ["web", "http://web", 20.0, 1.0, "", 9.0, 180, {"ok": 177}, {}, "", (fault,), (window,), 1, {}, (demand,)]
+    values = [
+        "web",
+        "http://web",
+        20.0,
+        1.0,
+        "",
+        9.0,
+        180,
+        {"ok": 177},
+        {},
+        "",
+        (fault,),
+        (window,),
+        1,
+        {},
+        (demand,),
+    ]
     values += [0.5, (0.01,), (0.02,), (3,), (0,), "web.samples", "abc"]
     timeline = module.Timeline(*values)
     assert list(vars(timeline).values()) == values
@@ -68,8 +84,14 @@ def test_a_row_has_its_verdicts_and_clusters():
     html = earlier("reports.html")
     group = SimpleNamespace(results=[SimpleNamespace(verdict=Verdict.NOT_EVALUATED)])
     cells = [html.Cell(None, 0, ""), html.Cell(Verdict.NOT_EVALUATED, 1, "")]
-    given, derived = html.Row(group, "a", cells, "failed", clusters="0"), html.Row(group, "a", cells)
-    assert [(row.verdicts, row.clusters) for row in (given, derived)] == [("failed", "0"), ("not-evaluated", "1")]
+    given, derived = (
+        html.Row(group, "a", cells, "failed", clusters="0"),
+        html.Row(group, "a", cells),
+    )
+    assert [(row.verdicts, row.clusters) for row in (given, derived)] == [
+        ("failed", "0"),
+        ("not-evaluated", "1"),
+    ]
 
 
 def test_policies_that_are_not_understood_leave_connections_undecided():
@@ -79,7 +101,10 @@ def test_policies_that_are_not_understood_leave_connections_undecided():
         [],
         rules,
         None,
-        not_understood={"": ["CiliumClusterwideNetworkPolicy all"], "shop": ["CiliumNetworkPolicy web"]},
+        not_understood={
+            "": ["CiliumClusterwideNetworkPolicy all"],
+            "shop": ["CiliumNetworkPolicy web"],
+        },
     )
     assert connections.undecided() == ["CiliumClusterwideNetworkPolicy all"]
     assert connections.not_understood["shop"] == ["CiliumNetworkPolicy web"]
@@ -105,9 +130,15 @@ def test_a_gateway_uses_the_connection_or_the_socket_that_it_is_given():
     """Both earlier ways to create one reach the server."""
     gateway = earlier("recovery.etcd.gateway:Gateway")
     with serving(socketserver.TCPServer(("127.0.0.1", 0), Etcd)) as server:
-        member = gateway("first", lambda timeout: http.client.HTTPConnection(*server.server_address, timeout=timeout))
+        member = gateway(
+            "first",
+            lambda timeout: http.client.HTTPConnection(*server.server_address, timeout=timeout),
+        )
         assert (member.name, member.revision) == ("first", 42)
-    with TemporaryDirectory() as folder, serving(socketserver.UnixStreamServer(f"{folder}/etcd", Etcd)):
+    with (
+        TemporaryDirectory() as folder,
+        serving(socketserver.UnixStreamServer(f"{folder}/etcd", Etcd)),
+    ):
         assert gateway.on(Path(folder, "etcd")).revision == 42
 
 
@@ -116,10 +147,16 @@ def test_one_program_is_built_at_its_path(tmp_path, monkeypatch):
     builder = earlier("providers.local.build:Builder")
     monkeypatch.setattr(builder, "_run", lambda *_: None)
     monkeypatch.setattr(builder, "_etcd", lambda *_: tmp_path)
-    monkeypatch.setattr(builder, "_compile", lambda _, family, *rest: (rest[-1] / "etcdctl").write_text(family.version))
+    monkeypatch.setattr(
+        builder,
+        "_compile",
+        lambda _, family, *rest: (rest[-1] / "etcdctl").write_text(family.version),
+    )
     build = builder(Path("go"), tmp_path / "src", print).build
     build("etcdctl", "3.6.1", tmp_path / "bin/ctl")
-    assert {path.name: path.read_text() for path in (tmp_path / "bin").iterdir()} == {"ctl": "3.6.1"}
+    assert {path.name: path.read_text() for path in (tmp_path / "bin").iterdir()} == {
+        "ctl": "3.6.1"
+    }
     with pytest.raises(ProgramUnavailable):
         build("helm", "3.0.0", tmp_path / "bin/helm")
 
@@ -142,7 +179,9 @@ def test_scratch_finds_and_loads_a_dump(tmp_path):
     def run(script, *arguments, timeout):
         script = script.replace(scratch.DUMPS, f"{tmp_path}/dumps")
         script = script.replace(earlier("backup.helper_pod:HOME"), f"{tmp_path}/home")
-        return _process.run(["sh", "-c", programs + script, "sh", *arguments], timeout=timeout, check=False)
+        return _process.run(
+            ["sh", "-c", programs + script, "sh", *arguments], timeout=timeout, check=False
+        )
 
     plan = SimpleNamespace(file="*.sql", database="shop", takes=60.0)
     pod = earlier("stateful.scratch:Scratch")(place=SimpleNamespace(run=run), plan=plan)
@@ -154,16 +193,30 @@ def test_scratch_finds_and_loads_a_dump(tmp_path):
 
 def test_the_lint_functions_still_report_what_relations_now_declare():
     def codes(function, version, kind, **fields):
-        obj = {"apiVersion": version, "kind": kind, "metadata": {"name": "a", "namespace": "shop"}, **fields}
+        obj = {
+            "apiVersion": version,
+            "kind": kind,
+            "metadata": {"name": "a", "namespace": "shop"},
+            **fields,
+        }
         scope = earlier("lint.stateful.pods:Scope")(lambda _, other: [obj] if other == kind else [])
         return {mistake.code for mistake in function(obj, scope)}
 
-    route, gateway = (earlier(f"systems.istio.routes:{name}") for name in ("virtual_service", "gateway"))
+    route, gateway = (
+        earlier(f"systems.istio.routes:{name}") for name in ("virtual_service", "gateway")
+    )
     spec = {"http": [{"timeout": "1s", "retries": {"attempts": 2, "perTryTimeout": "2s"}}]}
     assert "no-time-to-retry" in codes(route, "networking.istio.io/v1", "VirtualService", spec=spec)
-    spec = {"selector": {"istio": "edge"}, "servers": [{"port": {"number": 443, "protocol": "HTTPS"}}]}
-    assert codes(lambda obj, _: gateway(obj, _=None), "networking.istio.io/v1", "Gateway", spec=spec) == {"no-tls"}
-    kubeadm = earlier("systems.kubeadm.lint_rules:LINT_RULES")[0].objects["kubeadm.k8s.io", "ClusterConfiguration"]
+    spec = {
+        "selector": {"istio": "edge"},
+        "servers": [{"port": {"number": 443, "protocol": "HTTPS"}}],
+    }
+    assert codes(
+        lambda obj, _: gateway(obj, _=None), "networking.istio.io/v1", "Gateway", spec=spec
+    ) == {"no-tls"}
+    kubeadm = earlier("systems.kubeadm.lint_rules:LINT_RULES")[0].objects[
+        "kubeadm.k8s.io", "ClusterConfiguration"
+    ]
     fields = {
         "etcd": {"external": {"endpoints": ["a", "b"]}},
         "scheduler": {"extraArgs": {"leader-elect-lease-duration": "5s"}},

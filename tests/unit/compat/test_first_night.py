@@ -37,14 +37,27 @@ def stored(*findings):
     for check, subject, code in findings:
         texts = {"subject": subject, "name": subject, "seen": "seen", "cause": "seen", "code": code}
         id_ = identify(check, "prod", subject, code)
-        entries.append({"id": id_, "check": check, "cluster": "prod", "severity": "high", "since": SINCE, **texts})
-    return ClusterBaseline.model_validate_json(json.dumps({"uid": "uid-1", "night": "old", "findings": entries}))
+        entries.append(
+            {
+                "id": id_,
+                "check": check,
+                "cluster": "prod",
+                "severity": "high",
+                "since": SINCE,
+                **texts,
+            }
+        )
+    return ClusterBaseline.model_validate_json(
+        json.dumps({"uid": "uid-1", "night": "old", "findings": entries})
+    )
 
 
 def exception(check, subject, code, **keys):
     """Returns an exception with the keys that baba65ff wrote; 04b5516 wrote ``cause`` in place of the code."""
     terms = {"reason": "known", "owner": "ops", "until": date(2999, 1, 1)}
-    return exceptions.Rule(check=check, cluster="prod", subject=subject, code=code, **(terms | keys))
+    return exceptions.Rule(
+        check=check, cluster="prod", subject=subject, code=code, **(terms | keys)
+    )
 
 
 def network(*policies, tenants):
@@ -99,7 +112,10 @@ def test_only_the_finding_of_a_further_tenant_is_new(report):
     ids=["04b5516", "baba65ff", "bfd37659", "a pattern"],
 )  # fmt: skip
 def test_an_exception_that_lists_the_sources_covers_its_target_only(report, keys):
-    rule = exception(**{"check": "TEN-NET-015", "subject": "tenant bank → tenant shop", "code": NOT_ISOLATED} | keys)
+    rule = exception(
+        **{"check": "TEN-NET-015", "subject": "tenant bank → tenant shop", "code": NOT_ISOLATED}
+        | keys
+    )
 
     outcome = exceptions.apply(report(network(tenants=(SHOP, BANK, LAB))), [rule])
 
@@ -136,14 +152,18 @@ def test_a_further_tenant_that_a_rule_names_is_new(report):
 def test_a_source_without_a_verdict_keeps_its_finding_open(report):
     """It shared the earlier finding with a source whose access is closed now."""
     before = stored(("TEN-NET-015", "tenants bank, lab → tenant shop", NOT_ISOLATED))
-    undecided = finding("tenant lab → tenant shop", "inconclusive", name="other tenants → tenant shop")
+    undecided = finding(
+        "tenant lab → tenant shop", "inconclusive", name="other tenants → tenant shop"
+    )
     another = finding("tenant shop → tenant lab", "failed", NOT_ISOLATED)
 
     assert changes(report(result("TEN-NET-015", undecided, another)), before, "new").resolved == []
 
 
 def test_an_accepted_inconclusive_subject_stays_accepted_with_a_further_tenant(report):
-    undecided = finding("tenants bank, lab → tenant shop", "inconclusive", name="other tenants → tenant shop")
+    undecided = finding(
+        "tenants bank, lab → tenant shop", "inconclusive", name="other tenants → tenant shop"
+    )
     rule = exception("TEN-NET-015", "tenant bank → tenant shop", "inconclusive")
 
     assert exceptions.apply(report(result("TEN-NET-015", undecided)), [rule]).accepted
@@ -159,9 +179,12 @@ def test_access_in_several_namespaces_is_not_new_when_one_remains(report):
 
 
 @pytest.mark.parametrize(
-    ("binding", "is_accepted"), [("ClusterRoleBinding readers", True), ("RoleBinding shop/r", False)]
+    ("binding", "is_accepted"),
+    [("ClusterRoleBinding readers", True), ("RoleBinding shop/r", False)],
 )
-def test_an_accepted_cluster_role_binding_stays_accepted_with_a_further_tenant(report, binding, is_accepted):
+def test_an_accepted_cluster_role_binding_stays_accepted_with_a_further_tenant(
+    report, binding, is_accepted
+):
     """With two tenants, its finding named the only other namespace."""
     user, code = "developer (ana)", "access-allowed:get secrets"
     listed = exceptions.FindingPattern(check="TEN-ACC-001", subject=f"{user} in shop", code=code)
@@ -177,7 +200,9 @@ def test_a_count_is_new_only_if_it_got_worse(report, before, now, is_new):
     service = "Service kube-system/kube-dns"
     tonight = report(result("AVL-DNS-001", finding(service, "failed", f"too-few-ready-pods:{now}")))
 
-    new = changes(tonight, stored(("AVL-DNS-001", service, f"too-few-ready-pods:{before}")), "new").new
+    new = changes(
+        tonight, stored(("AVL-DNS-001", service, f"too-few-ready-pods:{before}")), "new"
+    ).new
 
     assert bool(new) is is_new
 
@@ -203,7 +228,9 @@ def test_the_exception_of_a_cause_covers_it_in_a_further_check_until_it_expires(
     rule = exception("AVL-WRK-001", CACHE, "single-replica")
 
     valid = exceptions.apply(report(ONE_REPLICA, NO_SPARE), [rule])
-    expired = exceptions.apply(report(ONE_REPLICA, NO_SPARE), [rule], today=rule.until + timedelta(days=1))
+    expired = exceptions.apply(
+        report(ONE_REPLICA, NO_SPARE), [rule], today=rule.until + timedelta(days=1)
+    )
 
     assert (len(valid.accepted), valid.problems) == (2, 1)
     assert (expired.accepted, len(expired.expired)) == ([], 2)
@@ -213,15 +240,29 @@ def test_the_exception_of_a_cause_covers_it_in_a_further_check_until_it_expires(
     ("known", "worse"),
     [
         (("AVL-WRK-002", "too-few-replicas"), ("AVL-WRK-001", "single-replica")),
-        (("AVL-SPR-001", "missing-spread-constraint:node"), ("AVL-PLC-001", "replicas-colocated:node")),
-        (("AVL-SPR-001", "missing-spread-constraint:node"), ("AVL-SPR-001", "missing-spread-constraint:zone")),
+        (
+            ("AVL-SPR-001", "missing-spread-constraint:node"),
+            ("AVL-PLC-001", "replicas-colocated:node"),
+        ),
+        (
+            ("AVL-SPR-001", "missing-spread-constraint:node"),
+            ("AVL-SPR-001", "missing-spread-constraint:zone"),
+        ),
         (("AVL-RUN-001", "pods-not-ready"), ("AVL-PLC-001", "no-ready-replica:node")),
     ],
-    ids=["the cause of a symptom", "a risk came true", "another code of the same check", "an outage grew"],
+    ids=[
+        "the cause of a symptom",
+        "a risk came true",
+        "another code of the same check",
+        "an outage grew",
+    ],
 )
 def test_a_known_problem_that_got_worse_is_news(report, known, worse):
     checks = dict.fromkeys(check for check, _ in (known, worse))
-    results = [result(c, *(finding(CACHE, "failed", code) for of, code in (known, worse) if of == c)) for c in checks]
+    results = [
+        result(c, *(finding(CACHE, "failed", code) for of, code in (known, worse) if of == c))
+        for c in checks
+    ]
     now = report(*results)
     earlier = known[0], CACHE, known[1]
 
@@ -241,13 +282,33 @@ ANOTHER = finding(CACHE)
     [
         ([finding(CONTAINER, "not evaluated", NOT_APPLICABLE)], True),
         ([finding(DATABASE, "not evaluated", NOT_APPLICABLE), ANOTHER], True),
-        ([finding(DATABASE, "not evaluated", NOT_APPLICABLE), finding(CACHE, "inconclusive")], True),
+        (
+            [finding(DATABASE, "not evaluated", NOT_APPLICABLE), finding(CACHE, "inconclusive")],
+            True,
+        ),
         ([finding(CONTAINER, "not evaluated"), ANOTHER], False),
         ([finding(DATABASE, "not evaluated", "scaled-to-zero"), ANOTHER], False),
-        ([finding(CONTAINER, "inconclusive"), finding(CACHE, "not evaluated", NOT_APPLICABLE)], False),
-        ([finding(CONTAINER, "inconclusive"), finding(DATABASE, "not evaluated", NOT_APPLICABLE)], False),
+        (
+            [finding(CONTAINER, "inconclusive"), finding(CACHE, "not evaluated", NOT_APPLICABLE)],
+            False,
+        ),
+        (
+            [
+                finding(CONTAINER, "inconclusive"),
+                finding(DATABASE, "not evaluated", NOT_APPLICABLE),
+            ],
+            False,
+        ),
     ],
-    ids=["exempt", "its workload is", "another is unknown", "skipped", "stopped", "unknown", "exempt and unknown"],
+    ids=[
+        "exempt",
+        "its workload is",
+        "another is unknown",
+        "skipped",
+        "stopped",
+        "unknown",
+        "exempt and unknown",
+    ],
 )
 def test_only_a_subject_that_was_read_and_is_exempt_closes(report, findings, is_closed):
     """The nightly run, the comparison and the history agree."""

@@ -47,11 +47,16 @@ def refused(old, function, name, *, bound):
     """Why calls with the old parameters fail. What `pytest_k8sha._compat` added counts."""
     called = function.__init__ if inspect.isclass(function) else function
     if renamed := getattr(called, "earlier_parameters", None):
-        old = [renamed.get(word, word) + "".join(rest) for word, *rest in (text.partition("=") for text in old)]
+        old = [
+            renamed.get(word, word) + "".join(rest)
+            for word, *rest in (text.partition("=") for text in old)
+        ]
     new = surface.parameters(function, bound=bound)
     if earlier := getattr(called, "earlier_call", None):
         accepted = surface.parameters(earlier)[2:]
-        if [text.partition("=")[0] for text in old] == [text.partition("=")[0] for text in accepted if text != "*"]:
+        if [text.partition("=")[0] for text in old] == [
+            text.partition("=")[0] for text in accepted if text != "*"
+        ]:
             return []
         if accepted == ["*args", "**fields"]:
             return []
@@ -60,7 +65,9 @@ def refused(old, function, name, *, bound):
     if by_name and list(narrowed(old, new)):
         old = [*old[: old.index(by_name[0])], "*", *old[old.index(by_name[0]) :]]
     old = [
-        f"{word}={current[word]}" if (name, word) in OTHER_DEFAULT and current.get(word) else word + "".join(rest)
+        f"{word}={current[word]}"
+        if (name, word) in OTHER_DEFAULT and current.get(word)
+        else word + "".join(rest)
         for word, *rest in (text.partition("=") for text in old)
     ]
     return list(narrowed(old, new))
@@ -82,7 +89,9 @@ def differences(old, value):
         return
     new = surface.members(value)
     yield from (
-        f"no attribute `{word}` on the class" for word in old.get("class_attributes", ()) if not hasattr(value, word)
+        f"no attribute `{word}` on the class"
+        for word in old.get("class_attributes", ())
+        if not hasattr(value, word)
     )
     for word in (*old.get("attributes", ()), *old.get("class_attributes", ())):
         if word in new["methods"]:
@@ -90,7 +99,11 @@ def differences(old, value):
         elif word not in new["attributes"] and not hasattr(value, word):
             yield f"no attribute `{word}`"
     for word, parameters in old.get("methods", {}).items():
-        owner = surface.resolve(DELEGATES[name]) if name in DELEGATES and not hasattr(value, word) else value
+        owner = (
+            surface.resolve(DELEGATES[name])
+            if name in DELEGATES and not hasattr(value, word)
+            else value
+        )
         static = inspect.getattr_static(owner, word, None)
         if not callable(getattr(owner, word, None)):
             yield f"no method `{word}`"
@@ -98,7 +111,11 @@ def differences(old, value):
         function = getattr(static, "__func__", static)
         bound = not isinstance(static, staticmethod)
         yield from (f"{word}(): {why}" for why in refused(parameters, function, word, bound=bound))
-    yield from (f"is no {base}" for base in old.get("bases", ()) if not issubclass(value, surface.resolve(base)))
+    yield from (
+        f"is no {base}"
+        for base in old.get("bases", ())
+        if not issubclass(value, surface.resolve(base))
+    )
 
 
 def test_names_import_and_take_what_they_took(promised):
@@ -128,7 +145,10 @@ def test_plugins_fulfil_the_protocols(promised):
                 if f"{value.__name__}.{name}" not in OPTIONAL:
                     yield f"{path}: plugins have no `{name}`; do without it, and say how in OPTIONAL"
             for name, parameters in methods.items():
-                if new["methods"].get(name, parameters) != parameters and f"{value.__name__}.{name}" not in OPTIONAL:
+                if (
+                    new["methods"].get(name, parameters) != parameters
+                    and f"{value.__name__}.{name}" not in OPTIONAL
+                ):
                     yield f"{path}.{name}: plugins take {parameters}, and not {new['methods'][name]}"
 
     holds(broken())

@@ -16,7 +16,9 @@ PROGRAMS = Path(__file__).parent / "programs"
 RECORD = PROGRAMS.with_name("stored") / "record.jsonl"
 
 
-def test_a_project_without_a_cluster(pytester: pytest.Pytester, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_project_without_a_cluster(
+    pytester: pytest.Pytester, monkeypatch: pytest.MonkeyPatch
+) -> None:
     """Checks of its own with every call of the judge, a provider of its own, hooks, ini settings, probes, ledger and
     experiments come to the verdicts that they came to. The only check that uses the provider's cluster, which has no
     API, comes to none."""
@@ -30,7 +32,9 @@ def test_a_project_without_a_cluster(pytester: pytest.Pytester, monkeypatch: pyt
         "--k8sha-record=record.jsonl",
         f"--k8sha-compare={RECORD}",
     )
-    verdicts = dict(line.split(": ") for line in (pytester.path / "verdicts.txt").read_text().splitlines())
+    verdicts = dict(
+        line.split(": ") for line in (pytester.path / "verdicts.txt").read_text().splitlines()
+    )
     assert verdicts == {
         "APP-JDG-001": "passed",
         "APP-JDG-002": "failed",

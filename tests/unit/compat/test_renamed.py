@@ -29,7 +29,9 @@ def test_moved_modules_import() -> None:
 
 def test_a_moved_module_runs_as_a_program(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
     """``python -m OLD_NAME`` runs the current module, with the same arguments."""
-    (tmp_path / "current.py").write_text("import sys\nif __name__ == '__main__': sys.exit(int(sys.argv[1]))\n")
+    (tmp_path / "current.py").write_text(
+        "import sys\nif __name__ == '__main__': sys.exit(int(sys.argv[1]))\n"
+    )
     package = import_module("pytest_k8sha")
     monkeypatch.setattr(package, "__path__", [*package.__path__, str(tmp_path)])
     monkeypatch.setitem(MODULES, "earlier", "current")
@@ -59,8 +61,14 @@ def test_earlier_names():
 
 def test_no_current_module_has_an_earlier_name():
     """The finder of earlier names comes first, so it would hide such a module."""
-    names = [".".join(path.relative_to(SOURCE).with_suffix("").parts) for path in SOURCE.rglob("*.py")]
-    assert [name for name in (name.removesuffix(".__init__") for name in names) if current_name(name) != name] == []
+    names = [
+        ".".join(path.relative_to(SOURCE).with_suffix("").parts) for path in SOURCE.rglob("*.py")
+    ]
+    assert [
+        name
+        for name in (name.removesuffix(".__init__") for name in names)
+        if current_name(name) != name
+    ] == []
 
 
 def test_a_module_that_never_existed_is_not_found():
@@ -80,7 +88,9 @@ def test_earlier_names_work_in_a_new_process(tmp_path, rewritten):
             (package / entry.name).symlink_to(entry)
     shutil.copy(SOURCE / "__init__.py", package)
     (tmp_path / "test_program.py").write_text(EARLIER_PROGRAM)
-    (tmp_path / "conftest.py").write_text("import pytest\npytest.register_assert_rewrite('pytest_k8sha.rules')\n")
+    (tmp_path / "conftest.py").write_text(
+        "import pytest\npytest.register_assert_rewrite('pytest_k8sha.rules')\n"
+    )
     code = "import test_program; test_program.test_earlier_names()"
     if rewritten:
         code = "import pytest_k8sha, pytest; raise SystemExit(pytest.main(['test_program.py', '-p', 'no:k8sha']))"
@@ -94,4 +104,6 @@ def test_a_name_that_a_module_only_imported_can_still_be_imported_from_it() -> N
 
     assert PATIENCE == DISPLAY_DELAY
     for module, names in IMPORTED_NAMES.items():
-        assert [name for name in names if not hasattr(import_module(f"pytest_k8sha.{module}"), name)] == []
+        assert [
+            name for name in names if not hasattr(import_module(f"pytest_k8sha.{module}"), name)
+        ] == []

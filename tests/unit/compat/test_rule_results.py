@@ -24,9 +24,14 @@ from pytest_k8sha.workloads.model import RuleResult
 def test_the_verdict_follows_from_ok(*, ok: bool | None, is_open: bool, verdict: Verdict) -> None:
     result = RuleResult("Pod a/b", ok, "seen", "rule", "remedy", open=is_open, code="code")
     assert isinstance(result, Finding)
-    assert result.as_dict() == Finding("Pod a/b", verdict, "seen", "rule", "remedy", code="code").as_dict()
+    assert (
+        result.as_dict()
+        == Finding("Pod a/b", verdict, "seen", "rule", "remedy", code="code").as_dict()
+    )
 
 
 def test_replace_updates_the_verdict() -> None:
-    result = replace(RuleResult("Pod a/b", ok=True, seen="seen", field="spec", code="code"), ok=False)
+    result = replace(
+        RuleResult("Pod a/b", ok=True, seen="seen", field="spec", code="code"), ok=False
+    )
     assert (result.verdict, result.field, result.code) == (Verdict.FAILED, "spec", "code")

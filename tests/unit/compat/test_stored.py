@@ -97,7 +97,12 @@ def test_killed_runs_are_recovered(state: Path) -> None:
 def test_a_kept_cluster_is_listed_and_ended(state: Path) -> None:
     """`k8sha status` knows that it is dead, with its options; `k8sha down` removes its folder."""
     (row,) = asked("status")["clusters"]
-    assert (row["name"], row["provider"], row["alive"], row["options"]["nodes"]) == ("east", "local", False, 0)
+    assert (row["name"], row["provider"], row["alive"], row["options"]["nodes"]) == (
+        "east",
+        "local",
+        False,
+        0,
+    )
     assert asked("down", "east") == {"ended": ["east"]}
     assert not (state / "fleets" / "east").exists()
 

@@ -18,7 +18,9 @@ if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator, Mapping, Sequence
 
 
-WIDER: dict[str | None, str] = {"^([0-9.]+(ns|us|µs|ms|s|m|h))+$": "^([0-9.]+(ns|us|µs|ms|s|m|h|min|d))+$"}
+WIDER: dict[str | None, str] = {
+    "^([0-9.]+(ns|us|µs|ms|s|m|h))+$": "^([0-9.]+(ns|us|µs|ms|s|m|h|min|d))+$"
+}
 """Patterns that take whatever an old one took, and more."""
 
 
@@ -32,12 +34,17 @@ def holds(broken: Iterable[str]) -> None:
 def narrowed(old: Sequence[str], new: Sequence[str]) -> Iterator[str]:
     """Why a call that the old parameters took is refused by the new ones, or means something else."""
     before, after = _read(old), _read(new)
-    takes_args, takes_kwargs = any(p.startswith("*") and len(p) > 1 for p in new), any(p.startswith("**") for p in new)
+    takes_args, takes_kwargs = (
+        any(p.startswith("*") and len(p) > 1 for p in new),
+        any(p.startswith("**") for p in new),
+    )
     for name, (place, default) in before.items():
         if name not in after:
             if not (name.startswith("*") or takes_kwargs):
                 yield f"no parameter `{name}`"
-            elif name.startswith("*") and not (takes_kwargs if name.startswith("**") else takes_args):
+            elif name.startswith("*") and not (
+                takes_kwargs if name.startswith("**") else takes_args
+            ):
                 yield f"`{name}` is not taken"
             continue
         now, value = after[name]
@@ -82,7 +89,10 @@ def test_hooks_give_what_they_gave(promised: Any) -> None:
             if hook is None:
                 yield f"{name}: pytest knows no such hook"
                 continue
-            yield from (f"{name}: no parameter `{lost}`" for lost in sorted(set(old) - set(surface.parameters(hook))))
+            yield from (
+                f"{name}: no parameter `{lost}`"
+                for lost in sorted(set(old) - set(surface.parameters(hook)))
+            )
 
     holds(broken())
 
@@ -106,7 +116,10 @@ def test_fixtures_and_markers_are_there(pytester: pytest.Pytester, promised: Any
             if line is None:
                 yield f"'{name}' not found in `markers` configuration option"
             else:
-                yield from (f"@pytest.mark.{name}: {why}" for why in narrowed(old, surface.marker(line[1])[1]))
+                yield from (
+                    f"@pytest.mark.{name}: {why}"
+                    for why in narrowed(old, surface.marker(line[1])[1])
+                )
 
     holds(broken())
 
@@ -122,7 +135,8 @@ def test_options_of_pytest_are_taken(promised: Any) -> None:
                 continue
             new = now.flags[flag]
             yield from (
-                f"pytest {flag} {choice}: invalid choice" for choice in set(old["choices"]) - set(new["choices"])
+                f"pytest {flag} {choice}: invalid choice"
+                for choice in set(old["choices"]) - set(new["choices"])
             )
             for word in ("action", "default", "nargs", "dest"):
                 if old.get(word) != new.get(word):
@@ -169,8 +183,12 @@ def test_commands_take_what_they_took(promised: Any) -> None:
                 if index >= len(new["arguments"]):
                     yield f"{command}: got unexpected extra argument (number {index + 1})"
                 else:
-                    yield from changed(f"{command}, argument {index + 1}", row, new["arguments"][index])
-            if any(further.get("required") for further in new["arguments"][len(old["arguments"]) :]):
+                    yield from changed(
+                        f"{command}, argument {index + 1}", row, new["arguments"][index]
+                    )
+            if any(
+                further.get("required") for further in new["arguments"][len(old["arguments"]) :]
+            ):
                 yield f"{command}: missing argument"
 
     holds(broken())
@@ -198,7 +216,11 @@ def test_files_that_were_valid_are_valid(promised: Any) -> None:
                     yield f"{kind} file: {path} without a value is {new[path].get('default')}, not {row['default']}"
             for path, row in new.items():
                 above = path.removesuffix("[]").removesuffix(".*").rpartition(".")[0]
-                if row.get("required") and not old.get(path, {}).get("required") and (path in old or above in old):
+                if (
+                    row.get("required")
+                    and not old.get(path, {}).get("required")
+                    and (path in old or above in old)
+                ):
                     yield f"{kind} file: {path} is required"
 
     holds(broken())
@@ -213,13 +235,23 @@ def _covers(wide: Mapping[str, Any], value: Mapping[str, Any]) -> bool:
     ):
         return False
     allowed = wide.get("enum", [wide["const"]] if "const" in wide else None)
-    if allowed is not None and not set(value.get("enum", [value.get("const", allowed)])) <= set(allowed):
+    if allowed is not None and not set(value.get("enum", [value.get("const", allowed)])) <= set(
+        allowed
+    ):
         return False
     return (
-        all(wide[word] <= value.get(word, float("-inf")) for word in surface.LIMITS if wide.get(word))
-        and all(wide[word] >= value.get(word, float("inf")) for word in surface.TOPS if word in wide)
+        all(
+            wide[word] <= value.get(word, float("-inf"))
+            for word in surface.LIMITS
+            if wide.get(word)
+        )
         and all(
-            wide[word] == WIDER.get(value.get(word), value.get(word)) for word in ("pattern", "format") if word in wide
+            wide[word] >= value.get(word, float("inf")) for word in surface.TOPS if word in wide
+        )
+        and all(
+            wide[word] == WIDER.get(value.get(word), value.get(word))
+            for word in ("pattern", "format")
+            if word in wide
         )
     )
 

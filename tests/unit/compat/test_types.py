@@ -42,14 +42,22 @@ def target(stub: Path) -> str:
 def test_mypy_accepts_the_imports_of_the_manual(tmp_path: Path) -> None:
     """The modules are found, and have the names. Only those behind the stubs are read, which is quick."""
     config = ["[mypy]", "strict = True", "follow_imports = skip"]
-    config += [line for stub in STUBS.rglob("*.pyi") for line in (f"[mypy-{target(stub)}]", "follow_imports = silent")]
+    config += [
+        line
+        for stub in STUBS.rglob("*.pyi")
+        for line in (f"[mypy-{target(stub)}]", "follow_imports = silent")
+    ]
     (tmp_path / "mypy.ini").write_text("\n".join(config))
     (tmp_path / "program.py").write_text(PROGRAM)
-    done = _process.run([sys.executable, "-m", "mypy", "program.py"], cwd=tmp_path, timeout=120.0, check=False)
+    done = _process.run(
+        [sys.executable, "-m", "mypy", "program.py"], cwd=tmp_path, timeout=120.0, check=False
+    )
     assert done.code == 0, done.stdout
 
 
-@pytest.mark.parametrize("stub", sorted(STUBS.rglob("*.pyi")), ids=lambda path: str(path.relative_to(STUBS)))
+@pytest.mark.parametrize(
+    "stub", sorted(STUBS.rglob("*.pyi")), ids=lambda path: str(path.relative_to(STUBS))
+)
 def test_a_stub_names_the_module_that_is_imported(stub: Path) -> None:
     """What a type checker reads is what the program gets when it runs."""
     old = ".".join(stub.relative_to(STUBS).with_suffix("").parts)

@@ -45,12 +45,19 @@ def now(request: pytest.FixtureRequest, folder: Path) -> ReportModel:
 
 @pytest.fixture(scope="module")
 def rules(folder: Path) -> list[exceptions.Rule]:
-    return [rule for rule in exceptions.read(unpack("exceptions.yaml", folder)) if rule.subject != OWN_PODS]
+    return [
+        rule
+        for rule in exceptions.read(unpack("exceptions.yaml", folder))
+        if rule.subject != OWN_PODS
+    ]
 
 
 @pytest.mark.parametrize(
     ("commit", "known", "new", "gone"),
-    [("04b5516", 243, set(), set()), ("b78736c", 238, {"namespace-existence-disclosed"}, {"AVL-PRB-001"})],
+    [
+        ("04b5516", 243, set(), set()),
+        ("b78736c", 238, {"namespace-existence-disclosed"}, {"AVL-PRB-001"}),
+    ],
 )
 def test_findings_of_an_earlier_record_keep_their_dates(
     now: ReportModel, folder: Path, commit: str, known: int, new: set[str], gone: set[str]
@@ -82,11 +89,20 @@ def test_an_earlier_baseline_is_continued(now: ReportModel, folder: Path) -> Non
     assert all(offender.code for offender in night.baseline.findings)
 
 
-def test_each_earlier_exception_accepts_its_own_finding_only(now: ReportModel, rules: list[exceptions.Rule]) -> None:
+def test_each_earlier_exception_accepts_its_own_finding_only(
+    now: ReportModel, rules: list[exceptions.Rule]
+) -> None:
     """One exception was written for each finding."""
     current = list(offenders(now))
-    covered = [[o.id for o in current if o.check == rule.check and rule.covers(o, foreign=True)] for rule in rules]
-    assert [(rule.check, rule.subject) for rule, ids in zip(rules, covered, strict=True) if len(ids) != 1] == []
+    covered = [
+        [o.id for o in current if o.check == rule.check and rule.covers(o, foreign=True)]
+        for rule in rules
+    ]
+    assert [
+        (rule.check, rule.subject)
+        for rule, ids in zip(rules, covered, strict=True)
+        if len(ids) != 1
+    ] == []
     outcome = exceptions.apply(now, rules, today=TODAY)
     assert (len(outcome.accepted), outcome.unused) == (len(rules), [])
     assert {o.code for o in offenders(now) if not o.accepted} == NEW_CAUSES
@@ -97,7 +113,11 @@ def test_each_earlier_exception_accepts_its_own_finding_only(now: ReportModel, r
     [
         ("TEN-ACC-001", "get,list,watch secrets", "get,list,watch,delete secrets"),
         ("TEN-STO-001", "create,delete", "create,delete,patch"),
-        ("AVL-PRB-001", "missing-probe:readinessProbe", "missing-probe:readinessProbe,startupProbe"),
+        (
+            "AVL-PRB-001",
+            "missing-probe:readinessProbe",
+            "missing-probe:readinessProbe,startupProbe",
+        ),
         ("AVL-PDB-001", "missing-budget", "overlapping-budgets"),
         ("AVL-WRK-003", "missing-prestop", "grace-period-too-short"),
     ],
@@ -120,7 +140,9 @@ def test_an_id_of_an_earlier_report_is_accepted(folder: Path, tmp_path: Path) ->
     path, record = tmp_path / "exceptions.yaml", unpack("record-04b5516.jsonl", folder)
     options = ["--until", "2099-01-01", "--reason", "known", "--exceptions", str(path), "--json"]
     result = CliRunner().invoke(app, ["accept", "d4297bcedfbd", "--record", str(record), *options])
-    assert [rule["subject"] for rule in json.loads(result.stdout)["accepted"]] == ["Deployment shop/web over nodes"]
+    assert [rule["subject"] for rule in json.loads(result.stdout)["accepted"]] == [
+        "Deployment shop/web over nodes"
+    ]
     now = load([unpack("record-with-codes.jsonl", folder)])
     reword(now.results)
     ((offender, _),) = exceptions.apply(now, exceptions.read(path), today=TODAY).accepted

@@ -31,6 +31,12 @@ def reword(results: Iterable[Result]) -> None:
     for result in results:
         result.title = "another title"
         result.findings = tuple(
-            replace(f, subject="another subject" if f.name else f.subject, seen="other words", rule="", cause="")
+            replace(
+                f,
+                subject="another subject" if f.name else f.subject,
+                seen="other words",
+                rule="",
+                cause="",
+            )
             for f in result.findings
         )

@@ -18,7 +18,12 @@ from tests.hostile_names import names
 def test_a_shell_reads_each_quoted_name_back_after_it_was_printed(tmp_path):
     values = [name for name in names(300) if "\0" not in name and not name.endswith("\n")]
     script = "\n".join(one_line(f"printf '%s\\0' {commands.quote(value)}") for value in values)
-    assert processes.run(["sh"], stdin=script.encode(), cwd=tmp_path, timeout=60).stdout.split("\0")[:-1] == values
+    assert (
+        processes.run(["sh"], stdin=script.encode(), cwd=tmp_path, timeout=60).stdout.split("\0")[
+            :-1
+        ]
+        == values
+    )
     assert not list(tmp_path.iterdir())
 
 
@@ -28,10 +33,18 @@ def test_a_shell_reads_each_quoted_name_back_after_it_was_printed(tmp_path):
         ("tool -n {} get {}", ["shop", "a b"], ["tool", "-n", "shop", "get", "a b"]),
         ("tool -n {} get", ["--all"], ["tool", "-n=--all", "get"]),
         ("tool --name={} type/{}", ["-x", "-y"], ["tool", "--name=-x", "type/-y"]),
-        ("tool get {} {} --until DATE", ["--all", "b"], ["tool", "get", "--until", "DATE", "--", "--all", "b"]),
+        (
+            "tool get {} {} --until DATE",
+            ["--all", "b"],
+            ["tool", "get", "--until", "DATE", "--", "--all", "b"],
+        ),
         ("tool -- {}", ["-x"], ["tool", "--", "-x"]),
         ("tool {}", [[Path("-x"), Path("y")]], ["tool", "./-x", "y"]),
-        ("tool {} get", [commands.options(a="-x", b="", c_d=[1, 2])], ["tool", "--a=-x", "--c-d=1", "--c-d=2", "get"]),
+        (
+            "tool {} get",
+            [commands.options(a="-x", b="", c_d=[1, 2])],
+            ["tool", "--a=-x", "--c-d=1", "--c-d=2", "get"],
+        ),
         ("tool {} {}", ["{}", ""], ["tool", "{}", ""]),
     ],
 )
@@ -41,15 +54,26 @@ def test_a_value_is_never_an_option(template, values, expected):
 
 @pytest.mark.parametrize("name", ["--all", "-n=kube-system", "-A"])
 def test_a_fix_attaches_a_name_with_a_dash_to_its_type(name):
-    line = fix_text.command(Change("delete", "rbac.authorization.k8s.io/v1", "ClusterRoleBinding", name))
-    assert line.split() == ["kubectl", "delete", f"clusterrolebinding.v1.rbac.authorization.k8s.io/{name}"]
+    line = fix_text.command(
+        Change("delete", "rbac.authorization.k8s.io/v1", "ClusterRoleBinding", name)
+    )
+    assert line.split() == [
+        "kubectl",
+        "delete",
+        f"clusterrolebinding.v1.rbac.authorization.k8s.io/{name}",
+    ]
 
 
 def test_a_fix_that_redaction_changed_has_a_warning():
     """Its command would write the mask to the cluster."""
-    change = Change("patch", "v1", "Service", "web", "shop", {"spec": {"selector": {"api-token": "issuer"}}})
+    change = Change(
+        "patch", "v1", "Service", "web", "shop", {"spec": {"selector": {"api-token": "issuer"}}}
+    )
     stored = Change(**Redactor().redact(json.loads(json.dumps(vars(change)))))
-    assert (len(fix_text.warnings(Fix("", (change,)))), len(fix_text.warnings(Fix("", (stored,))))) == (0, 1)
+    assert (
+        len(fix_text.warnings(Fix("", (change,)))),
+        len(fix_text.warnings(Fix("", (stored,)))),
+    ) == (0, 1)
 
 
 @pytest.mark.parametrize("name", ["web", "a `b` c's  d", "long-" * 30])
@@ -58,10 +82,21 @@ def test_wrapping_and_truncation_keep_or_drop_a_command_as_a_whole(name):
     for padding in range(0, 120, 7):
         text = f"{'a ' * padding}run `{command}`, and read {'what it prints ' * 20}"
         assert any(command in line for line in screen.wrap(text, "  "))
-        for shown in (*screen.wrap(text, limit=2, suffix=" [id]"), screen.cut(text, 1), todo_view.cut(text, 100)):
+        for shown in (
+            *screen.wrap(text, limit=2, suffix=" [id]"),
+            screen.cut(text, 1),
+            todo_view.cut(text, 100),
+        ):
             assert command in shown or not ("kubectl" in shown or "--dry-run" in shown)
 
 
 def test_a_fix_with_a_placeholder_of_a_snapshot_has_a_warning():
-    change = Change("patch", "v1", "Service", "web", "shop", {"spec": {"selector": {"a": f"redacted-{'0' * 16}"}}})
+    change = Change(
+        "patch",
+        "v1",
+        "Service",
+        "web",
+        "shop",
+        {"spec": {"selector": {"a": f"redacted-{'0' * 16}"}}},
+    )
     assert len(fix_text.warnings(Fix("", (change,)))) == 1

@@ -13,7 +13,8 @@ from pytest_k8sha.suites.availability import control_plane_thresholds
 
 
 @pytest.mark.parametrize(
-    ("text", "seconds"), [("500ms", 0.5), ("2m", 120), ("2min", 120), ("1m30s", 90), ("1h 30m", 5400)]
+    ("text", "seconds"),
+    [("500ms", 0.5), ("2m", 120), ("2min", 120), ("1m30s", 90), ("1h 30m", 5400)],
 )
 def test_every_place_reads_the_same_durations(text: str, seconds: float) -> None:
     """Plan files, options, objectives, abort conditions and experiments take ``2m`` and ``2min`` for two minutes."""
@@ -22,12 +23,16 @@ def test_every_place_reads_the_same_durations(text: str, seconds: float) -> None
     assert spec._seconds(text) == pytest.approx(seconds)
     assert control_plane_thresholds.seconds(text) == pytest.approx(seconds)
     assert Objective.parse(f"downtime <= {text}").clauses[0].limit == pytest.approx(seconds)
-    assert traffic_thresholds.read([f"drain within {text}"])["drain"].within == pytest.approx(seconds)
+    assert traffic_thresholds.read([f"drain within {text}"])["drain"].within == pytest.approx(
+        seconds
+    )
 
 
 def test_an_abort_condition_takes_minutes_either_way() -> None:
     """Its one number has any of the units."""
-    short, long = (abort.Abort.parse(f"downtime > 2{unit} over 3{unit}").clauses[0] for unit in ("m", "min"))
+    short, long = (
+        abort.Abort.parse(f"downtime > 2{unit} over 3{unit}").clauses[0] for unit in ("m", "min")
+    )
     assert (short.limit, short.over) == (long.limit, long.over) == (120, 180)
 
 

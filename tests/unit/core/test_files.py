@@ -29,7 +29,9 @@ def test_many_writers(tmp_path: Path) -> None:
                 torn.append(text[:10])
 
     with meanwhile(read), ThreadPoolExecutor(8) as pool:
-        for written in [pool.submit(files.write, path, text) for text in contents for _ in range(20)]:
+        for written in [
+            pool.submit(files.write, path, text) for text in contents for _ in range(20)
+        ]:
             written.result()
     assert not torn
     assert [file.name for file in tmp_path.iterdir()] == ["state.json"]

@@ -39,11 +39,15 @@ def test_the_reported_name_is_the_one_that_the_program_sees(tmp_path: Path) -> N
         assert result == {"reported": None, "seen": [socket.gethostname()], "can": False}
 
 
-@pytest.mark.skipif(not no_unshare.is_supported(), reason="the system calls of this machine are not known")
+@pytest.mark.skipif(
+    not no_unshare.is_supported(), reason="the system calls of this machine are not known"
+)
 @pytest.mark.parametrize("system_call", ["unshare", "sethostname"])
 def test_a_program_runs_once_if_its_name_is_refused(system_call: str, tmp_path: Path) -> None:
     """Containers refuse unshare. Ubuntu 24.04 creates the namespace, and then refuses sethostname."""
-    result = start_named("member-1", tmp_path, sys.executable, no_unshare.__file__, "--refuse", system_call)
+    result = start_named(
+        "member-1", tmp_path, sys.executable, no_unshare.__file__, "--refuse", system_call
+    )
 
     assert result == {"reported": None, "seen": [socket.gethostname()], "can": False}
 

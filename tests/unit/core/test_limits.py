@@ -52,14 +52,20 @@ CONFIG_MAP = "apiVersion: v1\nkind: ConfigMap\nmetadata: {name: settings}\n"
 
 def aliases(levels: int, template: str = "[{}]") -> str:
     """Each level refers to the previous one ten times."""
-    lines = [f"k{n}: &k{n} {template.format(', '.join([f'*k{n - 1}'] * 10))}" for n in range(1, levels + 1)]
+    lines = [
+        f"k{n}: &k{n} {template.format(', '.join([f'*k{n - 1}'] * 10))}"
+        for n in range(1, levels + 1)
+    ]
     return "\n".join(["k0: &k0 {a: b}", *lines]) + "\n"
 
 
 BEYOND = {
     "flow nesting": ("a: " + "[" * 30_000 + "]" * 30_000, "limit of 100 levels"),
     "block nesting": ("- " * 30_000 + "a", "limit of 100 levels"),
-    "nesting by aliases": (f"a: &a {'[' * 60}{']' * 60}\nb: {'[' * 60}*a{']' * 60}", "limit of 100 levels"),
+    "nesting by aliases": (
+        f"a: &a {'[' * 60}{']' * 60}\nb: {'[' * 60}*a{']' * 60}",
+        "limit of 100 levels",
+    ),
     "recursive alias": ("a: &a [*a]", "limit of 100 levels"),
     "recursive merge": ("a: &a {<<: *a}", "limit of 100 levels"),
     "aliases": (aliases(9), "limit of 500,000 values"),
@@ -88,7 +94,9 @@ def test_the_manual_lists_every_limit() -> None:
     page = (Path(__file__).parents[3] / "docs" / "input-files.md").read_text()
     units = {"MiB": limits.MIB, "GiB": limits.GIB}
     rows = re.findall(r"^\|[^|]+\| ([\d,]+) (\w+) \|", page, re.MULTILINE)
-    constants = [v for name, v in vars(limits).items() if type(v) is int and name not in {"MIB", "GIB"}]
+    constants = [
+        v for name, v in vars(limits).items() if type(v) is int and name not in {"MIB", "GIB"}
+    ]
     assert [int(number.replace(",", "")) * units.get(unit, 1) for number, unit in rows] == constants
 
 
@@ -120,7 +128,9 @@ def test_deep_json_in_a_backup_is_refused(depth: int, tmp_path: Path) -> None:
 
 def test_a_stream_is_cut_off_at_the_limit() -> None:
     """A device or a pipe has no size that could be checked first."""
-    assert "limit of 2 MiB" in refusal(lambda path: limits.read_bytes(path, 2 << 20), Path("/dev/zero"))
+    assert "limit of 2 MiB" in refusal(
+        lambda path: limits.read_bytes(path, 2 << 20), Path("/dev/zero")
+    )
 
 
 @pytest.mark.parametrize(
@@ -142,7 +152,9 @@ def test_an_archive_is_refused_by_its_declared_size(
     assert limit in refusal(backup.read, path)
 
 
-def test_an_extended_header_counts_towards_the_limit(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_an_extended_header_counts_towards_the_limit(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     """tarfile reads such a header by itself: at once, or in newer releases in parts. So it needs real content."""
     monkeypatch.setattr(limits, "COMPRESSION_RATIO_FROM", 1 << 20)
     header = tarfile.TarInfo("header")
@@ -183,7 +195,9 @@ def test_a_small_backup_is_read_under_a_memory_limit(tmp_path: Path) -> None:
     assert done.stdout.split() == ["settings"] * 8, done.stderr
 
 
-@pytest.mark.parametrize("read", [hash_chain.read, hash_chain.verify, journal.read, lambda path: drill.load([path])])
+@pytest.mark.parametrize(
+    "read", [hash_chain.read, hash_chain.verify, journal.read, lambda path: drill.load([path])]
+)
 def test_a_long_line_is_refused(read: Any, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """Records and journals are read line by line, up to the limit."""
     monkeypatch.setattr(limits, "LINE_SIZE", limits.MIB)

@@ -16,7 +16,9 @@ from pytest_k8sha.core.processes import ProcessId
 WAIT = "import signal; signal.pause()"
 
 
-@pytest.mark.skipif(not sys.platform.startswith("linux"), reason="elsewhere a process is known by the time of day")
+@pytest.mark.skipif(
+    not sys.platform.startswith("linux"), reason="elsewhere a process is known by the time of day"
+)
 def test_a_clock_that_is_set_makes_no_process_another(monkeypatch: pytest.MonkeyPatch) -> None:
     """The kernel tells the system's start in whole seconds of the time of day: a clock that is corrected by a little
     may move it by one, and clusters would count as ended then, and end."""
@@ -65,7 +67,9 @@ print(json.dumps(told))
 """
 
 
-@pytest.mark.skipif(not Path("/proc/self/autogroup").exists(), reason="sessions do not share processors here")
+@pytest.mark.skipif(
+    not Path("/proc/self/autogroup").exists(), reason="sessions do not share processors here"
+)
 def test_a_probe_has_priority_over_other_sessions() -> None:
     """A nice value alone counts within a session, and each probe has one of its own. What it starts is ordinary:
     threads with much to do would keep the machine from all other processes."""

@@ -89,7 +89,9 @@ def install(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Install
 @pytest.mark.parametrize("text", ["import k8sha_missing", "", "SYSTEM = 'Widgets'", "SYSTEM = 3"])
 def test_a_broken_entry_point_is_reported(install: Install, text: str) -> None:
     install(__init__=text)
-    with pytest.raises(EnvironmentFailure, match=r"(?s)entry point widgets .* does not load a System.*uninstall"):
+    with pytest.raises(
+        EnvironmentFailure, match=r"(?s)entry point widgets .* does not load a System.*uninstall"
+    ):
         registry.systems()
 
 
@@ -123,7 +125,10 @@ def test_a_third_party_check_is_found_like_a_built_in_one(install: Install) -> N
     ("text", "message"),
     [
         (checks("WID-GET-001"), "does not start with the prefix of a suite"),
-        (checks("AVL-WID-001", "AVL-WID-001"), "one of the system Widgets and one of the system Widgets"),
+        (
+            checks("AVL-WID-001", "AVL-WID-001"),
+            "one of the system Widgets and one of the system Widgets",
+        ),
         (checks("TEN-QUO-001"), "one of pytest-k8sha and one of the system Widgets"),
         ("CHECKS = [len]", "an item that is not a check"),
     ],
@@ -136,7 +141,11 @@ def test_an_invalid_check_is_reported(install: Install, text: str, message: str)
 
 
 def test_the_index_files_include_the_checks_of_built_in_systems() -> None:
-    specs = [spec_of(function) for system, function in CHECKS.items() if system.package.startswith(registry.BUILT_IN)]
+    specs = [
+        spec_of(function)
+        for system, function in CHECKS.items()
+        if system.package.startswith(registry.BUILT_IN)
+    ]
     assert {spec.id if spec else None for spec in specs} <= built_in_ids()
 
 
@@ -151,13 +160,16 @@ def test_the_index_files_include_the_checks_of_built_in_systems() -> None:
         (Capabilities(forbidden={"api": "403"}), False),
     ],
 )
-def test_a_system_is_absent_only_if_discovery_says_so(capabilities: Capabilities, *, absent: bool) -> None:
+def test_a_system_is_absent_only_if_discovery_says_so(
+    capabilities: Capabilities, *, absent: bool
+) -> None:
     assert lacks_system(capabilities, {"example.com"}) is absent
     assert not lacks_system(capabilities, set())
 
 
 @pytest.mark.parametrize(
-    ("check_id", "groups"), [("AVL-STO-002", {"longhorn.io"}), ("RST-VEL-001", {"velero.io"}), ("AVL-STS-003", set())]
+    ("check_id", "groups"),
+    [("AVL-STO-002", {"longhorn.io"}), ("RST-VEL-001", {"velero.io"}), ("AVL-STS-003", set())],
 )
 def test_the_api_groups_of_a_check(check_id: str, groups: set[str]) -> None:
     assert api_groups(inline_checks.find(check_id).spec) == groups
@@ -174,7 +186,9 @@ def test_the_api_groups_of_a_check(check_id: str, groups: set[str]) -> None:
     ],
     ids=["absent", "selected by id", "nothing else evaluated", "another cause", "old record"],
 )
-def test_reports_omit_an_absent_system(fields: dict[str, Any], evaluated_on: str, *, listed: bool) -> None:
+def test_reports_omit_an_absent_system(
+    fields: dict[str, Any], evaluated_on: str, *, listed: bool
+) -> None:
     absent = result("not evaluated", "AVL-WID-001", reason="needs widgets", **fields)
     model = merge([record_of(absent, result("passed", cluster=evaluated_on))])
     outputs = ["\n".join(summary.lines(model)), html.render(model), json.dumps(as_json(model))]
@@ -184,10 +198,17 @@ def test_reports_omit_an_absent_system(fields: dict[str, Any], evaluated_on: str
 
 def test_the_nightly_baseline_resolves_the_findings_of_a_removed_system() -> None:
     finding = {"subject": "Widget a/b", "verdict": "failed", "seen": "broken"}
-    failed = merge([record_of(result("passed"), result("failed", "AVL-WID-001", findings=[finding]))])
-    removed = merge([record_of(result("passed"), result("not evaluated", "AVL-WID-001", cause=SYSTEM_ABSENT))])
+    failed = merge(
+        [record_of(result("passed"), result("failed", "AVL-WID-001", findings=[finding]))]
+    )
+    removed = merge(
+        [record_of(result("passed"), result("not evaluated", "AVL-WID-001", cause=SYSTEM_ABSENT))]
+    )
     outcome = changes(removed, changes(failed, ClusterBaseline(), "1").baseline, "2")
-    assert ([offender.check for offender in outcome.resolved], outcome.baseline.findings) == (["AVL-WID-001"], [])
+    assert ([offender.check for offender in outcome.resolved], outcome.baseline.findings) == (
+        ["AVL-WID-001"],
+        [],
+    )
 
 
 def test_type_checkers_and_programs_see_the_same_extension_api() -> None:
@@ -247,7 +268,12 @@ LAZY_HANDLERS = "Lazy('UndoHandler', '.faults:UNDO_HANDLERS')"
 
 
 @pytest.mark.parametrize(
-    "entry", [LAZY_HANDLERS, "Lazy(UndoHandler, 'k8sha_widgets.faults:UNDO_HANDLERS')", "UndoHandler('widget', max)"]
+    "entry",
+    [
+        LAZY_HANDLERS,
+        "Lazy(UndoHandler, 'k8sha_widgets.faults:UNDO_HANDLERS')",
+        "UndoHandler('widget', max)",
+    ],
 )
 def test_the_type_selects_the_point(install: Install, entry: str) -> None:
     install(__init__=declaring(entry), faults=handlers("widget"))
@@ -256,7 +282,11 @@ def test_the_type_selects_the_point(install: Install, entry: str) -> None:
 
 def test_a_lazy_module_is_imported_only_for_its_own_point(install: Install) -> None:
     add_on = "AddOn(namespaces=['widgets'], managed_namespaces=Lazy.part('.facts:NAMES'))"
-    install(__init__=declaring(add_on, LAZY_HANDLERS), faults=handlers("widget"), facts="NAMES = ['widgets-*']")
+    install(
+        __init__=declaring(add_on, LAZY_HANDLERS),
+        faults=handlers("widget"),
+        facts="NAMES = ['widgets-*']",
+    )
     assert "widgets" in ADD_ON_NAMESPACES
     assert {"k8sha_widgets.faults", "k8sha_widgets.facts"}.isdisjoint(sys.modules)
     assert "widgets-*" in MANAGED_NAMESPACES
@@ -281,7 +311,9 @@ def test_an_unknown_type_or_field_is_an_error(install: Install, entry: str) -> N
     ],
     ids=["no module", "no name", "wrong type", "undeclared module"],
 )
-def test_a_mistake_in_a_declaration_is_an_error(install: Install, modules: dict[str, str], message: str) -> None:
+def test_a_mistake_in_a_declaration_is_an_error(
+    install: Install, modules: dict[str, str], message: str
+) -> None:
     install(__init__=declaring(LAZY_HANDLERS), **modules)
     with pytest.raises(EnvironmentFailure, match=message):
         UNDO_HANDLERS.items()
@@ -302,7 +334,9 @@ def test_a_mistake_in_a_field_is_an_error(install: Install, entry: str, message:
 
 
 def test_an_item_must_have_the_members_of_its_protocol(install: Install) -> None:
-    install(__init__=declaring("Lazy('Provider', '.clusters:PROVIDER')"), clusters="PROVIDER = object()")
+    install(
+        __init__=declaring("Lazy('Provider', '.clusters:PROVIDER')"), clusters="PROVIDER = object()"
+    )
     with pytest.raises(EnvironmentFailure, match="wrong type"):
         Registry()
 
@@ -318,6 +352,8 @@ def test_a_system_without_declarations_is_read_by_file_name(install: Install) ->
 
 
 def test_the_removed_module_of_a_built_in_system_imports() -> None:
-    assert import_module("pytest_k8sha.systems.keda.add_on_namespaces").ADD_ON_NAMESPACES == ["keda"]
+    assert import_module("pytest_k8sha.systems.keda.add_on_namespaces").ADD_ON_NAMESPACES == [
+        "keda"
+    ]
     with pytest.raises(ModuleNotFoundError):
         import_module("pytest_k8sha.systems.keda.sidecar_injectors")

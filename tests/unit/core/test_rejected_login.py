@@ -11,7 +11,12 @@ from pytest_k8sha.core.errors import LOGIN_REMEDY, ApiError
         (401, "/version", None, True),
         (403, "/api/v1/pods", None, False),
         (401, "/api/v1/namespaces/shop/services/web/proxy/admin", None, False),
-        (401, "/api/v1/namespaces/shop/pods", {"causes": [{"message": "denied by a policy"}]}, False),
+        (
+            401,
+            "/api/v1/namespaces/shop/pods",
+            {"causes": [{"message": "denied by a policy"}]},
+            False,
+        ),
     ],
 )
 def test_only_a_rejected_login_asks_for_a_new_one(status, path, details, is_about_login):

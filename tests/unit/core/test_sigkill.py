@@ -51,7 +51,9 @@ def running(code):
         program.wait(10)
 
 
-@pytest.mark.parametrize("linux", sorted({processes._LINUX, False}), ids=lambda linux: f"parent death signal: {linux}")
+@pytest.mark.parametrize(
+    "linux", sorted({processes._LINUX, False}), ids=lambda linux: f"parent death signal: {linux}"
+)
 @pytest.mark.parametrize(
     "call",
     [

@@ -79,10 +79,14 @@ class Child:
     def __init__(self, folder: Path, text: str) -> None:
         self.folder = folder
         self.log = folder / "log"
-        self.program = processes.start([sys.executable, "-c", HEAD + text], log=self.log, cwd=folder, detached=True)
+        self.program = processes.start(
+            [sys.executable, "-c", HEAD + text], log=self.log, cwd=folder, detached=True
+        )
 
     def reaches(self, name: str) -> None:
-        eventually((self.folder / name).exists, what=f"{name} is there: {self.log.read_text()}", timeout=60)
+        eventually(
+            (self.folder / name).exists, what=f"{name} is there: {self.log.read_text()}", timeout=60
+        )
 
     def goes_on(self, name: str) -> None:
         (self.folder / name).touch()
@@ -102,7 +106,11 @@ def test_only_the_first_is_heeded(tmp_path: Path, number: signal.Signals) -> Non
     child.reaches("ending")
     for further in ALL:
         child.program.signal(further)
-    eventually(lambda: f"`kill -9 {child.program.pid}`" in child.log.read_text(), what="the way is told", timeout=60)
+    eventually(
+        lambda: f"`kill -9 {child.program.pid}`" in child.log.read_text(),
+        what="the way is told",
+        timeout=60,
+    )
     child.goes_on("let-go")
     assert child.ends() not in {0, None}
     assert "KeyboardInterrupt" in child.log.read_text()
@@ -115,7 +123,9 @@ def test_no_package_is_left_half_loaded(tmp_path: Path, number: signal.Signals) 
     Python cannot load it again."""
     (tmp_path / "slow").mkdir()
     (tmp_path / "slow" / "part.py").touch()
-    (tmp_path / "slow" / "__init__.py").write_text(f"{HEAD}import slow.part\nPath('begun').touch()\nuntil('enough')")
+    (tmp_path / "slow" / "__init__.py").write_text(
+        f"{HEAD}import slow.part\nPath('begun').touch()\nuntil('enough')"
+    )
     text = "import slow\n        until('never')\n    except KeyboardInterrupt:\n        import slow\n        slow.part"
     with heeding(signal.SIGHUP):
         child = Child(tmp_path, f"with Interruption(repeats=True):\n    try:\n        {text}")
@@ -163,14 +173,18 @@ def test_helpers_are_out_of_reach_of_the_terminal(tmp_path: Path, send: signal.S
 
 @pytest.mark.parametrize("number", ALL)
 @pytest.mark.parametrize("reach", [os.kill, os.killpg])
-@pytest.mark.parametrize("call", ["[sys.executable, 'program']", "[], main=lambda: exec(open('program').read(), {})"])
+@pytest.mark.parametrize(
+    "call", ["[sys.executable, 'program']", "[], main=lambda: exec(open('program').read(), {})"]
+)
 def test_a_signalled_parent_lets_its_program_end(
     tmp_path: Path, number: signal.Signals, reach: Callable[[int, int], None], call: str
 ) -> None:
     """Whether the signal goes to the one that waits or, as when a terminal is closed, to both: the program takes back
     what it began, and its code is returned."""
     # It ends while it still heeds signals: the last one is passed on when the one that waits gets round to it.
-    ending = BEGINS.replace("finally:", "except KeyboardInterrupt:") + "        import os; os._exit(7)"
+    ending = (
+        BEGINS.replace("finally:", "except KeyboardInterrupt:") + "        import os; os._exit(7)"
+    )
     (tmp_path / "program").write_text(HEAD + ending)
     with heeding(signal.SIGHUP):
         child = Child(tmp_path, f"code, told = _process.interactive({call})\nsys.exit(code + told)")
@@ -184,7 +198,9 @@ def test_a_signalled_parent_lets_its_program_end(
 
 
 @pytest.mark.parametrize("number", ALL)
-def test_what_runs_until_it_is_interrupted_cleans_up(tmp_path: Path, number: signal.Signals) -> None:
+def test_what_runs_until_it_is_interrupted_cleans_up(
+    tmp_path: Path, number: signal.Signals
+) -> None:
     """`k8sha failover gate` and `example`, also when their terminal is closed."""
     with heeding(signal.SIGHUP):
         child = Child(tmp_path, STOPS)

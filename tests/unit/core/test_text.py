@@ -26,7 +26,9 @@ ACTIVE = re.compile(r"^\s*::.*::|##(vso)?\[|[\x00-\x08\x0b-\x1f\x7f-\x9f]", re.M
 
 
 @pytest.mark.parametrize("text", HOSTILE, ids=range(len(HOSTILE)))
-def test_the_command_prints_no_workflow_command(text: str, capsys: pytest.CaptureFixture[str]) -> None:
+def test_the_command_prints_no_workflow_command(
+    text: str, capsys: pytest.CaptureFixture[str]
+) -> None:
     """In lines, notes, tables and JSON; the JSON data is unchanged."""
     console.dump({"name": text})
     document = capsys.readouterr().out
@@ -41,8 +43,12 @@ def test_the_command_prints_no_workflow_command(text: str, capsys: pytest.Captur
 def test_a_failure_has_no_workflow_command(text: str) -> None:
     """In the subject, the observation or the remedy of a finding."""
     finding = {"verdict": "failed", "subject": text, "seen": text, "rule": "", "remedy": text}
-    result = dict.fromkeys(["check", "title", "cluster", "severity", "why", "remedy", "controls"], "")
-    assert not ACTIVE.search(compose({**result, "verdict": "failed", "findings": [finding], "subjects": {}}))
+    result = dict.fromkeys(
+        ["check", "title", "cluster", "severity", "why", "remedy", "controls"], ""
+    )
+    assert not ACTIVE.search(
+        compose({**result, "verdict": "failed", "findings": [finding], "subjects": {}})
+    )
 
 
 def test_ordinary_text_is_unchanged(capsys: pytest.CaptureFixture[str]) -> None:
@@ -56,4 +62,12 @@ def test_a_csv_cell_is_never_a_formula() -> None:
     """A negative number stays a number."""
     cells = ["=1+1", "+A1", "-A1", "@SUM(A1)", "\t=1", "-1.5", "EUR"]
     rows = list(csv.reader(written([{"cell": cell} for cell in cells]).splitlines()))
-    assert [row[0] for row in rows[1:]] == ["'=1+1", "'+A1", "'-A1", "'@SUM(A1)", "'=1", "-1.5", "EUR"]
+    assert [row[0] for row in rows[1:]] == [
+        "'=1+1",
+        "'+A1",
+        "'-A1",
+        "'@SUM(A1)",
+        "'=1",
+        "-1.5",
+        "EUR",
+    ]

@@ -67,7 +67,11 @@ def test_a_trust_store_is_never_extended(url, chosen_by, tmp_path, monkeypatch):
         monkeypatch.setenv("SSL_CERT_DIR", str(tmp_path / "empty"))
     else:
         other = Authority.create("company").pair.cert
-        monkeypatch.setattr(ssl.SSLContext, "load_default_certs", lambda c, *_: c.load_verify_locations(cadata=other))
+        monkeypatch.setattr(
+            ssl.SSLContext,
+            "load_default_certs",
+            lambda c, *_: c.load_verify_locations(cadata=other),
+        )
 
     with pytest.raises(download.Unreachable, match="SSL_CERT_FILE"):
         download._text(url)

@@ -52,7 +52,12 @@ def test_a_refusal_ends_the_wait_at_once(status: int) -> None:
 
 def test_no_connection_and_assertions_are_retried() -> None:
     """A connection that fails and an assertion that does not hold yet are *not yet*."""
-    probe = Sequence(TransportError("refused", method="GET", path="/", cause="no"), AssertionError("no"), False, 7)
+    probe = Sequence(
+        TransportError("refused", method="GET", path="/", cause="no"),
+        AssertionError("no"),
+        False,
+        7,
+    )
     assert eventually(probe, timeout=2, interval=0.001) == 7
 
 
@@ -78,7 +83,9 @@ def test_a_timeout_tells_the_last_error() -> None:
 def test_the_servers_retry_after_is_honoured() -> None:
     """A wait that the server asks for is kept, within the deadline."""
     deadline = Deadline(5)
-    assert eventually(Sequence(api_error(429, retry_after=0.3), "x"), timeout=2, interval=0.001) == "x"
+    assert (
+        eventually(Sequence(api_error(429, retry_after=0.3), "x"), timeout=2, interval=0.001) == "x"
+    )
     assert deadline.spent >= 0.3
 
 
@@ -92,7 +99,11 @@ def test_jobs_run_at_once_and_none_is_waited_for(monkeypatch: pytest.MonkeyPatch
         meeting.wait(30)
         raise ValueError("no")
 
-    jobs = {"one": lambda: meeting.wait(30) and 1, "two": lambda: meeting.wait(30) and 2, "fails": fails}
+    jobs = {
+        "one": lambda: meeting.wait(30) and 1,
+        "two": lambda: meeting.wait(30) and 2,
+        "fails": fails,
+    }
     found = at_once({**jobs, "hangs": never.wait}, timeout=30)
     assert set(found) == {"one", "two", "fails"}
     assert isinstance(found["fails"], ValueError)
@@ -110,7 +121,10 @@ def test_instances_compute_at_once() -> None:
             return 7
 
     slow = {name: Slow() for name in "ab"}
-    assert at_once({n: partial(getattr, one, "value") for n, one in slow.items()}, timeout=60) == {"a": 7, "b": 7}
+    assert at_once({n: partial(getattr, one, "value") for n, one in slow.items()}, timeout=60) == {
+        "a": 7,
+        "b": 7,
+    }
     assert slow["a"].value == 7
 
 

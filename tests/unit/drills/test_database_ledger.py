@@ -32,10 +32,14 @@ def stack():
 def test_one_of_several_databases_must_be_named(world):
     world.pod("orders-0", primary())
     world.pod("cart-0", primary())
-    with pytest.raises(Inconclusive, match=r"in shop, and there are 2.*cart, orders.*`ledger\.name`"):
+    with pytest.raises(
+        Inconclusive, match=r"in shop, and there are 2.*cart, orders.*`ledger\.name`"
+    ):
         database_ledger.find(world.discover(), Ledger(database=True, namespace="shop"))
     with pytest.raises(Inconclusive, match="one database named users in shop, and there are 0"):
-        database_ledger.find(world.discover(), Ledger(database=True, namespace="shop", name="users"))
+        database_ledger.find(
+            world.discover(), Ledger(database=True, namespace="shop", name="users")
+        )
     [database] = database_ledger.find(world.discover(), Ledger(database=True, name="cart"))
     assert database.members() == ["cart-0"]
 
@@ -54,7 +58,10 @@ def test_the_shards_of_one_database_are_written_in_turn(world, stack):
         world.pod(f"cart-{number}", primary(shard=str(number)))
         world.servers[f"cart-{number}"].replicates = False
     store = DatabaseStore(
-        [LeaderStore(s, stack) for s in database_ledger.find(world.discover(), Ledger(database=True))]
+        [
+            LeaderStore(s, stack)
+            for s in database_ledger.find(world.discover(), Ledger(database=True))
+        ]
     )
     assert [store.write(seq, b"") for seq in range(4)] == [Outcome.OK] * 4
     assert [[record.seq for record in shard.read()] for shard in store.shards] == [[0, 2], [1, 3]]
@@ -73,7 +80,9 @@ def test_a_replica_that_would_accept_a_write_gets_none(world, stack):
     assert store.write(1, b"") is Outcome.OK
     writable.status, old.status = old.status, writable.status
     assert store.write(2, b"") is Outcome.OK
-    assert [[r.seq for table in member.tables.values() for r in table] for member in (old, writable)] == [[1], [2]]
+    assert [
+        [r.seq for table in member.tables.values() for r in table] for member in (old, writable)
+    ] == [[1], [2]]
 
 
 def test_the_ledger_knows_when_there_is_no_primary(world, stack):
@@ -103,5 +112,7 @@ def test_a_slow_search_does_not_delay_the_diagnosis_and_the_next_one_gets_its_re
     first = search.poll("east", ["shop"], clock.Deadline(0))
     assert (first.causes, first.unread) == ([], ["databases: their members have not responded yet"])
     release.set()
-    assert [cause.reason for cause in search.poll("east", ["shop"], clock.Deadline(30)).causes] == ["NoPrimary"]
+    assert [cause.reason for cause in search.poll("east", ["shop"], clock.Deadline(30)).causes] == [
+        "NoPrimary"
+    ]
     assert searches == [True]

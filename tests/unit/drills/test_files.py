@@ -73,23 +73,41 @@ def test_ten_mistakes_are_reported_and_nothing_runs(tmp_path: Path) -> None:
         (f"clusters: {{east: {{}}}}\nsteps: [{FAULT}]", "above the drill's impact observe"),
         (f"clusters: {{east: {{nodez: 3}}}}\nsteps: [{FAULT}]", ":3: clusters.east.nodez"),
         (f"{LOCAL}objectives: {{rto: 1m}}\nsteps: [{FAULT}]", "nothing measures the service"),
-        (f"{LOCAL}objectives: {{rto: 1m}}\nprobe: {{api: true}}\nsteps: [{{name: a, wait: 1s}}]", "no step is a fault"),
-        (f"{LOCAL}bia: {BIA}\nservice: 网上商店\nprobe: {{api: true}}\nsteps: [{FAULT}]", "measures the data loss"),
-        (f"{LOCAL}bia: {BIA}\nservice: 网上商店\nobjectives: {{rto: 1h}}\nsteps: [{FAULT}]", "the 30m of the BIA"),
-        (f"{LOCAL}ledger: {{api: true, name: orders}}\nsteps: [{FAULT}]", "`name` selects a database"),
+        (
+            f"{LOCAL}objectives: {{rto: 1m}}\nprobe: {{api: true}}\nsteps: [{{name: a, wait: 1s}}]",
+            "no step is a fault",
+        ),
+        (
+            f"{LOCAL}bia: {BIA}\nservice: 网上商店\nprobe: {{api: true}}\nsteps: [{FAULT}]",
+            "measures the data loss",
+        ),
+        (
+            f"{LOCAL}bia: {BIA}\nservice: 网上商店\nobjectives: {{rto: 1h}}\nsteps: [{FAULT}]",
+            "the 30m of the BIA",
+        ),
+        (
+            f"{LOCAL}ledger: {{api: true, name: orders}}\nsteps: [{FAULT}]",
+            "`name` selects a database",
+        ),
         (f"{LOCAL}steps: [{{name: a, switch: west}}]", "needs a failover plan"),
     ],
 )
-def test_drill_that_could_not_show_its_claim_is_refused(tmp_path: Path, body: str, message: str) -> None:
+def test_drill_that_could_not_show_its_claim_is_refused(
+    tmp_path: Path, body: str, message: str
+) -> None:
     """Each rule names its cause."""
     with pytest.raises(FileProblems, match=message):
         files.load(drill_file(tmp_path, body))
 
 
 def test_a_mistake_in_the_restore_plan_is_reported_before_the_drill_runs(tmp_path: Path) -> None:
-    (tmp_path / "restore.yaml").write_text("databases: [{engine: Toy, namespace: a, name: b, selector: {c: d}}]")
+    (tmp_path / "restore.yaml").write_text(
+        "databases: [{engine: Toy, namespace: a, name: b, selector: {c: d}}]"
+    )
     body = "clusters: {east: {restore: restore.yaml}}\nimpact: disrupt\nsteps: [{name: a, verify: AVL-DBS-009}]"
-    with pytest.raises(FileProblems, match=r"restore\.yaml:1: databases.0.engine: .*not a supported database"):
+    with pytest.raises(
+        FileProblems, match=r"restore\.yaml:1: databases.0.engine: .*not a supported database"
+    ):
         files.load(drill_file(tmp_path, body))
 
 
@@ -104,15 +122,23 @@ def test_bundled_drills_are_valid() -> None:
 
 
 @pytest.mark.parametrize("scenario", SCENARIOS)
-def test_new_writes_a_valid_drill(scenario: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_new_writes_a_valid_drill(
+    scenario: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     """Five answers give a drill with the objectives of the BIA; a bad answer is asked again."""
     monkeypatch.chdir(tmp_path)
     answers = [scenario, "网上商店", "60", str(BIA), "Ada: ops", "ada: ops", "no"]
     result = CliRunner().invoke(app, ["drill", "new"], input="\n".join(answers) + "\n")
     assert result.exit_code == 0, result.output
     plan = files.load(Path("drills", f"{scenario}.drill.yaml")).plan()
-    assert (plan.people.operator, plan.people.approver, plan.service) == ("Ada: ops", "no", "网上商店")
-    assert [objective.limit for objective in plan.objectives[:1]] == ([] if scenario == "tabletop" else [1800])
+    assert (plan.people.operator, plan.people.approver, plan.service) == (
+        "Ada: ops",
+        "no",
+        "网上商店",
+    )
+    assert [objective.limit for objective in plan.objectives[:1]] == (
+        [] if scenario == "tabletop" else [1800]
+    )
     assert ("the RPO is not measured" in plan.exclusions) == (len(plan.objectives) == 1)
 
 
@@ -121,4 +147,6 @@ def test_a_probe_that_a_pod_cannot_judge_is_a_mistake_of_the_file(tmp_path: Path
     probe = "objectives: {rto: 1m}\nprobe: {url: 'http://web.shop.svc/', inside: true%s}\n"
     with pytest.raises(FileProblems, match="cannot see the HTTP status"):
         files.load(drill_file(tmp_path, f"{LOCAL}{probe % ''}steps: [{FAULT}]"))
-    assert files.load(drill_file(tmp_path, f"{LOCAL}{probe % ', expect: Tea'}steps: [{FAULT}]")).spec.probe.inside
+    assert files.load(
+        drill_file(tmp_path, f"{LOCAL}{probe % ', expect: Tea'}steps: [{FAULT}]")
+    ).spec.probe.inside

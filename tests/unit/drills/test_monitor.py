@@ -25,21 +25,48 @@ if TYPE_CHECKING:
 RTO, RPO = Clause("rto", "<=", 30, ""), Clause("rpo", "<=", 0, "")
 
 
-def monitor(is_down: Callable[[float], bool], *faults: float, outcome: Outcome = Outcome.ERROR) -> Monitor:
+def monitor(
+    is_down: Callable[[float], bool], *faults: float, outcome: Outcome = Outcome.ERROR
+) -> Monitor:
     """Of 100 seconds with five samples each."""
-    samples = [Sample(k, k / 5, k / 5, k / 5 + 0.01, outcome if is_down(k / 5) else Outcome.OK) for k in range(1, 500)]
-    return Monitor(5, [Source("probe", samples.copy, 1)], faults=[Fault("fault", at, at) for at in faults])
+    samples = [
+        Sample(k, k / 5, k / 5, k / 5 + 0.01, outcome if is_down(k / 5) else Outcome.OK)
+        for k in range(1, 500)
+    ]
+    return Monitor(
+        5, [Source("probe", samples.copy, 1)], faults=[Fault("fault", at, at) for at in faults]
+    )
 
 
 @pytest.mark.parametrize(
     ("measured", "seconds", "verdict"),
     [
         pytest.param(monitor(lambda t: 10 <= t < 30, 10), 20, Verdict.PASSED, id="in time"),
-        pytest.param(monitor(lambda t: 10 <= t < 50, 10, 30), 40, Verdict.FAILED, id="a switch restarts no clock"),
-        pytest.param(monitor(lambda t: 10 <= t < 15 or 60 <= t < 70, 10, 60), 10, Verdict.PASSED, id="failback"),
-        pytest.param(monitor(lambda t: 10 <= t < 50 and t % 3 == 0, 10, 32), 48.1 - 10, Verdict.FAILED, id="flaps"),
+        pytest.param(
+            monitor(lambda t: 10 <= t < 50, 10, 30),
+            40,
+            Verdict.FAILED,
+            id="a switch restarts no clock",
+        ),
+        pytest.param(
+            monitor(lambda t: 10 <= t < 15 or 60 <= t < 70, 10, 60),
+            10,
+            Verdict.PASSED,
+            id="failback",
+        ),
+        pytest.param(
+            monitor(lambda t: 10 <= t < 50 and t % 3 == 0, 10, 32),
+            48.1 - 10,
+            Verdict.FAILED,
+            id="flaps",
+        ),
         pytest.param(monitor(lambda t: t >= 90, 90), 1000, Verdict.INCONCLUSIVE, id="not back yet"),
-        pytest.param(monitor(lambda t: 9 < t < 60, 10, outcome=Outcome.MISSED), 40, Verdict.INCONCLUSIVE, id="blind"),
+        pytest.param(
+            monitor(lambda t: 9 < t < 60, 10, outcome=Outcome.MISSED),
+            40,
+            Verdict.INCONCLUSIVE,
+            id="blind",
+        ),
     ],
 )
 def test_recovery_time(measured: Monitor, seconds: float, verdict: Verdict) -> None:
@@ -84,8 +111,12 @@ class Store:
         return self.records
 
 
-@pytest.mark.parametrize(("lost", "verdict"), [(None, Verdict.PASSED), (0, Verdict.FAILED), (2, Verdict.FAILED)])
-def test_one_lost_write_misses_an_rpo_of_zero(tmp_path: Path, lost: int | None, verdict: Verdict) -> None:
+@pytest.mark.parametrize(
+    ("lost", "verdict"), [(None, Verdict.PASSED), (0, Verdict.FAILED), (2, Verdict.FAILED)]
+)
+def test_one_lost_write_misses_an_rpo_of_zero(
+    tmp_path: Path, lost: int | None, verdict: Verdict
+) -> None:
     """Also when it was acknowledged after the fault, and a later comparison finds nothing new."""
     ledger, store, fault = Ledger.open(tmp_path / "ledger"), Store(), Fault("fault", clock.now())
     for _ in range(3):

@@ -38,15 +38,23 @@ def run(folder: Path, body: str) -> drill_record.DrillResult:
 
 def test_tabletop(tmp_path: Path) -> None:
     """The bundled tabletop drill records each answer with name and time; only the approver decides."""
-    runner, cli = Runner(files.load(bundled("fixtures", "drills", "tabletop.drill.yaml")), tmp_path, print), CliRunner()
+    runner, cli = (
+        Runner(files.load(bundled("fixtures", "drills", "tabletop.drill.yaml")), tmp_path, print),
+        CliRunner(),
+    )
     names = ["Ada", "Ada", "Example Approver", "李伟", "Ada"]
     with ThreadPoolExecutor() as pool:
         future = pool.submit(runner.run)
         try:
             for name in names:
-                eventually(lambda: any(checkpoint.questions() for checkpoint in Checkpoint.all()), interval=0.02)
+                eventually(
+                    lambda: any(checkpoint.questions() for checkpoint in Checkpoint.all()),
+                    interval=0.02,
+                )
                 if name.startswith("Example"):
-                    assert cli.invoke(app, ["drill", "answer", "Yes", "--name", "Ada"]).exit_code == 2
+                    assert (
+                        cli.invoke(app, ["drill", "answer", "Yes", "--name", "Ada"]).exit_code == 2
+                    )
                 assert cli.invoke(app, ["drill", "answer", "Yes", "--name", name]).exit_code == 0
             result = future.result(60)
         finally:
@@ -68,7 +76,11 @@ def test_unanswered_question_rolls_back(tmp_path: Path) -> None:
     - {name: c, command: touch c}
     """
     result = run(tmp_path, body)
-    assert (result.verdict, result.end.status, result.end.leftovers) == (Verdict.INCONCLUSIVE, "aborted", ())
+    assert (result.verdict, result.end.status, result.end.leftovers) == (
+        Verdict.INCONCLUSIVE,
+        "aborted",
+        (),
+    )
     assert "no answer within 50ms" in result.end.reason
     assert not list(tmp_path.glob("?"))
 
@@ -138,4 +150,8 @@ def test_full_disk_stops_the_drill(tmp_path: Path, monkeypatch: pytest.MonkeyPat
     (checkpoint,) = Checkpoint.all()
     assert not recovery.recover(checkpoint, print).remains
     (result,) = drill_record.load(checkpoint.out)
-    assert (result.end.status, result.verdict, result.intact) == ("recovered", Verdict.INCONCLUSIVE, True)
+    assert (result.end.status, result.verdict, result.intact) == (
+        "recovered",
+        Verdict.INCONCLUSIVE,
+        True,
+    )

@@ -24,9 +24,14 @@ PASSED, FAILED, INCONCLUSIVE = Verdict.PASSED, Verdict.FAILED, Verdict.INCONCLUS
     ],
 )
 def test_the_weakest_service_decides(counts, observed, verdicts) -> None:
-    observation = standby.by_endpoints(dict(zip(("shop/web", "shop/api"), counts, strict=True)), "east")
+    observation = standby.by_endpoints(
+        dict(zip(("shop/web", "shop/api"), counts, strict=True)), "east"
+    )
     outcomes = [standby.judge("west", observation, declared) for declared in ("", *standby.CLASSES)]
-    assert ({o.details["observed"] for o in outcomes}, [o.verdict for o in outcomes]) == ({observed}, verdicts)
+    assert ({o.details["observed"] for o in outcomes}, [o.verdict for o in outcomes]) == (
+        {observed},
+        verdicts,
+    )
 
 
 def test_a_refused_request_does_not_show_a_cold_standby() -> None:
@@ -45,7 +50,11 @@ def test_only_pods_that_serve_are_counted_once() -> None:
         endpoint("terminating", "10.0.0.3", ready=False, serving=True, terminating=True),
         {"addresses": ["10.0.0.4"]},
     ]
-    slices = [{"endpoints": ipv4}, {"endpoints": [endpoint("a", "fd00::1", ready=True)]}, {"endpoints": None}]
+    slices = [
+        {"endpoints": ipv4},
+        {"endpoints": [endpoint("a", "fd00::1", ready=True)]},
+        {"endpoints": None},
+    ]
     assert standby.serving_endpoints(slices) == 2
 
 
@@ -62,4 +71,6 @@ def test_an_invalid_standby_is_reported_with_its_line(tmp_path, value) -> None:
     body = f"standby: {value}\nclusters: {{east: {{}}, west: {{}}}}\nsteps: [{{name: a, command: 'true'}}]"
     with pytest.raises(FileProblems) as raised:
         files.load(drill_file(tmp_path, body))
-    assert [(problem.line, problem.field.split(".")[0]) for problem in raised.value.problems] == [(3, "standby")]
+    assert [(problem.line, problem.field.split(".")[0]) for problem in raised.value.problems] == [
+        (3, "standby")
+    ]

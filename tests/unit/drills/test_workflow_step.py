@@ -16,7 +16,9 @@ HEAD = "clusters: {east: {}}\nimpact: disrupt\nprobe: {ready: deployment/web}\n"
 
 
 def load(folder, workflow, head=HEAD):
-    return files.load(drill_file(folder, f"{head}steps:\n- {{name: respond, workflow: {workflow}}}"))
+    return files.load(
+        drill_file(folder, f"{head}steps:\n- {{name: respond, workflow: {workflow}}}")
+    )
 
 
 def test_only_the_workflow_of_a_file_is_loaded(tmp_path) -> None:
@@ -56,7 +58,13 @@ def test_a_step_that_cannot_work_is_refused(tmp_path, workflow, head, cause) -> 
 def test_the_result_must_agree_with_the_probe(succeeded, recovered, repairable, verdict) -> None:
     def judged(notified):
         status = WorkflowStatus(succeeded, "")
-        return workflows.judge(status, recovered=recovered, notified=notified, repairable=repairable)[0]
+        return workflows.judge(
+            status, recovered=recovered, notified=notified, repairable=repairable
+        )[0]
 
     without_notification = Verdict.FAILED if verdict is Verdict.PASSED else verdict
-    assert [judged(notified) for notified in (True, None, False)] == [verdict, verdict, without_notification]
+    assert [judged(notified) for notified in (True, None, False)] == [
+        verdict,
+        verdict,
+        without_notification,
+    ]

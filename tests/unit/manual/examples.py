@@ -8,8 +8,19 @@ from dataclasses import dataclass
 from pathlib import Path
 
 ROOT = Path(__file__).parents[3]
-GENERATED = {"api.md", "chaos-lint.md", "checks.md", "lint-rules.md", "matrix.md", "options.md", "systems.md"}
-PAGES = [*sorted(ROOT.glob("*.md")), *(page for page in sorted(ROOT.glob("docs/*.md")) if page.name not in GENERATED)]
+GENERATED = {
+    "api.md",
+    "chaos-lint.md",
+    "checks.md",
+    "lint-rules.md",
+    "matrix.md",
+    "options.md",
+    "systems.md",
+}
+PAGES = [
+    *sorted(ROOT.glob("*.md")),
+    *(page for page in sorted(ROOT.glob("docs/*.md")) if page.name not in GENERATED),
+]
 FENCE = re.compile(r"^```(\w*)\n(.*?)^```$", re.DOTALL | re.MULTILINE)
 
 

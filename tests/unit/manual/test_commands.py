@@ -71,18 +71,26 @@ def parse_k8sha(arguments: list[str], pytestconfig: pytest.Config) -> None:
     while isinstance(command, click.Group):
         _, command, arguments = command.resolve_command(context, arguments)
     with CliRunner().isolation(ANSWERS):
-        context = command.make_context(command.name, ["1" if word == "N" else word for word in arguments])
+        context = command.make_context(
+            command.name, ["1" if word == "N" else word for word in arguments]
+        )
     with context:
         values = context.params
         parse_clusters(value for value in values.get("cluster") or () if "=" in value)
         if command is run_command:
             names = [name for name in values["what"] if not name.endswith(".py")]
-            select(names, suites=split(values["suite"]), checks=split(values["check"]), skip=split(values["skip"]))
+            select(
+                names,
+                suites=split(values["suite"]),
+                checks=split(values["check"]),
+                skip=split(values["skip"]),
+            )
             parse_pytest(pytest_arguments(), pytestconfig)
 
 
 def parse(script: str, pytestconfig: pytest.Config, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(click.Path, "convert", lambda _self, value, *_: Path(value))  # the reader's files
+    # The reader's files.
+    monkeypatch.setattr(click.Path, "convert", lambda _self, value, *_: Path(value))
     for program, *words in commands(script):
         arguments = list(takewhile(lambda word: word != ">", words))
         if program == "k8sha":
@@ -95,19 +103,32 @@ def parse(script: str, pytestconfig: pytest.Config, monkeypatch: pytest.MonkeyPa
 
 def test_every_block_has_a_language_that_is_tested() -> None:
     """`text` is for output and diagrams. An indented block would escape the tests."""
-    assert {block.language for block in BLOCKS} <= {"sh", "console", "python", "yaml", "toml", "text"}
+    assert {block.language for block in BLOCKS} <= {
+        "sh",
+        "console",
+        "python",
+        "yaml",
+        "toml",
+        "text",
+    }
     assert [page.name for page in PAGES if "```" in FENCE.sub("", page.read_text())] == []
 
 
 @pytest.mark.parametrize("block", SCRIPTS, ids=str)
-def test_commands_parse(block: Block, pytestconfig: pytest.Config, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_commands_parse(
+    block: Block, pytestconfig: pytest.Config, monkeypatch: pytest.MonkeyPatch
+) -> None:
     """By the shell, and then by the parser of `k8sha` or pytest."""
     processes.run(["bash", "-n", "-c", block.script], timeout=30)
     parse(block.script, pytestconfig, monkeypatch)
 
 
-def test_commands_of_workflows_parse(pytestconfig: pytest.Config, monkeypatch: pytest.MonkeyPatch) -> None:
-    steps = [step for block in blocks("yaml") for step in re.findall(r"- run: (k8sha .*)", block.text)]
+def test_commands_of_workflows_parse(
+    pytestconfig: pytest.Config, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    steps = [
+        step for block in blocks("yaml") for step in re.findall(r"- run: (k8sha .*)", block.text)
+    ]
     assert steps
     parse("\n".join(steps), pytestconfig, monkeypatch)
 
@@ -124,7 +145,9 @@ def test_commands_of_workflows_parse(pytestconfig: pytest.Config, monkeypatch: p
         "pytest --k8sha-objective 'drains within 1m'",
     ],
 )
-def test_a_wrong_command_is_noticed(line: str, pytestconfig: pytest.Config, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_wrong_command_is_noticed(
+    line: str, pytestconfig: pytest.Config, monkeypatch: pytest.MonkeyPatch
+) -> None:
     with pytest.raises(Exception) as raised:
         parse(line, pytestconfig, monkeypatch)
     assert raised.typename in {"UsageError", "NoSuchOption", "BadParameter"}
@@ -136,12 +159,23 @@ def test_commands_in_sentences_exist(pytestconfig: pytest.Config) -> None:
     for page in PAGES:
         prose = FENCE.sub("", page.read_text())
         options = re.findall(r"--(k8sha(?:-[a-z]+)+)", prose)
-        unknown += [(page.name, name) for name in options if not hasattr(pytestconfig.option, name.replace("-", "_"))]
+        unknown += [
+            (page.name, name)
+            for name in options
+            if not hasattr(pytestconfig.option, name.replace("-", "_"))
+        ]
         for span in re.findall(r"`k8sha\s+([a-z][^`]*)`", prose):
             command, words = app, span.partition(" -- ")[0].split()
             while isinstance(command, click.Group) and words:
                 command = command.get_command(click.Context(app), words.pop(0).partition("|")[0])
-            known = {"--help", *(name for p in getattr(command, "params", ()) for name in [*p.opts, *p.secondary_opts])}
+            known = {
+                "--help",
+                *(
+                    name
+                    for p in getattr(command, "params", ())
+                    for name in [*p.opts, *p.secondary_opts]
+                ),
+            }
             if command is None or {word for word in words if word.startswith("--")} - known:
                 unknown.append((page.name, span))
     assert unknown == []
@@ -151,7 +185,9 @@ def test_check_ids_exist() -> None:
     """Those of the bundled suites; the examples of users' checks begin with APP, and others have MEM or end in 900."""
     known = Catalogue.of([ROOT / "suites"]).checks
     pattern = r"\b(?:AVL|FLT|RST|TEN)-(?!MEM)[A-Z]{3}-(?!900)\d{3}\b"
-    named = {(page.name, check) for page in PAGES for check in re.findall(pattern, page.read_text())}
+    named = {
+        (page.name, check) for page in PAGES for check in re.findall(pattern, page.read_text())
+    }
     assert sorted(entry for entry in named if entry[1] not in known) == []
 
 
@@ -169,14 +205,22 @@ def project(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
         "chaos/partition.yaml": (ROOT / "fixtures" / "chaos" / "partition.yaml").read_text(),
         "deploy/one-replica.yaml": ONE_REPLICA,
         "cilium-values.yaml": "kubeProxyReplacement: true\n",
-        "fleet.yaml": yaml.safe_dump({"clusters": {f"eu-{n}": {"provider": "context"} for n in range(4)}}),
-        "tests/test_secrets.py": next(block.text for block in blocks("python") if '"APP-ACC-001"' in block.text),
+        "fleet.yaml": yaml.safe_dump(
+            {"clusters": {f"eu-{n}": {"provider": "context"} for n in range(4)}}
+        ),
+        "tests/test_secrets.py": next(
+            block.text for block in blocks("python") if '"APP-ACC-001"' in block.text
+        ),
     }
     for name, text in files.items():
         (folder / name).parent.mkdir(exist_ok=True)
         (folder / name).write_text(text)
     git = ["git", "-c", "user.name=a", "-c", "user.email=a@example.com"]
-    for arguments in ("init -q", "commit -q --allow-empty -m first", "update-ref refs/remotes/origin/main HEAD"):
+    for arguments in (
+        "init -q",
+        "commit -q --allow-empty -m first",
+        "update-ref refs/remotes/origin/main HEAD",
+    ):
         processes.run([*git, *arguments.split()], cwd=folder, timeout=30)
     return folder
 
@@ -193,7 +237,9 @@ def run(words: list[str]) -> None:
         Path(words[-1]).write_text(result.stdout)
 
 
-@pytest.mark.parametrize("page", sorted({block.page for block in SCRIPTS if any(map(is_run, commands(block.script)))}))
+@pytest.mark.parametrize(
+    "page", sorted({block.page for block in SCRIPTS if any(map(is_run, commands(block.script)))})
+)
 def test_commands_without_a_cluster_run(page: str, project: Path) -> None:
     """In the order of the page, so that a command can read what an earlier one wrote."""
     with chdir(project):

@@ -74,7 +74,10 @@ def load_drill(path: Path) -> None:
     if "steps" not in keys:
         base |= {"steps": [{"name": "Ask", "manual": {"question": "Is it up?", "expect": "yes"}}]}
     if "standby" in keys:
-        base |= {"clusters": {name: {"provider": "local"} for name in ("east", "west")}, "failover": "example"}
+        base |= {
+            "clusters": {name: {"provider": "local"} for name in ("east", "west")},
+            "failover": "example",
+        }
         base |= {"impact": "disrupt"}
     drills.load(complete(path, base).rename(path.with_name("example.drill.yaml")))
 
@@ -84,13 +87,18 @@ def load_objects(path: Path) -> None:
     text = path.read_text()
     if "K8shaExperiment" in text or "chaos-mesh.org" in text:
         assert experiments.load([path])
-    elif not text.startswith("# k8sha-trial/"):  # incomplete on purpose; test_hub_engines.py adds the rest
+    elif not text.startswith("# k8sha-trial/"):
+        # incomplete on purpose; test_hub_engines.py adds the rest.
         output = CliRunner().invoke(app, ["lint", "--format", "json", str(path)]).stdout
-        assert [found for found in json.loads(output)["findings"] if found["rule"].startswith("LNT-")] == []
+        assert [
+            found for found in json.loads(output)["findings"] if found["rule"].startswith("LNT-")
+        ] == []
 
 
 def load_experiment_part(path: Path) -> None:
-    base = example("kind: K8shaExperiment" if path.read_text().startswith("spec:") else "kind: NetworkChaos")
+    base = example(
+        "kind: K8shaExperiment" if path.read_text().startswith("spec:") else "kind: NetworkChaos"
+    )
     load_objects(complete(path, base))
 
 
@@ -107,7 +115,9 @@ def load_workflow(path: Path) -> None:
 
 def load_hook(path: Path) -> None:
     offered = {hook["id"] for hook in yaml.safe_load((ROOT / ".pre-commit-hooks.yaml").read_text())}
-    assert {hook["id"] for repo in yaml.safe_load(path.read_text())["repos"] for hook in repo["hooks"]} <= offered
+    assert {
+        hook["id"] for repo in yaml.safe_load(path.read_text())["repos"] for hook in repo["hooks"]
+    } <= offered
 
 
 LOADERS: dict[str, Callable[[Path], object]] = {
@@ -117,7 +127,9 @@ LOADERS: dict[str, Callable[[Path], object]] = {
     "include": load_gitlab_include,
     "run": lambda _: None,  # a step of a workflow; test_commands.py parses its command
     "steps steady_state standby": load_drill,
-    "members alerts": lambda path: failover_plan.load(complete(path, example("mechanism:")), CLUSTERS),
+    "members alerts": lambda path: failover_plan.load(
+        complete(path, example("mechanism:")), CLUSTERS
+    ),
     "server": lambda path: monitoring_plan.load(path, CLUSTERS),
     "engine sets balancers networks": lambda path: federation.load(path, CLUSTERS, engines.known()),
     "etcd velero databases applications volumes": restore_plan.load,
@@ -141,7 +153,10 @@ def folder(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
         "users": [{"name": "u", "user": {"token": "example"}}],
         "contexts": [{"name": name, "context": {"cluster": "c", "user": "u"}} for name in CONTEXTS],
     }
-    modifier = {"conditions": {"groupResource": "services"}, "patches": [{"operation": "remove", "path": "/spec/type"}]}
+    modifier = {
+        "conditions": {"groupResource": "services"},
+        "patches": [{"operation": "remove", "path": "/spec/type"}],
+    }
     bia = (ROOT / "fixtures" / "restore" / "bia.yaml").read_text()
     files = dict.fromkeys(FILES, "") | {
         "bia.yaml": bia,
@@ -178,7 +193,9 @@ def test_yaml_loads(block: Block, folder: Path) -> None:
     load(block.text, folder)
 
 
-@pytest.mark.parametrize("text", ["standby: {service: [a/b]}", "etcd: {max_ages: 6h}", "clusters: {a: {member: 3}}"])
+@pytest.mark.parametrize(
+    "text", ["standby: {service: [a/b]}", "etcd: {max_ages: 6h}", "clusters: {a: {member: 3}}"]
+)
 def test_a_wrong_key_is_noticed(text: str, folder: Path) -> None:
     with pytest.raises(FileProblems):
         load(text, folder)

@@ -50,7 +50,11 @@ def check(source: str) -> None:
     tree = ast.parse(source)
     compile(tree, "example", "exec")
     names: dict[str, Any] = {"availability": availability}
-    imports = [node for node in tree.body if isinstance(node, ast.Import | ast.ImportFrom) and not _is_local(node)]
+    imports = [
+        node
+        for node in tree.body
+        if isinstance(node, ast.Import | ast.ImportFrom) and not _is_local(node)
+    ]
     exec(compile(ast.Module(imports, []), "example", "exec"), names)  # noqa: S102 - the project's own pages
     functions = [node for node in tree.body if isinstance(node, ast.FunctionDef)]
     known = {*vars(fixtures), *(function.name for function in functions), "tmp_path"}
@@ -59,7 +63,9 @@ def check(source: str) -> None:
         if function.name.startswith("test_"):
             assert parameters <= known, "unknown fixtures"
         elif function.name.startswith("pytest_k8sha_"):
-            assert parameters <= inspect.signature(getattr(hookspecs, function.name)).parameters.keys()
+            assert (
+                parameters <= inspect.signature(getattr(hookspecs, function.name)).parameters.keys()
+            )
     for node in ast.walk(tree):
         if isinstance(node, ast.Call):
             bind(node, names)
@@ -67,7 +73,9 @@ def check(source: str) -> None:
 
 def _is_local(node: ast.Import | ast.ImportFrom) -> bool:
     """Whether it imports from the reader's own package."""
-    return isinstance(node, ast.ImportFrom) and (node.level > 0 or (node.module or "").startswith("k8sha_"))
+    return isinstance(node, ast.ImportFrom) and (
+        node.level > 0 or (node.module or "").startswith("k8sha_")
+    )
 
 
 @pytest.mark.parametrize("block", blocks("python"), ids=str)
@@ -98,9 +106,14 @@ def test_modules_and_files_in_sentences_exist() -> None:
         for name in re.findall(r"`(pytest_k8sha(?:\.\w+)+)`", prose):
             pkgutil.resolve_name(name)
         paths = re.findall(
-            r"`((?:pytest_k8sha|benchmarks|ci|examples|fixtures|suites|templates|tests)/[a-z\d_./*-]+)`", prose
+            r"`((?:pytest_k8sha|benchmarks|ci|examples|fixtures|suites|templates|tests)/[a-z\d_./*-]+)`",
+            prose,
         )
-        missing += [(page.name, path) for path in paths if not any(ROOT.glob(path)) and "tests/cluster" not in path]
+        missing += [
+            (page.name, path)
+            for path in paths
+            if not any(ROOT.glob(path)) and "tests/cluster" not in path
+        ]
     assert missing == []
 
 

@@ -43,7 +43,12 @@ def test_the_log_of_the_linter_keeps_its_open_findings(is_from_earlier_release):
 
 
 def test_the_log_of_a_run_keeps_its_open_findings():
-    model = report_of(*(Finding.failed(ObjectRef("Deployment", name, "shop"), "wrong") for name in ("web", "cart")))
+    model = report_of(
+        *(
+            Finding.failed(ObjectRef("Deployment", name, "shop"), "wrong")
+            for name in ("web", "cart")
+        )
+    )
     web, cart = model.results[0].findings
     model.results[0].findings = (web, replace(cart, accepted="by design"))
 

@@ -26,7 +26,10 @@ def test_several_may_look_at_the_same_time(tmp_path: Path) -> None:
         return True
 
     with ThreadPoolExecutor(2) as pool:
-        assert [future.result() for future in [pool.submit(look), pool.submit(look)]] == [True, True]
+        assert [future.result() for future in [pool.submit(look), pool.submit(look)]] == [
+            True,
+            True,
+        ]
 
 
 def test_a_disrupting_test_runs_alone(tmp_path: Path) -> None:
@@ -61,17 +64,25 @@ def test_clusters_do_not_wait_for_each_other(tmp_path: Path) -> None:
         pass
 
 
-@pytest.mark.parametrize(("fixtures", "taken"), [(["cluster"], ["east"]), (["cluster", "fleet"], ["east", "west"])])
+@pytest.mark.parametrize(
+    ("fixtures", "taken"), [(["cluster"], ["east"]), (["cluster", "fleet"], ["east", "west"])]
+)
 def test_a_test_of_the_whole_fleet_has_a_turn_on_each_cluster(
     fixtures: list[str], taken: list[str], tmp_path: Path
 ) -> None:
     """A test of one cluster that restores into another one is not disturbed there."""
     item: Any = SimpleNamespace(stash=pytest.Stash(), fixturenames=fixtures)
     needs = Needs(Impact.OBSERVE)
-    item.stash[CASE] = Case(item, None, needs, cluster="east", everywhere=False, overlooks=False, judged=True)
-    session: Any = SimpleNamespace(dry=False, names=["east", "west"], folder=SimpleNamespace(path=tmp_path))
+    item.stash[CASE] = Case(
+        item, None, needs, cluster="east", everywhere=False, overlooks=False, judged=True
+    )
+    session: Any = SimpleNamespace(
+        dry=False, names=["east", "west"], folder=SimpleNamespace(path=tmp_path)
+    )
     session.spec = SimpleNamespace(clusters={})
     running = ClusterLocks(session).pytest_runtest_protocol(item)
     next(running)
-    assert sorted(path.stem for path in tmp_path.glob("*.lock")) == [f"turn-{name}" for name in taken]
+    assert sorted(path.stem for path in tmp_path.glob("*.lock")) == [
+        f"turn-{name}" for name in taken
+    ]
     running.close()

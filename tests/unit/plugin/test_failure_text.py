@@ -29,7 +29,14 @@ def result(**changes: Any) -> dict[str, Any]:
 
 
 def finding(number: int = 0, **changes: str) -> dict[str, str]:
-    return {"subject": f"s{number}", "verdict": "failed", "seen": "x", "rule": "", "remedy": "", **changes}
+    return {
+        "subject": f"s{number}",
+        "verdict": "failed",
+        "seen": "x",
+        "rule": "",
+        "remedy": "",
+        **changes,
+    }
 
 
 def test_many_subjects_are_bounded() -> None:
@@ -48,7 +55,9 @@ def test_only_findings_of_the_verdict() -> None:
 
 def test_reason_without_findings() -> None:
     """Without a finding the reason stands in its place."""
-    assert "seen     the server is away" in compose(result(verdict="inconclusive", reason="the server is away"))
+    assert "seen     the server is away" in compose(
+        result(verdict="inconclusive", reason="the server is away")
+    )
 
 
 def test_message_is_one_line() -> None:
@@ -68,8 +77,16 @@ def test_any_text(subject: str, seen: str, reason: str) -> None:
 
 def test_a_remedy_is_printed_once() -> None:
     """Also across the checks of one call. Later findings name the one that has it."""
-    findings = [finding(1, remedy="fence-it"), finding(2, remedy="fence-it"), finding(3, remedy="other-advice")]
+    findings = [
+        finding(1, remedy="fence-it"),
+        finding(2, remedy="fence-it"),
+        finding(3, remedy="other-advice"),
+    ]
     printed: dict[str, str] = {}
-    first, second = (compose(result(findings=findings, remedy="in-general"), printed=printed) for _ in range(2))
-    assert [(first + second).count(text) for text in ("fence-it", "other-advice", "in-general")] == [1, 1, 1]
+    first, second = (
+        compose(result(findings=findings, remedy="in-general"), printed=printed) for _ in range(2)
+    )
+    assert [
+        (first + second).count(text) for text in ("fence-it", "other-advice", "in-general")
+    ] == [1, 1, 1]
     assert second.count("TST-BOD-001 s1") == 2

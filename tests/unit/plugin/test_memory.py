@@ -22,7 +22,12 @@ def test_a_report_loses_its_findings_and_other_plugins_keep_theirs() -> None:
 
 @pytest.mark.parametrize(
     ("following", "many", "releases"),
-    [("a/test_one.py", 0, 0), ("a/test_two.py", 0, 0), ("b/test_one.py", 0, 1), ("b/test_one.py", 10**12, 0)],
+    [
+        ("a/test_one.py", 0, 0),
+        ("a/test_two.py", 0, 0),
+        ("b/test_one.py", 0, 1),
+        ("b/test_one.py", 10**12, 0),
+    ],
 )
 def test_only_a_large_process_releases_results_and_only_after_a_suite(
     monkeypatch: pytest.MonkeyPatch, following: str, many: int, releases: int
@@ -30,7 +35,9 @@ def test_only_a_large_process_releases_results_and_only_after_a_suite(
     released: list[bool] = []
     cluster = SimpleNamespace(snapshot=SimpleNamespace(release=lambda: released.append(True)))
     config = SimpleNamespace(stash={KEY: SimpleNamespace(fleet={"a": cluster})})
-    items: Any = [SimpleNamespace(path=Path(path), config=config) for path in ("a/test_one.py", following)]
+    items: Any = [
+        SimpleNamespace(path=Path(path), config=config) for path in ("a/test_one.py", following)
+    ]
     monkeypatch.setattr(memory, "MANY_OBJECTS", many)
     list(memory.pytest_runtest_protocol(*items))
     assert len(released) == releases

@@ -17,17 +17,26 @@ def subject(name, namespace="shop"):
 
 
 def patch(name, fallback=None, **spec):
-    return Fix(f"Set {spec}.", (Change("patch", "apps/v1", "Deployment", name, "shop", {"spec": spec}),), fallback)
+    return Fix(
+        f"Set {spec}.",
+        (Change("patch", "apps/v1", "Deployment", name, "shop", {"spec": spec}),),
+        fallback,
+    )
 
 
 def single(*names):
     fixes = {name: patch(name, patch(name, replicas=2), replicas=3).as_dict() for name in names}
-    return failed("AVL-WRK-001", *(finding(subject(name), "single-replica", fix=fix) for name, fix in fixes.items()))
+    return failed(
+        "AVL-WRK-001",
+        *(finding(subject(name), "single-replica", fix=fix) for name, fix in fixes.items()),
+    )
 
 
 def prestop(name):
     fix = patch(name, minReadySeconds=1).as_dict()
-    return failed("AVL-WRK-003", finding(subject(name), "missing-prestop", fix=fix), severity="medium")
+    return failed(
+        "AVL-WRK-003", finding(subject(name), "missing-prestop", fix=fix), severity="medium"
+    )
 
 
 def spec_of(trial):
@@ -48,15 +57,25 @@ def rehearse(results, copy=lambda _: None, recheck=Recheck):
 
 def test_patches_that_work_need_one_copy():
     shown, copies = rehearse([single("a", "b"), prestop("a")])
-    assert ({p.rehearsal.verdict for p in shown}, all(p.fix for p in shown), copies) == ({Verdict.PASSED}, True, 1)
+    assert ({p.rehearsal.verdict for p in shown}, all(p.fix for p in shown), copies) == (
+        {Verdict.PASSED},
+        True,
+        1,
+    )
 
 
 def test_a_failing_minor_patch_does_not_cost_the_urgent_one_of_its_workload():
     def copy(trials):
-        trials[0].effects += [harmful(subject("a"), "stuck", "x")] * ("minReadySeconds" in spec_of(trials[0]))
+        trials[0].effects += [harmful(subject("a"), "stuck", "x")] * (
+            "minReadySeconds" in spec_of(trials[0])
+        )
 
     (urgent, minor), _ = rehearse([single("a"), prestop("a")], copy)
-    assert (urgent.rehearsal.verdict, minor.rehearsal.verdict, minor.fix) == (Verdict.PASSED, Verdict.FAILED, None)
+    assert (urgent.rehearsal.verdict, minor.rehearsal.verdict, minor.fix) == (
+        Verdict.PASSED,
+        Verdict.FAILED,
+        None,
+    )
     assert "stuck" in minor.remedy
     assert fix_plan.plan([urgent, minor], model_of()).decisions == [minor]
 
@@ -64,12 +83,21 @@ def test_a_failing_minor_patch_does_not_cost_the_urgent_one_of_its_workload():
 def test_the_least_urgent_patches_give_way_until_the_others_have_room():
     def copy(trials):
         for trial in trials if sum(spec_of(trial)["replicas"] for trial in trials) > 8 else ():
-            trial.shared_effects.append(harmful(subject("ledger", "bank"), "it stays Pending", "worse"))
+            trial.shared_effects.append(
+                harmful(subject("ledger", "bank"), "it stays Pending", "worse")
+            )
 
     shown, copies = rehearse([single("a", "b", "c", "d")], copy)
-    assert [p.fix and p.fix.changes[0].body["spec"]["replicas"] for p in shown] == [3, 3, None, None]
+    assert [p.fix and p.fix.changes[0].body["spec"]["replicas"] for p in shown] == [
+        3,
+        3,
+        None,
+        None,
+    ]
     assert copies <= ROUNDS
-    assert not any("bank" in problem.remedy for problem in shown), "a team's report would name another's workload"
+    assert not any("bank" in problem.remedy for problem in shown), (
+        "a team's report would name another's workload"
+    )
 
 
 def test_no_patch_passes_while_something_still_gets_worse_in_the_last_round():
@@ -83,7 +111,9 @@ def test_no_patch_passes_while_something_still_gets_worse_in_the_last_round():
 
 def test_a_patch_after_which_its_check_still_fails_is_withheld():
     (problem,) = problems(model_of(single("a")))
-    (shown,), _ = rehearse([single("a")], recheck=lambda checks: Recheck(checks, {problem.findings[0].id}))
+    (shown,), _ = rehearse(
+        [single("a")], recheck=lambda checks: Recheck(checks, {problem.findings[0].id})
+    )
     assert (shown.rehearsal.verdict, shown.fix) == (Verdict.FAILED, None)
 
 
@@ -101,14 +131,20 @@ def test_what_a_copy_cannot_show_is_never_a_pass():
 
 
 def test_a_patch_that_removes_access_is_only_partly_rehearsed():
-    fix = Fix("Delete it.", (Change("delete", "rbac.authorization.k8s.io/v1", "ClusterRoleBinding", "ci"),))
-    (shown,), _ = rehearse([failed("TEN-ACC-001", finding("ClusterRoleBinding ci", fix=fix.as_dict()))])
+    fix = Fix(
+        "Delete it.",
+        (Change("delete", "rbac.authorization.k8s.io/v1", "ClusterRoleBinding", "ci"),),
+    )
+    (shown,), _ = rehearse(
+        [failed("TEN-ACC-001", finding("ClusterRoleBinding ci", fix=fix.as_dict()))]
+    )
     assert (shown.rehearsal.verdict, shown.fix) == (Verdict.INCONCLUSIVE, fix)
 
 
 def test_the_rehearsal_of_an_earlier_run_does_not_vouch_for_a_newer_patch():
     model = model_of(single("a"))
     model.patches = {
-        ("earlier", key): result for key, result in select(problems(model), lambda _, c: Recheck(c)).items()
+        ("earlier", key): result
+        for key, result in select(problems(model), lambda _, c: Recheck(c)).items()
     }
     assert [problem.rehearsal.verdict for problem in problems(model)] == [Verdict.NOT_EVALUATED]

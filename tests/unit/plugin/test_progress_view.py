@@ -14,7 +14,13 @@ from rich.console import Console
 
 from pytest_k8sha.plugin.progress_view import ProgressView
 
-QUOTA = {"cluster": "west", "suite": "tenancy", "impact": "exercise", "check": "TEN-QUO-001", "title": "A quota holds"}
+QUOTA = {
+    "cluster": "west",
+    "suite": "tenancy",
+    "impact": "exercise",
+    "check": "TEN-QUO-001",
+    "title": "A quota holds",
+}
 
 
 def result(verdict: str, severity: str = "high", **more: str) -> dict[str, Any]:
@@ -53,7 +59,9 @@ def test_a_pipe_gets_a_few_lines_at_growing_intervals(
     assert max(map(len, lines)) <= 100
 
 
-def test_the_picture_has_a_row_for_each_suite_and_cluster_and_the_worst_finding(output: tuple[int, Path]) -> None:
+def test_the_picture_has_a_row_for_each_suite_and_cluster_and_the_worst_finding(
+    output: tuple[int, Path],
+) -> None:
     """Titles come from users' files as well, so they are no markup."""
     view = ProgressView(output[0])
     view.plan([QUOTA, QUOTA, {**QUOTA, "cluster": ""}])

@@ -25,12 +25,21 @@ __all__ = ["site"]
 
 FILE = Path("exceptions.yaml")
 WEB, CART, BANK = "Deployment shop/web", "Deployment shop/cart", "Deployment bank/api"
-SHORT = {"problem": "single-replica", "namespace": "shop", "reason": "by design", "until": "2999-01-01"}
+SHORT = {
+    "problem": "single-replica",
+    "namespace": "shop",
+    "reason": "by design",
+    "until": "2999-01-01",
+}
 
 
 def failure(check, code, *subjects, **fields):
-    findings = [{"subject": s, "verdict": "failed", "seen": code, "code": code, **fields} for s in subjects]
-    return result("failed", check, findings=findings, subjects={"failed": len(findings)}, unfinished="")
+    findings = [
+        {"subject": s, "verdict": "failed", "seen": code, "code": code, **fields} for s in subjects
+    ]
+    return result(
+        "failed", check, findings=findings, subjects={"failed": len(findings)}, unfinished=""
+    )
 
 
 def single(*workloads):
@@ -48,7 +57,9 @@ def blocked(*workloads):
 def permission(verbs, binding="ci"):
     related = [{"kind": "RoleBinding", "name": binding, "namespace": "shop"}]
     fields = {"related": related, "namespace": "shop"}
-    return [failure("TEN-ACC-001", f"access-allowed:{verbs} secrets", f"{binding} in bank", **fields)]
+    return [
+        failure("TEN-ACC-001", f"access-allowed:{verbs} secrets", f"{binding} in bank", **fields)
+    ]
 
 
 def connection(ports, code="ingress-from-all-namespaces"):
@@ -64,20 +75,31 @@ def k8sha(*arguments):
 
 
 def accept(*arguments, until="2999-01-01"):
-    k8sha("accept", *arguments, f"--record={OUT}", f"--until={until}", "--reason=by design", "--owner=ann")
+    k8sha(
+        "accept",
+        *arguments,
+        f"--record={OUT}",
+        f"--until={until}",
+        "--reason=by design",
+        "--owner=ann",
+    )
     entries = json.loads(json.dumps(yaml.safe_load(FILE.read_text()), default=str))
     jsonschema.validate(entries, of("exceptions"))
     return entries["exceptions"]
 
 
 def still_open():
-    return sorted(p["object"] for p in json.loads(k8sha("findings", str(OUT), "--json"))["problems"])
+    return sorted(
+        p["object"] for p in json.loads(k8sha("findings", str(OUT), "--json"))["problems"]
+    )
 
 
 def test_a_cause_in_a_namespace_is_one_short_entry(site):
     """It covers symptoms and later objects there, and no other namespace or cause."""
     site.night(single(WEB, BANK))
-    assert accept("single-replica", "--namespace=shop") == [SHORT | {"cluster": "east", "owner": "ann"}]
+    assert accept("single-replica", "--namespace=shop") == [
+        SHORT | {"cluster": "east", "owner": "ann"}
+    ]
     assert not site.alarm(single(WEB, CART, BANK))
     assert still_open() == [BANK]
     assert CART in site.alarm([*single(WEB, CART), failure("AVL-WRK-005", "unpinned-image", CART)])
@@ -104,12 +126,30 @@ def test_a_team_accepts_only_its_own_objects_in_a_shared_namespace(site):
 @pytest.mark.parametrize(
     ("cause", "less", "accepted", "more"),
     [
-        ("excess-permissions", permission("get"), permission("get,list"), permission("get,list,delete")),
+        (
+            "excess-permissions",
+            permission("get"),
+            permission("get,list"),
+            permission("get,list,delete"),
+        ),
         ("excess-permissions", permission("get"), permission("get"), permission("get", "another")),
-        ("network-policy-too-wide", connection("TCP 80"), connection("TCP 80, 443"), connection("TCP 22, 80")),
+        (
+            "network-policy-too-wide",
+            connection("TCP 80"),
+            connection("TCP 80, 443"),
+            connection("TCP 22, 80"),
+        ),
         ("single-replica", single(WEB), single(WEB), [*single(WEB), blocked(WEB)]),
-        ("single-replica", single(WEB), [*single(WEB), blocked(WEB)], [*single(WEB, CART), blocked(WEB, CART)]),
-        ("failed-app-own-001", *([failure("APP-OWN-001", code, WEB)] for code in ("slow", "slow", "down"))),
+        (
+            "single-replica",
+            single(WEB),
+            [*single(WEB), blocked(WEB)],
+            [*single(WEB, CART), blocked(WEB, CART)],
+        ),
+        (
+            "failed-app-own-001",
+            *([failure("APP-OWN-001", code, WEB)] for code in ("slow", "slow", "down")),
+        ),
     ],
     ids=["verb", "binding", "port", "blocked drain", "another blocked drain", "unknown cause"],
 )
@@ -117,7 +157,9 @@ def test_an_entry_covers_less_but_never_more(site, cause, less, accepted, more):
     """In nights and in the history. Accepting it again extends the same entry."""
 
     def accepted_in_history():
-        return all(case["accepted_until"] for case in json.loads(k8sha("history", "--json"))["open"])
+        return all(
+            case["accepted_until"] for case in json.loads(k8sha("history", "--json"))["open"]
+        )
 
     site.night(accepted)
     assert len(accept(cause, "--namespace=shop")) == 1
@@ -147,7 +189,10 @@ def test_an_entry_without_findings_covers_no_permission_or_single_port(cause, da
 def test_the_cluster_is_optional(cluster, accepted):
     model = model_of(*single(WEB))
     apply(model, [Rule.model_validate(SHORT | {"cluster": cluster})], today=date(2999, 1, 1))
-    assert (sum(p.accepted for p in problems(model)), model.totals.accepted) == (accepted, 2 * accepted)
+    assert (sum(p.accepted for p in problems(model)), model.totals.accepted) == (
+        accepted,
+        2 * accepted,
+    )
 
 
 def test_an_expired_entry_is_named_once_in_each_night_and_in_the_history(site):
@@ -165,7 +210,16 @@ def test_an_expired_entry_is_named_once_in_each_night_and_in_the_history(site):
 
 @pytest.mark.parametrize(
     "entry",
-    [SHORT, {"check": "AVL-WRK-001", "cluster": "east", "subject": WEB, "code": "single-replica", "owner": "a"}],
+    [
+        SHORT,
+        {
+            "check": "AVL-WRK-001",
+            "cluster": "east",
+            "subject": WEB,
+            "code": "single-replica",
+            "owner": "a",
+        },
+    ],
 )
 def test_an_exception_is_unused_only_if_its_check_ran_for_its_namespace(entry):
     rules = [Rule.model_validate({"reason": "by design", "until": "2999-01-01", **entry})]
@@ -177,7 +231,12 @@ def test_an_exception_is_unused_only_if_its_check_ran_for_its_namespace(entry):
 
 @pytest.mark.parametrize(
     "changes",
-    [{"namespace": ""}, {"problem": ""}, {"subject": WEB}, {"findings": [{"check": "A", "subject": WEB}]}],
+    [
+        {"namespace": ""},
+        {"problem": ""},
+        {"subject": WEB},
+        {"findings": [{"check": "A", "subject": WEB}]},
+    ],
     ids=["no namespace", "no cause", "both kinds", "a finding without a code"],
 )
 def test_an_entry_that_would_cover_too_much_is_refused(tmp_path, changes):

@@ -55,7 +55,9 @@ def test_a_record_gives_back_what_the_probe_saw(model: ReportModel) -> None:
     for check, course in sample.COURSES.items():
         outage, line = Outage(course.samples(), course.faults), line_of(model, check)
         assert line.samples == len(outage.samples)
-        assert line.figures["downtime"] == pytest.approx((outage.total.lo, outage.total.hi), abs=1e-4)
+        assert line.figures["downtime"] == pytest.approx(
+            (outage.total.lo, outage.total.hi), abs=1e-4
+        )
         assert [w.lasted for w in line.windows] == [
             pytest.approx((w.duration.lo, w.duration.hi), abs=1e-4)
             for w in sorted(outage.windows, key=lambda w: -w.duration.lo)
@@ -102,15 +104,33 @@ def test_the_drawing_is_to_scale(model: ReportModel) -> None:
 
 def test_an_outage_of_a_moment_can_be_seen() -> None:
     """A window far thinner than a unit of the drawing is drawn all the same; nothing leaves the drawing."""
-    data = {"seconds": 3600, "windows": [{"start": [1800, 1800.01], "end": [1800.02, 1800.05], "lo": 0.01, "hi": 0.05}]}
+    data = {
+        "seconds": 3600,
+        "windows": [{"start": [1800, 1800.01], "end": [1800.02, 1800.05], "lo": 0.01, "hi": 0.05}],
+    }
     picture = draw(Timeline.read(data))
     assert min(b.width for b in picture.boxes if b.kind in {"tl-down", "tl-maybe"}) >= 2
     assert all(b.x >= LEFT and b.x + b.width <= WIDTH for b in picture.boxes)
 
 
 numbers = st.one_of(st.none(), st.floats(), st.integers(-(10**9), 10**9), st.text(max_size=3))
-anything = st.one_of(numbers, st.lists(numbers, max_size=3), st.dictionaries(st.text(max_size=3), numbers, max_size=2))
-KEYS = ["subject", "seconds", "rate", "outcomes", "figures", "windows_all", "faults", "windows", "objective", "strip"]
+anything = st.one_of(
+    numbers,
+    st.lists(numbers, max_size=3),
+    st.dictionaries(st.text(max_size=3), numbers, max_size=2),
+)
+KEYS = [
+    "subject",
+    "seconds",
+    "rate",
+    "outcomes",
+    "figures",
+    "windows_all",
+    "faults",
+    "windows",
+    "objective",
+    "strip",
+]
 
 
 @examples(18, 600)
@@ -119,15 +139,27 @@ KEYS = ["subject", "seconds", "rate", "outcomes", "figures", "windows_all", "fau
         {},
         optional={
             **dict.fromkeys(KEYS, anything),
-            "faults": st.lists(st.fixed_dictionaries({"name": anything, "start": numbers, "end": numbers}), max_size=9),
+            "faults": st.lists(
+                st.fixed_dictionaries({"name": anything, "start": numbers, "end": numbers}),
+                max_size=9,
+            ),
             "windows": st.lists(
-                st.fixed_dictionaries({"start": st.lists(numbers, max_size=3), "end": st.lists(numbers, max_size=3)}),
+                st.fixed_dictionaries(
+                    {"start": st.lists(numbers, max_size=3), "end": st.lists(numbers, max_size=3)}
+                ),
                 max_size=5,
             ),
             "strip": st.fixed_dictionaries(
-                {"step": numbers, "half": st.lists(numbers), "most": st.lists(numbers), "failed": st.lists(numbers)}
+                {
+                    "step": numbers,
+                    "half": st.lists(numbers),
+                    "most": st.lists(numbers),
+                    "failed": st.lists(numbers),
+                }
             ),
-            "objective": st.lists(st.fixed_dictionaries({"limit": numbers, "unit": st.just("s"), "verdict": numbers})),
+            "objective": st.lists(
+                st.fixed_dictionaries({"limit": numbers, "unit": st.just("s"), "verdict": numbers})
+            ),
         },
     )
 )
@@ -150,7 +182,11 @@ def test_the_page_has_a_row_for_each_probe(both: tuple[Path, Path], tmp_path: Pa
     assert "node west-node-2 is stopped" in shown[1]
     for words in ("downtime &lt;= 5s", "[12.8, 14.29] s", "failed"):
         assert words in shown[1]
-    pictures = [svg for svg in page.all("svg") if svg.get("role") == "img" and "tl-svg" in svg.get("class", "")]
+    pictures = [
+        svg
+        for svg in page.all("svg")
+        if svg.get("role") == "img" and "tl-svg" in svg.get("class", "")
+    ]
     assert len(pictures) == 4
     assert "down from" in pictures[0]["aria-label"]
     assert not [a for _, a in page.tags if "style" in a]
@@ -175,14 +211,20 @@ def test_advice_follows_the_band(passed: int, failed: int, open_: int, said: str
     from pytest_k8sha.reports.availability import advice
 
     totals = Totals()
-    totals.counts.update({Verdict.PASSED: passed, Verdict.FAILED: failed, Verdict.INCONCLUSIVE: open_})
+    totals.counts.update(
+        {Verdict.PASSED: passed, Verdict.FAILED: failed, Verdict.INCONCLUSIVE: open_}
+    )
     assert advice(totals).startswith(said)
 
 
 def test_the_three_worst_come_first(model: ReportModel) -> None:
     """By severity; only availability counts."""
-    worse = [replace(r, severity="critical") if r.check == "AVL-SVC-001" else r for r in model.results]
-    other = replace(model.results[0], check="TEN-ACC-001", suite="tenancy", verdict=Verdict.FAILED, timelines=())
+    worse = [
+        replace(r, severity="critical") if r.check == "AVL-SVC-001" else r for r in model.results
+    ]
+    other = replace(
+        model.results[0], check="TEN-ACC-001", suite="tenancy", verdict=Verdict.FAILED, timelines=()
+    )
     found = section([*worse, other])
     assert found
     assert [row.check for row in found.worst] == ["AVL-SVC-001", "AVL-SVC-002"]
@@ -192,7 +234,9 @@ def test_the_three_worst_come_first(model: ReportModel) -> None:
 
 def test_a_report_of_many_timelines_stays_small(model: ReportModel) -> None:
     """What is beyond the drawings keeps its figures; the page stays below its bound."""
-    results = [replace(model.results[n % 4], nodeid=f"t{n}", cluster=f"c{n % 9}") for n in range(180)]
+    results = [
+        replace(model.results[n % 4], nodeid=f"t{n}", cluster=f"c{n % 9}") for n in range(180)
+    ]
     found = section(results)
     assert found
     assert sum(course.picture is not None for course in found.courses) == DRAWN
@@ -204,7 +248,10 @@ def test_a_report_of_many_timelines_stays_small(model: ReportModel) -> None:
 def replace_results(model: ReportModel, results: list[Any]) -> ReportModel:
     from pytest_k8sha.reports.model import ClusterView, ReportModel
 
-    clusters = [ClusterView(name, [r for r in results if r.cluster == name]) for name in {r.cluster for r in results}]
+    clusters = [
+        ClusterView(name, [r for r in results if r.cluster == name])
+        for name in {r.cluster for r in results}
+    ]
     return ReportModel(results, clusters, model.runs, model.digests)
 
 
@@ -212,7 +259,9 @@ def test_what_changed_since_an_earlier_run(both: tuple[Path, Path]) -> None:
     """A verdict that turned, a check that is gone, and figures whose intervals do not meet; those that meet say
     nothing."""
     found = compare(reports.load([both[0]]), reports.load([both[1]]))
-    assert [(c.check, c.before, c.now) for c in found.better] == [("AVL-SVC-003", Verdict.FAILED, Verdict.PASSED)]
+    assert [(c.check, c.before, c.now) for c in found.better] == [
+        ("AVL-SVC-003", Verdict.FAILED, Verdict.PASSED)
+    ]
     assert [(c.check, c.now) for c in found.gone] == [("AVL-OLD-001", None)]
     assert found.worse == []
     assert {(m.subject, m.figure) for m in found.figures_worse} >= {
@@ -235,7 +284,8 @@ def test_a_subject_that_was_asked_several_times_is_compared_each_time(model: Rep
         timelines = {"t.py::x[a]": (lines[0],), "t.py::x[b]": tuple(lines[1:])}
         one = model.results[0]
         return replace_results(
-            model, [replace(one, nodeid=nodeid, timelines=found) for nodeid, found in timelines.items()]
+            model,
+            [replace(one, nodeid=nodeid, timelines=found) for nodeid, found in timelines.items()],
         )
 
     for now in ((60.0, 1.0, 1.0), (1.0, 60.0, 1.0), (1.0, 1.0, 60.0)):
@@ -243,10 +293,14 @@ def test_a_subject_that_was_asked_several_times_is_compared_each_time(model: Rep
         assert ([one.now for one in found.figures_worse], found.compared) == ([(60.0, 60.0)], 3)
 
 
-def test_an_earlier_record_that_was_changed_proves_nothing(both: tuple[Path, Path], tmp_path: Path) -> None:
+def test_an_earlier_record_that_was_changed_proves_nothing(
+    both: tuple[Path, Path], tmp_path: Path
+) -> None:
     """The page and the terminal say so."""
     changed = tmp_path / "earlier.jsonl"
-    changed.write_bytes(both[1].read_bytes().replace(b'"verdict":"failed"', b'"verdict":"passed"', 1))
+    changed.write_bytes(
+        both[1].read_bytes().replace(b'"verdict":"failed"', b'"verdict":"passed"', 1)
+    )
     args = ["report", str(both[0]), "-o", str(tmp_path), "--compare", str(changed)]
     done = CliRunner().invoke(app, args)
     assert done.exit_code == 0, done.output
@@ -281,6 +335,8 @@ def test_the_command_compares(both: tuple[Path, Path], tmp_path: Path) -> None:
         ((0.0, 120.4), "s", "[0, 120] s"),
     ],
 )
-def test_intervals_for_people(value: tuple[float | None, float | None], unit: str, shown: str) -> None:
+def test_intervals_for_people(
+    value: tuple[float | None, float | None], unit: str, shown: str
+) -> None:
     """Short figures; an end that nothing bounds is no number."""
     assert interval(value, unit) == shown

@@ -20,14 +20,16 @@ VIEWER = "viewer (ann)"
 FIRST_NIGHT = "2026-12-01T02:00:00+00:00"
 
 
-def finding(subject: str = WEB, seen: str = "seen", verdict: str = "failed", **more: str) -> dict[str, str]:
+def finding(
+    subject: str = WEB, seen: str = "seen", verdict: str = "failed", **more: str
+) -> dict[str, str]:
     return {"subject": subject, "verdict": verdict, "seen": seen, **more}
 
 
 def data_of(*findings: dict[str, str], **more: Any) -> dict[str, Any]:
-    return failed(*[(f["subject"], f["seen"]) for f in findings if f["verdict"] == "failed"], **more) | {
-        "findings": list(findings)
-    }
+    return failed(
+        *[(f["subject"], f["seen"]) for f in findings if f["verdict"] == "failed"], **more
+    ) | {"findings": list(findings)}
 
 
 def run_of(*findings: dict[str, str], **more: Any) -> ReportModel:
@@ -36,23 +38,36 @@ def run_of(*findings: dict[str, str], **more: Any) -> ReportModel:
 
 def exception(model: ReportModel, **changed: str) -> Rule:
     """What `k8sha accept` writes for the first finding."""
-    rule = rule_for(next(offenders(model)), model, until=UNTIL, reason="by design", owner="shop-team")
+    rule = rule_for(
+        next(offenders(model)), model, until=UNTIL, reason="by design", owner="shop-team"
+    )
     return rule.model_copy(update=changed)
 
 
 def counts(now: ReportModel, before: ReportModel) -> tuple[int, int, int]:
     """New, gone, and still there."""
     comparison = compare(now, before)
-    return len(comparison.findings_new), len(comparison.findings_gone), len(comparison.findings_known)
+    return (
+        len(comparison.findings_new),
+        len(comparison.findings_gone),
+        len(comparison.findings_known),
+    )
 
 
 def test_rewording_changes_no_identity() -> None:
     """Title, subject, rule and message differ. The id, the date and the exception stay."""
-    before = run_of(finding("the pods of web", "one", rule="a", name=WEB, code="single-replica"), started=FIRST_NIGHT)
-    data = data_of(finding("web", "two", rule="b", name=WEB, code="single-replica"), title="Another title")
+    before = run_of(
+        finding("the pods of web", "one", rule="a", name=WEB, code="single-replica"),
+        started=FIRST_NIGHT,
+    )
+    data = data_of(
+        finding("web", "two", rule="b", name=WEB, code="single-replica"), title="Another title"
+    )
     History(before).date(data)
     now = model_of(data)
-    assert [(o.id, o.since) for o in offenders(now)] == [(o.id, FIRST_NIGHT) for o in offenders(before)]
+    assert [(o.id, o.since) for o in offenders(now)] == [
+        (o.id, FIRST_NIGHT) for o in offenders(before)
+    ]
     assert counts(now, before) == (0, 0, 1)
     assert apply(now, [exception(before)]).accepted
 
@@ -60,7 +75,9 @@ def test_rewording_changes_no_identity() -> None:
 @pytest.mark.parametrize("version", ["0.1.0", "9"])
 def test_another_code_is_another_finding(version: str) -> None:
     """The message is the same and a verb was added. An upgrade between the runs does not hide that."""
-    before, now = (run_of(finding(code=f"permission-granted:{verbs}")) for verbs in ("get", "get,list"))
+    before, now = (
+        run_of(finding(code=f"permission-granted:{verbs}")) for verbs in ("get", "get,list")
+    )
     now.runs[0].tool_version = version
     assert counts(now, before) == (1, 1, 0)
     assert not apply(now, [exception(before)]).accepted
@@ -76,11 +93,16 @@ def test_another_code_is_another_finding(version: str) -> None:
         (f"{VIEWER} tries to list the pods of bank", VIEWER, "list-allowed:pods:bank", "a-later-cause"),
     ],
 )  # fmt: skip
-def test_a_stored_text_matches_only_its_own_code(subject: str, name: str, same: str, other: str) -> None:
+def test_a_stored_text_matches_only_its_own_code(
+    subject: str, name: str, same: str, other: str
+) -> None:
     """Another verb, resource, namespace or cause is new, even where the same RoleBinding explains it."""
     seen = "RoleBinding shop/x allows get, list, watch on pods, secrets"
     before = run_of(finding(subject, seen))
-    now = run_of(finding("one", "reworded", name=name, code=same), finding("two", seen, name=name, code=other))
+    now = run_of(
+        finding("one", "reworded", name=name, code=same),
+        finding("two", seen, name=name, code=other),
+    )
     assert [o.code for o in compare(now, before).findings_new] == [other]
     assert counts(now, before) == (1, 0, 1)
     assert [o.code for o, _ in apply(now, [exception(before)]).accepted] == [same]
@@ -90,14 +112,21 @@ def test_a_stored_text_matches_only_its_own_code(subject: str, name: str, same: 
 def test_a_star_in_an_exception_without_a_code_keeps_its_meaning() -> None:
     """Any persona and any namespace, and only pods."""
     rule = exception(run_of(finding()), subject="* tries to list the pods of *")
-    now = run_of(*(finding(kind, "", name=VIEWER, code=f"list-allowed:{kind}:bank") for kind in ("pods", "secrets")))
+    now = run_of(
+        *(
+            finding(kind, "", name=VIEWER, code=f"list-allowed:{kind}:bank")
+            for kind in ("pods", "secrets")
+        )
+    )
     assert [o.subject for o, _ in apply(now, [rule]).accepted] == ["pods"]
 
 
 def test_a_check_of_a_user_can_add_a_code() -> None:
     """Its exception holds while the message stays. With another message, one finding of the object is still known."""
     before = run_of(finding(seen="no owner label"))
-    assert apply(run_of(finding(seen="no owner label", code="no-owner")), [exception(before)]).accepted
+    assert apply(
+        run_of(finding(seen="no owner label", code="no-owner")), [exception(before)]
+    ).accepted
     now = run_of(finding(seen="unowned", code="no-owner"), finding(seen="no team", code="no-team"))
     assert counts(now, before) == (1, 0, 1)
     assert not apply(now, [exception(before)]).accepted
@@ -124,7 +153,8 @@ def test_the_baseline_keeps_the_finding_of_a_skipped_subject() -> None:
 
 
 @pytest.mark.parametrize(
-    ("subject", "fixed"), [("Deployment a/web", True), ("Deployment b/web", False), ("Deployment */web", False)]
+    ("subject", "fixed"),
+    [("Deployment a/web", True), ("Deployment b/web", False), ("Deployment */web", False)],
 )
 def test_a_subject_outside_the_namespaces_of_a_run_is_not_fixed(subject: str, fixed: bool) -> None:
     """Its finding is not gone, and its exception is not to be removed."""

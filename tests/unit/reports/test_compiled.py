@@ -12,7 +12,9 @@ from pytest_k8sha.reports.template_cache import Compiled
 
 def shown(folder: Path, text: str = "{{ name }}!") -> str:
     """A template filled in by a process that has compiled nothing yet."""
-    made = Environment(loader=DictLoader({"page": text}), autoescape=True, bytecode_cache=Compiled(folder))
+    made = Environment(
+        loader=DictLoader({"page": text}), autoescape=True, bytecode_cache=Compiled(folder)
+    )
     return made.get_template("page").render(name="<b>")
 
 
@@ -44,7 +46,9 @@ def test_a_template_is_compiled_once(tmp_path: Path, compiled: list[str]) -> Non
 
 
 @pytest.mark.parametrize("left", [b"", b"j2", b"nonsense" * 9])
-def test_what_cannot_be_read_is_compiled_again(tmp_path: Path, compiled: list[str], left: bytes) -> None:
+def test_what_cannot_be_read_is_compiled_again(
+    tmp_path: Path, compiled: list[str], left: bytes
+) -> None:
     """A file that was cut short, or is another user's, harms no report."""
     shown(tmp_path)
     [file] = tmp_path.iterdir()

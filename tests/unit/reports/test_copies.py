@@ -44,7 +44,9 @@ def record(provider: str, *results: dict[str, Any], **facts: str) -> RecordFile:
         ("context", "AVL-ZON-001", False),
     ],
 )
-def test_every_output_has_the_mark(provider: str, check: str, verdict: str, *, on_copy: bool) -> None:
+def test_every_output_has_the_mark(
+    provider: str, check: str, verdict: str, *, on_copy: bool
+) -> None:
     model = merge([record(provider, result(verdict, check), result("passed", "AVL-WRK-001"))])
     outputs = {
         "terminal": Overview(model).lines(),
@@ -57,32 +59,50 @@ def test_every_output_has_the_mark(provider: str, check: str, verdict: str, *, o
         "sarif": exports.as_sarif(model),
         "oscal": oscal.documents(model, None, controls.load(), {"a.jsonl": "0" * 64})[oscal.PLAN],
     }
-    assert {name: "on a copy" in str(output) for name, output in outputs.items()} == dict.fromkeys(outputs, on_copy)
+    assert {name: "on a copy" in str(output) for name, output in outputs.items()} == dict.fromkeys(
+        outputs, on_copy
+    )
 
 
 @pytest.mark.parametrize(("provider", "proved"), [("twin", 0), ("context", 1)])
 def test_a_pass_on_a_twin_does_not_cancel_a_failed_trial(provider: str, proved: int) -> None:
     passed = result("passed", "AVL-ZON-001", at=9, findings=[{"subject": WEB, "verdict": "passed"}])
     collector = Collector()
-    earlier, later = merge([record("context", FAILURE)]), merge([record(provider, passed | {"impact": "disrupt"})])
+    earlier, later = (
+        merge([record("context", FAILURE)]),
+        merge([record(provider, passed | {"impact": "disrupt"})]),
+    )
     collector.add_run(earlier)
     collector.add_run(later)
-    assert (collector.table().count("proved"), collector.table().count("failed")) == (proved, 1 - proved)
+    assert (collector.table().count("proved"), collector.table().count("failed")) == (
+        proved,
+        1 - proved,
+    )
     assert len(compare(later, earlier).findings_gone) == proved
 
 
 def test_merged_records_keep_the_results_of_a_twin_and_its_source_apart() -> None:
-    model = merge([record("context", FAILURE), record("twin", result("passed", "AVL-ZON-001", at=9))])
-    assert {(str(r.verdict), r.on_copy) for r in model.results} == {("failed", False), ("passed", True)}
+    model = merge(
+        [record("context", FAILURE), record("twin", result("passed", "AVL-ZON-001", at=9))]
+    )
+    assert {(str(r.verdict), r.on_copy) for r in model.results} == {
+        ("failed", False),
+        ("passed", True),
+    }
 
 
 def test_findings_and_fixes_of_a_twin_refer_to_its_source() -> None:
     twin = merge([record("twin", FAILURE, context="temporary", source_context="prod-eu")])
-    assert [o.id for o in offenders(twin)] == [o.id for o in offenders(merge([record("context", FAILURE)]))]
+    assert [o.id for o in offenders(twin)] == [
+        o.id for o in offenders(merge([record("context", FAILURE)]))
+    ]
     assert Target.of(twin, "east") == Target("east", "prod-eu", uid="uid")
 
 
 @pytest.mark.parametrize(("uid", "new"), [("uid", 0), ("replaced", 1)])
 def test_the_baseline_follows_the_source_of_a_twin(uid: str, new: int) -> None:
     first = changes(merge([record("twin", FAILURE)]), ClusterBaseline(), "1")
-    assert len(changes(merge([record("twin", FAILURE, source_uid=uid)]), first.baseline, "2").new) == new
+    assert (
+        len(changes(merge([record("twin", FAILURE, source_uid=uid)]), first.baseline, "2").new)
+        == new
+    )

@@ -27,7 +27,12 @@ from tests.unit.reports.test_whatif_answer import checked, loss, stuck
 if TYPE_CHECKING:
     from pytest_k8sha.core.safety.hash_chain import RecordFile
 
-DB, API, WEB, IDLE = "StatefulSet pay/db", "Deployment pay/api", "Deployment shop/web", "StatefulSet aaa/idle"
+DB, API, WEB, IDLE = (
+    "StatefulSet pay/db",
+    "Deployment pay/api",
+    "Deployment shop/web",
+    "StatefulSet aaa/idle",
+)
 BACKENDS = {"Service pay/db": [DB], "Service pay/api": [API], "Service shop/web": [WEB]}
 EDGES = (
     Edge(API, "Service pay/db", 5432, "environment", "DB_URL"),
@@ -46,7 +51,8 @@ def record(*lines: dict[str, Any], run: str = "r1") -> RecordFile:
     data = [("cluster", {"name": "east", "teams": {name: name for name in ("pay", "shop", "aaa")}})]
     data += [("dependencies", item) for item in lines]
     result.lines[-1:-1] = [
-        Line(seq=9, time=run, kind=kind, data=item, prev="", hash=f"{run}{n}") for n, (kind, item) in enumerate(data)
+        Line(seq=9, time=run, kind=kind, data=item, prev="", hash=f"{run}{n}")
+        for n, (kind, item) in enumerate(data)
     ]
     return result
 
@@ -58,7 +64,8 @@ def observed(need: Any) -> dict[str, Any]:
 def test_an_outage_is_followed_to_the_routes_and_changes_no_verdict() -> None:
     model, without = merge([record(line(*EDGES))]), merge([record()])
     sentence = (
-        "Without zone-a, StatefulSet pay/db is down; pay/api, shop/web and the route shop.example.com depend on it."
+        "Without zone-a, StatefulSet pay/db is down; pay/api, "
+        "shop/web and the route shop.example.com depend on it."
     )
     assert answers(model)[0].outages == [sentence]
     assert "\n".join(Overview(model).lines()).count("only makes an outage possible") == 1
@@ -70,12 +77,19 @@ def test_of_two_equal_problems_the_one_with_dependents_comes_first() -> None:
     assert [problem.object for problem in problems(merge([record()]))] == [IDLE, DB]
     ranked = problems(merge([record(line(*EDGES))]))
     assert [problem.object for problem in ranked] == [DB, IDLE]
-    assert todo_list(ranked)[0].title.endswith("; pay/api, shop/web and the route shop.example.com depend on pay/db")
+    assert todo_list(ranked)[0].title.endswith(
+        "; pay/api, shop/web and the route shop.example.com depend on pay/db"
+    )
 
 
-@pytest.mark.parametrize(("need", "count"), [("", 3), ("required", 3), ("optional", 1), ("fallback", 1)])
+@pytest.mark.parametrize(
+    ("need", "count"), [("", 3), ("required", 3), ("optional", 1), ("fallback", 1)]
+)
 def test_a_call_that_a_search_found_dispensable_is_not_followed(need: str, count: int) -> None:
-    assert len(merge([record(line(*EDGES), observed(need))]).dependencies["east"].dependents(DB)) == count
+    assert (
+        len(merge([record(line(*EDGES), observed(need))]).dependencies["east"].dependents(DB))
+        == count
+    )
 
 
 def test_a_service_is_down_only_with_all_of_its_workloads() -> None:
@@ -84,7 +98,10 @@ def test_a_service_is_down_only_with_all_of_its_workloads() -> None:
 
 
 def test_a_cycle_ends_and_a_long_list_says_that_it_was_cut() -> None:
-    edges = tuple(Edge(f"Deployment a/w{n}", f"Service a/w{(n + 1) % 500}", 80, "observed") for n in range(500))
+    edges = tuple(
+        Edge(f"Deployment a/w{n}", f"Service a/w{(n + 1) % 500}", 80, "observed")
+        for n in range(500)
+    )
     ring = DependencyMap(edges, {f"Service a/w{n}": [f"Deployment a/w{n}"] for n in range(500)})
     assert (
         depend_on(ring.dependents("Deployment a/w9"))
@@ -97,7 +114,9 @@ def test_a_later_run_replaces_the_declared_edges_and_keeps_the_observed_ones() -
     assert [edge.detail for edge in model.dependencies["east"].edges] == ["DB_URL", "test_pay"]
 
 
-@pytest.mark.parametrize("damage", [{"edges": 3}, {"edges": [{"caller": 1}]}, {"backends": {"a": [1]}}, {"gaps": []}])
+@pytest.mark.parametrize(
+    "damage", [{"edges": 3}, {"edges": [{"caller": 1}]}, {"backends": {"a": [1]}}, {"gaps": []}]
+)
 def test_a_damaged_line_is_a_named_gap(damage: dict[str, Any]) -> None:
     model = merge([record(line(*EDGES, **damage))])
     assert "incomplete dependency map of east" in "\n".join(Overview(model).lines())
@@ -118,7 +137,13 @@ def test_a_team_sees_only_its_own_calls() -> None:
 
 def test_text_from_a_cluster_stays_text() -> None:
     text = '"><script>x</script>\\'
-    model = merge([record(line(Edge(text, text + "2", 0, "observed", text), Edge(text, API, 0, "route", text)))])
+    model = merge(
+        [
+            record(
+                line(Edge(text, text + "2", 0, "observed", text), Edge(text, API, 0, "route", text))
+            )
+        ]
+    )
     assert "<script>x" not in render(model)
     assert "<script>" not in re.sub(r'"(\\.|[^"\\])*"', "", as_dot(model.dependencies))
 
@@ -135,15 +160,23 @@ def test_a_call_of_a_workload_to_itself_is_not_drawn() -> None:
 
 
 def test_callers_are_drawn_left_of_their_targets_and_no_boxes_overlap() -> None:
-    [drawing] = drawings(DependencyMap((*EDGES, Edge(WEB, "Service pay/db", 0, "observed")), BACKENDS), 100)
-    assert all(drawing.boxes[caller][0] < drawing.boxes[target][0] for caller, target in drawing.calls)
+    [drawing] = drawings(
+        DependencyMap((*EDGES, Edge(WEB, "Service pay/db", 0, "observed")), BACKENDS), 100
+    )
     assert all(
-        abs(a[0] - b[0]) > WIDTH or abs(a[1] - b[1]) > HEIGHT for a, b in combinations(drawing.boxes.values(), 2)
+        drawing.boxes[caller][0] < drawing.boxes[target][0] for caller, target in drawing.calls
+    )
+    assert all(
+        abs(a[0] - b[0]) > WIDTH or abs(a[1] - b[1]) > HEIGHT
+        for a, b in combinations(drawing.boxes.values(), 2)
     )
 
 
 def test_a_large_map_is_drawn_by_namespace_and_counts_what_has_no_room() -> None:
-    edges = [Edge(f"Deployment n{n % 200}/w{n}", f"Service n{n % 200}/s{n % 7}", 80, "observed") for n in range(5000)]
+    edges = [
+        Edge(f"Deployment n{n % 200}/w{n}", f"Service n{n % 200}/s{n % 7}", 80, "observed")
+        for n in range(5000)
+    ]
     page = render(merge([record(line(*edges))]))
     assert '<details class="dep-group"><summary>Calls from n0 ' in page
     assert "no room for 3,500 further edges" in page

@@ -11,13 +11,21 @@ from click.testing import CliRunner
 from pytest_k8sha.cli.app import app
 from pytest_k8sha.core.errors import FileProblems
 from pytest_k8sha.core.model import Verdict
-from pytest_k8sha.disaster_recovery.continuity.drill_record import Cause, Diagnosis, Objective, Step, load
+from pytest_k8sha.disaster_recovery.continuity.drill_record import (
+    Cause,
+    Diagnosis,
+    Objective,
+    Step,
+    load,
+)
 from pytest_k8sha.reports import controls, drill
 from tests.unit.drill_sample import DIAGNOSIS, write_drill
 
 
 def signed_pages(page: str) -> str:
-    return " ".join(re.sub(r"<[^>]*>", " ", page[page.index("<main>") : page.index('<h2 id="A">')]).split())
+    return " ".join(
+        re.sub(r"<[^>]*>", " ", page[page.index("<main>") : page.index('<h2 id="A">')]).split()
+    )
 
 
 def test_the_two_pages_have_what_is_signed(tmp_path: Path) -> None:
@@ -36,7 +44,11 @@ def test_the_two_pages_have_what_is_signed(tmp_path: Path) -> None:
         f"{result.records[0].length} lines, head {result.records[0].head}",
     ):
         assert text in signed_pages(page)
-    assert set(re.findall(r'href="#(\w)"', page)) == set(re.findall(r'id="(\w)"', page)) == set("ABCDEFG")
+    assert (
+        set(re.findall(r'href="#(\w)"', page))
+        == set(re.findall(r'id="(\w)"', page))
+        == set("ABCDEFG")
+    )
 
 
 @pytest.mark.parametrize(
@@ -48,11 +60,16 @@ def test_the_two_pages_have_what_is_signed(tmp_path: Path) -> None:
             "No cause was found in the control plane of east, namespace shop",
         ),
         (Diagnosis(), "No cause was captured"),
-        (Diagnosis(causes=(Cause(reason="NotReady", subject="<b>", message="<script>"),)), "&lt;b&gt;: &lt;script&gt;"),
+        (
+            Diagnosis(causes=(Cause(reason="NotReady", subject="<b>", message="<script>"),)),
+            "&lt;b&gt;: &lt;script&gt;",
+        ),
         (None, "The record has no cause"),
     ],
 )
-def test_page_one_says_why_the_service_stayed_down(tmp_path: Path, diagnosis: Diagnosis | None, text: str) -> None:
+def test_page_one_says_why_the_service_stayed_down(
+    tmp_path: Path, diagnosis: Diagnosis | None, text: str
+) -> None:
     """It also says when there is no cause, as in the record of an earlier release."""
     (result,) = load(write_drill(tmp_path, rto=(70.2, 71), diagnosis=diagnosis))
     assert text in signed_pages(drill.render(result)).partition("What was tested")[0]
@@ -60,7 +77,10 @@ def test_page_one_says_why_the_service_stayed_down(tmp_path: Path, diagnosis: Di
 
 def test_a_passed_drill_has_no_diagnosis(tmp_path: Path) -> None:
     path = write_drill(tmp_path)
-    assert ("diagnosis" in path.read_text("utf-8"), "stayed down" in drill.render(load(path)[0])) == (False, False)
+    assert (
+        "diagnosis" in path.read_text("utf-8"),
+        "stayed down" in drill.render(load(path)[0]),
+    ) == (False, False)
 
 
 def test_a_changed_or_unfinished_record_does_not_read_as_passed(tmp_path: Path) -> None:
@@ -76,7 +96,9 @@ def test_a_changed_or_unfinished_record_does_not_read_as_passed(tmp_path: Path) 
 def test_a_failed_step_is_on_the_page_and_its_name_stays_text(tmp_path: Path) -> None:
     """Also when it is the last of many."""
     (result,) = load(write_drill(tmp_path))
-    result.steps = {str(n): Step(id=str(n), name="wait", kind="wait", verdict=Verdict.PASSED) for n in range(40)}
+    result.steps = {
+        str(n): Step(id=str(n), name="wait", kind="wait", verdict=Verdict.PASSED) for n in range(40)
+    }
     result.id = "</style><script>"
     result.steps["40"] = Step(id="40", name="<script>", kind="command", verdict=Verdict.FAILED)
     page = drill.render(result)
@@ -86,7 +108,11 @@ def test_a_failed_step_is_on_the_page_and_its_name_stays_text(tmp_path: Path) ->
 
 @pytest.mark.parametrize(
     ("lo", "hi", "text"),
-    [(59.9999, 60.0001, "[59.999, 60.001] s"), (0, 100, "[0, 100] s"), (3, None, "[3, unbounded] s")],
+    [
+        (59.9999, 60.0001, "[59.999, 60.001] s"),
+        (0, 100, "[0, 100] s"),
+        (3, None, "[3, unbounded] s"),
+    ],
 )
 def test_intervals_are_rounded_outwards(lo: float, hi: float | None, text: str) -> None:
     """An interval that crosses its limit never reads as one within it."""
@@ -95,8 +121,13 @@ def test_intervals_are_rounded_outwards(lo: float, hi: float | None, text: str) 
 
 def test_the_command_reports_one_drill_and_compares_it(tmp_path: Path) -> None:
     """Two drills are not merged into one verdict."""
-    earlier, later = str(write_drill(tmp_path / "a", rto=(70, 71))), str(write_drill(tmp_path / "b"))
-    assert "Passed: 2 of 2" in CliRunner().invoke(app, ["report", later, "--compare", earlier]).output
+    earlier, later = (
+        str(write_drill(tmp_path / "a", rto=(70, 71))),
+        str(write_drill(tmp_path / "b")),
+    )
+    assert (
+        "Passed: 2 of 2" in CliRunner().invoke(app, ["report", later, "--compare", earlier]).output
+    )
     assert "[70, 71] s" in (tmp_path / "b" / "index.html").read_text("utf-8")
     assert CliRunner().invoke(app, ["report", later, earlier]).exit_code == 2
 
@@ -106,7 +137,11 @@ def test_controls_are_a_proposal_until_confirmed(tmp_path: Path) -> None:
     (result,) = load(write_drill(tmp_path, status="aborted"))
     page = drill.render(result)
     assert ("has to confirm it" in page, "CP-4" in page, "CP-9" in page) == (True, True, False)
-    text = CliRunner().invoke(app, ["evidence", "controls"]).output.replace("confirmed_by:", "confirmed_by: Dana")
+    text = (
+        CliRunner()
+        .invoke(app, ["evidence", "controls"])
+        .output.replace("confirmed_by:", "confirmed_by: Dana")
+    )
     path = tmp_path / "controls.yaml"
     path.write_text(text.replace("DORA:25", "NIS2:21"))
     with pytest.raises(FileProblems, match=r"(?s)yaml:3: confirmed_by.*NIS2:21 has no source"):

@@ -48,7 +48,10 @@ def test_an_accepted_finding_is_shown_as_accepted() -> None:
     assert [offender.subject for offender, _ in outcome.accepted] == [WEB]
     assert (model.totals.passed, model.totals.failed, model.totals.accepted) == (1, 1, 1)
     said = headline(model)
-    assert (str(said.tone), said.text) == ("not evaluated", "Every finding is accepted: 1 failed check, 1 check passed")
+    assert (str(said.tone), said.text) == (
+        "not evaluated",
+        "Every finding is accepted: 1 failed check, 1 check passed",
+    )
     assert lines(model) == [f"{said.text}.", "east: 2 checked, 1 failed, 1 of them accepted"]
     page = render(model, None, outcome)
     assert "until 2027-02-01, by shop-team: one replica by design" in page
@@ -76,7 +79,9 @@ def test_an_exception_covers_nothing_but_what_it_names(changes: dict[str, str]) 
     outcome = judged(model, **changes)
     assert (outcome.accepted, model.totals.accepted) == ([], 0)
     assert headline(model).text == "1 check failed on east"
-    assert len(outcome.unused) + len(outcome.expired) == changes.keys().isdisjoint({"check", "cluster"})
+    assert len(outcome.unused) + len(outcome.expired) == changes.keys().isdisjoint(
+        {"check", "cluster"}
+    )
 
 
 def test_the_last_day_counts() -> None:
@@ -86,11 +91,16 @@ def test_the_last_day_counts() -> None:
 
 def test_a_star_stands_for_any_text_and_covers_no_other_cause() -> None:
     """All Deployments of a namespace that lack a budget, and not the one whose budget blocks a drain."""
-    model = model_of(failed(WEB, NEW, ("Deployment shop/db", "its budget lets 0 go"), "Deployment bank/web"))
+    model = model_of(
+        failed(WEB, NEW, ("Deployment shop/db", "its budget lets 0 go"), "Deployment bank/web")
+    )
     outcome = judged(model, subject="Deployment shop/*")
     assert [offender.subject for offender, _ in outcome.accepted] == [WEB, NEW]
     assert (model.results[0].accepted, model.results[0].open_subjects) == (False, 2)
-    assert "high  AVL-PDB-001  east  Deployment shop/db: its budget lets 0 go (and 1 more)" in lines(model)
+    assert (
+        "high  AVL-PDB-001  east  Deployment shop/db: its budget lets 0 go (and 1 more)"
+        in lines(model)
+    )
 
 
 @pytest.mark.parametrize(
@@ -129,9 +139,18 @@ def test_exceptions_that_have_ended_or_cover_nothing_are_reported() -> None:
     ended = judged(model_of(failed(WEB)), until="2026-12-01")
     assert f"expired on 2026-12-01 (shop-team): AVL-PDB-001 on east: {WEB}" in accepted(ended)
     for model, why in (
-        (model_of(result("passed", "AVL-PDB-001")), "the check has no such finding: remove the exception"),
-        (model_of(result("inconclusive", "AVL-PDB-001")), "its check has no verdict on that cluster"),
-        (model_of(failed((WEB, "its budget lets 0 go"))), f"{WEB} fails for another cause: its budget lets 0 go"),
+        (
+            model_of(result("passed", "AVL-PDB-001")),
+            "the check has no such finding: remove the exception",
+        ),
+        (
+            model_of(result("inconclusive", "AVL-PDB-001")),
+            "its check has no verdict on that cluster",
+        ),
+        (
+            model_of(failed((WEB, "its budget lets 0 go"))),
+            f"{WEB} fails for another cause: its budget lets 0 go",
+        ),
     ):
         outcome = judged(model)
         assert [reason for _, reason in outcome.unused] == [why]
@@ -140,7 +159,8 @@ def test_exceptions_that_have_ended_or_cover_nothing_are_reported() -> None:
 
 
 @given(
-    st.text(st.sampled_from("a*\\ -…0159bc.\n"), min_size=1).filter(str.strip), st.text(min_size=1).filter(str.strip)
+    st.text(st.sampled_from("a*\\ -…0159bc.\n"), min_size=1).filter(str.strip),
+    st.text(min_size=1).filter(str.strip),
 )
 def test_an_exception_that_is_written_for_a_finding_covers_it(subject: str, seen: str) -> None:
     """Whatever its texts are, also after a way through the file's format."""
@@ -188,7 +208,9 @@ def test_a_file_whose_last_exception_was_removed_is_still_one(tmp_path: Path) ->
 def test_mistakes_are_reported_together_and_change_nothing(tmp_path: Path) -> None:
     """With line and field; an exception without a cause or an end would cover too much."""
     path = tmp_path / "exceptions.yaml"
-    path.write_text("exceptions:\n- check: A\n  cluster: east\n  subject: x\n  reason: y\n  owner: z\n  until: soon\n")
+    path.write_text(
+        "exceptions:\n- check: A\n  cluster: east\n  subject: x\n  reason: y\n  owner: z\n  until: soon\n"
+    )
     with pytest.raises(FileProblems) as error:
         add(path, [Rule.model_validate(RULE)])
     assert [(problem.line, problem.field) for problem in error.value.problems] == [
@@ -203,7 +225,9 @@ def invoke(*words: str) -> Result:
     return CliRunner().invoke(app, words)
 
 
-def test_the_command_lists_accepts_and_reports(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_the_command_lists_accepts_and_reports(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     """From the list to the report that shows the finding as accepted."""
     monkeypatch.chdir(tmp_path)
     Path("k8sha-out").mkdir()
@@ -219,7 +243,12 @@ def test_the_command_lists_accepts_and_reports(tmp_path: Path, monkeypatch: pyte
     words = ["--until", "2999-02-01", "--reason", "one replica by design", "--owner", "shop-team"]
     assert invoke("accept", id_, *words).output.splitlines()[-1] == "written to exceptions.yaml"
     (rule,) = read(Path("exceptions.yaml"))
-    assert (rule.subject, rule.cause, rule.uid, rule.owner) == (WEB, NO_BUDGET, "uid-1", "shop-team")
+    assert (rule.subject, rule.cause, rule.uid, rule.owner) == (
+        WEB,
+        NO_BUDGET,
+        "uid-1",
+        "shop-team",
+    )
     assert len(invoke("accept").output.splitlines()) == 2
     assert "exceptions.yaml: 1 problem accepted" in invoke("report", "k8sha-out").output
     assert id_ in Path("k8sha-out/index.html").read_text()

@@ -32,11 +32,16 @@ def findings_of(*objects):
 
 
 def run(findings, teams=OWNERS):
-    return model_of(result("failed", "TEN-ACC-001", findings=findings, suite="tenancy", unfinished=""), teams=teams)
+    return model_of(
+        result("failed", "TEN-ACC-001", findings=findings, suite="tenancy", unfinished=""),
+        teams=teams,
+    )
 
 
 def lab_may(verb="list", resource="secrets", namespace=""):
-    return findings_of(role("peek", [verb], [resource]), binding("User ann-of-lab", "peek", namespace))
+    return findings_of(
+        role("peek", [verb], [resource]), binding("User ann-of-lab", "peek", namespace)
+    )
 
 
 def causes(model):
@@ -45,7 +50,10 @@ def causes(model):
 
 def owned_by_lab(findings):
     """As for a service account, whose namespace decides who must remove a ClusterRoleBinding."""
-    return [finding | {"namespace": "lab"} if finding["verdict"] == "failed" else finding for finding in findings]
+    return [
+        finding | {"namespace": "lab"} if finding["verdict"] == "failed" else finding
+        for finding in findings
+    ]
 
 
 @pytest.mark.parametrize("selection", [{"teams": ["shop"]}, {"namespaces": ["shop"]}])
@@ -53,7 +61,11 @@ def test_a_team_is_told_that_its_secrets_can_be_read_but_not_by_whom(selection):
     filtered = select(run(owned_by_lab(lab_may())), **selection)
     assert causes(filtered) == [("secrets-exposed", "Namespace shop", "shop")]
     assert threshold.reasons(filtered, "any")
-    for text in (json.dumps(reports.as_json(filtered)), json.dumps(exports.as_sarif(filtered)), render(filtered)):
+    for text in (
+        json.dumps(reports.as_json(filtered)),
+        json.dumps(exports.as_sarif(filtered)),
+        render(filtered),
+    ):
         assert not [name for name in ("ann-of-lab", "peek", "in lab") if name in text]
     assert causes(select(filtered, **selection)) == causes(filtered)
 
@@ -70,17 +82,25 @@ def test_other_access_is_not_reported_as_access_to_secrets():
         assert causes(select(run(findings), ["shop"])) == []
     for team in ("shop", "lab"):
         assert "secrets-exposed" not in str(causes(select(run(lab_may(namespace="bank")), [team])))
-    assert causes(select(run(owned_by_lab(lab_may()), OWNERS | {"lab": "shop"}), namespaces=["shop"])) == []
+    assert (
+        causes(select(run(owned_by_lab(lab_may()), OWNERS | {"lab": "shop"}), namespaces=["shop"]))
+        == []
+    )
 
 
 def test_the_team_can_accept_it_and_the_unfiltered_report_keeps_that_exception():
     model = run(owned_by_lab(lab_may()))
     filtered = select(model, ["shop"])
-    rules = [rule_for(o, filtered, until=date(2099, 1, 1), reason="known", owner="shop") for o in offenders(filtered)]
+    rules = [
+        rule_for(o, filtered, until=date(2099, 1, 1), reason="known", owner="shop")
+        for o in offenders(filtered)
+    ]
     assert len(apply(filtered, rules).accepted) == 1
     unfiltered = apply(model, rules)
     assert (unfiltered.accepted, unfiltered.unused) == ([], [])
-    by_cause = rule_for_problems(problems(filtered), namespace="shop", until=date(2099, 1, 1), reason="known")
+    by_cause = rule_for_problems(
+        problems(filtered), namespace="shop", until=date(2099, 1, 1), reason="known"
+    )
     assert apply(model, [by_cause]).unused == []
 
 
@@ -96,7 +116,11 @@ def test_the_team_can_accept_it_and_the_unfiltered_report_keeps_that_exception()
     ],
 )
 def test_a_team_is_told_that_others_can_run_code_in_its_namespace(access, expected):
-    findings = [f | {"code": f"access-allowed:{access}"} for f in owned_by_lab(lab_may()) if f["verdict"] == "failed"]
+    findings = [
+        f | {"code": f"access-allowed:{access}"}
+        for f in owned_by_lab(lab_may())
+        if f["verdict"] == "failed"
+    ]
     assert sorted(cause for cause, _, _ in causes(select(run(findings), ["shop"]))) == expected
 
 
@@ -112,7 +136,12 @@ def test_the_history_of_a_team_has_the_exposure_until_the_binding_is_removed(tmp
         history_sample.night(tmp_path, day, [review, *others], teams=OWNERS)
 
     add_night(0, owned_by_lab(lab_may()))
-    assert {case.cause for case in history(teams=["shop"]).open} == {"secrets-exposed", "unpinned-image"}
+    assert {case.cause for case in history(teams=["shop"]).open} == {
+        "secrets-exposed",
+        "unpinned-image",
+    }
     assert {case.cause for case in history().open} == {"excess-permissions", "unpinned-image"}
     add_night(1, findings_of())
-    assert [(case.cause, case.state) for case in history(teams=["shop"]).closed] == [("secrets-exposed", "fixed")]
+    assert [(case.cause, case.state) for case in history(teams=["shop"]).closed] == [
+        ("secrets-exposed", "fixed")
+    ]

@@ -26,7 +26,19 @@ from pytest_k8sha.reports.fault_table.table import fault_table
 from pytest_k8sha.reports.history.build import build
 from pytest_k8sha.reports.history.nights import Sources
 from pytest_k8sha.rules.catalogue import Catalogue
-from tests.unit.history_sample import CART, DB, IMAGE, START, WEB, Data, checks, finding, night, result, write
+from tests.unit.history_sample import (
+    CART,
+    DB,
+    IMAGE,
+    START,
+    WEB,
+    Data,
+    checks,
+    finding,
+    night,
+    result,
+    write,
+)
 
 if TYPE_CHECKING:
     from pytest_k8sha.reports.fault_table.table import FaultTable
@@ -53,7 +65,12 @@ def table() -> FaultTable:
 
 def cells() -> dict[tuple[str, str], str]:
     """The cells that are not empty, by workload and fault."""
-    return {(str(r.workload), c.fault): c.state for r in table().rows for c in r.cells if c.state != "never"}
+    return {
+        (str(r.workload), c.fault): c.state
+        for r in table().rows
+        for c in r.cells
+        if c.state != "never"
+    }
 
 
 def trial(day: int, check: str, *findings: Data, record: Data | None = None, **fields: Any) -> Path:
@@ -65,7 +82,11 @@ def test_predictions_and_skipped_workloads_prove_nothing() -> None:
     night(
         ROOT,
         1,
-        [*checks(), result("AVL-PLC-002", finding(f"{WEB} without node a")), result("AVL-EVC-001", finding(WEB))],
+        [
+            *checks(),
+            result("AVL-PLC-002", finding(f"{WEB} without node a")),
+            result("AVL-EVC-001", finding(WEB)),
+        ],
     )
     trial(2, "AVL-NOD-001", finding("the canary"))
     trial(3, "AVL-NOD-003", finding(CART), finding(WEB, "not evaluated"))
@@ -90,28 +111,47 @@ def test_a_failure_overrides_a_pass_until_the_same_trial_passes() -> None:
 @pytest.mark.parametrize(
     ("service", "timeline", "expected"),
     [
-        ("Service shop/front: error_rate", {"workload": CART}, {WEB: "proved", CART: "failed", DB: "proved"}),
+        (
+            "Service shop/front: error_rate",
+            {"workload": CART},
+            {WEB: "proved", CART: "failed", DB: "proved"},
+        ),
         ("Service shop/web", {}, {WEB: "failed", CART: "proved", DB: "proved"}),
         ("Service shop/front", {}, {DB: "proved"}),
         ("positive control", {}, {}),
     ],
 )
-def test_lost_requests_count_against_the_workload(service: str, timeline: Data, expected: dict[str, str]) -> None:
+def test_lost_requests_count_against_the_workload(
+    service: str, timeline: Data, expected: dict[str, str]
+) -> None:
     """If the record does not say which workload that is, none that it may be is proved."""
     timelines = [{"subject": service.partition(":")[0], **timeline}]
-    trial(1, "AVL-SRV-003", *map(finding, (WEB, CART, DB)), finding(service, "failed"), timelines=timelines)
+    trial(
+        1,
+        "AVL-SRV-003",
+        *map(finding, (WEB, CART, DB)),
+        finding(service, "failed"),
+        timelines=timelines,
+    )
     assert cells() == {(workload, "pod"): state for workload, state in expected.items()}
 
 
 def test_a_drain_that_loses_requests_is_failed() -> None:
-    results = [result("AVL-NOD-003", finding(WEB)), result("AVL-SRV-002", finding("Service shop/web", "failed"))]
+    results = [
+        result("AVL-NOD-003", finding(WEB)),
+        result("AVL-SRV-002", finding("Service shop/web", "failed")),
+    ]
     write(ROOT / "drain" / "record.jsonl", 1, [{**item, "impact": "disrupt"} for item in results])
     assert cells() == {(WEB, "drain"): "failed"}
 
 
 @pytest.mark.parametrize(("domain", "fault"), [("zone a", "zone"), ("node zone-1", "node")])
 def test_the_zone_trial_proves_the_domain_that_it_stopped(domain: str, fault: str) -> None:
-    trial(1, "AVL-NOD-004", finding(WEB, seen=f"2 of 3 ready pods were outside of {domain} when it was lost"))
+    trial(
+        1,
+        "AVL-NOD-004",
+        finding(WEB, seen=f"2 of 3 ready pods were outside of {domain} when it was lost"),
+    )
     assert cells() == {(WEB, fault): "proved"}
 
 
@@ -120,7 +160,9 @@ def test_a_damaged_or_unfinished_record_or_another_cluster_proves_nothing() -> N
     path.write_text(path.read_text().replace("slow", "fast"))
     trial(2, "AVL-SRV-001", finding(WEB), record={"end": False})
     trial(3, "AVL-NOD-001", finding(WEB), record={"uid": "uid-2"})
-    trial(4, "AVL-ZON-001", finding(WEB), finding(CART, "failed"), unfinished="the API did not answer")
+    trial(
+        4, "AVL-ZON-001", finding(WEB), finding(CART, "failed"), unfinished="the API did not answer"
+    )
     assert cells() == {(CART, "zone"): "failed"}
     assert fault_table(reports.load([path])).count("proved") == 0
     trial(5, "AVL-NOD-001", finding(WEB), record={"name": "another-name"})
@@ -150,24 +192,53 @@ def test_workloads_beyond_the_passed_limit_are_counted_and_deleted_ones_leave() 
 def test_rows_have_the_team_of_their_namespace_and_survive_a_filtered_run() -> None:
     teams = {"shop": "web", "payments": "pay"}
     path = night(ROOT, 1, checks(), teams=teams)
-    night(ROOT, 2, [{**r, "left_out": 0} for r in checks(workloads=[DB])], run={"teams": ["pay"]}, teams=teams)
+    night(
+        ROOT,
+        2,
+        [{**r, "left_out": 0} for r in checks(workloads=[DB])],
+        run={"teams": ["pay"]},
+        teams=teams,
+    )
     for rows in (table().rows, fault_table(reports.load([path])).rows):
         assert {str(row.workload): row.team for row in rows} == {WEB: "web", CART: "web", DB: "pay"}
 
 
-def drill(title: str, target: str, *, verdict: str = "passed", outage: bool = True, nodes: Data | None = None) -> Path:
+def drill(
+    title: str,
+    target: str,
+    *,
+    verdict: str = "passed",
+    outage: bool = True,
+    nodes: Data | None = None,
+) -> Path:
     """Writes a drill with one fault, whose probe watches `WEB`."""
     folder, time = ROOT / "drill", START + timedelta(days=1)
     steps = [{"name": "Fault", "experiment": {"nodes": nodes}}]
-    source = json.dumps({"probe": {"ready": "deployment/web", "namespace": "shop"}, "steps": steps}).encode()
+    source = json.dumps(
+        {"probe": {"ready": "deployment/web", "namespace": "shop"}, "steps": steps}
+    ).encode()
     details = {"title": title, "targets": [target], "phases": [{"phase": "prove", "ok": True}]}
     entries = [
-        Plan(name="d", digest=sha256(source).hexdigest(), objectives=(Objective(name="rto", limit=60),)),
-        Step(id="1", name="Fault", kind="experiment", cluster="prod", verdict=Verdict.PASSED, details=details),
+        Plan(
+            name="d",
+            digest=sha256(source).hexdigest(),
+            objectives=(Objective(name="rto", limit=60),),
+        ),
+        Step(
+            id="1",
+            name="Fault",
+            kind="experiment",
+            cluster="prod",
+            verdict=Verdict.PASSED,
+            details=details,
+        ),
         *([Event(kind="service back", time=time, text="3 s after Fault")] if outage else []),
         End(status="completed", verdict=Verdict(verdict)),
     ]
-    with patch.object(clock, "wall", return_value=time), Record(folder / "record.jsonl", "r") as record:
+    with (
+        patch.object(clock, "wall", return_value=time),
+        Record(folder / "record.jsonl", "r") as record,
+    ):
         record.append("run.start", {"clusters": ["prod"]})
         for entry in entries:
             drill_record.append(record, "drill-1", entry)
@@ -182,7 +253,12 @@ def drill(title: str, target: str, *, verdict: str = "passed", outage: bool = Tr
     ("title", "target", "options", "expected"),
     [
         ("kill pod", "Pod shop/web-5d8f7c9b6d-x2x4z", {}, {"pod": "proved"}),
-        ("kill pod", "Pod shop/web-cache-5d8f7c9b6d-x2x4z", {"outage": False}, {"dependency": "proved"}),
+        (
+            "kill pod",
+            "Pod shop/web-cache-5d8f7c9b6d-x2x4z",
+            {"outage": False},
+            {"dependency": "proved"},
+        ),
         ("stop node", "Node a", {}, {"node": "proved"}),
         ("stop node", "Node a", {"nodes": {"zone": "z"}}, {"zone": "proved"}),
         ("stop node", "Node a", {"outage": False}, {}),
@@ -199,7 +275,9 @@ def test_a_drill_proves_the_fault_that_affected_its_probe(
     assert bool(table().notes) != bool(expected)
 
 
-@pytest.mark.parametrize(("file", "old", "new"), [("record.jsonl", "3 s", "2 s"), ("drill.yaml", "/web", "/cart")])
+@pytest.mark.parametrize(
+    ("file", "old", "new"), [("record.jsonl", "3 s", "2 s"), ("drill.yaml", "/web", "/cart")]
+)
 def test_an_edited_drill_proves_nothing(file: str, old: str, new: str) -> None:
     path = drill("stop node", "Node a") / file
     path.write_text(path.read_text().replace(old, new))
@@ -209,18 +287,44 @@ def test_an_edited_drill_proves_nothing(file: str, old: str, new: str) -> None:
 
 def test_the_trials_and_their_requirements_are_those_of_the_catalogue(catalogue: Catalogue) -> None:
     """Apart from restores into another cluster, each injects a fault."""
-    assert all(catalogue.checks[name].impact is Impact.DISRUPT for name in trials.TRIALS if name.startswith("AVL"))
+    assert all(
+        catalogue.checks[name].impact is Impact.DISRUPT
+        for name in trials.TRIALS
+        if name.startswith("AVL")
+    )
     assert trials.TRIALS.keys() <= catalogue.checks.keys()
-    assert {name: catalogue.checks[name].requires for name in commands.REQUIRES} == commands.REQUIRES
+    assert {
+        name: catalogue.checks[name].requires for name in commands.REQUIRES
+    } == commands.REQUIRES
 
 
-def test_each_command_is_accepted_and_selects_its_checks(catalogue: Catalogue, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_each_command_is_accepted_and_selects_its_checks(
+    catalogue: Catalogue, monkeypatch: pytest.MonkeyPatch
+) -> None:
     """The command line is validated in full. Only pytest is not started."""
     started: list[list[str]] = []
-    monkeypatch.setattr(processes, "interactive", lambda argv, **_: (started.append(argv), (0, False))[1])
+    monkeypatch.setattr(
+        processes, "interactive", lambda argv, **_: (started.append(argv), (0, False))[1]
+    )
     monkeypatch.setattr(Catalogue, "of", lambda _: catalogue)
-    night(ROOT, 0.1, checks(workloads=[WEB]), name="dev", uid="uid-2", made=True, provider="local", run={"argv": []})
-    night(ROOT, 0.2, checks(workloads=[WEB]), name="far", uid="uid-3", run={"argv": ["--k8sha-fleet=/t/fleet.json"]})
+    night(
+        ROOT,
+        0.1,
+        checks(workloads=[WEB]),
+        name="dev",
+        uid="uid-2",
+        made=True,
+        provider="local",
+        run={"argv": []},
+    )
+    night(
+        ROOT,
+        0.2,
+        checks(workloads=[WEB]),
+        name="far",
+        uid="uid-3",
+        run={"argv": ["--k8sha-fleet=/t/fleet.json"]},
+    )
     empty = {cell.command: (row, cell) for row in table().rows for cell in row.cells}
     assert len(empty) > 25
     for command, (row, cell) in empty.items():
@@ -233,10 +337,17 @@ def test_each_command_is_accepted_and_selects_its_checks(catalogue: Catalogue, m
         if cell.fault == "dependency":
             assert f"{row.workload.namespace}/{row.workload.name}" in Path(argv[2]).read_text()
             continue
-        selected = [trials.TRIALS[name] for name, node in catalogue.nodes.items() if node in started[-1]]
+        selected = [
+            trials.TRIALS[name] for name, node in catalogue.nodes.items() if node in started[-1]
+        ]
         assert {item.fault for item in selected} == {cell.fault}
-        assert any(item.sufficient and not (item.objects_only and str(row.workload) == DB) for item in selected)
-        assert cell.fault == "restore" or f"--k8sha-namespace={row.workload.namespace}" in started[-1]
+        assert any(
+            item.sufficient and not (item.objects_only and str(row.workload) == DB)
+            for item in selected
+        )
+        assert (
+            cell.fault == "restore" or f"--k8sha-namespace={row.workload.namespace}" in started[-1]
+        )
     assert {text for argv in started for text in argv if text.startswith("--k8sha-cluster")} == {
         "--k8sha-cluster=prod=context:eu,ceiling=disrupt,uid=uid-1",
         "--k8sha-cluster=dev=local",

@@ -34,7 +34,11 @@ def test_a_mistyped_value_of_a_result(key: str, value: Any, expected: Any) -> No
 
 
 def test_a_finding_keeps_what_can_be_read_and_is_never_accepted_by_the_record() -> None:
-    stored = {"object": {"kind": "Node", "name": "a"}, "fix": {"summary": "no changes"}, "accepted": "for ever"}
+    stored = {
+        "object": {"kind": "Node", "name": "a"},
+        "fix": {"summary": "no changes"},
+        "accepted": "for ever",
+    }
     (finding,) = read(Result, {"run": "r", "findings": ["text", stored]}).findings
     assert (finding.object, finding.fix, finding.accepted) == (ObjectRef("Node", "a"), None, "")
     assert finding.verdict is Verdict.INCONCLUSIVE
@@ -48,6 +52,8 @@ def test_values_do_not_share_a_default() -> None:
 
 def test_a_timeline_has_bounded_series_and_pairs() -> None:
     figures = {"short": [1], "long": [1, 2, 3], "text": [1, "2"]}
-    line = Timeline.read({"figures": figures, "strip": {"step": 1, "half": [1] * (COLUMNS + 1), "most": "x"}})
+    line = Timeline.read(
+        {"figures": figures, "strip": {"step": 1, "half": [1] * (COLUMNS + 1), "most": "x"}}
+    )
     assert line.figures == {"short": (1.0, None), "long": (None, None), "text": (1.0, None)}
     assert (line.step, len(line.half), line.most) == (1.0, COLUMNS, ())

@@ -65,10 +65,18 @@ def failed_results(name, objects, checks):
         with suppress(K8shaError):
             if "inventory" in parameters:
                 values["inventory"] = inventory.read(cluster)
-            function(**{parameter: (values | {"judge": judge})[parameter] for parameter in parameters})
+            function(
+                **{parameter: (values | {"judge": judge})[parameter] for parameter in parameters}
+            )
         if findings := [finding.as_dict() for finding in judge.findings if finding.is_failed]:
             spec = spec_of(function).as_dict()
-            yield {**spec, "check": check, "cluster": name, "verdict": "failed", "findings": findings}
+            yield {
+                **spec,
+                "check": check,
+                "cluster": name,
+                "verdict": "failed",
+                "findings": findings,
+            }
 
 
 @pytest.fixture(scope="module")
@@ -77,9 +85,13 @@ def record(tmp_path_factory):
     path = tmp_path_factory.mktemp("mutants") / "record.jsonl"
     checks, writer = read_only_checks(), hash_chain.Record(path)
     for name, (objects, ids) in set_ups().items():
-        teams = {space: f"team-{space}" for obj in objects if (space := obj["metadata"].get("namespace"))}
+        teams = {
+            space: f"team-{space}" for obj in objects if (space := obj["metadata"].get("namespace"))
+        }
         writer.append("cluster", {"name": name, "teams": teams})
-        for result in failed_results(name, objects, {id_: checks[id_] for id_ in ids if id_ in checks}):
+        for result in failed_results(
+            name, objects, {id_: checks[id_] for id_ in ids if id_ in checks}
+        ):
             writer.append("result", result)
     writer.close()
     return hash_chain.read(path)
@@ -87,7 +99,12 @@ def record(tmp_path_factory):
 
 def test_each_failed_finding_of_a_bundled_check_has_an_object(record):
     results = rewording.results(record)
-    assert sorted({r["check"] for r in results for finding in r["findings"] if "object" not in finding}) == []
+    assert (
+        sorted(
+            {r["check"] for r in results for finding in r["findings"] if "object" not in finding}
+        )
+        == []
+    )
 
 
 def test_problems_do_not_depend_on_the_wording_of_findings(record):
@@ -98,7 +115,9 @@ def test_problems_do_not_depend_on_the_wording_of_findings(record):
 def test_problems_depend_on_the_wording_of_findings_without_objects(record):
     """The positive control."""
     record = copy.deepcopy(record)
-    for finding in (finding for result in rewording.results(record) for finding in result["findings"]):
+    for finding in (
+        finding for result in rewording.results(record) for finding in result["findings"]
+    ):
         finding.update(object=None, related=[])
     assert rewording.outline(rewording.reworded(record)) != rewording.outline(record)
 
@@ -109,21 +128,41 @@ def report_of(*findings, **fields):
 
 @pytest.mark.parametrize(
     ("spec", "count"),
-    [({"minAvailable": 1}, 1), ({"minAvailable": 2}, 2), ({"minAvailable": "100%"}, 2), ({"maxUnavailable": 0}, 2)],
+    [
+        ({"minAvailable": 1}, 1),
+        ({"minAvailable": 2}, 2),
+        ({"minAvailable": "100%"}, 2),
+        ({"maxUnavailable": 0}, 2),
+    ],
 )
 def test_a_blocking_budget_is_a_problem_of_its_own_unless_a_second_replica_resolves_it(spec, count):
     metadata, labels = {"name": "api", "namespace": "pay"}, {"app": "api"}
     template = {"metadata": {"labels": labels}, "spec": {"containers": []}}
-    workload = {"apiVersion": "apps/v1", "kind": "Deployment", "metadata": metadata, "spec": {"template": template}}
+    workload = {
+        "apiVersion": "apps/v1",
+        "kind": "Deployment",
+        "metadata": metadata,
+        "spec": {"template": template},
+    }
     spec = {**spec, "selector": {"matchLabels": labels}}
-    manifest = {"apiVersion": "policy/v1", "kind": "PodDisruptionBudget", "metadata": metadata, "spec": spec}
+    manifest = {
+        "apiVersion": "policy/v1",
+        "kind": "PodDisruptionBudget",
+        "metadata": metadata,
+        "spec": spec,
+    }
     [budget] = budgets.satisfiable(Inventory(workloads=[Workload(workload)], budgets=[manifest]))
-    results = [report_of(budget).results[0], report_of(Finding.failed(API, "", code="single-replica")).results[0]]
+    results = [
+        report_of(budget).results[0],
+        report_of(Finding.failed(API, "", code="single-replica")).results[0],
+    ]
     results[0].check, results[1].check = "AVL-PDB-002", "AVL-WRK-001"
     assert [problem.ref for problem in problems(ReportModel(results, [], [], []))] == [API] * count
 
 
-@pytest.mark.parametrize(("title", "cause"), [("{object} leaks", "leak"), ("no placeholder", "failed-app-cup-001")])
+@pytest.mark.parametrize(
+    ("title", "cause"), [("{object} leaks", "leak"), ("no placeholder", "failed-app-cup-001")]
+)
 def test_the_causes_of_a_users_check_come_from_its_record(title, cause):
     causes = [Cause("leak", "exposed", title).as_dict()]
     model = report_of(Finding.failed(API, "", code="a"), causes=causes)
@@ -140,10 +179,18 @@ def test_a_bundled_check_in_a_copied_suite_keeps_its_causes():
 
 
 def test_json_and_sarif_have_the_objects_and_the_location():
-    model = report_of(Finding.failed(BUDGET, "wrong", code="a", related=[API], field="spec.minAvailable"))
-    expected = {"object": BUDGET.as_dict(), "related": [API.as_dict()], "location": {"field": "spec.minAvailable"}}
+    model = report_of(
+        Finding.failed(BUDGET, "wrong", code="a", related=[API], field="spec.minAvailable")
+    )
+    expected = {
+        "object": BUDGET.as_dict(),
+        "related": [API.as_dict()],
+        "location": {"field": "spec.minAvailable"},
+    }
     assert reports.as_json(model)["problems"][0]["findings"][0].items() >= expected.items()
-    assert exports.as_sarif(model)["runs"][0]["results"][0]["properties"].items() >= expected.items()
+    assert (
+        exports.as_sarif(model)["runs"][0]["results"][0]["properties"].items() >= expected.items()
+    )
 
 
 def test_the_random_part_of_an_object_is_not_in_the_id_of_its_problem():
@@ -153,10 +200,16 @@ def test_the_random_part_of_an_object_is_not_in_the_id_of_its_problem():
 
 
 def test_a_baseline_keeps_objects_and_an_earlier_one_gets_them_from_its_text():
-    (finding,) = offenders(report_of(Finding.failed(BUDGET, "wrong", code="a", related=[API], field="spec")))
-    (stored,) = ClusterBaseline.model_validate_json(ClusterBaseline(findings=[finding]).model_dump_json()).findings
+    (finding,) = offenders(
+        report_of(Finding.failed(BUDGET, "wrong", code="a", related=[API], field="spec"))
+    )
+    (stored,) = ClusterBaseline.model_validate_json(
+        ClusterBaseline(findings=[finding]).model_dump_json()
+    ).findings
     assert stored.object_fields() == finding.object_fields()
-    earlier = {key: value for key, value in asdict(finding).items() if key not in finding.object_fields()}
+    earlier = {
+        key: value for key, value in asdict(finding).items() if key not in finding.object_fields()
+    }
     (stored,) = ClusterBaseline.model_validate_json(json.dumps({"findings": [earlier]})).findings
     assert str(stored.object) == str(BUDGET)
 
@@ -172,21 +225,30 @@ def test_a_team_sees_no_object_of_another_team():
         replace(Finding.passed(ETL), team="payments"),
     )
     filtered = select(model, ["payments"])
-    assert [(f.code, f.related) for f in offenders(filtered)] == [("own", (BUDGET,)), ("both", (API,))]
+    assert [(f.code, f.related) for f in offenders(filtered)] == [
+        ("own", (BUDGET,)),
+        ("both", (API,)),
+    ]
     text = json.dumps([reports.as_json(filtered), exports.as_sarif(filtered)])
     assert [name for name in ("lake", "etl") if name in text] == []
 
 
 def test_a_related_namespace_does_not_own_a_cluster_wide_finding():
     related = [ObjectRef.for_namespace("lake"), ObjectRef.for_name("east", "Cluster")]
-    finding = Finding.failed(ObjectRef.for_name("anonymous user"), "wrong", related=related, code="a")
+    finding = Finding.failed(
+        ObjectRef.for_name("anonymous user"), "wrong", related=related, code="a"
+    )
     (shown,) = offenders(select(report_of(finding, suite="tenancy"), ["payments"]))
     assert (shown.team, shown.related) == ("platform", (related[1],))
 
 
 def test_redaction_keeps_objects_and_masks_secrets_in_them():
     secret = ObjectRef("Secret", "db-password", "pay")
-    data = {"findings": [Finding.failed(secret, "wrong", related=[secret], field="data.token").as_dict()]}
+    data = {
+        "findings": [
+            Finding.failed(secret, "wrong", related=[secret], field="data.token").as_dict()
+        ]
+    }
     assert Redactor().redact(data) == data
     mask_result(data, lambda text: text.replace("db-password", "***"))
     assert "db-password" not in json.dumps(data)

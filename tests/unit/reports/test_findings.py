@@ -21,12 +21,16 @@ WEB, NEW = "Deployment shop/web", "Deployment shop/new"
 NO_BUDGET = "no PodDisruptionBudget selects its pods"
 
 
-def failed(*subjects: str | tuple[str, str], check: str = "AVL-PDB-001", **more: Any) -> dict[str, Any]:
+def failed(
+    *subjects: str | tuple[str, str], check: str = "AVL-PDB-001", **more: Any
+) -> dict[str, Any]:
     """The data of a failed result with a finding a subject; a pair gives what was seen, too."""
     pairs = [(subject, NO_BUDGET) if isinstance(subject, str) else subject for subject in subjects]
     findings = [{"subject": subject, "verdict": "failed", "seen": seen} for subject, seen in pairs]
     count = {"failed": len(findings)}
-    return result("failed", check, **{"findings": findings, "subjects": count, "unfinished": "", **more})
+    return result(
+        "failed", check, **{"findings": findings, "subjects": count, "unfinished": "", **more}
+    )
 
 
 def model_of(*results: dict[str, Any], **uids: str) -> ReportModel:
@@ -39,7 +43,10 @@ def model_of(*results: dict[str, Any], **uids: str) -> ReportModel:
     [
         ("Pod shop/web-5f7f9d9c95-4hrn7", "Pod shop/web-6b46cf555d-6l6d2"),
         ("Pod shop/backup-29876540-x2x9p", "Pod shop/backup-29877980-kbtzl"),
-        tuple(f"ann in {spaces} more, where they have the same bindings" for spaces in ("b and 3", "a and 4")),
+        tuple(
+            f"ann in {spaces} more, where they have the same bindings"
+            for spaces in ("b and 3", "a and 4")
+        ),
         ("exec in pod-4c7be7d8b6", "exec in pod-9d636fe4ec"),
         ("made by API server 192.0.2.10:24305", "made by API server 192.0.2.10:24314"),
     ],
@@ -65,10 +72,18 @@ def test_names_that_only_look_random_stay_apart(first: str, second: str) -> None
 
 def test_a_cause_is_what_was_seen_without_its_measured_values() -> None:
     """A latency differs each night, and what is broken does not. Another port, count or name is another cause."""
-    assert cause_of("answers in 132 ms, 100 ms allowed") == cause_of("answers in 98.5 ms, 100 ms allowed")
+    assert cause_of("answers in 132 ms, 100 ms allowed") == cause_of(
+        "answers in 98.5 ms, 100 ms allowed"
+    )
     assert cause_of("13 of 24 requests were refused") == cause_of("2 of 30 requests were refused")
-    assert cause_of("its last job ended on 2026-12-24T02:00:00Z") == cause_of("its last job ended on 2026-12-25")
-    for one, other in (("port 80 is open", "port 22 is open"), ("replicas is 1", "replicas is 0"), ("by A", "by B")):
+    assert cause_of("its last job ended on 2026-12-24T02:00:00Z") == cause_of(
+        "its last job ended on 2026-12-25"
+    )
+    for one, other in (
+        ("port 80 is open", "port 22 is open"),
+        ("replicas is 1", "replicas is 0"),
+        ("by A", "by B"),
+    ):
         assert cause_of(one) != cause_of(other)
 
 
@@ -90,7 +105,11 @@ def test_a_finding_outlives_the_places_of_its_pods() -> None:
         web, judge = workload(replicas=3), Judge()
         judge.add(spread.losses(inventory(web, pods=pods(web, *[node] * ready))))
         verdict, reason = judge.conclude()
-        data = {"findings": [finding.as_dict() for finding in judge.findings], "subjects": {}, "reason": reason}
+        data = {
+            "findings": [finding.as_dict() for finding in judge.findings],
+            "subjects": {},
+            "reason": reason,
+        }
         return model_of(result(str(verdict), "AVL-SPR-003", **data, unfinished=""))
 
     first, moved = placed("node-0", 3), placed("node-1", 3)
@@ -135,7 +154,10 @@ def test_a_finding_keeps_its_date_from_record_to_record() -> None:
     first = model_of(failed(WEB, started="2026-12-01T02:00:00+00:00"))
     data = failed(WEB, NEW, started="2026-12-02T02:00:00+00:00")
     History(first).date(data)
-    assert [finding.get("since") for finding in data["findings"]] == ["2026-12-01T02:00:00+00:00", None]
+    assert [finding.get("since") for finding in data["findings"]] == [
+        "2026-12-01T02:00:00+00:00",
+        None,
+    ]
     third = model_of(failed(WEB, NEW, started="2026-12-03T02:00:00+00:00"))
     changes = compare(third, model_of(data))
     assert [f.since[:10] for f in changes.findings_known] == ["2026-12-01", "2026-12-02"]
@@ -155,7 +177,10 @@ def test_a_name_that_means_another_cluster_hides_nothing() -> None:
 
 def test_a_release_that_words_a_cause_anew_makes_no_finding_new() -> None:
     """Records of two releases are compared by subject where the causes differ; a second cause is still new."""
-    before, now = model_of(failed(WEB)), model_of(failed((WEB, "it has no budget"), (WEB, "one replica is left")))
+    before, now = (
+        model_of(failed(WEB)),
+        model_of(failed((WEB, "it has no budget"), (WEB, "one replica is left"))),
+    )
     now.runs[0].tool_version = "9"
     changes = compare(now, before)
     assert (len(changes.findings_known), len(changes.findings_new)) == (1, 1)
@@ -170,7 +195,10 @@ def test_of_more_findings_than_a_record_keeps_further_ones_are_new_when_there_ar
 
 def test_a_failure_without_a_subject_has_an_identity_too() -> None:
     """An assertion that failed, by its message."""
-    first, second = (next(iter(offenders(model_of(result("failed", reason=f"{n} ms are too long"))))) for n in (1, 2))
+    first, second = (
+        next(iter(offenders(model_of(result("failed", reason=f"{n} ms are too long")))))
+        for n in (1, 2)
+    )
     assert (first.id, first.subject, first.cause) == (second.id, "", "… ms are too long")
 
 

@@ -26,8 +26,12 @@ def seen() -> Overview:
     }
     sights = [
         ClusterStatus("east", uid="1", **base),
-        ClusterStatus("west", uid="2", **{**base, "latency": (1.4,), "nodes": {"n1": False, "n2": True}}),
-        ClusterStatus("north", failure="no answer within 10 s; its credentials may wait for a login"),
+        ClusterStatus(
+            "west", uid="2", **{**base, "latency": (1.4,), "nodes": {"n1": False, "n2": True}}
+        ),
+        ClusterStatus(
+            "north", failure="no answer within 10 s; its credentials may wait for a login"
+        ),
         ClusterStatus("<b>south</b>", uid="4", **base, unread={"health": "403"}),
     ]
     return Overview(sights, 1.0, remarks(sights, NOW))
@@ -44,7 +48,17 @@ def test_every_cluster_has_a_row() -> None:
         ("north", "no answer"),
         ("<b>south</b>", "note"),
     ]
-    assert found.members[0].cells == ["20 ms", "v1.36.3", "2/2", "yes", "token, 30 d", "1/1", "-", "40%", "50%"]
+    assert found.members[0].cells == [
+        "20 ms",
+        "v1.36.3",
+        "2/2",
+        "yes",
+        "token, 30 d",
+        "1/1",
+        "-",
+        "40%",
+        "50%",
+    ]
     assert found.members[1].remarks == [
         "has 1 of 2 nodes not ready: n1",
         "answers in 1400 ms; the limit is 1000 ms",
@@ -56,7 +70,10 @@ def test_a_cluster_that_answers_is_reachable_and_not_green() -> None:
     """It may fail every check. One that does not answer is named at the top."""
     html = page({"fleet": rows(seen(), NOW)})
     assert '"#v-none"/></svg>reachable</span>' in html
-    assert ("east reachable 20 ms" in words(html), "north unreachable" in words(html)) == (True, True)
+    assert ("east reachable 20 ms" in words(html), "north unreachable" in words(html)) == (
+        True,
+        True,
+    )
     assert "north did not answer." in html[: html.index("<main")]
 
 
@@ -75,8 +92,12 @@ def test_what_each_context_may_do() -> None:
     full = {"get pods": True, "list pods": True, "get nodes": True, "list nodes": True}
     sights = [
         ClusterStatus("admin", rights=full),
-        ClusterStatus("viewer", rights={**full, "get pods": False, "get nodes": False, "list nodes": False}),
-        ClusterStatus("slow", rights={"get pods": True}, unread={"rights": "there was no time left"}),
+        ClusterStatus(
+            "viewer", rights={**full, "get pods": False, "get nodes": False, "list nodes": False}
+        ),
+        ClusterStatus(
+            "slow", rights={"get pods": True}, unread={"rights": "there was no time left"}
+        ),
         ClusterStatus("gone", failure="no answer"),
     ]
     table = rights(Overview(sights))
@@ -89,7 +110,9 @@ def test_what_each_context_may_do() -> None:
     assert rights(Overview([sights[2]])) == [{"cluster": "slow", "pods": "?"}]
     assert rights(Overview([sights[3]])) == []
     html = page({"fleet": rows(Overview(sights), NOW), "rights": table})
-    assert "nodes pods admin all all viewer none list slow ? ?" in words(html[: html.index('id="clusters"')])
+    assert "nodes pods admin all all viewer none list slow ? ?" in words(
+        html[: html.index('id="clusters"')]
+    )
 
 
 def test_a_record_without_rights_is_shown() -> None:

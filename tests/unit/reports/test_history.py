@@ -62,7 +62,9 @@ def command(*arguments: str) -> dict[str, Any]:
 
 def budget(*findings: Data, **fields: Any) -> list[Data]:
     """All checks pass, except for this result of the budget check."""
-    return [item for item in checks() if item["check"] != BUDGET] + [result(BUDGET, *findings, **fields)]
+    return [item for item in checks() if item["check"] != BUDGET] + [
+        result(BUDGET, *findings, **fields)
+    ]
 
 
 def damaged(store: Path, day: int) -> None:
@@ -81,11 +83,17 @@ def not_a_record(store: Path, day: int) -> None:
 
 
 def single_replica(*budgets: Data) -> list[Data]:
-    return [checks({REPLICAS: [WEB]})[0], result(BUDGET, finding(CART), finding(DB), *budgets), checks()[2]]
+    return [
+        checks({REPLICAS: [WEB]})[0],
+        result(BUDGET, finding(CART), finding(DB), *budgets),
+        checks()[2],
+    ]
 
 
 OTHER = finding(CART, "failed", CODES[BUDGET])
-STOPPED = result(REPLICAS, finding(WEB, "not evaluated", seen="it is scaled to 0"), finding(CART), finding(DB))
+STOPPED = result(
+    REPLICAS, finding(WEB, "not evaluated", seen="it is scaled to 0"), finding(CART), finding(DB)
+)
 BLIND: dict[str, tuple[Callable[[Path, int], object], str]] = {
     "not run": (lambda s, d: night(s, d, checks()[:1]), "did not run"),
     "not evaluated": (lambda s, d: night(s, d, budget()), "was not evaluated"),
@@ -137,7 +145,11 @@ def test_a_problem_that_cannot_be_evaluated_stays_open_and_says_why(name: str) -
         assert reason in case.reason
     night(STORE, 4, checks())
     (case,) = (case for case in history().closed if case.id == identifier)
-    assert (case.state, case.dated, case.closed and case.closed - case.since) == ("fixed", True, timedelta(days=3))
+    assert (case.state, case.dated, case.closed and case.closed - case.since) == (
+        "fixed",
+        True,
+        timedelta(days=3),
+    )
 
 
 @pytest.mark.parametrize("seed", range(40))
@@ -147,7 +159,9 @@ def test_a_problem_is_fixed_exactly_when_a_night_shows_it(seed: int, tmp_path: P
     rng, expected, is_open, fixes = random.Random(seed), {}, False, []  # noqa: S311
     for day in range(14):
         kind = (
-            rng.choice(["failing", "failing", "repaired", "missing", "blind", "blind", "blind"]) if day else "failing"
+            rng.choice(["failing", "failing", "repaired", "missing", "blind", "blind", "blind"])
+            if day
+            else "failing"
         )
         if kind == "blind":
             BLIND[rng.choice(list(BLIND))][0](tmp_path, day)
@@ -173,7 +187,10 @@ def test_a_check_that_now_fails_for_another_cause_has_fixed_nothing() -> None:
     night(STORE, 1, budget(finding(WEB, "failed", "another-cause")))
     outcome = history()
     assert outcome.closed == []
-    assert [case.state for case in outcome.open if case.id == identifier] in (["worse"], ["absorbed"])
+    assert [case.state for case in outcome.open if case.id == identifier] in (
+        ["worse"],
+        ["absorbed"],
+    )
 
 
 def test_a_system_namespace_is_not_fixed_by_a_run_that_leaves_it_out() -> None:
@@ -188,13 +205,24 @@ def test_a_system_namespace_is_not_fixed_by_a_run_that_leaves_it_out() -> None:
 def test_a_problem_that_grows_is_worse_and_one_that_shrinks_is_not() -> None:
     def probes(day: int, missing: str) -> list[str]:
         night(
-            STORE, day, [result("AVL-PRB-001", finding(f"{WEB} container web", "failed", f"missing-probe:{missing}"))]
+            STORE,
+            day,
+            [
+                result(
+                    "AVL-PRB-001",
+                    finding(f"{WEB} container web", "failed", f"missing-probe:{missing}"),
+                )
+            ],
         )
         assert not history().closed
         return [case.state for case in history().open]
 
     assert probes(0, "readinessProbe") == ["open"]
-    assert probes(1, "livenessProbe,readinessProbe") == probes(2, "livenessProbe,readinessProbe") == ["worse"]
+    assert (
+        probes(1, "livenessProbe,readinessProbe")
+        == probes(2, "livenessProbe,readinessProbe")
+        == ["worse"]
+    )
     assert probes(3, "readinessProbe") == ["open"]
 
 
@@ -204,9 +232,19 @@ def test_only_fixes_with_a_known_start_are_timed() -> None:
     night(STORE, 1, checks({BUDGET: [WEB, CART, DB], IMAGE: [WEB]}))
     night(STORE, 5, checks(workloads=[WEB, CART]))
     data = command()
-    assert sorted(case["state"] for case in data["closed"]) == ["deleted", "fixed", "fixed", "fixed"]
+    assert sorted(case["state"] for case in data["closed"]) == [
+        "deleted",
+        "fixed",
+        "fixed",
+        "fixed",
+    ]
     times = data["time_to_fix"]
-    assert (times["cases"], times["median_days"], times["p90_days"], times["unknown_start"]) == (1, 4, None, 2)
+    assert (times["cases"], times["median_days"], times["p90_days"], times["unknown_start"]) == (
+        1,
+        4,
+        None,
+        2,
+    )
 
 
 def test_a_night_without_data_is_a_gap_and_not_zero() -> None:
@@ -236,12 +274,18 @@ def test_filters_follow_the_latest_owner() -> None:
         night(
             STORE,
             day,
-            budget(finding(WEB, "failed", "missing-budget", team=team), finding(DB, "failed", "missing-budget")),
+            budget(
+                finding(WEB, "failed", "missing-budget", team=team),
+                finding(DB, "failed", "missing-budget"),
+            ),
         )
     for option in ("--team=green", "--namespace=shop"):
         data = command(option)
         assert ([n["open"] for n in data["nights"][:3]], data["closed"]) == ([1, 1, 1], [])
-        assert ([case["object"] for case in data["open"]], data["filter"]["hidden_problems"]) == ([WEB], 1)
+        assert ([case["object"] for case in data["open"]], data["filter"]["hidden_problems"]) == (
+            [WEB],
+            1,
+        )
         assert "payments" not in Path(data["page"]).read_text()
     refused = CliRunner().invoke(app, ["history", "--team=gren"])
     assert (refused.exit_code, "green" in refused.stderr) == (2, True)
@@ -250,16 +294,27 @@ def test_filters_follow_the_latest_owner() -> None:
 
 def test_exceptions_that_expire_are_listed_and_accepting_fixes_nothing() -> None:
     night(STORE, 9, checks({BUDGET: [WEB, CART, DB]}))
-    rule = {"check": BUDGET, "cluster": "prod", "code": "missing-budget", "reason": "later", "owner": "Ada"}
+    rule = {
+        "check": BUDGET,
+        "cluster": "prod",
+        "code": "missing-budget",
+        "reason": "later",
+        "owner": "Ada",
+    }
     dates = {WEB: "2026-03-14", CART: "2026-03-10", DB: "2027-01-01"}
     rules = [{**rule, "subject": subject, "until": until} for subject, until in dates.items()]
     Path("exceptions.yaml").write_text(json.dumps({"exceptions": rules}))
     data = command()
-    assert [(e["subject"], e["days_left"], len(e["problems"])) for e in data["expiring_exceptions"]] == [
+    assert [
+        (e["subject"], e["days_left"], len(e["problems"])) for e in data["expiring_exceptions"]
+    ] == [
         (CART, -1, 1),
         (WEB, 3, 1),
     ]
-    assert {case["object"]: case["accepted_until"] for case in data["open"]} == {**dates, CART: None}
+    assert {case["object"]: case["accepted_until"] for case in data["open"]} == {
+        **dates,
+        CART: None,
+    }
     assert [e["subject"] for e in command("--expires-within=2")["expiring_exceptions"]] == [CART]
     assert command("--namespace=payments")["expiring_exceptions"] == []
 
@@ -281,9 +336,16 @@ def test_plain_folders_are_read_by_time() -> None:
 def test_a_trial_or_another_store_does_not_blind_a_night() -> None:
     night(STORE, 9, checks({BUDGET: [WEB]}))
     night(Path("west"), 9.1, checks(), name="west", uid="uid-2")
-    write(Path("k8sha-trials/record.jsonl"), 9.2, [result("AVL-SRV-003", finding(WEB), impact="disrupt")])
+    write(
+        Path("k8sha-trials/record.jsonl"),
+        9.2,
+        [result("AVL-SRV-003", finding(WEB), impact="disrupt")],
+    )
     data = command(str(STORE), "west", "k8sha-trials")
-    assert ([n["open"] for n in data["nights"]], [case["state"] for case in data["open"]]) == ([1, 1], ["open"])
+    assert ([n["open"] for n in data["nights"]], [case["state"] for case in data["open"]]) == (
+        [1, 1],
+        ["open"],
+    )
 
 
 @pytest.mark.parametrize("location", ["absent", ".", "ftp://host/x"])
@@ -295,12 +357,21 @@ def test_a_location_without_records_is_a_usage_error(location: str) -> None:
 def test_text_from_a_cluster_stays_text() -> None:
     hostile = "<script>x</script>\x1b[2J\n::error::x"
     night(STORE, 8, checks(), name="<b>")
-    night(STORE, 9, budget(finding(f"{WEB}{hostile}", "failed", team=hostile, seen=hostile)), name="<b>")
+    night(
+        STORE,
+        9,
+        budget(finding(f"{WEB}{hostile}", "failed", team=hostile, seen=hostile)),
+        name="<b>",
+    )
     done = CliRunner().invoke(app, ["history"])
     page = Path("k8sha-history/history.html").read_text()
     assert "&lt;script&gt;" in page
     assert ("<script" in page, "on <b>" in page) == (False, False)
-    assert ("<script>" in done.stdout, "\x1b" in done.stdout, "\n::error" in done.stdout) == (True, False, False)
+    assert ("<script>" in done.stdout, "\x1b" in done.stdout, "\n::error" in done.stdout) == (
+        True,
+        False,
+        False,
+    )
 
 
 def test_only_the_current_night_is_in_memory(monkeypatch: pytest.MonkeyPatch) -> None:

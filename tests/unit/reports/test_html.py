@@ -104,7 +104,13 @@ def model_of(*results: dict[str, Any], **start: Any):
 
 
 def result(n: int = 0, verdict: str = "failed", count: int = 1, **more: Any) -> dict[str, Any]:
-    finding = {"subject": f"Pod a/{n}", "verdict": verdict, "seen": "x" * 60, "rule": "r", "remedy": "m"}
+    finding = {
+        "subject": f"Pod a/{n}",
+        "verdict": verdict,
+        "seen": "x" * 60,
+        "rule": "r",
+        "remedy": "m",
+    }
     return {
         "check": f"TEN-ACC-{n:03d}", "title": f"promise {n}", "suite": "tenancy", "severity": "high", "cluster": "east",
         "nodeid": f"t.py::t{n}", "verdict": verdict, "reason": "because", "duration": 0.1, "started": "",
@@ -129,7 +135,11 @@ def test_every_part_of_the_sample_is_there(sample: str) -> None:
 def test_nothing_is_loaded_and_no_other_script_can_run(sample: str) -> None:
     """No address, no attribute that fetches, and a policy that allows exactly the style and the script of the page."""
     page = Page(sample)
-    policy = next(meta["content"] for meta in page.all("meta") if meta.get("http-equiv") == "Content-Security-Policy")
+    policy = next(
+        meta["content"]
+        for meta in page.all("meta")
+        if meta.get("http-equiv") == "Content-Security-Policy"
+    )
     assert policy.startswith("default-src 'none'")
     for tag in ("style", "script"):
         bodies = re.findall(rf"<{tag}>(.*?)</{tag}>", sample, re.DOTALL)
@@ -138,7 +148,10 @@ def test_nothing_is_loaded_and_no_other_script_can_run(sample: str) -> None:
     for tag, attributes in page.tags:
         assert tag not in {"img", "link", "iframe", "object", "embed", "base", "form"}
         assert not FETCHING & attributes.keys(), (tag, attributes)
-        assert not [name for name in attributes if name.startswith("on") or name == "style"], (tag, attributes)
+        assert not [name for name in attributes if name.startswith("on") or name == "style"], (
+            tag,
+            attributes,
+        )
         assert attributes.get("href", "#").startswith("#")
     assert not re.search(r"https?://|url\(|@import", sample)
 
@@ -147,7 +160,8 @@ def test_structure_for_readers_of_every_kind(sample: str) -> None:
     """Landmarks, one h1, headings without gaps, unique ids, links that lead somewhere, tables with headers."""
     page = Page(sample)
     assert [len(page.all(tag)) for tag in ("h1", "main", "nav", "html")] == [1, 1, 1, 1]
-    assert re.sub(r"(?s)<svg.*?</svg>", "", sample).count("<title>") == 1  # in a picture, a title is a tooltip
+    # In a picture, a title is a tooltip.
+    assert re.sub(r"(?s)<svg.*?</svg>", "", sample).count("<title>") == 1
     assert page.all("html")[0]["lang"] == "en"
     assert len(page.ids) == len(set(page.ids))
     ids = set(page.ids)
@@ -170,7 +184,9 @@ def test_verdicts_are_words_and_not_colours_alone(sample: str) -> None:
     cells = re.findall(r'<td class="cell[^>]*>(.*?)</td>', sample, re.DOTALL)
     assert len(cells) == 82
     for cell in cells:
-        assert re.search(r"passed|failed|inconclusive|not evaluated|no result", re.sub("<[^>]+>", "", cell))
+        assert re.search(
+            r"passed|failed|inconclusive|not evaluated|no result", re.sub("<[^>]+>", "", cell)
+        )
 
 
 NASTY = st.one_of(
@@ -215,7 +231,10 @@ def test_secrets_of_the_run_are_not_in_the_page(tmp_path: Path) -> None:
     with Record(tmp_path / "r") as record:
         record.redactor.add(token)
         record.append("run.start", {"run": "r", "argv": ["--header", f"Bearer {token}"]})
-        record.append("result", result(reason=token, diagnostics={token: [token]}, why=f"x{token}y", title=token))
+        record.append(
+            "result",
+            result(reason=token, diagnostics={token: [token]}, why=f"x{token}y", title=token),
+        )
         record.append("run.end", {})
     page = reports.make([tmp_path / "r"], tmp_path).read_text()
     assert token not in page
@@ -249,9 +268,12 @@ def test_a_pass_shows_what_stands_beside_it() -> None:
         "subjects": {"passed": 3, "not evaluated": 1},
     }
     page = page_of(
-        result(started="2026-03-02T08:00:00"), result(verdict="passed", started="2026-03-02T09:00:00", **kept)
+        result(started="2026-03-02T08:00:00"),
+        result(verdict="passed", started="2026-03-02T09:00:00", **kept),
     )
-    assert "1 not evaluated: no quota Other results: failed 2026-03-02 08:00:00 UTC" in Page(page).text
+    assert (
+        "1 not evaluated: no quota Other results: failed 2026-03-02 08:00:00 UTC" in Page(page).text
+    )
 
 
 def test_an_empty_record_proves_nothing(tmp_path: Path) -> None:
@@ -266,7 +288,10 @@ def test_a_record_of_another_program_still_gives_a_page(tmp_path: Path) -> None:
     """A cluster without its provider, a time that no calendar has in UTC, lists in the place of words: what cannot be
     read is left out, and the rest is shown."""
     row = {"source": "a", "target": "b", "expected": "open", "observed": "open", "agrees": []}
-    odd = {"tables": {"ways": [row]}, "timelines": [{"objective": [{"text": "downtime <= 5s", "verdict": []}]}]}
+    odd = {
+        "tables": {"ways": [row]},
+        "timelines": [{"objective": [{"text": "downtime <= 5s", "verdict": []}]}],
+    }
     with Record(tmp_path / "record.jsonl") as record:
         record.append("run.start", {"run": "r"})
         record.append("cluster", {"name": "east"})
@@ -291,7 +316,10 @@ def test_many_subjects_are_folded_and_counted() -> None:
 def test_what_is_left_out_is_counted() -> None:
     """Of long lists the beginning is shown: a fleet of twenty clusters must not look like one of fifteen."""
     line = {"subject": "s", "instances": {f"pod-{n}": 1 for n in range(10)}}
-    tables = {"fleets": [{f"c{n:02d}": n for n in range(20)}], "cost": [{"tenant": "a", "cost": 1.0}] * 15}
+    tables = {
+        "fleets": [{f"c{n:02d}": n for n in range(20)}],
+        "cost": [{"tenant": "a", "cost": 1.0}] * 15,
+    }
     measures = {f"latency {n}": {"value": n} for n in range(43)}
     text = Page(page_of(result(measures=measures, tables=tables, timelines=[line]))).text
     for said in (
@@ -324,7 +352,9 @@ def test_a_page_of_failures_alone_stays_bounded(checks: int, clusters: int) -> N
 def test_failures_beyond_the_budget_are_a_line_each(monkeypatch: pytest.MonkeyPatch) -> None:
     """Summaries are well-formed, and none is missing."""
     monkeypatch.setattr("pytest_k8sha.reports.html.FAILURE_BUDGET", 10_000)
-    text = Page(page_of(*[result(n, count=3, cluster=f"c{m}") for n in range(20) for m in range(2)])).text
+    text = Page(
+        page_of(*[result(n, count=3, cluster=f"c{m}") for n in range(20) for m in range(2)])
+    ).text
     assert [n for n in range(20) if f"TEN-ACC-{n:03d}" not in text] == []
 
 
@@ -338,11 +368,18 @@ def test_the_summary_for_print_starts_with_the_to_do_list() -> None:
 
 
 def test_the_pass_rate_is_apart_from_the_coverage() -> None:
-    page = page_of(result(0), result(1, "passed"), result(2, "inconclusive"), result(3, "not evaluated"))
-    assert "Pass rate 33.3 %: 1 of 3 evaluated passed Coverage 2 of 4 reached a verdict" in Page(page).text
+    page = page_of(
+        result(0), result(1, "passed"), result(2, "inconclusive"), result(3, "not evaluated")
+    )
+    assert (
+        "Pass rate 33.3 %: 1 of 3 evaluated passed Coverage 2 of 4 reached a verdict"
+        in Page(page).text
+    )
 
 
-def test_problems_beyond_the_limits_are_collected_or_counted(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_problems_beyond_the_limits_are_collected_or_counted(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
     monkeypatch.setattr("pytest_k8sha.reports.todo_view.ENTRIES", 2)
     results = [result(n, check=f"APP-ANY-{n:03d}") for n in range(5)]
     assert "Problems with further causes 3 problems" in Page(page_of(*results)).text
@@ -354,7 +391,11 @@ def test_the_page_is_replaced_as_a_whole(tmp_path: Path) -> None:
     """Writing leaves one file, readable by others, and says plainly when it cannot."""
     write("old", tmp_path)
     path = write("new", tmp_path)
-    assert (path.name, path.read_text(), path.stat().st_mode & 0o777) == ("index.html", "new", 0o644)
+    assert (path.name, path.read_text(), path.stat().st_mode & 0o777) == (
+        "index.html",
+        "new",
+        0o644,
+    )
     assert [item.name for item in tmp_path.iterdir()] == ["index.html"]
     (tmp_path / "file").touch()
     with pytest.raises(EnvironmentFailure, match="cannot be written"):
@@ -364,15 +405,25 @@ def test_the_page_is_replaced_as_a_whole(tmp_path: Path) -> None:
 def test_importing_reports_is_cheap() -> None:
     """The package itself brings no template engine, no chain, no hashing of JSON."""
     code = "import sys, pytest_k8sha.reports; print([m for m in ('jinja2', 'rfc8785', 'markupsafe', 'kubernetes') if m in sys.modules])"
-    found = subprocess.run([sys.executable, "-c", code], check=True, capture_output=True, text=True, timeout=60)
+    found = subprocess.run(
+        [sys.executable, "-c", code], check=True, capture_output=True, text=True, timeout=60
+    )
     assert found.stdout.strip() == "[]"
 
 
 def test_skipped_subjects_are_named_whatever_the_verdict() -> None:
     """In the report and in the terminal, each with its reason."""
-    findings = [{"subject": "Kafka bus/main", "verdict": "not evaluated", "seen": "its pods cannot be listed"}]
+    findings = [
+        {
+            "subject": "Kafka bus/main",
+            "verdict": "not evaluated",
+            "seen": "its pods cannot be listed",
+        }
+    ]
     for verdict in ("passed", "failed"):
-        skipping = result(verdict=verdict, findings=findings, subjects={verdict: 12, "not evaluated": 1})
+        skipping = result(
+            verdict=verdict, findings=findings, subjects={verdict: 12, "not evaluated": 1}
+        )
         for text in (Page(page_of(skipping)).text, "\n".join(summary.lines(model_of(skipping)))):
             assert "Kafka bus/main" in text
             assert "its pods cannot be listed" in text

@@ -23,7 +23,9 @@ from pytest_k8sha.reports.model import ReportModel, Totals, together
 from pytest_k8sha.reports.summary import lines, worst
 
 
-def result(verdict: str, check: str = "TEN-ACC-001", cluster: str = "east", at: int = 0, **more: Any) -> dict[str, Any]:
+def result(
+    verdict: str, check: str = "TEN-ACC-001", cluster: str = "east", at: int = 0, **more: Any
+) -> dict[str, Any]:
     """The data of a result that started ``at`` seconds after the hour."""
     return {
         "check": check, "title": f"promise {check}", "suite": "tenancy", "severity": "high", "cluster": cluster,
@@ -33,17 +35,33 @@ def result(verdict: str, check: str = "TEN-ACC-001", cluster: str = "east", at: 
 
 
 def record_of(
-    *results: dict[str, Any], run: str = "r1", name: str = "a", gone: dict[str, Any] | None = None, **uids: str
+    *results: dict[str, Any],
+    run: str = "r1",
+    name: str = "a",
+    gone: dict[str, Any] | None = None,
+    **uids: str,
 ) -> RecordFile:
     """A record in memory, with made-up hashes. ``uids`` are the clusters of the run; it made those without one.
     ``gone`` is what it says of a cluster that could not be used."""
-    data: list[tuple[str, dict[str, Any]]] = [("run.start", {"run": run, "shard": name, "clusters": [*uids]})]
+    data: list[tuple[str, dict[str, Any]]] = [
+        ("run.start", {"run": run, "shard": name, "clusters": [*uids]})
+    ]
     data += [("cluster", gone)] if gone else []
     data += [("result", item) for item in results]
-    data += [("cluster", {"name": cluster, "uid": uid or run, "made": not uid}) for cluster, uid in uids.items()]
+    data += [
+        ("cluster", {"name": cluster, "uid": uid or run, "made": not uid})
+        for cluster, uid in uids.items()
+    ]
     data += [("run.end", {"exitstatus": 0})]
     made = [
-        Line(seq=n, time=f"2026-03-02T08:00:00+00:00-{run}", kind=kind, data=item, prev="", hash=f"{run}-{name}-{n}")
+        Line(
+            seq=n,
+            time=f"2026-03-02T08:00:00+00:00-{run}",
+            kind=kind,
+            data=item,
+            prev="",
+            hash=f"{run}-{name}-{n}",
+        )
         for n, (kind, item) in enumerate(data)
     ]
     return RecordFile(Path(f"{name}.jsonl"), made)
@@ -65,12 +83,15 @@ def key(model: ReportModel) -> str:
     """All of a model that must not depend on the order of the records."""
     data = reports.as_json(model)
     return json.dumps(
-        {name: data[name] for name in ("totals", "suites", "results", "worst", "headline")}, sort_keys=True
+        {name: data[name] for name in ("totals", "suites", "results", "worst", "headline")},
+        sort_keys=True,
     )
 
 
 @given(RECORDS, st.randoms(use_true_random=False))
-def test_the_order_of_records_and_repetition_do_not_matter(records: list[RecordFile], random: Any) -> None:
+def test_the_order_of_records_and_repetition_do_not_matter(
+    records: list[RecordFile], random: Any
+) -> None:
     """Merging is the same for every order of the records, and when some are given twice."""
     shuffled = records + records[:2]
     random.shuffle(shuffled)
@@ -81,7 +102,9 @@ def test_the_order_of_records_and_repetition_do_not_matter(records: list[RecordF
 def test_each_check_cluster_and_test_counts_once_with_its_newest(records: list[RecordFile]) -> None:
     """One result a key, none that was evaluated started later; nothing is lost: the others are its history."""
     model = merge(records)
-    every = [line["data"] for record in records for line in record.lines if line["kind"] == "result"]
+    every = [
+        line["data"] for record in records for line in record.lines if line["kind"] == "result"
+    ]
     keys = [(r.check, r.cluster, r.nodeid) for r in model.results]
     assert len(keys) == len(set(keys))
     assert sum(1 + len(r.history) for r in model.results) == len(every)
@@ -95,8 +118,14 @@ def test_each_check_cluster_and_test_counts_once_with_its_newest(records: list[R
 def test_totals_add_up(records: list[RecordFile]) -> None:
     """Clusters and suites are partitions of all results."""
     model = merge(records)
-    assert sum((cluster.totals.counts for cluster in model.clusters), Totals().counts) == model.totals.counts
-    assert sum((totals.counts for totals in model.suites.values()), Totals().counts) == model.totals.counts
+    assert (
+        sum((cluster.totals.counts for cluster in model.clusters), Totals().counts)
+        == model.totals.counts
+    )
+    assert (
+        sum((totals.counts for totals in model.suites.values()), Totals().counts)
+        == model.totals.counts
+    )
 
 
 def test_shards_add_up_and_a_repair_replaces(tmp_path: Path) -> None:
@@ -108,13 +137,17 @@ def test_shards_add_up_and_a_repair_replaces(tmp_path: Path) -> None:
     ])  # fmt: skip
     assert (model.totals.passed, model.totals.failed) == (2, 0)
     repaired = next(r for r in model.results if r.check == "TEN-ACC-001")
-    assert [(earlier.verdict, earlier.run) for earlier in repaired.history] == [(Verdict.FAILED, "r1")]
+    assert [(earlier.verdict, earlier.run) for earlier in repaired.history] == [
+        (Verdict.FAILED, "r1")
+    ]
     assert [run.shard for run in model.runs] == ["1of2", "2of2", "a"]
 
 
 def test_what_was_not_evaluated_hides_no_failure() -> None:
     """A later run that may not do the check leaves its failure standing, and is shown beside it."""
-    model = merge([record_of(result("failed", at=1)), record_of(result("not evaluated", at=60), run="r2")])
+    model = merge(
+        [record_of(result("failed", at=1)), record_of(result("not evaluated", at=60), run="r2")]
+    )
     assert [r.verdict for r in model.results] == [Verdict.FAILED]
     assert [earlier.verdict for earlier in model.results[0].history] == [Verdict.NOT_EVALUATED]
 
@@ -151,7 +184,9 @@ def test_a_pass_replaces_the_failure_of_the_same_clusters_only(
         (9, 0, 1, 90.0, "middle"),
     ],
 )  # fmt: skip
-def test_pass_rate_and_band(passed: int, failed: int, inconclusive: int, rate: float | None, band: str) -> None:
+def test_pass_rate_and_band(
+    passed: int, failed: int, inconclusive: int, rate: float | None, band: str
+) -> None:
     """Below 80, below 95, from 95; rounded down; inconclusive is not passed and not evaluated does not count."""
     totals = Totals()
     totals.counts.update({
@@ -171,7 +206,9 @@ def test_what_was_not_evaluated_is_no_reason_to_lean_back() -> None:
     """Everything that was judged passed: the advice still names what was not, and only then."""
     whole = merge([record_of(result("passed", "TEN-ACC-001"))])
     assert "not evaluated" not in advice(whole.clusters[0])
-    partly = merge([record_of(result("passed", "TEN-ACC-001"), result("not evaluated", "TEN-ACC-002"))])
+    partly = merge(
+        [record_of(result("passed", "TEN-ACC-001"), result("not evaluated", "TEN-ACC-002"))]
+    )
     assert "1 check was not evaluated" in advice(partly.clusters[0])
 
 
@@ -195,7 +232,9 @@ def test_what_was_not_evaluated_is_no_reason_to_lean_back() -> None:
         ),
     ],
 )  # fmt: skip
-def test_the_headline_says_what_is_wrong(results: list[dict[str, Any]], tone: str, text: str) -> None:
+def test_the_headline_says_what_is_wrong(
+    results: list[dict[str, Any]], tone: str, text: str
+) -> None:
     """In each situation one true sentence; that all is well only when something was proved and nothing is open."""
     said = headline(merge([record_of(*results)]))
     assert (said.tone, said.text) == (tone, text)
@@ -227,7 +266,10 @@ def test_what_was_not_looked_at_stands_beside_what_passed() -> None:
 def test_one_reason_on_several_clusters_is_one_line() -> None:
     """The line names the clusters, and counts their results together."""
     reason = "needs nodes:real"
-    results = [result("not evaluated", "A", cluster=name, reason=f"cluster {name}: {reason}") for name in ("a", "b")]
+    results = [
+        result("not evaluated", "A", cluster=name, reason=f"cluster {name}: {reason}")
+        for name in ("a", "b")
+    ]
     assert f"    2  clusters a and b: {reason}" in lines(merge([record_of(*results)]))
 
 
@@ -237,10 +279,17 @@ def test_a_cluster_that_did_not_come_up_is_reported_once() -> None:
     model = merge([record_of(result("passed", "A"), gone=gone)])
     assert headline(model).text == "1 checked, all passed, but west could not be used"
     assert headline(model).more == gone["problem"]
-    expected = ["east: 1 checked, all passed", "west: none of 88 checked; 88 not run", f"  {gone['problem']}"]
+    expected = [
+        "east: 1 checked, all passed",
+        "west: none of 88 checked; 88 not run",
+        f"  {gone['problem']}",
+    ]
     assert lines(model)[1:] == expected
     assert str(gone["problem"]) in render(model)
-    assert headline(merge([record_of(gone=gone)])).text == "Nothing was checked: west could not be used"
+    assert (
+        headline(merge([record_of(gone=gone)])).text
+        == "Nothing was checked: west could not be used"
+    )
 
 
 def test_several_verdicts_together() -> None:
@@ -262,7 +311,12 @@ def test_worst_first_by_severity_then_subjects() -> None:
             result("passed", "E"),
         )
     ])  # fmt: skip
-    assert [(row.check, row.more) for row in worst(model)] == [("B", 0), ("A", 29), ("C", 3), ("D", 0)]
+    assert [(row.check, row.more) for row in worst(model)] == [
+        ("B", 0),
+        ("A", 29),
+        ("C", 3),
+        ("D", 0),
+    ]
     assert str(worst(model, 2)[1]) == "high  A  east  Pod a/b: broke it (and 29 more)"
     assert worst(model, 4)[3].seen == "why not"
     text = lines(model, 2)
@@ -292,7 +346,10 @@ def test_crash_and_interruption_are_kept_apart(tmp_path: Path) -> None:
         record.append("run.start", {"run": "b"})
         record.append("run.end", {"interrupted": True, "exitstatus": 2, "duration": 3})
     model = reports.load([tmp_path / "crash", tmp_path / "ctrl-c"])
-    assert [(run.id, run.crashed, run.interrupted) for run in model.runs] == [("a", True, False), ("b", False, True)]
+    assert [(run.id, run.crashed, run.interrupted) for run in model.runs] == [
+        ("a", True, False),
+        ("b", False, True),
+    ]
     assert (model.crashed, model.interrupted, model.verified) == (True, True, True)
     assert reports.as_json(model)["crashed"]
     assert headline(model).text == "The run did not finish; 1 check passed until then"
@@ -312,9 +369,12 @@ def test_a_shard_that_died_at_once_is_a_crash(left: bytes, tmp_path: Path) -> No
 
 
 @pytest.mark.parametrize(
-    ("status", "before", "is_reported"), [(0, "", False), (5, "", False), (1, "", True), (1, "failed", False)]
+    ("status", "before", "is_reported"),
+    [(0, "", False), (5, "", False), (1, "", True), (1, "failed", False)],
 )
-def test_an_error_that_is_no_result_is_reported(status: int, before: str, is_reported: bool, tmp_path: Path) -> None:
+def test_an_error_that_is_no_result_is_reported(
+    status: int, before: str, is_reported: bool, tmp_path: Path
+) -> None:
     """A file that could not be collected leaves no result; a failure that a later run repaired explains its status."""
     with Record(tmp_path / "r") as record:
         record.append("run.start", {"run": "a"})
@@ -336,7 +396,10 @@ def test_a_changed_record_proves_nothing(tmp_path: Path) -> None:
         record.append("result", result("passed", why="x"))
         record.append("run.end", {})
     (tmp_path / "r").write_bytes((tmp_path / "r").read_bytes().replace(b'"why":"x"', b'"why":"y"'))
-    assert headline(reports.load([tmp_path / "r"])).text == "The record was changed, so nothing is proved"
+    assert (
+        headline(reports.load([tmp_path / "r"])).text
+        == "The record was changed, so nothing is proved"
+    )
 
 
 def test_the_prefix_of_a_record_and_the_whole_count_once(tmp_path: Path) -> None:
@@ -349,7 +412,12 @@ def test_the_prefix_of_a_record_and_the_whole_count_once(tmp_path: Path) -> None
         record.append("run.end", {})
     for order in (["part", "whole"], ["whole", "part"]):
         model = merge([read(tmp_path / name) for name in order])
-        assert (model.totals.passed, model.totals.failed, len(model.runs), model.crashed) == (1, 1, 1, False)
+        assert (model.totals.passed, model.totals.failed, len(model.runs), model.crashed) == (
+            1,
+            1,
+            1,
+            False,
+        )
 
 
 def test_clusters_in_the_order_of_the_run_and_named_twins(tmp_path: Path) -> None:
@@ -371,11 +439,22 @@ def test_badges_and_words() -> None:
     assert [reports.badge(verdict) for verdict in Verdict] == words
     with pytest.raises(ValueError, match="nonsense"):
         reports.badge("nonsense")
-    assert [listed(["a"]), listed(["a", "b"]), listed(list("abcdef"))] == ["a", "a and b", "a, b, c and 3 more"]
+    assert [listed(["a"]), listed(["a", "b"]), listed(list("abcdef"))] == [
+        "a",
+        "a and b",
+        "a, b, c and 3 more",
+    ]
     assert [seconds(s) for s in (0.0124, 0.9999, 3.44, 125, 7260, None)] == [
         "12 ms", "1.0 s", "3.4 s", "2 min 5 s", "2 h 1 min", "unknown",
     ]  # fmt: skip
-    assert [figure(v) for v in (3, 2.0, 0.12345, 123456.7, "x", True)] == ["3", "2", "0.1235", "123,457", "x", "True"]
+    assert [figure(v) for v in (3, 2.0, 0.12345, 123456.7, "x", True)] == [
+        "3",
+        "2",
+        "0.1235",
+        "123,457",
+        "x",
+        "True",
+    ]
 
 
 def test_a_missing_record_is_a_usage_error(tmp_path: Path) -> None:
@@ -389,14 +468,24 @@ def test_a_check_that_stays_red_hides_no_new_offender() -> None:
     no difference."""
 
     def broken(*subjects: str) -> ReportModel:
-        findings = [{"subject": subject, "verdict": "failed", "seen": "has no budget"} for subject in subjects]
-        return merge([record_of(result("failed", findings=findings, subjects={"failed": len(findings)}))])
+        findings = [
+            {"subject": subject, "verdict": "failed", "seen": "has no budget"}
+            for subject in subjects
+        ]
+        return merge(
+            [record_of(result("failed", findings=findings, subjects={"failed": len(findings)}))]
+        )
 
-    before, now = broken("Deployment shop/till", "acme-0123456789"), broken("Deployment shop/cart", "acme-abcdef0123")
+    before, now = (
+        broken("Deployment shop/till", "acme-0123456789"),
+        broken("Deployment shop/cart", "acme-abcdef0123"),
+    )
     found = compare(now, before)
     assert [f.subject for f in found.findings_new] == ["Deployment shop/cart"]
     assert [f.subject for f in found.findings_gone] == ["Deployment shop/till"]
     assert found.same == 0
-    assert "new: TEN-ACC-001 on east: Deployment shop/cart: has no budget" in lines(now, earlier=before)
+    assert "new: TEN-ACC-001 on east: Deployment shop/cart: has no budget" in lines(
+        now, earlier=before
+    )
     assert "shop/till" in render(now, found)
     assert compare(now, now).same == 1

@@ -28,7 +28,8 @@ def outcomes(listed: dict[str, Any], policy: str) -> list[tuple[str, str]]:
 
 
 @pytest.mark.parametrize(
-    ("verdict", "outcome"), [("passed", "pass"), ("inconclusive", "error"), ("not evaluated", "skip")]
+    ("verdict", "outcome"),
+    [("passed", "pass"), ("inconclusive", "error"), ("not evaluated", "skip")],
 )
 def test_only_a_passed_check_is_a_pass(verdict: str, outcome: str) -> None:
     model = merge([record_of(result(verdict, "AVL-WRK-001"), east="uid")])
@@ -40,11 +41,18 @@ def test_a_finding_is_in_the_report_of_its_namespace_and_an_accepted_one_is_skip
     model = merge([record_of(failure("AVL-WRK-001", *findings), east="uid")])
     (failed,) = model.results
     blog, shop = failed.findings
-    model.clusters[0].results[0] = replace(failed, findings=(blog, replace(shop, accepted="until May")))
-    assert outcomes(openreports.of_run(model), "AVL-WRK-001") == [("blog", "fail"), ("shop", "skip")]
+    model.clusters[0].results[0] = replace(
+        failed, findings=(blog, replace(shop, accepted="until May"))
+    )
+    assert outcomes(openreports.of_run(model), "AVL-WRK-001") == [
+        ("blog", "fail"),
+        ("shop", "skip"),
+    ]
 
 
-def test_a_full_report_keeps_the_failures_and_counts_everything(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_full_report_keeps_the_failures_and_counts_everything(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
     monkeypatch.setattr(openreports, "MAX_SIZE", 3000)
     text = "---\n".join(WEB.replace("web", f"web-{number}") for number in range(20))
     linted = lint(files.Texts([files.Text("web.yaml", text)]))

@@ -30,16 +30,24 @@ def services():
         "creationTimestamp": "2026-01-01T00:00:00Z",
         "annotations": {cluster_mesh.GLOBAL: "true"},
     }
-    objects = [{"apiVersion": "v1", "kind": "Service", "metadata": {**metadata, "namespace": name}} for name in TEAMS]
+    objects = [
+        {"apiVersion": "v1", "kind": "Service", "metadata": {**metadata, "namespace": name}}
+        for name in TEAMS
+    ]
     return {Key.of(obj): obj for obj in objects}
 
 
 def global_services(judge, *_):
-    judge.add(cluster_mesh.compare_service(service, {"west": []}, complete=True) for service in services().values())
+    judge.add(
+        cluster_mesh.compare_service(service, {"west": []}, complete=True)
+        for service in services().values()
+    )
 
 
 def alert_rules(judge, *_):
-    sources = [Subject(ObjectRef(kind="PrometheusRule", name="alerts", namespace=name)) for name in TEAMS]
+    sources = [
+        Subject(ObjectRef(kind="PrometheusRule", name="alerts", namespace=name)) for name in TEAMS
+    ]
     monitoring._judge_loaded(
         judge, [SimpleNamespace(source=source, group="node", name="Down") for source in sources], []
     )
@@ -69,7 +77,11 @@ def velero_backup(judge, _, monkeypatch):
 def test_each_team_has_the_problem_of_its_own_object(check, suite, evaluate, tmp_path, monkeypatch):
     evaluate(judge := Judge(), tmp_path, monkeypatch)
     findings = [finding.as_dict() for finding in judge.findings]
-    model = model_of(result("failed", check, findings=findings, suite=suite, unfinished=""), teams=TEAMS)
-    assert sorted((problem.namespace, problem.team) for problem in problems(model)) == sorted(TEAMS.items())
+    model = model_of(
+        result("failed", check, findings=findings, suite=suite, unfinished=""), teams=TEAMS
+    )
+    assert sorted((problem.namespace, problem.team) for problem in problems(model)) == sorted(
+        TEAMS.items()
+    )
     (own,) = problems(select(model, ["sales"]))
     assert ("shop" in own.title, "bank" in own.title) == (True, False)

@@ -40,8 +40,16 @@ def finding(subject: str, code: str = "", seen: str = "wrong", **fields: Any) ->
 
 
 def failed(check: str, *findings: dict[str, Any], **fields: Any) -> Result:
-    data = {"check": check, "nodeid": f"test.py::{check}", "cluster": "prod", "severity": "high", "verdict": "failed"}
-    return recorded_result({**data, "findings": list(findings), **fields}, "2026-01-01T00:00:00Z", "run")
+    data = {
+        "check": check,
+        "nodeid": f"test.py::{check}",
+        "cluster": "prod",
+        "severity": "high",
+        "verdict": "failed",
+    }
+    return recorded_result(
+        {**data, "findings": list(findings), **fields}, "2026-01-01T00:00:00Z", "run"
+    )
 
 
 def model_of(*results: Result) -> ReportModel:
@@ -66,7 +74,9 @@ def test_every_bundled_check_has_a_cause_and_every_row_a_check() -> None:
 
 
 def test_each_row_of_a_shared_cause_is_declared_by_its_check() -> None:
-    declared = {(f"{s.id} {c.code}".strip(), c.name) for s in bundled_checks().values() for c in s.causes}
+    declared = {
+        (f"{s.id} {c.code}".strip(), c.name) for s in bundled_checks().values() for c in s.causes
+    }
     causes = cause_table.cause_table().causes.values()
     assert {(row, cause.name) for cause in causes for row in cause.checks} == declared
     assert all(cause.checks for cause in causes)
@@ -77,8 +87,17 @@ def test_each_row_of_a_shared_cause_is_declared_by_its_check() -> None:
     [
         ([Cause("leak")], "there is no cause leak"),
         ([Cause("leak", "bad", "{object} leaks")], "'bad' is not one of broken"),
-        ([Cause("leak", "loss", "{object} leaks"), Cause("leak", "loss", "{object} drips", code="a")], "only its name"),
-        ([Cause("leak", "loss", "{object} leaks"), Cause("drip", "loss", "{object} drips")], "already has a cause"),
+        (
+            [
+                Cause("leak", "loss", "{object} leaks"),
+                Cause("leak", "loss", "{object} drips", code="a"),
+            ],
+            "only its name",
+        ),
+        (
+            [Cause("leak", "loss", "{object} leaks"), Cause("drip", "loss", "{object} drips")],
+            "already has a cause",
+        ),
     ],
 )
 def test_an_invalid_cause_of_a_check_is_explained(causes: list[Cause], message: str) -> None:
@@ -125,13 +144,18 @@ def test_a_budget_that_blocks_at_any_size_is_not_a_symptom_of_one_replica() -> N
     seen = f"maxUnavailable: 0 of 1 replicas ({WEB}) allows 0 to be evicted; no drain can finish"
     budget = failed("AVL-PDB-002", finding("PodDisruptionBudget shop/b", "blocks-eviction", seen))
     grouped = problems(model_of(budget, failed("AVL-WRK-001", finding(WEB, "single-replica"))))
-    assert [(problem.object, problem.cause) for problem in grouped] == [(WEB, "blocks-drain"), (WEB, "single-replica")]
+    assert [(problem.object, problem.cause) for problem in grouped] == [
+        (WEB, "blocks-drain"),
+        (WEB, "single-replica"),
+    ]
 
 
 def test_a_budget_of_several_workloads_stays_the_object() -> None:
     seen = f"minAvailable: 4 of 4 replicas ({WEB}, Deployment shop/api) allows 0 to be evicted"
     (problem,) = problems(
-        model_of(failed("AVL-PDB-002", finding("PodDisruptionBudget shop/b", "blocks-eviction", seen)))
+        model_of(
+            failed("AVL-PDB-002", finding("PodDisruptionBudget shop/b", "blocks-eviction", seen))
+        )
     )
     assert problem.title == "PodDisruptionBudget shop/b blocks every node drain"
 
@@ -142,22 +166,37 @@ def test_a_finding_without_a_binding_joins_the_only_binding_of_its_user() -> Non
         return finding("developer (ann) in shop", f"access-allowed:{binding}", seen)
 
     read = failed("TEN-ACC-004", finding("developer (ann) in shop", "secrets-readable:list"))
-    assert [p.object for p in problems(model_of(read, failed("TEN-ACC-001", granted("a"))))] == ["RoleBinding shop/a"]
+    assert [p.object for p in problems(model_of(read, failed("TEN-ACC-001", granted("a"))))] == [
+        "RoleBinding shop/a"
+    ]
     ambiguous = problems(model_of(read, failed("TEN-ACC-001", granted("a"), granted("b"))))
-    assert {p.object for p in ambiguous} == {"RoleBinding shop/a", "RoleBinding shop/b", "developer (ann)"}
+    assert {p.object for p in ambiguous} == {
+        "RoleBinding shop/a",
+        "RoleBinding shop/b",
+        "developer (ann)",
+    }
 
 
 def test_an_id_does_not_depend_on_wording_or_symptoms() -> None:
     (alone,) = problems(model_of(failed("AVL-WRK-001", finding(WEB, "single-replica"))))
     symptom = failed("AVL-PLC-002", finding(f"{WEB} without zone b", "no-replica-remains:zone"))
-    (later,) = problems(model_of(symptom, failed("AVL-WRK-001", finding(WEB, "single-replica", "reworded"))))
+    (later,) = problems(
+        model_of(symptom, failed("AVL-WRK-001", finding(WEB, "single-replica", "reworded")))
+    )
     assert alone.id == later.id == "8e5463cb"
 
 
 def test_unknown_checks_and_plain_tests_are_problems_too() -> None:
-    unknown = failed("APP-CUP-001", finding("cup 1", seen="it leaks"), finding("cup 2"), remedy="Glue it.")
-    test, cups = todo_list(problems(model_of(unknown, failed("", nodeid="test_a.py::test_b", reason="assert 1 == 2"))))
-    assert (test.title, test.consequence) == ("Test test_a.py::test_b fails: assert 1 == 2", Consequence.BROKEN)
+    unknown = failed(
+        "APP-CUP-001", finding("cup 1", seen="it leaks"), finding("cup 2"), remedy="Glue it."
+    )
+    test, cups = todo_list(
+        problems(model_of(unknown, failed("", nodeid="test_a.py::test_b", reason="assert 1 == 2")))
+    )
+    assert (test.title, test.consequence) == (
+        "Test test_a.py::test_b fails: assert 1 == 2",
+        Consequence.BROKEN,
+    )
     assert (cups.title, cups.remedy) == ("cup 1 and cup 2 fail APP-CUP-001", "Glue it.")
     assert cups.problems[0].title == "cup 1: it leaks"
 
@@ -176,7 +215,9 @@ def test_a_drill_is_a_problem_until_it_passes(tmp_path: Path, later: str, expect
     record = hash_chain.Record(tmp_path / "record.jsonl")
     for drill, verdict in enumerate(["failed", later]):
         record.append("drill.start", {"drill": str(drill), "name": "zone-loss"})
-        record.append("drill.end", {"drill": str(drill), "verdict": verdict, "reason": "RTO missed"})
+        record.append(
+            "drill.end", {"drill": str(drill), "verdict": verdict, "reason": "RTO missed"}
+        )
     record.close()
     titles = [problem.title for problem in problems(reports.load([tmp_path / "record.jsonl"]))]
     assert titles == ["Drill zone-loss failed: RTO missed"] * expected
@@ -203,23 +244,43 @@ def test_each_finding_is_in_exactly_one_problem_in_any_order(seed: int) -> None:
             for number in range(chance.randrange(5))
         ]
         count = {"failed": len(findings) + chance.choice([0, 0, 3])}
-        results.append(failed(check, *findings, cluster=chance.choice(["a", "b", ""]), subjects=count))
+        results.append(
+            failed(check, *findings, cluster=chance.choice(["a", "b", ""]), subjects=count)
+        )
     grouped = problems(model_of(*results))
-    assert Counter(item for problem in grouped for item in problem.findings) == Counter(offenders(model_of(*results)))
-    assert sum(len(p.findings) + p.omitted for p in grouped) == sum(result.failed_subjects for result in results)
+    assert Counter(item for problem in grouped for item in problem.findings) == Counter(
+        offenders(model_of(*results))
+    )
+    assert sum(len(p.findings) + p.omitted for p in grouped) == sum(
+        result.failed_subjects for result in results
+    )
     assert len({problem.id for problem in grouped}) == len(grouped)
     assert sum(len(entry.problems) for entry in todo_list(grouped)) == len(grouped)
     chance.shuffle(results)
-    assert [problem.id for problem in problems(model_of(*results))] == [problem.id for problem in grouped]
+    assert [problem.id for problem in problems(model_of(*results))] == [
+        problem.id for problem in grouped
+    ]
 
 
 def test_ten_thousand_findings_are_grouped_in_linear_time() -> None:
     """One run on 2,000 workloads is compared with ten runs on 200, so the speed of the machine does not matter."""
-    checks = {"AVL-WRK-001": "single-replica", "AVL-WRK-002": "too-few-replicas", "AVL-WRK-003": "missing-prestop"}
-    checks |= {"AVL-WRK-004": "missing-resources:limits.memory", "AVL-PLC-002": "no-replica-remains:node"}
+    checks = {
+        "AVL-WRK-001": "single-replica",
+        "AVL-WRK-002": "too-few-replicas",
+        "AVL-WRK-003": "missing-prestop",
+    }
+    checks |= {
+        "AVL-WRK-004": "missing-resources:limits.memory",
+        "AVL-PLC-002": "no-replica-remains:node",
+    }
     names = [f"Deployment team-{number % 100}/app-{number}" for number in range(2000)]
     *small, large = (
-        model_of(*(failed(check, *(finding(name, code) for name in names[:size])) for check, code in checks.items()))
+        model_of(
+            *(
+                failed(check, *(finding(name, code) for name in names[:size]))
+                for check, code in checks.items()
+            )
+        )
         for size in (*[200] * 10, 2000)
     )
     cause_table.cause_table()
@@ -237,11 +298,19 @@ def patch(body: Any, summary: str = "Patch it.", **fields: Any) -> Fix:
 
 
 def test_a_problem_has_the_combined_fixes_of_its_cause_and_none_of_its_symptoms() -> None:
-    fixes = [patch({"containers": [{"name": name, "x": 1}]}, f"Fix {name}.").as_dict() for name in "aba"]
-    findings = [finding(f"{WEB} container {n}", "missing-prestop", fix=fix) for n, fix in enumerate(fixes)]
+    fixes = [
+        patch({"containers": [{"name": name, "x": 1}]}, f"Fix {name}.").as_dict() for name in "aba"
+    ]
+    findings = [
+        finding(f"{WEB} container {n}", "missing-prestop", fix=fix) for n, fix in enumerate(fixes)
+    ]
     (problem,) = problems(model_of(failed("AVL-WRK-003", *findings)))
-    assert problem.fix == patch({"containers": [{"name": "a", "x": 1}, {"name": "b", "x": 1}]}, "Fix a. Fix b.")
-    symptom = failed("AVL-WRK-002", finding(WEB, "too-few-replicas", fix=patch({"replicas": 3}).as_dict()))
+    assert problem.fix == patch(
+        {"containers": [{"name": "a", "x": 1}, {"name": "b", "x": 1}]}, "Fix a. Fix b."
+    )
+    symptom = failed(
+        "AVL-WRK-002", finding(WEB, "too-few-replicas", fix=patch({"replicas": 3}).as_dict())
+    )
     (problem,) = problems(model_of(symptom, failed("AVL-WRK-001", finding(WEB, "single-replica"))))
     assert problem.fix is None
 
@@ -250,9 +319,18 @@ def test_a_problem_has_the_combined_fixes_of_its_cause_and_none_of_its_symptoms(
     ("first", "second"),
     [
         (patch({"replicas": 2}), patch({"replicas": 3})),
-        (patch([{"op": "remove", "path": "/a/0"}], patch_type="json"), patch([{"op": "remove"}], patch_type="json")),
-        (patch({"containers": [{"name": "a"}]}, patch_type="merge"), patch({"containers": []}, patch_type="merge")),
-        (patch({"a": 1}), Fix("Delete it.", (Change("delete", "apps/v1", "Deployment", "web", "shop"),))),
+        (
+            patch([{"op": "remove", "path": "/a/0"}], patch_type="json"),
+            patch([{"op": "remove"}], patch_type="json"),
+        ),
+        (
+            patch({"containers": [{"name": "a"}]}, patch_type="merge"),
+            patch({"containers": []}, patch_type="merge"),
+        ),
+        (
+            patch({"a": 1}),
+            Fix("Delete it.", (Change("delete", "apps/v1", "Deployment", "web", "shop"),)),
+        ),
     ],
 )
 def test_a_conflicting_fix_is_omitted(first: Fix, second: Fix) -> None:
@@ -260,7 +338,9 @@ def test_a_conflicting_fix_is_omitted(first: Fix, second: Fix) -> None:
 
 
 def test_combined_changes_keep_their_order() -> None:
-    limits, quota = (Change("create", "v1", kind, "a", "shop", {}) for kind in ("LimitRange", "ResourceQuota"))
+    limits, quota = (
+        Change("create", "v1", kind, "a", "shop", {}) for kind in ("LimitRange", "ResourceQuota")
+    )
     combined = combine([Fix("One.", (quota,)), Fix("Two.", (limits, quota))])
     assert combined
     assert combined.changes == (limits, quota)
@@ -270,7 +350,10 @@ def test_combined_changes_keep_their_order() -> None:
     ("objects", "expected"),
     [
         (["Ingress a/b", "Ingress a/c"], "Ingresses a/b and a/c are open"),
-        ([f"NetworkPolicy a/{name}" for name in "bcde"], "NetworkPolicies a/b, a/c and 2 more are open"),
+        (
+            [f"NetworkPolicy a/{name}" for name in "bcde"],
+            "NetworkPolicies a/b, a/c and 2 more are open",
+        ),
         ([WEB, "Service a/b"], "shop/web and Service a/b are open"),
         (["{a|b}\x1b\n{object}"], "{a|b} {object} is open"),
     ],
@@ -300,9 +383,15 @@ def test_an_invalid_file_of_causes_is_explained(tmp_path: Path, text: str, messa
         cause_table.CauseTable().add(tmp_path / "causes.toml")
 
 
-@pytest.mark.parametrize(("name", "expected"), [("leak", "leak"), ("blocks-drain", "failed-avl-cup-001")])
+@pytest.mark.parametrize(
+    ("name", "expected"), [("leak", "leak"), ("blocks-drain", "failed-avl-cup-001")]
+)
 def test_a_third_party_adds_causes_and_cannot_break_a_report(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture, name: str, expected: str
+    tmp_path: Path,
+    monkeypatch: pytest.MonkeyPatch,
+    caplog: pytest.LogCaptureFixture,
+    name: str,
+    expected: str,
 ) -> None:
     package = tmp_path / f"k8sha_cups_{len(name)}"
     package.mkdir()

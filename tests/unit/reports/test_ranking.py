@@ -17,7 +17,11 @@ from pytest_k8sha.reports.terminal import Overview
 from tests.unit.reports.test_problems import failed, finding
 
 TEAMS = {"shop": "shop", "monitoring": "platform", "ingress": "platform"}
-DATABASE, INGRESS, GRAFANA = "StatefulSet shop/db", "Deployment ingress/nginx", "Deployment monitoring/grafana"
+DATABASE, INGRESS, GRAFANA = (
+    "StatefulSet shop/db",
+    "Deployment ingress/nginx",
+    "Deployment monitoring/grafana",
+)
 
 
 def of(subject, code, purpose=None, **fields):
@@ -31,11 +35,16 @@ def single(*findings):
 
 
 def model_of(*results):
-    return ReportModel(list(results), [ClusterView("prod", list(results), {"teams": TEAMS})], [], [])
+    return ReportModel(
+        list(results), [ClusterView("prod", list(results), {"teams": TEAMS})], [], []
+    )
 
 
 def listed(*results):
-    return {entry.id: [p.object for p in entry.problems] for entry in todo_list(problems(model_of(*results)))}
+    return {
+        entry.id: [p.object for p in entry.problems]
+        for entry in todo_list(problems(model_of(*results)))
+    }
 
 
 def test_dns_entry_points_and_databases_come_before_exposures_and_other_outages():
@@ -71,7 +80,12 @@ def test_only_minor_problems_of_an_add_on_are_folded():
     results = [
         single(of(GRAFANA, "single-replica"), of("StatefulSet monitoring/loki", "single-replica")),
         failed("AVL-WIF-001", of("StatefulSet monitoring/loki", "volume-topology")),
-        failed("AVL-PRB-001", of(GRAFANA, "missing-probe"), of(DATABASE, "missing-probe"), severity="medium"),
+        failed(
+            "AVL-PRB-001",
+            of(GRAFANA, "missing-probe"),
+            of(DATABASE, "missing-probe"),
+            severity="medium",
+        ),
         failed("AVL-PDB-002", of(INGRESS, "blocks-eviction")),
     ]
     assert listed(*results) == {
@@ -88,7 +102,12 @@ def test_only_minor_problems_of_an_add_on_are_folded():
 def test_the_id_of_an_entry_selects_its_problems():
     found = problems(
         model_of(
-            single(*(of(name, "single-replica", "database") for name in (DATABASE, "StatefulSet shop/queue"))),
+            single(
+                *(
+                    of(name, "single-replica", "database")
+                    for name in (DATABASE, "StatefulSet shop/queue")
+                )
+            ),
             failed("AVL-WIF-001", of(DATABASE, "volume-topology")),
             failed("AVL-PRB-001", of(GRAFANA, "missing-probe"), severity="medium"),
         )
@@ -110,7 +129,12 @@ def test_an_entry_has_no_remedy_that_is_wrong_for_a_member():
 @pytest.mark.parametrize("rows", [12, 20, 45])
 def test_each_problem_is_listed_or_counted(rows):
     urgent = [failed(f"APP-OUT-{number:03}", of(DATABASE, "")) for number in range(14)]
-    minor = failed("AVL-PRB-001", of(GRAFANA, "missing-probe"), of(DATABASE, "missing-probe"), severity="medium")
+    minor = failed(
+        "AVL-PRB-001",
+        of(GRAFANA, "missing-probe"),
+        of(DATABASE, "missing-probe"),
+        severity="medium",
+    )
     lines = Overview(model_of(*urgent, minor)).lines(rows)
     shown = sum(bool(re.match(r"[ 1]\d\. ", line)) for line in lines)
     (footer,) = [line for line in lines if line.endswith(": k8sha findings")]
@@ -129,13 +153,30 @@ def test_a_rehearsal_that_could_not_start_has_its_own_line():
 @pytest.mark.parametrize(
     ("results", "place"),
     [
-        ([("AVL-PLC-001", "replicas-colocated:zone"), ("AVL-PLC-002", "no-replica-remains:zone")], "in one zone"),
-        ([("AVL-PLC-001", "replicas-colocated:zone"), ("AVL-PLC-002", "no-replica-remains:node")], "on one node"),
+        (
+            [
+                ("AVL-PLC-001", "replicas-colocated:zone"),
+                ("AVL-PLC-002", "no-replica-remains:zone"),
+            ],
+            "in one zone",
+        ),
+        (
+            [
+                ("AVL-PLC-001", "replicas-colocated:zone"),
+                ("AVL-PLC-002", "no-replica-remains:node"),
+            ],
+            "on one node",
+        ),
         ([("AVL-WIF-001", "replicas-colocated")], "in one zone"),
-        ([("AVL-WIF-001", "replicas-colocated"), ("AVL-WIF-002", "replicas-colocated")], "on one node"),
+        (
+            [("AVL-WIF-001", "replicas-colocated"), ("AVL-WIF-002", "replicas-colocated")],
+            "on one node",
+        ),
     ],
 )
-@pytest.mark.parametrize("constraint", ["", "missing-spread-constraint:node", "missing-spread-constraint:zone"])
+@pytest.mark.parametrize(
+    "constraint", ["", "missing-spread-constraint:node", "missing-spread-constraint:zone"]
+)
 def test_a_title_says_whether_the_replicas_share_a_node_or_only_a_zone(results, place, constraint):
     results = [*results, ("AVL-SPR-001", constraint)] if constraint else results
     (problem,) = problems(model_of(*(failed(check, of(DATABASE, code)) for check, code in results)))
@@ -144,20 +185,33 @@ def test_a_title_says_whether_the_replicas_share_a_node_or_only_a_zone(results, 
 
 def labels(*modes):
     fields = (f"metadata.labels[pod-security.kubernetes.io/{mode}]" for mode in modes)
-    return failed("TEN-POD-006", *(finding("Namespace shop", field, location={"field": field}) for field in fields))
+    return failed(
+        "TEN-POD-006",
+        *(finding("Namespace shop", field, location={"field": field}) for field in fields),
+    )
 
 
 def denials(*directions):
-    return failed("TEN-LIF-002", *(finding("Namespace shop", f"no-default-deny:{name}") for name in directions))
+    return failed(
+        "TEN-LIF-002",
+        *(finding("Namespace shop", f"no-default-deny:{name}") for name in directions),
+    )
 
 
 @pytest.mark.parametrize(
     ("lesser", "full"),
-    [(labels("audit", "warn"), labels("enforce", "warn")), (denials("Egress"), denials("Ingress", "Egress"))],
+    [
+        (labels("audit", "warn"), labels("enforce", "warn")),
+        (denials("Egress"), denials("Ingress", "Egress")),
+    ],
 )
 def test_a_namespace_that_lacks_only_warnings_or_egress_rules_is_not_open(lesser, full):
     (minor,), (exposed,) = problems(model_of(lesser)), problems(model_of(full))
-    assert (minor.minor, minor.consequence, exposed.consequence) == (True, Consequence.HYGIENE, Consequence.EXPOSED)
+    assert (minor.minor, minor.consequence, exposed.consequence) == (
+        True,
+        Consequence.HYGIENE,
+        Consequence.EXPOSED,
+    )
     assert minor.id == exposed.id
     assert minor.title != exposed.title
     (entry,) = todo_list([minor, replace(minor, object="Namespace other", ref=None)])
@@ -166,28 +220,39 @@ def test_a_namespace_that_lacks_only_warnings_or_egress_rules_is_not_open(lesser
     assert apply(model_of(lesser), [rule]).problems == 1
 
 
-@pytest.mark.parametrize(("field", "expected"), [("status.active", Consequence.BROKEN), ("", Consequence.MAINTENANCE)])
+@pytest.mark.parametrize(
+    ("field", "expected"), [("status.active", Consequence.BROKEN), ("", Consequence.MAINTENANCE)]
+)
 def test_a_job_whose_pod_is_pending_is_broken_now(field, expected):
     job = of("Job shop/backup", "volume-affinity", location={"field": field})
-    assert [problem.consequence for problem in problems(model_of(failed("AVL-STA-006", job)))] == [expected]
+    assert [problem.consequence for problem in problems(model_of(failed("AVL-STA-006", job)))] == [
+        expected
+    ]
 
 
 @pytest.mark.parametrize(
     ("check", "code"), [("AVL-WRK-006", "surge-pod-blocked:quota"), ("AVL-SPR-002", "min-domains")]
 )
 def test_a_pod_that_can_never_start_is_neither_minor_nor_an_outage_of_an_entry_point(check, code):
-    (problem,) = problems(model_of(failed(check, of(INGRESS, code, "entry-point"), severity="medium")))
+    (problem,) = problems(
+        model_of(failed(check, of(INGRESS, code, "entry-point"), severity="medium"))
+    )
     assert (problem.minor, problem.add_on, problem.purpose) == (False, "", None)
 
 
 @pytest.mark.parametrize(("code", "count"), [("budget-not-counted", 1), ("autoscaler-blocked", 2)])
 def test_a_budget_that_cannot_count_its_pods_is_one_problem(code, count):
-    results = failed("AVL-PDB-002", of(DATABASE, "sync-failed")), failed("AVL-WIF-003", of(DATABASE, code))
+    results = (
+        failed("AVL-PDB-002", of(DATABASE, "sync-failed")),
+        failed("AVL-WIF-003", of(DATABASE, code)),
+    )
     assert len(problems(model_of(*results))) == count
 
 
 def test_a_single_replica_with_only_one_possible_node_is_one_problem():
-    losses = (failed(check, of(INGRESS, "node-affinity")) for check in ("AVL-WIF-001", "AVL-WIF-002"))
+    losses = (
+        failed(check, of(INGRESS, "node-affinity")) for check in ("AVL-WIF-001", "AVL-WIF-002")
+    )
     (problem,) = problems(model_of(single(of(INGRESS, "single-replica")), *losses))
     assert problem.cause == "single-replica"
     assert "volume" not in problem.title
@@ -203,15 +268,24 @@ def test_a_webhook_that_blocks_its_own_pods_absorbs_the_losses_in_its_namespace(
 
 
 def test_a_title_puts_no_other_kind_before_a_workload():
-    assert title("{object}", ["PodDisruptionBudget shop/all", DATABASE]) == "shop/db and PodDisruptionBudget shop/all"
+    assert (
+        title("{object}", ["PodDisruptionBudget shop/all", DATABASE])
+        == "shop/db and PodDisruptionBudget shop/all"
+    )
 
 
 @pytest.mark.parametrize(
-    ("first", "expected"), [("a; then restart", "a; also b; then restart"), ("restart", "b; then restart")]
+    ("first", "expected"),
+    [("a; then restart", "a; also b; then restart"), ("restart", "b; then restart")],
 )
 def test_the_last_step_of_two_remedies_is_given_once(first, expected):
-    findings = [of(DATABASE, "x", remedy=first, name="a"), of(DATABASE, "y", remedy="b; then restart", name="b")]
-    assert [problem.remedy for problem in problems(model_of(failed("AVL-PLC-001", *findings)))] == [expected]
+    findings = [
+        of(DATABASE, "x", remedy=first, name="a"),
+        of(DATABASE, "y", remedy="b; then restart", name="b"),
+    ]
+    assert [problem.remedy for problem in problems(model_of(failed("AVL-PLC-001", *findings)))] == [
+        expected
+    ]
 
 
 def test_the_manifests_that_a_run_applied_are_no_add_on():

@@ -18,7 +18,9 @@ from pytest_k8sha.reports.tables import COLUMNS_SHOWN, GRID_SIDE, ROWS_SHOWN, dr
 from tests.thorough import examples
 
 
-def way(source: str, target: str, expected: str, observed: str, agrees: str, **more: Any) -> dict[str, Any]:
+def way(
+    source: str, target: str, expected: str, observed: str, agrees: str, **more: Any
+) -> dict[str, Any]:
     """One row of a truth table."""
     return {
         "source": source, "source_node": "node-1", "target": target, "target_node": "node-2", "route": "pod IP",
@@ -29,13 +31,18 @@ def way(source: str, target: str, expected: str, observed: str, agrees: str, **m
 def record(tables: dict[str, Any], verdict: str = "failed") -> RecordFile:
     data: list[tuple[str, dict[str, Any]]] = [
         ("run.start", {"run": "r"}),
-        ("result", {"check": "TEN-NET-010", "cluster": "east", "verdict": verdict, "tables": tables}),
+        (
+            "result",
+            {"check": "TEN-NET-010", "cluster": "east", "verdict": verdict, "tables": tables},
+        ),
         ("run.end", {"exitstatus": 0}),
     ]
     return RecordFile(
         Path("r.jsonl"),
         [
-            Line(seq=n, time="2026-03-02T08:00:00+00:00", kind=kind, data=item, prev="", hash=str(n))
+            Line(
+                seq=n, time="2026-03-02T08:00:00+00:00", kind=kind, data=item, prev="", hash=str(n)
+            )
             for n, (kind, item) in enumerate(data)
         ],
     )
@@ -99,7 +106,10 @@ def test_the_page_tells_differences_in_words() -> None:
 
 def test_any_other_table_is_drawn_as_rows() -> None:
     """Columns are those of the rows; values of every kind are texts."""
-    rows = [{"tenant": "blue", "used": 0.91234, "over": True, "note": None}, {"tenant": "green", "cpu": 3}]
+    rows = [
+        {"tenant": "blue", "used": 0.91234, "over": True, "note": None},
+        {"tenant": "green", "cpu": 3},
+    ]
     (shown,) = drawn(merge([record({"usage": rows}, "passed")]).results)
     (table,) = shown.tables
     assert (table.grid, table.columns) == (None, ["tenant", "used", "over", "note", "cpu"])
@@ -144,15 +154,22 @@ def test_many_tables_share_one_budget() -> None:
 
 
 NASTY = st.one_of(
-    st.sampled_from(["<script>alert(1)</script>", '"><img src=x>', "</table><b>", "{{ 7*7 }}"]), st.text()
+    st.sampled_from(["<script>alert(1)</script>", '"><img src=x>', "</table><b>", "{{ 7*7 }}"]),
+    st.text(),
 )
 
 
 @examples(5, 100)
 @given(
-    st.dictionaries(NASTY, st.lists(st.dictionaries(NASTY, NASTY, max_size=3), max_size=3), max_size=2), NASTY, NASTY
+    st.dictionaries(
+        NASTY, st.lists(st.dictionaries(NASTY, NASTY, max_size=3), max_size=3), max_size=2
+    ),
+    NASTY,
+    NASTY,
 )
-def test_what_a_table_holds_stays_text(tables: dict[str, list[dict[str, str]]], source: str, target: str) -> None:
+def test_what_a_table_holds_stays_text(
+    tables: dict[str, list[dict[str, str]]], source: str, target: str
+) -> None:
     """Names of tables, columns and values make no element."""
     html = page({**tables, "t": [way(source, target, "open", "blocked", "no")]})
     body = html.partition('<section id="tables"')[2].partition("</section>")[0]

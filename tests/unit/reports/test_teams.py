@@ -26,19 +26,35 @@ OWN, OTHER = "Deployment pay/api", "Deployment lake/etl"
 CHECK = "AVL-PDB-001"
 
 
-def finding(subject: str, verdict: str = "failed", seen: str = "no budget", **fields: str) -> dict[str, str]:
+def finding(
+    subject: str, verdict: str = "failed", seen: str = "no budget", **fields: str
+) -> dict[str, str]:
     return {"subject": subject, "verdict": verdict, "seen": seen, "code": "no-budget", **fields}
 
 
 def outcome(*findings: dict[str, str], verdict: str = "failed", **fields: Any) -> dict[str, Any]:
-    counts = {name: sum(f["verdict"] == name for f in findings) for name in ("passed", "failed", "inconclusive")}
+    counts = {
+        name: sum(f["verdict"] == name for f in findings)
+        for name in ("passed", "failed", "inconclusive")
+    }
     first = next((f for f in findings if f["verdict"] == verdict), {"subject": "", "seen": ""})
-    data = {"findings": list(findings), "subjects": counts, "unfinished": "", "suite": "availability"}
-    return result(verdict, CHECK, **{**data, "reason": f"{first['subject']}: {first['seen']}", **fields})
+    data = {
+        "findings": list(findings),
+        "subjects": counts,
+        "unfinished": "",
+        "suite": "availability",
+    }
+    return result(
+        verdict, CHECK, **{**data, "reason": f"{first['subject']}: {first['seen']}", **fields}
+    )
 
 
-def model_of(*results: dict[str, Any], teams: dict[str, str] | None = TEAMS, **start: Any) -> ReportModel:
-    record = record_of(*results, gone={"name": "east", "made": False, **({"teams": teams} if teams else {})})
+def model_of(
+    *results: dict[str, Any], teams: dict[str, str] | None = TEAMS, **start: Any
+) -> ReportModel:
+    record = record_of(
+        *results, gone={"name": "east", "made": False, **({"teams": teams} if teams else {})}
+    )
     record.lines[0]["data"].update(start)
     record.lines[-1]["data"].update(other_failures=0, exitstatus=1)
     return merge([record])
@@ -46,25 +62,51 @@ def model_of(*results: dict[str, Any], teams: dict[str, str] | None = TEAMS, **s
 
 def test_every_finding_has_an_owner() -> None:
     """By its label, its namespace, its tenant or a fallback. A record without teams claims none."""
-    subjects = [OWN, "Pod stray/x", "Node n1", "Pod acme-0123456789/p", "lake: pods", "tenant a → tenant payments"]
+    subjects = [
+        OWN,
+        "Pod stray/x",
+        "Node n1",
+        "Pod acme-0123456789/p",
+        "lake: pods",
+        "tenant a → tenant payments",
+    ]
     data = outcome(*map(finding, subjects), finding("Pod pay/job", team="batch"), suite="tenancy")
     teams = [offender.team for offender in offenders(model_of(data))]
-    assert teams == ["payments", "unassigned", "platform", "platform", "analysts", "payments", "batch"]
+    assert teams == [
+        "payments",
+        "unassigned",
+        "platform",
+        "platform",
+        "analysts",
+        "payments",
+        "batch",
+    ]
     assert {offender.team for offender in offenders(model_of(data, teams=None))} == {"", "batch"}
 
 
 def test_no_output_names_another_team() -> None:
     """Findings, reasons, skipped subjects, tables, diagnostics, measurements, notes and facts are all filtered."""
-    findings = [finding(OTHER), finding(OWN, seen="lake/etl reaches it"), finding("Pod lake/a", "not evaluated")]
+    findings = [
+        finding(OTHER),
+        finding(OWN, seen="lake/etl reaches it"),
+        finding("Pod lake/a", "not evaluated"),
+    ]
     details = {
         "tables": {"connections": [{"target": "lake/etl"}, {"target": "pay/api"}]},
         "diagnostics": {"pods of lake": ["etl-1"], "pods of pay": ["api-1"]},
         "measures": {f"{OTHER} ready after": {"value": 1}},
     }
     skipped = result("not evaluated", reason="tenant analysts is not promised this")
-    model = replace(model_of(outcome(*findings, **details), skipped), notes=["the tenants are analysts, payments"])
+    model = replace(
+        model_of(outcome(*findings, **details), skipped),
+        notes=["the tenants are analysts, payments"],
+    )
     filtered = select(model, ["payments"])
-    outputs = [json.dumps(reports.as_json(filtered)), json.dumps(exports.as_sarif(filtered)), render(filtered)]
+    outputs = [
+        json.dumps(reports.as_json(filtered)),
+        json.dumps(exports.as_sarif(filtered)),
+        render(filtered),
+    ]
     for text in (*outputs, exports.as_junit(filtered)):
         assert not [name for name in ("lake", "etl", "analysts") if name in text]
         assert OWN in text
@@ -90,7 +132,10 @@ PASSED = finding(OWN, "passed")
         (outcome(finding(OTHER), PASSED, subjects={"failed": 3000, "passed": 1}), "inconclusive"),
         (outcome(finding(OTHER), finding(OWN, "inconclusive")), "inconclusive"),
         (outcome(finding(OTHER, "inconclusive"), PASSED, verdict="inconclusive"), "inconclusive"),
-        (outcome(finding(OTHER, "passed"), PASSED, verdict="inconclusive", reason="timed out"), "inconclusive"),
+        (
+            outcome(finding(OTHER, "passed"), PASSED, verdict="inconclusive", reason="timed out"),
+            "inconclusive",
+        ),
         (outcome(finding(OTHER, "passed"), PASSED, reason="an assertion"), "failed"),
         (outcome(finding("the control plane"), PASSED), "failed"),
         (outcome(finding("Deployment kube-system/coredns"), PASSED), "failed"),
@@ -107,7 +152,10 @@ def test_a_check_passes_only_if_it_passed_for_the_team(data: dict[str, Any], ver
 def test_a_missing_permission_keeps_its_user() -> None:
     """The job's own namespace belongs to no team, and its name is needed for the remedy."""
     reason = 'User "system:serviceaccount:stray:k8sha" cannot list resource "nodes"'
-    assert select(model_of(result("inconclusive", reason=reason)), ["payments"]).results[0].reason == reason
+    assert (
+        select(model_of(result("inconclusive", reason=reason)), ["payments"]).results[0].reason
+        == reason
+    )
 
 
 def test_a_filter_resolves_nothing() -> None:
@@ -135,7 +183,10 @@ def test_a_filter_makes_no_exception_unused() -> None:
         "until": "2999-01-01",
     }
     rules = [Rule.model_validate({**fields, "subject": subject}) for subject in (OTHER, OWN)]
-    assert apply(select(model_of(outcome(finding(OTHER), PASSED)), ["payments"]), rules[:1]).unused == []
+    assert (
+        apply(select(model_of(outcome(finding(OTHER), PASSED)), ["payments"]), rules[:1]).unused
+        == []
+    )
     clean = select(model_of(outcome(PASSED, verdict="passed")), ["payments"])
     assert [rule.subject for rule, _ in apply(clean, rules).unused] == [OWN]
 
@@ -149,7 +200,9 @@ def test_unknown_names_are_errors() -> None:
         select(model_of(data), namespaces=["none"])
     with pytest.raises(UsageError, match="use --namespace"):
         select(model_of(data, teams=None), ["payments"])
-    assert [o.subject for o in offenders(select(model_of(data, teams=None), namespaces=["pay"]))] == ["pay: pods"]
+    assert [
+        o.subject for o in offenders(select(model_of(data, teams=None), namespaces=["pay"]))
+    ] == ["pay: pods"]
 
 
 def test_tenants_take_precedence_over_labels() -> None:
@@ -158,9 +211,26 @@ def test_tenants_take_precedence_over_labels() -> None:
     def obj(name: str, namespace: str = "", **labels: str) -> dict[str, Any]:
         return {"metadata": {"name": name, "namespace": namespace, "labels": labels}}
 
-    spaces = [obj("a", team="red"), obj("b", team="blue"), obj("c", owner="ann"), obj("d"), obj("kube-system")]
+    spaces = [
+        obj("a", team="red"),
+        obj("b", team="blue"),
+        obj("c", owner="ann"),
+        obj("d"),
+        obj("kube-system"),
+    ]
     teams = team_labels.assign(spaces, {"a": "acme"})
-    assert teams.namespaces == {"a": "acme", "b": "blue", "c": "ann", "d": "unassigned", "kube-system": "platform"}
-    objects = [obj("x", "a", team="x"), obj("x", "b", team="x"), obj("x", "b", owner="x"), obj("x", "d", owner="x")]
+    assert teams.namespaces == {
+        "a": "acme",
+        "b": "blue",
+        "c": "ann",
+        "d": "unassigned",
+        "kube-system": "platform",
+    }
+    objects = [
+        obj("x", "a", team="x"),
+        obj("x", "b", team="x"),
+        obj("x", "b", owner="x"),
+        obj("x", "d", owner="x"),
+    ]
     assert list(map(teams.of_object, objects)) == ["", "x", "", "x"]
     assert team_labels.assign(spaces, {}, ["owner"]).namespaces["b"] == "unassigned"

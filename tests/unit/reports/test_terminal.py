@@ -39,18 +39,33 @@ def random_model(rng: random.Random) -> ReportModel:
         name = "n" * rng.choice([3, 100, 400])
         fix = rng.choice([None, scale("shop", name), scale("shop", name, text_of(rng))])
         fix = replace(fix, summary=text_of(rng)) if fix else None
-        subject, code = f"Deployment shop/{name}{number}", rng.choice([f"cause-{number}", "shared", text_of(rng)])
+        subject, code = (
+            f"Deployment shop/{name}{number}",
+            rng.choice([f"cause-{number}", "shared", text_of(rng)]),
+        )
         findings = finding(subject, code, fix, seen=text_of(rng), remedy=text_of(rng))
         results.append(failure(f"APP-BAD-{number:03}", findings, cluster=rng.choice(clusters)))
     for number in range(rng.choice([2, 20])):
-        results.append(result("inconclusive", f"APP-INC-{number:03}", clusters[0], reason=text_of(rng)))
-        results.append(result("inconclusive", f"APP-RGT-{number:03}", clusters[0], reason=FORBIDDEN))
-        results.append(result("not evaluated", "", clusters[0], nodeid=f"t.py::t{number}", reason=text_of(rng)))
+        results.append(
+            result("inconclusive", f"APP-INC-{number:03}", clusters[0], reason=text_of(rng))
+        )
+        results.append(
+            result("inconclusive", f"APP-RGT-{number:03}", clusters[0], reason=FORBIDDEN)
+        )
+        results.append(
+            result("not evaluated", "", clusters[0], nodeid=f"t.py::t{number}", reason=text_of(rng))
+        )
     lost = {"name": "lost", "problem": text_of(rng), "unjudged": 9}
-    model = merge([record_of(*results, gone=lost, **dict.fromkeys(clusters, f"uid-{rng.random()}"))])
-    model.teardowns = [Teardown(text_of(rng), "c0", text_of(rng), text_of(rng), "r1")] * rng.choice([1, 50])
+    model = merge(
+        [record_of(*results, gone=lost, **dict.fromkeys(clusters, f"uid-{rng.random()}"))]
+    )
+    model.teardowns = [Teardown(text_of(rng), "c0", text_of(rng), text_of(rng), "r1")] * rng.choice(
+        [1, 50]
+    )
     model.notes = [text_of(rng)] * rng.choice([1, 50])
-    model.digests = [replace(model.digests[0], verified=False, problems=("line 2",))] * rng.choice([1, 50])
+    model.digests = [replace(model.digests[0], verified=False, problems=("line 2",))] * rng.choice(
+        [1, 50]
+    )
     model.runs[0].interrupted = True
     return model
 
@@ -60,16 +75,34 @@ def test_any_result_fits_and_keeps_what_matters(seed: int) -> None:
     """Rich measures the rows, independently of the code under test."""
     rng = random.Random(seed)  # noqa: S311 - test data
     model, earlier = random_model(rng), random_model(rng)
-    exceptions = apply(model, [Rule.model_validate({**RULE, "subject": text_of(rng)})] * 30, "exceptions.yaml")
+    exceptions = apply(
+        model, [Rule.model_validate({**RULE, "subject": text_of(rng)})] * 30, "exceptions.yaml"
+    )
     arguments = arguments_for([Path("r" * rng.choice([1, 85, 200]))])
-    closing = [f"exit code 1: {text_of(rng)}", "the clusters are kept", f"report: /{'p' * 150}/index.html"]
+    closing = [
+        f"exit code 1: {text_of(rng)}",
+        "the clusters are kept",
+        f"report: /{'p' * 150}/index.html",
+    ]
     limit = rng.choice([SMALLEST_LIMIT, 45])
     lines = Overview(model, earlier, exceptions, arguments, closing).lines(limit)
     assert sum(len(chop_cells(line, 100)) or 1 for line in lines) <= limit
     assert not [line for line in lines if set(line) & set("\n\t\x1b") or "##[" in line]
     assert not [line for line in lines if line.lstrip().startswith("::error::")]
-    starts = [" 1. ", "warning: ", "could not use lost", "missing permission: ", "inconclusive: ", "not evaluated: "]
-    starts += ["left behind: ", "since the earlier run: ", "the earlier record was changed", "exceptions.yaml: "]
+    starts = [
+        " 1. ",
+        "warning: ",
+        "could not use lost",
+        "missing permission: ",
+        "inconclusive: ",
+        "not evaluated: ",
+    ]
+    starts += [
+        "left behind: ",
+        "since the earlier run: ",
+        "the earlier record was changed",
+        "exceptions.yaml: ",
+    ]
     starts += ["exit code 1: ", closing[-1]]
     assert [start for start in starts if not any(line.startswith(start) for line in lines)] == []
     assert sum("k8sha findings --not-evaluated" in line for line in lines) == 1
@@ -79,23 +112,37 @@ def test_any_result_fits_and_keeps_what_matters(seed: int) -> None:
 
 
 def shown(fix: Fix | None) -> str:
-    model = model_of(failure("APP-REP-001", finding("Deployment shop/web", "lonely", fix)), east="uid")
+    model = model_of(
+        failure("APP-REP-001", finding("Deployment shop/web", "lonely", fix)), east="uid"
+    )
     model.clusters[0].facts["context"] = "prod"
     return "\n".join(Overview(model).lines())
 
 
 def test_a_short_command_is_printed_for_its_cluster() -> None:
     text = shown(scale("shop", "web"))
-    assert "fix on east: Run two replicas.\n    kubectl --context=prod -n shop patch deployment" in text
+    assert (
+        "fix on east: Run two replicas.\n    kubectl --context=prod -n shop patch deployment"
+        in text
+    )
     assert """-p '{"spec":{"replicas":2}}'\n""" in text
-    create = Fix("Create it.", (Change("create", "v1", "ConfigMap", "a", "shop", {"data": "kubectl x"}),))
+    create = Fix(
+        "Create it.", (Change("create", "v1", "ConfigMap", "a", "shop", {"data": "kubectl x"}),)
+    )
     assert """'{"data":"kubectl x"}' | kubectl --context=prod create -f -""" in shown(create)
 
 
 def test_a_long_command_and_one_that_would_be_reverted_are_only_referred_to() -> None:
-    for fix, expected in ((scale("shop", "w" * 250), "ask the owner"), (scale("shop", "web", "Flux"), "Flux manages")):
+    for fix, expected in (
+        (scale("shop", "w" * 250), "ask the owner"),
+        (scale("shop", "web", "Flux"), "Flux manages"),
+    ):
         text = shown(fix)
-        assert ("kubectl" in text, expected in text, f"k8sha fix {CAUSE}" in text) == (False, True, True)
+        assert ("kubectl" in text, expected in text, f"k8sha fix {CAUSE}" in text) == (
+            False,
+            True,
+            True,
+        )
     assert "k8sha fix" not in shown(None)
 
 
@@ -119,4 +166,7 @@ def test_the_outages_of_a_passed_trial_are_shown_with_their_bounds_longest_first
     overview = Overview(model_of({**result("passed", "AVL-DBS-002"), "measures": measures}))
     for lines in (overview.lines(), overview.details()):
         shown_outages = [line.strip() for line in lines if " s: " in line]
-        assert shown_outages == ["9.5 to 12.0 s: AVL-DBS-002 pool", "3.0 to 4.2 s: AVL-DBS-002 members"]
+        assert shown_outages == [
+            "9.5 to 12.0 s: AVL-DBS-002 pool",
+            "3.0 to 4.2 s: AVL-DBS-002 members",
+        ]

@@ -54,16 +54,22 @@ def test_new_is_what_the_earlier_record_does_not_have() -> None:
         "1 result that was not inconclusive before"
     ]
     cut_short = failed(WEB, unfinished="the API server was gone")
-    assert reasons(ended(cut_short, *known[1:]), "new", earlier) == ["1 result that was not inconclusive before"]
+    assert reasons(ended(cut_short, *known[1:]), "new", earlier) == [
+        "1 result that was not inconclusive before"
+    ]
     more = failed(WEB, subjects={"failed": 3000})
-    assert reasons(ended(more, *known[1:]), "new", earlier) == ["1 check with more findings than before"]
+    assert reasons(ended(more, *known[1:]), "new", earlier) == [
+        "1 check with more findings than before"
+    ]
 
 
 def test_another_cluster_or_a_changed_record_makes_everything_new() -> None:
     """Neither says what was known of this cluster."""
     now = ended(failed(WEB), result("passed", "A"), east="uid-1")
     assert reasons(now, "new", now) == []
-    assert reasons(now, "new", ended(failed(WEB), result("passed", "A"), east="uid-2")) == ["1 new finding"]
+    assert reasons(now, "new", ended(failed(WEB), result("passed", "A"), east="uid-2")) == [
+        "1 new finding"
+    ]
     changed = ended(failed(WEB), result("passed", "A"), east="uid-1")
     changed.digests[0] = type(changed.digests[0])(changed.digests[0].path, "", 1, verified=False)
     assert reasons(now, "new", changed) == ["1 new finding"]
@@ -72,8 +78,13 @@ def test_another_cluster_or_a_changed_record_makes_everything_new() -> None:
 def test_an_accepted_finding_lets_pass_and_one_whose_exception_has_ended_fails() -> None:
     """At every level that its severity reaches, and at `new` though the finding is old."""
     for until, expected in (("2026-12-31", []), ("2026-12-01", ["new", "high", "any"])):
-        model, earlier = ended(failed(WEB), result("passed", "A")), ended(failed(WEB), result("passed", "A"))
-        exceptions = apply(model, [Rule.model_validate({**RULE, "until": until})], today=date(2026, 12, 24))
+        model, earlier = (
+            ended(failed(WEB), result("passed", "A")),
+            ended(failed(WEB), result("passed", "A")),
+        )
+        exceptions = apply(
+            model, [Rule.model_validate({**RULE, "until": until})], today=date(2026, 12, 24)
+        )
         assert [level for level in LEVELS if reasons(model, level, earlier, exceptions)] == expected
 
 

@@ -26,12 +26,22 @@ from tests.unit.reports.test_model import result
 if TYPE_CHECKING:
     from pytest_k8sha.reports.model import ReportModel
 
-CHECKOUT, LEDGER, BUDGET = "StatefulSet shop/checkout", "StatefulSet bank/ledger", "PodDisruptionBudget bank/api"
+CHECKOUT, LEDGER, BUDGET = (
+    "StatefulSet shop/checkout",
+    "StatefulSet bank/ledger",
+    "PodDisruptionBudget bank/api",
+)
 GAP = "Karpenter may add nodes"
 
 
 def stuck(workload: str, after: int = 0) -> Effect:
-    return Effect(workload, 3, after, after, cause=Cause("volume-topology", "its volumes are on the lost nodes"))
+    return Effect(
+        workload,
+        3,
+        after,
+        after,
+        cause=Cause("volume-topology", "its volumes are on the lost nodes"),
+    )
 
 
 def loss(name: str, *effects: Effect) -> Outcome:
@@ -42,8 +52,14 @@ def checked(number: int, *outcomes: Outcome) -> dict[str, Any]:
     judge = Judge()
     findings.report(judge, outcomes, {name for outcome in outcomes for name in outcome.effects}, ())
     judge.skipped("the copy", GAP)
-    fields = {"findings": [f.as_dict() for f in judge.findings], "subjects": judge.count(), "tables": judge.tables}
-    return result(judge.conclude()[0], f"AVL-WIF-00{number}", suite="availability", unfinished="", **fields)
+    fields = {
+        "findings": [f.as_dict() for f in judge.findings],
+        "subjects": judge.count(),
+        "tables": judge.tables,
+    }
+    return result(
+        judge.conclude()[0], f"AVL-WIF-00{number}", suite="availability", unfinished="", **fields
+    )
 
 
 def company() -> ReportModel:
@@ -70,19 +86,29 @@ def company() -> ReportModel:
 def large() -> ReportModel:
     names = [f"Deployment namespace-{n % 90}/{'long-' * 8}name-{n}" for n in range(2000)]
     nodes = [
-        loss(f"node ip-10-0-{n}.eu.internal", stuck(names[n], int(n < 999)), Effect(names[n + 1000], 3, 2, 3))
+        loss(
+            f"node ip-10-0-{n}.eu.internal",
+            stuck(names[n], int(n < 999)),
+            Effect(names[n + 1000], 3, 2, 3),
+        )
         for n in range(1000)
     ]
     return model_of(checked(2, *nodes), east="uid")
 
 
 def failures(model: ReportModel) -> list[str]:
-    return [sentence.text for sentence in answers(model)[0].sentences if sentence.verdict is Verdict.FAILED]
+    return [
+        sentence.text
+        for sentence in answers(model)[0].sentences
+        if sentence.verdict is Verdict.FAILED
+    ]
 
 
 def test_each_finding_is_listed_once_and_equal_node_losses_are_merged() -> None:
     texts = failures(company())
-    assert [sum(name in text for text in texts) for name in (CHECKOUT, BUDGET, LEDGER, "5 nodes")] == [1, 1, 2, 1]
+    assert [
+        sum(name in text for text in texts) for name in (CHECKOUT, BUDGET, LEDGER, "5 nodes")
+    ] == [1, 1, 2, 1]
 
 
 def test_the_heat_map_tells_the_states_apart() -> None:
@@ -115,8 +141,17 @@ def test_a_team_sees_its_rows_and_the_failure_that_a_worse_one_hid() -> None:
 
 def test_an_accepted_finding_leaves_the_list_and_hides_no_other() -> None:
     model = company()
-    rule = {"check": "AVL-WIF-001", "cluster": "east", "subject": LEDGER, "code": "volume-topology", "cause": "*"}
-    apply(model, [Rule.model_validate(rule | {"owner": "ann", "reason": "it moves", "until": "2999-01-01"})])
+    rule = {
+        "check": "AVL-WIF-001",
+        "cluster": "east",
+        "subject": LEDGER,
+        "code": "volume-topology",
+        "cause": "*",
+    }
+    apply(
+        model,
+        [Rule.model_validate(rule | {"owner": "ann", "reason": "it moves", "until": "2999-01-01"})],
+    )
     assert [CHECKOUT in text for text in failures(model) if "eu-1a" in text] == [True]
     rows = Grid(model.results).heat_map(10, 10).rows
     assert (rows[LEDGER][0].state, rows[CHECKOUT][0].state) == (State.ACCEPTED, State.FAILED)
@@ -130,7 +165,10 @@ def test_a_large_cluster_fits_one_screen_with_the_worst_first() -> None:
     assert "name-999 has 0 of 3" in failures(model)[0]
     heat_map = Grid(model.results).heat_map(25, 10)
     assert heat_map.omitted == "1,975 affected workloads (975 failed)"
-    assert (len(heat_map.columns), sum(len(column.names) for column in heat_map.columns)) == (10, 1000)
+    assert (len(heat_map.columns), sum(len(column.names) for column in heat_map.columns)) == (
+        10,
+        1000,
+    )
     assert all(State.FAILED in {cell.state for cell in cells} for cells in heat_map.rows.values())
     section = render(model).partition('<section id="whatif"')[2].partition("</section>")[0]
     assert section.count('<th scope="row">') == 2000
@@ -145,31 +183,57 @@ def test_what_the_screen_omits_has_a_count_and_a_command() -> None:
 
 def test_a_pod_that_needs_attention_comes_before_the_gaps_of_the_copy() -> None:
     data = checked(1, loss("zone a", Effect("Deployment shop/web", 3, 2, 3)))
-    data["findings"] += [Finding.skipped("Job shop/export", "it has no retry", code="job-not-retried").as_dict()]
+    data["findings"] += [
+        Finding.skipped("Job shop/export", "it has no retry", code="job-not-retried").as_dict()
+    ]
     model = model_of(data, east="uid")
     assert answers(model)[0].unknown == ["Job shop/export: it has no retry", GAP]
     assert "* Job shop/export: it has no retry" in Overview(model).lines()
 
 
-@pytest.mark.parametrize(("condition", "state"), [("", State.FAILED), ("a node is added", State.CONDITIONAL)])
+@pytest.mark.parametrize(
+    ("condition", "state"), [("", State.FAILED), ("a node is added", State.CONDITIONAL)]
+)
 def test_the_workload_that_stops_an_upgrade_is_marked_until_its_budget_is_accepted(
     condition: str, state: State
 ) -> None:
     api = "Deployment bank/api"
-    blocker = Blocker(BUDGET, "a", Cause("eviction-blocked", "it allows no disruption"), condition, refused=(api, 2))
+    blocker = Blocker(
+        BUDGET,
+        "a",
+        Cause("eviction-blocked", "it allows no disruption"),
+        condition,
+        refused=(api, 2),
+    )
     for effects_ in ({}, {api: Effect(api, 2, 1, 2, voluntary=True)}):
-        model = model_of(checked(3, Outcome(Scenario("upgrade", "upgrade", ("a",)), effects_, [blocker])), east="uid")
+        model = model_of(
+            checked(3, Outcome(Scenario("upgrade", "upgrade", ("a",)), effects_, [blocker])),
+            east="uid",
+        )
         (cell,) = Grid(model.results).heat_map(10, 10).rows[api]
         assert (cell.state, cell.replicas) == (state, "blocks")
-    rule = {"check": "AVL-WIF-003", "cluster": "east", "subject": BUDGET, "code": "eviction-blocked", "cause": "*"}
-    apply(model, [Rule.model_validate(rule | {"owner": "ann", "reason": "it moves", "until": "2999-01-01"})])
-    assert Grid(model.results).heat_map(10, 10).rows[api][0].state is (state if condition else State.ACCEPTED)
+    rule = {
+        "check": "AVL-WIF-003",
+        "cluster": "east",
+        "subject": BUDGET,
+        "code": "eviction-blocked",
+        "cause": "*",
+    }
+    apply(
+        model,
+        [Rule.model_validate(rule | {"owner": "ann", "reason": "it moves", "until": "2999-01-01"})],
+    )
+    assert Grid(model.results).heat_map(10, 10).rows[api][0].state is (
+        state if condition else State.ACCEPTED
+    )
 
 
 @pytest.mark.parametrize("value", [None, [1], -1, '"><img src=x>\x1b[31m\n::error::'])
 def test_any_value_in_a_table_stays_text_and_is_no_pass(value: object) -> None:
     data = checked(1, loss("zone a", stuck(CHECKOUT)))
-    data["tables"] = {name: [dict.fromkeys(rows[0], value)] for name, rows in data["tables"].items()}
+    data["tables"] = {
+        name: [dict.fromkeys(rows[0], value)] for name, rows in data["tables"].items()
+    }
     model = model_of(data, east="uid")
     assert Grid(model.results).heat_map(1, 1).states == [State.CONDITIONAL]
     assert "<img" not in render(model)
@@ -178,8 +242,15 @@ def test_any_value_in_a_table_stays_text_and_is_no_pass(value: object) -> None:
 
 def test_each_effect_of_a_change_is_shown_once() -> None:
     judge = Judge()
-    changed = [effects.Effect(f"Service shop/s{n}", f"effect {n}", verdict) for n, verdict in enumerate(Verdict)]
+    changed = [
+        effects.Effect(f"Service shop/s{n}", f"effect {n}", verdict)
+        for n, verdict in enumerate(Verdict)
+    ]
     effects.report(judge, [*changed, effects.Effect("pruning", "only in shop")], "")
-    data = result("failed", "AVL-CHG-001", findings=[f.as_dict() for f in judge.findings], tables=judge.tables)
+    data = result(
+        "failed", "AVL-CHG-001", findings=[f.as_dict() for f in judge.findings], tables=judge.tables
+    )
     text = "\n".join(Overview(model_of(data, east="uid")).lines())
-    assert [text.count(part) for part in ("only in shop", *(effect.text for effect in changed))] == [1] * 5
+    assert [
+        text.count(part) for part in ("only in shop", *(effect.text for effect in changed))
+    ] == [1] * 5

@@ -63,16 +63,22 @@ def test_the_manuals_example_needs_only_its_file_and_its_line_in_the_suites(tmp_
     (tmp_path / "web.yaml").write_text(DEPLOYMENT)
     env = {**os.environ, "PYTHONPATH": os.pathsep.join([str(ROOT), str(tmp_path)])}
 
-    derived = json.loads(processes.run([sys.executable, "-c", PROGRAM], timeout=120, cwd=tmp_path, env=env).stdout)
+    derived = json.loads(
+        processes.run([sys.executable, "-c", PROGRAM], timeout=120, cwd=tmp_path, env=env).stdout
+    )
 
-    assert ["widgets"] in [rule["resources"] for rule in derived["role"] if rule.get("apiGroups") == ["example.com"]]
+    assert ["widgets"] in [
+        rule["resources"] for rule in derived["role"] if rule.get("apiGroups") == ["example.com"]
+    ]
     [finding] = [finding for finding in derived["lint"] if finding["rule"] == "AVL-WRK-900"]
     assert (finding["line"], finding["object"]["name"]) == (6, "web")
     assert "AVL-WRK-900" in derived["twin"]
     assert derived["cause"] == "no-rollback"
 
 
-@pytest.mark.parametrize("arguments", [{"on_copy": "yes"}, {"reads": "pods"}, {"reads": ["apps/v1/Deployment"]}])
+@pytest.mark.parametrize(
+    "arguments", [{"on_copy": "yes"}, {"reads": "pods"}, {"reads": ["apps/v1/Deployment"]}]
+)
 def test_an_invalid_declaration_is_refused(arguments):
     with pytest.raises(UsageError):
         check("AVL-WRK-900", "A title", severity="low", impact="observe", **arguments)

@@ -98,7 +98,9 @@ def _error(message: str, status: int = 403, reason: str = "Forbidden") -> ApiErr
     return ApiError(status, method="POST", path="/api/v1/pods", reason=reason, message=message)
 
 
-@pytest.mark.parametrize(("message", "by", "name"), REAL, ids=[f"{by}-{i}" for i, (_, by, _n) in enumerate(REAL)])
+@pytest.mark.parametrize(
+    ("message", "by", "name"), REAL, ids=[f"{by}-{i}" for i, (_, by, _n) in enumerate(REAL)]
+)
 def test_a_denial_is_attributed_by_the_servers_message(message: str, by: str, name: str) -> None:
     """Each real message is attributed to its sender, with the name it gave."""
     denial = attribute(_error(message))
@@ -113,7 +115,8 @@ def test_no_other_status_is_a_denial(status: int) -> None:
 
 
 @pytest.mark.parametrize(
-    ("status", "reason"), [(401, "Unauthorized"), (403, "Forbidden"), (413, "RequestEntityTooLarge"), (422, "Invalid")]
+    ("status", "reason"),
+    [(401, "Unauthorized"), (403, "Forbidden"), (413, "RequestEntityTooLarge"), (422, "Invalid")],
 )
 def test_a_policy_chooses_its_code(status: int, reason: str) -> None:
     """A ValidatingAdmissionPolicy says why in four ways, and names itself; a quota answers 403 alone."""
@@ -123,10 +126,16 @@ def test_a_policy_chooses_its_code(status: int, reason: str) -> None:
     assert attribute(_error(REAL[4][0], 422, "Invalid")) is None
 
 
-@pytest.mark.parametrize(("status", "reason"), [(400, "Bad Request"), (403, "owner is missing"), (500, "")])
+@pytest.mark.parametrize(
+    ("status", "reason"), [(400, "Bad Request"), (403, "owner is missing"), (500, "")]
+)
 def test_a_webhook_answers_with_any_code(status: int, reason: str) -> None:
     """One that gives none is answered for with 400. One that could not be called has denied nothing."""
-    denial = attribute(_error('admission webhook "validate.kyverno.svc-fail" denied the request: no', status, reason))
+    denial = attribute(
+        _error(
+            'admission webhook "validate.kyverno.svc-fail" denied the request: no', status, reason
+        )
+    )
     assert denial
     assert (denial.by, denial.name) == ("webhook", "validate.kyverno.svc-fail")
     failed = 'Internal error occurred: failed calling webhook "validate.kyverno.svc-fail": context deadline exceeded'
@@ -154,7 +163,13 @@ def test_forbidden_for_an_unknown_reason_is_nobodys_denial() -> None:
 def test_a_refused_upgrade_comes_without_words() -> None:
     """The second authorisation of exec over WebSocket says nothing; anywhere else silence is no denial."""
     message = 'pods "web" is forbidden: '
-    exec_ = ApiError(403, method="GET", path="/api/v1/namespaces/a/pods/web/exec", reason="Forbidden", message=message)
+    exec_ = ApiError(
+        403,
+        method="GET",
+        path="/api/v1/namespaces/a/pods/web/exec",
+        reason="Forbidden",
+        message=message,
+    )
     assert attribute(exec_) is not None
     assert attribute(_error(message)) is None
 

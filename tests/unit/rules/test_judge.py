@@ -34,7 +34,11 @@ def test_a_pass_says_what_it_is_not_about() -> None:
     judge.skipped("Pod c", "no limit")
     verdict, reason = judge.conclude()
     assert verdict is Verdict.PASSED
-    assert [part for part in ("2 skipped", "Pod b", "no quota", "Pod c", "no limit") if part not in reason] == []
+    assert [
+        part
+        for part in ("2 skipped", "Pod b", "no quota", "Pod c", "no limit")
+        if part not in reason
+    ] == []
 
 
 def test_a_failed_control_proves_nothing() -> None:
@@ -87,5 +91,7 @@ def test_a_pass_needs_subjects_and_nothing_else(steps: list[str]) -> None:
             "skipped": lambda: judge.skipped("s", "n"),
         }[step]()
     verdict, _ = judge.conclude()
-    assert (verdict is Verdict.PASSED) == ("passed" in steps and "failed" not in steps and "inconclusive" not in steps)
+    assert (verdict is Verdict.PASSED) == (
+        "passed" in steps and "failed" not in steps and "inconclusive" not in steps
+    )
     assert (verdict is Verdict.FAILED) == ("failed" in steps)

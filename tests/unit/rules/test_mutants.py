@@ -43,7 +43,10 @@ def test_a_mutant_changes_deletes_and_adds(tmp_path: Path) -> None:
 
 def test_a_change_that_fits_nothing_is_refused(tmp_path: Path) -> None:
     """Such a mutant would be the good set-up, and its check would have to fail on that."""
-    _write(tmp_path, "title: broken\nchecks: [TEN-ACC-001]\npatch: [{kind: Role, name: none, delete: true}]\n")
+    _write(
+        tmp_path,
+        "title: broken\nchecks: [TEN-ACC-001]\npatch: [{kind: Role, name: none, delete: true}]\n",
+    )
     with pytest.raises(ValueError, match="there is no Role none"):
         mutants.load([tmp_path])["tenancy/broken"].changed([])
 
@@ -53,12 +56,24 @@ def test_mutants_add_up_to_one_set_up() -> None:
     apart, and that is refused."""
 
     def mutant(name: str, check: str, **parts: object) -> mutants.Mutant:
-        return mutants.Mutant.model_validate({"name": name, "title": name, "checks": [check], "together": "t", **parts})
+        return mutants.Mutant.model_validate(
+            {"name": name, "title": name, "checks": [check], "together": "t", **parts}
+        )
 
-    old = mutant("old", "RST-ETC-006", plan={"etcd": {"snapshot": "old.db"}}, spoil=[{"file": "a", "op": "remove"}])
-    plain = mutant("plain", "RST-ETC-004", plan={"etcd": {"bump": 0}}, spoil=[{"file": "b", "op": "remove"}])
+    old = mutant(
+        "old",
+        "RST-ETC-006",
+        plan={"etcd": {"snapshot": "old.db"}},
+        spoil=[{"file": "a", "op": "remove"}],
+    )
+    plain = mutant(
+        "plain", "RST-ETC-004", plan={"etcd": {"bump": 0}}, spoil=[{"file": "b", "op": "remove"}]
+    )
     whole = mutants.union([old, plain])
-    assert (whole.checks, whole.plan) == (["RST-ETC-004", "RST-ETC-006"], {"etcd": {"snapshot": "old.db", "bump": 0}})
+    assert (whole.checks, whole.plan) == (
+        ["RST-ETC-004", "RST-ETC-006"],
+        {"etcd": {"snapshot": "old.db", "bump": 0}},
+    )
     assert [damage.file for damage in whole.spoil] == ["a", "b"]
     with pytest.raises(ValueError, match="other: its plan contradicts another one of t"):
         mutants.union([plain, mutant("other", "RST-ETC-004", plan={"etcd": {"bump": 7}})])
@@ -88,7 +103,9 @@ def test_few_mutants_prove_every_check() -> None:
     """One that shares a cluster is preferred to one that has its own, and none is chosen whose checks others fail."""
 
     def mutant(*checks: str, **more: Any) -> mutants.Mutant:
-        return mutants.Mutant(title="broken", checks=[f"TEN-ACC-00{check}" for check in checks], **more)
+        return mutants.Mutant(
+            title="broken", checks=[f"TEN-ACC-00{check}" for check in checks], **more
+        )
 
     known = {
         "dear": mutant("1", "2", cluster={"nodes": 1}),

@@ -57,7 +57,10 @@ def invoke(*words: str) -> Result:
 def allows(suite: str, group: str | None, resource: str) -> bool:
     """Whether the role of a suite may list a resource; without a group, that of any group."""
     granted = permissions.readable([suite])
-    return any({resource, "*"} & set(granted.get(name, ())) for name in (granted if group is None else [group]))
+    return any(
+        {resource, "*"} & set(granted.get(name, ()))
+        for name in (granted if group is None else [group])
+    )
 
 
 def plural(kind: str) -> str:
@@ -75,7 +78,9 @@ def observing(suite: str) -> frozenset[str]:
     }
     files |= set((ROOT / "suites" / suite).glob("conftest.py"))
     waiting = [name for path in files for name, _, typing_only in imports(path) if not typing_only]
-    in_files = [check for check, place in catalogue.places.items() if ROOT / "suites" / place in files]
+    in_files = [
+        check for check, place in catalogue.places.items() if ROOT / "suites" / place in files
+    ]
     waiting += [function_of(check).partition(":")[0] for check in in_files]
     reached: set[str] = set()
     while waiting:
@@ -83,7 +88,9 @@ def observing(suite: str) -> frozenset[str]:
         if name in reached or name not in NAMES or name == "pytest_k8sha" or OTHER_WAYS.match(name):
             continue
         reached.add(name)
-        waiting += [imported for imported, _, typing_only in imports(NAMES[name]) if not typing_only]
+        waiting += [
+            imported for imported, _, typing_only in imports(NAMES[name]) if not typing_only
+        ]
     return frozenset(reached)
 
 
@@ -108,7 +115,9 @@ def test_the_role_of_a_suite_allows_what_its_checks_read(suite: str) -> None:
     read = {(module, *pair) for module in observing(suite) for pair in readings(module)}
     assert read
     missing = {
-        f"{module} reads {resource}.{group}" for module, group, resource in read if not allows(suite, group, resource)
+        f"{module} reads {resource}.{group}"
+        for module, group, resource in read
+        if not allows(suite, group, resource)
     }
     assert not missing, f"add to `reads` of the {suite} check: " + "; ".join(sorted(missing))
 
@@ -133,7 +142,9 @@ def test_the_role_allows_the_storage_systems_that_are_judged() -> None:
 def test_a_diagnosis_can_be_read_in_each_suite(suite: str) -> None:
     """What a failed check shows of its namespaces is readable; Secrets only where the suite reads them itself."""
     targets = [Target.of(path.format("shop")) for _, path, _ in object_summary.NAMESPACED]
-    unreadable = {target.resource for target in targets if not allows(suite, target.group, target.resource)}
+    unreadable = {
+        target.resource for target in targets if not allows(suite, target.group, target.resource)
+    }
     assert unreadable == ({"secrets"} if suite == "failover" else set())
 
 
@@ -146,7 +157,9 @@ def test_the_role_changes_nothing_and_reaches_no_pod() -> None:
         for verb in set(rule["verbs"]) - {"get", "list", "watch"}
         for resource in rule["resources"]
     }
-    impersonated = {("impersonate", resource) for resource in ("users", "groups", "serviceaccounts")}
+    impersonated = {
+        ("impersonate", resource) for resource in ("users", "groups", "serviceaccounts")
+    }
     assert others == {("create", "subjectaccessreviews"), *impersonated}
     for part in CONNECTING:
         for resource in ("pods", "nodes", "services"):
@@ -180,7 +193,9 @@ def test_only_the_identities_of_a_mapping_may_be_impersonated(tmp_path: Path) ->
         "tenants:\n- name: acme\n  namespaces: [acme-prod]\n  personas:\n"
         "    admin: {user: alice, groups: [acme-admins]}\n    workload: {serviceAccount: app}\n"
     )
-    rules = [rule for rule in role("--tenants", str(path))["rules"] if rule["verbs"] == ["impersonate"]]
+    rules = [
+        rule for rule in role("--tenants", str(path))["rules"] if rule["verbs"] == ["impersonate"]
+    ]
     names = {rule["resources"][0]: set(rule["resourceNames"]) for rule in rules}
     assert names["users"] == {"alice"}
     assert names["serviceaccounts"] == {"app"}
@@ -189,7 +204,9 @@ def test_only_the_identities_of_a_mapping_may_be_impersonated(tmp_path: Path) ->
         "admin": PersonaOrder.model_validate({"user": "alice", "groups": ["acme-admins"]}),
         "workload": PersonaOrder.model_validate({"serviceAccount": "app"}),
     }
-    personas = [template.persona(cluster, name, order, "acme-prod") for name, order in orders.items()]
+    personas = [
+        template.persona(cluster, name, order, "acme-prod") for name, order in orders.items()
+    ]
     assert names["groups"] == {group for persona in personas for group in persona.groups}
 
 
@@ -205,7 +222,10 @@ def test_personas_with_kubeconfigs_need_no_impersonation() -> None:
 @pytest.mark.parametrize(
     ("words", "problem"),
     [
-        (["--impact", "exercise"], "a role can be generated only for the impact observe: 'exercise'"),
+        (
+            ["--impact", "exercise"],
+            "a role can be generated only for the impact observe: 'exercise'",
+        ),
         (["--impact", "look"], "unknown impact: 'look'"),
         (["--suite", "tenanci"], "unknown suite: 'tenanci'; did you mean 'tenancy'?"),
         (["--api-group", "*"], "an API group of custom resources must be a domain name: '*'"),

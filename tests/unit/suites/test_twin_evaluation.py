@@ -18,15 +18,24 @@ from pytest_k8sha.suites.twin.evaluation import Evaluation
 
 
 def twin(*flags: str) -> Any:
-    server = {"metadata": {"labels": {"component": "kube-apiserver"}}, "spec": {"containers": [{"args": flags}]}}
-    about: dict[str, Any] = dict.fromkeys(("source", "version", "taken", "gaps", "differences", "unenforced_policies"))
+    server = {
+        "metadata": {"labels": {"component": "kube-apiserver"}},
+        "spec": {"containers": [{"args": flags}]},
+    }
+    about: dict[str, Any] = dict.fromkeys(
+        ("source", "version", "taken", "gaps", "differences", "unenforced_policies")
+    )
     return SimpleNamespace(
         name="prod",
-        state=SimpleNamespace(provider="twin", details={"about": {**about, "unread": {"secrets": "403"}}}),
+        state=SimpleNamespace(
+            provider="twin", details={"about": {**about, "unread": {"secrets": "403"}}}
+        ),
         client=SimpleNamespace(who="administrator"),
         guard=SimpleNamespace(),
         kinds=[],
-        snapshot=SimpleNamespace(list=lambda *key: [server] if "Pod" in key else [], of_kind=lambda *_: []),
+        snapshot=SimpleNamespace(
+            list=lambda *key: [server] if "Pod" in key else [], of_kind=lambda *_: []
+        ),
     )
 
 
@@ -34,7 +43,11 @@ def test_allowed_checks_exist_and_do_not_disrupt() -> None:
     """An unknown check, such as that of a new system, is not allowed."""
     checks = Catalogue.of([bundled("suites")]).checks
     assert {entry for entry in allowed_checks.ALLOWED if not entry.endswith("-")} <= checks.keys()
-    assert all(spec.impact < Impact.DISRUPT for spec in checks.values() if spec.id.startswith(allowed_checks.ALLOWED))
+    assert all(
+        spec.impact < Impact.DISRUPT
+        for spec in checks.values()
+        if spec.id.startswith(allowed_checks.ALLOWED)
+    )
     with pytest.raises(NotEvaluated):
         allowed_checks.require("TEN-NEW-001", "prod")
 
@@ -46,13 +59,20 @@ def test_allowed_checks_exist_and_do_not_disrupt() -> None:
         ("TEN-POD-001", "--admission-control-config-file=x", "failed", "inconclusive"),
         ("TEN-POD-001", "--admission-control-config-file=x", "passed", "inconclusive"),
         ("TEN-HIJ-003", "--v=2", "failed", "failed"),
-        ("TEN-HIJ-003", "--enable-admission-plugins=DenyServiceExternalIPs", "failed", "inconclusive"),
+        (
+            "TEN-HIJ-003",
+            "--enable-admission-plugins=DenyServiceExternalIPs",
+            "failed",
+            "inconclusive",
+        ),
         ("TEN-QUO-001", "--disable-admission-plugins=ResourceQuota", "passed", "inconclusive"),
         ("TEN-ACC-001", "--authorization-mode=Node,RBAC", "passed", "passed"),
         ("TEN-ACC-001", "--authorization-mode=RBAC,Webhook", "passed", "inconclusive"),
     ],
 )
-def test_the_flags_of_the_source_limit_the_verdict(check: str, flag: str, on_copy: str, expected: str) -> None:
+def test_the_flags_of_the_source_limit_the_verdict(
+    check: str, flag: str, on_copy: str, expected: str
+) -> None:
     """A verdict stays only if the flag cannot change it."""
     cluster, judge = twin(flag), Judge()
     evaluation = Evaluation(cluster, check, judge)

@@ -12,7 +12,9 @@ from pytest_k8sha.systems.argo_workflows.workflow_engines import INSTANCE_LABEL,
 
 GOOD = (SYSTEM.fixtures / "good.yaml").read_text()
 (ENGINE,) = WORKFLOW_ENGINES
-WORKFLOW = {"kind: WorkflowTemplate\nmetadata: {name: repair": "kind: Workflow\nmetadata: {generateName: repair-"}
+WORKFLOW = {
+    "kind: WorkflowTemplate\nmetadata: {name: repair": "kind: Workflow\nmetadata: {generateName: repair-"
+}
 STEPS = "  templates:\n  - name: all\n    steps: [[{name: a, %s}]]\n"
 DAG = "  templates:\n  - name: all\n    dag: {tasks: [{name: a, %s}]}\n"
 INPUT = {"  - name: notify\n": "  - name: notify\n    inputs: {parameters: [{name: text}]}\n"}
@@ -29,8 +31,12 @@ def changed(replacements):
 REJECTED = {
     "undefined-template:respnd": {"entrypoint: respond": "entrypoint: respnd"},
     "undefined-template:tell": {"  templates:\n": STEPS % "template: tell"},
-    "undefined-template:page": {"  templates:\n": STEPS % "templateRef: {name: repair, template: page}"},
-    "undefined-parameter:deployment": {"workflow.parameters.deployment": "inputs.parameters.deployment"},
+    "undefined-template:page": {
+        "  templates:\n": STEPS % "templateRef: {name: repair, template: page}"
+    },
+    "undefined-parameter:deployment": {
+        "workflow.parameters.deployment": "inputs.parameters.deployment"
+    },
     "undefined-parameter:ns": {**WORKFLOW, "parameters.namespace": "parameters.ns"},
     "missing-argument:text": {**INPUT, "  templates:\n": STEPS % "template: notify"},
     "no-entrypoint": {**WORKFLOW, "  entrypoint: respond\n": ""},
@@ -84,7 +90,10 @@ def test_a_stored_template_is_referred_to_and_a_file_is_copied() -> None:
     template["metadata"]["labels"] = {INSTANCE_LABEL: "ops", "team": "shop"}
     copied = ENGINE.new_run(template, {"deployment": "web"})
     assert {"name": "deployment", "value": "web"} in copied["spec"]["arguments"]["parameters"]
-    assert (len(copied["spec"]["templates"]), copied["metadata"]["labels"]) == (2, {INSTANCE_LABEL: "ops"})
+    assert (len(copied["spec"]["templates"]), copied["metadata"]["labels"]) == (
+        2,
+        {INSTANCE_LABEL: "ops"},
+    )
     template["metadata"]["uid"] = "1"
     assert ENGINE.new_run(template, {"deployment": "web"})["spec"] == {
         "workflowTemplateRef": {"name": "repair", "clusterScope": False},

@@ -64,7 +64,11 @@ def texts(path: Path) -> Iterator[str]:
     tree = ast.parse(path.read_text())
     documentation = {id(node.value) for node in ast.walk(tree) if isinstance(node, ast.Expr)}
     for node in ast.walk(tree):
-        if isinstance(node, ast.Constant) and isinstance(node.value, str) and id(node) not in documentation:
+        if (
+            isinstance(node, ast.Constant)
+            and isinstance(node.value, str)
+            and id(node) not in documentation
+        ):
             yield node.value
 
 
@@ -81,7 +85,9 @@ def test_each_foreign_group_has_its_file() -> None:
             or not DOMAIN.search(path.read_text())
         ):
             continue
-        for domain in {domain for text in texts(path) for domain in DOMAIN.findall(text)} - HOSTS - FILES:
+        for domain in (
+            {domain for text in texts(path) for domain in DOMAIN.findall(text)} - HOSTS - FILES
+        ):
             if KUBERNETES.search(domain) or OWN.search(domain):
                 continue
             if not any(domain == group or domain.endswith(f".{group}") for group in known):
@@ -90,7 +96,9 @@ def test_each_foreign_group_has_its_file() -> None:
 
 
 FAMILIES = {family.name: family for family in postgres.FAMILIES}
-DRAIN_COMMANDS = {program: command for command, program in container_shutdown.drain_commands().items()}
+DRAIN_COMMANDS = {
+    program: command for command, program in container_shutdown.drain_commands().items()
+}
 SERVICES = {service.name: service for service in managed_control_plane.MANAGED_SERVICES}
 
 
@@ -127,14 +135,22 @@ SERVICES = {service.name: service for service in managed_control_plane.MANAGED_S
 )
 def test_the_product_has_what_its_files_say(system: str, assumption: str, value: Any) -> None:
     """A change of the one needs a look at the other, and at the source that the file names."""
-    assert set(SYSTEMS[system].each(assumption)) == ({value} if isinstance(value, str) else set(value))
+    assert set(SYSTEMS[system].each(assumption)) == (
+        {value} if isinstance(value, str) else set(value)
+    )
 
 
-@pytest.mark.parametrize("system", ["haproxy-ingress", "ingress-nginx", "kong", "nginx-ingress", "traefik"])
+@pytest.mark.parametrize(
+    "system", ["haproxy-ingress", "ingress-nginx", "kong", "nginx-ingress", "traefik"]
+)
 def test_ingress_controllers_are_found_by_their_files(system: str) -> None:
     """The Service of a chart has the labels of its file, and a class the controller."""
     controller = SYSTEMS[system]["controller"]
-    (labels,) = (known.service_labels for known in ingresses.INGRESS_CONTROLLERS if known.controller == controller)
+    (labels,) = (
+        known.service_labels
+        for known in ingresses.INGRESS_CONTROLLERS
+        if known.controller == controller
+    )
     if "chart" in SYSTEMS[system].assumed:
         assert labels == f"app.kubernetes.io/name={SYSTEMS[system]['chart']}"
 
@@ -162,8 +178,12 @@ def test_files_name_their_sources() -> None:
     """Each value has a file of the source, or a page; a system with versions has a repository."""
     for name, system in SYSTEMS.items():
         assert (system.source.startswith("https://github.com/")) is bool(system.versions), name
-        assert all(assumption.at or not system.versions for assumption in system.assumed.values()), name
+        assert all(
+            assumption.at or not system.versions for assumption in system.assumed.values()
+        ), name
 
 
 def test_behaviour_names_the_version_that_ran() -> None:
-    assert [name for name, system in SYSTEMS.items() if "behaviour" in system.levels and not system.ran] == []
+    assert [
+        name for name, system in SYSTEMS.items() if "behaviour" in system.levels and not system.ran
+    ] == []

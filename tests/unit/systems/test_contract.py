@@ -37,7 +37,9 @@ def extension_points() -> list[ExtensionPoint[object]]:
     return [
         getattr(import_module(name), constant)
         for name, path in NAMES.items()
-        for constant in re.findall(r"^(\w+): ExtensionPoint\[.*\] = ", path.read_text(), re.MULTILINE)
+        for constant in re.findall(
+            r"^(\w+): ExtensionPoint\[.*\] = ", path.read_text(), re.MULTILINE
+        )
         if "._compat" not in name
     ]
 
@@ -60,7 +62,11 @@ def test_each_type_has_an_extension_point() -> None:
 def test_each_field_of_a_declaration_is_read() -> None:
     """These types have no other use, so a field without a view would be ignored."""
     declarations = (AddOn, DatabaseSystem, FailoverTool, IngressSystem, StorageSystem)
-    names = {f"{declaration.__name__}.{field.name}" for declaration in declarations for field in fields(declaration)}
+    names = {
+        f"{declaration.__name__}.{field.name}"
+        for declaration in declarations
+        for field in fields(declaration)
+    }
     assert names - {point.name for point in extension_points()} == set()
 
 
@@ -72,7 +78,9 @@ def test_all_that_a_system_declares_loads(system: System) -> None:
     """Each module imports, each lazy target has items, and each item has the declared type."""
     for module in walk_packages(import_module(system.package).__path__, f"{system.package}."):
         import_module(module.name)
-    assert [entry for entry in system.provides if isinstance(entry, Lazy) and not entry.load(system)] == []
+    assert [
+        entry for entry in system.provides if isinstance(entry, Lazy) and not entry.load(system)
+    ] == []
     for point in extension_points():
         point.provided_by(system)
 
@@ -100,4 +108,6 @@ def test_the_role_covers_the_required_kinds(system: System) -> None:
         for requirement in spec.requires:
             if spec.impact is Impact.OBSERVE and requirement.startswith("kind:"):
                 resource, _, group = requirement.removeprefix("kind:").partition(".")
-                assert {resource, "*"} & set(readable.get(group, ())), f"{spec.id} needs a ReadRule for {requirement}"
+                assert {resource, "*"} & set(readable.get(group, ())), (
+                    f"{spec.id} needs a ReadRule for {requirement}"
+                )

@@ -18,12 +18,16 @@ from tests.unit.systems.postgres import test_postgres_session
 from tests.unit.systems.redis.test_session import Scripted
 
 
-def reports(monkeypatch: pytest.MonkeyPatch, replication: Replication, labels: dict[str, str]) -> None:
+def reports(
+    monkeypatch: pytest.MonkeyPatch, replication: Replication, labels: dict[str, str]
+) -> None:
     monkeypatch.setattr(PodDatabase, "replication", lambda _: replication)
     monkeypatch.setattr(PodDatabase, "pods", lambda _: [{"metadata": {"labels": labels}}])
 
 
-def spilo(monkeypatch: pytest.MonkeyPatch, patroni: str, spec: dict[str, Any] | None) -> Replication:
+def spilo(
+    monkeypatch: pytest.MonkeyPatch, patroni: str, spec: dict[str, Any] | None
+) -> Replication:
     """The plan names the database, with another name than that of its object. Without ``spec`` there is no operator."""
 
     def get(name: str, namespace: str) -> dict[str, Any]:
@@ -44,23 +48,38 @@ def test_zalando_gets_the_fields_of_the_postgresql_object(monkeypatch: pytest.Mo
 
 
 def test_zalando_is_not_told_to_set_what_is_set(monkeypatch: pytest.MonkeyPatch) -> None:
-    assert spilo(monkeypatch, "30,10,10,true,", {"patroni": {"synchronous_mode": True}}).loss_remedy == ""
+    assert (
+        spilo(monkeypatch, "30,10,10,true,", {"patroni": {"synchronous_mode": True}}).loss_remedy
+        == ""
+    )
 
 
 def test_a_paused_patroni_is_resumed_under_zalando_too(monkeypatch: pytest.MonkeyPatch) -> None:
     assert "patronictl resume" in spilo(monkeypatch, "30,10,10,false,true", {}).outage_remedy
 
 
-def test_spilo_without_the_operator_is_configured_with_patronictl(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_spilo_without_the_operator_is_configured_with_patronictl(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
     assert "spec." not in spilo(monkeypatch, "30,10,10,false,", None).loss_remedy
 
 
 @pytest.mark.parametrize("has_operator", [True, False])
-def test_opstree_gets_the_fields_of_the_redisreplication(has_operator: bool, monkeypatch: pytest.MonkeyPatch) -> None:
-    reports(monkeypatch, Scripted({}).replication(), {"redis_setup_type": "replication"} if has_operator else {})
+def test_opstree_gets_the_fields_of_the_redisreplication(
+    has_operator: bool, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    reports(
+        monkeypatch,
+        Scripted({}).replication(),
+        {"redis_setup_type": "replication"} if has_operator else {},
+    )
     cluster: Any = None
-    remedy = RedisDatabase(cluster, DATABASE_ENGINES[0], "shop", "carts", {}).replication().loss_remedy
-    assert [text in remedy for text in ("spec.storage", "spec.redisConfig.dynamicConfig")] == [has_operator] * 2
+    remedy = (
+        RedisDatabase(cluster, DATABASE_ENGINES[0], "shop", "carts", {}).replication().loss_remedy
+    )
+    assert [text in remedy for text in ("spec.storage", "spec.redisConfig.dynamicConfig")] == [
+        has_operator
+    ] * 2
     assert ("CONFIG SET" in remedy, "wait_for_replicas" in remedy) == (not has_operator, True)
 
 

@@ -45,7 +45,9 @@ def test_lint_reports_the_mutant_with_file_and_line(tmp_path: Path) -> None:
     assert (finding["code"], expected.object in finding["message"]) == (expected.code, True)
 
 
-@pytest.mark.parametrize(("old", "new"), [("example.com", "example.org"), ("/v1", "/v2"), ("Memcached", "Redis")])
+@pytest.mark.parametrize(
+    ("old", "new"), [("example.com", "example.org"), ("/v1", "/v2"), ("Memcached", "Redis")]
+)
 def test_lint_ignores_other_kinds(tmp_path: Path, old: str, new: str) -> None:
     assert lint(tmp_path, yaml.safe_dump_all(broken()).replace(old, new), code=5)["findings"] == []
 
@@ -64,19 +66,35 @@ def test_lint_rejects_the_id_of_a_built_in_rule(site: Path) -> None:
 
 def test_the_catalog_lists_the_check() -> None:
     (row,) = [row for row in k8sha("catalog") if row["id"] == CHECK]
-    assert (row["suite"], row["requires"]) == ("availability", ["kind:memcacheds.cache.example.com"])
+    assert (row["suite"], row["requires"]) == (
+        "availability",
+        ["kind:memcacheds.cache.example.com"],
+    )
     assert row["mutants"] == ["k8sha_memcached/one-replica"]
 
 
-@pytest.mark.parametrize(("suite", "resources"), [("availability", [["memcacheds"]]), ("tenancy", [])])
+@pytest.mark.parametrize(
+    ("suite", "resources"), [("availability", [["memcacheds"]]), ("tenancy", [])]
+)
 def test_the_role_allows_its_reads(suite: str, resources: list[list[str]]) -> None:
     rules = k8sha("rbac", "--suite", suite)["rules"]
-    assert [rule["resources"] for rule in rules if rule.get("apiGroups") == ["cache.example.com"]] == resources
+    assert [
+        rule["resources"] for rule in rules if rule.get("apiGroups") == ["cache.example.com"]
+    ] == resources
 
 
 def test_pytest_collects_the_check(site: Path, tmp_path: Path) -> None:
     index = bundled("suites", "availability", "test_systems.py")
-    command = [sys.executable, "-m", "pytest", "--collect-only", "-q", index, "--k8sha-cluster", "a=local"]
+    command = [
+        sys.executable,
+        "-m",
+        "pytest",
+        "--collect-only",
+        "-q",
+        index,
+        "--k8sha-cluster",
+        "a=local",
+    ]
     env = {**os.environ, "PYTHONPATH": str(site), "K8SHA_STATE": str(tmp_path / "state")}
     assert "::test_avl_mem_001" in processes.run(command, env=env, cwd=tmp_path, timeout=120).stdout
 

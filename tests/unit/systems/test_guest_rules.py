@@ -52,8 +52,13 @@ def test_good_values_are_checked_and_pass(*, explicit: bool) -> None:
 
 
 def test_the_values_of_another_chart_are_not_taken_for_vclusters() -> None:
-    result = linted("controlPlane: {replicas: 3, mode: zone}\nsync: {interval: 5m}\n", explicit=False)
-    assert (result.findings, [entry.reason for entry in result.skipped]) == ([], ["not a Kubernetes manifest"])
+    result = linted(
+        "controlPlane: {replicas: 3, mode: zone}\nsync: {interval: 5m}\n", explicit=False
+    )
+    assert (result.findings, [entry.reason for entry in result.skipped]) == (
+        [],
+        ["not a Kubernetes manifest"],
+    )
 
 
 @pytest.mark.parametrize(
@@ -65,16 +70,31 @@ def test_the_values_of_another_chart_are_not_taken_for_vclusters() -> None:
         ("controlPlane: {distro: {k3s: {enabled: true}}}", ["warning removed-key"]),
         ("telemetry: {enabled: 'no'}", ["error wrong-type"]),
         ("policies: {podSecurityStandard: strict}", ["error pod-security-level"]),
-        ("controlPlane: {backingStore: {etcd: {embedded: {enabled: true}}}}", ["error several-stores"]),
+        (
+            "controlPlane: {backingStore: {etcd: {embedded: {enabled: true}}}}",
+            ["error several-stores"],
+        ),
         ("controlPlane: {backingStore: null}", ["warning replicas-on-sqlite"]),
         (
             "controlPlane: {backingStore: {etcd: null, database: {embedded: {enabled: true}}}}",
             ["error replicas-on-sqlite"],
         ),
-        ("controlPlane: {advanced: {virtualScheduler: {enabled: true}}}", ["warning scheduler-without-nodes"]),
-        ("exportKubeConfig: {secret: {name: a}, additionalSecrets: [{name: b}]}", ["error two-exports"]),
-        ("networking: {replicateServices: {toHost: [{from: shop/*, to: web}]}}", ["error service-mapping"]),
-        ("networking: {replicateServices: {toHost: [{from: shop/web, to: host/web}]}}", ["error service-mapping"]),
+        (
+            "controlPlane: {advanced: {virtualScheduler: {enabled: true}}}",
+            ["warning scheduler-without-nodes"],
+        ),
+        (
+            "exportKubeConfig: {secret: {name: a}, additionalSecrets: [{name: b}]}",
+            ["error two-exports"],
+        ),
+        (
+            "networking: {replicateServices: {toHost: [{from: shop/*, to: web}]}}",
+            ["error service-mapping"],
+        ),
+        (
+            "networking: {replicateServices: {toHost: [{from: shop/web, to: host/web}]}}",
+            ["error service-mapping"],
+        ),
         (
             "networking: {replicateServices: {toHost: [{from: a/b, to: '{{ .Release.Name }}'}]}}",
             ["warning not-expanded"],
@@ -99,12 +119,17 @@ def test_a_mistake_in_the_values(change: str, expected: list[str]) -> None:
         ("networking: {advanced: {}}", ["error unknown-key"]),
         ("isolation: {namespace: '{{ .Release.Name }}'}", ["error not-expanded"]),
         ("syncer: {replicas: 3}", ["warning replicas-on-sqlite"]),
-        ("{syncer: {replicas: 3}, vcluster: {env: [{name: K3S_DATASTORE_ENDPOINT, value: x}]}}", []),
+        (
+            "{syncer: {replicas: 3}, vcluster: {env: [{name: K3S_DATASTORE_ENDPOINT, value: x}]}}",
+            [],
+        ),
         ("vcluster: {extraArgs: [--service-cidr=10.0.0.0/16]}", ["warning service-range"]),
     ],
 )
 def test_a_mistake_in_values_before_0_20(change: str, expected: list[str]) -> None:
-    assert codes(merge(yaml.safe_load(LEGACY), yaml.safe_load(change))) == sorted(["warning legacy-layout", *expected])
+    assert codes(merge(yaml.safe_load(LEGACY), yaml.safe_load(change))) == sorted(
+        ["warning legacy-layout", *expected]
+    )
 
 
 def test_a_finding_in_a_config_map_has_the_line_of_the_value() -> None:
@@ -117,12 +142,26 @@ def test_a_finding_in_a_config_map_has_the_line_of_the_value() -> None:
 
 def test_settings_that_nothing_reads() -> None:
     data = {"network": "mode: a\nmode: b\n"}
-    assert codes(config_map(data, "vcluster-network-config")) == ["error duplicate-key", "warning settings-not-read"]
+    assert codes(config_map(data, "vcluster-network-config")) == [
+        "error duplicate-key",
+        "warning settings-not-read",
+    ]
     assert codes(config_map(data, "shop-config")) == []
 
 
 KEYS = st.sampled_from(
-    ["sync", "toHost", "networking", "replicateServices", "from", "to", "vcluster", "image", "replicas", "enabled"]
+    [
+        "sync",
+        "toHost",
+        "networking",
+        "replicateServices",
+        "from",
+        "to",
+        "vcluster",
+        "image",
+        "replicas",
+        "enabled",
+    ]
 )
 
 
@@ -152,10 +191,16 @@ API = "{ports: [{port: 6443}]}"
     ("spec", "expected"),
     [
         (f"{{policyTypes: [Egress], egress: [{API}]}}", []),
-        ("{policyTypes: [Egress], egress: [{to: [{namespaceSelector: {}}]}]}", ["host-api-blocked"]),
+        (
+            "{policyTypes: [Egress], egress: [{to: [{namespaceSelector: {}}]}]}",
+            ["host-api-blocked"],
+        ),
         ("{policyTypes: [Ingress]}", ["guest-api-blocked"]),
         ("{ingress: [{from: [{podSelector: {}}]}]}", ["control-plane-open"]),
-        (f"{{policyTypes: [Egress], egress: [{API}, {{ports: [{{port: 53, protocol: UDP}}]}}]}}", ["dns-without"]),
+        (
+            f"{{policyTypes: [Egress], egress: [{API}, {{ports: [{{port: 53, protocol: UDP}}]}}]}}",
+            ["dns-without"],
+        ),
         (
             (
                 "{policyTypes: [Egress], egress: [{ports: [{port: 443}]}, {to: [{namespaceSelector: {matchLabels: "
@@ -174,18 +219,36 @@ def test_a_policy_for_the_control_plane(spec: str, expected: list[str]) -> None:
 
 
 def test_a_policy_for_the_pods_that_a_workload_creates_is_not_reported_as_unused() -> None:
-    rbac = {"apiVersion": "rbac.authorization.k8s.io/v1", "metadata": {"name": "syncer", "namespace": "guest-alpha"}}
-    role = {**rbac, "kind": "Role", "rules": [{"apiGroups": [""], "resources": ["pods"], "verbs": ["create"]}]}
-    binding = {**rbac, "kind": "RoleBinding", "subjects": [{"kind": "ServiceAccount", "name": "syncer"}]}
+    rbac = {
+        "apiVersion": "rbac.authorization.k8s.io/v1",
+        "metadata": {"name": "syncer", "namespace": "guest-alpha"},
+    }
+    role = {
+        **rbac,
+        "kind": "Role",
+        "rules": [{"apiGroups": [""], "resources": ["pods"], "verbs": ["create"]}],
+    }
+    binding = {
+        **rbac,
+        "kind": "RoleBinding",
+        "subjects": [{"kind": "ServiceAccount", "name": "syncer"}],
+    }
     binding["roleRef"] = {"apiGroup": "rbac.authorization.k8s.io", "kind": "Role", "name": "syncer"}
     account = {"spec": {"template": {"spec": {"serviceAccountName": "syncer"}}}}
-    objects = [merge(obj, account) if obj["kind"] == "Deployment" else obj for obj in GOOD["vcluster"]]
+    objects = [
+        merge(obj, account) if obj["kind"] == "Deployment" else obj for obj in GOOD["vcluster"]
+    ]
     assert "TEN-NET-015" in {finding.rule.id for finding in linted(*objects, role).findings}
-    assert "TEN-NET-015" not in {finding.rule.id for finding in linted(*objects, role, binding).findings}
+    assert "TEN-NET-015" not in {
+        finding.rule.id for finding in linted(*objects, role, binding).findings
+    }
 
 
 def test_a_policy_that_leaves_the_guests_pods_open() -> None:
-    assert codes(policy(f"{{policyTypes: [Egress], egress: [{API}]}}")) == ["warning pods-not-isolated"] * 2
+    assert (
+        codes(policy(f"{{policyTypes: [Egress], egress: [{API}]}}"))
+        == ["warning pods-not-isolated"] * 2
+    )
 
 
 @pytest.mark.parametrize(
@@ -215,9 +278,7 @@ def test_the_good_set_up_has_no_findings(system: str) -> None:
 
 CLAIM = "{group: rbac.authorization.k8s.io, resource: clusterrolebindings, all: true, state: %s}"
 ALWAYS_ALLOW = "{kubeadmConfigSpec: {clusterConfiguration: {apiServer: {extraArgs: %s}}}}"
-EXTERNAL_ETCD = (
-    "kubeadmConfigSpec: {clusterConfiguration: {etcd: {external: {endpoints: ['https://etcd.example.com']}}}}"
-)
+EXTERNAL_ETCD = "kubeadmConfigSpec: {clusterConfiguration: {etcd: {external: {endpoints: ['https://etcd.example.com']}}}}"
 
 
 @pytest.mark.parametrize(
@@ -231,7 +292,11 @@ EXTERNAL_ETCD = (
         ("TenantControlPlane", "dataStoreSchema: one", "warning shared-schema"),
         ("TenantControlPlane", "controlPlane: {deployment: {replicas: 1}}", "warning one-replica"),
         ("TenantControlPlane", "networkProfile: {podCidr: 10.96.0.0/12}", "error ranges-overlap"),
-        ("TenantControlPlane", "networkProfile: {dnsServiceIPs: [10.0.0.10]}", "error dns-outside-range"),
+        (
+            "TenantControlPlane",
+            "networkProfile: {dnsServiceIPs: [10.0.0.10]}",
+            "error dns-outside-range",
+        ),
         (
             "TenantControlPlane",
             "controlPlane: {deployment: {extraArgs: {apiServer: [--authorization-mode=AlwaysAllow]}}}",
@@ -240,7 +305,11 @@ EXTERNAL_ETCD = (
         ("DataStore", "driver: NATS", "error shared-nats"),
         ("DataStore", "driver: etcd", "error no-authority-key"),
         ("DataStore", "endpoints: ['https://db:5432']", "error invalid-endpoint"),
-        ("DataStore", "basicAuth: {password: {content: aHVudGVyMg==}}", "warning inline-credential"),
+        (
+            "DataStore",
+            "basicAuth: {password: {content: aHVudGVyMg==}}",
+            "warning inline-credential",
+        ),
         ("Workspace", "type: {path: root/org}", "error invalid-path"),
         ("APIBinding", f"permissionClaims: [{CLAIM % 'Accepted'}]", "warning broad-claim"),
         ("APIBinding", f"permissionClaims: [{CLAIM % 'Rejected'}]", ""),
@@ -256,7 +325,11 @@ EXTERNAL_ETCD = (
             "error no-surge",
         ),
         ("KubeadmControlPlane", "version: v1.33.0", "warning version-skew"),
-        ("KubeadmControlPlane", ALWAYS_ALLOW % "{authorization-mode: AlwaysAllow}", "warning always-allow"),
+        (
+            "KubeadmControlPlane",
+            ALWAYS_ALLOW % "{authorization-mode: AlwaysAllow}",
+            "warning always-allow",
+        ),
         (
             "KubeadmControlPlane",
             ALWAYS_ALLOW % "[{name: authorization-mode, value: AlwaysAllow}]",
@@ -264,7 +337,11 @@ EXTERNAL_ETCD = (
         ),
         ("MachineDeployment", "template: {spec: {clusterName: beta}}", "error other-cluster"),
         ("MachineDeployment", "selector: {matchLabels: {pool: other}}", "error selector-mismatch"),
-        ("MachineDeployment", "rollout: {strategy: {rollingUpdate: {maxSurge: 0}}}", "error no-surge"),
+        (
+            "MachineDeployment",
+            "rollout: {strategy: {rollingUpdate: {maxSurge: 0}}}",
+            "error no-surge",
+        ),
         ("MachineDeployment", "replicas: 1", "warning never-repairs"),
         ("MachineHealthCheck", "{remediation: null, maxUnhealthy: 0}", "warning never-repairs"),
         ("MachineHealthCheck", "{remediation: null, maxUnhealthy: 0, unhealthyRange: '[1-2]'}", ""),
@@ -276,9 +353,13 @@ EXTERNAL_ETCD = (
     ],
 )
 def test_a_mistake_in_a_spec(kind: str, spec: str, expected: str) -> None:
-    objects = next(objects for objects in GOOD.values() if any(obj["kind"] == kind for obj in objects))
+    objects = next(
+        objects for objects in GOOD.values() if any(obj["kind"] == kind for obj in objects)
+    )
     change = {"spec": yaml.safe_load(spec)}
-    changed = [merge(obj, {"status": None} | (change if obj["kind"] == kind else {})) for obj in objects]
+    changed = [
+        merge(obj, {"status": None} | (change if obj["kind"] == kind else {})) for obj in objects
+    ]
     assert set(codes(*changed)) == {expected} - {""}
 
 
@@ -287,4 +368,7 @@ def test_control_planes_that_share_an_etcd() -> None:
     first = merge(original, {"spec": yaml.safe_load(EXTERNAL_ETCD)})
     second = merge(first, {"metadata": {"name": "beta"}})
     assert codes(first, second) == ["warning shared-etcd"] * 2
-    assert codes(first, merge(second, {"spec": yaml.safe_load(ALWAYS_ALLOW % "{etcd-prefix: /beta}")})) == []
+    assert (
+        codes(first, merge(second, {"spec": yaml.safe_load(ALWAYS_ALLOW % "{etcd-prefix: /beta}")}))
+        == []
+    )

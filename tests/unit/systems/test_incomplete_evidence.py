@@ -38,11 +38,17 @@ class GoodCluster:
     """Serves the objects of a system's good.yaml."""
 
     def __init__(self, system: str, old: str = "", new: str = "") -> None:
-        text = next(s.fixtures / "good.yaml" for s in systems() if s.fixtures.parent.name == system).read_text()
+        text = next(
+            s.fixtures / "good.yaml" for s in systems() if s.fixtures.parent.name == system
+        ).read_text()
         assert old in text
         self.objects = list(yaml.safe_load_all(text.replace(old, new)))
-        self.kinds = [SimpleNamespace(group=group_of(o), kind=o["kind"], api_version="") for o in self.objects]
-        self.snapshot = SimpleNamespace(of_kind=self.of_kind, list=self.of_kind, current=self.of_kind)
+        self.kinds = [
+            SimpleNamespace(group=group_of(o), kind=o["kind"], api_version="") for o in self.objects
+        ]
+        self.snapshot = SimpleNamespace(
+            of_kind=self.of_kind, list=self.of_kind, current=self.of_kind
+        )
         self.client = SimpleNamespace(discovery=SimpleNamespace(unavailable={}))
         self.capabilities = SimpleNamespace(missing=lambda _: [])
 
@@ -73,11 +79,19 @@ class GoodCluster:
 
 
 @pytest.mark.parametrize("check", [submariner.check_gateways, submariner.check_connections])
-@pytest.mark.parametrize(("age", "later_age", "verdict"), [(5, 5, PASSED), (7200, 7195, PASSED), (60, 60, FAILED)])
+@pytest.mark.parametrize(
+    ("age", "later_age", "verdict"), [(5, 5, PASSED), (7200, 7195, PASSED), (60, 60, FAILED)]
+)
 @pytest.mark.usefixtures("leaps")
-def test_gateways_that_stopped_reporting(check: Any, age: int, later_age: int, verdict: Verdict) -> None:
+def test_gateways_that_stopped_reporting(
+    check: Any, age: int, later_age: int, verdict: Verdict
+) -> None:
     """When all gateways die, their objects still say active and connected. A clock that is behind is no failure."""
-    cluster, later, now = GoodCluster("submariner"), GoodCluster("submariner"), clock.wall().timestamp()
+    cluster, later, now = (
+        GoodCluster("submariner"),
+        GoodCluster("submariner"),
+        clock.wall().timestamp(),
+    )
     for state, seconds in ((cluster, age), (later, later_age)):
         for gateway in state.of_kind("", "Gateway"):
             gateway["metadata"]["annotations"] = {"update-timestamp": f"{now - seconds:.0f}"}
@@ -96,7 +110,10 @@ def test_a_binding_that_the_scheduler_has_not_seen(observed: int, verdict: Verdi
     """The conditions of a binding have no generation; the scheduler has its own field."""
     cluster = GoodCluster("karmada")
     binding = cluster.first("ResourceBinding")
-    binding["metadata"]["generation"], binding["status"]["schedulerObservedGeneration"] = 3, observed
+    binding["metadata"]["generation"], binding["status"]["schedulerObservedGeneration"] = (
+        3,
+        observed,
+    )
     assert cluster.verdict(karmada.check_status) is verdict
 
 
@@ -128,7 +145,11 @@ def test_a_paused_prometheus(*, paused: bool, verdict: Verdict) -> None:
 
 @pytest.mark.parametrize(
     ("new", "verdict"),
-    [("track_script { proxy }", PASSED), ("track_script { }", FAILED), ("@lb1 priority 110", INCONCLUSIVE)],
+    [
+        ("track_script { proxy }", PASSED),
+        ("track_script { }", FAILED),
+        ("@lb1 priority 110", INCONCLUSIVE),
+    ],
 )
 def test_a_keepalived_file_that_tracks_nothing(new: str, verdict: Verdict) -> None:
     """Neither an empty block nor a file that the rules skip passes."""
@@ -137,7 +158,8 @@ def test_a_keepalived_file_that_tracks_nothing(new: str, verdict: Verdict) -> No
 
 
 @pytest.mark.parametrize(
-    ("options", "verdict"), [("", PASSED), ("no-check", FAILED), ("no-check-ssl", FAILED), ("no-check check", PASSED)]
+    ("options", "verdict"),
+    [("", PASSED), ("no-check", FAILED), ("no-check-ssl", FAILED), ("no-check check", PASSED)],
 )
 def test_a_server_overrides_its_defaults(options: str, verdict: Verdict) -> None:
     """In haproxy.cfg, the last of an option and its negation counts."""
@@ -147,7 +169,10 @@ def test_a_server_overrides_its_defaults(options: str, verdict: Verdict) -> None
 
 @pytest.mark.parametrize(
     ("system", "old", "new"),
-    [("haproxy", "option httpchk GET /readyz", ""), ("keepalived", "/usr/bin/curl -sfk", "pidof haproxy")],
+    [
+        ("haproxy", "option httpchk GET /readyz", ""),
+        ("keepalived", "/usr/bin/curl -sfk", "pidof haproxy"),
+    ],
 )
 def test_a_remedy_says_that_it_needs_anonymous_access(system: str, old: str, new: str) -> None:
     """Where the health endpoints return 401, the proposed check would mark every server as down."""
@@ -178,7 +203,8 @@ def test_a_thanos_sidecar_needs_object_storage(thanos: dict[str, Any], is_lost: 
 
 
 @pytest.mark.parametrize(
-    ("observed", "ready", "expected"), [(3, 3, []), (2, 3, [INCONCLUSIVE]), (2, 1, [FAILED, INCONCLUSIVE])]
+    ("observed", "ready", "expected"),
+    [(3, 3, []), (2, 3, [INCONCLUSIVE]), (2, 1, [FAILED, INCONCLUSIVE])],
 )
 def test_a_stale_status_of_cluster_api(observed: int, ready: int, expected: list[Verdict]) -> None:
     """It does not pass, and does not hide a failure."""
@@ -189,7 +215,9 @@ def test_a_stale_status_of_cluster_api(observed: int, ready: int, expected: list
     assert cluster.not_passed(cluster_api.check_availability) == expected
 
 
-@pytest.mark.parametrize(("ready", "is_new", "expected"), [(2, False, []), (1, False, [FAILED]), (0, True, [SKIPPED])])
+@pytest.mark.parametrize(
+    ("ready", "is_new", "expected"), [(2, False, []), (1, False, [FAILED]), (0, True, [SKIPPED])]
+)
 def test_the_ready_replicas_of_a_vcluster(
     ready: int, is_new: bool, expected: list[Verdict], monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -197,12 +225,16 @@ def test_the_ready_replicas_of_a_vcluster(
     monkeypatch.setattr(vcluster, "_network_gaps", lambda *_, **__: [])
     cluster = GoodCluster("vcluster", "replicas: 2", "replicas: 3")
     workload = cluster.first("Deployment")
-    workload["metadata"]["creationTimestamp"] = clock.wall().isoformat() if is_new else "2020-01-01T00:00:00Z"
+    workload["metadata"]["creationTimestamp"] = (
+        clock.wall().isoformat() if is_new else "2020-01-01T00:00:00Z"
+    )
     workload["status"] = {"readyReplicas": ready}
     assert cluster.not_passed(vcluster.check_control_plane) == expected
 
 
-@pytest.mark.parametrize(("kind", "verdict"), [("Deployment", INCONCLUSIVE), ("ConfigMap", SKIPPED)])
+@pytest.mark.parametrize(
+    ("kind", "verdict"), [("Deployment", INCONCLUSIVE), ("ConfigMap", SKIPPED)]
+)
 def test_a_binding_of_unknown_health(kind: str, verdict: Verdict) -> None:
     """Before Karmada 1.12, that is normal for a kind without a health interpreter."""
     cluster = GoodCluster("karmada", "health: Healthy", "health: Unknown")
@@ -223,7 +255,9 @@ def test_a_binding_of_unknown_health(kind: str, verdict: Verdict) -> None:
 )
 def test_a_policy_that_tolerates_the_taint(toleration: str, evicts: bool) -> None:
     """An endless toleration is a mistake only if the policy asks for failover."""
-    cluster = GoodCluster("karmada", "  placement:\n", f"  placement:\n    clusterTolerations: [{{{toleration}}}]\n")
+    cluster = GoodCluster(
+        "karmada", "  placement:\n", f"  placement:\n    clusterTolerations: [{{{toleration}}}]\n"
+    )
     assert cluster.verdict(karmada.check_eviction) is (PASSED if evicts else FAILED)
     del cluster.first("PropagationPolicy")["spec"]["failover"]
     assert cluster.verdict(karmada.check_eviction) is (PASSED if evicts else SKIPPED)
@@ -239,7 +273,12 @@ def test_a_policy_that_tolerates_the_taint(toleration: str, evicts: bool) -> Non
 )
 def test_an_overridden_template_is_skipped(line: str, verdict: Verdict) -> None:
     """A generator's template without values overrides nothing."""
-    assert GoodCluster("argo_cd", "  template:", f"{line}\n  template:").verdict(argo_cd.check_settings) is verdict
+    assert (
+        GoodCluster("argo_cd", "  template:", f"{line}\n  template:").verdict(
+            argo_cd.check_settings
+        )
+        is verdict
+    )
 
 
 @pytest.mark.parametrize(
@@ -252,7 +291,9 @@ def test_an_overridden_template_is_skipped(line: str, verdict: Verdict) -> None:
         ("  - {kind: Application, name: web-", "  - {kind: Application, name: old-", FAILED),
     ],
 )
-def test_the_state_of_an_application_is_read_from_itself(old: str, new: str, verdict: Verdict) -> None:
+def test_the_state_of_an_application_is_read_from_itself(
+    old: str, new: str, verdict: Verdict
+) -> None:
     """Argo CD does not keep the copy in the status of the ApplicationSet up to date."""
     assert GoodCluster("argo_cd", old, new).verdict(argo_cd.check_status) is verdict
 
@@ -261,16 +302,22 @@ def test_an_application_that_the_status_does_not_list_yet_is_found_by_its_owner(
     cluster = GoodCluster("argo_cd")
     cluster.first("ApplicationSet")["status"]["resources"] = []
     cluster.first("ApplicationSet")["metadata"]["uid"] = "web"
-    cluster.first("Application")["metadata"]["ownerReferences"] = [{"uid": "web", "controller": True}]
+    cluster.first("Application")["metadata"]["ownerReferences"] = [
+        {"uid": "web", "controller": True}
+    ]
     assert cluster.verdict(argo_cd.check_status) is PASSED
 
 
-@pytest.mark.parametrize(("old", "new"), [("kind: ConfigMap", "kind: Secret"), (":8443", ":{{ port }}")])
+@pytest.mark.parametrize(
+    ("old", "new"), [("kind: ConfigMap", "kind: Secret"), (":8443", ":{{ port }}")]
+)
 def test_a_missing_or_templated_file_is_listed(old: str, new: str) -> None:
     """The result names the ConfigMap."""
     cluster: Any = GoodCluster("haproxy", old, new)
     haproxy.check_configuration(cluster, [], judge := Judge())
-    assert [(f.subject, f.verdict) for f in judge.findings] == [("ConfigMap api-balancer/haproxy", SKIPPED)]
+    assert [(f.subject, f.verdict) for f in judge.findings] == [
+        ("ConfigMap api-balancer/haproxy", SKIPPED)
+    ]
 
 
 @pytest.mark.parametrize(("policy", "deletes"), [("sync", True), ("upsert-only", False)])
@@ -300,7 +347,9 @@ def test_a_cilium_node_without_an_agent(
     assert cluster.not_passed(cilium.check_nodes) == expected
 
 
-@pytest.mark.parametrize(("protocol", "is_valid"), [("SCTP", True), ("UDPLite", False), (136, False)])
+@pytest.mark.parametrize(
+    ("protocol", "is_valid"), [("SCTP", True), ("UDPLite", False), (136, False)]
+)
 def test_the_protocols_with_ports_in_calico(protocol: str | int, is_valid: bool) -> None:
     """Calico accepts ports only with TCP, UDP and SCTP."""
     rule = {"action": "Allow", "protocol": protocol, "destination": {"ports": [53]}}

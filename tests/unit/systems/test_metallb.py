@@ -14,7 +14,12 @@ def add(cluster, kind, fields, **metadata):
 def with_service(*, pool="office", ready=True):
     cluster, status = GoodCluster("metallb"), {"loadBalancer": {"ingress": [{"ip": "10.30.1.10"}]}}
     annotations = {"metallb.io/ip-allocated-from-pool": pool}
-    add(cluster, "Service", {"spec": {"type": "LoadBalancer"}, "status": status}, annotations=annotations)
+    add(
+        cluster,
+        "Service",
+        {"spec": {"type": "LoadBalancer"}, "status": status},
+        annotations=annotations,
+    )
     endpoints = {"endpoints": [{"conditions": {"ready": ready}}]}
     add(cluster, "EndpointSlice", endpoints, labels={"kubernetes.io/service-name": "shop"})
     return cluster
@@ -24,7 +29,11 @@ def with_service(*, pool="office", ready=True):
 @pytest.mark.parametrize(("namespace", "verdicts"), [("default", []), ("other", [FAILED])])
 def test_a_service_needs_a_status_of_a_speaker(kind, namespace, verdicts):
     cluster = with_service()
-    add(cluster, kind, {"status": {"node": "a", "serviceName": "shop", "serviceNamespace": namespace}})
+    add(
+        cluster,
+        kind,
+        {"status": {"node": "a", "serviceName": "shop", "serviceNamespace": namespace}},
+    )
     assert cluster.not_passed(check_pools) == verdicts
 
 
@@ -43,5 +52,7 @@ def test_announcements_are_skipped_if_the_version_does_not_report_them():
 @pytest.mark.parametrize(("result", "verdicts"), [("Valid", []), ("Invalid", [FAILED])])
 def test_a_rejected_configuration_fails(result, verdicts, advertised):
     add(cluster := GoodCluster("metallb"), "ConfigurationState", {"status": {"result": result}})
-    cluster.objects = [obj for obj in cluster.objects if advertised or not obj["kind"].endswith("Advertisement")]
+    cluster.objects = [
+        obj for obj in cluster.objects if advertised or not obj["kind"].endswith("Advertisement")
+    ]
     assert cluster.not_passed(check_pools) == verdicts

@@ -28,4 +28,6 @@ spec: {defaultBackend: {service: {name: web, port: {number: 80}}}}
 )
 def test_an_annotation_that_is_ignored_is_reported(key: str, remedy: str) -> None:
     findings = lint(files.Texts([files.Text("web.yaml", INGRESS % key)])).findings
-    assert [remedy in f.remedy for f in findings if f.rule.id == "LNT-105"] == ([True] if remedy else [])
+    assert [remedy in f.remedy for f in findings if f.rule.id == "LNT-105"] == (
+        [True] if remedy else []
+    )

@@ -29,10 +29,16 @@ spec: {volumes: [{name: files, emptyDir: {}}], containers: [{name: web, CONTAINE
         ("80", "image: nginx", False),
         ("8080", "image: nginxinc/nginx-unprivileged", False),
         ("8080", "image: nginx, args: [nginx, -c, /other.conf]", False),
-        ("8080", "image: nginx, volumeMounts: [{name: files, mountPath: /etc/nginx/conf.d}]", False),
+        (
+            "8080",
+            "image: nginx, volumeMounts: [{name: files, mountPath: /etc/nginx/conf.d}]",
+            False,
+        ),
     ],
 )
-def test_only_a_port_that_is_certainly_closed_is_reported(target: str, container: str, is_reported: bool) -> None:
+def test_only_a_port_that_is_certainly_closed_is_reported(
+    target: str, container: str, is_reported: bool
+) -> None:
     text = MANIFESTS.replace("TARGET", target).replace("CONTAINER", container)
     findings = lint(files.Texts([files.Text("web.yaml", text)])).findings
     assert ("LNT-037" in {finding.rule.id for finding in findings}) is is_reported

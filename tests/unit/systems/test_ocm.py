@@ -23,19 +23,31 @@ Object = dict[str, Any]
 
 
 def conditions(**statuses: bool) -> Object:
-    return {"conditions": [{"type": name, "status": str(status)} for name, status in statuses.items()]}
+    return {
+        "conditions": [{"type": name, "status": str(status)} for name, status in statuses.items()]
+    }
 
 
 def hub_object(kind: str, status: Object) -> Object:
-    metadata = {"name": "web", "namespace": "shop", "labels": {f"{WORK}/manifestworkreplicaset": "shop.web"}}
+    metadata = {
+        "name": "web",
+        "namespace": "shop",
+        "labels": {f"{WORK}/manifestworkreplicaset": "shop.web"},
+    }
     group = CLUSTER if kind == "Placement" else WORK
     return {"apiVersion": f"{group}/v1", "kind": kind, "metadata": metadata, "status": status}
 
 
 def codes(*objects: Object) -> list[str]:
-    kinds = [SimpleNamespace(group=o["apiVersion"].partition("/")[0], kind=o["kind"], api_version="") for o in objects]
+    kinds = [
+        SimpleNamespace(group=o["apiVersion"].partition("/")[0], kind=o["kind"], api_version="")
+        for o in objects
+    ]
     cluster: Any = SimpleNamespace(
-        kinds=kinds, resource=lambda _, kind: SimpleNamespace(list=lambda: [o for o in objects if o["kind"] == kind])
+        kinds=kinds,
+        resource=lambda _, kind: SimpleNamespace(
+            list=lambda: [o for o in objects if o["kind"] == kind]
+        ),
     )
     judge = Judge()
     check_status(cluster, judge)
@@ -44,26 +56,38 @@ def codes(*objects: Object) -> list[str]:
 
 
 @pytest.mark.parametrize(
-    ("is_complete", "expected"), [(True, []), (False, ["condition:Available", "condition:ManifestworkApplied"])]
+    ("is_complete", "expected"),
+    [(True, []), (False, ["condition:Available", "condition:ManifestworkApplied"])],
 )
-def test_only_the_objects_of_a_complete_work_may_be_gone(is_complete: bool, expected: list[str]) -> None:
-    work = hub_object("ManifestWork", conditions(Applied=True, Available=False, Complete=is_complete))
-    work_set = hub_object("ManifestWorkReplicaSet", conditions(PlacementVerified=True, ManifestworkApplied=False))
+def test_only_the_objects_of_a_complete_work_may_be_gone(
+    is_complete: bool, expected: list[str]
+) -> None:
+    work = hub_object(
+        "ManifestWork", conditions(Applied=True, Available=False, Complete=is_complete)
+    )
+    work_set = hub_object(
+        "ManifestWorkReplicaSet", conditions(PlacementVerified=True, ManifestworkApplied=False)
+    )
     assert codes(work, work_set) == expected
 
 
 def test_one_degraded_object_fails_its_work() -> None:
     manifests = [
-        {"resourceMeta": {"kind": "Deployment", "name": name}} | conditions(Degraded=name == "stuck")
+        {"resourceMeta": {"kind": "Deployment", "name": name}}
+        | conditions(Degraded=name == "stuck")
         for name in ("ready", "stuck")
     ]
-    status = conditions(Applied=True, Available=True, Degraded=False) | {"resourceStatus": {"manifests": manifests}}
+    status = conditions(Applied=True, Available=True, Degraded=False) | {
+        "resourceStatus": {"manifests": manifests}
+    }
     assert codes(hub_object("ManifestWork", status)) == ["degraded:Deployment/stuck"]
 
 
 @pytest.mark.parametrize(("reached", "expected"), [(2, []), (1, ["rollout-incomplete"])])
 def test_a_rollout_must_reach_every_selected_cluster(reached: int, expected: list[str]) -> None:
-    placement = hub_object("Placement", conditions(PlacementSatisfied=True) | {"numberOfSelectedClusters": 2})
+    placement = hub_object(
+        "Placement", conditions(PlacementSatisfied=True) | {"numberOfSelectedClusters": 2}
+    )
     status = conditions(PlacementVerified=True, ManifestworkApplied=True)
     status["placementSummary"] = [{"name": "web", "summary": {"total": reached}}]
     assert codes(placement, hub_object("ManifestWorkReplicaSet", status)) == expected
@@ -74,7 +98,9 @@ def test_a_misconfigured_placement_is_not_blamed_on_its_clusters() -> None:
     assert codes(hub_object("Placement", status)) == ["condition:PlacementMisconfigured"]
 
 
-def test_the_limit_for_drift_includes_the_period_of_the_agent(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_the_limit_for_drift_includes_the_period_of_the_agent(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
     """The agent may take six minutes, and the default plan allows five for a change."""
     member, limits = MagicMock(), []
     member.resource().patch.return_value = {"data": {"cluster": "drift"}, "spec": {"replicas": 1}}

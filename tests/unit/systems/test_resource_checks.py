@@ -34,7 +34,10 @@ def declare(**arguments: Any) -> Any:
 
 
 def run(*specs: Object) -> Judge:
-    objects = [{"kind": "Widget", "metadata": {"name": f"w{n}"}, "spec": spec} for n, spec in enumerate(specs)]
+    objects = [
+        {"kind": "Widget", "metadata": {"name": f"w{n}"}, "spec": spec}
+        for n, spec in enumerate(specs)
+    ]
     judge = Judge()
     declare()(SimpleNamespace(resource=lambda *_: SimpleNamespace(list=lambda: objects)), judge)
     return judge
@@ -42,7 +45,9 @@ def run(*specs: Object) -> Judge:
 
 def test_each_object_gets_its_own_verdict() -> None:
     """An error makes one object inconclusive, and does not hide the others."""
-    findings = run({"size": 2}, {"external": True}, {"size": "2"}, {"size": 1, "paused": True}).findings
+    findings = run(
+        {"size": 2}, {"external": True}, {"size": "2"}, {"size": 1, "paused": True}
+    ).findings
     assert [(finding.subject, finding.verdict, finding.code) for finding in findings] == [
         ("Widget w0", Verdict.PASSED, ""),
         ("Widget w1", Verdict.NOT_EVALUATED, ""),
@@ -55,7 +60,10 @@ def test_each_object_gets_its_own_verdict() -> None:
 
 @pytest.mark.parametrize(
     ("arguments", "subjects"),
-    [({}, ["Widget shop/w", "Widget w"]), ({"all_namespaces": True}, ["Widget bank/w", "Widget shop/w", "Widget w"])],
+    [
+        ({}, ["Widget shop/w", "Widget w"]),
+        ({"all_namespaces": True}, ["Widget bank/w", "Widget shop/w", "Widget w"]),
+    ],
 )
 def test_pytest_selects_the_namespaces(
     arguments: dict[str, bool], subjects: list[str], pytester: pytest.Pytester
@@ -88,7 +96,9 @@ def test_pytest_selects_the_namespaces(
     pytester.makeconftest("""
         def pytest_addoption(parser): parser.addoption("--k8sha-namespace", action="append")
     """)
-    pytester.runpytest_inprocess("-p", "no:k8sha", "--k8sha-namespace=shop").assert_outcomes(passed=1)
+    pytester.runpytest_inprocess("-p", "no:k8sha", "--k8sha-namespace=shop").assert_outcomes(
+        passed=1
+    )
 
 
 def test_a_check_that_needs_the_status_is_not_a_lint_rule() -> None:
@@ -123,7 +133,12 @@ def test_the_check_requires_its_kind(kind: str, plural: str, resource: str) -> N
 
 @pytest.mark.parametrize(
     "arguments",
-    [{"api_version": "example.com"}, {"api_version": "v1"}, {"api_version": "apps/v1"}, {"severity": "bad"}],
+    [
+        {"api_version": "example.com"},
+        {"api_version": "v1"},
+        {"api_version": "apps/v1"},
+        {"severity": "bad"},
+    ],
 )
 def test_an_invalid_declaration_is_rejected(arguments: dict[str, str]) -> None:
     with pytest.raises(UsageError):
@@ -145,7 +160,11 @@ def test_release_kinds_come_from_the_systems() -> None:
     assert ("apps" in RELEASES, "example.com" in RELEASES) == (False, False)
 
 
-WIDGET: Object = {"apiVersion": "example.com/v1", "kind": "Widget", "metadata": {"name": "w", "namespace": "shop"}}
+WIDGET: Object = {
+    "apiVersion": "example.com/v1",
+    "kind": "Widget",
+    "metadata": {"name": "w", "namespace": "shop"},
+}
 GROW = Problem("too small", patch={"spec": {"size": 2}}, effect="it restarts")
 
 
@@ -157,14 +176,22 @@ def test_the_patch_of_a_problem_is_the_fix_of_its_finding() -> None:
     assert result.fix
     (change,) = result.fix.changes
     assert result.fix.summary == "Set spec.size to 2; it restarts."
-    assert (change.patch_type, change.body, change.name, change.namespace) == ("merge", GROW.patch, "w", "shop")
+    assert (change.patch_type, change.body, change.name, change.namespace) == (
+        "merge",
+        GROW.patch,
+        "w",
+        "shop",
+    )
     assert "Shop main" in change.managed_by
 
 
 @pytest.mark.parametrize(
     ("other", "patch"),
     [
-        (Problem("paused", patch={"spec": {"paused": None}}), {"spec": {"size": 2, "paused": None}}),
+        (
+            Problem("paused", patch={"spec": {"paused": None}}),
+            {"spec": {"size": 2, "paused": None}},
+        ),
         (Problem("far too small", patch={"spec": {"size": 3}}), {}),
         (Problem("unhealthy"), {}),
         ("unhealthy", {}),
@@ -176,7 +203,9 @@ def test_combined_problems_have_a_patch_only_if_it_resolves_all(other: str, patc
 
 @pytest.mark.parametrize("patch", [[{"op": "add"}], {"spec": {"zones": {"a"}}}])
 def test_a_patch_that_is_not_a_json_object_makes_the_object_inconclusive(patch: Any) -> None:
-    (result,) = ResourceRule("example.com/v1", "Widget", lambda _: [Problem("small", patch=patch)]).evaluate(WIDGET)
+    (result,) = ResourceRule(
+        "example.com/v1", "Widget", lambda _: [Problem("small", patch=patch)]
+    ).evaluate(WIDGET)
     assert result.verdict is Verdict.INCONCLUSIVE
 
 
@@ -186,5 +215,7 @@ def test_a_fix_that_may_not_read_what_it_needs_leaves_the_finding() -> None:
     def forbidden(*_: object) -> None:
         raise ApiError(403, method="GET", path="/api/v1/nodes")
 
-    (result,) = ResourceRule("example.com/v1", "Widget", lambda _: ["small"]).evaluate(WIDGET, forbidden)
+    (result,) = ResourceRule("example.com/v1", "Widget", lambda _: ["small"]).evaluate(
+        WIDGET, forbidden
+    )
     assert (result.verdict, result.fix) == (Verdict.FAILED, None)

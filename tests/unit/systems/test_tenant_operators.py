@@ -29,7 +29,9 @@ from pytest_k8sha.systems.rancher import checks as rancher_checks
 
 Object = dict[str, Any]
 
-CAPSULE, HNC, POLARIS, RANCHER, CRD = (m.SYSTEM for m in (capsule, hnc, polaris, rancher, tenant_crd))
+CAPSULE, HNC, POLARIS, RANCHER, CRD = (
+    m.SYSTEM for m in (capsule, hnc, polaris, rancher, tenant_crd)
+)
 OWN = ("LNT-08", "TEN-CAP", "TEN-HNC", "TEN-RAN", "TEN-TCR")
 
 
@@ -43,7 +45,9 @@ def codes(objects: list[Object]) -> list[str]:
     return [finding.code for finding in result.findings if finding.rule.id.startswith(OWN)]
 
 
-@pytest.mark.parametrize("system", [CAPSULE, HNC, POLARIS, RANCHER, CRD], ids=lambda system: system.name)
+@pytest.mark.parametrize(
+    "system", [CAPSULE, HNC, POLARIS, RANCHER, CRD], ids=lambda system: system.name
+)
 def test_the_good_fixtures_have_no_findings(system: System) -> None:
     assert codes(good(system)) == []
 
@@ -57,15 +61,30 @@ def test_the_default_templates_have_no_findings(system: System) -> None:
 QUOTA = "items: [{hard: {pods: 5}}]"
 MISTAKES = [
     (CAPSULE, "Tenant", "spec: {namespaceOptions: null}", "pod-security-label-open"),
-    (CAPSULE, "Tenant", "spec: {namespaceOptions: {additionalMetadataList: null, managedMetadataOnly: true}}", ""),
+    (
+        CAPSULE,
+        "Tenant",
+        "spec: {namespaceOptions: {additionalMetadataList: null, managedMetadataOnly: true}}",
+        "",
+    ),
     (
         CAPSULE,
         "Tenant",
         "spec: {namespaceOptions: {additionalMetadataList: null, forbiddenLabels: {deniedRegex: ^pod}}}",
         "",
     ),
-    (CAPSULE, "Tenant", f"spec: {{rules: null, resourceQuotas: {{{QUOTA}}}}}", "quota-corrected-afterwards"),
-    (CAPSULE, "Tenant", f"spec: {{rules: null, resourceQuotas: {{scope: Namespace, {QUOTA}}}}}", "quota-per-namespace"),
+    (
+        CAPSULE,
+        "Tenant",
+        f"spec: {{rules: null, resourceQuotas: {{{QUOTA}}}}}",
+        "quota-corrected-afterwards",
+    ),
+    (
+        CAPSULE,
+        "Tenant",
+        f"spec: {{rules: null, resourceQuotas: {{scope: Namespace, {QUOTA}}}}}",
+        "quota-per-namespace",
+    ),
     (
         CAPSULE,
         "Tenant",
@@ -74,8 +93,18 @@ MISTAKES = [
     ),
     (CAPSULE, "Tenant", "spec: {containerRegistries: {allowedRegex: ^quay.io$}}", ""),
     (CAPSULE, "Tenant", "spec: {owners: [{kind: ServiceAccount, name: robot}]}", "invalid-owner"),
-    (CAPSULE, "Tenant", "spec: {owners: [{kind: Group, name: 'system:authenticated'}]}", "all-users-own"),
-    (CAPSULE, "Tenant", "spec: {rules: [{quota: [{name: a, hard: {jobs: 1}}]}]}", "unknown-resource:jobs"),
+    (
+        CAPSULE,
+        "Tenant",
+        "spec: {owners: [{kind: Group, name: 'system:authenticated'}]}",
+        "all-users-own",
+    ),
+    (
+        CAPSULE,
+        "Tenant",
+        "spec: {rules: [{quota: [{name: a, hard: {jobs: 1}}]}]}",
+        "unknown-resource:jobs",
+    ),
     (
         CAPSULE,
         "CapsuleConfiguration",
@@ -89,8 +118,18 @@ MISTAKES = [
         "webhook-fails-open",
     ),
     (HNC, "HNCConfiguration", "metadata: {name: default}", "wrong-name"),
-    (HNC, "HNCConfiguration", "spec: {resources: [{resource: limitranges}]}", "not-propagated:networkpolicies"),
-    (HNC, "HierarchyConfiguration", "{metadata: {namespace: orchard}, spec: {parent: orchard-dev}}", "cycle"),
+    (
+        HNC,
+        "HNCConfiguration",
+        "spec: {resources: [{resource: limitranges}]}",
+        "not-propagated:networkpolicies",
+    ),
+    (
+        HNC,
+        "HierarchyConfiguration",
+        "{metadata: {namespace: orchard}, spec: {parent: orchard-dev}}",
+        "cycle",
+    ),
     (HNC, "SubnamespaceAnchor", "metadata: {name: orchard}", "anchor-conflict"),
     (RANCHER, "Project", "spec: {resourceQuota: {limit: {cpu: '4'}}}", "unknown-limit:cpu"),
     (RANCHER, "Project", "spec: {resourceQuota: {limit: {pods: many}}}", "invalid-limit:pods"),
@@ -107,21 +146,35 @@ MISTAKES = [
         "metadata: {annotations: {field.cattle.io/projectId: p-ranch}}",
         "project-id-incomplete",
     ),
-    (RANCHER, "Namespace/local", "metadata: {labels: {field.cattle.io/projectId: p-ranch}}", "project-label-only"),
+    (
+        RANCHER,
+        "Namespace/local",
+        "metadata: {labels: {field.cattle.io/projectId: p-ranch}}",
+        "project-label-only",
+    ),
     (CRD, "Tenant", "spec: {resourceQuota: {memory: 8GB}}", "invalid-quantity:requests.memory"),
     (CRD, "Tenant", "spec: {resourceQuota: null}", "no-quota"),
     (CRD, "Tenant", "spec: {networking: {isolation: null}}", "not-isolated"),
     (CRD, "Tenant", "spec: {security: {allowPrivileged: true}}", "privileged-contradiction"),
     (CRD, "Tenant", "spec: {security: {allowedRegistries: [quay.io]}}", "open-prefix:quay.io"),
-    (CRD, "Tenant", "spec: {users: [{email: kim, role: admin}, {email: kim, role: viewer}]}", "several-roles:kim"),
+    (
+        CRD,
+        "Tenant",
+        "spec: {users: [{email: kim, role: admin}, {email: kim, role: viewer}]}",
+        "several-roles:kim",
+    ),
 ]
 
 
-@pytest.mark.parametrize(("system", "target", "patch", "code"), MISTAKES, ids=[row[3] or "none" for row in MISTAKES])
+@pytest.mark.parametrize(
+    ("system", "target", "patch", "code"), MISTAKES, ids=[row[3] or "none" for row in MISTAKES]
+)
 def test_each_change_gives_its_finding(system: System, target: str, patch: str, code: str) -> None:
     kind, _, name = target.partition("/")
     mutant = Mutant(
-        title=code, checks=["TEN-ALL-000"], patch=[Change(kind=kind, name=name, patch=yaml.safe_load(patch))]
+        title=code,
+        checks=["TEN-ALL-000"],
+        patch=[Change(kind=kind, name=name, patch=yaml.safe_load(patch))],
     )
     assert codes(mutant.changed(good(system))) == code.split()
 
@@ -157,28 +210,45 @@ def test_what_polaris_lets_through(old: str, new: str, expected: str) -> None:
 
 def test_the_status_of_a_hierarchy() -> None:
     hierarchy = {"metadata": {"namespace": "child"}, "spec": {"parent": "root"}}
-    halted = {"conditions": [{"type": "ActivitiesHalted", "status": "True", "reason": "ParentMissing"}]}
+    halted = {
+        "conditions": [{"type": "ActivitiesHalted", "status": "True", "reason": "ParentMissing"}]
+    }
     problems = [
         *hnc_checks.hierarchy_problems(hierarchy, {"child": {}}),
         *hnc_checks.hierarchy_problems(hierarchy | {"status": halted}, {}),
         *hnc_checks.anchor_problems({}),
         *hnc_checks.anchor_problems({"status": {"status": "Conflict"}}),
-        *hnc_checks.quota_problems({"spec": {"hard": {"cpu": "1"}}, "status": {"hard": {"cpu": "1000m"}}}),
+        *hnc_checks.quota_problems(
+            {"spec": {"hard": {"cpu": "1"}}, "status": {"hard": {"cpu": "1000m"}}}
+        ),
     ]
-    expected = ["parent-not-applied", "ActivitiesHalted:ParentMissing", "anchor:Missing", "anchor:Conflict"]
+    expected = [
+        "parent-not-applied",
+        "ActivitiesHalted:ParentMissing",
+        "anchor:Missing",
+        "anchor:Conflict",
+    ]
     assert [problem.code for problem in problems] == expected
 
 
 def test_the_namespaces_of_a_project() -> None:
     _, project, namespace, quota = yaml.safe_load_all((RANCHER.fixtures / "good.yaml").read_text())
-    status = {"Conditions": [{"Type": "ResourceQuotaValidated", "Status": "False", "Message": "too large"}]}
+    status = {
+        "Conditions": [
+            {"Type": "ResourceQuotaValidated", "Status": "False", "Message": "too large"}
+        ]
+    }
     namespace["metadata"]["annotations"]["cattle.io/status"] = json.dumps(status)
     problems = [
         *rancher_checks._namespace_problems(namespace, {"local:p-other": project}, [quota]),
         *rancher_checks._overdrawn(project, [quota] * 2),
         *rancher_checks._overdrawn(project, [quota] * 3),
     ]
-    assert [problem.code for problem in problems] == ["project-missing", "quota-does-not-fit", "project-overdrawn:pods"]
+    assert [problem.code for problem in problems] == [
+        "project-missing",
+        "quota-does-not-fit",
+        "project-overdrawn:pods",
+    ]
 
 
 @pytest.mark.parametrize(
@@ -191,9 +261,15 @@ def test_the_namespaces_of_a_project() -> None:
         ({"clientConfig": {"service": {"path": "/validate"}}}, False),
     ],
 )
-def test_only_a_closed_webhook_excuses_the_permission_to_patch_namespaces(change: Object, expected: bool) -> None:
+def test_only_a_closed_webhook_excuses_the_permission_to_patch_namespaces(
+    change: Object, expected: bool
+) -> None:
     rules = [{"resources": ["namespaces"], "operations": ["CREATE", "UPDATE"]}]
-    webhook = {"clientConfig": {"service": {"path": "/namespaces/validating"}}, "rules": rules, "objectSelector": {}}
+    webhook = {
+        "clientConfig": {"service": {"path": "/namespaces/validating"}},
+        "rules": rules,
+        "objectSelector": {},
+    }
     assert guards_namespaces(webhook | change) is expected
 
 
@@ -215,11 +291,19 @@ def test_a_change_that_admission_takes_back_has_no_effect() -> None:
     relabel, *_, own = metadata_attempts("acme")
 
     def namespace(level: str, *owners: Object) -> Object:
-        return {"kind": "Namespace", "metadata": {"labels": {ENFORCE: level}, "ownerReferences": list(owners)}}
+        return {
+            "kind": "Namespace",
+            "metadata": {"labels": {ENFORCE: level}, "ownerReferences": list(owners)},
+        }
 
-    assert [relabel.is_undone(namespace(level)) for level in ("restricted", "privileged")] == [True, False]
+    assert [relabel.is_undone(namespace(level)) for level in ("restricted", "privileged")] == [
+        True,
+        False,
+    ]
     (fake,) = own.body["metadata"]["ownerReferences"]
-    assert [own.is_undone(namespace("", *owners)) for owners in ([fake, {"kind": "Tenant"}], [fake])] == [True, False]
+    assert [
+        own.is_undone(namespace("", *owners)) for owners in ([fake, {"kind": "Tenant"}], [fake])
+    ] == [True, False]
     assert not relabel.is_undone(None)
 
 
@@ -228,26 +312,48 @@ def test_a_change_that_admission_takes_back_has_no_effect() -> None:
     [
         ("Namespace", "capsule.clastix.io/tenant", "acme", "Capsule's Tenant acme"),
         ("Pod", "capsule.clastix.io/tenant", "acme", ""),
-        ("ClusterRoleBinding", "projectcapsule.dev/created-by", "rbac-controller", "The CapsuleConfiguration"),
+        (
+            "ClusterRoleBinding",
+            "projectcapsule.dev/created-by",
+            "rbac-controller",
+            "The CapsuleConfiguration",
+        ),
         ("Role", hnc.INHERITED_FROM, "acme", "HNC's source of this object in namespace acme"),
         ("ResourceQuota", rancher.QUOTA_LABEL, "true", "Rancher's project of this namespace"),
     ],
 )
-def test_a_fix_names_the_operator_that_would_revert_it(kind: str, label: str, value: str, source: str) -> None:
+def test_a_fix_names_the_operator_that_would_revert_it(
+    kind: str, label: str, value: str, source: str
+) -> None:
     assert managed_by({"kind": kind, "metadata": {"name": "x", "labels": {label: value}}}) == source
 
 
 @pytest.mark.parametrize("model", ["capsule", "hnc", "rancher"])
 def test_a_default_tenant_has_two_namespaces_and_may_create_more(model: str) -> None:
     (order,) = Models().prepare([TenantOrder(name="acme", model=model)])
-    assert (len(order.namespaces), {"namespaces", "lifecycle"} & set(order.promises)) == (2, {"lifecycle"})
+    assert (len(order.namespaces), {"namespaces", "lifecycle"} & set(order.promises)) == (
+        2,
+        {"lifecycle"},
+    )
 
 
 @pytest.mark.parametrize(
     ("model", "file", "old", "new", "message"),
     [
-        ("capsule", "object.yaml", 'name: "${tenant}"}', "name: other}", "Tenant named ${tenant} is expected"),
-        ("capsule", "object.yaml", "forceTenantPrefix", "preventDeletion", "could not delete its Tenant"),
+        (
+            "capsule",
+            "object.yaml",
+            'name: "${tenant}"}',
+            "name: other}",
+            "Tenant named ${tenant} is expected",
+        ),
+        (
+            "capsule",
+            "object.yaml",
+            "forceTenantPrefix",
+            "preventDeletion",
+            "could not delete its Tenant",
+        ),
         ("capsule", "tenant.yaml", "  admin:", "  owner:", "needs the persona admin"),
         (
             "hnc",
@@ -256,10 +362,18 @@ def test_a_default_tenant_has_two_namespaces_and_may_create_more(model: str) -> 
             "{name: other}",
             "each namespace after the first: acme-dev",
         ),
-        ("rancher", "namespaces.yaml", "${tenant}-dev", "other", "does not list the Namespace other"),
+        (
+            "rancher",
+            "namespaces.yaml",
+            "${tenant}-dev",
+            "other",
+            "does not list the Namespace other",
+        ),
     ],
 )
-def test_a_wrong_template_is_rejected(model: str, file: str, old: str, new: str, message: str, tmp_path: Path) -> None:
+def test_a_wrong_template_is_rejected(
+    model: str, file: str, old: str, new: str, message: str, tmp_path: Path
+) -> None:
     folder = Path(shutil.copytree(Models().get(model).default, tmp_path / "template"))
     (folder / file).write_text((folder / file).read_text().replace(old, new))
     with pytest.raises(FileProblems) as raised:
@@ -279,7 +393,10 @@ def tenant_codes(**fields: Any) -> list[str]:
             r"example\.com$ ^host.* ^.*example\.com$ ^a\.io|b\.io$ (\w+\.)?a\.io$",
             ["regex-not-anchored:containerRegistries"],
         ),
-        (r"\.a\.io$ .*\.a\.io$ [a-z]+\.a\.io$ (?i)^(?:a|b)\.io$ (^a\.io$|^b\.io\z) ^(.*\.)?a\.io$ .*", []),
+        (
+            r"\.a\.io$ .*\.a\.io$ [a-z]+\.a\.io$ (?i)^(?:a|b)\.io$ (^a\.io$|^b\.io\z) ^(.*\.)?a\.io$ .*",
+            [],
+        ),
     ],
 )
 def test_a_pattern_must_fix_the_domain(patterns: str, expected: list[str]) -> None:
@@ -290,7 +407,11 @@ def test_a_pattern_must_fix_the_domain(patterns: str, expected: list[str]) -> No
 
 @pytest.mark.parametrize(
     ("labels", "expected"),
-    [({"env": "prod"}, ["pod-security-label-open"]), ({}, []), ({"capsule.clastix.io/tenant": "shop"}, [])],
+    [
+        ({"env": "prod"}, ["pod-security-label-open"]),
+        ({}, []),
+        ({"capsule.clastix.io/tenant": "shop"}, []),
+    ],
 )
 def test_a_pod_security_label_for_some_namespaces(labels: Object, expected: list[str]) -> None:
     """Owners can create a namespace that the selector does not match."""

@@ -43,17 +43,28 @@ def keyed(*objects):
 
 
 def pod(name, namespace="shop", container=(), **labels):
-    spec = {"containers": [{"name": "app", "ports": [{"name": "http", "containerPort": 80}], **dict(container)}]}
-    status = {"phase": "Running", "podIP": "10.0.0.1", "conditions": [{"type": "Ready", "status": "True"}]}
+    spec = {
+        "containers": [
+            {"name": "app", "ports": [{"name": "http", "containerPort": 80}], **dict(container)}
+        ]
+    }
+    status = {
+        "phase": "Running",
+        "podIP": "10.0.0.1",
+        "conditions": [{"type": "Ready", "status": "True"}],
+    }
     return {**obj(name, "Pod", namespace, spec, labels=labels), "status": status}
 
 
 def state(*policies, unread=(), **objects):
     objects["namespaces"] = [obj(name, "Namespace", "") for name in ("shop", "logs")]
     parsed = [
-        policy.of({**obj("p", "NetworkPolicy", spec=spec), "apiVersion": policy.API_VERSION}) for spec in policies
+        policy.of({**obj("p", "NetworkPolicy", spec=spec), "apiVersion": policy.API_VERSION})
+        for spec in policies
     ]
-    return State(ClusterSnapshot("x", "v1.34.0", "", objects, dict.fromkeys(unread, "403")), Rules(parsed))
+    return State(
+        ClusterSnapshot("x", "v1.34.0", "", objects, dict.fromkeys(unread, "403")), Rules(parsed)
+    )
 
 
 def verdicts(module, before, after, *arguments, deleted=(), **fields):
@@ -65,7 +76,9 @@ def test_all_errors_are_reported_with_their_line_and_without_values(tmp_path):
     head = "apiVersion: v1\nkind: Secret\nmetadata: {name: a}\n"
     (tmp_path / "a.yaml").write_text(f"{head}stringData: {{pin: 918273645}}\n")
     (tmp_path / "b.yaml").write_text(f"{head}---\n{head}type: other\n")
-    (tmp_path / "c.json").write_text('{"apiVersion": "v1", "kind": "Pod", "metadata": {"name": "../a"}}')
+    (tmp_path / "c.json").write_text(
+        '{"apiVersion": "v1", "kind": "Pod", "metadata": {"name": "../a"}}'
+    )
     with pytest.raises(FileProblems) as error:
         manifests.load(tmp_path)
     assert [problem.line for problem in error.value.problems] == [4, 7, 1]
@@ -125,7 +138,9 @@ def test_plain_pruning_spares_secrets_generated_objects_and_other_namespaces():
 
 
 def test_a_dropped_field_goes_and_a_base_protects_the_fields_of_other_writers():
-    live, base, desired = (obj("web", spec={"selector": dict.fromkeys(keys, "x")}) for keys in ("abc", "ab", "a"))
+    live, base, desired = (
+        obj("web", spec={"selector": dict.fromkeys(keys, "x")}) for keys in ("abc", "ab", "a")
+    )
     assert list(merging.applied(live, None, desired)["spec"]["selector"]) == ["a"]
     assert list(merging.applied(live, base, desired)["spec"]["selector"]) == ["a", "c"]
 
@@ -151,7 +166,10 @@ def test_endpoints_are_compared_by_selector_and_port(selector, target, expected)
     pods = [pod(f"p{n}", app="a", half=str(n % 2), few=str(n % 20)) for n in range(40)]
 
     def serving(labels, port):
-        spec = {"selector": {"app": "a", **labels}, "ports": [{"port": 80, "protocol": "TCP", "targetPort": port}]}
+        spec = {
+            "selector": {"app": "a", **labels},
+            "ports": [{"port": 80, "protocol": "TCP", "targetPort": port}],
+        }
         return state(pods=pods, services=[obj("web", spec=spec)])
 
     assert verdicts(endpoints, serving({}, "http"), serving(selector, target)) == expected
@@ -183,13 +201,18 @@ def test_a_reference_to_an_unreadable_secret_is_unknown_unless_the_secret_is_pru
         (obj("db", "Cluster"), "inconclusive"),
         (obj("db-login", "SealedSecret"), "inconclusive"),
         (obj("tls", "Certificate", spec={"secretName": "db-login"}), "inconclusive"),
-        (obj("all", "ClusterExternalSecret", "", {"externalSecretName": "db-login"}), "inconclusive"),
+        (
+            obj("all", "ClusterExternalSecret", "", {"externalSecretName": "db-login"}),
+            "inconclusive",
+        ),
         (obj("chart", "HelmRelease", "logs", {"targetNamespace": "shop"}), "inconclusive"),
     ],
 )
 def test_only_a_related_custom_resource_may_provide_a_missing_secret(resource, expected):
     after = state(pods=[pod("a", container={"envFrom": [{"secretRef": {"name": "db-login"}}]})])
-    assert verdicts(rollouts, state(pods=[pod("a")]), after, custom_resources=[resource]) == [expected]
+    assert verdicts(rollouts, state(pods=[pod("a")]), after, custom_resources=[resource]) == [
+        expected
+    ]
 
 
 def test_a_job_needs_its_references_only_if_the_change_runs_it():
@@ -203,7 +226,11 @@ def test_a_job_needs_its_references_only_if_the_change_runs_it():
 def test_a_pull_secret_that_the_change_prunes_or_newly_lacks_is_inconclusive():
     private, secret = pod("a"), obj("registry", "Secret")
     private["spec"]["imagePullSecrets"] = [{"name": "registry"}]
-    public, complete, lacking = state(pods=[pod("a")]), state(pods=[private], secrets=[secret]), state(pods=[private])
+    public, complete, lacking = (
+        state(pods=[pod("a")]),
+        state(pods=[private], secrets=[secret]),
+        state(pods=[private]),
+    )
     assert verdicts(rollouts, complete, lacking, deleted=keyed(secret)) == ["inconclusive"]
     assert verdicts(rollouts, public, lacking) == ["inconclusive"]
     assert verdicts(rollouts, public, complete) == verdicts(rollouts, lacking, lacking) == []
@@ -242,44 +269,75 @@ FLUX, SYNC = "kustomize.toolkit.fluxcd.io", "argocd.argoproj.io/sync-options"
 )
 def test_recreation_follows_the_deployment_tool(marks, if_invalid, always):
     service = obj("web", labels=marks, annotations=marks)
-    source = state(**{f"kustomizations.{FLUX}": [obj("forced", "Kustomization", spec={"force": True})]}).snapshot
+    source = state(
+        **{f"kustomizations.{FLUX}": [obj("forced", "Kustomization", spec={"force": True})]}
+    ).snapshot
     arguments = (service, service, source)
-    assert (recreation.if_invalid(*arguments), recreation.always(*arguments)) == (if_invalid, always)
+    assert (recreation.if_invalid(*arguments), recreation.always(*arguments)) == (
+        if_invalid,
+        always,
+    )
 
 
-@pytest.mark.parametrize(("kind", "fails"), [("Service", True), ("StatefulSet", True), ("RoleBinding", False)])
+@pytest.mark.parametrize(
+    ("kind", "fails"), [("Service", True), ("StatefulSet", True), ("RoleBinding", False)]
+)
 def test_recreation_fails_if_it_loses_pods_or_addresses(kind, fails):
     cluster = state(objects=[obj("a", kind)])
-    assert ("failed" in verdicts(deletions, cluster, cluster, recreated={Key.of(obj("a", kind))})) is fails
+    assert (
+        "failed" in verdicts(deletions, cluster, cluster, recreated={Key.of(obj("a", kind))})
+    ) is fails
 
 
 def test_a_changed_policy_of_a_network_plugin_is_inconclusive():
     changed = {**obj("p", "CiliumNetworkPolicy"), "apiVersion": "cilium.io/v2"}
-    assert verdicts(connections, state(), state(), {}, custom_resources=[changed]) == ["inconclusive"]
+    assert verdicts(connections, state(), state(), {}, custom_resources=[changed]) == [
+        "inconclusive"
+    ]
 
 
 def network_effects(before, after):
     """Returns the effects of replacing policies, each given with its namespace, between the pods of three teams."""
     names = {"logs": ["cache"], "shop": ["api", "db"], "zone": ["dns"]}
     dns = {"ports": [{"containerPort": 53, "protocol": "UDP"}]}
-    pods = [pod(name, space, dns if name == "dns" else (), app=name) for space in names for name in names[space]]
+    pods = [
+        pod(name, space, dns if name == "dns" else (), app=name)
+        for space in names
+        for name in names[space]
+    ]
     states = []
     for specs in (before, after):
-        objects = {"pods": pods, "namespaces": [obj(name, "Namespace", "", labels={"name": name}) for name in names]}
+        objects = {
+            "pods": pods,
+            "namespaces": [obj(name, "Namespace", "", labels={"name": name}) for name in names],
+        }
         manifests = [obj("p", "NetworkPolicy", namespace, spec) for namespace, spec in specs]
-        rules = Rules([policy.of({**manifest, "apiVersion": policy.API_VERSION}) for manifest in manifests])
+        rules = Rules(
+            [policy.of({**manifest, "apiVersion": policy.API_VERSION}) for manifest in manifests]
+        )
         states.append(State(ClusterSnapshot("x", "v1.34.0", "", objects, {}), rules))
-    effects = connections.effects(Rehearsal(*states, pruning.Pruning("", [], [])), {name: name for name in names})
-    return [(str(e.subject), str(e.verdict), e.namespace) for e in effects if e.subject.startswith("Namespace")]
+    effects = connections.effects(
+        Rehearsal(*states, pruning.Pruning("", [], [])), {name: name for name in names}
+    )
+    return [
+        (str(e.subject), str(e.verdict), e.namespace)
+        for e in effects
+        if e.subject.startswith("Namespace")
+    ]
 
 
 @pytest.mark.parametrize(
-    ("peers", "verdict"), [([], "inconclusive"), ([{"namespaceSelector": {"matchLabels": {"name": "shop"}}}], "failed")]
+    ("peers", "verdict"),
+    [([], "inconclusive"), ([{"namespaceSelector": {"matchLabels": {"name": "shop"}}}], "failed")],
 )
-def test_lost_connections_are_ordered_by_consequence_and_belong_to_the_changed_namespace(peers, verdict):
+def test_lost_connections_are_ordered_by_consequence_and_belong_to_the_changed_namespace(
+    peers, verdict
+):
     """DNS, the namespace itself, then another team, whose rule shows a need only if it names the client."""
     cache = "logs", {"podSelector": {}, "ingress": [{"from": peers, "ports": [{"port": 80}]}]}
-    assert network_effects([cache], [cache, ("shop", {"podSelector": {}, "policyTypes": ["Egress"]})]) == [
+    assert network_effects(
+        [cache], [cache, ("shop", {"podSelector": {}, "policyTypes": ["Egress"]})]
+    ) == [
         ("Namespace zone", "failed", "shop"),
         ("Namespace shop", "failed", "shop"),
         ("Namespace logs", verdict, "shop"),
@@ -288,14 +346,23 @@ def test_lost_connections_are_ordered_by_consequence_and_belong_to_the_changed_n
 
 def test_a_changed_ingress_rule_belongs_to_the_destination():
     effects = network_effects([], [("logs", {"podSelector": {}})])
-    assert {(subject, namespace) for subject, _, namespace in effects} == {("Namespace logs", "logs")}
+    assert {(subject, namespace) for subject, _, namespace in effects} == {
+        ("Namespace logs", "logs")
+    }
 
 
 @pytest.mark.parametrize(("pod_on_copy", "sweeps"), [("web", 1), ("replaced", 2)])
-def test_patches_reuse_the_outcomes_of_the_checks_only_if_the_copy_has_the_same_pods(monkeypatch, pod_on_copy, sweeps):
+def test_patches_reuse_the_outcomes_of_the_checks_only_if_the_copy_has_the_same_pods(
+    monkeypatch, pod_on_copy, sweeps
+):
     rehearse = Mock(side_effect=lambda _snapshot, selected, *_: list(map(Outcome, selected)))
     monkeypatch.setattr(patches.sweep, "rehearse", rehearse)
-    earlier, copy = Mock(source=state(pods=[pod("web")]).source, run=Outcome), state(pods=[pod(pod_on_copy)])
+    earlier, copy = (
+        Mock(source=state(pods=[pod("web")]).source, run=Outcome),
+        state(pods=[pod(pod_on_copy)]),
+    )
     result = Rehearsal(copy, copy, pruning.Pruning("", [], []))
-    assert patches.PatchRehearsal(Mock(), Mock(), earlier)._losses_and_drains(result, [], Mock()) == []
+    assert (
+        patches.PatchRehearsal(Mock(), Mock(), earlier)._losses_and_drains(result, [], Mock()) == []
+    )
     assert rehearse.call_count == sweeps

@@ -18,12 +18,19 @@ READY = {"conditions": [{"type": "Ready", "status": "True"}]}
 def nodes(names, *roles, os_image="Ubuntu", status=READY):
     labels = {f"node-role.kubernetes.io/{role}": "" for role in roles}
     status = {**status, "nodeInfo": {"osImage": os_image}}
-    return [{"kind": "Node", "metadata": {"name": name, "labels": labels}, "status": status} for name in names]
+    return [
+        {"kind": "Node", "metadata": {"name": name, "labels": labels}, "status": status}
+        for name in names
+    ]
 
 
 def static(names, key, *values, owner="Node"):
     metadata = [{"labels": {key: value}, "ownerReferences": [{"kind": owner}]} for value in values]
-    return [{"kind": "Pod", "metadata": m, "spec": {"nodeName": n}, "status": READY} for m in metadata for n in names]
+    return [
+        {"kind": "Pod", "metadata": m, "spec": {"nodeName": n}, "status": READY}
+        for m in metadata
+        for n in names
+    ]
 
 
 def verdict(objects, lost):
@@ -42,9 +49,19 @@ STACKED = {
     "kubeadm": [*SERVERS, *API_SERVERS, *static("abc", "component", "etcd")],
     "k3s": nodes("abc", "control-plane", "etcd"),
     "RKE": nodes("abc", "controlplane", "etcd"),
-    "RKE2": [*nodes("abc", "control-plane", "etcd"), *API_SERVERS, *static("abc", "component", "etcd")],
-    "OpenShift": [*nodes("abc", "master"), *static("abc", "app", "etcd", "openshift-kube-apiserver")],
-    "kOps": [*SERVERS, *static("abc", "k8s-app", "etcd-manager-main", "etcd-manager-events", "kube-apiserver")],
+    "RKE2": [
+        *nodes("abc", "control-plane", "etcd"),
+        *API_SERVERS,
+        *static("abc", "component", "etcd"),
+    ],
+    "OpenShift": [
+        *nodes("abc", "master"),
+        *static("abc", "app", "etcd", "openshift-kube-apiserver"),
+    ],
+    "kOps": [
+        *SERVERS,
+        *static("abc", "k8s-app", "etcd-manager-main", "etcd-manager-events", "kube-apiserver"),
+    ],
     "Talos": [*nodes("abc", "control-plane", os_image="Talos (v1.11.2)"), *API_SERVERS],
 }
 UNKNOWN_ETCD = {
@@ -56,7 +73,11 @@ UNKNOWN_ETCD = {
 
 @pytest.mark.parametrize("name", STACKED)
 def test_three_members_survive_the_loss_of_one(name):
-    assert [verdict(STACKED[name], lost) for lost in ("w", "a", "ab")] == ["passed", "passed", "failed"]
+    assert [verdict(STACKED[name], lost) for lost in ("w", "a", "ab")] == [
+        "passed",
+        "passed",
+        "failed",
+    ]
 
 
 @pytest.mark.parametrize("name", UNKNOWN_ETCD)
@@ -71,12 +92,18 @@ def test_etcd_and_api_servers_on_separate_nodes_are_counted_separately():
 
 
 def test_a_member_that_is_already_down_does_not_count():
-    degraded = [*nodes("ab", "control-plane", "etcd"), *nodes("c", "control-plane", "etcd", status={})]
+    degraded = [
+        *nodes("ab", "control-plane", "etcd"),
+        *nodes("c", "control-plane", "etcd", status={}),
+    ]
     assert [verdict(degraded, lost) for lost in ("a", "w")] == ["failed", "passed"]
 
 
 def test_an_uncertain_control_plane_makes_the_check_inconclusive():
-    judge, outcome = Judge(), Outcome(Scenario("lose", "node a", ("a",)), control_plane_uncertainty="etcd is unknown")
+    judge, outcome = (
+        Judge(),
+        Outcome(Scenario("lose", "node a", ("a",)), control_plane_uncertainty="etcd is unknown"),
+    )
     findings.report(judge, [outcome], ["Deployment shop/web"], ["shop"])
     assert [f.subject for f in judge.findings if f.verdict == "inconclusive"] == ["control plane"]
 
@@ -90,16 +117,30 @@ def test_other_checks_know_the_same_roles(role):
 
 def test_a_snapshot_keeps_the_annotation_that_binds_a_pod_to_its_node():
     annotations = {"cluster-autoscaler.kubernetes.io/daemonset-pod": "true"}
-    assert node_bound_pods.kind_of(redact({"kind": "Pod", "metadata": {"name": "agent", "annotations": annotations}}))
+    assert node_bound_pods.kind_of(
+        redact({"kind": "Pod", "metadata": {"name": "agent", "annotations": annotations}})
+    )
 
 
 def test_a_blocking_budget_keeps_its_object_and_its_workloads() -> None:
     web = ObjectRef("Deployment", "web", "shop", "apps/v1")
-    budgets = [ObjectRef("PodDisruptionBudget", "web", namespace, "policy/v1") for namespace in ("shop", "other")]
+    budgets = [
+        ObjectRef("PodDisruptionBudget", "web", namespace, "policy/v1")
+        for namespace in ("shop", "other")
+    ]
     cause = Cause("eviction-blocked", "it allows no eviction")
-    blockers = [Blocker(Subject(ref), "a", cause, related=(web,), field="spec.minAvailable") for ref in budgets]
+    blockers = [
+        Blocker(Subject(ref), "a", cause, related=(web,), field="spec.minAvailable")
+        for ref in budgets
+    ]
     judge = Judge()
-    findings.report(judge, [Outcome(Scenario("drain", "node a", ("a",)), blockers=blockers)], [], ["shop"])
+    findings.report(
+        judge, [Outcome(Scenario("drain", "node a", ("a",)), blockers=blockers)], [], ["shop"]
+    )
     [finding] = judge.findings
-    assert (finding.object, finding.related, finding.location.field) == (budgets[0], (web,), "spec.minAvailable")
+    assert (finding.object, finding.related, finding.location.field) == (
+        budgets[0],
+        (web,),
+        "spec.minAvailable",
+    )
     assert (type(finding.subject), finding.namespace) == (str, "shop")

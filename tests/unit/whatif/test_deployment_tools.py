@@ -26,12 +26,18 @@ def argo(name="web", annotations=(), application="shop"):
 
 
 def flux(annotations=()):
-    return obj("web", labels={f"{FLUX}/name": "shop", f"{FLUX}/namespace": "shop"}, annotations=dict(annotations))
+    return obj(
+        "web",
+        labels={f"{FLUX}/name": "shop", f"{FLUX}/namespace": "shop"},
+        annotations=dict(annotations),
+    )
 
 
 def application(*options, **policy):
     spec = {"syncPolicy": {"syncOptions": list(options), **policy}}
-    return redact(obj("shop", "Application", "argocd", spec) | {"apiVersion": "argoproj.io/v1alpha1"})
+    return redact(
+        obj("shop", "Application", "argocd", spec) | {"apiVersion": "argoproj.io/v1alpha1"}
+    )
 
 
 def kustomization(**spec):
@@ -62,17 +68,31 @@ def snapshot(release):
     ],
 )
 def test_pruning_follows_the_release(live, release, is_deleted):
-    assert pruning.plan(keyed(redact(live), release), {}, keyed(obj("web"))).deleted == [Key.of(live)] * is_deleted
+    assert (
+        pruning.plan(keyed(redact(live), release), {}, keyed(obj("web"))).deleted
+        == [Key.of(live)] * is_deleted
+    )
 
 
 def test_a_change_that_turns_pruning_on_deletes():
     live = keyed(flux(), kustomization(prune=False))
-    assert pruning.plan(live, keyed(kustomization(prune=True)), keyed(obj("web"))).deleted == [Key.of(flux())]
+    assert pruning.plan(live, keyed(kustomization(prune=True)), keyed(obj("web"))).deleted == [
+        Key.of(flux())
+    ]
 
 
-@pytest.mark.parametrize(("manager", "is_deleted"), [("argocd-controller", False), ("kubectl", True)])
+@pytest.mark.parametrize(
+    ("manager", "is_deleted"), [("argocd-controller", False), ("kubectl", True)]
+)
 def test_argo_cd_does_not_prune_a_definition(manager, is_deleted):
-    definition = keyed(obj("topics.example.com", "CustomResourceDefinition", "", managedFields=[{"manager": manager}]))
+    definition = keyed(
+        obj(
+            "topics.example.com",
+            "CustomResourceDefinition",
+            "",
+            managedFields=[{"manager": manager}],
+        )
+    )
     assert bool(pruning.plan(definition, {}, definition).deleted) is is_deleted
 
 
@@ -92,9 +112,13 @@ def test_argo_cd_does_not_prune_a_definition(manager, is_deleted):
         (HELM_HOOK, obj("web"), (), False),
     ],
 )
-def test_a_change_to_another_object_recreates_what_each_sync_replaces(annotations, live, options, is_recreated):
+def test_a_change_to_another_object_recreates_what_each_sync_replaces(
+    annotations, live, options, is_recreated
+):
     desired, other = keyed(obj("web", annotations=annotations)), argo("other")
-    keys = recreation.along_with([Key.of(other)], desired, keyed(live, other), snapshot(application(*options)))
+    keys = recreation.along_with(
+        [Key.of(other)], desired, keyed(live, other), snapshot(application(*options))
+    )
     assert list(keys) == [Key.of(live)] * is_recreated
 
 
@@ -110,14 +134,20 @@ def applier(live, release, *answers):
     return Applier(client, snapshot(release), keyed(live), (), ())
 
 
-@pytest.mark.parametrize(("live", "annotations"), [(flux(), {f"{FLUX}/ssa": "IfNotPresent"}), (argo(), {HOOK: "Skip"})])
+@pytest.mark.parametrize(
+    ("live", "annotations"), [(flux(), {f"{FLUX}/ssa": "IfNotPresent"}), (argo(), {HOOK: "Skip"})]
+)
 def test_a_skipped_manifest_is_not_applied(live, annotations):
-    effects = applier(live, application()).apply(obj("web", spec={"type": "NodePort"}, annotations=annotations), None)
+    effects = applier(live, application()).apply(
+        obj("web", spec={"type": "NodePort"}, annotations=annotations), None
+    )
     assert [str(effect.verdict) for effect in effects] == ["not evaluated"]
 
 
 def test_the_tracking_annotation_is_not_a_change():
-    live = argo(annotations={"kubectl.kubernetes.io/last-applied-configuration": json.dumps(argo())})
+    live = argo(
+        annotations={"kubectl.kubernetes.io/last-applied-configuration": json.dumps(argo())}
+    )
     assert list(applier(live, application()).apply(obj("web"), None)) == []
 
 
@@ -125,11 +155,15 @@ def test_a_forced_object_that_cannot_be_created_again_is_a_change():
     """Otherwise the copy is not read again, and the deletion goes unnoticed."""
     invalid = ApiError(422, method="PUT", path="web", message="the port is out of range")
     writer = applier(flux(), kustomization(force=True), invalid, {}, invalid)
-    assert [effect.code for effect in writer.apply(obj("web", spec={"ports": [{"port": 70000}]}), None)] == ["rejected"]
+    assert [
+        effect.code for effect in writer.apply(obj("web", spec={"ports": [{"port": 70000}]}), None)
+    ] == ["rejected"]
     assert writer.changed == {Key.of(flux())}
 
 
-@pytest.mark.parametrize(("policy", "field"), [("Override", "spec.patches"), ("IfNotPresent", ""), ("Ignore", "")])
+@pytest.mark.parametrize(
+    ("policy", "field"), [("Override", "spec.patches"), ("IfNotPresent", ""), ("Ignore", "")]
+)
 def test_an_object_that_flux_does_not_update_is_patched_directly(policy, field):
     change = changes.patch(flux({f"{FLUX}/ssa": policy}), {})
     assert (change.patch_field, bool(change.managed_by)) == (field, bool(field))

@@ -18,29 +18,57 @@ from pytest_k8sha.whatif.replicas import Source
 from tests.unit.rules.workloads.test_restarts import Setup, codes, node, running
 
 READY = {"phase": "Running", "conditions": [{"type": "Ready", "status": "True"}]}
-GROUPS = {"Deployment": "apps", "Job": "batch", "NodePool": "karpenter.sh", "PodDisruptionBudget": "policy"}
+GROUPS = {
+    "Deployment": "apps",
+    "Job": "batch",
+    "NodePool": "karpenter.sh",
+    "PodDisruptionBudget": "policy",
+}
 WEB = Key("apps", "Deployment", "shop", "web")
 
 
 def obj(kind, name, spec, status=(), **metadata):
-    metadata = {"name": name, "namespace": "shop", "uid": name, "creationTimestamp": "2026-01-01T00:00:00Z", **metadata}
+    metadata = {
+        "name": name,
+        "namespace": "shop",
+        "uid": name,
+        "creationTimestamp": "2026-01-01T00:00:00Z",
+        **metadata,
+    }
     version = f"{GROUPS.get(kind, '')}/v1".lstrip("/")
-    return {"apiVersion": version, "kind": kind, "metadata": metadata, "spec": spec, "status": dict(status)}
+    return {
+        "apiVersion": version,
+        "kind": kind,
+        "metadata": metadata,
+        "spec": spec,
+        "status": dict(status),
+    }
 
 
 def owned(owner, *nodes, status=READY, **metadata):
     """The owner, and a pod on each node."""
     reference = {"apiVersion": owner["apiVersion"], "kind": owner["kind"], "controller": True}
-    metadata["ownerReferences"] = [reference | dict.fromkeys(("name", "uid"), owner["metadata"]["name"])]
+    metadata["ownerReferences"] = [
+        reference | dict.fromkeys(("name", "uid"), owner["metadata"]["name"])
+    ]
     spec, name = owner["spec"]["template"]["spec"], owner["metadata"]["name"]
-    pods = ((f"{name}-{n}", spec | {"nodeName": n}, status if n else {"phase": "Pending"}) for n in nodes)
+    pods = (
+        (f"{name}-{n}", spec | {"nodeName": n}, status if n else {"phase": "Pending"})
+        for n in nodes
+    )
     return [owner, *(obj("Pod", *pod, labels={"app": "web"}, **metadata) for pod in pods)]
 
 
 def web(replicas=1, container=(), strategy=(), **spec):
-    spec["containers"] = [{"name": "app", "image": "app:1", "ports": [{"containerPort": 80}], **dict(container)}]
+    spec["containers"] = [
+        {"name": "app", "image": "app:1", "ports": [{"containerPort": 80}], **dict(container)}
+    ]
     template = {"metadata": {"labels": {"app": "web"}}, "spec": spec}
-    return obj("Deployment", "web", {"replicas": replicas, "strategy": dict(strategy), "template": template})
+    return obj(
+        "Deployment",
+        "web",
+        {"replicas": replicas, "strategy": dict(strategy), "template": template},
+    )
 
 
 def job(status=(), **spec):
@@ -51,7 +79,9 @@ def job(status=(), **spec):
 def snapshot(*objects):
     """Redacted, with the Linux nodes a and b of a NodePool in the zones of their names."""
     labels = {"kubernetes.io/os": "linux", "karpenter.sh/nodepool": "pool"}
-    nodes = [obj("Node", n, {}, READY, namespace="", labels={HOST: n, ZONE: n, **labels}) for n in "ab"]
+    nodes = [
+        obj("Node", n, {}, READY, namespace="", labels={HOST: n, ZONE: n, **labels}) for n in "ab"
+    ]
     result = ClusterSnapshot("source", "v1.34.0", "")
     for item in map(redact, (*nodes, *objects)):
         resource = f"{item['kind'].lower()}s.{GROUPS.get(item['kind'], '')}".rstrip(".")
@@ -60,7 +90,10 @@ def snapshot(*objects):
 
 
 def named(*objects, nodes="ab"):
-    return {(f.subject, f.code) for f in unjudged_pods.skipped(Source(snapshot(*objects)), list(nodes), ())}
+    return {
+        (f.subject, f.code)
+        for f in unjudged_pods.skipped(Source(snapshot(*objects)), list(nodes), ())
+    }
 
 
 @pytest.mark.parametrize("nodes", [[], [""], ["a"], ["a", ""]])
@@ -70,7 +103,11 @@ def test_a_workload_with_missing_or_pending_pods_is_named(nodes):
 
 
 def policy(action):
-    return {"rules": [{"action": action, "onPodConditions": [{"type": "DisruptionTarget", "status": "True"}]}]}
+    return {
+        "rules": [
+            {"action": action, "onPodConditions": [{"type": "DisruptionTarget", "status": "True"}]}
+        ]
+    }
 
 
 @pytest.mark.parametrize(
@@ -92,7 +129,10 @@ def test_a_running_job_is_named_with_whether_an_eviction_fails_it(owner, fails):
 
 def test_a_bare_pod_that_runs_to_completion_and_a_placeholder_are_named():
     task = obj("Pod", "task", job()["spec"]["template"]["spec"] | {"nodeName": "a"}, READY)
-    assert named(task, *owned(web(priority=-1), "a")) == {("Pod shop/task", "no-controller"), (str(WEB), "")}
+    assert named(task, *owned(web(priority=-1), "a")) == {
+        ("Pod shop/task", "no-controller"),
+        (str(WEB), ""),
+    }
 
 
 @pytest.mark.parametrize(
@@ -101,29 +141,55 @@ def test_a_bare_pod_that_runs_to_completion_and_a_placeholder_are_named():
         ("karpenter.sh/do-not-disrupt=true", {}, web(), "upgrade", "failed"),
         ("karpenter.sh/do-not-disrupt=true", {}, web(), "drain", "inconclusive"),
         ("karpenter.sh/do-not-disrupt=true", {}, job(), "upgrade", "not evaluated"),
-        ("karpenter.sh/do-not-disrupt=true", {"terminationGracePeriod": "1h"}, web(), "upgrade", "not evaluated"),
+        (
+            "karpenter.sh/do-not-disrupt=true",
+            {"terminationGracePeriod": "1h"},
+            web(),
+            "upgrade",
+            "not evaluated",
+        ),
         ("karpenter.sh/do-not-disrupt=true", None, web(), "upgrade", "not evaluated"),
-        ("cluster-autoscaler.kubernetes.io/safe-to-evict=false", {}, web(), "upgrade", "not evaluated"),
+        (
+            "cluster-autoscaler.kubernetes.io/safe-to-evict=false",
+            {},
+            web(),
+            "upgrade",
+            "not evaluated",
+        ),
     ],
 )
-def test_a_pod_that_an_autoscaler_does_not_evict_is_reported(annotation, pool, owner, action, verdict):
+def test_a_pod_that_an_autoscaler_does_not_evict_is_reported(
+    annotation, pool, owner, action, verdict
+):
     pools = [] if pool is None else [obj("NodePool", "pool", {"template": {"spec": pool}})]
     source = Source(snapshot(*pools, *owned(owner, "b", annotations=dict([annotation.split("=")]))))
     scenario, judge = Scenario(action, "all", ("a", "b")), Judge()
-    findings.report(judge, [Outcome(scenario, blockers=drains.autoscaler_blockers(source, scenario))], [], ())
+    findings.report(
+        judge, [Outcome(scenario, blockers=drains.autoscaler_blockers(source, scenario))], [], ()
+    )
     (finding,) = judge.findings
-    assert (finding.object.kind, finding.verdict, finding.code) == (owner["kind"], verdict, "autoscaler-blocked")
+    assert (finding.object.kind, finding.verdict, finding.code) == (
+        owner["kind"],
+        verdict,
+        "autoscaler-blocked",
+    )
     assert annotation.partition("=")[0] in finding.seen
     assert drains.autoscaler_blockers(source, Scenario(action, "a", ("a",))) == []
 
 
 @pytest.mark.parametrize(
-    ("limit", "count"), [({"maxUnavailable": 1}, 1), ({"minAvailable": "50%"}, 1), ({"minAvailable": 1}, 0)]
+    ("limit", "count"),
+    [({"maxUnavailable": 1}, 1), ({"minAvailable": "50%"}, 1), ({"minAvailable": 1}, 0)],
 )
 def test_the_copy_has_the_finished_pods_whose_owner_a_budget_must_scale(limit, count):
-    budget = obj("PodDisruptionBudget", "web", {"selector": {"matchLabels": {"app": "web"}}, **limit})
+    budget = obj(
+        "PodDisruptionBudget", "web", {"selector": {"matchLabels": {"app": "web"}}, **limit}
+    )
     source = Source(snapshot(budget, *owned(job(), "a", status={"phase": "Succeeded"})))
-    pods = [(p["metadata"]["ownerReferences"][0]["kind"], p["status"]) for p in bare_copy._finished_pods(source)]
+    pods = [
+        (p["metadata"]["ownerReferences"][0]["kind"], p["status"])
+        for p in bare_copy._finished_pods(source)
+    ]
     assert pods == [("Job", {"phase": "Succeeded"})] * count
 
 
@@ -131,22 +197,37 @@ def test_the_copy_has_the_finished_pods_whose_owner_a_budget_must_scale(limit, c
     ("effect", "code"),
     [
         (Effect("db", 1, 0, 1, stateful=True, conditions=[FENCING]), "waits-for-lost-node"),
-        (Effect("db", 1, 0, 1, conditions=[FENCING, "its operator replaces it"]), "conditional-recovery"),
+        (
+            Effect("db", 1, 0, 1, conditions=[FENCING, "its operator replaces it"]),
+            "conditional-recovery",
+        ),
         (Effect("db", 4, 2, 2, stateful=True), "no-majority"),
     ],
 )
 def test_an_inconclusive_recovery_has_a_code(effect, code):
     judge = Judge()
-    findings.report(judge, [Outcome(Scenario("lose", "node a", ("a",)), {"db": effect})], ["db"], ())
-    assert [(finding.verdict, finding.as_dict()["code"]) for finding in judge.findings] == [("inconclusive", code)]
+    findings.report(
+        judge, [Outcome(Scenario("lose", "node a", ("a",)), {"db": effect})], ["db"], ()
+    )
+    assert [(finding.verdict, finding.as_dict()["code"]) for finding in judge.findings] == [
+        ("inconclusive", code)
+    ]
 
 
 def test_a_workload_that_is_pinned_to_a_zone_is_not_told_to_add_nodes():
     source, judge = Source(snapshot(*owned(web(nodeSelector={ZONE: "a"}), "a"))), Judge()
-    effect = Effect("web", 1, 0, 0, cause=unschedulable.explain(source, source.replicas[0], "", {"a"}))
-    findings.report(judge, [Outcome(Scenario("lose", "zone a", ("a",)), {"web": effect})], ["web"], ())
+    effect = Effect(
+        "web", 1, 0, 0, cause=unschedulable.explain(source, source.replicas[0], "", {"a"})
+    )
+    findings.report(
+        judge, [Outcome(Scenario("lose", "zone a", ("a",)), {"web": effect})], ["web"], ()
+    )
     (finding,) = judge.findings
-    assert (finding.code, "nodeSelector" in finding.remedy, "add" in finding.remedy) == ("node-affinity", True, False)
+    assert (finding.code, "nodeSelector" in finding.remedy, "add" in finding.remedy) == (
+        "node-affinity",
+        True,
+        False,
+    )
 
 
 def changed(before, after, *others, stuck=""):
@@ -155,30 +236,45 @@ def changed(before, after, *others, stuck=""):
         State(snapshot(*owned(workload, *nodes), *others), Rules([]))
         for workload, nodes in ((before, ["a"]), (after, ["a", ""] if stuck else ["b"]))
     )
-    rehearsal = Rehearsal(*states, pruning.Pruning("", [], []), changed={WEB}, stuck={WEB: stuck} if stuck else {})
+    rehearsal = Rehearsal(
+        *states, pruning.Pruning("", [], []), changed={WEB}, stuck={WEB: stuck} if stuck else {}
+    )
     return list(rollouts.effects(rehearsal))
 
 
 def test_a_rollout_fails_if_it_waits_for_the_volume_of_its_old_pod():
     claim = obj("PersistentVolumeClaim", "data", {"accessModes": ["ReadWriteOnce"]})
-    volumes, image = [{"name": "data", "persistentVolumeClaim": {"claimName": "data"}}], {"image": "app:2"}
+    volumes, image = (
+        [{"name": "data", "persistentVolumeClaim": {"claimName": "data"}}],
+        {"image": "app:2"},
+    )
     old, new = web(volumes=volumes), web(container=image, volumes=volumes)
     (effect,) = changed(old, new, claim)
     assert (effect.verdict, "Recreate" in effect.remedy) == ("failed", True)
-    assert changed(old, web(container=image, strategy={"type": "Recreate"}, volumes=volumes), claim) == []
+    assert (
+        changed(old, web(container=image, strategy={"type": "Recreate"}, volumes=volumes), claim)
+        == []
+    )
     assert changed(web(), new, claim) == [], "the old pod does not hold the claim"
     assert changed(old, old, claim) == [], "no pod is replaced"
-    assert changed(old, new, obj("PersistentVolumeClaim", "data", {"accessModes": ["ReadWriteMany"]})) == []
+    assert (
+        changed(old, new, obj("PersistentVolumeClaim", "data", {"accessModes": ["ReadWriteMany"]}))
+        == []
+    )
 
 
 @pytest.mark.parametrize(
     ("had_port", "replicas", "stops_first"), [(True, 1, True), (False, 1, False), (True, 2, False)]
 )
-def test_an_old_pod_is_stopped_first_only_if_it_holds_the_host_port(had_port, replicas, stops_first):
+def test_an_old_pod_is_stopped_first_only_if_it_holds_the_host_port(
+    had_port, replicas, stops_first
+):
     port, pin = {"ports": [{"containerPort": 80, "hostPort": 80}]}, {HOST: "a"}
     old = web(container=port if had_port else {}, nodeSelector=pin)
     new = web(replicas, port | {"image": "app:2"}, nodeSelector=pin)
-    (effect,) = changed(old, new, stuck="1 node(s) didn't have free ports for the requested pod ports")
+    (effect,) = changed(
+        old, new, stuck="1 node(s) didn't have free ports for the requested pod ports"
+    )
     assert ("Recreate" in effect.remedy, "host port" in effect.remedy) == (stops_first, True)
 
 
@@ -190,8 +286,20 @@ def sysctl(name):
     ("spec", "verdict"),
     [
         ({"securityContext": {"runAsNonRoot": True, "runAsUser": 0}}, "failed"),
-        ({"securityContext": {"runAsNonRoot": True}, "container": {"securityContext": {"runAsUser": 0}}}, "failed"),
-        ({"securityContext": {"runAsUser": 0}, "container": {"securityContext": {"runAsNonRoot": False}}}, None),
+        (
+            {
+                "securityContext": {"runAsNonRoot": True},
+                "container": {"securityContext": {"runAsUser": 0}},
+            },
+            "failed",
+        ),
+        (
+            {
+                "securityContext": {"runAsUser": 0},
+                "container": {"securityContext": {"runAsNonRoot": False}},
+            },
+            None,
+        ),
         ({"os": {"name": "windows"}}, "failed"),
         ({"os": {"name": "linux"}}, None),
         (sysctl("vm.max_map_count"), "failed"),
@@ -201,7 +309,9 @@ def sysctl(name):
     ],
 )
 def test_a_change_does_not_pass_if_the_kubelet_rejects_its_pods(spec, verdict):
-    assert [effect.verdict for effect in changed(web(), web(**spec))] == ([verdict] if verdict else [])
+    assert [effect.verdict for effect in changed(web(), web(**spec))] == (
+        [verdict] if verdict else []
+    )
     assert changed(web(**spec), web(**spec)) == [], "the change does not make it worse"
 
 
@@ -210,7 +320,11 @@ def test_a_change_does_not_pass_if_the_kubelet_rejects_its_pods(spec, verdict):
     [
         ("vm.max_map_count", READY, ("failed", "kubelet-rejects:sysctl:vm.max_map_count")),
         ("net.core.somaxconn", {}, ("inconclusive", "kubelet-rejects:sysctl:net.core.somaxconn")),
-        ("net.core.somaxconn", READY, ("not evaluated", "kubelet-rejects:sysctl:net.core.somaxconn")),
+        (
+            "net.core.somaxconn",
+            READY,
+            ("not evaluated", "kubelet-rejects:sysctl:net.core.somaxconn"),
+        ),
     ],
 )
 def test_a_workload_that_the_kubelet_rejects_would_not_start_again(name, status, expected):
@@ -224,7 +338,13 @@ def test_each_cause_that_stops_pods_has_its_own_remedy():
     before, after = (State(snapshot(*owned(web(), "a")), Rules([])) for _ in range(2))
     after.rejections[str(WEB)] = "a ResourceQuota rejects a new pod"
     preempted = {replica.pod["metadata"]["uid"] for replica in before.replicas[str(WEB)]}
-    effects += rollouts.effects(Rehearsal(before, after, pruning.Pruning("", [], []), preempted=preempted))
-    remedies = {effect.code.partition(":")[0]: effect.remedy for effect in effects if effect.verdict == "failed"}
+    effects += rollouts.effects(
+        Rehearsal(before, after, pruning.Pruning("", [], []), preempted=preempted)
+    )
+    remedies = {
+        effect.code.partition(":")[0]: effect.remedy
+        for effect in effects
+        if effect.verdict == "failed"
+    }
     assert remedies.keys() == {"missing-reference", "pod-rejected", "preempted"}
     assert len({*remedies.values()} - {""}) == len(remedies)

@@ -21,7 +21,9 @@ SETUPS = [random_setups.generate(seed) for seed in range(200)]
 def test_a_seed_gives_the_same_set_up_and_shares_nothing_with_its_neighbors() -> None:
     assert random_setups.generate(8) == SETUPS[8]
     objects = [obj for setup in SETUPS for obj in (*setup.nodes, *setup.objects)]
-    assert len({(obj["kind"], obj["metadata"].get("namespace"), name_of(obj)) for obj in objects}) == len(objects)
+    assert len(
+        {(obj["kind"], obj["metadata"].get("namespace"), name_of(obj)) for obj in objects}
+    ) == len(objects)
     for setup in SETUPS:
         for owner in (obj for obj in setup.objects if obj["kind"] in random_setups.OWNERS):
             pod = owner["spec"].get("template") or owner["spec"].get("member") or owner
@@ -50,8 +52,16 @@ def test_the_short_run_has_combined_constraints_and_each_owner_under_a_budget() 
         ([], True, "budget"),
         ([], False, "placement"),
         (["2 node(s) didn't match pod topology spread constraints"], True, "placement"),
-        (["2 Insufficient cpu, 9 node(s) didn't match Pod's node affinity/selector"], False, "resources"),
-        (["1 Insufficient cpu, 1 node(s) didn't match pod anti-affinity rules"], False, "resources and placement"),
+        (
+            ["2 Insufficient cpu, 9 node(s) didn't match Pod's node affinity/selector"],
+            False,
+            "resources",
+        ),
+        (
+            ["1 Insufficient cpu, 1 node(s) didn't match pod anti-affinity rules"],
+            False,
+            "resources and placement",
+        ),
         (["1 node(s) exceed max volume count"], False, "volume limit"),
         ([real_faults.QUOTA], True, "quota"),
     ],
@@ -72,19 +82,35 @@ def test_the_cause_of_a_real_failure(refusals: list[str], blocks: bool, cause: s
         ("quota", ["node-0"], False, Verdict.PASSED),
     ],
 )
-def test_a_rule_answers_only_for_its_cause(cause: str, down: list[str], is_rollout: bool, expected: Verdict) -> None:
+def test_a_rule_answers_only_for_its_cause(
+    cause: str, down: list[str], is_rollout: bool, expected: Verdict
+) -> None:
     """The budget blocks, and the nodes have no resources. Neither excuses a wrong verdict about placement."""
-    subject = Workload({**workload("w0", pod={"containers": [build.container("app")]}).obj, "apiVersion": "apps/v1"})
-    own = [pod | {"spec": subject.pod | pod["spec"]} for pod in pods(subject, "node-0", "node-1", "node-2")]
-    inventory = Inventory([subject], nodes=nodes(6), pods=own, budgets=[budget("w0-0", "w0", maxUnavailable=0)])
-    inventory.objects = lambda _, kind: [build.manifest("v1", kind, "shop")] if kind == "Namespace" else []
+    subject = Workload(
+        {
+            **workload("w0", pod={"containers": [build.container("app")]}).obj,
+            "apiVersion": "apps/v1",
+        }
+    )
+    own = [
+        pod | {"spec": subject.pod | pod["spec"]}
+        for pod in pods(subject, "node-0", "node-1", "node-2")
+    ]
+    inventory = Inventory(
+        [subject], nodes=nodes(6), pods=own, budgets=[budget("w0-0", "w0", maxUnavailable=0)]
+    )
+    inventory.objects = lambda _, kind: (
+        [build.manifest("v1", kind, "shop")] if kind == "Namespace" else []
+    )
     rules = rule_verdicts.Rules(inventory)
     assert rules.verdict("shop", "w0", cause, down, is_rollout=is_rollout) is expected
 
 
 def test_the_table_counts_a_rule_that_passes_a_real_failure() -> None:
     def row(actual: tuple[int, bool], cause: str, rule: Verdict) -> comparison.Comparison:
-        return comparison.Comparison(SETUPS[0], "drain", "w0", None, (1, False), actual, False, cause, rule)
+        return comparison.Comparison(
+            SETUPS[0], "drain", "w0", None, (1, False), actual, False, cause, rule
+        )
 
     rows = [
         row((1, False), "placement", Verdict.PASSED),
@@ -113,7 +139,12 @@ def test_a_stuck_rollout_is_recognized(
     limits: tuple[int, int], old: int, pending: int, is_full: bool, expected: bool
 ) -> None:
     """Two replicas: a rollout is stuck if it may neither add a pod nor remove a ready one."""
-    subject = workload(strategy={"rollingUpdate": dict(zip(("maxSurge", "maxUnavailable"), limits, strict=True))})
-    new = [pod | real_faults.RESTART["spec"]["template"] for pod in pods(subject, *[""] * pending, ready=False)]
+    subject = workload(
+        strategy={"rollingUpdate": dict(zip(("maxSurge", "maxUnavailable"), limits, strict=True))}
+    )
+    new = [
+        pod | real_faults.RESTART["spec"]["template"]
+        for pod in pods(subject, *[""] * pending, ready=False)
+    ]
     own = [*pods(subject, *["node-0"] * old), *new]
     assert real_faults.can_progress(subject.obj, 2, own, is_full=is_full) is expected

@@ -30,7 +30,9 @@ def test_a_selector_chooses_its_nodes(selector, nodes):
     assert scenarios.selected(SNAPSHOT, "lose", selector).nodes == nodes
 
 
-@pytest.mark.parametrize("selector", ["", "a", "zone=", "zone!=a", "zone=c", "zone=a+c", "rack=1", "disk=ssd,zone=b"])
+@pytest.mark.parametrize(
+    "selector", ["", "a", "zone=", "zone!=a", "zone=c", "zone=a+c", "rack=1", "disk=ssd,zone=b"]
+)
 def test_a_mistaken_selector_is_refused(selector):
     with pytest.raises(UsageError):
         scenarios.selected(SNAPSHOT, "lose", selector)

@@ -16,13 +16,20 @@ POLICIES = "mutatingadmissionpolicies.admissionregistration.k8s.io"
 
 
 @pytest.mark.parametrize("count", [0, 1])
-def test_the_mutating_policies_of_a_change_do_not_apply_to_the_scenarios_before_it(count, monkeypatch, tmp_path):
-    mocks = {name: MagicMock() for name in ("Control", "Placement", "Store", "TwinProvider", "control_plane", "nodes")}
+def test_the_mutating_policies_of_a_change_do_not_apply_to_the_scenarios_before_it(
+    count, monkeypatch, tmp_path
+):
+    mocks = {
+        name: MagicMock()
+        for name in ("Control", "Placement", "Store", "TwinProvider", "control_plane", "nodes")
+    }
     for name, mock in mocks.items():
         monkeypatch.setattr(bare_copy, name, mock)
     mocks["control_plane"].etcd().keep_alive.return_value = nullcontext()
     before, after = snapshot(), snapshot()
-    after.objects[POLICIES] = [{"kind": "MutatingAdmissionPolicy", "metadata": {"name": "requests"}}] * count
+    after.objects[POLICIES] = [
+        {"kind": "MutatingAdmissionPolicy", "metadata": {"name": "requests"}}
+    ] * count
     used = bare_copy.UsedCopy(MagicMock(place=str(tmp_path), kubeconfig="kubeconfig"), after)
     for _ in range(2):
         with bare_copy.start(Source(before), MagicMock(), used):

@@ -43,6 +43,7 @@ class Balancer:
         if healthy:
             self._healthy.add(member)
             return
+
         self._healthy.discard(member)
         for link in list(self._links[member]):
             link.abort()
@@ -124,16 +125,20 @@ class _Front(_Side):
             self._balancer.linked(member, self)
             try:
                 async with asyncio.timeout(_CONNECT_WITHIN):
-                    _, back = await loop.create_connection(partial(_Side, self), "127.0.0.1", member)
+                    _, back = await loop.create_connection(
+                        partial(_Side, self), "127.0.0.1", member
+                    )
             except OSError:
                 self._balancer.unlinked(self)
                 continue
+
             self.other = back
             if self.transport.is_closing():
                 back.abort()
             else:
                 self.transport.resume_reading()
             return
+
         _reset(self.transport)
 
     def connection_lost(self, exc: Exception | None) -> None:

@@ -51,14 +51,18 @@ class Builder:
     """Builds programs; ``folder`` keeps the modules that name their sources."""
 
     def __init__(self, tool: Path, folder: Path, progress: Progress) -> None:
-        self._go, self._folder, self._progress = tool, folder, progress
+        self._go = tool
+        self._folder = folder
+        self._progress = progress
         self._env = {**os.environ, "CGO_ENABLED": "0", "GOFLAGS": _FLAGS, "GOGC": "400"}
 
     def build(self, family: Family, target: Path) -> None:
         """Builds the family's binaries and moves each atomically into ``target``. Raises `ProgramFailed` with the tail
         of the compiler's output."""
         deadline = clock.Deadline(_BUILD_TIMEOUT)
-        self._progress(f"{family}: building it from source; a first build takes about {span(SECONDS[family.name])}")
+        self._progress(
+            f"{family}: building it from source; a first build takes about {span(SECONDS[family.name])}"
+        )
         target.mkdir(parents=True, exist_ok=True)
         # Compile the standard library while the modules download, when the CPUs would be idle.
         with ThreadPoolExecutor(1) as pool:
@@ -66,12 +70,14 @@ class Builder:
             module, packages, flags = self._sources(family)
             self._run(module, ["list", "-deps", *packages], _FETCH_TIMEOUT)
             standard.result()
+
         with temporary.folder(target) as output:
             self._compile(family, module, packages, flags, output)
             for name, package in zip(family.programs, packages, strict=True):
                 # Go calls a program as its package, without the number of a major version.
                 with files.replacing(target / name, mode=0o755) as part:
                     (output / package.removesuffix("/v3").rpartition("/")[2]).replace(part)
+
         self._progress(f"{family}: built in {span(deadline.spent)}")
 
     def _sources(self, family: Family) -> tuple[Path, list[str], str]:
@@ -79,27 +85,54 @@ class Builder:
         match family.name:
             case "kubernetes":
                 packages = [f"k8s.io/kubernetes/cmd/{name}" for name in family.programs]
-                module = self._created(f"kubernetes-{family.version}", partial(self._kubernetes, family.version))
+                module = self._created(
+                    f"kubernetes-{family.version}", partial(self._kubernetes, family.version)
+                )
                 return module, packages, _stamps(family.version)
             case "etcd":
                 modules = {"etcd": "go.etcd.io/etcd/server/v3"}
-                packages = [modules.get(name, f"go.etcd.io/etcd/{name}/v3") for name in family.programs]
+                packages = [
+                    modules.get(name, f"go.etcd.io/etcd/{name}/v3") for name in family.programs
+                ]
                 # Not `etcd-VERSION`: there earlier releases keep a module without the tools.
-                module = self._created(f"etcd-and-tools-{family.version}", partial(self._etcd, family.version))
+                module = self._created(
+                    f"etcd-and-tools-{family.version}", partial(self._etcd, family.version)
+                )
                 return module, packages, ""
             case "kwok":
-                published = self._module(f"{_KWOK}@v{family.version}")["Dir"]  # nothing is written there
+                # nothing is written there.
+                published = self._module(f"{_KWOK}@v{family.version}")["Dir"]
                 return Path(published), [f"{_KWOK}/cmd/kwok"], ""
             case _:
-                raise ProgramUnavailable("this program cannot be built from source", value=family.name)
+                raise ProgramUnavailable(
+                    "this program cannot be built from source", value=family.name
+                )
 
-    def _compile(self, family: Family, module: Path, packages: list[str], flags: str, output: Path) -> None:
+    def _compile(
+        self, family: Family, module: Path, packages: list[str], flags: str, output: Path
+    ) -> None:
         # Those that an earlier build compiled are not counted, nor are they among the names that -v writes.
         build_flags = _PLAIN if family.name == "kwok" else ()
-        stale = ["list", "-deps", *build_flags, "-f", "{{if .Stale}}{{.ImportPath}}{{end}}", *packages]
+        stale = [
+            "list",
+            "-deps",
+            *build_flags,
+            "-f",
+            "{{if .Stale}}{{.ImportPath}}{{end}}",
+            *packages,
+        ]
         package_count = len(self._run(module, stale, _FETCH_TIMEOUT).split())
         pace = ProgressReporter(self._progress, str(family))
-        arguments = ["build", "-v", *build_flags, "-ldflags", f"-s -w {flags}", "-o", f"{output}{os.sep}", *packages]
+        arguments = [
+            "build",
+            "-v",
+            *build_flags,
+            "-ldflags",
+            f"-s -w {flags}",
+            "-o",
+            f"{output}{os.sep}",
+            *packages,
+        ]
 
         def report(stderr: str) -> None:
             pace.reaches(stderr.count("\n"), package_count, "packages compiled")
@@ -109,18 +142,29 @@ class Builder:
     def _kubernetes(self, version: str, module: Path) -> None:
         self._progress(f"Kubernetes {version}: fetching its modules")
         source = Path(self._module(f"k8s.io/kubernetes@v{version}")["GoMod"]).read_text()
-        lines = [f"\t{path} => {path} v0.{version.removeprefix('1.')}" for path in _STAGING.findall(source)]
+        lines = [
+            f"\t{path} => {path} v0.{version.removeprefix('1.')}"
+            for path in _STAGING.findall(source)
+        ]
         language = _GO_LINE.search(source)
         head = f"module k8sha/kubernetes\n\ngo {language[1] if language else '1.24'}\n"
-        requirement = f"\nrequire k8s.io/kubernetes v{version}\n\nreplace (\n" + "\n".join(lines) + "\n)\n"
+        requirement = (
+            f"\nrequire k8s.io/kubernetes v{version}\n\nreplace (\n" + "\n".join(lines) + "\n)\n"
+        )
         (module / "go.mod").write_text(head + requirement)
-        imports = "".join(f'\t_ "k8s.io/kubernetes/cmd/{command}"\n' for command in _KUBERNETES_COMMANDS)
-        (module / "tools.go").write_text(f"//go:build tools\n\npackage tools\n\nimport (\n{imports})\n")
+        imports = "".join(
+            f'\t_ "k8s.io/kubernetes/cmd/{command}"\n' for command in _KUBERNETES_COMMANDS
+        )
+        (module / "tools.go").write_text(
+            f"//go:build tools\n\npackage tools\n\nimport (\n{imports})\n"
+        )
         self._run(module, ["mod", "tidy"], _FETCH_TIMEOUT)
 
     def _etcd(self, version: str, module: Path) -> None:
         (module / "go.mod").write_text("module k8sha/etcd\n\ngo 1.24\n")
-        modules = [f"go.etcd.io/etcd/{name}/v3@v{version}" for name in ("server", "etcdctl", "etcdutl")]
+        modules = [
+            f"go.etcd.io/etcd/{name}/v3@v{version}" for name in ("server", "etcdctl", "etcdutl")
+        ]
         self._run(module, ["get", *modules], _FETCH_TIMEOUT)
 
     def _created(self, name: str, create: Callable[[Path], None]) -> Path:
@@ -139,11 +183,19 @@ class Builder:
 
     def _module(self, module: str) -> Mapping[str, str]:
         self._folder.mkdir(parents=True, exist_ok=True)
-        return dict(json.loads(self._run(self._folder, ["mod", "download", "-json", module], _FETCH_TIMEOUT)))
+        return dict(
+            json.loads(
+                self._run(self._folder, ["mod", "download", "-json", module], _FETCH_TIMEOUT)
+            )
+        )
 
-    def _run(self, module: Path, arguments: list[str], timeout: float, watch: Progress | None = None) -> str:
+    def _run(
+        self, module: Path, arguments: list[str], timeout: float, watch: Progress | None = None
+    ) -> str:
         argv: list[str | Path] = [self._go, *arguments]
-        return processes.run(argv, timeout=timeout, env=self._env, cwd=module, die_with_parent=True, watch=watch).stdout
+        return processes.run(
+            argv, timeout=timeout, env=self._env, cwd=module, die_with_parent=True, watch=watch
+        ).stdout
 
 
 def _stamps(version: str) -> str:

@@ -22,13 +22,19 @@ from pytest_k8sha.core import clock
 _LIFE = timedelta(days=365)
 _DAY = timedelta(days=1)
 _SKEW = timedelta(minutes=5)
-_SERVER, _CLIENT = ExtendedKeyUsageOID.SERVER_AUTH, ExtendedKeyUsageOID.CLIENT_AUTH
+_SERVER = ExtendedKeyUsageOID.SERVER_AUTH
+_CLIENT = ExtendedKeyUsageOID.CLIENT_AUTH
 SERVICE_IP = "10.96.0.1"
 """The first address of the service range, which the API servers' certificates must include."""
 
 
 _LOCAL = ("localhost", "127.0.0.1", "::1")
-_NAMES = ("kubernetes", "kubernetes.default", "kubernetes.default.svc", "kubernetes.default.svc.cluster.local")
+_NAMES = (
+    "kubernetes",
+    "kubernetes.default",
+    "kubernetes.default.svc",
+    "kubernetes.default.svc.cluster.local",
+)
 SERVING = {"kube-apiserver": ("apiserver", "ca"), "etcd": ("etcd", "etcd-ca")}
 """The components with one serving certificate per member: the name of its files, and of its CA."""
 
@@ -45,7 +51,8 @@ class Authority:
     """Signs certificates with one CA key."""
 
     def __init__(self, cert: x509.Certificate, key: ec.EllipticCurvePrivateKey) -> None:
-        self._cert, self._key = cert, key
+        self._cert = cert
+        self._key = key
 
     @classmethod
     def create(cls, name: str) -> Authority:
@@ -55,7 +62,9 @@ class Authority:
             _builder(subject, subject, key.public_key(), _LIFE)
             .add_extension(x509.BasicConstraints(ca=True, path_length=None), critical=True)
             .add_extension(_usage(ca=True), critical=True)
-            .add_extension(x509.SubjectKeyIdentifier.from_public_key(key.public_key()), critical=False)
+            .add_extension(
+                x509.SubjectKeyIdentifier.from_public_key(key.public_key()), critical=False
+            )
         )
         return cls(builder.sign(key, hashes.SHA256()), key)
 
@@ -68,7 +77,12 @@ class Authority:
         return cls(cert, key)
 
     def issue(
-        self, name: str, groups: tuple[str, ...] = (), *, hosts: tuple[str, ...] = (), life: timedelta = _LIFE
+        self,
+        name: str,
+        groups: tuple[str, ...] = (),
+        *,
+        hosts: tuple[str, ...] = (),
+        life: timedelta = _LIFE,
     ) -> Pair:
         """A certificate for CN ``name`` in O ``groups``: for a server where it has ``hosts``, for a client always."""
         key = ec.generate_private_key(ec.SECP256R1())
@@ -82,7 +96,10 @@ class Authority:
             .add_extension(authority_key, critical=False)
         )
         if hosts:
-            builder = builder.add_extension(x509.SubjectAlternativeName([_san(host) for host in hosts]), critical=False)
+            builder = builder.add_extension(
+                x509.SubjectAlternativeName([_san(host) for host in hosts]), critical=False
+            )
+
         return Pair(_pem(builder.sign(self._key, hashes.SHA256())), _key_pem(key))
 
     @property
@@ -104,7 +121,9 @@ class LocalIssuer:
 def create(pki: Path, advertised: tuple[str, ...]) -> None:
     """Writes everything that a cluster needs below ``pki``; ``advertised`` are its members' addresses."""
     pki.mkdir(mode=0o700, parents=True, exist_ok=True)
-    ca, etcd, front = Authority.create("k8sha-ca"), Authority.create("k8sha-etcd-ca"), Authority.create("k8sha-front")
+    ca = Authority.create("k8sha-ca")
+    etcd = Authority.create("k8sha-etcd-ca")
+    front = Authority.create("k8sha-front")
     pairs = {
         "ca": ca.pair,
         "etcd-ca": etcd.pair,
@@ -116,27 +135,39 @@ def create(pki: Path, advertised: tuple[str, ...]) -> None:
     }
     for name, pair in pairs.items():
         write(pki, name, pair)
+
     for index in range(len(advertised)):
         for component in SERVING:
             certify(pki, component, index, advertised)
+
     key = ec.generate_private_key(ec.SECP256R1())
     _private(pki / "sa.key", _key_pem(key))
-    public = key.public_key().public_bytes(serialization.Encoding.PEM, serialization.PublicFormat.SubjectPublicKeyInfo)
+    public = key.public_key().public_bytes(
+        serialization.Encoding.PEM, serialization.PublicFormat.SubjectPublicKeyInfo
+    )
     (pki / "sa.pub").write_bytes(public)
 
 
-def certify(pki: Path, component: str, member: int, advertised: tuple[str, ...], life: timedelta = _LIFE) -> None:
+def certify(
+    pki: Path, component: str, member: int, advertised: tuple[str, ...], life: timedelta = _LIFE
+) -> None:
     """Writes the serving certificate of a member's ``etcd`` or ``kube-apiserver``, which reload it when it changes. A
     negative ``life`` gives an expired certificate."""
     name, authority = SERVING[component]
-    hosts = (*_LOCAL, *advertised) if component == "etcd" else (*_LOCAL, *_NAMES, SERVICE_IP, *advertised)
+    hosts = (
+        (*_LOCAL, *advertised)
+        if component == "etcd"
+        else (*_LOCAL, *_NAMES, SERVICE_IP, *advertised)
+    )
     pair = Authority.load(pki, authority).issue(component, hosts=hosts, life=life)
     write(pki, f"{name}-{member}", pair)
 
 
 def is_short(pki: Path, component: str, member: int) -> bool:
     """Whether a member's serving certificate has a shorter validity period than the default, expired or not."""
-    cert = x509.load_pem_x509_certificate((pki / f"{SERVING[component][0]}-{member}.crt").read_bytes())
+    cert = x509.load_pem_x509_certificate(
+        (pki / f"{SERVING[component][0]}-{member}.crt").read_bytes()
+    )
     return cert.not_valid_after_utc - cert.not_valid_before_utc < _LIFE
 
 
@@ -173,8 +204,19 @@ def _subject(name: str, groups: tuple[str, ...]) -> x509.Name:
 
 
 def _usage(*, ca: bool) -> x509.KeyUsage:
-    unused = ("content_commitment", "data_encipherment", "key_agreement", "encipher_only", "decipher_only")
-    usages = {"digital_signature": True, "key_encipherment": not ca, "key_cert_sign": ca, "crl_sign": ca}
+    unused = (
+        "content_commitment",
+        "data_encipherment",
+        "key_agreement",
+        "encipher_only",
+        "decipher_only",
+    )
+    usages = {
+        "digital_signature": True,
+        "key_encipherment": not ca,
+        "key_cert_sign": ca,
+        "crl_sign": ca,
+    }
     return x509.KeyUsage(**usages, **dict.fromkeys(unused, False))
 
 
@@ -191,5 +233,7 @@ def _pem(cert: x509.Certificate) -> str:
 
 def _key_pem(key: ec.EllipticCurvePrivateKey) -> str:
     return key.private_bytes(
-        serialization.Encoding.PEM, serialization.PrivateFormat.TraditionalOpenSSL, serialization.NoEncryption()
+        serialization.Encoding.PEM,
+        serialization.PrivateFormat.TraditionalOpenSSL,
+        serialization.NoEncryption(),
     ).decode()

@@ -18,8 +18,11 @@ from pytest_k8sha.core.processes import usable_cores
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.providers.local.options import LocalOptions
 
-ETCD, KWOK = "etcd", "kwok"
-APISERVER, CONTROLLER_MANAGER, SCHEDULER = "kube-apiserver", "kube-controller-manager", "kube-scheduler"
+ETCD = "etcd"
+KWOK = "kwok"
+APISERVER = "kube-apiserver"
+CONTROLLER_MANAGER = "kube-controller-manager"
+SCHEDULER = "kube-scheduler"
 ETCDCTL, ETCDUTL = "etcdctl", "etcdutl"
 """Not started with a cluster; looked up when a snapshot is taken or restored."""
 KUBECTL = "kubectl"
@@ -28,11 +31,17 @@ SERVICE_RANGE = "10.96.0.0/16"
 HEARTBEAT_LABEL = "k8sha.dev/heartbeat"
 """On a node: ``on`` while kwok renews its lease, ``off`` while it is to look dead."""
 
-_AUDIT = {"silent": "None", "metadata": "Metadata", "request": "Request", "requestresponse": "RequestResponse"}
+_AUDIT = {
+    "silent": "None",
+    "metadata": "Metadata",
+    "request": "Request",
+    "requestresponse": "RequestResponse",
+}
 _LEADER_ELECTION = {"leaseDuration": "15s", "renewDeadline": "10s", "retryPeriod": "2s"}
 # The client limits of 20 requests a second are meant for large shared clusters; here they alone would more than double
 # the time until the first ServiceAccount exists.
-_QPS, _BURST = 400, 800
+_QPS = 400
+_BURST = 800
 
 
 @dataclass(frozen=True)
@@ -55,7 +64,11 @@ class Command:
 
 
 def all_of(
-    layout: Layout, options: LocalOptions, programs: Mapping[str, Path], stages: Path, gates: tuple[str, ...] = ()
+    layout: Layout,
+    options: LocalOptions,
+    programs: Mapping[str, Path],
+    stages: Path,
+    gates: tuple[str, ...] = (),
 ) -> list[Command]:
     """Writes the configuration files of the programs and returns their commands, in the order of their start.
     ``gates`` are feature gates of the API servers alone, unless the options say otherwise."""
@@ -69,16 +82,30 @@ def all_of(
 
 class _Writer:
     def __init__(
-        self, layout: Layout, options: LocalOptions, programs: Mapping[str, Path], gates: tuple[str, ...]
+        self,
+        layout: Layout,
+        options: LocalOptions,
+        programs: Mapping[str, Path],
+        gates: tuple[str, ...],
     ) -> None:
-        self._layout, self._options, self._programs, self._gates = layout, options, programs, gates
+        self._layout = layout
+        self._options = options
+        self._programs = programs
+        self._gates = gates
         self._pki = layout.pki
 
-    def _command(self, component: str, member: int, flags: Mapping[str, object], **fields: Any) -> Command:
-        texts = {key: str(value).lower() if isinstance(value, bool) else value for key, value in flags.items()}
+    def _command(
+        self, component: str, member: int, flags: Mapping[str, object], **fields: Any
+    ) -> Command:
+        texts = {
+            key: str(value).lower() if isinstance(value, bool) else value
+            for key, value in flags.items()
+        }
         arguments = [f"--{key}={text}" for key, text in texts.items() if text is not None]
         log = str(self._layout.log(f"{component}-{member}"))
-        return Command(component, member, [str(self._programs[component]), *arguments], log, **fields)
+        return Command(
+            component, member, [str(self._programs[component]), *arguments], log, **fields
+        )
 
     def _config(self, name: str, content: object) -> Path:
         path = self._layout.config / name
@@ -118,12 +145,20 @@ class _Writer:
             flags["unsafe-no-fsync"] = True
         if f"etcd-servers=unix://{ETCD_SOCKET}" in self._options.apiserver_args:
             flags["listen-client-urls"] = f"{client},unix://{ETCD_SOCKET}"
+
         env = {"HTTPS_PROXY": f"http://127.0.0.1:{member.peer_proxy}"} if member.peer_proxy else {}
-        return self._command(ETCD, member.index, {**flags, **_further(self._options.etcd_args)}, env=env)
+        return self._command(
+            ETCD, member.index, {**flags, **_further(self._options.etcd_args)}, env=env
+        )
 
     def apiserver(self, member: Member) -> Command:
-        options, pki = self._options, self._pki
-        admission = [name for name in ("NodeRestriction", *options.admission_on) if name not in options.admission_off]
+        options = self._options
+        pki = self._pki
+        admission = [
+            name
+            for name in ("NodeRestriction", *options.admission_on)
+            if name not in options.admission_off
+        ]
         flags: dict[str, object] = {
             "advertise-address": member.advertised,
             "bind-address": "127.0.0.1",
@@ -141,7 +176,8 @@ class _Writer:
             "etcd-certfile": pki / "etcd-client.crt",
             "etcd-keyfile": pki / "etcd-client.key",
             "endpoint-reconciler-type": "lease",
-            "feature-gates": ",".join((*self._gates, *options.feature_gates)) or None,  # the last value wins
+            # The last value wins.
+            "feature-gates": ",".join((*self._gates, *options.feature_gates)) or None,
             # No node has an address of this type, so the API server never connects to a simulated node.
             "kubelet-preferred-address-types": "ExternalDNS",
             "proxy-client-cert-file": pki / "front-proxy-client.crt",
@@ -159,13 +195,26 @@ class _Writer:
             "tls-private-key-file": pki / f"apiserver-{member.index}.key",
         }
         if options.encryption != "none":
-            flags["encryption-provider-config"] = self._config("encryption.json", self._encryption())
+            flags["encryption-provider-config"] = self._config(
+                "encryption.json", self._encryption()
+            )
+
         if options.audit != "none":
             # Do not log the supervisor's health probes.
-            rules = [{"level": "None", "users": [CLIENTS["monitor"][0]]}, {"level": _AUDIT[options.audit]}]
-            policy = {"apiVersion": "audit.k8s.io/v1", "kind": "Policy", "omitStages": ["RequestReceived"]}
+            rules = [
+                {"level": "None", "users": [CLIENTS["monitor"][0]]},
+                {"level": _AUDIT[options.audit]},
+            ]
+            policy = {
+                "apiVersion": "audit.k8s.io/v1",
+                "kind": "Policy",
+                "omitStages": ["RequestReceived"],
+            }
             flags["audit-log-path"] = self._layout.audit(member.index)
-            flags["audit-policy-file"] = self._config("audit-policy.json", {**policy, "rules": rules})
+            flags["audit-policy-file"] = self._config(
+                "audit-policy.json", {**policy, "rules": rules}
+            )
+
         flags |= _further(options.apiserver_args)
         # The identity of an API server, and with it the name of its lease, is a hash of its host's name.
         return self._command(APISERVER, member.index, flags, hostname=self._layout.hostname(member))
@@ -176,16 +225,29 @@ class _Writer:
         if not path.exists():
             path.touch(mode=0o600)
             path.write_bytes(secrets.token_bytes(32))
-        secretbox = {"secretbox": {"keys": [{"name": "key1", "secret": base64.b64encode(path.read_bytes()).decode()}]}}
+
+        secretbox = {
+            "secretbox": {
+                "keys": [{"name": "key1", "secret": base64.b64encode(path.read_bytes()).decode()}]
+            }
+        }
         providers: list[dict[str, Any]] = [secretbox, {"identity": {}}]
         if self._options.encryption == "identity-first":
             providers.reverse()
+
         resources = [{"resources": ["secrets"], "providers": providers}]
-        return {"apiVersion": "apiserver.config.k8s.io/v1", "kind": "EncryptionConfiguration", "resources": resources}
+        return {
+            "apiVersion": "apiserver.config.k8s.io/v1",
+            "kind": "EncryptionConfiguration",
+            "resources": resources,
+        }
 
     def controller_manager(self, member: Member) -> Command:
-        options, pki = self._options, self._pki
-        kubeconfig = self._kubeconfig("controller-manager", f"https://127.0.0.1:{member.api}", f"-{member.index}")
+        options = self._options
+        pki = self._pki
+        kubeconfig = self._kubeconfig(
+            "controller-manager", f"https://127.0.0.1:{member.api}", f"-{member.index}"
+        )
         flags: dict[str, object] = {
             **self._component(kubeconfig, member.controller_manager),
             "cluster-signing-cert-file": pki / "ca.crt",
@@ -207,15 +269,20 @@ class _Writer:
             **_further(options.controller_manager_args),
         }
         # A leader's identity begins with its host's name, from which `LocalFaults.member_of` tells the member.
-        return self._command(CONTROLLER_MANAGER, member.index, flags, hostname=self._layout.hostname(member))
+        return self._command(
+            CONTROLLER_MANAGER, member.index, flags, hostname=self._layout.hostname(member)
+        )
 
     def scheduler(self, member: Member) -> Command:
-        kubeconfig = self._kubeconfig("scheduler", f"https://127.0.0.1:{member.api}", f"-{member.index}")
+        kubeconfig = self._kubeconfig(
+            "scheduler", f"https://127.0.0.1:{member.api}", f"-{member.index}"
+        )
         config = {
             "apiVersion": "kubescheduler.config.k8s.io/v1",
             "kind": "KubeSchedulerConfiguration",
             "clientConnection": {"kubeconfig": str(kubeconfig), "qps": -1},  # no limit
-            "parallelism": max(1, min(16, usable_cores() // 2)),  # the API server and etcd need the other half
+            # The API server and etcd need the other half.
+            "parallelism": max(1, min(16, usable_cores() // 2)),
             "leaderElection": {"leaderElect": self._options.leader_elect, **_LEADER_ELECTION},
         }
         flags: dict[str, object] = {
@@ -261,7 +328,11 @@ class _Writer:
             },
         }
         configs = [self._config("kwok.json", config), *sorted(stages.glob("*.yaml"))]
-        arguments = [str(self._programs[KWOK]), f"--kubeconfig={kubeconfig}", *(f"--config={path}" for path in configs)]
+        arguments = [
+            str(self._programs[KWOK]),
+            f"--kubeconfig={kubeconfig}",
+            *(f"--config={path}" for path in configs),
+        ]
         # kwok reads ~/.kwok/kwok.yaml too; a user's own simulation has no business in this cluster.
         env = {"HOME": str(self._layout.config)}
         return Command(KWOK, 0, arguments, str(self._layout.log(f"{KWOK}-0")), env=env)

@@ -36,11 +36,15 @@ class Family:
     def takes(self, version: str) -> bool:
         if self.exact:
             return version == self.version
-        return parts(self.oldest) <= parts(version) and parts(version)[:2] <= parts(self.version)[:2]
+        return (
+            parts(self.oldest) <= parts(version) and parts(version)[:2] <= parts(self.version)[:2]
+        )
 
     def counts(self, version: str) -> bool:
         """Whether a binary that the user supplied is accepted: any of this major release, unless ``exact``."""
-        return version == self.version if self.exact else parts(version)[0] == parts(self.version)[0]
+        if self.exact:
+            return version == self.version
+        return parts(version)[0] == parts(self.version)[0]
 
     def pinned(self, version: str) -> Family:
         """Just this version."""
@@ -63,7 +67,11 @@ class Family:
 
 
 KUBERNETES = Family(
-    "kubernetes", (APISERVER, CONTROLLER_MANAGER, SCHEDULER), DEFAULT_KUBERNETES, "1.34.0", "kubernetes-server"
+    "kubernetes",
+    (APISERVER, CONTROLLER_MANAGER, SCHEDULER),
+    DEFAULT_KUBERNETES,
+    "1.34.0",
+    "kubernetes-server",
 )
 CLIENT = replace(KUBERNETES, programs=(KUBECTL,), package="kubernetes-client")
 """No cluster needs it: the project's own tests compare with it."""
@@ -82,7 +90,9 @@ def server_gates(server: str, etcd: str) -> tuple[str, ...]:
     notifications from etcd. Before 3.4.31 and 3.5.13 these are unreliable, and the API server rejects the watch.
     """
     reports_progress = parts(etcd) >= ((3, 4, 31) if parts(etcd) < (3, 5) else (3, 5, 13))
-    return () if reports_progress or parts(server) < (1, 27) else ("WatchList=false",)
+    if reports_progress or parts(server) < (1, 27):
+        return ()
+    return ("WatchList=false",)
 
 
 def parts(version: str) -> tuple[int, ...]:

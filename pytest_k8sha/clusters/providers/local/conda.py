@@ -32,8 +32,25 @@ def install(tool: Path, family: Family, scratch: Path, pace: ProgressReporter) -
     if tool.name == "pixi":
         # pixi has only project and cached environments; `exec` uses a cached one.
         arguments = ["exec", "-c", CHANNEL, "-s", package, "printenv", "CONDA_PREFIX"]
-        return Path(processes.run([tool, *arguments], timeout=_TIMEOUT).stdout.strip().splitlines()[-1]) / "bin"
+        return (
+            Path(
+                processes.run([tool, *arguments], timeout=_TIMEOUT).stdout.strip().splitlines()[-1]
+            )
+            / "bin"
+        )
+
     environment = scratch / "env"
-    arguments = ["create", "-y", "-p", str(environment), "--override-channels", "-c", CHANNEL, package]
-    processes.run([tool, *arguments], timeout=_TIMEOUT, die_with_parent=True, watch=lambda _: pace.passes())
+    arguments = [
+        "create",
+        "-y",
+        "-p",
+        str(environment),
+        "--override-channels",
+        "-c",
+        CHANNEL,
+        package,
+    ]
+    processes.run(
+        [tool, *arguments], timeout=_TIMEOUT, die_with_parent=True, watch=lambda _: pace.passes()
+    )
     return environment / "bin"

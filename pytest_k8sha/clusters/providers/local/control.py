@@ -41,9 +41,13 @@ class Control:
                 with link.makefile("rb") as answers:
                     line = answers.readline()
         except OSError as error:
-            raise SupervisorGone(f"the supervisor of {self.place.name} does not answer ({error})") from error
+            raise SupervisorGone(
+                f"the supervisor of {self.place.name} does not answer ({error})"
+            ) from error
+
         if not line:
             raise SupervisorGone(f"the supervisor of {self.place.name} exited without a response")
+
         answer: dict[str, Any] = json.loads(line)
         if "error" in answer:
             raise UsageError(answer["error"])

@@ -44,8 +44,16 @@ _SPARE = 64 * 1024 * 1024
 _KWOK_SHA256 = {
     ("0.7.0", "linux", "amd64"): "56ca852c4aa5851b44e99019214942ec55c6b6c25cbf85bea91019c1931b3415",
     ("0.7.0", "linux", "arm64"): "d66e9a2532ecfecff83de0f68ee1973a941b9c145ca246340cf9e8de8aeca033",
-    ("0.8.0", "darwin", "amd64"): "6141864e82cb1085734cafecf0fc604f5b630fc172e0c4cf01ec38a005556240",
-    ("0.8.0", "darwin", "arm64"): "69a064ec98d37844d9d742b5b28ff57825659a983ccc3e208daa6948b94d64ba",
+    (
+        "0.8.0",
+        "darwin",
+        "amd64",
+    ): "6141864e82cb1085734cafecf0fc604f5b630fc172e0c4cf01ec38a005556240",
+    (
+        "0.8.0",
+        "darwin",
+        "arm64",
+    ): "69a064ec98d37844d9d742b5b28ff57825659a983ccc3e208daa6948b94d64ba",
 }
 """GitHub's API has no digests for files uploaded before June 2025, and limits anonymous clients to 60 requests an hour.
 The values of 0.7.0 are those of the AUR package kwok-bin; those of 0.8.0 are GitHub's digests, as other projects pin
@@ -78,8 +86,14 @@ class Release:
         if not mirror:
             return self
         base = mirror.rstrip("/")
-        sums = f"{self.url}.sha256" if not self.sums or self.sums.startswith(_DESCRIPTIONS) else self.sums
-        return replace(self, url=self.url.replace("https:/", base), sums=sums.replace("https:/", base))
+        sums = (
+            f"{self.url}.sha256"
+            if not self.sums or self.sums.startswith(_DESCRIPTIONS)
+            else self.sums
+        )
+        return replace(
+            self, url=self.url.replace("https:/", base), sums=sums.replace("https:/", base)
+        )
 
 
 def release_of(name: str, version: str) -> Release | None:
@@ -90,15 +104,18 @@ def release_of(name: str, version: str) -> Release | None:
             return None  # the servers are published for Linux alone
         url = f"https://dl.k8s.io/release/v{version}/bin/{system}/{machine}/{name}"
         return Release(url, f"{url}.sha256")
+
     base = "https://github.com"
     if name in {"etcd", "etcdctl", "etcdutl"} and system in {"linux", "darwin"}:
         folder = f"{base}/etcd-io/etcd/releases/download/v{version}"
         stem = f"etcd-v{version}-{system}-{machine}"
         archive = f"{stem}.tar.gz" if system == "linux" else f"{stem}.zip"
         return Release(f"{folder}/{archive}", f"{folder}/SHA256SUMS", f"{stem}/{name}")
+
     if name == "kwok":
         url = f"{base}/kubernetes-sigs/kwok/releases/download/v{version}/kwok-{system}-{machine}"
-        if pinned := _KWOK_SHA256.get((version, system, machine)):
+        pinned = _KWOK_SHA256.get((version, system, machine))
+        if pinned:
             return Release(url, "", sha256=pinned)
         return Release(url, f"{_DESCRIPTIONS}/kubernetes-sigs/kwok/releases/tags/v{version}")
     return None
@@ -116,16 +133,22 @@ def fetch(release: Release, target: Path, progress: Progress) -> None:
     part = target.with_name(f"{target.name}.{published[:12]}.part")
     progress(f"downloading {release.url}")
     get = partial(_get, release.url, part, ProgressReporter(progress, target.name), progress)
-    wait.eventually(get, what=f"the download of {release.url}", timeout=_RETRY_FOR, interval=_RETRY_AFTER)
+    wait.eventually(
+        get, what=f"the download of {release.url}", timeout=_RETRY_FOR, interval=_RETRY_AFTER
+    )
     with part.open("rb") as file:
         actual = hashlib.file_digest(file, "sha256").hexdigest()
+
     if actual != published:
         part.unlink()
-        problem = f"{release.url} has the SHA-256 {actual}, and {published} was published; it was removed"
+        problem = (
+            f"{release.url} has the SHA-256 {actual}, and {published} was published; it was removed"
+        )
         remedy = "try again; if the problem persists, ask the administrator of the mirror or proxy"
         raise ChecksumMismatch(problem, remedy=remedy)
     if release.member:
         _unpack(part, release.member)
+
     part.chmod(0o755)
     part.replace(target)
 
@@ -134,12 +157,14 @@ def _checksum(release: Release) -> str:
     if not release.sums:
         _text(release.url, 1)  # fails quickly if the host is unreachable
         return release.sha256
+
     try:
         text = _text(release.sums)
     except Unreachable as error:
         if release.sha256 and isinstance(error.__cause__, urllib.error.HTTPError):
             return release.sha256
         raise
+
     name = release.url.rpartition("/")[2]
     lines = text.strip().splitlines()
     if len(lines) > 1:
@@ -150,6 +175,7 @@ def _checksum(release: Release) -> str:
         except ValueError as error:
             raise Unreachable(f"{release.sums} is not JSON ({error})") from error
         lines = [str(asset.get("digest")) for asset in assets if asset.get("name") == name]
+
     match = _SHA256.search(lines[0]) if lines else None
     if not match:
         raise Unreachable(f"{release.sums} has no SHA-256 of {name}")
@@ -190,13 +216,19 @@ def _get(url: str, part: Path, pace: ProgressReporter, progress: Progress) -> bo
             _check_room(part, expected or 0)
             if resumed:
                 progress(f"resumed after {offset >> 20} MiB")
+
             before, received = offset if resumed else 0, 0
             with part.open("ab" if resumed else "wb") as file:
                 while block := answer.read(_BLOCK):
                     file.write(block)
                     received += len(block)
                     if expected:
-                        pace.reaches(before + received >> 20, before + expected >> 20, "MiB", before=before >> 20)
+                        pace.reaches(
+                            before + received >> 20,
+                            before + expected >> 20,
+                            "MiB",
+                            before=before >> 20,
+                        )
     except urllib.error.HTTPError as error:
         error.close()
         if error.code == http.HTTPStatus.REQUESTED_RANGE_NOT_SATISFIABLE:
@@ -205,9 +237,12 @@ def _get(url: str, part: Path, pace: ProgressReporter, progress: Progress) -> bo
             raise _Cut(f"{url} returned HTTP {error.code}") from error
         raise Unreachable(f"{url} returned HTTP {error.code}") from error
     except urllib.error.URLError as error:
-        raise Unreachable(f"{url} cannot be reached ({error.reason})", remedy=_remedy_for(error)) from error
+        raise Unreachable(
+            f"{url} cannot be reached ({error.reason})", remedy=_remedy_for(error)
+        ) from error
     except (OSError, http.client.HTTPException) as error:
         raise _Cut(f"the download of {url} was interrupted ({error})") from error
+
     if expected is not None and received < expected:
         raise _Cut(f"the download of {url} was interrupted after {received} of {expected} bytes")
     return True
@@ -216,12 +251,16 @@ def _get(url: str, part: Path, pace: ProgressReporter, progress: Progress) -> bo
 def _open(url: str, headers: dict[str, str] | None = None) -> http.client.HTTPResponse:
     request = _request(url, headers)
     context = trust_store.client_context()
-    response: http.client.HTTPResponse = urllib.request.urlopen(request, timeout=_TIMEOUT, context=context)  # noqa: S310 - see _request
+    response: http.client.HTTPResponse = urllib.request.urlopen(  # noqa: S310 - see _request
+        request, timeout=_TIMEOUT, context=context
+    )
     return response
 
 
 def _remedy_for(error: Exception) -> str | None:
-    is_untrusted = isinstance(error, urllib.error.URLError) and isinstance(error.reason, ssl.SSLCertVerificationError)
+    is_untrusted = isinstance(error, urllib.error.URLError) and isinstance(
+        error.reason, ssl.SSLCertVerificationError
+    )
     return trust_store.REMEDY if is_untrusted else None
 
 
@@ -236,7 +275,9 @@ def _check_room(path: Path, size: int) -> None:
     free = shutil.disk_usage(path.parent).free
     if free < size + _SPARE:
         problem = f"{path.parent} has {free >> 20} MiB free, and {path.name} needs {(size + _SPARE) >> 20}"
-        raise EnvironmentFailure(problem, remedy="free up disk space, or set K8SHA_CACHE to another folder")
+        raise EnvironmentFailure(
+            problem, remedy="free up disk space, or set K8SHA_CACHE to another folder"
+        )
 
 
 def _unpack(archive: Path, member: str) -> None:
@@ -250,8 +291,10 @@ def _unpack(archive: Path, member: str) -> None:
                 source = opened.enter_context(zipfile.ZipFile(archive)).open(member)
         except KeyError:
             source = None
+
         if source is None:
             raise EnvironmentFailure(f"{archive.name} has no {member}")
+
         with source, inner.open("wb") as file:
             shutil.copyfileobj(source, file, _BLOCK)
 

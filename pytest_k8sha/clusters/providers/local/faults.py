@@ -24,7 +24,9 @@ class LocalFaults:
     """The faults of a local cluster (see `pytest_k8sha.clusters.providers.base.Faults`)."""
 
     def __init__(self, control: Control, nodes: Nodes, plan: Layout) -> None:
-        self._control, self._nodes, self._layout = control, nodes, plan
+        self._control = control
+        self._nodes = nodes
+        self._layout = plan
         self._hosts = tuple(plan.hostname(member) for member in plan.members)
         self._advertised = tuple(member.advertised for member in plan.members)
         self._leaders = LeaderFinder(nodes.client, plan, self.running)
@@ -44,8 +46,12 @@ class LocalFaults:
         from pytest_k8sha.clusters.providers.local import certs
 
         if component not in certs.SERVING or member not in range(len(self._hosts)):
-            raise UsageError("no such serving certificate", value=f"{component}-{member}", allowed=certs.SERVING)
-        certs.certify(self._layout.pki, component, member, self._advertised, timedelta(seconds=seconds))
+            raise UsageError(
+                "no such serving certificate", value=f"{component}-{member}", allowed=certs.SERVING
+            )
+        certs.certify(
+            self._layout.pki, component, member, self._advertised, timedelta(seconds=seconds)
+        )
 
     def fill(self, component: str, member: int = 0) -> None:
         from pytest_k8sha.clusters.kube import etcd_space
@@ -98,7 +104,9 @@ class LocalFaults:
 
     def kill(self, component: str, member: int = 0) -> tuple[float, float] | None:
         for program in self._order("kill", component, member)["programs"]:
-            if (program["component"], program["member"]) == (component, member) and program["killed"]:
+            if (program["component"], program["member"]) == (component, member) and program[
+                "killed"
+            ]:
                 return program["killed"][0], program["killed"][1]
         return None
 
@@ -110,19 +118,26 @@ class LocalFaults:
 
     def halted(self, component: str, member: int = 0) -> bool:
         programs = self._control.order("status")["programs"]
-        return any((p["component"], p["member"], p["state"]) == (component, member, "frozen") for p in programs)
+        return any(
+            (p["component"], p["member"], p["state"]) == (component, member, "frozen")
+            for p in programs
+        )
 
     def thaw(self, component: str, member: int = 0) -> None:
         self._order("thaw", component, member)
 
     def running(self, component: str) -> tuple[int, ...]:
         programs = self._control.order("status")["programs"]
-        return tuple(p["member"] for p in programs if p["component"] == component and p["state"] == "running")
+        return tuple(
+            p["member"] for p in programs if p["component"] == component and p["state"] == "running"
+        )
 
     def instance(self, component: str, member: int = 0) -> str:
         for program in self._control.order("status")["programs"]:
             if (program["component"], program["member"]) == (component, member):
-                return f"{program['pid']} since {program['created']}" if program["pid"] else ""
+                if not program["pid"]:
+                    return ""
+                return f"{program['pid']} since {program['created']}"
         return ""
 
     def heal(self) -> None:
@@ -134,6 +149,7 @@ class LocalFaults:
             for member in range(len(self._hosts)):
                 if certs.is_short(self._layout.pki, component, member):
                     certs.certify(self._layout.pki, component, member, self._advertised)
+
         self._control.order("heal")
         wait.eventually(
             lambda: self._control.order("status"),
@@ -142,10 +158,12 @@ class LocalFaults:
             accept=lambda status: len(status["serving"]) == status["served"],
             describe=lambda status: f"{len(status['serving'])} of {status['served']}",
         )
-        self._nodes.await_server(_HEAL)  # the supervisor does not probe an only member, and etcd is back with it
+        # The supervisor does not probe an only member, and etcd is back with it.
+        self._nodes.await_server(_HEAL)
         etcd = self._etcd(commands.ETCD)
         if etcd_space.nospace_alarms(etcd):
             etcd_space.compact_and_defragment(etcd)
+
         self._nodes.resume_all()
 
     def _etcd(self, component: str) -> Etcd:

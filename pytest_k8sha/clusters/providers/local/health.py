@@ -31,6 +31,7 @@ class Prober:
             return True
         except OSError:
             return False
+
         writer.transport.abort()
         return True
 
@@ -41,7 +42,10 @@ class Prober:
         try:
             async with asyncio.timeout(timeout):
                 if link is None:
-                    link = await asyncio.open_connection("127.0.0.1", port, ssl=self._tls, server_hostname="127.0.0.1")
+                    link = await asyncio.open_connection(
+                        "127.0.0.1", port, ssl=self._tls, server_hostname="127.0.0.1"
+                    )
+
                 reader, writer = link
                 writer.write(b"GET /readyz HTTP/1.1\r\nHost: 127.0.0.1\r\n\r\n")
                 head = (await reader.readuntil(b"\r\n\r\n")).decode("utf-8", "replace")
@@ -51,11 +55,15 @@ class Prober:
             if link is not None:
                 link[1].transport.abort()
             return f"no answer ({str(error) or type(error).__name__})"
+
         if keep and length:
             self._kept[port] = link
         else:
             writer.transport.abort()
-        return "" if head.startswith("HTTP/1.1 200 ") else head.splitlines()[0]
+
+        if head.startswith("HTTP/1.1 200 "):
+            return ""
+        return head.splitlines()[0]
 
     def close(self) -> None:
         while self._kept:

@@ -25,7 +25,10 @@ def write(path: Path, *, name: str, server: str, pki: Path, client: str) -> None
     The certificates are embedded, so the file can be copied; it is readable by this user only.
     """
     cluster = {"server": server, "certificate-authority-data": _data(pki / "ca.crt")}
-    user = {"client-certificate-data": _data(pki / f"{client}.crt"), "client-key-data": _data(pki / f"{client}.key")}
+    user = {
+        "client-certificate-data": _data(pki / f"{client}.crt"),
+        "client-key-data": _data(pki / f"{client}.key"),
+    }
     files.write(path, json.dumps(single_context(name, cluster, user, f"{name}-{client}"), indent=1))
 
 

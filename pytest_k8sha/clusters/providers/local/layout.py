@@ -61,13 +61,19 @@ class Layout:
     members: tuple[Member, ...]
 
     @classmethod
-    def of(cls, name: str, folder: Path, members: int, ports: list[int], *, links: bool = False) -> Layout:
+    def of(
+        cls, name: str, folder: Path, members: int, ports: list[int], *, links: bool = False
+    ) -> Layout:
         """Assigns ``ports`` to the members. Their number must be `ports_needed`."""
-        stable, rest = ports[0], iter(ports[1:])
+        stable = ports[0]
+        rest = iter(ports[1:])
         planned = []
         for index in range(members):
             api = stable if members == 1 else next(rest)
-            planned.append(Member(index, api, *(next(rest) for _ in range(_ports_of_one(links=links) - 1))))
+            planned.append(
+                Member(index, api, *(next(rest) for _ in range(_ports_of_one(links=links) - 1)))
+            )
+
         return cls(name, folder, stable, tuple(planned))
 
     @property
@@ -79,7 +85,12 @@ class Layout:
         from pytest_k8sha.clusters.kube.etcd import EtcdAccess
 
         urls = tuple(f"https://127.0.0.1:{member.etcd_client}" for member in self.members)
-        return EtcdAccess(urls, self.pki / "etcd-ca.crt", self.pki / "etcd-client.crt", self.pki / "etcd-client.key")
+        return EtcdAccess(
+            urls,
+            self.pki / "etcd-ca.crt",
+            self.pki / "etcd-client.crt",
+            self.pki / "etcd-client.key",
+        )
 
     @property
     def pki(self) -> Path:
@@ -136,7 +147,12 @@ def folders_that_go(folder: Path) -> list[Path]:
 
 
 def files_that_go(folder: Path) -> list[Path]:
-    return [folder / "kubeconfig", plan_file(folder), socket_file(folder), folder / "logs" / ETCD_SOCKET]
+    return [
+        folder / "kubeconfig",
+        plan_file(folder),
+        socket_file(folder),
+        folder / "logs" / ETCD_SOCKET,
+    ]
 
 
 def clean(folder: Path) -> None:

@@ -27,7 +27,9 @@ _INTERVAL = 0.1
 class LeaderFinder:
     """Maps the identities of leaders to members. ``running`` returns the members on which a component runs."""
 
-    def __init__(self, client: Client, layout: Layout, running: Callable[[str], Iterable[int]]) -> None:
+    def __init__(
+        self, client: Client, layout: Layout, running: Callable[[str], Iterable[int]]
+    ) -> None:
         self._client = client
         self._layout = layout
         self._running = running
@@ -92,7 +94,10 @@ class LeaderFinder:
             instance = self._client.at(f"https://127.0.0.1:{port}")
             metrics = instance.request("GET", "/metrics", timeout=_REQUEST_TIMEOUT)
 
-            if f'leader_election_master_status{{name="{component}"}} 1' in str(metrics).splitlines():
+            if (
+                f'leader_election_master_status{{name="{component}"}} 1'
+                in str(metrics).splitlines()
+            ):
                 claimants.append(index)
         return claimants
 
@@ -114,5 +119,7 @@ class LeaderFinder:
 
     def _leases(self) -> dict[str, dict[str, Any]]:
         """Returns the ``spec`` of each Lease in kube-system, by name."""
-        leases = eventually(lambda: self._client.get(_LEASES), what="the Leases are read", timeout=_TIMEOUT)
+        leases = eventually(
+            lambda: self._client.get(_LEASES), what="the Leases are read", timeout=_TIMEOUT
+        )
         return {lease["metadata"]["name"]: lease.get("spec") or {} for lease in leases["items"]}

@@ -25,7 +25,8 @@ _LONGEST_HEAD = 4096
 _ESTABLISHED = b"HTTP/1.1 200 Connection established\r\n\r\n"
 _FORBIDDEN = b"HTTP/1.1 403 Forbidden\r\nContent-Length: 0\r\n\r\n"
 
-STORE, SERVER = "etcd", "kube-apiserver"
+STORE = "etcd"
+SERVER = "kube-apiserver"
 
 
 @dataclass
@@ -93,11 +94,16 @@ class Links:
         self.delay(component, member, 0.0)
 
     def heal(self) -> None:
-        for direction in [*self._peers.values(), *(direction for pair in self._stores.values() for direction in pair)]:
+        for direction in [
+            *self._peers.values(),
+            *(direction for pair in self._stores.values() for direction in pair),
+        ]:
             direction.change(cut=False)
 
     def as_list(self) -> list[str]:
-        directions = {f"{STORE}-{a} to {STORE}-{b}": direction for (a, b), direction in self._peers.items()}
+        directions = {
+            f"{STORE}-{a} to {STORE}-{b}": direction for (a, b), direction in self._peers.items()
+        }
         for index, (forth, back) in self._stores.items():
             directions[f"{SERVER}-{index} to {STORE}-{index}"] = forth
             directions[f"{STORE}-{index} to {SERVER}-{index}"] = back
@@ -109,21 +115,28 @@ class Links:
 
     def _of(self, component: str, member: int) -> list[LinkDirection]:
         if not 0 <= member < len(self._ends):
-            raise UsageError("no such member", value=member, allowed=map(str, range(len(self._ends))))
+            raise UsageError(
+                "no such member", value=member, allowed=map(str, range(len(self._ends)))
+            )
         if component == STORE:
             return [direction for pair, direction in self._peers.items() if member in pair]
         if component == SERVER:
             return list(self._stores[member])
+
         problem = "the traffic of this component cannot be cut or delayed"
         raise UsageError(problem, value=component, allowed=[STORE, SERVER])
 
-    def _accept(self, serve: Callable[..., Any], reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+    def _accept(
+        self, serve: Callable[..., Any], reader: asyncio.StreamReader, writer: asyncio.StreamWriter
+    ) -> None:
         task = asyncio.ensure_future(self._guarded(serve, reader, writer))
         self._tasks.add(task)
         task.add_done_callback(self._tasks.discard)
 
     @staticmethod
-    async def _guarded(serve: Callable[..., Any], reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+    async def _guarded(
+        serve: Callable[..., Any], reader: asyncio.StreamReader, writer: asyncio.StreamWriter
+    ) -> None:
         try:
             await serve(reader, writer)
         except (OSError, ValueError, asyncio.IncompleteReadError, asyncio.LimitOverrunError):
@@ -131,21 +144,30 @@ class Links:
         finally:
             writer.transport.abort()
 
-    async def _peer(self, index: int, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+    async def _peer(
+        self, index: int, reader: asyncio.StreamReader, writer: asyncio.StreamWriter
+    ) -> None:
         head = await reader.readuntil(b"\r\n\r\n")
         method, _, rest = head.decode("latin-1").partition(" ")
         host, _, port = rest.partition(" ")[0].rpartition(":")
-        peers = (n for n, e in enumerate(self._ends) if n != index and (e.address, str(e.peer)) == (host, port))
+        peers = (
+            n
+            for n, e in enumerate(self._ends)
+            if n != index and (e.address, str(e.peer)) == (host, port)
+        )
         peer = next(peers, None)
         if method != "CONNECT" or peer is None or len(head) > _LONGEST_HEAD:
             writer.write(_FORBIDDEN)
             await writer.drain()
             return
+
         directions = self._peers[index, peer], self._peers[peer, index]
         await directions[0].open.wait()
         await join(reader, writer, self._ends[peer].peer, directions, _ESTABLISHED)
 
-    async def _store(self, index: int, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+    async def _store(
+        self, index: int, reader: asyncio.StreamReader, writer: asyncio.StreamWriter
+    ) -> None:
         directions = self._stores[index]
         await directions[0].open.wait()
         await join(reader, writer, self._ends[index].client, directions)
@@ -161,10 +183,14 @@ async def join(
     """Forwards an accepted connection to ``port`` of 127.0.0.1 until it ends, each way through its direction."""
     async with asyncio.timeout(_CONNECT_WITHIN):
         back, forth = await asyncio.open_connection("127.0.0.1", port)
+
     try:
         writer.write(greeting)
         async with asyncio.TaskGroup() as group:
-            for source, target, direction in ((reader, forth, directions[0]), (back, writer, directions[1])):
+            for source, target, direction in (
+                (reader, forth, directions[0]),
+                (back, writer, directions[1]),
+            ):
                 pieces: Pieces = asyncio.Queue(maxsize=256)
                 group.create_task(_take(source, direction, pieces))
                 group.create_task(_give(target, direction, pieces))
@@ -192,8 +218,10 @@ async def _take(reader: asyncio.StreamReader, direction: LinkDirection, pieces: 
 async def _give(writer: asyncio.StreamWriter, direction: LinkDirection, pieces: Pieces) -> None:
     while True:
         due, piece = await pieces.get()
-        if (late := due - clock.now()) > 0:
+        late = due - clock.now()
+        if late > 0:
             await asyncio.sleep(late)
+
         await direction.open.wait()
         if isinstance(piece, OSError):
             raise piece
@@ -201,5 +229,6 @@ async def _give(writer: asyncio.StreamWriter, direction: LinkDirection, pieces: 
             if writer.can_write_eof():
                 writer.write_eof()
             return
+
         writer.write(piece)
         await writer.drain()

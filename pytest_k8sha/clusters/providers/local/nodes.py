@@ -33,7 +33,9 @@ def connect(kubeconfig: Path, private: Path) -> Client:
     from pytest_k8sha.core.safety.guard import Guard
 
     guard = Guard("local", Impact.DISRUPT, Run(id="provider", owner="provider", expires=0))
-    return Client(load(kubeconfig).connector(private), guard=guard, private=private, who="kubernetes-admin")
+    return Client(
+        load(kubeconfig).connector(private), guard=guard, private=private, who="kubernetes-admin"
+    )
 
 
 class Nodes:
@@ -57,18 +59,29 @@ class Nodes:
 
     def heartbeat(self, node: str, *, on: bool) -> None:
         """Starts or stops the heartbeats of one node; idempotent. Raises `ApiError` when there is no such node."""
-        patch = json.dumps({"metadata": {"labels": {HEARTBEAT_LABEL: "on" if on else "off"}}}).encode()
-        self._client.request("PATCH", f"/api/v1/nodes/{node}", body=patch, content_type="application/merge-patch+json")
+        patch = json.dumps(
+            {"metadata": {"labels": {HEARTBEAT_LABEL: "on" if on else "off"}}}
+        ).encode()
+        self._client.request(
+            "PATCH",
+            f"/api/v1/nodes/{node}",
+            body=patch,
+            content_type="application/merge-patch+json",
+        )
 
     def await_server(self, timeout: float) -> None:
         """Waits for an API server that is ready. It may have been down until now."""
-        wait.eventually(lambda: self._client.get("/readyz"), what="the API server is ready", timeout=timeout)
+        wait.eventually(
+            lambda: self._client.get("/readyz"), what="the API server is ready", timeout=timeout
+        )
 
     def resume_all(self) -> None:
         """Every node that was silenced reports again."""
 
         def resume() -> bool:
-            for node in self._client.get("/api/v1/nodes", labelSelector=f"{HEARTBEAT_LABEL}=off")["items"]:
+            for node in self._client.get("/api/v1/nodes", labelSelector=f"{HEARTBEAT_LABEL}=off")[
+                "items"
+            ]:
                 with ApiError.suppress(404):  # it was deleted meanwhile
                     self.heartbeat(node["metadata"]["name"], on=True)
             return True
@@ -88,7 +101,12 @@ def manifest(index: int, options: LocalOptions, version: str) -> dict[str, Any]:
     """Returns Node number ``index``, with a round-robin zone, its own pod range, and a kubelet's status."""
     name = f"node-{index}"
     zone = f"{REGION}-{_ZONES[index % options.zones]}"
-    capacity = {"cpu": options.cpu, "memory": options.memory, "pods": str(options.pods), "ephemeral-storage": "100Gi"}
+    capacity = {
+        "cpu": options.cpu,
+        "memory": options.memory,
+        "pods": str(options.pods),
+        "ephemeral-storage": "100Gi",
+    }
     return {
         "apiVersion": "v1",
         "kind": "Node",
@@ -104,7 +122,11 @@ def manifest(index: int, options: LocalOptions, version: str) -> dict[str, Any]:
                 HEARTBEAT_LABEL: "on",
             },
         },
-        "spec": {"podCIDR": pod_range(index), "podCIDRs": [pod_range(index)], "providerID": f"k8sha://{zone}/{name}"},
+        "spec": {
+            "podCIDR": pod_range(index),
+            "podCIDRs": [pod_range(index)],
+            "providerID": f"k8sha://{zone}/{name}",
+        },
         "status": {
             "capacity": capacity,
             "allocatable": capacity,
@@ -137,4 +159,6 @@ def accepts_pods(node: dict[str, Any]) -> bool:
     """Whether a node is Ready and has lost the not-ready taint. The controller manager removes that taint a moment
     after the condition has changed; until then all pods would go to the other nodes."""
     taints = node["spec"].get("taints") or []
-    return is_ready(node) and not any(taint["key"] == "node.kubernetes.io/not-ready" for taint in taints)
+    return is_ready(node) and not any(
+        taint["key"] == "node.kubernetes.io/not-ready" for taint in taints
+    )

@@ -5,7 +5,15 @@ from __future__ import annotations
 import re
 from typing import Annotated, Any, Literal
 
-from pydantic import AfterValidator, BaseModel, BeforeValidator, ConfigDict, Field, field_validator, model_validator
+from pydantic import (
+    AfterValidator,
+    BaseModel,
+    BeforeValidator,
+    ConfigDict,
+    Field,
+    field_validator,
+    model_validator,
+)
 
 from pytest_k8sha.core.settings import DEFAULT_KUBERNETES
 
@@ -18,57 +26,102 @@ _FLAG = re.compile(r"^[a-z][a-z0-9-]*(=.*)?$")
 
 def _split_list(value: Any) -> Any:
     """On a command line a list is written ``a+b``, since commas separate the keys."""
-    return [entry for entry in value.split("+") if entry] if isinstance(value, str) else value
+    if not isinstance(value, str):
+        return value
+    return [entry for entry in value.split("+") if entry]
 
 
 Words = Annotated[tuple[str, ...], BeforeValidator(_split_list)]
-_Plugins = Annotated[Words, AfterValidator(lambda names: _all_match(names, _PLUGIN, "a name such as PodSecurity"))]
-_Gates = Annotated[Words, AfterValidator(lambda gates: _all_match(gates, _GATE, "Name=true or Name=false"))]
-_Flags = Annotated[Words, AfterValidator(lambda args: _all_match(args, _FLAG, "flag=value", prefix="--"))]
+_Plugins = Annotated[
+    Words, AfterValidator(lambda names: _all_match(names, _PLUGIN, "a name such as PodSecurity"))
+]
+_Gates = Annotated[
+    Words, AfterValidator(lambda gates: _all_match(gates, _GATE, "Name=true or Name=false"))
+]
+_Flags = Annotated[
+    Words, AfterValidator(lambda args: _all_match(args, _FLAG, "flag=value", prefix="--"))
+]
 
 
 class LocalOptions(BaseModel):
     """The options of one local cluster. Lists are written ``a+b`` on a command line."""
 
     model_config = ConfigDict(
-        extra="forbid", frozen=True, alias_generator=lambda name: name.replace("_", "-"), populate_by_name=True
+        extra="forbid",
+        frozen=True,
+        alias_generator=lambda name: name.replace("_", "-"),
+        populate_by_name=True,
     )
 
-    members: int = Field(1, ge=1, le=5, description="control-plane members, each an etcd and an API server")
+    members: int = Field(
+        1, ge=1, le=5, description="control-plane members, each an etcd and an API server"
+    )
     nodes: int = Field(3, ge=0, le=1000, description="simulated nodes (KWOK)")
     zones: int = Field(3, ge=1, le=26, description="zones that the nodes are spread over")
     kubernetes: str = Field(
-        "", description="Kubernetes version; empty means the newest that is installed or available without compiling"
+        "",
+        description="Kubernetes version; empty means the newest that is installed or available without compiling",
     )
     cpu: str = Field("8", description="CPU capacity of a node")
     memory: str = Field("16Gi", description="memory capacity of a node")
     pods: int = Field(110, ge=1, le=1000, description="maximum number of pods per node")
-    port: int = Field(0, ge=0, le=65535, description="the port of the stable address; 0 means any free one")
-    admission_on: _Plugins = Field((), description="admission plugins on top of those that kubeadm enables")
+    port: int = Field(
+        0, ge=0, le=65535, description="the port of the stable address; 0 means any free one"
+    )
+    admission_on: _Plugins = Field(
+        (), description="admission plugins on top of those that kubeadm enables"
+    )
     admission_off: _Plugins = Field((), description="admission plugins to disable")
     authorization: _Plugins = Field(("Node", "RBAC"), description="authorisation modes, in order")
-    anonymous_auth: bool = Field(True, description="whether requests without credentials are accepted as anonymous")  # noqa: FBT003
-    feature_gates: _Gates = Field((), description="feature gates of every Kubernetes program, as Name=true")
-    apiserver_args: _Flags = Field((), description="extra flags for kube-apiserver, without the leading dashes")
-    controller_manager_args: _Flags = Field((), description="extra flags for kube-controller-manager")
-    scheduler_args: _Flags = Field((), description="extra flags for kube-scheduler")
-    etcd_args: _Flags = Field((), description="extra flags for etcd, such as quota-backend-bytes=16777216")
-    links: bool = Field(
-        default=False, description="route traffic between members through proxies that can drop or delay it"
+    anonymous_auth: bool = Field(
+        True,  # noqa: FBT003
+        description="whether requests without credentials are accepted as anonymous",
     )
-    leader_elect: bool = Field(True, description="leader election of controller managers and schedulers")  # noqa: FBT003
+    feature_gates: _Gates = Field(
+        (), description="feature gates of every Kubernetes program, as Name=true"
+    )
+    apiserver_args: _Flags = Field(
+        (), description="extra flags for kube-apiserver, without the leading dashes"
+    )
+    controller_manager_args: _Flags = Field(
+        (), description="extra flags for kube-controller-manager"
+    )
+    scheduler_args: _Flags = Field((), description="extra flags for kube-scheduler")
+    etcd_args: _Flags = Field(
+        (), description="extra flags for etcd, such as quota-backend-bytes=16777216"
+    )
+    links: bool = Field(
+        default=False,
+        description="route traffic between members through proxies that can drop or delay it",
+    )
+    leader_elect: bool = Field(
+        True,  # noqa: FBT003
+        description="leader election of controller managers and schedulers",
+    )
     audit: Literal["none", "silent", "metadata", "request", "requestresponse"] = Field(
-        "metadata", description="the level at which every request is logged; silent: an audit log that stays empty"
+        "metadata",
+        description="the level at which every request is logged; silent: an audit log that stays empty",
     )
     encryption: Literal["none", "secretbox", "identity-first"] = Field(
-        "none", description="how Secrets are stored in etcd; identity-first: in plain text, though a key is configured"
+        "none",
+        description="how Secrets are stored in etcd; identity-first: in plain text, though a key is configured",
     )
-    served: int = Field(0, ge=0, le=5, description="members that the stable address routes to; 0 means all")
-    node_grace: int = Field(10, ge=5, le=600, description="seconds without heartbeat before a node is NotReady")
+    served: int = Field(
+        0, ge=0, le=5, description="members that the stable address routes to; 0 means all"
+    )
+    node_grace: int = Field(
+        10, ge=5, le=600, description="seconds without heartbeat before a node is NotReady"
+    )
     toleration: int = Field(
-        5, ge=0, le=600, description="seconds that pods stay on a lost node by default (upstream: 300)"
+        5,
+        ge=0,
+        le=600,
+        description="seconds that pods stay on a lost node by default (upstream: 300)",
     )
-    durable: bool = Field(False, description="whether etcd syncs to disk; off, since the cluster is disposable")  # noqa: FBT003
+    durable: bool = Field(
+        False,  # noqa: FBT003
+        description="whether etcd syncs to disk; off, since the cluster is disposable",
+    )
     start_timeout: int = Field(120, ge=5, le=3600, description="startup timeout in seconds")
 
     @property
@@ -81,7 +134,9 @@ class LocalOptions(BaseModel):
     def _is_version(cls, value: str) -> str:
         if not value:
             return value
-        if not (match := _VERSION.match(value)):
+
+        match = _VERSION.match(value)
+        if not match:
             raise ValueError(f"{value!r} is not a valid version; write it as {DEFAULT_KUBERNETES}")
         return match[1]
 
@@ -94,13 +149,19 @@ class LocalOptions(BaseModel):
 
     @model_validator(mode="after")
     def _on_or_off(self) -> LocalOptions:
-        if conflicting := set(self.admission_on) & set(self.admission_off):
-            raise ValueError(f"admission plugins are both enabled and disabled: {', '.join(sorted(conflicting))}")
+        conflicting = set(self.admission_on) & set(self.admission_off)
+        if conflicting:
+            raise ValueError(
+                f"admission plugins are both enabled and disabled: {', '.join(sorted(conflicting))}"
+            )
         return self
 
 
-def _all_match(texts: tuple[str, ...], pattern: re.Pattern[str], like: str, prefix: str = "") -> tuple[str, ...]:
+def _all_match(
+    texts: tuple[str, ...], pattern: re.Pattern[str], like: str, prefix: str = ""
+) -> tuple[str, ...]:
     texts = tuple(text.removeprefix(prefix) for text in texts)
-    if invalid := [text for text in texts if not pattern.match(text)]:
+    invalid = [text for text in texts if not pattern.match(text)]
+    if invalid:
         raise ValueError(f"{', '.join(map(repr, invalid))}: write {like}")
     return texts

@@ -19,7 +19,8 @@ from pathlib import Path
 
 from pytest_k8sha.core.errors import EnvironmentFailure
 
-FIRST, LAST = 20000, 29999
+FIRST = 20000
+LAST = 29999
 BLOCK = 200
 
 
@@ -63,6 +64,7 @@ def reserve(folder: Path, count: int, *, first: int = 0) -> Hold:
         if first and not _take(hold, first):
             remedy = "stop the process that uses it, or omit the option `port`"
             raise EnvironmentFailure("the port is taken", value=first, remedy=remedy)
+
         for port in _candidates(folder):
             if len(hold.files) >= count:
                 return hold
@@ -71,6 +73,7 @@ def reserve(folder: Path, count: int, *, first: int = 0) -> Hold:
     except BaseException:
         hold.release()
         raise
+
     hold.release()
     problem = f"fewer than the required {count} ports are free from {FIRST} to {LAST}"
     raise EnvironmentFailure(problem, remedy="stop some of the clusters that `k8sha status` lists")
@@ -79,7 +82,9 @@ def reserve(folder: Path, count: int, *, first: int = 0) -> Hold:
 def _candidates(folder: Path) -> list[int]:
     """Returns all ports in random order, starting with this folder's block. Two state folders do not share locks, so
     their clusters should not try the same ports at the same time."""
-    first = FIRST + BLOCK * (zlib.crc32(str(folder.resolve()).encode()) % max(1, (LAST - FIRST + 1) // BLOCK))
+    first = FIRST + BLOCK * (
+        zlib.crc32(str(folder.resolve()).encode()) % max(1, (LAST - FIRST + 1) // BLOCK)
+    )
     block = range(first, first + BLOCK)
     ports = range(FIRST, LAST + 1)
     return sorted(random.sample(ports, len(ports)), key=lambda port: port not in block)
@@ -93,6 +98,7 @@ def _take(hold: Hold, port: int) -> bool:
             hold.files[port] = fd
             return True
         path.unlink()
+
     os.close(fd)
     return False
 

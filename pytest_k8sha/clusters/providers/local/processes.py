@@ -42,14 +42,26 @@ class Child:
         return self.program is not None and self.program.code is None
 
     def start(self) -> None:
-        self.wanted, self.frozen, self.restart = True, False, None
+        self.wanted = True
+        self.frozen = False
+        self.restart = None
         if self.running:
             return
-        env = {key: os.environ[key] for key in ("PATH", "LANG", "SSL_CERT_FILE") if key in os.environ}
+
+        env = {
+            key: os.environ[key] for key in ("PATH", "LANG", "SSL_CERT_FILE") if key in os.environ
+        }
         env |= {"GOGC": "250", **self.env}  # their heaps are small, so Go would collect very often
-        log, hostname = Path(self.log), self.hostname or None
+        log = Path(self.log)
+        hostname = self.hostname or None
         self.program = processes.start(
-            self.argv, log=log, env=env, cwd=log.parent, die_with_parent=True, detached=True, hostname=hostname
+            self.argv,
+            log=log,
+            env=env,
+            cwd=log.parent,
+            die_with_parent=True,
+            detached=True,
+            hostname=hostname,
         )
 
     def look(self) -> bool:
@@ -81,11 +93,13 @@ class Child:
 
     async def end(self, grace: float) -> None:
         """SIGTERM, SIGKILL after ``grace`` seconds (0: at once); the program stays down."""
-        self.wanted, self.restart = False, None
+        self.wanted = False
+        self.restart = None
         if grace > 0:
             self.signal(signal.SIGTERM)
             self.signal(signal.SIGCONT)
             await self._gone(grace)
+
         before = clock.now()
         self.signal(signal.SIGKILL)
         self.killed = before, clock.now()
@@ -104,6 +118,7 @@ class Child:
             state = "frozen"
         else:
             state = "running" if self.running else "failed"
+
         program = self.program
         return {
             "name": self.name,

@@ -44,7 +44,9 @@ class Versions:
             versions[stamp] = _ask(path)
             self._memory.parent.mkdir(parents=True, exist_ok=True)
             # Of two writers at once the later one may drop what the other adds; then that program is asked again.
-            files.write(self._memory, json.dumps({**self._read(), stamp: versions[stamp]}), mode=0o644)
+            files.write(
+                self._memory, json.dumps({**self._read(), stamp: versions[stamp]}), mode=0o644
+            )
         return versions[stamp]
 
     def _read(self) -> dict[str, str]:
@@ -58,12 +60,15 @@ class Versions:
 def _ask(path: Path) -> str:
     if not os.access(path, os.X_OK):
         raise ProgramUnavailable(f"{path} is not executable")
+
     arguments = {ETCDCTL: ["version"], ETCDUTL: ["version"], KUBECTL: ["version", "--client"]}
     try:
         done = processes.run([path, *arguments.get(path.name, ["--version"])], timeout=30)
     except (ProgramFailed, ProgramUnavailable) as error:
         raise ProgramUnavailable(f"{path} does not run ({error.problem})") from error
-    if not (match := _NUMBER.search(done.stdout + done.stderr)):
+
+    match = _NUMBER.search(done.stdout + done.stderr)
+    if not match:
         raise ProgramUnavailable(f"{path} does not report its version")
     return match[1]
 
@@ -98,17 +103,27 @@ class ProgramSources:
         else:
             name = "mirror" if self.settings.mirror else "download"
             sources.append(ProgramSource(name, f"downloaded ({family.version})", self._download))
+
         client = conda.client()
         if family.package and client:
             plan = f"taken from {conda.CHANNEL} by {client.name} ({family.package}{family.range})"
-            sources.append(ProgramSource(conda.CHANNEL, plan, lambda family: self._install(client, family)))
+            sources.append(
+                ProgramSource(conda.CHANNEL, plan, lambda family: self._install(client, family))
+            )
         elif family.package:
-            notes.append(f"none of {', '.join(conda.CLIENTS)} is available to install it from {conda.CHANNEL}")
+            notes.append(
+                f"none of {', '.join(conda.CLIENTS)} is available to install it from {conda.CHANNEL}"
+            )
+
         if not self.builds:
             return sources
-        if tool := build.go():
+
+        tool = build.go()
+        if tool:
             plan = f"built with go ({family.version}), which takes about {span(build.SECONDS[family.name])}"
-            sources.append(ProgramSource("go build", plan, lambda family: self._build(tool, family)))
+            sources.append(
+                ProgramSource("go build", plan, lambda family: self._build(tool, family))
+            )
         else:
             notes.append("Go is not available to build it")
         return sources
@@ -123,7 +138,10 @@ class ProgramSources:
             except (download.Unreachable, ProgramFailed, ProgramUnavailable, WaitTimeout) as error:
                 notes.append(str(error))
                 if source is not sources[-1]:
-                    self.progress(f"{family}: {source.name} failed, trying the next source: {error}")
+                    self.progress(
+                        f"{family}: {source.name} failed, trying the next source: {error}"
+                    )
+
         problem = f"{family} ({', '.join(family.programs)}) was not found: {'; '.join(notes)}"
         remedy = "set K8SHA_BIN_DIR to a folder that contains it, set K8SHA_MIRROR to a mirror, or install Go"
         raise ProgramUnavailable(problem, remedy=remedy)
@@ -146,15 +164,26 @@ class ProgramSources:
 
     def _install(self, client: Path, family: Family) -> Family:
         scratch = self.settings.cache / "src" / f"{conda.CHANNEL}-{family.name}{family.range}"
-        pace = ProgressReporter(self.progress, f"{family.name} from {conda.CHANNEL}", usual=conda.SECONDS)
-        self.progress(f"{family.name}: {client.name} is installing {family.package}{family.range} from {conda.CHANNEL}")
+        pace = ProgressReporter(
+            self.progress, f"{family.name} from {conda.CHANNEL}", usual=conda.SECONDS
+        )
+        self.progress(
+            f"{family.name}: {client.name} is installing {family.package}{family.range} from {conda.CHANNEL}"
+        )
         try:
             programs = conda.install(client, family, scratch, pace)
-            if missing := [name for name in family.programs if not (programs / name).exists()]:
-                raise ProgramUnavailable(f"{family.package} of {conda.CHANNEL} has no {', '.join(missing)}")
+            missing = [name for name in family.programs if not (programs / name).exists()]
+            if missing:
+                raise ProgramUnavailable(
+                    f"{family.package} of {conda.CHANNEL} has no {', '.join(missing)}"
+                )
+
             installed = family.pinned(self.versions.of(programs / family.programs[0]))
             if not family.takes(installed.version):
-                raise ProgramUnavailable(f"{conda.CHANNEL} gave {installed}, not {family.package}{family.range}")
+                raise ProgramUnavailable(
+                    f"{conda.CHANNEL} gave {installed}, not {family.package}{family.range}"
+                )
+
             self.folder(installed).mkdir(parents=True, exist_ok=True)
             for name in family.programs:
                 with files.replacing(self.folder(installed) / name, mode=0o755) as part:
@@ -165,5 +194,7 @@ class ProgramSources:
 
     def _build(self, tool: Path, family: Family) -> Family:
         with self._compiling:
-            build.Builder(tool, self.settings.cache / "src", self.progress).build(family, self.folder(family))
+            build.Builder(tool, self.settings.cache / "src", self.progress).build(
+                family, self.folder(family)
+            )
         return family

@@ -17,7 +17,14 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.providers.local.commands import APISERVER, PROGRAMS
-from pytest_k8sha.clusters.providers.local.components import CLIENT, KUBERNETES, NODES, STORE, STORE_TOOLS, parts
+from pytest_k8sha.clusters.providers.local.components import (
+    CLIENT,
+    KUBERNETES,
+    NODES,
+    STORE,
+    STORE_TOOLS,
+    parts,
+)
 from pytest_k8sha.clusters.providers.local.program_sources import ProgramSources, Versions
 from pytest_k8sha.core import wait
 from pytest_k8sha.core.errors import ProgramUnavailable
@@ -27,7 +34,8 @@ if TYPE_CHECKING:
     from pytest_k8sha.clusters.providers.local.components import Family
     from pytest_k8sha.core.settings import Settings
 
-ETCD_VERSION, KWOK_VERSION = STORE.version, NODES.version
+ETCD_VERSION = STORE.version
+KWOK_VERSION = NODES.version
 _LONGEST_WAIT = 7200.0
 
 
@@ -74,16 +82,21 @@ class Finder:
                 programs |= installed
             else:
                 jobs[family.name] = partial(self._install, family)
+
         answers = wait.at_once(jobs, _LONGEST_WAIT)
-        for name in sorted(answers):  # not in the order of their ends, so that each run reports the same error
+        # Not in the order of their ends, so that each run reports the same error.
+        for name in sorted(answers):
             answer = answers[name]
             if isinstance(answer, Exception):
                 raise answer
             programs |= answer
-        if (server := programs[APISERVER]).version != self.kubernetes:
+
+        server = programs[APISERVER]
+        if server.version != self.kubernetes:
             newest = "this is the newest one available without a long build"
             why = f"{server.source} has this one" if server.named else newest
             self.progress(f"Kubernetes {server.version}: no version was requested, and {why}")
+
         return {name: programs[name] for name in PROGRAMS}
 
     def prepare(self) -> None:
@@ -107,7 +120,9 @@ class Finder:
         return self.here(self.family(name).only(name)).get(name)
 
     def family(self, name: str) -> Family:
-        return next((family for family in (*self.families, CLIENT) if name in family.programs), STORE_TOOLS)
+        return next(
+            (family for family in (*self.families, CLIENT) if name in family.programs), STORE_TOOLS
+        )
 
     def wanted(self, name: str) -> str:
         return self.family(name).version
@@ -120,18 +135,27 @@ class Finder:
         """Returns a matching set of a family's installed binaries: those in a folder that the user names and others of
         their version; else the newest version that is complete."""
         candidates = {name: self._candidates(name, family) for name in family.programs}
-        if preferred := [copy.version for copies in candidates.values() for copy in copies if copy.named]:
+        preferred = [
+            copy.version for copies in candidates.values() for copy in copies if copy.named
+        ]
+        if preferred:
             version = preferred[0]
         else:
-            versions = ({p.version for p in copies if family.takes(p.version)} for copies in candidates.values())
+            versions = (
+                {p.version for p in copies if family.takes(p.version)}
+                for copies in candidates.values()
+            )
             version = max(set.intersection(*versions), key=parts, default="")
+
         programs = {}
         for name, copies in candidates.items():
             for copy in copies:
                 if copy.named or copy.version == version:
                     programs[name] = replace(copy, notes=tuple(self.notes[name]))
                     break
-                self.notes[name].append(f"{copy.path} is {copy.version}, not {version or family.version}")
+                self.notes[name].append(
+                    f"{copy.path} is {copy.version}, not {version or family.version}"
+                )
         return programs
 
     def _candidates(self, name: str, family: Family) -> list[InstalledProgram]:
@@ -147,6 +171,7 @@ class Finder:
                     raise ProgramUnavailable(error.problem, remedy=remedy) from error
                 self.notes[name].append(error.problem)
                 continue
+
             if preferred and not family.counts(version):
                 self.notes[name].append(f"{path} is {version}, not {family.version}")
                 continue
@@ -154,19 +179,28 @@ class Finder:
         return candidates
 
     def _search_paths(self, name: str, family: Family) -> Iterator[tuple[Path, str, bool]]:
-        folders = {"K8SHA_BIN_DIR": self.settings.bin_dir, "KUBEBUILDER_ASSETS": self.settings.kubebuilder_assets}
+        folders = {
+            "K8SHA_BIN_DIR": self.settings.bin_dir,
+            "KUBEBUILDER_ASSETS": self.settings.kubebuilder_assets,
+        }
         for variable, folder in folders.items():
             if folder is None:
                 continue
             if not folder.is_dir():
                 remedy = f"correct {variable}, or unset it"
-                raise ProgramUnavailable(f"{variable} is not a folder", value=str(folder), remedy=remedy)
+                raise ProgramUnavailable(
+                    f"{variable} is not a folder", value=str(folder), remedy=remedy
+                )
+
             if (folder / name).exists():
                 yield folder / name, variable, True
             else:
                 self.notes[name].append(f"{variable} ({folder}) has none")
-        if on_path := shutil.which(name):
+
+        on_path = shutil.which(name)
+        if on_path:
             yield Path(on_path), "PATH", False
+
         for path in sorted((self.settings.cache / "bin").glob(f"{family.name}-*/{name}")):
             yield path, "cache", False
 
@@ -183,22 +217,33 @@ class Finder:
         except Timeout:
             self.progress(f"{family.name}: waiting for another run to install it")
             lock.acquire(timeout=_LONGEST_WAIT)
+
         try:
             installed = self.here(family)  # another thread may have got it meanwhile
             missing = tuple(name for name in family.programs if name not in installed)
             if not missing:
                 return installed
+
             requested = family
             if installed:  # the others have to go with those that the user names
-                requested = replace(family.pinned(next(iter(installed.values())).version), programs=missing)
+                requested = replace(
+                    family.pinned(next(iter(installed.values())).version), programs=missing
+                )
+
             notes = [note for name in missing for note in self.notes[name]]
             obtained, origin = self.ways.get(requested, notes)
             copies = self.here(obtained).items()
-            new_programs = {name: replace(copy, source=origin, notes=tuple(notes)) for name, copy in copies}
+            new_programs = {
+                name: replace(copy, source=origin, notes=tuple(notes)) for name, copy in copies
+            }
         finally:
             lock.release()
-        if lacking := [name for name in missing if name not in new_programs]:
-            raise ProgramUnavailable(f"{', '.join(lacking)}: the binary from {origin} is not {obtained}")
+
+        lacking = [name for name in missing if name not in new_programs]
+        if lacking:
+            raise ProgramUnavailable(
+                f"{', '.join(lacking)}: the binary from {origin} is not {obtained}"
+            )
         return installed | new_programs
 
 
@@ -219,4 +264,6 @@ class EtcdTools:
         return parts(self._installed(name).version)
 
     def _installed(self, name: str) -> InstalledProgram:
-        return Finder(self.settings, self.kubernetes, progress=self.progress, store=STORE_TOOLS).get(name)
+        return Finder(
+            self.settings, self.kubernetes, progress=self.progress, store=STORE_TOOLS
+        ).get(name)

@@ -19,8 +19,11 @@ class ProgressReporter:
     """Reports the progress of one step. ``usual`` is its typical duration in seconds, for a step without a count."""
 
     def __init__(self, progress: Progress, step: str, *, usual: float = 0.0) -> None:
-        self._progress, self._what, self._usual = progress, step, usual
-        self._clock, self._next = clock.Deadline(0), EVERY
+        self._progress = progress
+        self._what = step
+        self._usual = usual
+        self._clock = clock.Deadline(0)
+        self._next = EVERY
 
     @property
     def spent(self) -> float:
@@ -35,10 +38,12 @@ class ProgressReporter:
         """Reports the count, if a report is due. ``before`` is the count at the start of the step."""
         if not self._due():
             return
+
         text = f"{self._what}: {done} of {total} {unit}"
         new = done - before
         if new > (total - before) * _ENOUGH:
             text += f", {span(self.spent * max(total - done, 0) / new)} left"
+
         self._progress(text)
 
     def _due(self) -> bool:
@@ -49,4 +54,6 @@ class ProgressReporter:
 
 
 def span(seconds: float) -> str:
-    return f"{seconds:.0f} s" if seconds < 100 else f"{seconds / 60:.0f} min"
+    if seconds < 100:
+        return f"{seconds:.0f} s"
+    return f"{seconds / 60:.0f} min"

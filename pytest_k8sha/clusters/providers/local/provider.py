@@ -55,10 +55,16 @@ class LocalProvider:
     takes_argument = False
 
     def __init__(
-        self, settings: Settings | None = None, progress: Progress = lambda _: None, *, etcd_only: bool = False
+        self,
+        settings: Settings | None = None,
+        progress: Progress = lambda _: None,
+        *,
+        etcd_only: bool = False,
     ) -> None:
         """With ``etcd_only``, `create` starts only etcd, so that the caller can fill it before it starts the rest."""
-        self._settings, self._progress, self._etcd_only = settings or Settings.from_environment(), progress, etcd_only
+        self._settings = settings or Settings.from_environment()
+        self._progress = progress
+        self._etcd_only = etcd_only
 
     def create(self, request: Request) -> ClusterState:
         """Makes the cluster; returns when its API is ready, pods can be made and the nodes are Ready.
@@ -69,10 +75,16 @@ class LocalProvider:
 
         options = request.options
         assert isinstance(options, LocalOptions)  # noqa: S101 - the registry parses with this class
-        if (free := shutil.disk_usage(request.place).free) < _FREE_BYTES:
+        free = shutil.disk_usage(request.place).free
+        if free < _FREE_BYTES:
             problem = f"{request.place} has {free // 2**20} MiB free, and a cluster needs {_FREE_BYTES // 2**20}"
-            raise EnvironmentFailure(problem, remedy="free up disk space, or set K8SHA_STATE to another folder")
-        programs = Finder(self._settings, options.version, bool(options.kubernetes), request.progress).all()
+            raise EnvironmentFailure(
+                problem, remedy="free up disk space, or set K8SHA_STATE to another folder"
+            )
+
+        programs = Finder(
+            self._settings, options.version, bool(options.kubernetes), request.progress
+        ).all()
         # Not sooner: where the programs are built first, that takes longer than any start.
         deadline = clock.Deadline(options.start_timeout)
         for attempt in range(1, _TRIES + 1):
@@ -84,6 +96,7 @@ class LocalProvider:
                 request.progress("another process took a reserved port; retrying with other ports")
                 for log in (request.place / "logs").glob("*.log"):
                     log.unlink()
+
         raise AssertionError("the last attempt returns or raises")
 
     def _attempt(
@@ -100,12 +113,14 @@ class LocalProvider:
             logs = _tails(request.place) if isinstance(error, K8shaError) else {}
             if started is not None:
                 _end(request.place, started.id)
+
             hold.release()
             layout.clean(request.place)
             if isinstance(error, (StartFailed, WaitTimeout, SupervisorGone)):
                 problem = f"the cluster {request.name} did not start: {error}"
                 raise StartFailed(problem, logs=logs, remedy=_remedy(logs)) from error
             raise
+
         numbers = hold.ports
         hold.let_go()
         state = ClusterState(
@@ -122,7 +137,9 @@ class LocalProvider:
                 "server": plan.server,
                 "ports": numbers,
                 "version": programs[commands.APISERVER].version,
-                "programs": {name: [str(program.path), program.source] for name, program in programs.items()},
+                "programs": {
+                    name: [str(program.path), program.source] for name, program in programs.items()
+                },
                 "timings": timings,
             },
         )
@@ -135,11 +152,15 @@ class LocalProvider:
         """Takes the cluster down. Logs and audit logs stay in its folder; everything else is removed."""
         if not state.made:
             return
+
         folder = Path(state.place)
         for supervisor in _supervisors(state):
             _end(folder, supervisor)
+
         for stray in processes.processes_by_path(folder, programs=commands.PROGRAMS):
-            stray.end(_STRAY_GRACE)  # its supervisor was killed, and this system does not end it then
+            # Its supervisor was killed, and this system does not end it then.
+            stray.end(_STRAY_GRACE)
+
         layout.clean(folder)  # a supervisor that was killed could not
         ports.sweep(self._settings.state / "ports")
         for file in folder.glob("cluster.*"):
@@ -164,13 +185,16 @@ class LocalProvider:
         if options.members > 1:
             capabilities["members:many"] = how
             capabilities |= _hostname_capabilities(Control(Path(state.place)))
+
         if options.links and options.members > 1:
             proxies = "the supervisor proxies the traffic between members, and can drop or delay it"
             capabilities["faults:links"] = proxies
+
         if options.nodes:
             zones = min(options.zones, options.nodes)
             capabilities["nodes:simulated"] = f"KWOK, {options.nodes} nodes in {zones} zones"
             capabilities["faults:heartbeat"] = "a node label stops the heartbeats that KWOK sends"
+
         capabilities["etcd:reachable"] = f"its {options.members} members listen on 127.0.0.1"
         if _has_small_quota(options):
             capabilities["etcd:small"] = "a small quota, which can be filled"
@@ -186,13 +210,17 @@ class LocalProvider:
         return logs | {path.stem.replace("member", "audit"): path for path in audits}
 
     def faults(self, state: ClusterState) -> LocalFaults:
-        return LocalFaults(Control(Path(state.place)), self._nodes(Path(state.place)), self._layout(state))
+        return LocalFaults(
+            Control(Path(state.place)), self._nodes(Path(state.place)), self._layout(state)
+        )
 
     def storage(self, state: ClusterState) -> LocalStorage:
         from pytest_k8sha.clusters.providers.local.programs import EtcdTools
 
         tools = EtcdTools(self._settings, state.details["version"], self._progress)
-        return LocalStorage(self._layout(state), Control(Path(state.place)), tools, self.etcd(state))
+        return LocalStorage(
+            self._layout(state), Control(Path(state.place)), tools, self.etcd(state)
+        )
 
     def dial(self, state: ClusterState, address: str, port: int) -> tuple[str, int]:
         """Maps a member's advertised address to its port on 127.0.0.1, and any other address of that network to
@@ -204,7 +232,10 @@ class LocalProvider:
         for member in self._layout(state).members:
             if member.advertised == address:
                 return "127.0.0.1", member.api
-        return CLOSED_PORT if address.startswith(UNROUTED) else (address, port)
+
+        if address.startswith(UNROUTED):
+            return CLOSED_PORT
+        return (address, port)
 
     def issuer(self, state: ClusterState) -> Any:
         from pytest_k8sha.clusters.providers.local.certs import LocalIssuer
@@ -229,24 +260,37 @@ class LocalProvider:
 
     @staticmethod
     def _layout(state: ClusterState) -> Layout:
-        members, links = int(state.options["members"]), bool(state.options.get("links"))
-        return Layout.of(state.name, Path(state.place), members, state.details["ports"], links=links)
+        members = int(state.options["members"])
+        links = bool(state.options.get("links"))
+        return Layout.of(
+            state.name, Path(state.place), members, state.details["ports"], links=links
+        )
 
-    def _write(self, request: Request, options: LocalOptions, programs: _Programs, hold: ports.Hold) -> Layout:
+    def _write(
+        self, request: Request, options: LocalOptions, programs: _Programs, hold: ports.Hold
+    ) -> Layout:
         from pytest_k8sha.clusters.providers.local import certs, kubeconfigs
 
-        plan = Layout.of(request.name, request.place, options.members, hold.ports, links=options.links)
+        plan = Layout.of(
+            request.name, request.place, options.members, hold.ports, links=options.links
+        )
         plan.prepare()
         certs.create(plan.pki, tuple(member.advertised for member in plan.members))
-        kubeconfigs.write(plan.kubeconfig, name=request.name, server=plan.server, pki=plan.pki, client="admin")
+        kubeconfigs.write(
+            plan.kubeconfig, name=request.name, server=plan.server, pki=plan.pki, client="admin"
+        )
         paths = {name: program.path for name, program in programs.items()}
         gates = server_gates(programs[commands.APISERVER].version, programs[commands.ETCD].version)
-        owner, maker = request.owner, processes.ProcessId.own()
+        owner = request.owner
+        maker = processes.ProcessId.own()
         content = {
             "name": request.name,
             "owner": {"pid": owner.pid, "created": owner.created} if owner else None,
             "maker": {"pid": maker.pid, "created": maker.created},
-            "commands": [command.as_dict() for command in commands.all_of(plan, options, paths, _STAGES, gates)],
+            "commands": [
+                command.as_dict()
+                for command in commands.all_of(plan, options, paths, _STAGES, gates)
+            ],
             "members": [member.api for member in plan.members],
             "controllers": [member.controller_manager for member in plan.members],
             "stable": plan.stable,
@@ -263,13 +307,18 @@ class LocalProvider:
     def _launch(self, request: Request, plan: Layout, hold: ports.Hold) -> processes.Program:
         count = len(plan.members)
         request.progress(f"starting {count} control-plane member{'s' if count > 1 else ''}")
-        entry = request.journal.intent("process", cluster=request.name, place=str(request.place), role="supervisor")
+        entry = request.journal.intent(
+            "process", cluster=request.name, place=str(request.place), role="supervisor"
+        )
         package = Path(pytest_k8sha.__file__).parent.parent
         path = os.pathsep.join(filter(None, [str(package), os.environ.get("PYTHONPATH")]))
         argv: list[str | Path] = [sys.executable, "-m", _SUPERVISOR, request.place]
-        log, env = layout.supervisor_log(request.place), {**os.environ, "PYTHONPATH": path}
+        log = layout.supervisor_log(request.place)
+        env = {**os.environ, "PYTHONPATH": path}
         locks = list(hold.files.values())
-        started = processes.start(argv, log=log, env=env, cwd=request.place, detached=True, pass_fds=locks)
+        started = processes.start(
+            argv, log=log, env=env, cwd=request.place, detached=True, pass_fds=locks
+        )
         request.journal.made(entry, pid=started.id.pid, created=started.id.created)
         started.forget()  # it outlives this object, and with `k8sha up` this process
         return started
@@ -290,29 +339,42 @@ class LocalProvider:
         def answers() -> bool:
             if not supervisor.alive:
                 raise StartFailed("its supervisor has ended")
-            if failure := control.order("status")["failure"]:
+
+            failure = control.order("status")["failure"]
+            if failure:
                 raise StartFailed(failure)
+
             return not self._etcd_only or etcd.healthy(0)
 
         etcd = Etcd(plan.etcd_access, Impact.DISRUPT)
         wait.eventually(answers, what="the supervisor answers", timeout=_UP_TIMEOUT, interval=0.02)
         if self._etcd_only:
             return {}
+
         seed = Seed(self._settings.cache / "seeds", programs[commands.APISERVER].path)
-        seeded = not Seed.fits(options) or seed.sow(etcd, lambda: not control.order("status")["failure"])
-        nodes = self._nodes(plan.place)  # imports the client, which is slow, while the cluster starts
+        seeded = not Seed.fits(options) or seed.sow(
+            etcd, lambda: not control.order("status")["failure"]
+        )
+        # imports the client, which is slow, while the cluster starts.
+        nodes = self._nodes(plan.place)
         # The supervisor's deadline is later than this clock's, and it reports what was not ready in time.
         status = control.order("ready", timeout=options.start_timeout + _UP_TIMEOUT)
         if status["failure"]:
             raise StartFailed(status["failure"])
+
         timings = {"api": round(deadline.spent, 3)}
         nodes.create(options, programs[commands.APISERVER].version)
         for name, probe, condition in (
             ("service_account", nodes.has_service_account, "the default ServiceAccount exists"),
-            ("nodes", lambda: len(nodes.ready()) == options.nodes, f"{options.nodes} nodes are Ready"),
+            (
+                "nodes",
+                lambda: len(nodes.ready()) == options.nodes,
+                f"{options.nodes} nodes are Ready",
+            ),
         ):
             wait.eventually(probe, what=condition, timeout=max(deadline.left, 1.0), interval=0.01)
             timings[name] = round(deadline.spent, 3)
+
         control.order("heal")  # the controllers that only stand by are not waited for
         if not seeded:
             seed.keep(etcd)
@@ -339,6 +401,7 @@ def _hostname_capabilities(control: Control) -> dict[str, str]:
     # The supervisor of a cluster that an earlier release kept knows the answer only for running programs.
     if any(server["own_hostname"] for server in servers):
         return {}
+
     return {"members:shared-hostname": "the system does not give a program its own hostname"}
 
 
@@ -358,7 +421,12 @@ def _has_small_quota(options: LocalOptions) -> bool:
 def _ends(member: Member) -> dict[str, Any]:
     """The arguments of `links.MemberPorts`."""
     proxies = {"proxy": member.peer_proxy, "store": member.store_proxy}
-    return {"address": member.advertised, **proxies, "peer": member.etcd_peer, "client": member.etcd_client}
+    return {
+        "address": member.advertised,
+        **proxies,
+        "peer": member.etcd_peer,
+        "client": member.etcd_client,
+    }
 
 
 def _supervisor(state: ClusterState) -> processes.ProcessId:
@@ -380,6 +448,7 @@ def _end(folder: Path, supervisor: processes.ProcessId) -> None:
             Control(folder).order("down", timeout=_DOWN_TIMEOUT)
         if not supervisor.wait(2.0):
             supervisor.end(_DOWN_TIMEOUT)
+
     supervisor.collect()
 
 

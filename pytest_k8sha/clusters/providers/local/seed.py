@@ -66,7 +66,13 @@ class Seed:
     def fits(options: LocalOptions) -> bool:
         """Whether API servers with these options make just these objects."""
         plain = type(options).model_fields
-        shaping = ("authorization", "feature_gates", "apiserver_args", "admission_on", "admission_off")
+        shaping = (
+            "authorization",
+            "feature_gates",
+            "apiserver_args",
+            "admission_on",
+            "admission_off",
+        )
         return all(getattr(options, name) == plain[name].default for name in shaping)
 
     def keep(self, etcd: Etcd) -> None:
@@ -75,7 +81,11 @@ class Seed:
         with contextlib.suppress(K8shaError, OSError):
             kinds = [etcd.values(0, f"{_ROOT}{kind}") for kind in _KINDS]
             content = [
-                {key: base64.b64encode(value).decode() for key, value in kind.items() if key != f"{_ROOT}{_LEFT_OUT}"}
+                {
+                    key: base64.b64encode(value).decode()
+                    for key, value in kind.items()
+                    if key != f"{_ROOT}{_LEFT_OUT}"
+                }
                 for kind in kinds
             ]
             self._file.parent.mkdir(parents=True, exist_ok=True)
@@ -89,6 +99,7 @@ class Seed:
             kinds = json.loads(self._file.read_bytes())
         except (OSError, ValueError):
             return False
+
         renew = Renewal()
         deadline = clock.Deadline(_TIMEOUT)
 
@@ -114,6 +125,8 @@ class Renewal:
         self._seconds = varint(int(now.timestamp()))
 
     def __call__(self, value: bytes) -> bytes:
-        value = _UID.sub(lambda match: self._uids.setdefault(match[0], str(uuid.uuid4()).encode()), value)
+        value = _UID.sub(
+            lambda match: self._uids.setdefault(match[0], str(uuid.uuid4()).encode()), value
+        )
         # Each is as long as what it replaces: protobuf counts bytes.
         return _DATE.sub(self._date, _TIME.sub(lambda _: self._seconds, value))

@@ -32,8 +32,11 @@ _MARK = "exchange"
 class LocalStorage:
     """See `pytest_k8sha.clusters.providers.base.Storage`."""
 
-    def __init__(self, plan: Layout, control: Control, tools: EtcdTools, access: EtcdAccess) -> None:
-        self._plan, self._control = plan, control
+    def __init__(
+        self, plan: Layout, control: Control, tools: EtcdTools, access: EtcdAccess
+    ) -> None:
+        self._plan = plan
+        self._control = control
         self.tools = tools
         self.access = access
 
@@ -60,7 +63,8 @@ class LocalStorage:
 
     @contextmanager
     def replace(self, data: Mapping[int, Path]) -> Iterator[None]:
-        folder, control = self._plan.data, self._control
+        folder = self._plan.data
+        control = self._control
         before = folder / "before"
         before.mkdir(mode=0o700)
         (folder / _MARK).touch()
@@ -72,6 +76,7 @@ class LocalStorage:
                 if data_folder.exists():
                     data_folder.rename(before / data_folder.name)
                 restored.rename(data_folder)
+
             for etcd_member in self._plan.members:
                 control.order("start", component=commands.ETCD, member=etcd_member.index)
             yield
@@ -79,6 +84,7 @@ class LocalStorage:
             undo(folder, control)
             control.order("heal")
             raise
+
         (folder / _MARK).unlink()  # from here on the new data count
         control.order("heal")
         shutil.rmtree(before)
@@ -94,6 +100,7 @@ def undo(folder: Path, control: Control) -> None:
             shutil.rmtree(data_folder, ignore_errors=True)
             old.rename(data_folder)
         (folder / _MARK).unlink()
+
     shutil.rmtree(folder / "before", ignore_errors=True)
 
 

@@ -39,8 +39,11 @@ from pytest_k8sha.clusters.providers.local.processes import Child
 from pytest_k8sha.core import clock, files, processes
 from pytest_k8sha.core.errors import K8shaError, UsageError
 
-_STORE, _SERVER, _CONTROLLERS = "etcd", "kube-apiserver", "kube-controller-manager"
-_SCHEDULER, _NODES = "kube-scheduler", "kwok"
+_STORE = "etcd"
+_SERVER = "kube-apiserver"
+_CONTROLLERS = "kube-controller-manager"
+_SCHEDULER = "kube-scheduler"
+_NODES = "kwok"
 _GRACE = 3.0
 _ENDS_BEFORE_READY = 3
 """The number of exits after which a component has failed to start. An API server gives up after 20 s without etcd,
@@ -58,8 +61,11 @@ class Supervisor:
     """One cluster. ``plan`` is what `pytest_k8sha.clusters.providers.local.provider` wrote."""
 
     def __init__(self, folder: Path, plan: dict[str, Any]) -> None:
-        self._place, self._plan = folder, plan
-        self._hold = Hold(Path(plan["ports_folder"]), {int(port): fd for port, fd in plan["ports"].items()})
+        self._place = folder
+        self._plan = plan
+        self._hold = Hold(
+            Path(plan["ports_folder"]), {int(port): fd for port, fd in plan["ports"].items()}
+        )
         self._children = [Child(**command) for command in plan["commands"]]
         self._members: list[int] = plan["members"]
         self._prober = Prober(folder / "pki")
@@ -67,7 +73,8 @@ class Supervisor:
         self._served = self._members[: plan["served"]]
         self._balancer = Balancer(plan["stable"], self._served) if len(self._members) > 1 else None
         self._links = Links(plan["links"]) if plan["links"] else None
-        self._readiness = dict.fromkeys(self._members, "not probed yet")  # by each API server, while the cluster starts
+        # By each API server, while the cluster starts.
+        self._readiness = dict.fromkeys(self._members, "not probed yet")
         self._ended: dict[int, float] = {}  # when the API server at this port ended last
         self._has_clients = False
         self._failure = ""
@@ -82,19 +89,24 @@ class Supervisor:
         loop = asyncio.get_running_loop()
         for number in (signal.SIGTERM, signal.SIGINT):
             loop.add_signal_handler(number, self._down.set)
+
         try:
             if self._links:
                 await self._links.open()
+
             self._begin(_STORE)
             if not self._plan["etcd_only"]:
                 self._begin(_SERVER)
+
             with files.socket_address(layout.socket_file(self._place)) as address:
                 server = await asyncio.start_unix_server(self._serve, address)
+
             self._watch_owner()
             if self._balancer:
                 await self._balancer.open()
             if not self._plan["etcd_only"]:
                 self._go(self._bring_up())
+
             self._go(self._watch_children())
             await self._down.wait()
         except (K8shaError, OSError) as error:
@@ -102,6 +114,7 @@ class Supervisor:
             raise
         finally:
             await self._take_down()
+
         # The order that ended the cluster is answered before this process ends.
         server.close()
         await asyncio.sleep(0.05)
@@ -120,9 +133,12 @@ class Supervisor:
                     raise TimeoutError(self._failure)
                 if deadline.passed:
                     raise TimeoutError("; ".join(sorted(set(filter(None, problems.values())))))
+
                 await asyncio.sleep(0.03)
                 waiting = [port for port in self._members if problems[port]]
-                probes = (self._prober.ready(port, _STARTUP_PROBE_TIMEOUT, keep=True) for port in waiting)
+                probes = (
+                    self._prober.ready(port, _STARTUP_PROBE_TIMEOUT, keep=True) for port in waiting
+                )
                 answers = await asyncio.gather(*probes)
                 for port, text in zip(waiting, answers, strict=True):
                     problems[port] = text
@@ -133,6 +149,7 @@ class Supervisor:
             return
         finally:
             self._prober.close()
+
         self._settled.set()
         if self._balancer:
             self._go(self._watch_members())
@@ -140,8 +157,16 @@ class Supervisor:
     def _begin_others(self) -> None:
         """Starts the API clients once, for the first member that is ready. The controllers of the other members are
         standbys, and start with the command ``heal``."""
-        answers = enumerate(self._readiness.values())  # with the status 500, a server knows the roles already
-        first = next((index for index, answer in answers if not answer or answer.startswith("HTTP/1.1 500 ")), None)
+        # With the status 500, a server knows the roles already.
+        answers = enumerate(self._readiness.values())
+        first = next(
+            (
+                index
+                for index, answer in answers
+                if not answer or answer.startswith("HTTP/1.1 500 ")
+            ),
+            None,
+        )
         if first is None:
             return
         if not self._has_clients:
@@ -162,10 +187,13 @@ class Supervisor:
         child = self._find({"component": _CONTROLLERS, "member": member})
         while self._starts(member) and not await self._prober.listens(port):
             await asyncio.sleep(0.005)
+
         if self._starts(member):
             child.signal(signal.SIGSTOP)
+
         while self._starts(member):
             await asyncio.sleep(0.005)
+
         child.signal(signal.SIGCONT)
 
     def _starts(self, member: int) -> bool:
@@ -195,21 +223,26 @@ class Supervisor:
             if not plan.exists():
                 self._down.set()
                 return
+
             for child in self._children:
                 if not child.look():
                     continue
                 self._leave_out(child)
                 if child.component == _STORE or len(child.ends) >= _ENDS_BEFORE_READY:
-                    self._fail(f"{child.name} ended with {child.ends[-1]}")  # the start, if it is not over
+                    # The start, if it is not over.
+                    self._fail(f"{child.name} ended with {child.ends[-1]}")
             await asyncio.sleep(_POLL_INTERVAL)
 
     async def _watch_members(self) -> None:
         failed_probes = dict.fromkeys(self._members, 0)
         probes = 0
         while not self._down.is_set():
-            started, probes = clock.now(), probes + 1
+            started = clock.now()
+            probes = probes + 1
             keep = probes % _PROBES_PER_CONNECTION != 0
-            answers = await asyncio.gather(*(self._prober.ready(port, keep=keep) for port in self._members))
+            answers = await asyncio.gather(
+                *(self._prober.ready(port, keep=keep) for port in self._members)
+            )
             for port, text in zip(self._members, answers, strict=True):
                 failed_probes[port] = failed_probes[port] + 1 if text else 0
                 # Two slow responses are tolerated, and if no member responds the machine is slow: a slow member is
@@ -251,6 +284,7 @@ class Supervisor:
     def _keep(self) -> None:
         if self._plan["owner"] is not None:
             raise UsageError("this cluster has an owner and ends with it")
+
         self._kept = True
         if self._pidfd is not None:
             asyncio.get_running_loop().remove_reader(self._pidfd)
@@ -270,6 +304,7 @@ class Supervisor:
             self._balancer.close()
         if self._links:
             self._links.close()
+
         layout.clean(self._place)
         self._hold.release()
         self._gone.set()
@@ -314,8 +349,12 @@ class Supervisor:
             case "thaw":
                 self._find(order).thaw()
             case "flag":
-                child, prefix = self._find(order), f"--{order['name']}="
-                child.argv = [prefix + order["value"] if text.startswith(prefix) else text for text in child.argv]
+                child = self._find(order)
+                prefix = f"--{order['name']}="
+                child.argv = [
+                    prefix + order["value"] if text.startswith(prefix) else text
+                    for text in child.argv
+                ]
             case "cut":
                 self._proxies().cut(order["component"], order["member"])
             case "delay":
@@ -336,7 +375,9 @@ class Supervisor:
         for child in self._children:
             if child.component == order["component"] and child.member == order["member"]:
                 return child
-        name, names = f"{order['component']}-{order['member']}", [child.name for child in self._children]
+
+        name = f"{order['component']}-{order['member']}"
+        names = [child.name for child in self._children]
         raise UsageError("no such program in this cluster", value=name, allowed=names)
 
     def _status(self) -> dict[str, Any]:

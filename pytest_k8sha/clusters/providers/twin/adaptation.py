@@ -29,7 +29,13 @@ up."""
 _SIMULATED = {"kwok.x-k8s.io/node": "copied"}
 _UNREADY = {"k8sha.dev/ready": "false"}
 _ENDLESS = {"k8sha.dev/complete-after": "87600h"}
-_HANDLED_FINALIZERS = ("kubernetes.io/", "batch.kubernetes.io/", "resource.kubernetes.io/", "orphan", "foreground")
+_HANDLED_FINALIZERS = (
+    "kubernetes.io/",
+    "batch.kubernetes.io/",
+    "resource.kubernetes.io/",
+    "orphan",
+    "foreground",
+)
 _NODE_LOSS = ("node.kubernetes.io/not-ready", "node.kubernetes.io/unreachable")
 _DEFAULT_TOLERATION = 300
 _CONTROL_PLANE_ROLES = (
@@ -54,7 +60,8 @@ class Adaptation:
     """``toleration`` replaces the 300 seconds for which pods stay on a lost node by default."""
 
     def __init__(self, snapshot: ClusterSnapshot, toleration: int) -> None:
-        self._snapshot, self._toleration = snapshot, toleration
+        self._snapshot = snapshot
+        self._toleration = toleration
         self._ready_nodes = {name_of(node) for node in snapshot["nodes"] if is_ready(node)}
         self._uids = {
             obj["metadata"].get("uid")
@@ -67,17 +74,23 @@ class Adaptation:
         for original in self._snapshot[resource]:
             if belongs_to_control_plane(original):
                 continue
+
             obj = {**original, "metadata": self._metadata(original)}
             if resource == "nodes":
                 # Not "off", which healing a fault would switch on.
-                obj["metadata"]["labels"] = {**labels_of(obj), HEARTBEAT_LABEL: "on" if is_ready(obj) else "never"}
+                obj["metadata"]["labels"] = {
+                    **labels_of(obj),
+                    HEARTBEAT_LABEL: "on" if is_ready(obj) else "never",
+                }
                 obj = annotated(obj, _SIMULATED)
             elif resource == "pods":
                 obj = self._pod(obj)
             elif resource == "jobs.batch":
                 obj["spec"] = _without(obj["spec"], "activeDeadlineSeconds")
                 obj["spec"]["template"] = annotated(obj["spec"]["template"], _ENDLESS)
-            elif resource.endswith(".rbac.authorization.k8s.io") and name_of(obj).startswith(_CONTROL_PLANE_ROLES):
+            elif resource.endswith(".rbac.authorization.k8s.io") and name_of(obj).startswith(
+                _CONTROL_PLANE_ROLES
+            ):
                 # At its start, the API server then adds the permissions that its version of the controllers needs.
                 obj = annotated(obj, {"rbac.authorization.kubernetes.io/autoupdate": "true"})
             yield obj
@@ -86,13 +99,21 @@ class Adaptation:
         metadata = dict(obj["metadata"])
         if _identifies_cluster(obj) or not metadata.get("uid"):
             metadata["uid"] = str(uuid.uuid4())
-        if owners := metadata.get("ownerReferences"):
+
+        owners = metadata.get("ownerReferences")
+        if owners:
             metadata["ownerReferences"] = [
-                owner if owner["uid"] in self._uids else {**owner, "apiVersion": owner["apiVersion"] + _ABSENT_OWNER}
+                owner
+                if owner["uid"] in self._uids
+                else {**owner, "apiVersion": owner["apiVersion"] + _ABSENT_OWNER}
                 for owner in owners
             ]
-        if metadata.get("finalizers") and not is_being_deleted(obj):  # no operator would remove the others
-            metadata["finalizers"] = [name for name in metadata["finalizers"] if name.startswith(_HANDLED_FINALIZERS)]
+
+        # No operator would remove the others.
+        if metadata.get("finalizers") and not is_being_deleted(obj):
+            metadata["finalizers"] = [
+                name for name in metadata["finalizers"] if name.startswith(_HANDLED_FINALIZERS)
+            ]
         return metadata
 
     def _pod(self, pod: Object) -> Object:
@@ -106,8 +127,13 @@ class Adaptation:
         return pod
 
     def _shortened(self, toleration: Object) -> Object:
-        is_default = toleration.get("key") in _NODE_LOSS and toleration.get("tolerationSeconds") == _DEFAULT_TOLERATION
-        return {**toleration, "tolerationSeconds": self._toleration} if is_default else toleration
+        is_default = (
+            toleration.get("key") in _NODE_LOSS
+            and toleration.get("tolerationSeconds") == _DEFAULT_TOLERATION
+        )
+        if not is_default:
+            return toleration
+        return {**toleration, "tolerationSeconds": self._toleration}
 
 
 def unmarked(obj: Object) -> Object:
@@ -115,10 +141,17 @@ def unmarked(obj: Object) -> Object:
     metadata = dict(obj["metadata"])
     owners = metadata.get("ownerReferences") or ()
     if any(owner["apiVersion"].endswith(_ABSENT_OWNER) for owner in owners):
-        metadata["ownerReferences"] = [{**o, "apiVersion": o["apiVersion"].removesuffix(_ABSENT_OWNER)} for o in owners]
+        metadata["ownerReferences"] = [
+            {**o, "apiVersion": o["apiVersion"].removesuffix(_ABSENT_OWNER)} for o in owners
+        ]
+
     if origin.ANNOTATION in annotations_of(obj):
-        metadata["annotations"] = _without(metadata["annotations"], origin.ANNOTATION, declared.ANNOTATION)
-    return obj if metadata == obj["metadata"] else {**obj, "metadata": metadata}
+        metadata["annotations"] = _without(
+            metadata["annotations"], origin.ANNOTATION, declared.ANNOTATION
+        )
+    if metadata == obj["metadata"]:
+        return obj
+    return {**obj, "metadata": metadata}
 
 
 def _identifies_cluster(obj: Object) -> bool:

@@ -25,17 +25,31 @@ def differences(snapshot: ClusterSnapshot, client: Client, timeout: float) -> li
     for resource, objects in snapshot.objects.items():
         if not objects or resource in _DERIVED:
             continue
+
         read = partial(_summaries, client, objects[0])
-        actual = eventually(read, what=f"the copy lists {resource}", timeout=timeout, accept=lambda _: True)
+        actual = eventually(
+            read, what=f"the copy lists {resource}", timeout=timeout, accept=lambda _: True
+        )
         expected = {summary["name"]: summary for summary in map(_summary, objects)}
         staying = {name for name, summary in expected.items() if not summary["deleted"]}
         present = {name for name in staying if name in actual and not actual[name]["deleted"]}
         changes = {"missing": staying - present}
         if resource in _EXACT:
             changes["added"] = actual.keys() - expected.keys()
-            for label, field in (("replaced", "uid"), ("on another node", "node"), ("with other readiness", "ready")):
-                changes[label] = {name for name in present if expected[name][field] not in (None, actual[name][field])}
-        result += [f"{resource} {label}: {listed(names)}" for label, names in changes.items() if names]
+            for label, field in (
+                ("replaced", "uid"),
+                ("on another node", "node"),
+                ("with other readiness", "ready"),
+            ):
+                changes[label] = {
+                    name
+                    for name in present
+                    if expected[name][field] not in (None, actual[name][field])
+                }
+
+        result += [
+            f"{resource} {label}: {listed(names)}" for label, names in changes.items() if names
+        ]
     return result
 
 
@@ -53,5 +67,7 @@ def _summary(obj: Object) -> Object:
         "uid": obj["metadata"].get("uid"),
         "deleted": is_being_deleted(obj),
         "node": value_at(obj, "spec.nodeName") or "",
-        "ready": obj["kind"] in {"Pod", "Node"} and obj.get("apiVersion", "v1") == "v1" and is_ready(obj),
+        "ready": obj["kind"] in {"Pod", "Node"}
+        and obj.get("apiVersion", "v1") == "v1"
+        and is_ready(obj),
     }

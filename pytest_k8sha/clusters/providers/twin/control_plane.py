@@ -35,11 +35,16 @@ ADMISSION_PLUGINS = {
     "runtimeclasses.node.k8s.io": "RuntimeClass",
 }
 """Each plugin is disabled if its objects could not be read, so that it does not report them as missing."""
-_NOWHERE = {"proxyProtocol": "HTTPConnect", "transport": {"uds": {"udsName": "/dev/null/no-egress-from-a-copy"}}}
+_NOWHERE = {
+    "proxyProtocol": "HTTPConnect",
+    "transport": {"uds": {"udsName": "/dev/null/no-egress-from-a-copy"}},
+}
 _EGRESS = {
     "apiVersion": "apiserver.k8s.io/v1beta1",
     "kind": "EgressSelectorConfiguration",
-    "egressSelections": [{"name": name, "connection": _NOWHERE} for name in ("cluster", "controlplane")],
+    "egressSelections": [
+        {"name": name, "connection": _NOWHERE} for name in ("cluster", "controlplane")
+    ],
 }
 """Routes the API server's connections to webhooks, aggregated APIs, nodes and pods to a socket that cannot exist."""
 _UNDECODABLE = re.compile(
@@ -47,42 +52,75 @@ _UNDECODABLE = re.compile(
 )
 
 
-def start(request: Request, version: str, options: LocalOptions, *, etcd_only: bool = False) -> ClusterState:
+def start(
+    request: Request, version: str, options: LocalOptions, *, etcd_only: bool = False
+) -> ClusterState:
     """Creates a local cluster for a source whose API server has this ``gitVersion``."""
     egress = request.place / "egress.json"
     egress.write_text(json.dumps(_EGRESS))
-    flags = (f"etcd-servers=unix://{ETCD_SOCKET}", *(f"etcd-{name}=" for name in ("cafile", "certfile", "keyfile")))
+    flags = (
+        f"etcd-servers=unix://{ETCD_SOCKET}",
+        *(f"etcd-{name}=" for name in ("cafile", "certfile", "keyfile")),
+    )
     isolation = {
         "kubernetes": options.kubernetes or versions.closest_installed(version),
         "etcd_args": (*options.etcd_args, f"max-request-bytes={2 * MAX_OBJECT_BYTES}"),
-        "admission_off": (*options.admission_off, "MutatingAdmissionWebhook", "ValidatingAdmissionWebhook"),
-        "apiserver_args": (*options.apiserver_args, *flags, f"egress-selector-config-file={egress}"),
+        "admission_off": (
+            *options.admission_off,
+            "MutatingAdmissionWebhook",
+            "ValidatingAdmissionWebhook",
+        ),
+        "apiserver_args": (
+            *options.apiserver_args,
+            *flags,
+            f"egress-selector-config-file={egress}",
+        ),
     }
-    return LocalProvider(etcd_only=etcd_only).create(replace(request, options=options.model_copy(update=isolation)))
+    return LocalProvider(etcd_only=etcd_only).create(
+        replace(request, options=options.model_copy(update=isolation))
+    )
 
 
 def etcd(state: ClusterState) -> Etcd:
     return Etcd(EtcdAccess((f"unix://{state.place}/logs/{ETCD_SOCKET}",)), Impact.DISRUPT)
 
 
-def start_api_server(state: ClusterState, client: Client, accept: Callable[[], bool] = lambda: True) -> None:
+def start_api_server(
+    state: ClusterState, client: Client, accept: Callable[[], bool] = lambda: True
+) -> None:
     """Waits until it is ready, and ``accept`` returns True. Raises `StartFailed` and `WaitTimeout`."""
-    control, log = Control(Path(state.place)), Path(state.place, "logs", f"{APISERVER}-0.log")
+    control = Control(Path(state.place))
+    log = Path(state.place, "logs", f"{APISERVER}-0.log")
 
     def is_ready() -> bool:
         text = log.read_text(errors="replace")
-        if error := _UNDECODABLE.search(text):
-            raise StartFailed(f"the snapshot has an invalid object ({error[0][:300]})", remedy="take a new snapshot")
-        if failure := control.order("status")["failure"]:
+        error = _UNDECODABLE.search(text)
+        if error:
+            raise StartFailed(
+                f"the snapshot has an invalid object ({error[0][:300]})",
+                remedy="take a new snapshot",
+            )
+
+        failure = control.order("status")["failure"]
+        if failure:
             raise StartFailed(f"the copy did not start: {failure}", logs={log: text[-2000:]})
+
         return bool(client.get("/readyz")) and accept()
 
     control.order("start", component=APISERVER, member=0)
-    eventually(is_ready, what="the copy is ready", timeout=state.options["start_timeout"], interval=0.1, growth=1.03)
+    eventually(
+        is_ready,
+        what="the copy is ready",
+        timeout=state.options["start_timeout"],
+        interval=0.1,
+        growth=1.03,
+    )
 
 
 @contextmanager
-def temporary(journal: Journal, create: Callable[[Request], ClusterState]) -> Iterator[ClusterState]:
+def temporary(
+    journal: Journal, create: Callable[[Request], ClusterState]
+) -> Iterator[ClusterState]:
     """Journals and creates a local cluster that ends with the block, or with this process."""
     name = nonce("copy")
     folder = journal.path.parent / "clusters" / name

@@ -22,7 +22,10 @@ _DISABLED = (
     # They would fill or delete the emptied token Secrets.
     *("serviceaccount-token", "legacy-serviceaccount-token-cleaner-controller"),
 )
-WORKLOADS = {f"{kind.lower()}s.apps": kind for kind in ("Deployment", "ReplicaSet", "StatefulSet", "DaemonSet")}
+WORKLOADS = {
+    f"{kind.lower()}s.apps": kind
+    for kind in ("Deployment", "ReplicaSet", "StatefulSet", "DaemonSet")
+}
 ORPHAN: Object = {
     "apiVersion": "coordination.k8s.io/v1",
     "kind": "Lease",
@@ -30,7 +33,9 @@ ORPHAN: Object = {
         "name": "k8sha-orphan",
         "namespace": "kube-node-lease",
         "uid": "k8sha-orphan",
-        "ownerReferences": [{"apiVersion": "v1", "kind": "Node", "name": "k8sha-absent", "uid": "k8sha-absent"}],
+        "ownerReferences": [
+            {"apiVersion": "v1", "kind": "Node", "name": "k8sha-absent", "uid": "k8sha-absent"}
+        ],
     },
 }
 """Its deletion shows that the garbage collector runs."""
@@ -59,7 +64,11 @@ def unobserved(workload: Object) -> Object:
 
 def _is_active(workload: Object) -> bool:
     has_generation = bool(workload["metadata"].get("generation"))
-    return has_generation and value_at(workload, "spec.replicas") != 0 and not is_being_deleted(workload)
+    return (
+        has_generation
+        and value_at(workload, "spec.replicas") != 0
+        and not is_being_deleted(workload)
+    )
 
 
 def wait(snapshot: ClusterSnapshot, client: Client, timeout: float) -> list[str]:
@@ -67,24 +76,36 @@ def wait(snapshot: ClusterSnapshot, client: Client, timeout: float) -> list[str]
     nodes = {name_of(node) for node in snapshot["nodes"] if is_ready(node)}
 
     def have_started() -> bool:
-        leases = set(map(name_of, client.resource(ORPHAN["apiVersion"], "Lease").list("kube-node-lease")))
+        leases = set(
+            map(name_of, client.resource(ORPHAN["apiVersion"], "Lease").list("kube-node-lease"))
+        )
         return nodes <= leases and name_of(ORPHAN) not in leases
 
-    eventually(have_started, what="the nodes of the copy send heartbeats, and its controllers run", timeout=timeout)
+    eventually(
+        have_started,
+        what="the nodes of the copy send heartbeats, and its controllers run",
+        timeout=timeout,
+    )
     deadlines: dict[int, clock.Deadline] = {}
     return eventually(
         lambda: list(_pending(snapshot, client)),
         what="the controllers of the copy have reconciled its workloads",
         timeout=timeout,
         interval=0.2,
-        accept=lambda names: not names or deadlines.setdefault(len(names), clock.Deadline(_STALLED)).passed,
+        accept=lambda names: (
+            not names or deadlines.setdefault(len(names), clock.Deadline(_STALLED)).passed
+        ),
         describe=lambda names: f"{len(names)} remain",
     )
 
 
 def _pending(snapshot: ClusterSnapshot, client: Client) -> Iterator[str]:
     def keep_pending(page: list[Object]) -> None:
-        page[:] = [obj for obj in page if _is_active(obj) and not value_at(obj, "status.observedGeneration")]
+        page[:] = [
+            obj
+            for obj in page
+            if _is_active(obj) and not value_at(obj, "status.observedGeneration")
+        ]
 
     for resource, kind in WORKLOADS.items():
         if snapshot[resource] and not (kind == "Deployment" and _lacks_replica_sets(snapshot)):

@@ -19,10 +19,18 @@ def with_schemas(snapshot: ClusterSnapshot, groups: Collection[str]) -> ClusterS
     definitions = [
         crd
         if "*" in groups or crd["spec"]["group"] in groups
-        else {**crd, "spec": {**crd["spec"], "versions": [{**v, "schema": _ANY} for v in crd["spec"]["versions"]]}}
+        else {
+            **crd,
+            "spec": {
+                **crd["spec"],
+                "versions": [{**v, "schema": _ANY} for v in crd["spec"]["versions"]],
+            },
+        }
         for crd in snapshot[DEFINITIONS]
     ]
-    return replace(snapshot, objects={**snapshot.objects, DEFINITIONS: definitions}) if definitions else snapshot
+    if not definitions:
+        return snapshot
+    return replace(snapshot, objects={**snapshot.objects, DEFINITIONS: definitions})
 
 
 def remove_conversion(snapshot: ClusterSnapshot) -> None:
@@ -30,9 +38,20 @@ def remove_conversion(snapshot: ClusterSnapshot) -> None:
     for index, definition in enumerate(snapshot[DEFINITIONS]):
         if value_at(definition, "spec.conversion.strategy") != "Webhook":
             continue
-        spec, status = {**definition["spec"], "conversion": {"strategy": "None"}}, definition.get("status") or {}
-        if objects := snapshot[name_of(definition)]:
+
+        spec = {**definition["spec"], "conversion": {"strategy": "None"}}
+        status = definition.get("status") or {}
+        objects = snapshot[name_of(definition)]
+        if objects:
             stored = objects[0]["apiVersion"].rpartition("/")[2]
-            spec["versions"] = [{**version, "storage": version["name"] == stored} for version in spec["versions"]]
-            status = {**status, "storedVersions": sorted({*(status.get("storedVersions") or ()), stored})}
-        snapshot[DEFINITIONS][index] = annotated({**definition, "spec": spec, "status": status}, {HAD_WEBHOOK: "true"})
+            spec["versions"] = [
+                {**version, "storage": version["name"] == stored} for version in spec["versions"]
+            ]
+            status = {
+                **status,
+                "storedVersions": sorted({*(status.get("storedVersions") or ()), stored}),
+            }
+
+        snapshot[DEFINITIONS][index] = annotated(
+            {**definition, "spec": spec, "status": status}, {HAD_WEBHOOK: "true"}
+        )

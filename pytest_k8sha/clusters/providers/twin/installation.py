@@ -19,12 +19,14 @@ _MINOR_VERSIONS = range(30, versions.NEWEST + 1)
 
 def install(version: str, progress: Progress) -> None:
     """``version`` is the source's ``gitVersion``. Its minor version is installed if that needs no build."""
-    settings, match = Settings.from_environment(), versions.GIT_VERSION.match(version)
+    settings = Settings.from_environment()
+    match = versions.GIT_VERSION.match(version)
     if match and versions.minor(version) in _MINOR_VERSIONS:
         family = replace(KUBERNETES, oldest=f"1.{match[2]}.0", version=match[1])
         try:
             Finder(settings, family.version, progress=progress, builds=False).ensure(family)
         except ProgramUnavailable as error:
             progress(f"the copy uses another version, because {error.problem}")
+
     closest = versions.closest_installed(version)
     Finder(settings, closest or KUBERNETES.version, exact=bool(closest), progress=progress).all()

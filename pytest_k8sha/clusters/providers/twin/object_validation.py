@@ -7,7 +7,12 @@ from typing import Any
 from pytest_k8sha.clusters.kube.names import is_path_segment
 from pytest_k8sha.clusters.kube.objects import group_of, name_of
 from pytest_k8sha.clusters.providers.twin.policies import BINDINGS, POLICIES
-from pytest_k8sha.clusters.providers.twin.resources import BUILT_IN_GROUPS, DEFINITIONS, REVISIONS, is_built_in
+from pytest_k8sha.clusters.providers.twin.resources import (
+    BUILT_IN_GROUPS,
+    DEFINITIONS,
+    REVISIONS,
+    is_built_in,
+)
 
 # A shape is a type, a list with the shape of its items, or a mapping. "?" marks an optional key, and "*" is every key.
 _STRINGS = {"*": str}
@@ -27,7 +32,12 @@ _EXPRESSIONS = [{"expression": str}]
 _SHAPES: dict[str, Any] = {
     "pods": {
         "metadata": {"namespace": str},
-        "spec": {"containers": [dict], "nodeName?": str, "schedulerName?": str, "tolerations?": [dict]},
+        "spec": {
+            "containers": [dict],
+            "nodeName?": str,
+            "schedulerName?": str,
+            "tolerations?": [dict],
+        },
     },
     "services": {"spec?": {"ipFamilies?": [str]}},
     "jobs.batch": {"spec": {"template": {"metadata?": _LABELLED}}},
@@ -41,10 +51,21 @@ _SHAPES: dict[str, Any] = {
         }
     },
     DEFINITIONS: {
-        "spec": {"group": str, "scope": str, "names": {"kind": str, "plural": str}, "versions": [{"name": str}]}
+        "spec": {
+            "group": str,
+            "scope": str,
+            "names": {"kind": str, "plural": str},
+            "versions": [{"name": str}],
+        }
     },
 }
-_BUILT_IN = {"spec?": dict, "status?": _STATUS, "data?": dict, "binaryData?": dict, "stringData?": dict}
+_BUILT_IN = {
+    "spec?": dict,
+    "status?": _STATUS,
+    "data?": dict,
+    "binaryData?": dict,
+    "stringData?": dict,
+}
 _TYPE_NAMES = {str: "a string", int: "an integer", dict: "a mapping", list: "a list"}
 
 
@@ -53,16 +74,24 @@ def validate(resource: str, obj: Any) -> None:
     _check(obj, {**_TYPE, "metadata": _METADATA}, resource)
     _check(obj, _BUILT_IN if is_built_in(resource) else {}, resource)
     _check(obj, _SHAPES.get(resource, {}), resource)
-    group, kind = resource.partition(".")[2], obj["kind"].lower()
-    if group_of(obj) != group or (group in BUILT_IN_GROUPS and not (kind and resource.startswith(kind[:-1]))):
+    group = resource.partition(".")[2]
+    kind = obj["kind"].lower()
+    if group_of(obj) != group or (
+        group in BUILT_IN_GROUPS and not (kind and resource.startswith(kind[:-1]))
+    ):
         raise ValueError(f"an object of {resource} is expected")
+
     for name in (name_of(obj), obj["metadata"].get("namespace") or "default"):
         if not is_path_segment(name):
             raise ValueError(f"{name!r:.100} is not a valid name")
+
     if resource == DEFINITIONS:  # its group and plural become the prefix of etcd keys
-        group, plural = obj["spec"]["group"], obj["spec"]["names"]["plural"]
+        group = obj["spec"]["group"]
+        plural = obj["spec"]["names"]["plural"]
         if "." not in group or name_of(obj) != f"{plural}.{group}":
-            raise ValueError(f"{name_of(obj)!r:.100} is not a valid name for this CustomResourceDefinition")
+            raise ValueError(
+                f"{name_of(obj)!r:.100} is not a valid name for this CustomResourceDefinition"
+            )
 
 
 def _check(value: Any, shape: Any, path: str) -> None:
@@ -76,6 +105,7 @@ def _check(value: Any, shape: Any, path: str) -> None:
         for key, inner in shape.items():
             name = key.removesuffix("?")
             for item in value.values() if key == "*" else [value.get(name)]:
-                is_nil_slice = item is None and isinstance(inner, list)  # Go writes null for an empty list
+                # Go writes null for an empty list.
+                is_nil_slice = item is None and isinstance(inner, list)
                 if name == key or (name in value and not is_nil_slice):
                     _check(item, inner, f"{path}.{name}")

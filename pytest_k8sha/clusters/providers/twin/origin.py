@@ -25,13 +25,16 @@ _NO_MAP = DependencyMap(gaps={"addresses": "the snapshot is from an earlier rele
 def recorded(namespace: Object, snapshot: ClusterSnapshot) -> Object:
     facts = json.dumps({name: getattr(snapshot, name) for name in _FIELDS})
     return annotated(
-        namespace, {ANNOTATION: facts, declared.ANNOTATION: declared.packed(snapshot.dependencies or _NO_MAP)}
+        namespace,
+        {ANNOTATION: facts, declared.ANNOTATION: declared.packed(snapshot.dependencies or _NO_MAP)},
     )
 
 
 def annotation(namespaces: Iterable[Object]) -> str | None:
     """Returns None unless these are the namespaces of a twin."""
-    return next((annotations_of(ns).get(ANNOTATION) for ns in namespaces if name_of(ns) == NAMESPACE), None)
+    return next(
+        (annotations_of(ns).get(ANNOTATION) for ns in namespaces if name_of(ns) == NAMESPACE), None
+    )
 
 
 def restore(snapshot: ClusterSnapshot) -> bool:
@@ -39,15 +42,21 @@ def restore(snapshot: ClusterSnapshot) -> bool:
     text = annotation(snapshot["namespaces"])
     if not text:
         return False
+
     try:
         facts = json.loads(text)
-        snapshot.source, snapshot.version, snapshot.taken = facts["source"], facts["version"], facts["taken"]
+        snapshot.source, snapshot.version, snapshot.taken = (
+            facts["source"],
+            facts["version"],
+            facts["taken"],
+        )
         snapshot.unread |= facts["unread"]
         snapshot.notes += facts["notes"]
     except (ValueError, TypeError, KeyError) as error:
         problem = f"namespace {NAMESPACE} has an invalid annotation {ANNOTATION}"
         remedy = "create the twin again, or remove the annotation if the cluster is not a twin"
         raise EnvironmentFailure(problem, remedy=remedy) from error
+
     for resource in snapshot.unread:
         snapshot.objects.pop(resource, None)
     return True

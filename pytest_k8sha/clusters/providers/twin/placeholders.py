@@ -20,12 +20,16 @@ _KEY = secrets.token_bytes(32)
 _LAST_APPLIED = "kubectl.kubernetes.io/last-applied-configuration"
 _FLAG = re.compile(r"--[a-z][a-zA-Z0-9._-]{0,62}|-[a-zA-Z]|--")
 _SLEEP = re.compile(r"(/usr)?(/bin/)?sleep( \d{1,5}s?| infinity)?")
-_PUBLIC_FLAG = re.compile(r"--((en|dis)able-admission-plugins|authorization-mode|feature-gates|runtime-config|nodes)")
+_PUBLIC_FLAG = re.compile(
+    r"--((en|dis)able-admission-plugins|authorization-mode|feature-gates|runtime-config|nodes)"
+)
 _PUBLIC_ANNOTATION = re.compile(
     r"([^/]+\.)?(kubernetes\.io|k8s\.io|x-k8s\.io|k8sha\.dev)/.*"
     r"|(.*/)?(release-name|release-namespace|resource-policy|tracking-id|sync-options|hook|prune|ssa|inject|owner|team)"
 )
-_VERBATIM_ANNOTATION = re.compile(r"(scheduler\.alpha\.kubernetes\.io|k8sha\.dev)/.*|kubernetes\.io/limit-ranger")
+_VERBATIM_ANNOTATION = re.compile(
+    r"(scheduler\.alpha\.kubernetes\.io|k8sha\.dev)/.*|kubernetes\.io/limit-ranger"
+)
 _WORDS = re.compile(r"[\w.,:/=*+-]{0,512}")
 
 
@@ -33,7 +37,10 @@ def placeholder(value: str) -> str:
     """Within one process, equal values get equal placeholders, and different values get different ones."""
     if not value or PLACEHOLDER.fullmatch(value):
         return value
-    return "redacted-" + hashlib.blake2s(value.encode(errors="replace"), key=_KEY, digest_size=8).hexdigest()
+    return (
+        "redacted-"
+        + hashlib.blake2s(value.encode(errors="replace"), key=_KEY, digest_size=8).hexdigest()
+    )
 
 
 def command_line(arguments: list[str], *, has_program: bool) -> list[str]:
@@ -45,13 +52,19 @@ def command_line(arguments: list[str], *, has_program: bool) -> list[str]:
         if _FLAG.fullmatch(previous) and is_credential(previous):
             result.append(placeholder(argument))
         elif _FLAG.fullmatch(flag):
-            keep = _PUBLIC_FLAG.fullmatch(flag) or (HARMLESS.fullmatch(value) and not _is_secret_flag(flag))
+            keep = _PUBLIC_FLAG.fullmatch(flag) or (
+                HARMLESS.fullmatch(value) and not _is_secret_flag(flag)
+            )
             result.append(argument if keep else flag + equals + placeholder(value))
-        elif (has_program and not index and PROGRAM.fullmatch(argument)) or _SLEEP.fullmatch(argument):
+        elif (has_program and not index and PROGRAM.fullmatch(argument)) or _SLEEP.fullmatch(
+            argument
+        ):
             result.append(argument)
         else:
             result.append(
-                argument if HARMLESS.fullmatch(argument) and not _is_secret_flag(previous) else placeholder(argument)
+                argument
+                if HARMLESS.fullmatch(argument) and not _is_secret_flag(previous)
+                else placeholder(argument)
             )
     return result
 
@@ -65,26 +78,34 @@ def annotation(key: str, value: str) -> str:
         return _type_only(value)
     if _VERBATIM_ANNOTATION.fullmatch(key):
         return value
+
     is_public = _PUBLIC_ANNOTATION.fullmatch(key) and _WORDS.fullmatch(value) and "://" not in value
     # The key of a security profile ends with the name of a container, and the API server validates the value.
     is_sensitive = SENSITIVE.search(key.rpartition("/")[2]) and not key.startswith("container.")
-    return value if (is_public or HARMLESS.fullmatch(value)) and not is_sensitive else placeholder(value)
+    if (is_public or HARMLESS.fullmatch(value)) and not is_sensitive:
+        return value
+    return placeholder(value)
 
 
 def _type_only(manifest: str) -> str:
     """Keeps the API version, which shows whether the manifest survives an upgrade."""
     try:
         parsed: Any = json.loads(manifest)
-        return json.dumps({key: parsed[key] for key in ("apiVersion", "kind") if PROGRAM.fullmatch(parsed[key])})
+        return json.dumps(
+            {key: parsed[key] for key in ("apiVersion", "kind") if PROGRAM.fullmatch(parsed[key])}
+        )
     except (ValueError, TypeError, KeyError, RecursionError):
         return "{}"
 
 
 def url(value: str) -> str:
     """Keeps the scheme, host and port."""
-    if not (parts := origin_of(value)):
+    parts = origin_of(value)
+    if not parts:
         return placeholder(value)
+
     origin, rest = parts
     if "@" not in value and (not rest or PLACEHOLDER.fullmatch(rest[1:])):
         return value
+
     return f"{origin}/{placeholder(value)}"

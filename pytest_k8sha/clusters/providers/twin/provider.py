@@ -44,9 +44,13 @@ def about(state: ClusterState) -> About:
     return About(**state.details["about"])
 
 
-def temporary_twin(snapshot: ClusterSnapshot, journal: Journal) -> AbstractContextManager[ClusterState]:
+def temporary_twin(
+    snapshot: ClusterSnapshot, journal: Journal
+) -> AbstractContextManager[ClusterState]:
     """A twin that ends with the block, or with this process."""
-    return control_plane.temporary(journal, lambda request: _create(request, snapshot, TwinOptions(), ""))
+    return control_plane.temporary(
+        journal, lambda request: _create(request, snapshot, TwinOptions(), "")
+    )
 
 
 class TwinProvider(LocalProvider):
@@ -76,9 +80,14 @@ class TwinProvider(LocalProvider):
         options = request.options
         assert isinstance(options, TwinOptions)  # noqa: S101 - the registry pairs provider and options
         source = _source_id(request.argument, options)
-        snapshot = snapshot_file.load(Path(options.snapshot)) if options.snapshot else _read(request, options)
+        snapshot = (
+            snapshot_file.load(Path(options.snapshot))
+            if options.snapshot
+            else _read(request, options)
+        )
         if not options.kubernetes:
             installation.install(snapshot.version, request.progress)
+
         state = _create(request, snapshot, options, source)
         state.details["source_facts"] = _source_facts(snapshot, request.argument, options)
         state.save()
@@ -89,11 +98,14 @@ class TwinProvider(LocalProvider):
 
     def capabilities(self, state: ClusterState) -> Mapping[str, str]:
         """Omits those of the control plane, which is not the source's."""
-        facts, heartbeat = about(state), super().capabilities(_as_local(state))["faults:heartbeat"]
+        facts = about(state)
+        heartbeat = super().capabilities(_as_local(state))["faults:heartbeat"]
         return {
             **({"faults:heartbeat": heartbeat} if state.options.get("controllers", True) else {}),
             "issuer": "the copy's CA key is available",
-            "nodes:copied": " ".join([f"a copy of {facts.source} ({facts.version}) at {facts.taken}.", *facts.gaps]),
+            "nodes:copied": " ".join(
+                [f"a copy of {facts.source} ({facts.version}) at {facts.taken}.", *facts.gaps]
+            ),
         }
 
     @staticmethod
@@ -120,9 +132,14 @@ def _source_id(argument: str | None, options: TwinOptions) -> str:
     return f"{context.name} {context.server}"
 
 
-def _source_facts(snapshot: ClusterSnapshot, argument: str | None, options: TwinOptions) -> dict[str, str]:
+def _source_facts(
+    snapshot: ClusterSnapshot, argument: str | None, options: TwinOptions
+) -> dict[str, str]:
     """Exceptions, baselines and fix scripts refer to the source, not to the twin."""
-    uids = {namespace["metadata"]["name"]: namespace["metadata"].get("uid") for namespace in snapshot["namespaces"]}
+    uids = {
+        namespace["metadata"]["name"]: namespace["metadata"].get("uid")
+        for namespace in snapshot["namespaces"]
+    }
     facts = {
         "source_uid": uids.get("kube-system"),
         "source_context": None if options.snapshot else _context(argument, options).name,
@@ -148,7 +165,9 @@ def _read(request: Request, options: TwinOptions) -> ClusterSnapshot:
         return reader.read(Snapshot(client), context.name, with_map=True)
 
 
-def _create(request: Request, snapshot: ClusterSnapshot, options: TwinOptions, source: str) -> ClusterState:
+def _create(
+    request: Request, snapshot: ClusterSnapshot, options: TwinOptions, source: str
+) -> ClusterState:
     from pytest_k8sha.clusters.providers.twin import definitions, gaps, loader, policies
 
     local_options = options.local(snapshot, rehearsal=not source)
@@ -160,10 +179,29 @@ def _create(request: Request, snapshot: ClusterSnapshot, options: TwinOptions, s
         version = local.details["version"]
         for sentence in (*gaps.other_version(loaded, version), *loaded.notes):
             request.progress(sentence)
+
         unknown, unenforced = gaps.gaps(loaded, version), policies.unenforced(loaded)
-        facts = About(loaded.source, loaded.version, loaded.taken, loaded.unread, unknown, differences, unenforced)
-        details = {**local.details, "local": local.options, "about": asdict(facts), "source": source}
-        state = replace(local, provider=TwinProvider.name, options=options.model_dump(mode="json"), details=details)
+        facts = About(
+            loaded.source,
+            loaded.version,
+            loaded.taken,
+            loaded.unread,
+            unknown,
+            differences,
+            unenforced,
+        )
+        details = {
+            **local.details,
+            "local": local.options,
+            "about": asdict(facts),
+            "source": source,
+        }
+        state = replace(
+            local,
+            provider=TwinProvider.name,
+            options=options.model_dump(mode="json"),
+            details=details,
+        )
         state.save()
     except BaseException:
         LocalProvider().delete(local)

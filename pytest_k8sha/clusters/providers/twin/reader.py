@@ -16,7 +16,11 @@ from pytest_k8sha.clusters.providers.twin.resources import (
     REQUIRED,
     is_built_in,
 )
-from pytest_k8sha.clusters.providers.twin.snapshot import CONNECTION_REMEDY, ClusterSnapshot, remedy_for
+from pytest_k8sha.clusters.providers.twin.snapshot import (
+    CONNECTION_REMEDY,
+    ClusterSnapshot,
+    remedy_for,
+)
 from pytest_k8sha.core import clock, garbage_collection
 from pytest_k8sha.core.errors import ApiError, EnvironmentFailure, RequestError
 
@@ -26,7 +30,14 @@ if TYPE_CHECKING:
     from pytest_k8sha.clusters.kube.resources import Object
 
 _UNCACHED = ("secrets", "configmaps", DEFINITIONS)
-_FIRST = (*REQUIRED, "replicasets.apps", "deployments.apps", "statefulsets.apps", "daemonsets.apps", DEFINITIONS)
+_FIRST = (
+    *REQUIRED,
+    "replicasets.apps",
+    "deployments.apps",
+    "statefulsets.apps",
+    "daemonsets.apps",
+    DEFINITIONS,
+)
 """Pods and their owners are read close together, so that they agree."""
 
 
@@ -50,23 +61,36 @@ def read(lists: Snapshot, source: str, *, with_map: bool = False) -> ClusterSnap
 
 
 def _read(lists: Snapshot, source: str) -> ClusterSnapshot:
-    version, discovery = lists.client.get("/version")["gitVersion"], lists.client.discovery
+    version = lists.client.get("/version")["gitVersion"]
+    discovery = lists.client.discovery
     snapshot = ClusterSnapshot(source, version, f"{clock.wall():%Y-%m-%dT%H:%M:%SZ}")
     kinds = {kind.qualified: kind for kind in discovery.preferred if "list" in kind.verbs}
     for resource in dict.fromkeys([*_FIRST, *kinds]):
-        if resource in kinds and resource not in NOT_COPIED and not resource.endswith("metrics.k8s.io"):
+        if (
+            resource in kinds
+            and resource not in NOT_COPIED
+            and not resource.endswith("metrics.k8s.io")
+        ):
             _read_kind(lists, kinds[resource], snapshot)
+
         if resource in REQUIRED and resource not in snapshot.objects:
             reason = snapshot.unread.get(resource, "discovery failed")
             problem = f"{source} cannot be copied: its {resource} cannot be listed ({reason})"
             raise EnvironmentFailure(problem, remedy=remedy_for(reason))
-    for group in dict.fromkeys(group_version.partition("/")[0] for group_version in discovery.unavailable):
+
+    for group in dict.fromkeys(
+        group_version.partition("/")[0] for group_version in discovery.unavailable
+    ):
         if group in BUILT_IN_GROUPS - discovery.groups:
             problem = f"{source} cannot be copied: the discovery of its API group {group} failed"
             raise EnvironmentFailure(problem, remedy=CONNECTION_REMEDY)
         snapshot.unread[f"*.{group}"] = "discovery failed"
+
     if origin.restore(snapshot):
-        snapshot.objects = {name: list(map(adaptation.unmarked, items)) for name, items in snapshot.objects.items()}
+        snapshot.objects = {
+            name: list(map(adaptation.unmarked, items)) for name, items in snapshot.objects.items()
+        }
+
     definitions.remove_conversion(snapshot)
     policies.relax(snapshot)
     return snapshot
@@ -81,18 +105,28 @@ def _read_kind(lists: Snapshot, kind: Kind, snapshot: ClusterSnapshot) -> None:
         if kind.kind.endswith("Report"):  # scanners keep gigabytes of them, which may quote secrets
             snapshot.unread[resource] = "reports are not copied"
             return
+
     try:
         snapshot.objects[resource] = _list(lists, kind)
     except RecursionError:
         snapshot.unread[resource] = "an object is nested too deeply"
     except RequestError as error:
-        is_refused = isinstance(error, ApiError) and error.status < 500 and error.status not in {401, 408, 410, 429}
+        is_refused = (
+            isinstance(error, ApiError)
+            and error.status < 500
+            and error.status not in {401, 408, 410, 429}
+        )
         if not is_refused and not _needs_another_server(kind, snapshot):
             raise
         if not is_refused:
             lists.client.get("/version")  # raises if the API server itself is lost
+
         # Without the server's message: that of a conversion webhook may quote an object.
-        reason = f"{error.status} {error.reason}".strip() if isinstance(error, ApiError) else "no response"
+        reason = (
+            f"{error.status} {error.reason}".strip()
+            if isinstance(error, ApiError)
+            else "no response"
+        )
         snapshot.unread[resource] = reason
 
 
@@ -100,8 +134,14 @@ def _needs_another_server(kind: Kind, snapshot: ClusterSnapshot) -> bool:
     """Whether the API group may depend on a conversion webhook or an aggregated API server."""
     if is_built_in(kind.qualified):
         return False
-    of_group = (definition for definition in snapshot[DEFINITIONS] if definition["spec"]["group"] == kind.group)
-    has_webhook = any(value_at(definition, "spec.conversion.strategy") == "Webhook" for definition in of_group)
+    of_group = (
+        definition
+        for definition in snapshot[DEFINITIONS]
+        if definition["spec"]["group"] == kind.group
+    )
+    has_webhook = any(
+        value_at(definition, "spec.conversion.strategy") == "Webhook" for definition in of_group
+    )
     return has_webhook or DEFINITIONS not in snapshot.objects
 
 
@@ -114,6 +154,12 @@ def _list(lists: Snapshot, kind: Kind) -> list[Object]:
             return redact_all(objects)
 
     def redact_page(page: list[Object]) -> None:
-        page[:] = [redact({**obj, "apiVersion": kind.api_version, "kind": kind.kind}) for obj in page]
+        page[:] = [
+            redact({**obj, "apiVersion": kind.api_version, "kind": kind.kind}) for obj in page
+        ]
 
-    return without_masking(lists.client).resource(kind.api_version, kind.kind).list(each_page=redact_page)
+    return (
+        without_masking(lists.client)
+        .resource(kind.api_version, kind.kind)
+        .list(each_page=redact_page)
+    )

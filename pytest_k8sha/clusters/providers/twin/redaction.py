@@ -41,7 +41,9 @@ _LABELS = frozenset({"labels", "matchLabels", "nodeSelector", "selector"})
 _VARIABLES = re.compile(
     r"env|.*Env|.*[eE]nv(s|ironment|(ironment)?_?[vV]ar(iable)?s)|proxyMetadata|.*[hH]eaders|headerMatches"
 )
-_FREE_FORM = frozenset({"parameters", "volumeAttributes", "options", "attachmentMetadata", "mountOptions", "raw"})
+_FREE_FORM = frozenset(
+    {"parameters", "volumeAttributes", "options", "attachmentMetadata", "mountOptions", "raw"}
+)
 _SECRET_FIELD = re.compile(r"data|.*Data|value|values.*|.*Values|vars|variables|substitute")
 _KNOWN_FIELD = re.compile(
     r"selector|(label|namespace|peer|pod|workload)Selector|matchExpressions|requirements|(startupT|t)aints|tolerations|affinity"
@@ -62,7 +64,16 @@ _SECRET_REFERENCE = re.compile(r".*[sS]ecret(Name|-name|-namespace|ProviderClass
 _PUBLIC_VALUE = re.compile(r"[\w .,:/*+-]{0,253}(@sha256:\w+)?")
 _PROSE = frozenset({"description", "example", "externalDocs", "title", "deprecationWarning"})
 _CONSTRAINTS = (
-    *("enum", "pattern", "format", "minLength", "maxLength", "minimum", "exclusiveMinimum", "maximum"),
+    *(
+        "enum",
+        "pattern",
+        "format",
+        "minLength",
+        "maxLength",
+        "minimum",
+        "exclusiveMinimum",
+        "maximum",
+    ),
     *("exclusiveMaximum", "x-kubernetes-validations"),
 )
 _MANAGER = ("manager", "operation", "apiVersion", "time", "subresource", "fieldsType")
@@ -86,7 +97,8 @@ class _Redaction:
         self._results: dict[tuple[int, str, _Mode], Any] = {}
 
     def of(self, obj: Object) -> Object:
-        group, kind = group_of(obj), obj.get("kind", "")
+        group = group_of(obj)
+        kind = obj.get("kind", "")
         mode = _mode_of_kind(group, kind)
         result: Object = {}
         for key, value in obj.items():
@@ -95,12 +107,18 @@ class _Redaction:
             elif key == "metadata":
                 result[key] = self._metadata(value, kind)
             elif not group and key in {"data", "binaryData", "stringData"}:
-                result.setdefault(key.replace("stringData", "data"), {}).update(dict.fromkeys(value or (), ""))
+                result.setdefault(key.replace("stringData", "data"), {}).update(
+                    dict.fromkeys(value or (), "")
+                )
             elif (group, key) == ("apiextensions.k8s.io", "spec"):
                 result[key] = self._definition(value)
-            elif kind.endswith("AdmissionPolicy") and (group, key) == ("admissionregistration.k8s.io", "spec"):
+            elif kind.endswith("AdmissionPolicy") and (group, key) == (
+                "admissionregistration.k8s.io",
+                "spec",
+            ):
                 result[key] = _policy(value)
-            elif (kind, key) == ("ControllerRevision", "data"):  # operators store their own kinds here
+            elif (kind, key) == ("ControllerRevision", "data"):
+                # operators store their own kinds here.
                 result[key] = self._value(value, "", _Mode.UNKNOWN)
             else:
                 result[key] = self._value(value, key, mode)
@@ -109,7 +127,9 @@ class _Redaction:
     def _definition(self, spec: Object) -> Object:
         mode = _mode_of_kind(str(spec.get("group")), str(value_at(spec, "names.kind")))
         return {
-            key: self._schema(value, "", mode) if key == "versions" else self._value(value, key, _Mode.KNOWN)
+            key: self._schema(value, "", mode)
+            if key == "versions"
+            else self._value(value, key, _Mode.KNOWN)
             for key, value in spec.items()
         }
 
@@ -119,14 +139,19 @@ class _Redaction:
             return [self._schema(item, field, mode) for item in schema]
         if not isinstance(schema, dict):
             return schema
-        result, inner = {}, _mode_of(field, mode)
+
+        result = {}
+        inner = _mode_of(field, mode)
         for key, value in schema.items():
             if key == "properties" and isinstance(value, dict):
-                result[key] = {name: self._schema(item, str(name), inner) for name, item in value.items()}
+                result[key] = {
+                    name: self._schema(item, str(name), inner) for name, item in value.items()
+                }
             elif key in {"default", "enum"}:
                 result[key] = value
             elif key not in _PROSE:
                 result[key] = self._schema(value, field, mode)
+
         if (inner is _Mode.SECRET and SENSITIVE.search(field)) or "://" in str(result.get("enum")):
             result.pop("enum", None)
         if "default" in result:
@@ -139,15 +164,24 @@ class _Redaction:
         if isinstance(value, list):
             return [self._default(item, schema.get("items"), field, mode) for item in value]
         if isinstance(value, dict):
-            fields, other = schema.get("properties") or {}, schema.get("additionalProperties")
+            fields = schema.get("properties") or {}
+            other = schema.get("additionalProperties")
             inner = _mode_of(field, mode)
             return {
-                name: self._default(item, fields.get(name, other), str(name), inner) for name, item in value.items()
+                name: self._default(item, fields.get(name, other), str(name), inner)
+                for name, item in value.items()
             }
-        is_plain = not isinstance(value, str) or value in ("/", redact_text(value), *(schema.get("enum") or ()))
+
+        is_plain = not isinstance(value, str) or value in (
+            "/",
+            redact_text(value),
+            *(schema.get("enum") or ()),
+        )
         if is_plain and not SENSITIVE.search(field):
             return value
-        if (redacted := self._value(value, field, mode)) != value:
+
+        redacted = self._value(value, field, mode)
+        if redacted != value:
             for key in _CONSTRAINTS:
                 schema.pop(key, None)
         return redacted
@@ -157,17 +191,26 @@ class _Redaction:
         if "annotations" in metadata:
             result["annotations"] = self._value(metadata["annotations"], "annotations", _Mode.KNOWN)
         if kind != "Pod" and (managers := metadata.get("managedFields")):
-            result["managedFields"] = [{key: entry[key] for key in _MANAGER if key in entry} for entry in managers]
+            result["managedFields"] = [
+                {key: entry[key] for key in _MANAGER if key in entry} for entry in managers
+            ]
         return result
 
     def _value(self, value: Any, key: str, mode: _Mode) -> Any:
         if isinstance(value, str):
             return _string(value, key, _mode_of(key, mode))
         if not isinstance(value, (dict, list)):
-            return 0 if type(value) in {int, float} and _mode_of(key, mode) is _Mode.SECRET else value
+            if type(value) in {int, float} and _mode_of(key, mode) is _Mode.SECRET:
+                return 0
+            return value
+
         identity = (id(value), key, mode)
         if identity not in self._results:
-            result = self._mapping(value, key, mode) if isinstance(value, dict) else self._list(value, key, mode)
+            result = (
+                self._mapping(value, key, mode)
+                if isinstance(value, dict)
+                else self._list(value, key, mode)
+            )
             self._results[identity] = value if result == value else result
         return self._results[identity]
 
@@ -177,13 +220,17 @@ class _Redaction:
             return placeholders.command_line(list(map(str, items)), has_program=key == "command")
         if is_arguments or _mode_of(key, mode) is _Mode.VARIABLES:
             return [self._variable(item) for item in items]
+
         return [self._value(item, key, mode) for item in items]
 
     def _variable(self, variable: Any) -> Any:
         if not isinstance(variable, dict):
             return self._value(variable, "", _Mode.SECRET)
         modes = {"name": _Mode.KNOWN, "valueFrom": _Mode.KNOWN}
-        return {key: self._value(value, key, modes.get(key, _Mode.SECRET)) for key, value in variable.items()}
+        return {
+            key: self._value(value, key, modes.get(key, _Mode.SECRET))
+            for key, value in variable.items()
+        }
 
     def _mapping(self, fields: Object, key: str, mode: _Mode) -> Object:
         mode = _mode_of(key, mode)
@@ -194,8 +241,16 @@ class _Redaction:
                 return fields
             if key == "conditions" and fields.get("type") == "PodScheduled":
                 return fields
-            if key == "template" and isinstance(fields.get("spec"), dict) and "containers" in fields["spec"]:
-                return {name: self._template_field(value, str(name), mode) for name, value in fields.items()}
+            if (
+                key == "template"
+                and isinstance(fields.get("spec"), dict)
+                and "containers" in fields["spec"]
+            ):
+                return {
+                    name: self._template_field(value, str(name), mode)
+                    for name, value in fields.items()
+                }
+
         return {name: self._value(value, str(name), mode) for name, value in fields.items()}
 
     def _annotation(self, name: str, value: Any) -> Any:
@@ -207,14 +262,18 @@ class _Redaction:
         """In a custom resource, a template with containers can also have fields that no pod has."""
         if key == "spec" and mode is _Mode.UNKNOWN:
             return {
-                name: self._value(item, str(name), _Mode.KNOWN if _POD_FIELD.fullmatch(str(name)) else mode)
+                name: self._value(
+                    item, str(name), _Mode.KNOWN if _POD_FIELD.fullmatch(str(name)) else mode
+                )
                 for name, item in value.items()
             }
         return self._value(value, key, _Mode.KNOWN if key in {"metadata", "$patch"} else mode)
 
 
 def _mode_of_kind(group: str, kind: str) -> _Mode:
-    return _Mode.KNOWN if group in BUILT_IN_GROUPS or _KNOWN_KIND.fullmatch(f"{group}/{kind}") else _Mode.UNKNOWN
+    if group in BUILT_IN_GROUPS or _KNOWN_KIND.fullmatch(f"{group}/{kind}"):
+        return _Mode.KNOWN
+    return _Mode.UNKNOWN
 
 
 @lru_cache(maxsize=4096)
@@ -223,7 +282,8 @@ def _mode_of(key: str, parent: _Mode) -> _Mode:
         return _Mode.SECRET
     if _SECRET_REFERENCE.fullmatch(key):
         return _Mode.KNOWN
-    if parent is _Mode.KNOWN and not key.isidentifier():  # the key of a map, such as the resource example.com/token
+    # The key of a map, such as the resource example.com/token.
+    if parent is _Mode.KNOWN and not key.isidentifier():
         return parent
     if _VARIABLES.fullmatch(key):
         return _Mode.VARIABLES
@@ -231,8 +291,12 @@ def _mode_of(key: str, parent: _Mode) -> _Mode:
         if key in {"message", "data"} or (is_credential(key) and key != "serviceAccountToken"):
             return _Mode.SECRET
         return _Mode.UNKNOWN if key in _FREE_FORM else parent
-    if _SECRET_FIELD.fullmatch(key) or (SENSITIVE.search(key) and not key.endswith(("Ref", "secretObjects"))):
+
+    if _SECRET_FIELD.fullmatch(key) or (
+        SENSITIVE.search(key) and not key.endswith(("Ref", "secretObjects"))
+    ):
         return _Mode.SECRET
+
     return _Mode.KNOWN if _KNOWN_FIELD.fullmatch(key) else parent
 
 
@@ -243,8 +307,11 @@ def _string(value: str, key: str, mode: _Mode) -> str:
             return f"{path}?{placeholder(query)}"
         is_url = "://" in value and not key.endswith(("xpression", "ID", "Handle"))
         return placeholders.url(value) if is_url else value
+
     if mode is _Mode.UNKNOWN:
-        is_public = _PUBLIC_FIELD.fullmatch(key) and _PUBLIC_VALUE.fullmatch(value) and "://" not in value
+        is_public = (
+            _PUBLIC_FIELD.fullmatch(key) and _PUBLIC_VALUE.fullmatch(value) and "://" not in value
+        )
         if is_public or HARMLESS.fullmatch(value):
             return value
     return placeholder(value)

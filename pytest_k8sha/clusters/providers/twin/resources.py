@@ -14,7 +14,9 @@ _SUBDOMAINS = (
     "internal.apiserver", "networking", "node", "rbac.authorization", "resource", "scheduling", "storage",
     "storagemigration",
 )  # fmt: skip
-GROUPS_WITHOUT_PREFIX = frozenset({"", "apps", "autoscaling", "batch", "policy", *(f"{s}.k8s.io" for s in _SUBDOMAINS)})
+GROUPS_WITHOUT_PREFIX = frozenset(
+    {"", "apps", "autoscaling", "batch", "policy", *(f"{s}.k8s.io" for s in _SUBDOMAINS)}
+)
 """The groups whose name is not part of an etcd key."""
 BUILT_IN_GROUPS = GROUPS_WITHOUT_PREFIX | {"apiextensions.k8s.io", "apiregistration.k8s.io"}
 

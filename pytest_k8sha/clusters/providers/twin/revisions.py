@@ -20,18 +20,23 @@ if TYPE_CHECKING:
 
 def reencoded(snapshot: ClusterSnapshot, client: Client) -> Iterator[Object]:
     """Yields the newest revision of each workload, with the template as the twin's API server encodes it."""
-    newest = {owner_of(r).get("uid"): r for r in sorted(snapshot[REVISIONS], key=lambda r: r.get("revision", 0))}
+    newest = {
+        owner_of(r).get("uid"): r
+        for r in sorted(snapshot[REVISIONS], key=lambda r: r.get("revision", 0))
+    }
     by_name = {(r["metadata"]["namespace"], name_of(r)): r for r in snapshot[REVISIONS]}
     for kind in ("StatefulSet", "DaemonSet"):
         observed = {
             workload["metadata"].get("uid")
             for workload in snapshot.of_kind("apps", kind)
-            if value_at(workload, "status.observedGeneration") == workload["metadata"].get("generation")
+            if value_at(workload, "status.observedGeneration")
+            == workload["metadata"].get("generation")
         }
         for workload in client.resource("apps/v1", kind).list():
             metadata = workload["metadata"]
             revision = newest.get(metadata["uid"])
-            if name := value_at(workload, "status.updateRevision"):
+            name = value_at(workload, "status.updateRevision")
+            if name:
                 revision = by_name.get((metadata["namespace"], name)) or _substitute(workload, name)
             if revision and metadata["uid"] in observed:
                 template = {**workload["spec"]["template"], "$patch": "replace"}
@@ -40,7 +45,12 @@ def reencoded(snapshot: ClusterSnapshot, client: Client) -> Iterator[Object]:
 
 def _substitute(workload: Object, name: str) -> Object:
     """Replaces a revision that could not be read."""
-    owner = {"apiVersion": "apps/v1", "kind": workload["kind"], "name": name_of(workload), "controller": True}
+    owner = {
+        "apiVersion": "apps/v1",
+        "kind": workload["kind"],
+        "name": name_of(workload),
+        "controller": True,
+    }
     metadata = {
         "name": name,
         "namespace": workload["metadata"]["namespace"],
@@ -48,4 +58,9 @@ def _substitute(workload: Object, name: str) -> Object:
         "labels": labels_of(workload["spec"]["template"]),
         "ownerReferences": [{**owner, "uid": workload["metadata"]["uid"]}],
     }
-    return {"apiVersion": "apps/v1", "kind": "ControllerRevision", "metadata": metadata, "revision": 1}
+    return {
+        "apiVersion": "apps/v1",
+        "kind": "ControllerRevision",
+        "metadata": metadata,
+        "revision": 1,
+    }

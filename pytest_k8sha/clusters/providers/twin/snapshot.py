@@ -9,7 +9,9 @@ if TYPE_CHECKING:
     from pytest_k8sha.clusters.dependencies.graph import DependencyMap
     from pytest_k8sha.clusters.kube.resources import Object
 
-CONNECTION_REMEDY = "check the connection to the API server and its health, and copy the cluster again"
+CONNECTION_REMEDY = (
+    "check the connection to the API server and its health, and copy the cluster again"
+)
 
 
 @dataclass
@@ -50,4 +52,10 @@ def remedy_for(reason: str) -> str:
 def annotated(obj: Object, annotations: dict[str, str]) -> Object:
     """Returns the object with additional annotations."""
     metadata = obj.get("metadata") or {}
-    return {**obj, "metadata": {**metadata, "annotations": {**(metadata.get("annotations") or {}), **annotations}}}
+    return {
+        **obj,
+        "metadata": {
+            **metadata,
+            "annotations": {**(metadata.get("annotations") or {}), **annotations},
+        },
+    }

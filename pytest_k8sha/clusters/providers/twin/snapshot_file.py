@@ -21,7 +21,8 @@ from pytest_k8sha.core import files, garbage_collection
 from pytest_k8sha.core.errors import EnvironmentFailure, UsageError
 from pytest_k8sha.core.text import one_line
 
-FORMAT, FORMAT_VERSION = "k8sha-snapshot", 1
+FORMAT = "k8sha-snapshot"
+FORMAT_VERSION = 1
 MAX_FILE_BYTES = 2**30
 MAX_OBJECTS = 1_000_000
 _MAX_TEXT = 4096
@@ -49,21 +50,31 @@ def save(snapshot: ClusterSnapshot, path: Path) -> None:
         "format": FORMAT,
         "formatVersion": FORMAT_VERSION,
         **{name: getattr(snapshot, name) for name in ("source", "version", "taken")},
-        "unread": {resource: one_line(reason)[:_MAX_TEXT] for resource, reason in snapshot.unread.items()},
+        "unread": {
+            resource: one_line(reason)[:_MAX_TEXT] for resource, reason in snapshot.unread.items()
+        },
         "notes": [one_line(note)[:_MAX_TEXT] for note in snapshot.notes],
         "resources": {resource: len(objects) for resource, objects in snapshot.objects.items()},
         **({"dependencies": snapshot.dependencies.as_dict()} if snapshot.dependencies else {}),
     }
     with files.replacing(path) as part:
         with part.open("w", encoding="ascii") as file:
-            for objects in ([header], *(snapshot[resource] for resource in sorted(snapshot.objects))):
+            for objects in (
+                [header],
+                *(snapshot[resource] for resource in sorted(snapshot.objects)),
+            ):
                 file.writelines(json.dumps(obj, separators=(",", ":")) + "\n" for obj in objects)
+
         try:
             with _open(part) as parser:
                 parser.validate()
         except UsageError as error:
-            problem = f"the snapshot was not saved, since it could not be opened again ({error.problem})"
-            raise EnvironmentFailure(problem, remedy="use --cluster NAME=twin:CONTEXT, which needs no file") from error
+            problem = (
+                f"the snapshot was not saved, since it could not be opened again ({error.problem})"
+            )
+            raise EnvironmentFailure(
+                problem, remedy="use --cluster NAME=twin:CONTEXT, which needs no file"
+            ) from error
 
 
 def check_header(path: Path) -> str:
@@ -76,10 +87,18 @@ def load(path: Path) -> ClusterSnapshot:
     """Raises `UsageError`. The file is not trusted, so its objects are validated and redacted again."""
     with _open(path) as parser, garbage_collection.paused():
         header = parser.header()
-        objects = {resource: parser.objects(resource, count) for resource, count in sorted(header.resources.items())}
+        objects = {
+            resource: parser.objects(resource, count)
+            for resource, count in sorted(header.resources.items())
+        }
         parser.end()
-    snapshot = ClusterSnapshot(header.source, header.version, header.taken, objects, header.unread, header.notes)
-    snapshot.dependencies = None if header.dependencies is None else DependencyMap.from_dict(header.dependencies)
+
+    snapshot = ClusterSnapshot(
+        header.source, header.version, header.taken, objects, header.unread, header.notes
+    )
+    snapshot.dependencies = (
+        None if header.dependencies is None else DependencyMap.from_dict(header.dependencies)
+    )
     definitions.remove_conversion(snapshot)
     policies.relax(snapshot)
     return snapshot
@@ -89,16 +108,25 @@ class _Parser:
     """Its methods raise `ValueError`."""
 
     def __init__(self, file: BinaryIO) -> None:
-        self._file, self.line = file, 0
+        self._file = file
+        self.line = 0
 
     def header(self) -> _Header:
         data = self._next()
         if not isinstance(data, dict) or data.get("format") != FORMAT:
             raise ValueError("the header is missing")
-        if (version := data.get("formatVersion")) != FORMAT_VERSION:
-            raise ValueError(f"its format version is {version!r:.20}, and this release reads version {FORMAT_VERSION}")
+
+        version = data.get("formatVersion")
+        if version != FORMAT_VERSION:
+            raise ValueError(
+                f"its format version is {version!r:.20}, and this release reads version {FORMAT_VERSION}"
+            )
+
         header = _Header.model_validate(data)
-        if missing := [name for name in REQUIRED if name not in header.resources or name in header.unread]:
+        missing = [
+            name for name in REQUIRED if name not in header.resources or name in header.unread
+        ]
+        if missing:
             raise ValueError(f"it has no {missing[0]}")
         if sum(header.resources.values()) > MAX_OBJECTS:
             raise ValueError(f"it has more than {MAX_OBJECTS:,} objects")
@@ -130,6 +158,7 @@ class _Parser:
         name = (obj["metadata"].get("namespace") or "", obj["metadata"]["name"])
         if name in names:
             raise ValueError(f"two {resource} are named {name[1]!r:.100}")
+
         names.add(name)
         return obj
 
@@ -140,6 +169,7 @@ class _Parser:
             raise ValueError("the file is truncated")
         if len(text) > MAX_OBJECT_BYTES:
             raise ValueError(f"the line is longer than {MAX_OBJECT_BYTES // 2**20} MiB")
+
         return json.loads(text.decode("utf-8-sig"), parse_constant=_reject_constant)
 
 
@@ -152,7 +182,10 @@ def _open(path: Path) -> Iterator[_Parser]:
     remedy = "write one with `k8sha snapshot --cluster NAME=context:CONTEXT FILE`"
     try:
         if path.stat().st_size > MAX_FILE_BYTES or not path.is_file():
-            raise UsageError("a snapshot must be a regular file of at most 1 GiB", value=str(path), remedy=remedy)
+            raise UsageError(
+                "a snapshot must be a regular file of at most 1 GiB", value=str(path), remedy=remedy
+            )
+
         with path.open("rb") as file:
             parser = _Parser(file)
             try:
@@ -161,7 +194,9 @@ def _open(path: Path) -> Iterator[_Parser]:
                 problem = f"{path}:{parser.line}: not a valid snapshot: {_cause(error)}"
                 raise UsageError(problem, remedy=remedy) from None
     except OSError as error:
-        raise UsageError(f"the snapshot cannot be read ({error.strerror})", value=str(path), remedy=remedy) from error
+        raise UsageError(
+            f"the snapshot cannot be read ({error.strerror})", value=str(path), remedy=remedy
+        ) from error
 
 
 def _cause(error: Exception) -> str:
@@ -172,4 +207,7 @@ def _cause(error: Exception) -> str:
         return f"{'.'.join(map(str, first['loc'])) or 'object'!r:.200}: {message}"
     if isinstance(error, (json.JSONDecodeError, UnicodeError)):
         return "the line is not JSON in UTF-8"
-    return "an object is nested too deeply" if isinstance(error, RecursionError) else str(error)
+    if not isinstance(error, RecursionError):
+        return str(error)
+
+    return "an object is nested too deeply"

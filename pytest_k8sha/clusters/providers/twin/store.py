@@ -42,34 +42,44 @@ class Store:
     """
 
     def __init__(self, etcd: Etcd, batch: int = _MAX_OPERATIONS) -> None:
-        self._etcd, self._batch = etcd, batch
+        self._etcd = etcd
+        self._batch = batch
 
     def put(self, resource: str, objects: Iterable[Object]) -> None:
         """Creates or replaces the objects, in the given order."""
-        self._send({"request_put": {"key": _key(resource, obj), "value": _value(obj)}} for obj in objects)
+        self._send(
+            {"request_put": {"key": _key(resource, obj), "value": _value(obj)}} for obj in objects
+        )
 
     def delete(self, resource: str, objects: Iterable[Object]) -> None:
         self._send({"request_delete_range": {"key": _key(resource, obj)}} for obj in objects)
 
     def replace(self, resource: str, objects: Iterable[Object]) -> None:
         """Deletes all objects of the resource first."""
-        key, end = (base64.b64encode(f"{_prefix(resource)}{last}".encode()).decode() for last in "/0")
+        key, end = (
+            base64.b64encode(f"{_prefix(resource)}{last}".encode()).decode() for last in "/0"
+        )
         self._send([{"request_delete_range": {"key": key, "range_end": end}}])
         self.put(resource, objects)
 
     def _send(self, operations: Iterable[dict[str, Any]]) -> None:
         if self._batch == 1:
-            self._etcd.write_each(0, "/v3/kv/txn", ({"success": [operation]} for operation in operations))
+            self._etcd.write_each(
+                0, "/v3/kv/txn", ({"success": [operation]} for operation in operations)
+            )
             return
+
         batch: list[dict[str, Any]] = []
         size = 0
         for operation in operations:
             length = len(operation.get("request_put", {}).get("value", ""))
             if batch and (len(batch) == self._batch or size + length > _MAX_BYTES):
                 self._etcd.ask(0, "/v3/kv/txn", {"success": batch}, timeout=_TIMEOUT)
-                batch, size = [], 0
+                batch = []
+                size = 0
             batch.append(operation)
             size += length
+
         if batch:
             self._etcd.ask(0, "/v3/kv/txn", {"success": batch}, timeout=_TIMEOUT)
 
@@ -89,7 +99,9 @@ def _key(resource: str, obj: Object) -> str:
 def _value(obj: Object) -> str:
     """Encodes as Go does, because controllers compare the data of ControllerRevisions byte by byte."""
     metadata = {key: value for key, value in obj["metadata"].items() if key != "resourceVersion"}
-    text = json.dumps({**obj, "metadata": metadata}, separators=(",", ":"), sort_keys=True, ensure_ascii=False)
+    text = json.dumps(
+        {**obj, "metadata": metadata}, separators=(",", ":"), sort_keys=True, ensure_ascii=False
+    )
     for character, escape in _GO_ESCAPES.items():
         text = text.replace(character, escape)
     return base64.b64encode(text.encode(errors="replace")).decode()

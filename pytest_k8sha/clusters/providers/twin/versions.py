@@ -24,7 +24,8 @@ def closest_installed(version: str) -> str:
     """Returns the installed version whose minor version is closest; empty if there is none. Installs nothing."""
     from pytest_k8sha.clusters.providers.local.programs import Finder
 
-    finder, source = Finder(Settings.from_environment(), KUBERNETES.version), minor(version)
+    finder = Finder(Settings.from_environment(), KUBERNETES.version)
+    source = minor(version)
     supported = range(minor(KUBERNETES.oldest), NEWEST + 1)
     for number in sorted({source, *supported}, key=lambda number: (abs(number - source), -number)):
         programs = finder.here(replace(KUBERNETES, oldest=f"1.{number}.0", version=f"1.{number}.0"))

@@ -31,7 +31,10 @@ class TableResult:
 
 
 def compare(
-    source: Mapping[str, Table], restored: Mapping[str, Table], cutoff: float, excluded: Collection[str] = ()
+    source: Mapping[str, Table],
+    restored: Mapping[str, Table],
+    cutoff: float,
+    excluded: Collection[str] = (),
 ) -> dict[str, TableResult]:
     """Returns a result for each table of either side. The dump must have everything from before ``cutoff``."""
     dropped = {name: table for name, table in restored.items() if name not in source}
@@ -43,11 +46,16 @@ def compare(
             results[name] = TableResult(Verdict.NOT_EVALUATED, "the restore plan excludes it")
         elif name in restored:
             results[name] = _compare_rows(table, restored[name], cutoff, knows_past=knows_past)
-        elif old_name := next((old for old, other in dropped.items() if _is_renamed(table, other)), ""):
+        elif old_name := next(
+            (old for old, other in dropped.items() if _is_renamed(table, other)), ""
+        ):
             del dropped[old_name]
-            results[name] = TableResult(Verdict.NOT_EVALUATED, f"the dump has its rows under the name {old_name}")
+            results[name] = TableResult(
+                Verdict.NOT_EVALUATED, f"the dump has its rows under the name {old_name}"
+            )
         else:
             results[name] = _missing(table, cutoff, knows_past=knows_past)
+
     for name, table in sorted(dropped.items()):
         description = f"{table.rows} rows were restored; the source no longer has it"
         results[name] = TableResult(Verdict.NOT_EVALUATED, description)
@@ -73,38 +81,76 @@ def _missing(table: Table, cutoff: float, *, knows_past: bool) -> TableResult:
     problem = f"it is not in the dump, and has {table.rows} rows"
     times = list(_times(table))
     if times and min(times) < cutoff:
-        return TableResult(Verdict.FAILED, f"{problem}; it existed before the dump began", "table-missing")
+        return TableResult(
+            Verdict.FAILED, f"{problem}; it existed before the dump began", "table-missing"
+        )
+
     if times and knows_past:
-        return TableResult(Verdict.NOT_EVALUATED, f"{problem}; the server knows it only from after the dump began")
-    return TableResult(Verdict.INCONCLUSIVE, f"{problem}; the server cannot tell whether it is newer; remedy: {_RETRY}")
+        return TableResult(
+            Verdict.NOT_EVALUATED, f"{problem}; the server knows it only from after the dump began"
+        )
+
+    return TableResult(
+        Verdict.INCONCLUSIVE,
+        f"{problem}; the server cannot tell whether it is newer; remedy: {_RETRY}",
+    )
 
 
 def _compare_rows(table: Table, restored: Table, cutoff: float, *, knows_past: bool) -> TableResult:
     if restored.holds(table):
-        return TableResult(Verdict.PASSED, f"all {table.rows} rows are equal", shares_rows=bool(table.rows))
+        return TableResult(
+            Verdict.PASSED, f"all {table.rows} rows are equal", shares_rows=bool(table.rows)
+        )
+
     counts = f"{restored.rows} rows were restored, and the source has {table.rows}"
     same_columns = table.columns == restored.columns
     is_unchanged = table.modified is not None and table.modified < cutoff
-    has_no_new_rows = table.written is not None and table.written < cutoff and restored.rows <= table.rows
+    has_no_new_rows = (
+        table.written is not None and table.written < cutoff and restored.rows <= table.rows
+    )
     if (is_unchanged or has_no_new_rows) and (same_columns or restored.rows != table.rows):
         difference = "" if restored.rows != table.rows else " with different content"
-        return TableResult(Verdict.FAILED, f"{counts}{difference}, all from before the dump", "rows-differ")
+        return TableResult(
+            Verdict.FAILED, f"{counts}{difference}, all from before the dump", "rows-differ"
+        )
+
     older = Counter(row for row, time in table.row_times if time < cutoff)
     lost = restored.lacks(older) if same_columns else max(0, older.total() - restored.rows)
     if lost:
-        problem = f"{lost} of {older.total()} sampled rows from before the dump are missing or different"
+        problem = (
+            f"{lost} of {older.total()} sampled rows from before the dump are missing or different"
+        )
         return TableResult(Verdict.FAILED, f"{counts}; {problem}", "rows-differ")
+
     if not restored.rows:
-        if knows_past and (table.row_times or (table.created is not None and table.created >= cutoff)):
-            return TableResult(Verdict.NOT_EVALUATED, f"{counts}; the server knows them only from after the dump began")
-        return TableResult(Verdict.INCONCLUSIVE, f"{counts}; it cannot tell whether they are newer; remedy: {_RETRY}")
+        if knows_past and (
+            table.row_times or (table.created is not None and table.created >= cutoff)
+        ):
+            return TableResult(
+                Verdict.NOT_EVALUATED,
+                f"{counts}; the server knows them only from after the dump began",
+            )
+
+        return TableResult(
+            Verdict.INCONCLUSIVE,
+            f"{counts}; it cannot tell whether they are newer; remedy: {_RETRY}",
+        )
+
     if not same_columns:
-        return TableResult(Verdict.NOT_EVALUATED, f"{counts}; its columns have changed, so no row can be compared")
+        return TableResult(
+            Verdict.NOT_EVALUATED, f"{counts}; its columns have changed, so no row can be compared"
+        )
+
     equal = (_hashes(table) & _hashes(restored)).total()
     if older:
         proof = f"all {older.total()} sampled rows from before the dump were restored"
         newer = len(table.sample) - equal
-        rest = f"{newer} that may be newer could not be compared" if newer else "the other differences may be newer"
+        rest = (
+            f"{newer} that may be newer could not be compared"
+            if newer
+            else "the other differences may be newer"
+        )
         return TableResult(Verdict.PASSED, f"{counts}; {proof}, and {rest}", shares_rows=True)
+
     description = f"{counts}; {equal} of {len(table.sample)} sampled rows match, and the others may have changed since"
     return TableResult(Verdict.NOT_EVALUATED, description, shares_rows=bool(equal))

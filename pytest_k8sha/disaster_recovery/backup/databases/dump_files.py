@@ -42,7 +42,8 @@ class DumpFiles:
     """The files in a running helper pod that has the claim with the dumps mounted at `DUMPS`."""
 
     def __init__(self, pod: helper_pod.HelperPod, plan: ApplicationPlan) -> None:
-        self._pod, self._plan = pod, plan
+        self._pod = pod
+        self._plan = plan
 
     def dump(self) -> tuple[str, int]:
         """Returns the path of the dump and its size in bytes. The path is empty if there is no file."""
@@ -55,7 +56,9 @@ class DumpFiles:
     def _run_listing(self, script: str) -> str:
         done = self._pod.run(script, self._plan.file, timeout=60)
         if done.code or done.stderr:
-            raise Inconclusive(f"the files of {self._pod.namespace}/{self._pod.name} cannot be read: {done.stderr}")
+            raise Inconclusive(
+                f"the files of {self._pod.namespace}/{self._pod.name} cannot be read: {done.stderr}"
+            )
         return done.stdout.strip()
 
 
@@ -64,6 +67,10 @@ def largest(listed: str) -> Latest:
     now, *lines = listed.splitlines()
     files = [line.split(" ", 2) for line in lines]
     last = max((int(time) for time, _, _ in files), default=0)
-    candidates = [(int(size), path, int(time)) for time, size, path in files if int(time) >= last - SAME_RUN_SECONDS]
+    candidates = [
+        (int(size), path, int(time))
+        for time, size, path in files
+        if int(time) >= last - SAME_RUN_SECONDS
+    ]
     size, path, written = max(candidates, default=(0, "", 0))
     return Latest(path, size, written, int(now))

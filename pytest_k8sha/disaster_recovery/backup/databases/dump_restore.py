@@ -112,10 +112,14 @@ class DumpRestore(Database, Protocol):
     def pods(self) -> list[Object]:
         """Returns the current pods of its members."""
 
-    def digests(self, member: str, plan: ApplicationPlan, like: Mapping[str, Table] | None = None) -> dict[str, Table]:
+    def digests(
+        self, member: str, plan: ApplicationPlan, like: Mapping[str, Table] | None = None
+    ) -> dict[str, Table]:
         """Returns the digest of each table of the plan's database on one member, sampled as in ``like``."""
 
-    def scratch_server(self, pod: Object, claim: str, plan: ApplicationPlan) -> AbstractContextManager[ScratchServer]:
+    def scratch_server(
+        self, pod: Object, claim: str, plan: ApplicationPlan
+    ) -> AbstractContextManager[ScratchServer]:
         """Runs a helper pod with the image and the permissions of the member ``pod``, and with ``claim`` mounted."""
 
 
@@ -165,7 +169,12 @@ class StoredDumpRestore(DumpRestore, Protocol):
         """Returns the scripts. They may depend on the settings of ``member``, which is the primary."""
 
     def table_digests(
-        self, server: Server, plan: ApplicationPlan, like: Mapping[str, Table] | None, *, scratch: bool
+        self,
+        server: Server,
+        plan: ApplicationPlan,
+        like: Mapping[str, Table] | None,
+        *,
+        scratch: bool,
     ) -> dict[str, Table]:
         """Returns the digest of each table of ``plan.only_database``, or of all databases if that is empty.
 

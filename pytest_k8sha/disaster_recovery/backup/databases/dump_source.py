@@ -19,11 +19,17 @@ if TYPE_CHECKING:
     from pytest_k8sha.disaster_recovery.databases.named import NamedDatabase
 
 
-def candidates(cluster: Cluster, plan: ApplicationPlan, declared: Sequence[NamedDatabase]) -> list[DumpRestore]:
+def candidates(
+    cluster: Cluster, plan: ApplicationPlan, declared: Sequence[NamedDatabase]
+) -> list[DumpRestore]:
     """Returns the databases of the plan's namespace that the dump may come from, and that support a trial restore."""
     databases = operators.discover(cluster, [plan.namespace], declared)
     restorable = (database for database in databases if isinstance(database, DumpRestore))
-    return [each for each in restorable if plan.system in {"", each.name, _full_name(each)} and each.is_dump_source()]
+    return [
+        each
+        for each in restorable
+        if plan.system in {"", each.name, _full_name(each)} and each.is_dump_source()
+    ]
 
 
 def choose(databases: Sequence[DumpRestore], plan: ApplicationPlan, cronjob: Object) -> DumpRestore:
@@ -31,11 +37,16 @@ def choose(databases: Sequence[DumpRestore], plan: ApplicationPlan, cronjob: Obj
     `Inconclusive` if that does not decide."""
     spec = job_pod_spec(cronjob)
     containers = [*spec["containers"], *(spec.get("initContainers") or [])]
-    text = json.dumps([[container.get(key) for key in ("image", "command", "args")] for container in containers])
-    mentioned = [database for database in databases if re.search(_keywords(database), text, re.IGNORECASE)]
+    text = json.dumps(
+        [[container.get(key) for key in ("image", "command", "args")] for container in containers]
+    )
+    mentioned = [
+        database for database in databases if re.search(_keywords(database), text, re.IGNORECASE)
+    ]
     for choice in (databases, mentioned):
         if len(choice) == 1:
             return choice[0]
+
     names = ", ".join(map(_full_name, databases)) or "none"
     problem = f"one {operators.engines()} is expected in {plan.namespace}; found: {names}"
     raise Inconclusive(problem, remedy="name it as `system` of the application in the restore plan")
@@ -52,4 +63,6 @@ def _full_name(database: DumpRestore) -> str:
 
 
 def _keywords(database: DumpRestore) -> str:
-    return database.engine.keywords if isinstance(database, PodDatabase) else re.escape(str(database).split()[0])
+    if isinstance(database, PodDatabase):
+        return database.engine.keywords
+    return re.escape(str(database).split()[0])

@@ -16,7 +16,9 @@ if TYPE_CHECKING:
 SAME_RUN_SECONDS = 600
 """Files written within this many seconds before the newest file may belong to the same run of the job."""
 
-_NOT_A_DUMP = re.compile(r"(^|/)\.|\.(md5|sha\d*)(sum)?$|\.(log|err|txt|json|sig|lock|tmp|part|partial)$")
+_NOT_A_DUMP = re.compile(
+    r"(^|/)\.|\.(md5|sha\d*)(sum)?$|\.(log|err|txt|json|sig|lock|tmp|part|partial)$"
+)
 """Matches hidden files, and the checksums, logs and unfinished files that jobs leave next to their dumps."""
 
 
@@ -65,7 +67,9 @@ DUMP_BUCKETS: ExtensionPoint[Callable[[ApplicationPlan], DumpBucket]] = Extensio
 
 def dumps(files: Iterable[StoredFile], plan: ApplicationPlan, directory: str = "") -> list[Dump]:
     """Groups the files that the plan selects into dumps. ``directory`` is `DumpScripts.directory`."""
-    files = [file for file in files if file.path.startswith(plan.prefix) and not file.path.endswith("/")]
+    files = [
+        file for file in files if file.path.startswith(plan.prefix) and not file.path.endswith("/")
+    ]
     matches = [re.fullmatch(directory, f"/{file.path}") for file in files] if directory else []
     directories = {match[1] for match in matches if match}
     groups: dict[str, list[StoredFile]] = {}
@@ -73,10 +77,12 @@ def dumps(files: Iterable[StoredFile], plan: ApplicationPlan, directory: str = "
         parts = file.path.split("/")
         parents = ["/".join(parts[:length]) for length in range(len(parts) - 1, -1, -1)]
         path = next((parent for parent in parents if f"/{parent}".rstrip("/") in directories), None)
-        if path is None or (plan.file != "*" and not path):  # the top directory has no name that could match
+        # The top directory has no name that could match.
+        if path is None or (plan.file != "*" and not path):
             path = file.path
         if _is_selected(path, plan.file):
             groups.setdefault(path, []).append(file)
+
     return [Dump(path, tuple(group)) for path, group in groups.items()]
 
 
@@ -91,7 +97,10 @@ def newest(candidates: Sequence[Dump]) -> Dump | None:
 
     Names that differ only in their digits come from different runs, so an earlier dump never hides an empty one.
     """
-    by_name = {re.sub(r"\d+", "0", dump.path): dump for dump in sorted(candidates, key=lambda d: (d.written, d.path))}
+    by_name = {
+        re.sub(r"\d+", "0", dump.path): dump
+        for dump in sorted(candidates, key=lambda d: (d.written, d.path))
+    }
     last = max((dump.written for dump in candidates), default=0.0)
     last_run = [dump for dump in by_name.values() if dump.written >= last - SAME_RUN_SECONDS]
     return max(last_run, key=lambda dump: dump.size, default=None)

@@ -31,11 +31,22 @@ def runs(cronjob: Object, jobs: Iterable[Object]) -> list[Run]:
         status = job.get("status") or {}
         if controller(job).get("uid") == cronjob["metadata"]["uid"] and status.get("startTime"):
             conditions = [c for c in status.get("conditions") or [] if c["status"] == "True"]
-            ends = [c["lastTransitionTime"] for c in conditions if c["type"] in {"Complete", "Failed"}]
-            job_runs.append(Run(seconds_of(status["startTime"]), seconds_of(ends[0]) if ends else None))
+            ends = [
+                c["lastTransitionTime"] for c in conditions if c["type"] in {"Complete", "Failed"}
+            ]
+            job_runs.append(
+                Run(seconds_of(status["startTime"]), seconds_of(ends[0]) if ends else None)
+            )
+
     status = cronjob.get("status") or {}
-    start, end = status.get("lastScheduleTime"), status.get("lastSuccessfulTime")
-    if start and end and start <= end and not any(run.start >= seconds_of(start) for run in job_runs):
+    start = status.get("lastScheduleTime")
+    end = status.get("lastSuccessfulTime")
+    if (
+        start
+        and end
+        and start <= end
+        and not any(run.start >= seconds_of(start) for run in job_runs)
+    ):
         job_runs.append(Run(seconds_of(start), seconds_of(end)))
     return job_runs
 
@@ -48,5 +59,9 @@ def is_unfinished(written: float, job_runs: Sequence[Run]) -> bool:
 
 def start_of(written: float, job_runs: Iterable[Run]) -> float | None:
     """Returns the start of the run that wrote a file at that time, or None if that run is no longer known."""
-    starts = [run.start for run in job_runs if run.end and run.start - CLOCK_SKEW <= written <= run.end + CLOCK_SKEW]
+    starts = [
+        run.start
+        for run in job_runs
+        if run.end and run.start - CLOCK_SKEW <= written <= run.end + CLOCK_SKEW
+    ]
     return min(starts, default=None)

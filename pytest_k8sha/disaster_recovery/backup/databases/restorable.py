@@ -38,22 +38,33 @@ class RestorableDatabase(PodDatabase, ABC):
 
     @abstractmethod
     def table_digests(
-        self, server: Server, plan: ApplicationPlan, like: Mapping[str, Table] | None, *, scratch: bool
+        self,
+        server: Server,
+        plan: ApplicationPlan,
+        like: Mapping[str, Table] | None,
+        *,
+        scratch: bool,
     ) -> dict[str, Table]:
         """See `StoredDumpRestore.table_digests`."""
 
     def is_dump_source(self) -> bool:
         return True
 
-    def digests(self, member: str, plan: ApplicationPlan, like: Mapping[str, Table] | None = None) -> dict[str, Table]:
+    def digests(
+        self, member: str, plan: ApplicationPlan, like: Mapping[str, Table] | None = None
+    ) -> dict[str, Table]:
         server = Server(self.cluster, self.namespace, member, self.container(member), self.login)
         return self.table_digests(server, plan, like, scratch=False)
 
-    def scratch_server(self, pod: Object, claim: str, plan: ApplicationPlan) -> AbstractContextManager[ScratchServer]:
+    def scratch_server(
+        self, pod: Object, claim: str, plan: ApplicationPlan
+    ) -> AbstractContextManager[ScratchServer]:
         return self._claim_server(pod, claim, plan)
 
     @contextmanager
-    def _claim_server(self, pod: Object, claim: str, plan: ApplicationPlan) -> Iterator[ScratchServer]:
+    def _claim_server(
+        self, pod: Object, claim: str, plan: ApplicationPlan
+    ) -> Iterator[ScratchServer]:
         with scratch_pod.running(self.cluster, self, pod, plan, claim, plan.takes) as scratch:
             yield ClaimServer(self, scratch)
 
@@ -63,7 +74,8 @@ class ClaimServer:
     so that the report can name the tables that it lacks."""
 
     def __init__(self, database: StoredDumpRestore, pod: scratch_pod.ScratchPod) -> None:
-        self._database, self._pod = database, pod
+        self._database = database
+        self._pod = pod
         self._dumps = dump_stores.dumps(pod.files()[0], pod.plan, pod.scripts.directory)
         self.damage = ""
         """Why the dump is not complete, whatever its tables hold."""
@@ -78,14 +90,19 @@ class ClaimServer:
             self._pod.inspect()
         except scratch_pod.BadDump as error:
             self.damage = f"{path} {error.problem}"
+
         self._pod.start()
         errors, _ = self._pod.load()
-        self.damage = self.damage or (errors and f"{path} does not restore without errors: {errors}")
+        self.damage = self.damage or (
+            errors and f"{path} does not restore without errors: {errors}"
+        )
         return self.damage
 
     def digests(self, like: Mapping[str, Table]) -> dict[str, Table]:
         try:
-            return self._database.table_digests(self._pod.server, self._pod.plan, like, scratch=True)
+            return self._database.table_digests(
+                self._pod.server, self._pod.plan, like, scratch=True
+            )
         except K8shaError:
             if self.damage:  # some servers do not start with a damaged dump
                 return {}

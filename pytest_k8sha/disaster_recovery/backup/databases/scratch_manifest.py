@@ -46,27 +46,45 @@ def pod(
     """
     original = next(entry for entry in source["containers"] if entry["name"] == container)
     limit = ((original.get("resources") or {}).get("limits") or {}).get("memory", MIN_MEMORY)
-    server = _container(SERVER, source, original, plan.scratch_memory or max(limit, MIN_MEMORY, key=parse))
+    server = _container(
+        SERVER, source, original, plan.scratch_memory or max(limit, MIN_MEMORY, key=parse)
+    )
     if user:  # an entrypoint may start as root and then change its user
         server["securityContext"] |= {"runAsUser": user[0], "runAsGroup": user[1]}
     if job:
         files = _container(FILES, job, _writer(job, plan.claim), "512Mi")
         files["volumeMounts"].append({"name": "dumps", "mountPath": DUMPS, "readOnly": True})
     else:
-        files = {**_container(FILES, source, original, "512Mi"), "securityContext": server["securityContext"]}
+        files = {
+            **_container(FILES, source, original, "512Mi"),
+            "securityContext": server["securityContext"],
+        }
+
     files["image"] = plan.image or files["image"]
     volumes: list[Object] = [{"name": "home", "emptyDir": {"sizeLimit": plan.scratch_storage}}]
-    images = {volume["name"]: volume["image"] for volume in source.get("volumes") or [] if "image" in volume}
-    for number, mount in enumerate(m for m in original.get("volumeMounts") or [] if m["name"] in images):
+    images = {
+        volume["name"]: volume["image"]
+        for volume in source.get("volumes") or []
+        if "image" in volume
+    }
+    for number, mount in enumerate(
+        m for m in original.get("volumeMounts") or [] if m["name"] in images
+    ):
         volumes.append({"name": f"image-{number}", "image": images[mount["name"]]})
         server["volumeMounts"].append({**mount, "name": f"image-{number}"})
+
     if job:  # without readOnly here, the kubelet would apply fsGroup to the stored files
-        volumes.append({"name": "dumps", "persistentVolumeClaim": {"claimName": claim, "readOnly": True}})
+        volumes.append(
+            {"name": "dumps", "persistentVolumeClaim": {"claimName": claim, "readOnly": True}}
+        )
+
     context = (job or source).get("securityContext") or {}
     spec: Object = {
         "containers": [server, files],
         "volumes": volumes,
-        "securityContext": {key: value for key, value in context.items() if key not in _PER_CONTAINER},
+        "securityContext": {
+            key: value for key, value in context.items() if key not in _PER_CONTAINER
+        },
         "restartPolicy": "Never",
         "terminationGracePeriodSeconds": 1,
         "automountServiceAccountToken": False,
@@ -76,13 +94,21 @@ def pod(
     }
     for key in ("imagePullSecrets", "tolerations"):
         entries = source.get(key) or []
-        spec[key] = [*entries, *(entry for entry in (job or {}).get(key) or [] if entry not in entries)]
+        spec[key] = [
+            *entries,
+            *(entry for entry in (job or {}).get(key) or [] if entry not in entries),
+        ]
+
     if node:
         term = {"matchFields": [{"key": "metadata.name", "operator": "In", "values": [node]}]}
         required = {"requiredDuringSchedulingIgnoredDuringExecution": {"nodeSelectorTerms": [term]}}
         spec["affinity"] = {"nodeAffinity": required}
+
     no_proxy = dict(injector.opt_out for injector in SIDECAR_INJECTORS if injector.opt_out)
-    return {"metadata": {"name": name, "labels": {**no_proxy, LABEL: name}, "annotations": no_proxy}, "spec": spec}
+    return {
+        "metadata": {"name": name, "labels": {**no_proxy, LABEL: name}, "annotations": no_proxy},
+        "spec": spec,
+    }
 
 
 def network_policy(name: str) -> Object:
@@ -92,10 +118,16 @@ def network_policy(name: str) -> Object:
 
 
 def _container(name: str, spec: Object, like: Object, memory: str) -> Object:
-    inherited = {key: value for key, value in (spec.get("securityContext") or {}).items() if key in _PER_CONTAINER}
+    inherited = {
+        key: value
+        for key, value in (spec.get("securityContext") or {}).items()
+        if key in _PER_CONTAINER
+    }
     context = {**inherited, **(like.get("securityContext") or {}), "privileged": False}
-    if capabilities := context.get("capabilities"):
+    capabilities = context.get("capabilities")
+    if capabilities:
         context["capabilities"] = {"drop": capabilities.get("drop") or []}
+
     return {
         "name": name,
         "image": like["image"],
@@ -111,8 +143,15 @@ def _writer(job: Object, claim: str) -> Object:
     """Returns the job's first container that mounts the claim, or else its first container."""
     volumes = {v["name"] for v in job.get("volumes") or [] if claim_of(v) == claim}
     containers: list[Object] = [*(job.get("initContainers") or []), *job["containers"]]
-    writers = [c for c in containers if any(mount["name"] in volumes for mount in c.get("volumeMounts") or [])]
-    return writers[0] if writers else containers[-len(job["containers"])]
+    writers = [
+        c
+        for c in containers
+        if any(mount["name"] in volumes for mount in c.get("volumeMounts") or [])
+    ]
+    if writers:
+        return writers[0]
+
+    return containers[-len(job["containers"])]
 
 
 def claim_of(volume: Object) -> str:

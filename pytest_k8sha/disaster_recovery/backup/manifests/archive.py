@@ -51,8 +51,13 @@ def files(path: Path) -> dict[str, bytes]:
         reason = str(error) or type(error).__name__
         message = f"cannot be read as a folder, tar or zip, nor as YAML or JSON ({reason})"
         problems.append(FileProblem(str(path), 0, "", message))
+
     if not contents and not problems:
-        problems.append(FileProblem(str(path), 0, "", "is an empty backup: it holds no *.yaml, *.yml or *.json file"))
+        problems.append(
+            FileProblem(
+                str(path), 0, "", "is an empty backup: it holds no *.yaml, *.yml or *.json file"
+            )
+        )
     if problems:
         raise FileProblems(problems)
     return contents
@@ -62,6 +67,7 @@ def _members(path: Path, problems: list[FileProblem]) -> Iterator[Member]:
     if path.is_dir():
         yield from _folder(path, problems)
         return
+
     with _open(path) as file:
         archive = Archive(file, path, limits.BACKUP_SIZE)
         if _is_text(archive.stream().read(4096)):
@@ -77,7 +83,9 @@ def _open(path: Path) -> IO[bytes]:
     """Opens a seekable file. Reads a pipe into memory."""
     if str(path) == "-":
         return BytesIO(limits.read_stream(sys.stdin.buffer, path, limits.BACKUP_JSON_SIZE))
-    return BytesIO(limits.read_bytes(path, limits.BACKUP_JSON_SIZE)) if path.is_fifo() else path.open("rb")
+    if path.is_fifo():
+        return BytesIO(limits.read_bytes(path, limits.BACKUP_JSON_SIZE))
+    return path.open("rb")
 
 
 def _is_text(start: bytes) -> bool:
@@ -94,15 +102,22 @@ def _folder(path: Path, problems: list[FileProblem]) -> list[Member]:
     for file in below(path):
         name = file.relative_to(path).as_posix()
         if file.is_symlink():
-            problems.append(FileProblem(str(path), 0, name, "is a symbolic link; a backup must be self-contained"))
+            problems.append(
+                FileProblem(
+                    str(path), 0, name, "is a symbolic link; a backup must be self-contained"
+                )
+            )
         elif file.is_file() and file.suffix.lower() in SUFFIXES:
             members.append((name, file.stat().st_size, file.read_bytes))
+
     if sum(size for _, size, _ in members) > limits.BACKUP_SIZE:
         raise limits.LimitExceeded(path, unpacked_too_large(limits.BACKUP_SIZE))
     return members
 
 
-def _zip(path: Path, file: IO[bytes], archive: Archive, problems: list[FileProblem]) -> Iterator[Member]:
+def _zip(
+    path: Path, file: IO[bytes], archive: Archive, problems: list[FileProblem]
+) -> Iterator[Member]:
     with zipfile.ZipFile(file) as content:
         members = []
         for info in content.infolist():
@@ -110,9 +125,14 @@ def _zip(path: Path, file: IO[bytes], archive: Archive, problems: list[FileProbl
             if _should_read(path, info.filename, problems, linked=linked) and not info.is_dir():
                 archive.declare(info.file_size)
                 members.append(info)
+
         for info in members:
             # Read at most one byte more than declared, so that a false size cannot cause unbounded extraction.
-            yield info.filename, info.file_size, partial(content.open(info).read, info.file_size + 1)
+            yield (
+                info.filename,
+                info.file_size,
+                partial(content.open(info).read, info.file_size + 1),
+            )
 
 
 def _tar(path: Path, archive: Archive, problems: list[FileProblem]) -> Iterator[Member]:
@@ -124,16 +144,23 @@ def _tar(path: Path, archive: Archive, problems: list[FileProblem]) -> Iterator[
                 file = tar.extractfile(member)
                 assert file is not None  # noqa: S101 - it is a file
                 yield member.name.removeprefix("./"), member.size, file.read
+
         if tar.fileobj.tell() == tar.offset:
             # A tar ends with empty blocks. One that is truncated at a file boundary reads without an error.
-            problems.append(FileProblem(str(path), 0, "", "is truncated: the end of the archive is missing"))
+            problems.append(
+                FileProblem(str(path), 0, "", "is truncated: the end of the archive is missing")
+            )
 
 
 def _should_read(path: Path, name: str, problems: list[FileProblem], *, linked: bool) -> bool:
     """Whether a member should be read. Records a problem for a member that is not allowed in a backup."""
     parts = PurePosixPath(name.replace("\\", "/"))
     if linked:
-        problems.append(FileProblem(str(path), 0, name, "is a link or a device; a backup must be self-contained"))
+        problems.append(
+            FileProblem(
+                str(path), 0, name, "is a link or a device; a backup must be self-contained"
+            )
+        )
     elif parts.is_absolute() or ".." in parts.parts:
         problems.append(FileProblem(str(path), 0, name, "points outside the archive"))
     else:

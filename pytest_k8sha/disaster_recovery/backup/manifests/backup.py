@@ -19,7 +19,14 @@ from pytest_k8sha.clusters.kube.normalize import group_of
 from pytest_k8sha.clusters.kube.objects import is_being_deleted, value_at
 from pytest_k8sha.clusters.kube.resources import Object, Resource
 from pytest_k8sha.core import limits
-from pytest_k8sha.core.errors import ApiError, FileProblem, FileProblems, K8shaError, NotEvaluated, UsageError
+from pytest_k8sha.core.errors import (
+    ApiError,
+    FileProblem,
+    FileProblems,
+    K8shaError,
+    NotEvaluated,
+    UsageError,
+)
 from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.core.wait import parallel_map
 from pytest_k8sha.disaster_recovery.backup.manifests import archive
@@ -65,7 +72,9 @@ class Key:
 
     @property
     def place(self) -> str:
-        return f"{self.namespace}/{self.name}" if self.namespace else self.name
+        if not self.namespace:
+            return self.name
+        return f"{self.namespace}/{self.name}"
 
     def __str__(self) -> str:
         return f"{self.kind} {self.place}"
@@ -112,7 +121,9 @@ def inventory(cluster: Cluster) -> tuple[dict[Key, Object], dict[str, str]]:
     kinds = [k for k in restorable if "list" in k.verbs and "/" not in k.plural]
     unavailable = cluster.client.discovery.unavailable.items()
     problems = {
-        f"*.{group_of(name)}": reason for name, reason in unavailable if not group_of(name).endswith(normalize.COMPUTED)
+        f"*.{group_of(name)}": reason
+        for name, reason in unavailable
+        if not group_of(name).endswith(normalize.COMPUTED)
     }
 
     def list_kind(kind: Kind) -> list[Object]:
@@ -122,11 +133,22 @@ def inventory(cluster: Cluster) -> tuple[dict[Key, Object], dict[str, str]]:
             problems[f"{kind.kind}.{kind.group}"] = str(error).splitlines()[0]
             return []
 
-    objects = {Key.of(obj): obj for items in parallel_map(list_kind, kinds, workers=AT_ONCE) for obj in items}
+    objects = {
+        Key.of(obj): obj
+        for items in parallel_map(list_kind, kinds, workers=AT_ONCE)
+        for obj in items
+    }
     if "Namespace." not in problems:
         # Objects in a terminating namespace will be deleted, even without a deletionTimestamp.
-        live = {key.name for key, obj in objects.items() if key.qualified == "Namespace" and not is_being_deleted(obj)}
-        objects = {key: obj for key, obj in objects.items() if not key.namespace or key.namespace in live}
+        live = {
+            key.name
+            for key, obj in objects.items()
+            if key.qualified == "Namespace" and not is_being_deleted(obj)
+        }
+        objects = {
+            key: obj for key, obj in objects.items() if not key.namespace or key.namespace in live
+        }
+
     return without_computed_endpoints(objects), problems
 
 
@@ -146,8 +168,11 @@ def _listed(cluster: Cluster, kind: Kind) -> list[Object]:
     client = cluster.client
     with ApiError.suppress(404):
         return Resource(client, kind).list()
+
     client.discovery.forget()
-    return Resource(client, kind).list() if client.discovery.by_plural(kind.group, kind.plural) else []
+    if not client.discovery.by_plural(kind.group, kind.plural):
+        return []
+    return Resource(client, kind).list()
 
 
 def make(cluster: Cluster, target: Path) -> Backup:
@@ -158,7 +183,10 @@ def make(cluster: Cluster, target: Path) -> Backup:
     `K8shaError` if a kind cannot be read, because a silently incomplete backup is worse than none.
     """
     if target.exists() and (not target.is_dir() or any(target.iterdir())):
-        raise UsageError("a backup needs its own folder, and this one is not empty", value=str(target))
+        raise UsageError(
+            "a backup needs its own folder, and this one is not empty", value=str(target)
+        )
+
     # Use the server's clock, as the objects' timestamps do. The local clock may differ.
     started = _time(cluster)
     objects, problems = inventory(cluster)
@@ -166,33 +194,49 @@ def make(cluster: Cluster, target: Path) -> Backup:
         reasons = "; ".join(f"{name}: {reason}" for name, reason in sorted(problems.items()))
         problem = f"{len(problems)} kinds could not be read, so no backup was created: {reasons}"
         raise UsageError(problem, remedy="grant this identity permission to list them")
+
     if all(normalize.skipped(obj) for obj in objects.values()):
-        raise NotEvaluated(f"the cluster {cluster.name} has only the default objects, so there is nothing to back up")
+        raise NotEvaluated(
+            f"the cluster {cluster.name} has only the default objects, so there is nothing to back up"
+        )
+
     target.mkdir(mode=0o700, parents=True, exist_ok=True)
     (target / METADATA).touch(mode=0o600)
-    (target / METADATA).write_text(json.dumps({"kind": KIND, "started": started}))  # marks it as incomplete
-    counts, left_out = Counter[str](), Counter[str]()
+    # marks it as incomplete.
+    (target / METADATA).write_text(json.dumps({"kind": KIND, "started": started}))
+    counts = Counter[str]()
+    left_out = Counter[str]()
     groups: dict[str, list[Object]] = {}
     for key, obj in sorted(objects.items()):
-        if rule := normalize.skipped(obj):
+        rule = normalize.skipped(obj)
+        if rule:
             left_out[rule] += 1
             continue
+
         file_name = f"{key.qualified}/{key.namespace or '_cluster'}.json"
         obj["metadata"].pop("managedFields", None)
         groups.setdefault(file_name, []).append(obj)
         counts[key.kind] += 1
+
     digests = {}
     for file_name, items in groups.items():
         file = target / file_name
         file.parent.mkdir(mode=0o700, exist_ok=True)
-        text = json.dumps({"apiVersion": "v1", "kind": "List", "items": items}, indent=1, ensure_ascii=False)
+        text = json.dumps(
+            {"apiVersion": "v1", "kind": "List", "items": items}, indent=1, ensure_ascii=False
+        )
         file.touch(mode=0o600)
         file.write_text(text)
         digests[file_name] = sha256(text.encode()).hexdigest()
+
     about = {
         "kind": KIND,
         "tool": f"pytest-k8sha {__version__}",
-        "cluster": {"name": cluster.name, "uid": cluster.capabilities.uid, "version": cluster.capabilities.version},
+        "cluster": {
+            "name": cluster.name,
+            "uid": cluster.capabilities.uid,
+            "version": cluster.capabilities.version,
+        },
         "started": started,
         "completed": _time(cluster),
         "counts": counts,
@@ -218,6 +262,7 @@ def read(path: Path) -> Backup:
         if name == METADATA:
             backup.about = _about(content, name, problems)
             continue
+
         for obj in _objects(content, name, problems):
             key = Key.of(obj)
             if key in backup.objects:
@@ -225,21 +270,33 @@ def read(path: Path) -> Backup:
                 problems.append(FileProblem(name, 0, str(key), message))
             backup.objects.setdefault(key, obj)
             backup.places.setdefault(key, name)
+
     counted = Counter(key.kind for key in backup.objects)
     for kind, count in backup.about.get("counts", {}).items():
         if counted[kind] < count:
-            problems.append(FileProblem(METADATA, 0, f"counts.{kind}", f"is {count}, but {counted[kind]} were found"))
+            problems.append(
+                FileProblem(
+                    METADATA, 0, f"counts.{kind}", f"is {count}, but {counted[kind]} were found"
+                )
+            )
+
     for name, digest in backup.about.get("files", {}).items():
         if name not in backup.digests:
             problems.append(FileProblem(name, 0, "", f"is listed in {METADATA}, but is missing"))
         elif backup.digests[name] != digest:
-            problems.append(FileProblem(name, 0, "", f"does not match {METADATA}: its SHA-256 differs"))
+            problems.append(
+                FileProblem(name, 0, "", f"does not match {METADATA}: its SHA-256 differs")
+            )
+
     if not (backup.objects or problems):
-        problems.append(FileProblem(str(path), 0, "", "is an empty backup: its files hold no object"))
+        problems.append(
+            FileProblem(str(path), 0, "", "is an empty backup: its files hold no object")
+        )
     if list(backup.digests) == [archive.SINGLE_FILE] and not path.is_dir():
         problems = [replace(problem, path=str(path)) for problem in problems]
     if problems:
         raise FileProblems(problems)
+
     backup.objects = without_computed_endpoints(backup.objects)
     return backup
 
@@ -257,13 +314,22 @@ def _objects(content: bytes, name: str, problems: list[FileProblem]) -> Iterable
     for document in _documents(content, name, problems):
         if document is None:
             continue
-        listed = isinstance(document, dict) and str(document.get("kind", "")).endswith("List") and "items" in document
+
+        listed = (
+            isinstance(document, dict)
+            and str(document.get("kind", "")).endswith("List")
+            and "items" in document
+        )
         items = (document["items"] or []) if listed else [document]
         if not isinstance(items, list):
-            problems.append(FileProblem(name, 0, "items", f"a list is expected, not {type(items).__name__}"))
+            problems.append(
+                FileProblem(name, 0, "items", f"a list is expected, not {type(items).__name__}")
+            )
             continue
+
         for obj in items:
-            if invalid := _invalid_field(obj):
+            invalid = _invalid_field(obj)
+            if invalid:
                 problems.append(FileProblem(name, 0, *invalid))
             else:
                 yield obj
@@ -275,9 +341,13 @@ def _documents(content: bytes, name: str, problems: list[FileProblem]) -> list[A
     except UnicodeDecodeError as error:
         problems.append(manifests.undecodable(name, error))
         return []
+
     if not name.lower().endswith(".json"):
         # JSON keys are strings, whatever their type in YAML.
-        return [json.loads(json.dumps(document)) for document, _ in manifests.parse(text, name, problems)]
+        return [
+            json.loads(json.dumps(document))
+            for document, _ in manifests.parse(text, name, problems)
+        ]
 
     def once(pairs: list[tuple[str, Any]]) -> Object:
         mapping = dict(pairs)
@@ -305,14 +375,20 @@ def _invalid_field(obj: Any) -> tuple[str, str] | None:
     for key in ("apiVersion", "kind", "metadata.name"):
         if not isinstance(value_at(obj, key), str):
             return key, "is missing, or the document is not an object"
+
     for steps, message in manifests.secret_problems(obj):
         return f"{Key.of(obj)}: {'.'.join(steps)}", message
-    shapes = {f"metadata.{key}": (obj["metadata"].get(key), kind) for key, kind in _METADATA.items()}
+
+    shapes = {
+        f"metadata.{key}": (obj["metadata"].get(key), kind) for key, kind in _METADATA.items()
+    }
     if "." not in group_of(obj["apiVersion"]):  # a custom resource may have a spec of any shape
         shapes |= {key: (obj.get(key), dict) for key in ("spec", "status")}
+
     for key, (value, kind) in shapes.items():
         if value is not None and not isinstance(value, kind):
             return key, f"a {_WORDS[kind]} is expected, not {type(value).__name__}"
+
     try:
         normalize.skipped(obj)
         normalize.normal(obj)
@@ -327,15 +403,21 @@ def _about(content: bytes, name: str, problems: list[FileProblem]) -> dict[str, 
     if not documents or not isinstance(documents[0], dict):
         problems.append(FileProblem(name, 0, "", "one JSON object is expected"))
         return {}
+
     about: dict[str, Any] = documents[0]
     if about.get("kind") != KIND:
         return {}  # other tools also write a file with this name
     if "completed" not in about:
-        problems.append(FileProblem(name, 0, "completed", "is missing: this backup was interrupted"))
+        problems.append(
+            FileProblem(name, 0, "completed", "is missing: this backup was interrupted")
+        )
         return {}
+
     try:
         About.model_validate(about)
     except ValidationError as error:
-        problems += [FileProblem(name, 0, ".".join(map(str, e["loc"])), e["msg"]) for e in error.errors()]
+        problems += [
+            FileProblem(name, 0, ".".join(map(str, e["loc"])), e["msg"]) for e in error.errors()
+        ]
         return {}
     return about

@@ -29,7 +29,11 @@ class Class(StrEnum):
 
 
 FAILING = (Class.DIFFERENT, Class.MISSING, Class.UNKNOWN)
-_CODES = {Class.DIFFERENT: "differs-from-backup", Class.EXTRA: "extra-object", Class.MISSING: "missing-object"}
+_CODES = {
+    Class.DIFFERENT: "differs-from-backup",
+    Class.EXTRA: "extra-object",
+    Class.MISSING: "missing-object",
+}
 
 
 @dataclass
@@ -52,29 +56,43 @@ class Completeness:
         valid."""
         for key, reason in unanswered.items():
             if self.classes[key][0] in FAILING:
-                self.classes[key] = (Class.UNKNOWN, f"its restore request got no response: {reason}")
+                self.classes[key] = (
+                    Class.UNKNOWN,
+                    f"its restore request got no response: {reason}",
+                )
 
     def of(self, selected: Class) -> dict[Key, str]:
-        return {key: reason for key, (class_, reason) in sorted(self.classes.items()) if class_ is selected}
+        return {
+            key: reason
+            for key, (class_, reason) in sorted(self.classes.items())
+            if class_ is selected
+        }
 
 
 def compare(
-    expected: Mapping[Key, Object], actual: Mapping[Key, Object], unlisted: Mapping[str, str] | None = None
+    expected: Mapping[Key, Object],
+    actual: Mapping[Key, Object],
+    unlisted: Mapping[str, str] | None = None,
 ) -> Completeness:
     """Classifies the objects. ``unlisted`` holds the kinds that could not be read (``Kind.group``, or ``*.group`` for a
     whole group), with the reason. Missing objects of those kinds are unknown."""
-    completeness, unlisted = Completeness(), unlisted or {}
+    completeness = Completeness()
+    unlisted = unlisted or {}
     for key, obj in expected.items():
-        if rule := normalize.skipped(obj):
+        rule = normalize.skipped(obj)
+        if rule:
             completeness.classes[key] = (Class.SKIPPED, rule)
         elif (other := actual.get(key)) is not None:
             completeness.classes[key] = _classify(obj, other)
-            if (obj.get("metadata") or {}).get("ownerReferences") and not other["metadata"].get("ownerReferences"):
+            if (obj.get("metadata") or {}).get("ownerReferences") and not other["metadata"].get(
+                "ownerReferences"
+            ):
                 completeness.orphans.append(key)
         elif reason := unlisted.get(f"{key.kind}.{key.group}") or unlisted.get(f"*.{key.group}"):
             completeness.classes[key] = (Class.UNKNOWN, f"it could not be read: {reason}")
         else:
             completeness.classes[key] = (Class.MISSING, "not found")
+
     for key, obj in actual.items():
         if key not in expected and not normalize.skipped(obj):
             completeness.classes[key] = (Class.EXTRA, "it has no counterpart in the backup")
@@ -85,11 +103,18 @@ def _classify(expected: Object, actual: Object) -> tuple[Class, str]:
     """Ignores the API version, which depends on how the object was read and not on the object."""
     expected = {**expected, "apiVersion": actual.get("apiVersion", expected.get("apiVersion"))}
     paths = normalize.differences(normalize.normal(expected), normalize.normal(actual))
-    return (Class.DIFFERENT, listed(paths)) if paths else (Class.EQUAL, "")
+    if paths:
+        return (Class.DIFFERENT, listed(paths))
+    return (Class.EQUAL, "")
 
 
 def report(
-    judge: Judge, completeness: Completeness, *, extra_allowed: bool, remedy: str = "", remedy_of_different: str = ""
+    judge: Judge,
+    completeness: Completeness,
+    *,
+    extra_allowed: bool,
+    remedy: str = "",
+    remedy_of_different: str = "",
 ) -> None:
     """Adds a finding for every object, and the counts, to the report. With ``remedy_of_different``, the backup itself
     is compared, without a restore."""
@@ -102,9 +127,18 @@ def report(
         elif class_ is Class.SKIPPED or (class_ is Class.EXTRA and extra_allowed):
             judge.skipped(key, description)
         elif class_ is Class.DIFFERENT and remedy_of_different:
-            judge.failed(key, seen=f"the backup differs in {reason}", remedy=remedy_of_different, code=_CODES[class_])
+            judge.failed(
+                key,
+                seen=f"the backup differs in {reason}",
+                remedy=remedy_of_different,
+                code=_CODES[class_],
+            )
         else:
             judge.failed(key, seen=description, remedy=remedy, code=_CODES[class_])
-    judge.table("completeness", [{"class": str(class_), "objects": completeness.counts[class_]} for class_ in Class])
+
+    judge.table(
+        "completeness",
+        [{"class": str(class_), "objects": completeness.counts[class_]} for class_ in Class],
+    )
     if completeness.orphans:
         judge.measure("objects that lost their owners", len(completeness.orphans), "objects")

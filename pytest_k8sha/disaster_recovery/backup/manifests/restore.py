@@ -32,7 +32,11 @@ _RETRY_TIMEOUT = 15.0
 UNKNOWN_FIELD = "failed to create typed patch object"
 """The message of server-side apply for an unknown field (``structured-merge-diff``). It comes with status 500."""
 
-_SERVER_FIELDS = {*normalize.METADATA} - {"generateName", "deletionTimestamp", "deletionGracePeriodSeconds"}
+_SERVER_FIELDS = {*normalize.METADATA} - {
+    "generateName",
+    "deletionTimestamp",
+    "deletionGracePeriodSeconds",
+}
 """The ``metadata`` fields that are removed before an object is applied."""
 
 
@@ -49,12 +53,17 @@ class Restored:
         if error is None:
             self.applied += 1
             return
+
         last = error.__cause__ if isinstance(error, WaitTimeout) else error
         status = last.status if isinstance(last, ApiError) else 0
         if isinstance(last, NotEvaluated) or status == 404:
-            refused = not self.unanswered  # an unanswered request may explain the missing kind or namespace
+            # An unanswered request may explain the missing kind or namespace.
+            refused = not self.unanswered
         else:
-            refused = (400 <= status < 500 and status not in {401, 429}) or UNKNOWN_FIELD in str(last)
+            refused = (400 <= status < 500 and status not in {401, 429}) or UNKNOWN_FIELD in str(
+                last
+            )
+
         (self.refused if refused else self.unanswered)[key] = str(error)
 
 
@@ -70,25 +79,36 @@ def restore(backup: Backup, cluster: Cluster, *, overwrite: bool = False) -> Res
             f"the cluster {cluster.name} {origin}has the impact ceiling {cluster.ceiling}; refusing to restore into it",
             remedy="restore into a cluster that `k8sha up` created",
         )
+
     restorable = {key: obj for key, obj in backup.objects.items() if not normalize.skipped(obj)}
     if not restorable:
-        left = "; ".join(f"{key}: {normalize.skipped(obj)}" for key, obj in sorted(backup.objects.items())[:3])
+        left = "; ".join(
+            f"{key}: {normalize.skipped(obj)}" for key, obj in sorted(backup.objects.items())[:3]
+        )
         problem = f"the backup {backup.path.name} contains no restorable objects ({left})"
-        raise UsageError(problem, remedy="back up the objects that users created, with `k8sha backup manifests`")
+        raise UsageError(
+            problem, remedy="back up the objects that users created, with `k8sha backup manifests`"
+        )
+
     if not overwrite:
         current, _ = inventory(cluster)
         # Objects that every cluster creates, such as the default ServiceAccount, are not conflicts.
-        if present := sorted(key for key in restorable if key in current and not normalize.skipped(current[key])):
+        present = sorted(
+            key for key in restorable if key in current and not normalize.skipped(current[key])
+        )
+        if present:
             raise UsageError(
                 f"the cluster {cluster.name} already holds {len(present)} objects of the backup, such as {present[0]}",
                 remedy="restore into a new cluster, or allow changes to existing objects (--overwrite)",
             )
+
     restored = Restored()
     with ThreadPoolExecutor(AT_ONCE) as pool:
         for _, group in groupby(in_order(restorable), key=lambda item: _rank(item[0])):
             batch = list(group)
             for key, error in pool.map(lambda item: _apply(cluster, *item), batch):
                 restored.put(key, error)
+
             failed = {*restored.refused, *restored.unanswered}
             applied = {key: obj for key, obj in batch if key not in failed}
             if batch[0][0].kind == "CustomResourceDefinition":
@@ -108,8 +128,11 @@ def in_order(objects: Mapping[Key, Object]) -> list[tuple[Key, Object]]:
 def _rank(key: Key) -> int:
     if key.group in _LAST:
         return len(ORDER) + 1 + _LAST.index(key.group)
+
     is_custom = "." in key.group and not key.group.endswith(".k8s.io")
-    return ORDER.index(key.kind) if key.kind in ORDER and not is_custom else len(ORDER)
+    if key.kind in ORDER and not is_custom:
+        return ORDER.index(key.kind)
+    return len(ORDER)
 
 
 def clean(obj: Mapping[str, Any]) -> Object:
@@ -118,9 +141,11 @@ def clean(obj: Mapping[str, Any]) -> Object:
     meta = cleaned["metadata"]
     for key in _SERVER_FIELDS:
         meta.pop(key, None)
+
     spec = cleaned.get("spec")
     if not isinstance(spec, dict):
         return cleaned
+
     match normalize.built_in(cleaned):
         case "Service":
             if spec.get("clusterIP") != "None":
@@ -148,10 +173,20 @@ def _apply(cluster: Cluster, key: Key, obj: Object) -> tuple[Key, K8shaError | N
     """Applies one object. Returns the error if that fails."""
     query = {"fieldManager": FIELD_MANAGER, "force": "true", "fieldValidation": "Strict"}
     try:
-        path = cluster.client.discovery.find(obj["apiVersion"], key.kind).path(key.namespace, key.name)
-        send = partial(cluster.client.request, "PATCH", path, query=query, content_type="application/apply-patch+yaml")
+        path = cluster.client.discovery.find(obj["apiVersion"], key.kind).path(
+            key.namespace, key.name
+        )
+        send = partial(
+            cluster.client.request,
+            "PATCH",
+            path,
+            query=query,
+            content_type="application/apply-patch+yaml",
+        )
         goal = f"{key} is applied"
-        eventually(lambda: send(body=clean(obj)), what=goal, timeout=_RETRY_TIMEOUT, accept=lambda _: True)
+        eventually(
+            lambda: send(body=clean(obj)), what=goal, timeout=_RETRY_TIMEOUT, accept=lambda _: True
+        )
     except K8shaError as error:
         return key, error
     return key, None
@@ -163,20 +198,30 @@ def _await_kinds(cluster: Cluster, applied: Mapping[Key, Object], restored: Rest
     definitions = cluster.resource("apiextensions.k8s.io/v1", "CustomResourceDefinition")
 
     def settled(name: str) -> dict[str, Object]:
-        conditions = {c["type"]: c for c in definitions.get(name).get("status", {}).get("conditions") or []}
+        conditions = {
+            c["type"]: c for c in definitions.get(name).get("status", {}).get("conditions") or []
+        }
         statuses = {kind: condition["status"] for kind, condition in conditions.items()}
-        return conditions if statuses.get("Established") == "True" or statuses.get("NamesAccepted") == "False" else {}
+        if statuses.get("Established") == "True" or statuses.get("NamesAccepted") == "False":
+            return conditions
+        return {}
 
     served = []
     for key, obj in applied.items():
         try:
             goal = f"{key} is established"
-            conditions = eventually(partial(settled, key.name), what=goal, timeout=_ESTABLISHED_TIMEOUT)
+            conditions = eventually(
+                partial(settled, key.name), what=goal, timeout=_ESTABLISHED_TIMEOUT
+            )
             if conditions["Established"]["status"] == "True":
                 served.append(obj)
                 continue
-            restored.refused[key] = f"its kind is not served: {conditions['NamesAccepted'].get('message')}"
+
+            restored.refused[key] = (
+                f"its kind is not served: {conditions['NamesAccepted'].get('message')}"
+            )
         except K8shaError as error:
             restored.unanswered[key] = f"its kind is not served yet: {error}"
         restored.applied -= 1
+
     cluster.await_kinds(served, timeout=_ESTABLISHED_TIMEOUT)

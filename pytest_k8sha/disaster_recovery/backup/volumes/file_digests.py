@@ -66,7 +66,9 @@ def read(pod: HelperPod, folder: str, timeout: float) -> Tree:
     `ApiError` and `TransportError`."""
     done = pod.run(SCRIPT, folder, timeout=timeout)
     if done.code:
-        raise Inconclusive(f"{folder} in pod {pod.namespace}/{pod.name} cannot be read: {done.stderr[-500:]}")
+        raise Inconclusive(
+            f"{folder} in pod {pod.namespace}/{pod.name} cannot be read: {done.stderr[-500:]}"
+        )
     return parse(done.stdout)
 
 
@@ -75,22 +77,29 @@ def parse(output: str) -> Tree:
     parts = output.split(f"{MARK}\n")
     if len(parts) != 3:
         raise Inconclusive(f"the list of a volume's files is incomplete: {output[-200:]!r}")
+
     stats, hashes, links = (part.splitlines() for part in parts)
     contents = dict(zip(links[::2], links[1::2], strict=True))
     for line in hashes:
-        escaped, line = line.startswith("\\"), line.removeprefix("\\")
+        escaped = line.startswith("\\")
+        line = line.removeprefix("\\")
         name = line[66:]
         contents[name.replace("\\\\", "\\") if escaped else name] = line[:64]
+
     tree: Tree = {}
     for line in stats:
         mode, owner, group, size, written, changed, name = line.split(" ", 6)
         kind = int(mode, 16) & _KIND
         if kind in {_FILE, _LINK} and name not in contents:
             raise Inconclusive(f"{name} disappeared: the volume changed while it was read")
+
         content = contents.get(name, "")
         if kind == _FILE:
             content = f"{size} bytes, {content}"
-        tree[name] = Entry(int(mode, 16), int(owner), int(group), content, int(written), int(changed))
+
+        tree[name] = Entry(
+            int(mode, 16), int(owner), int(group), content, int(written), int(changed)
+        )
     return tree
 
 
@@ -99,14 +108,17 @@ def digest(tree: Mapping[str, Entry]) -> str:
     checksum = sha256()
     for name in sorted(tree):
         entry = tree[name]
-        checksum.update(f"{name}\0{entry.mode}\0{entry.owner}\0{entry.group}\0{entry.content}\0".encode())
+        checksum.update(
+            f"{name}\0{entry.mode}\0{entry.owner}\0{entry.group}\0{entry.content}\0".encode()
+        )
     return checksum.hexdigest()
 
 
 def differences(expected: Mapping[str, Entry], restored: Mapping[str, Entry]) -> list[str]:
     messages = []
     for name in sorted(expected.keys() | restored.keys()):
-        before, other = expected.get(name), restored.get(name)
+        before = expected.get(name)
+        other = restored.get(name)
         if other is None:
             messages.append(f"{name} is missing")
         elif before is None:

@@ -79,7 +79,8 @@ class Guarded:
     """Passes on commands only if every cluster's impact ceiling allows disruption: a switch moves its users."""
 
     def __init__(self, inner: Mechanism, clusters: Mapping[str, Cluster]) -> None:
-        self._inner, self._clusters = inner, clusters
+        self._inner = inner
+        self._clusters = clusters
 
     def status(self) -> Status:
         return self._inner.status()
@@ -101,7 +102,9 @@ class Guarded:
         for name, cluster in self._clusters.items():
             if cluster.ceiling < Impact.DISRUPT:
                 problem = f"{action} has the impact disrupt, above the ceiling of {name}; the command was not sent"
-                remedy = f"allow it for this cluster by name: --k8sha-cluster {name}=…,ceiling=disrupt"
+                remedy = (
+                    f"allow it for this cluster by name: --k8sha-cluster {name}=…,ceiling=disrupt"
+                )
                 raise ImpactRefused(problem, value=str(cluster.ceiling), remedy=remedy)
 
 
@@ -112,11 +115,14 @@ def status_of(text: str, names: Collection[str], source: str) -> Status:
         data = json.loads(stripped)
     except ValueError:
         data = stripped
+
     if isinstance(data, dict):
-        ready, calm = bool(data.get("ready", True)), bool(data.get("calm", True))
+        ready = bool(data.get("ready", True))
+        calm = bool(data.get("calm", True))
         status = Status(str(data.get("active", "")), ready, calm, str(data.get("said", "")))
     else:
         status = Status(str(data))
+
     if status.active not in names:
         remedy = f"one of {', '.join(names)} is expected"
         raise MechanismFailed(f"{source} names no member", value=stripped[:200], remedy=remedy)

@@ -8,7 +8,12 @@ from pathlib import Path
 from pytest_k8sha.clusters.kube.manifests import fill
 from pytest_k8sha.core import http_request, processes
 from pytest_k8sha.core.errors import ProgramFailed, ProgramUnavailable
-from pytest_k8sha.disaster_recovery.failover.mechanisms.base import MechanismFailed, Status, SwitchRefused, status_of
+from pytest_k8sha.disaster_recovery.failover.mechanisms.base import (
+    MechanismFailed,
+    Status,
+    SwitchRefused,
+    status_of,
+)
 from pytest_k8sha.disaster_recovery.failover.plan import Orders, is_call
 from pytest_k8sha.faults.probes.target import Target
 
@@ -29,10 +34,12 @@ def perform(
     """
     if is_call(list(action)):
         return _call(action[0], timeout, method, headers or {})
+
     try:
         done = processes.run(action, timeout=timeout, cwd=folder, check=False, whole=True)
     except (ProgramFailed, ProgramUnavailable) as error:
         raise MechanismFailed(error.problem) from error  # without the arguments
+
     if done.code:
         output = (done.stderr.strip() or done.stdout.strip())[-500:]
         raise SwitchRefused(f"{action[0]} exited with code {done.code}: {output}")
@@ -41,7 +48,9 @@ def perform(
 
 def _display_name(action: Sequence[str]) -> str:
     """Returns an action for display, without arguments, user and query, which may contain a password."""
-    return Target(action[0]).name if is_call(list(action)) else action[0]
+    if not is_call(list(action)):
+        return action[0]
+    return Target(action[0]).name
 
 
 def _call(url: str, timeout: float, method: str, headers: Mapping[str, str]) -> str:
@@ -50,6 +59,7 @@ def _call(url: str, timeout: float, method: str, headers: Mapping[str, str]) -> 
         reply = http_request.ask(method, url, timeout=timeout, headers=headers)
     except http_request.FAILURES as error:
         raise MechanismFailed(f"{request} got no answer: {type(error).__name__} {error}") from error
+
     if reply.status >= 300:
         failure = MechanismFailed if reply.status >= 500 else SwitchRefused
         raise failure(f"{request} returned {reply.status}: {reply.text[:500]}")
@@ -60,9 +70,16 @@ class Ordered:
     """Sends each command as the plan defines it. ``headers`` are sent with every call."""
 
     def __init__(
-        self, orders: Orders, names: Sequence[str], folder: Path, headers: Mapping[str, str] | None = None
+        self,
+        orders: Orders,
+        names: Sequence[str],
+        folder: Path,
+        headers: Mapping[str, str] | None = None,
     ) -> None:
-        self._orders, self._names, self._folder, self._headers = orders, names, folder, headers
+        self._orders = orders
+        self._names = names
+        self._folder = folder
+        self._headers = headers
 
     def status(self) -> Status:
         try:
@@ -83,4 +100,6 @@ class Ordered:
     def _send(self, action: Sequence[str], method: str = "POST", **values: str) -> str:
         command = fill(list(action), {"to": "", "member": "", **values})
         timeout = self._orders.timeout
-        return perform(command, timeout=timeout, folder=self._folder, method=method, headers=self._headers)
+        return perform(
+            command, timeout=timeout, folder=self._folder, method=method, headers=self._headers
+        )

@@ -31,7 +31,8 @@ def mechanism(plan: Plan, folder: Path, clusters: Mapping[str, Cluster] | None =
 
     Raises `UsageError` if something that the kind needs is missing.
     """
-    config, names = plan.mechanism, plan.names
+    config = plan.mechanism
+    names = plan.names
     if config.object:
         if config.object.cluster not in (clusters or {}):
             problem = "patching the object needs access to its cluster, which was not given"
@@ -42,6 +43,7 @@ def mechanism(plan: Plan, folder: Path, clusters: Mapping[str, Cluster] | None =
         return DnsUpdate(config.dns, names, folder)
     if config.orders:
         return Ordered(config.orders, names, folder)
+
     [(name, settings)] = config.configured.items()
     return installed_kinds()[name].create(settings, plan, folder, clusters or {})
 
@@ -58,26 +60,35 @@ class ObjectPatch(Pointed):
 
     def __init__(self, keys: Patched, names: list[str], cluster: Cluster) -> None:
         super().__init__(names)
-        self._config, self._cluster = keys, cluster
+        self._config = keys
+        self._cluster = cluster
         self._values = {name: keys.values.get(name, name) for name in names}
 
     def status(self) -> Status:
         config = self._config
         try:
-            obj = self._cluster.resource(config.api_version, config.kind).get(config.name, config.namespace)
+            obj = self._cluster.resource(config.api_version, config.kind).get(
+                config.name, config.namespace
+            )
         except RequestError as error:
             raise MechanismFailed(f"{config.kind} {config.name} cannot be read: {error}") from error
+
         field = str(value_at(obj, config.field))
         by_value = {value: name for name, value in self._values.items()}
-        return status_of(by_value.get(field, field), self._names, f"{config.kind} {config.name}: {config.field}")
+        return status_of(
+            by_value.get(field, field), self._names, f"{config.kind} {config.name}: {config.field}"
+        )
 
     def switch(self, to: str) -> None:
         config = self._config
         patch: Any = self._values[to]
         for step in reversed(config.field.split(".")):
             patch = {step: patch}
+
         try:
-            self._cluster.resource(config.api_version, config.kind).patch(config.name, patch, config.namespace)
+            self._cluster.resource(config.api_version, config.kind).patch(
+                config.name, patch, config.namespace
+            )
         except ApiError as error:
             refused = 400 <= error.status < 500
             raise (SwitchRefused if refused else MechanismFailed)(str(error)) from error
@@ -101,26 +112,38 @@ class DnsUpdate(Pointed):
             import dns.tsigkeyring
             import dns.update
         except ImportError as error:
-            raise UsageError("a mechanism of the kind dns needs dnspython", remedy="pip install dnspython") from error
+            raise UsageError(
+                "a mechanism of the kind dns needs dnspython", remedy="pip install dnspython"
+            ) from error
+
         self._dns: Any = dns
         self._config = keys
         host, _, port = keys.server.rpartition(":")
-        self._host, self._port = host.strip("[]"), int(port)
+        self._host = host.strip("[]")
+        self._port = int(port)
         self._keyring: Any = None
         try:
             dns.name.from_text(f"{keys.name}.{keys.zone}")
             if keys.key and keys.secret:
-                self._keyring = dns.tsigkeyring.from_text({keys.key: (folder / keys.secret).read_text().strip()})
+                self._keyring = dns.tsigkeyring.from_text(
+                    {keys.key: (folder / keys.secret).read_text().strip()}
+                )
         except dns.exception.DNSException as error:
-            raise UsageError(f"invalid DNS name ({error})", value=f"{keys.name}.{keys.zone}") from error
+            raise UsageError(
+                f"invalid DNS name ({error})", value=f"{keys.name}.{keys.zone}"
+            ) from error
         except ValueError as error:
-            raise UsageError(f"the secret of the key {keys.key} is not valid base64", value=str(keys.secret)) from error
+            raise UsageError(
+                f"the secret of the key {keys.key} is not valid base64", value=str(keys.secret)
+            ) from error
 
     def status(self) -> Status:
         name = f"{self._config.name}.{self._config.zone}".rstrip(".") + "."
         answer = self._send(self._dns.message.make_query(name, self._type(self._names[0])))
         addresses = {str(item) for records in answer.answer for item in records}
-        members = [member for member, address in self._config.addresses.items() if address in addresses]
+        members = [
+            member for member, address in self._config.addresses.items() if address in addresses
+        ]
         answered = members[0] if len(members) == 1 else ", ".join(sorted(addresses)) or "no address"
         return status_of(answered, self._names, f"the address of {name}")
 
@@ -143,4 +166,6 @@ class DnsUpdate(Pointed):
                 return self._dns.query.tcp(message, self._host, self._config.timeout, sock=link)
         except (OSError, EOFError, self._dns.exception.DNSException) as error:
             reason = f"{type(error).__name__}: {error}"
-            raise MechanismFailed(f"the name server {self._config.server} gives no usable answer: {reason}") from error
+            raise MechanismFailed(
+                f"the name server {self._config.server} gives no usable answer: {reason}"
+            ) from error

@@ -34,9 +34,13 @@ class AlertSource:
     watch: Callable[[Alerts, Path], AbstractContextManager[AlertWatcher]]
 
 
-ALERT_SOURCES: ExtensionPoint[AlertSource] = ExtensionPoint("FailoverTool.alert_sources", AlertSource)
+ALERT_SOURCES: ExtensionPoint[AlertSource] = ExtensionPoint(
+    "FailoverTool.alert_sources", AlertSource
+)
 
 
 def watch_alerts(alerts: Alerts, folder: Path) -> AbstractContextManager[AlertWatcher]:
     """Returns a watcher for the alerts of a plan in ``folder``. It runs during a ``with`` block."""
-    return next(source for source in ALERT_SOURCES if getattr(alerts, source.key, None)).watch(alerts, folder)
+    return next(source for source in ALERT_SOURCES if getattr(alerts, source.key, None)).watch(
+        alerts, folder
+    )

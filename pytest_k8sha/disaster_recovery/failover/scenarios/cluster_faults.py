@@ -92,12 +92,19 @@ def experiment(cluster: Cluster, member: Member, part: Part, folder: Path) -> Lo
     """
     losses: dict[str, Loss | None] = {name: getattr(member, name) for name in part.actions}
     planned = {name: loss for name, loss in losses.items() if loss is not None}
-    if missing := sorted(losses.keys() - planned):
+    missing = sorted(losses.keys() - planned)
+    if missing:
         problem = f"the plan does not define the {missing[0]} fault for {cluster.name}"
-        raise NotEvaluated(problem, remedy=f"members.{cluster.name}.{missing[0]}: {{lose: …, restore: …, shows: …}}")
+        raise NotEvaluated(
+            problem,
+            remedy=f"members.{cluster.name}.{missing[0]}: {{lose: …, restore: …, shows: …}}",
+        )
+
     # Defining a fault in the plan counts as consent to it.
     spec = {"action": "lose", "blastRadius": "100%", "accept": ["foreign"]}
-    order = SiteOrder.model_validate({"metadata": {"name": f"lose-{part.name}"}, "spec": spec, "said": part.title})
+    order = SiteOrder.model_validate(
+        {"metadata": {"name": f"lose-{part.name}"}, "spec": spec, "said": part.title}
+    )
     return Losing(cluster, order, SiteEngine(cluster, part, planned, folder))
 
 
@@ -106,16 +113,25 @@ class SiteEngine(MembersEngine):
 
     name = "site"
 
-    def __init__(self, cluster: Cluster, part: Part, losses: Mapping[str, Loss], folder: Path) -> None:
+    def __init__(
+        self, cluster: Cluster, part: Part, losses: Mapping[str, Loss], folder: Path
+    ) -> None:
         super().__init__(cluster)
-        self._part, self._losses, self._plan_folder = part, losses, folder
+        self._part = part
+        self._losses = losses
+        self._plan_folder = folder
         self._active: list[tuple[int, Loss]] = []  # each with the number of its journal entry
         self.span = (0.0, 0.0)
         """The start and end of the injection on the monotonic clock, excluding journal writes."""
 
     def resolve(self, order: ExperimentSpec) -> Candidates:  # noqa: ARG002 - part of the Protocol
-        running = {component: self._cluster.faults.running(component) for component in self._part.components}
-        programs = [Target(c, f"member-{n}", member=n) for c, numbers in running.items() for n in numbers]
+        running = {
+            component: self._cluster.faults.running(component)
+            for component in self._part.components
+        }
+        programs = [
+            Target(c, f"member-{n}", member=n) for c, numbers in running.items() for n in numbers
+        ]
         actions = [Target(name, self._cluster.name) for name in self._losses]
         targets = tuple(sorted([*programs, *actions]))
         return Candidates(targets, len(targets), "parts")
@@ -127,19 +143,28 @@ class SiteEngine(MembersEngine):
         observations = [super().steady(order)] if self._part.components else []
         for name, loss in self._losses.items():
             responds = _responds(loss.shows)
-            description = f"{name} of {self._cluster.name} {'is' if responds else 'is not'} reachable"
+            description = (
+                f"{name} of {self._cluster.name} {'is' if responds else 'is not'} reachable"
+            )
             observations.append(Observation(responds, description))
+
         return Observation.all_of(observations)
 
     def inject(self, plan: Pinned) -> None:
         for name, loss in self._losses.items():
             undo_spec = {"of": ACTION, "action": loss.restore, "folder": str(self._plan_folder)}
-            number = undo.begin(self._cluster, f"{name} of {self._cluster.name}", way=undo_spec, apart=True)
+            number = undo.begin(
+                self._cluster, f"{name} of {self._cluster.name}", way=undo_spec, apart=True
+            )
             self._active.append((number, loss))
+
         faults = self._cluster.faults if self._part.components else None
-        steps: list[Callable[[], Any]] = [partial(self._perform, loss.lose) for loss in self._losses.values()]
+        steps: list[Callable[[], Any]] = [
+            partial(self._perform, loss.lose) for loss in self._losses.values()
+        ]
         if faults is not None:
             steps += [partial(faults.kill, t.kind, t.member) for t in plan.targets if t.member >= 0]
+
         # In parallel, because the duration of the injection widens the error bar of the recovery time.
         moments = parallel_map(_timed, steps, workers=len(steps))
         self.span = min(start for start, _ in moments), max(end for _, end in moments)
@@ -148,8 +173,11 @@ class SiteEngine(MembersEngine):
         observations = [self._is_silent(target) for target in plan.targets if target.member >= 0]
         for name, loss in self._losses.items():
             responds = _responds(loss.shows)
-            description = f"{name} of {self._cluster.name} {'is still' if responds else 'is not'} reachable"
+            description = (
+                f"{name} of {self._cluster.name} {'is still' if responds else 'is not'} reachable"
+            )
             observations.append(Observation(not responds, description))
+
         return Observation.all_of(observations)
 
     def recover(self, plan: Pinned) -> None:
@@ -159,6 +187,7 @@ class SiteEngine(MembersEngine):
                 self._cluster.faults.start(target.kind, target.member)
             except K8shaError as error:
                 failures.append(f"{target}: {error}")
+
         while self._active:
             number, loss = self._active.pop()
             try:
@@ -166,6 +195,7 @@ class SiteEngine(MembersEngine):
                 undo.end(self._cluster, number)
             except K8shaError as error:
                 failures.append(str(error))
+
         if failures:
             raise EnvironmentFailure("; ".join(failures))
 
@@ -178,7 +208,9 @@ def _timed(step: Callable[[], Any]) -> tuple[float, float]:
     times itself."""
     began = clock.now()
     moments = step()
-    return moments if isinstance(moments, tuple) else (began, clock.now())
+    if isinstance(moments, tuple):
+        return moments
+    return (began, clock.now())
 
 
 def _responds(url: str) -> bool:

@@ -15,7 +15,11 @@ from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import Inconclusive, WaitTimeout
 from pytest_k8sha.core.lazy import cached_property
 from pytest_k8sha.core.wait import eventually
-from pytest_k8sha.disaster_recovery.failover.mechanisms.base import Guarded, MechanismFailed, SwitchRefused
+from pytest_k8sha.disaster_recovery.failover.mechanisms.base import (
+    Guarded,
+    MechanismFailed,
+    SwitchRefused,
+)
 from pytest_k8sha.disaster_recovery.failover.mechanisms.factory import mechanism
 from pytest_k8sha.disaster_recovery.failover.plan import Plan, load
 from pytest_k8sha.disaster_recovery.failover.scenarios import cluster_faults
@@ -51,10 +55,13 @@ class DrillEnvironment:
         Raises `FileProblems` if it is invalid, and what `distinct` raises if two members may be the same cluster: a
         cluster cannot fail over to itself.
         """
-        plan, path = load(path, fleet), path.absolute()
+        plan = load(path, fleet)
+        path = path.absolute()
         clusters = {name: fleet[name] for name in plan.names}
         distinct(clusters)
-        return cls(clusters, plan, Guarded(mechanism(plan, path.parent, clusters), clusters), path, folder)
+        return cls(
+            clusters, plan, Guarded(mechanism(plan, path.parent, clusters), clusters), path, folder
+        )
 
     @property
     def base(self) -> Path:
@@ -72,7 +79,9 @@ class DrillEnvironment:
         return self.plan.names[1]
 
     def experiment(self, name: str, part: Part) -> Losing:
-        return cluster_faults.experiment(self.clusters[name], self.plan.members[name], part, self.base)
+        return cluster_faults.experiment(
+            self.clusters[name], self.plan.members[name], part, self.base
+        )
 
     @cached_property
     def no_ledger(self) -> str:
@@ -83,13 +92,17 @@ class DrillEnvironment:
         """Returns the traffic of users, and of the clients that connect directly to the two members."""
         if self.no_ledger:
             return ReadTraffic(self.plan, self.mechanism, self.folder, self.clusters[self.first])
-        direct_urls = {name: url for name in (self.first, self.second) if (url := self.plan.members[name].url)}
+        direct_urls = {
+            name: url for name in (self.first, self.second) if (url := self.plan.members[name].url)
+        }
         return Traffic(self.plan.service, direct_urls, self.folder, self.clusters[self.first])
 
     def alarm(self, part: Part) -> AbstractContextManager[AlertWatcher | None]:
         """Returns a watch on the plan's alerts. They apply only to the loss of a whole cluster."""
         alerts = self.plan.alerts
-        return watch_alerts(alerts, self.base) if alerts and part is cluster_faults.CLUSTER else nullcontext()
+        if alerts and part is cluster_faults.CLUSTER:
+            return watch_alerts(alerts, self.base)
+        return nullcontext()
 
     @contextmanager
     def served(self) -> Iterator[Traffic]:
@@ -102,7 +115,9 @@ class DrillEnvironment:
             patched = self.plan.mechanism.object
             cluster = self.clusters[patched.cluster if patched else self.first]
             undo_spec = {"of": PATCH if patched else HOME, "plan": str(self.path)}
-            entry = undo.begin(cluster, f"the users of {self.first}", way=undo_spec, apart=patched is None)
+            entry = undo.begin(
+                cluster, f"the users of {self.first}", way=undo_spec, apart=patched is None
+            )
             yield traffic
             undo.end(cluster, entry)
 
@@ -117,9 +132,14 @@ class DrillEnvironment:
                 if stayed and self.mechanism.status().active == self.first:
                     yield traffic
                     return
+
         self.ready()
-        problem = f"the service left {self.first} twice before any fault, so a failover cannot be tested"
-        remedy = f"see why the mechanism's health checks of {self.first} fail under the drill's traffic"
+        problem = (
+            f"the service left {self.first} twice before any fault, so a failover cannot be tested"
+        )
+        remedy = (
+            f"see why the mechanism's health checks of {self.first} fail under the drill's traffic"
+        )
         raise Inconclusive(problem, remedy=remedy)
 
     def ready(self) -> None:
@@ -160,7 +180,8 @@ def back(plan: Plan, how: Mechanism) -> Return:
 
     Raises `Inconclusive` if neither command is accepted.
     """
-    ordered_at, first = 0.0, plan.names[0]
+    ordered_at = 0.0
+    first = plan.names[0]
 
     def request_failback() -> bool:
         nonlocal ordered_at
@@ -170,13 +191,19 @@ def back(plan: Plan, how: Mechanism) -> Return:
 
     refusal = ""
     try:
-        eventually(request_failback, what="the failback is accepted", timeout=plan.objectives.failback, growth=1.0)
+        eventually(
+            request_failback,
+            what="the failback is accepted",
+            timeout=plan.objectives.failback,
+            growth=1.0,
+        )
     except (WaitTimeout, MechanismFailed) as error:
         refusal, ordered_at = str(error), clock.now()
         try:
             how.switch(first)
         except (SwitchRefused, MechanismFailed) as second:
             raise Inconclusive(f"cannot fail back to {first}: {refusal}; {second}") from error
+
     return Return(Fault("failback", ordered_at, clock.now()), refusal)
 
 

@@ -34,8 +34,10 @@ def missing_ledger(service: Service, cluster: Cluster) -> str:
     """
     if service.ledger is False:
         return "the plan says service.ledger: false"
+
     url = f"{service.url.rstrip('/')}/{nonce('trial')}"
-    entry, stored = undo.begin(cluster, f"the records {url}", way={"of": BOOK, "url": url}), False
+    entry = undo.begin(cluster, f"the records {url}", way={"of": BOOK, "url": url})
+    stored = False
     try:
         remedy = "start the service, or set service.ledger: false if it does not accept writes"
         status = first_answer("PUT", f"{url}/1", _PAYLOAD, remedy=remedy).status
@@ -48,13 +50,16 @@ def missing_ledger(service: Service, cluster: Cluster) -> str:
             if stored:
                 forget(url, _REQUEST_TIMEOUT)
             undo.end(cluster, entry)
+
     if service.ledger and not stored:
         remedy = "make service.url accept PUT URL/BOOK/NUMBER and GET URL/BOOK, or set service.ledger: false"
         raise Inconclusive(f"the plan says service.ledger: true, but {reason}", remedy=remedy)
     return "" if stored else reason
 
 
-def first_answer(method: str, url: str, body: bytes | None = None, *, remedy: str) -> http_request.Reply:
+def first_answer(
+    method: str, url: str, body: bytes | None = None, *, remedy: str
+) -> http_request.Reply:
     """Retries a request until the response is not a temporary error. Raises `Inconclusive` on timeout."""
 
     def request() -> http_request.Reply:
@@ -62,7 +67,10 @@ def first_answer(method: str, url: str, body: bytes | None = None, *, remedy: st
             reply = http_request.ask(method, url, body, timeout=_REQUEST_TIMEOUT)
         except http_request.FAILURES as error:
             raise AssertionError(f"{type(error).__name__}: {error}") from error
-        if reply.status in {408, 429} or (reply.status >= 500 and reply.status != HTTPStatus.NOT_IMPLEMENTED):
+
+        if reply.status in {408, 429} or (
+            reply.status >= 500 and reply.status != HTTPStatus.NOT_IMPLEMENTED
+        ):
             raise AssertionError(f"HTTP {reply.status}")
         return reply
 
@@ -70,7 +78,9 @@ def first_answer(method: str, url: str, body: bytes | None = None, *, remedy: st
     try:
         return eventually(request, what=f"an answer to {name}", timeout=STARTUP_TIMEOUT)
     except WaitTimeout as error:
-        raise Inconclusive(f"{name} failed for {STARTUP_TIMEOUT:g} s: {error.last}", remedy=remedy) from error
+        raise Inconclusive(
+            f"{name} failed for {STARTUP_TIMEOUT:g} s: {error.last}", remedy=remedy
+        ) from error
 
 
 def _is_ledger(reply: http_request.Reply) -> bool:

@@ -28,23 +28,31 @@ class Watch(Poller):
 
         Raises `Inconclusive` if no poll between ``since`` and ``until`` saw the change.
         """
-        decision, problem = ObservedTransition(lo=since), ""
+        decision = ObservedTransition(lo=since)
+        problem = ""
         for poll in list(self._polls):
             if since <= poll.asked and poll.answered <= until:
                 problem = poll.problem
                 if not problem:  # a failed poll only widens the error bar
                     decision.look(so=poll.active != first, asked=poll.asked, answered=poll.answered)
+
         if decision.hi is None:
             reason = f": {problem}" if problem else ""
-            raise Inconclusive(f"the mechanism did not report another active member while {first} was down{reason}")
+            raise Inconclusive(
+                f"the mechanism did not report another active member while {first} was down{reason}"
+            )
+
         return Interval(decision.lo, decision.hi)
 
     def look(self) -> float:
-        started, active, problem = clock.now(), "", ""
+        started = clock.now()
+        active = ""
+        problem = ""
         try:
             active = self._mechanism.status().active
         except K8shaError as error:
             problem = str(error)
+
         self._polls.append(Look(started, clock.now(), active, problem))
         return PERIOD
 

@@ -23,21 +23,29 @@ def parts(trial: Trial) -> Rta:
 
     Raises `Inconclusive` if one of these events was not observed.
     """
-    loss, first = trial.fault, trial.first
-    restored, recovery = trial.given.start if trial.given else inf, trial.recovery()
+    loss = trial.fault
+    first = trial.first
+    restored = trial.given.start if trial.given else inf
+    recovery = trial.recovery()
     served = loss.start + recovery.hi
     samples = [*trial.reads.samples, *trial.writes.samples]
     during_fault = (sample for sample in samples if loss.start <= sample.done < restored)
-    failed = [sample.done for sample in during_fault if sample.outcome not in {Outcome.OK, Outcome.MISSED}]
+    failed = [
+        sample.done for sample in during_fault if sample.outcome not in {Outcome.OK, Outcome.MISSED}
+    ]
     if not failed:
         raise Inconclusive("no user request failed, so there was nothing to recover from")
     if not recovery.bounded or served > restored:
         raise Inconclusive(f"the service did not recover while {first} was down")
     if trial.watch is None or not trial.read:
         raise Inconclusive(f"the users' data could not be read while {first} was down")
+
     decided = trial.watch.decided(first, loss.start, restored)
     if decided.lo > served:
-        raise Inconclusive(f"the mechanism still reported {first} as active after another member had served users")
+        raise Inconclusive(
+            f"the mechanism still reported {first} as active after another member had served users"
+        )
+
     # If another member served users, the decision came before that, even if the status reported it later.
     decided = Interval(decided.lo, min(decided.hi, served))
     return Rta.between(trial.inject, min(failed), decided, recovery, trial.read)

@@ -13,7 +13,12 @@ from typing import TYPE_CHECKING, Any
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import Inconclusive, K8shaError, WaitTimeout
 from pytest_k8sha.disaster_recovery.failover.mechanisms.base import MechanismFailed, SwitchRefused
-from pytest_k8sha.disaster_recovery.failover.scenarios.cluster_faults import ANSWERS, PATH, SERVERS, Part
+from pytest_k8sha.disaster_recovery.failover.scenarios.cluster_faults import (
+    ANSWERS,
+    PATH,
+    SERVERS,
+    Part,
+)
 from pytest_k8sha.disaster_recovery.failover.scenarios.mechanism_watch import Watch
 from pytest_k8sha.disaster_recovery.failover.scenarios.read_traffic import NAME_THE_MEMBER
 from pytest_k8sha.disaster_recovery.failover.scenarios.traffic import MIN_RESPONSES, Traffic
@@ -23,7 +28,10 @@ from pytest_k8sha.faults.probes import summary as probes_summary
 from pytest_k8sha.faults.probes.outage import Fault, span
 
 if TYPE_CHECKING:
-    from pytest_k8sha.disaster_recovery.failover.scenarios.environment import DrillEnvironment, Return
+    from pytest_k8sha.disaster_recovery.failover.scenarios.environment import (
+        DrillEnvironment,
+        Return,
+    )
 
 SECOND_FAULT_RATIO = 2.0
 """A second fault must last this many times as long as the first failover took, to be able to trigger another one."""
@@ -39,44 +47,72 @@ def lose(stage: DrillEnvironment, part: Part) -> Trial:
     `Experiment.running` and `DrillEnvironment.ready` raise.
     """
     timeout = stage.plan.objectives.rto + stage.plan.service.timeout + _MARGIN
-    loss_during_fault, read_back_at, experiment = None, 0.0, stage.experiment(stage.first, part)
+    loss_during_fault = None
+    read_back_at = 0.0
+    experiment = stage.experiment(stage.first, part)
     with stage.served() as traffic, stage.alarm(part) as alerts, Watch(stage.mechanism) as watch:
         with experiment.running():
             fault = traffic.measurement.mark(experiment.fault)
-            _await(traffic, lambda: traffic.taken_over(stage.first, fault), timeout, "another member serves users")
+            _await(
+                traffic,
+                lambda: traffic.taken_over(stage.first, fault),
+                timeout,
+                "another member serves users",
+            )
             taken_over = traffic.taken_over(stage.first, fault)
             if stage.no_ledger:
                 read_back_at = clock.now() if taken_over else 0.0
-            elif traffic.served(fault) or any(ack.member == stage.second for ack in traffic.answers()):
+            elif traffic.served(fault) or any(
+                ack.member == stage.second for ack in traffic.answers()
+            ):
                 # Only then is there a member to read from.
                 with suppress(WaitTimeout):
                     loss_during_fault = traffic.loss(traffic.users, span(fault))
                     read_back_at = clock.now()
+
             if alerts:
                 alerts.await_told(fault)
             # Later errors are caused by the restore, not by the fault.
             restored = traffic.measurement.mark(Fault(f"{stage.first} is given back", clock.now()))
+
         fault.undone = restored.end = clock.now()
         watch.end()
         failback = _fail_back(stage, traffic)
         if alerts:
             alerts.await_ended(restored)
+
     # A cut network delays requests, so responses after the restore say nothing about the partition.
     cut = restored.start if part in {PATH, ANSWERS} else inf
-    details = {"reports": [experiment.report], "returned": failback, "given": restored, "away": loss_during_fault}
-    trial = _collect_trial(stage, traffic, part.title, cut, read=read_back_at, watch=watch, alarm=alerts, **details)
+    details = {
+        "reports": [experiment.report],
+        "returned": failback,
+        "given": restored,
+        "away": loss_during_fault,
+    }
+    trial = _collect_trial(
+        stage, traffic, part.title, cut, read=read_back_at, watch=watch, alarm=alerts, **details
+    )
     # Users may not notice the loss of the API servers. Every other fault must affect them, and one request that failed
     # by chance does not show that.
-    serving = {a.member for a in trial.acks["users"] if trial.inject.hi < a.invoked and a.settled < restored.start}
+    serving = {
+        a.member
+        for a in trial.acks["users"]
+        if trial.inject.hi < a.invoked and a.settled < restored.start
+    }
     unnoticed = not trial.affected_users(until=restored.start)
     harmless = unnoticed or trial.recovery().hi <= stage.plan.objectives.rto
-    stayed = not taken_over and stage.first in serving if stage.no_ledger else serving <= {stage.first}
+    stayed = (
+        not taken_over and stage.first in serving if stage.no_ledger else serving <= {stage.first}
+    )
     if part is not SERVERS and harmless and trial.by_status and (stayed or unnoticed):
         problem = f"{part.title}: the responses do not show that users left {stage.first}"
         raise Inconclusive(problem, remedy=NAME_THE_MEMBER)
+
     if part is not SERVERS and stayed and harmless:
         message = f"{part.title}: {stage.first} kept serving users, so no failover was tested"
-        raise Inconclusive(message, remedy="make the plan's fault affect the path that user requests take")
+        raise Inconclusive(
+            message, remedy="make the plan's fault affect the path that user requests take"
+        )
     return trial
 
 
@@ -85,14 +121,20 @@ def planned_switch(stage: DrillEnvironment, action: str) -> Trial:
 
     Traffic continues after the allowed pause, to reveal users who were not moved.
     """
-    pause, share = stage.plan.objectives.pause, stage.plan.members[stage.first].weight
+    pause = stage.plan.objectives.pause
+    share = stage.plan.members[stage.first].weight
     mechanism = stage.mechanism
-    command, member = (mechanism.switch, stage.second) if action == "switch" else (mechanism.drain, stage.first)
+    command, member = (
+        (mechanism.switch, stage.second) if action == "switch" else (mechanism.drain, stage.first)
+    )
     with stage.served() as traffic:
         with traffic.measurement.fault(f"{action} is ordered") as mark:
             answer = _send_command(command, member)
-        _await_responses(traffic, span(mark.fault).hi + pause, pause + stage.plan.service.timeout + _MARGIN)
+        _await_responses(
+            traffic, span(mark.fault).hi + pause, pause + stage.plan.service.timeout + _MARGIN
+        )
         failback = _fail_back(stage, traffic)
+
     trial = _collect_trial(stage, traffic, f"{action} is ordered", returned=failback, **answer)
     trial.shared = action == "switch" and (bool(share) or trial.balanced)
     return trial
@@ -104,16 +146,24 @@ def refuse(stage: DrillEnvironment) -> Trial:
     experiment = stage.experiment(stage.second, SERVERS)
     with stage.served() as traffic:
         with experiment.running() as live:
-            with traffic.measurement.fault(f"{stage.second}, which is sick, is ordered to serve") as mark:
+            with traffic.measurement.fault(
+                f"{stage.second}, which is sick, is ordered to serve"
+            ) as mark:
                 answer = _send_command(stage.mechanism.switch, stage.second)
+
             if "refused" not in answer:  # the switchover may be in progress
                 live.hold(stage.plan.objectives.pause)
+
             _await(traffic, lambda: traffic.served(mark.fault), timeout, "users are served")
             # Later errors are caused by the restore, not by the switchover.
             restored = traffic.measurement.mark(Fault(f"{stage.second} is given back", clock.now()))
+
         restored.end = clock.now()
         failback = _fail_back(stage, traffic)
-    return _collect_trial(stage, traffic, mark.fault.name, reports=[experiment.report], returned=failback, **answer)
+
+    return _collect_trial(
+        stage, traffic, mark.fault.name, reports=[experiment.report], returned=failback, **answer
+    )
 
 
 def flap(stage: DrillEnvironment) -> Trial:
@@ -123,25 +173,40 @@ def flap(stage: DrillEnvironment) -> Trial:
     """
     objectives = stage.plan.objectives
     timeout = objectives.rto + stage.plan.service.timeout + _MARGIN
-    first_loss, second_loss = stage.experiment(stage.first, PATH), stage.experiment(stage.second, PATH)
+    first_loss = stage.experiment(stage.first, PATH)
+    second_loss = stage.experiment(stage.second, PATH)
     with stage.served() as traffic:
         with first_loss.running():
             fault = traffic.measurement.mark(first_loss.fault)
             _await(traffic, lambda: traffic.served(fault), timeout, "users are served again")
-        takeover, ratio = _first_write(traffic, stage.second, fault), 0.0
-        if takeover and _standby_ready(stage):  # without a ready standby, no cooldown is needed to stay
+
+        takeover = _first_write(traffic, stage.second, fault)
+        ratio = 0.0
+        # Without a ready standby, no cooldown is needed to stay.
+        if takeover and _standby_ready(stage):
             took = takeover - fault.start
             with second_loss.running():
                 second_fault = traffic.measurement.mark(second_loss.fault)
                 left = objectives.calm - (clock.now() - takeover)
                 hold = min(SECOND_FAULT_RATIO * took, max(0.0, left - _MARGIN))
                 goal = "the primary writes again"  # a timeout is the expected outcome
-                _await(traffic, lambda: _first_write(traffic, stage.first, second_fault), hold, goal)
+                _await(
+                    traffic, lambda: _first_write(traffic, stage.first, second_fault), hold, goal
+                )
                 ratio = (clock.now() - second_fault.start) / took
-            _await(traffic, lambda: traffic.served(second_fault), objectives.rto, "users are served again")
+
+            _await(
+                traffic,
+                lambda: traffic.served(second_fault),
+                objectives.rto,
+                "users are served again",
+            )
         failback = _fail_back(stage, traffic)
+
     reports = [first_loss.report, *([second_loss.report] if ratio else [])]
-    return _collect_trial(stage, traffic, "the network flaps", reports=reports, returned=failback, held=ratio)
+    return _collect_trial(
+        stage, traffic, "the network flaps", reports=reports, returned=failback, held=ratio
+    )
 
 
 def _send_command(command: Callable[[str], None], member: str) -> dict[str, Any]:
@@ -165,18 +230,23 @@ def _standby_ready(environment: DrillEnvironment) -> bool:
 
 def _first_write(traffic: Traffic, member: str, since: Fault) -> float:
     """Returns when a member first acknowledged a user write that was sent after a fault; 0 if it has not."""
-    return min((a.settled for a in traffic.answers() if a.member == member and a.invoked > since.start), default=0.0)
+    return min(
+        (a.settled for a in traffic.answers() if a.member == member and a.invoked > since.start),
+        default=0.0,
+    )
 
 
 def _fail_back(environment: DrillEnvironment, traffic: Traffic) -> Return | None:
     """Fails back under the same traffic, which then continues briefly."""
-    failback, began = None, clock.now()
+    failback = None
+    began = clock.now()
     if environment.mechanism.status().active != environment.first:
         failback = environment.back()
         began = clock.now()
         traffic.measurement.mark(failback.fault)
         timeout = environment.plan.objectives.pause + _MARGIN
         _await(traffic, lambda: traffic.served(failback.fault), timeout, "users are served")
+
     _await_responses(traffic, began, 10.0)
     return failback
 
@@ -189,37 +259,74 @@ def _await(traffic: Traffic, condition: Callable[[], object], timeout: float, go
 
 def _await_responses(traffic: Traffic, since: float, timeout: float) -> None:
     goal = "the pause is over, and users are served"
-    _await(traffic, lambda: sum(a.invoked > since for a in traffic.answers()) >= MIN_RESPONSES, timeout, goal)
+    _await(
+        traffic,
+        lambda: sum(a.invoked > since for a in traffic.answers()) >= MIN_RESPONSES,
+        timeout,
+        goal,
+    )
 
 
-def _collect_trial(stage: DrillEnvironment, traffic: Traffic, title: str, cut: float = inf, **details: Any) -> Trial:
+def _collect_trial(
+    stage: DrillEnvironment, traffic: Traffic, title: str, cut: float = inf, **details: Any
+) -> Trial:
     """Collects the observations after the traffic has ended. ``cut`` is when the primary's partition ended, if any."""
-    first, second, faults = stage.first, stage.second, traffic.probe.faults
-    reads, writes = traffic.probe.outage(), traffic.write_outage()
-    losses, unread = {}, ""
+    first = stage.first
+    second = stage.second
+    faults = traffic.probe.faults
+    reads = traffic.probe.outage()
+    writes = traffic.write_outage()
+    losses = {}
+    unread = ""
     try:
         losses = traffic.losses(span(faults[0]))
     except K8shaError as error:
         unread = str(error)
-    acks = {name: group.acks() for name, group in traffic.sorts.items()} | {"users": traffic.answers()}
+
+    acks = {name: group.acks() for name, group in traffic.sorts.items()} | {
+        "users": traffic.answers()
+    }
     details |= {"no_ledger": stage.no_ledger, "by_status": traffic.by_status, "rate": traffic.rate}
     summary = probes_summary.summary(traffic.probe, reads, title)
     late = _late_responses(stage, traffic, return_time(first, acks, details.get("returned")), cut)
-    return Trial(title, first, second, faults, reads, writes, acks, losses, unread, summary, late=late, **details)
+    return Trial(
+        title,
+        first,
+        second,
+        faults,
+        reads,
+        writes,
+        acks,
+        losses,
+        unread,
+        summary,
+        late=late,
+        **details,
+    )
 
 
-def _late_responses(stage: DrillEnvironment, traffic: Traffic, failback_at: float, cut: float) -> dict[str, int]:
+def _late_responses(
+    stage: DrillEnvironment, traffic: Traffic, failback_at: float, cut: float
+) -> dict[str, int]:
     """Counts each member's responses to direct writes after it lost the write role: the primary at the failover, the
     standby at the failback.
 
     For a partitioned member only responses during the partition count: its direct clients may have kept writing then,
     and afterwards it knows that it was replaced.
     """
-    users, late = traffic.answers(), {}
+    users = traffic.answers()
+    late = {}
     terms = (stage.first, 0.0, failback_at, cut), (stage.second, failback_at, inf, inf)
     for demoted, since, until, reachable_until in terms:
-        takeover = min((a.settled for a in users if a.member != demoted and since < a.invoked < until), default=inf)
+        takeover = min(
+            (a.settled for a in users if a.member != demoted and since < a.invoked < until),
+            default=inf,
+        )
         if takeover < inf:
             direct_clients = traffic.neighbours.get(demoted)
-            late[demoted] = direct_clients.answered(takeover, min(until, reachable_until)) if direct_clients else 0
+            late[demoted] = (
+                direct_clients.answered(takeover, min(until, reachable_until))
+                if direct_clients
+                else 0
+            )
     return late

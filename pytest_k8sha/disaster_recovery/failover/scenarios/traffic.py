@@ -72,20 +72,28 @@ class Writes:
 
     def acks(self) -> list[AcknowledgedWrite]:
         """Returns the acknowledged writes. Raises `Inconclusive` if a response did not name its member."""
-        acks = taken(list(self.ledger.attempts.values()), lambda seq: self.store.members.get(seq, ""))
+        acks = taken(
+            list(self.ledger.attempts.values()), lambda seq: self.store.members.get(seq, "")
+        )
         if not all(ack.member for ack in acks):
             remedy = "send its name in the header that service.header names, or set service.ledger: false"
-            raise Inconclusive(f"{self.url} does not report which member acknowledged a write", remedy=remedy)
+            raise Inconclusive(
+                f"{self.url} does not report which member acknowledged a write", remedy=remedy
+            )
         return acks
 
     def answered(self, after: float, before: float) -> int:
         """Counts the writes sent after ``after`` that got any response, even a refusal, before ``before``."""
         answered = [a for a in list(self.ledger.attempts.values()) if a.seq in self.store.members]
-        return sum(after < a.invoked and a.settled is not None and a.settled < before for a in answered)
+        return sum(
+            after < a.invoked and a.settled is not None and a.settled < before for a in answered
+        )
 
     def known(self, until: float) -> Ledger:
         """Returns the ledger as of ``until``. Writes that completed later have an unknown outcome."""
-        return self.ledger.with_outcomes_of({write.k for write in self.ledger.samples() if write.done <= until})
+        return self.ledger.with_outcomes_of(
+            {write.k for write in self.ledger.samples() if write.done <= until}
+        )
 
     def outage(self, faults: list[Fault]) -> Outage:
         return self.writer.outage(faults)
@@ -124,19 +132,29 @@ class Traffic:
             measurement.enter_context(self._ledgers())
             self.users = self._writes(self.service.url, self.book, self.rate)
             first = eventually(
-                self._first_acknowledged, what="a write is acknowledged", timeout=_START_TIMEOUT, interval=0.02
+                self._first_acknowledged,
+                what="a write is acknowledged",
+                timeout=_START_TIMEOUT,
+                interval=0.02,
             )
             header = f"header:{self.service.header}"
             target = Target(f"{self._ledger_url(self.book)}/{first}", instance=header, fresh=True)
             journal = self.cluster.guard.journal
-            probe = availability(target, rate=self.rate, timeout=self.timeout, settle=_START_TIMEOUT, journal=journal)
+            probe = availability(
+                target, rate=self.rate, timeout=self.timeout, settle=_START_TIMEOUT, journal=journal
+            )
             self.probe: Probe = measurement.add_probe(probe)
             self.neighbours = {
                 name: self._writes(url, f"{self.book}-{name}", min(DIRECT_RATE, self.rate / 2))
                 for name, url in self.beside.items()
             }
-            began, goal = clock.now(), "users are served"
-            self.until(lambda: sum(a.invoked > began for a in self.acks()) >= MIN_RESPONSES, _START_TIMEOUT, goal)
+            began = clock.now()
+            goal = "users are served"
+            self.until(
+                lambda: sum(a.invoked > began for a in self.acks()) >= MIN_RESPONSES,
+                _START_TIMEOUT,
+                goal,
+            )
             self._stack = measurement.pop_all()
         return self
 
@@ -148,11 +166,16 @@ class Traffic:
         """Registers the records of all clients in the journal. After the block, reads them back and deletes them."""
         ledger_ids = (self.book, *(f"{self.book}-{name}" for name in self.beside))
         ledger_urls = [self._ledger_url(ledger_id) for ledger_id in ledger_ids]
-        entries = [undo.begin(self.cluster, f"the records {url}", way={"of": BOOK, "url": url}) for url in ledger_urls]
+        entries = [
+            undo.begin(self.cluster, f"the records {url}", way={"of": BOOK, "url": url})
+            for url in ledger_urls
+        ]
         try:
             yield
             try:
-                self._records = {name: self._read(writes) for name, writes in self.sorts.items() if writes.acks()}
+                self._records = {
+                    name: self._read(writes) for name, writes in self.sorts.items() if writes.acks()
+                }
             except K8shaError as problem:
                 self._unread = problem
         finally:
@@ -197,15 +220,21 @@ class Traffic:
     def taken_over(self, first: str, fault: Fault) -> bool:
         """Whether another member serves users steadily. While ``first`` still serves, the fault may take effect later,
         for example when a lease expires."""
-        return any(a.member != first and a.invoked > fault.start for a in self.answers()) and self.served(fault)
+        return any(
+            a.member != first and a.invoked > fault.start for a in self.answers()
+        ) and self.served(fault)
 
     @property
     def sorts(self) -> dict[str, Writes]:
         """The writes of each group of clients, by its name."""
-        return {"users": self.users, **{f"clients beside {name}": writes for name, writes in self.neighbours.items()}}
+        return {
+            "users": self.users,
+            **{f"clients beside {name}": writes for name, writes in self.neighbours.items()},
+        }
 
     def served(self, fault: Fault) -> bool:
-        reads, writes = self.probe.outage(), self.write_outage()
+        reads = self.probe.outage()
+        writes = self.write_outage()
         return reads.recovery_of(fault).bounded and writes.recovery_of(fault).bounded
 
     def losses(self, inject: Interval) -> dict[str, Loss]:
@@ -216,7 +245,10 @@ class Traffic:
         if self._unread is not None:
             raise self._unread
         now = clock.now()
-        return {name: self.sorts[name].known(now).compare(read, inject=inject) for name, read in self._records.items()}
+        return {
+            name: self.sorts[name].known(now).compare(read, inject=inject)
+            for name, read in self._records.items()
+        }
 
     def loss(self, writes: Writes, inject: Interval) -> Loss:
         """Returns the loss among the writes acknowledged so far, reading them through the users' URL.
@@ -224,7 +256,8 @@ class Traffic:
         Raises `WaitTimeout` if they cannot be read.
         """
         now = clock.now()
-        read = self._read(writes)  # read first: users keep writing, and every record must be in the ledger
+        # read first: users keep writing, and every record must be in the ledger.
+        read = self._read(writes)
         return writes.known(now).compare(read, inject=inject)
 
     def _read(self, writes: Writes) -> list[Record]:
@@ -239,12 +272,22 @@ class Traffic:
                 answer = store.read()
             except Inconclusive:  # users are not served yet
                 return None
+
             shared = shared or clock.Deadline(_RETRY_TIMEOUT)
             writer = max(self.users.acks(), key=lambda ack: ack.settled).member
-            return answer if store.reader == writer or shared.passed else None
+            if store.reader == writer or shared.passed:
+                return answer
+            return None
 
-        goal, timeout = "the writes are read", _START_TIMEOUT + _RETRY_TIMEOUT
-        read = eventually(read_from_writer, what=goal, timeout=timeout, growth=1.0, accept=lambda got: got is not None)
+        goal = "the writes are read"
+        timeout = _START_TIMEOUT + _RETRY_TIMEOUT
+        read = eventually(
+            read_from_writer,
+            what=goal,
+            timeout=timeout,
+            growth=1.0,
+            accept=lambda got: got is not None,
+        )
         return read or []
 
     def _ledger_url(self, ledger_id: str) -> str:
@@ -262,6 +305,7 @@ def forget(url: str, timeout: float) -> None:
             reply = http_request.ask("DELETE", url, timeout=_START_TIMEOUT)
         except http_request.FAILURES:
             return False
+
         if 300 <= reply.status < 500 and reply.status != 404:
             raise EnvironmentFailure(f"DELETE {url} returned {reply.status}: {reply.text[:200]}")
         return reply.status < 500

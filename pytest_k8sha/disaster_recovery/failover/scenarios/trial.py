@@ -82,7 +82,9 @@ class Trial:
     @property
     def outages(self) -> dict[str, Outage]:
         """The outage of each kind of user request."""
-        return {"reads": self.reads} if self.no_ledger else {"reads": self.reads, "writes": self.writes}
+        if self.no_ledger:
+            return {"reads": self.reads}
+        return {"reads": self.reads, "writes": self.writes}
 
     @property
     def balanced(self) -> bool:
@@ -97,8 +99,11 @@ class Trial:
     def affected_users(self, until: float) -> bool:
         """Whether a user request failed between the first fault and ``until``."""
         samples = [sample for outage in self.outages.values() for sample in outage.samples]
-        begun, harmless = self.fault.start, {Outcome.OK, Outcome.MISSED}
-        return any(begun <= sample.done < until and sample.outcome not in harmless for sample in samples)
+        begun = self.fault.start
+        harmless = {Outcome.OK, Outcome.MISSED}
+        return any(
+            begun <= sample.done < until and sample.outcome not in harmless for sample in samples
+        )
 
     @property
     def home(self) -> float:
@@ -119,7 +124,9 @@ class Trial:
         until = self._next(fault)
         # A request that was in flight at the next step failed because of that step.
         outages = [
-            replace(outage, samples=[s for s in outage.samples if s.ok or not s.sent < until <= s.done])
+            replace(
+                outage, samples=[s for s in outage.samples if s.ok or not s.sent < until <= s.done]
+            )
             for outage in self.outages.values()
         ]
         return worst([outage.recovery_of(fault) for outage in outages])
@@ -127,19 +134,24 @@ class Trial:
     def waited(self, after: Fault) -> Interval:
         """Returns the seconds of downtime between a step and the next one. The duration of the step itself does not
         count: a cluster may take a minute to start without affecting users."""
-        until, totals = self._next(after), []
+        until = self._next(after)
+        totals = []
         for outage in self.outages.values():
             samples = [s for s in outage.samples if s.ok or after.start <= s.done < until]
             first = max((s.sent for s in samples if s.ok and s.done < after.start), default=-inf)
             last = min((s.sent for s in samples if s.ok and s.sent >= until), default=inf)
-            totals.append(replace(outage, samples=[s for s in samples if first <= s.sent <= last]).total)
+            totals.append(
+                replace(outage, samples=[s for s in samples if first <= s.sent <= last]).total
+            )
         return worst(totals)
 
     def _next(self, fault: Fault) -> float:
         return min((other.start for other in self.faults if other.start > fault.start), default=inf)
 
 
-def return_time(first: str, acks: Mapping[str, list[AcknowledgedWrite]], back: Return | None) -> float:
+def return_time(
+    first: str, acks: Mapping[str, list[AcknowledgedWrite]], back: Return | None
+) -> float:
     """Returns when the failback was requested, or when the primary resumed writing, for a mechanism that fails back
     automatically; infinity if neither happened.
 
@@ -151,6 +163,7 @@ def return_time(first: str, acks: Mapping[str, list[AcknowledgedWrite]], back: R
     members = [term.member for term in terms]
     if len(members) < 3 or members[-1] != first or len({*members}) < len(members) - 1:
         return requested
+
     began = terms[-1].first.settled
     served = any(ack.member == first and began <= ack.settled < requested for ack in acks["users"])
     return began if served else requested

@@ -30,10 +30,13 @@ _STATE = Path("/run/k8sha/pods")
 async def _answer(request: dict[str, Any], pods: dict[str, Pod], chain: str) -> dict[str, Any]:
     if "resolve" in request:
         try:
-            entries = await asyncio.get_running_loop().getaddrinfo(request["resolve"], None, type=socket.SOCK_STREAM)
+            entries = await asyncio.get_running_loop().getaddrinfo(
+                request["resolve"], None, type=socket.SOCK_STREAM
+            )
         except socket.gaierror:
             entries = []
         return {"addresses": sorted({address[0] for *_, address in entries})}
+
     reports = {}
     for uid, settings in request["pods"].items():
         if uid not in pods:
@@ -43,6 +46,7 @@ async def _answer(request: dict[str, Any], pods: dict[str, Pod], chain: str) -> 
                 continue
             with _STATE.open("a") as state:
                 state.write(f"{uid}\n")
+
         await pods[uid].configure(settings)
         reports[uid] = pods[uid].report()
     return {"pods": reports}
@@ -53,17 +57,22 @@ async def _stop(pods: list[Pod]) -> None:
     for pod in pods:
         with suppress(OSError):
             pod.stop_intercepting()
+
     await asyncio.sleep(0.05)  # held data passes
     for task in asyncio.all_tasks() - {asyncio.current_task()}:
         task.cancel()
+
     await asyncio.sleep(0.05)
     for pod in pods:
         pod.network.remove_rules()
 
 
 async def serve(chain: str) -> None:
-    requests, pods = asyncio.StreamReader(2**26), dict[str, Pod]()
-    await asyncio.get_running_loop().connect_read_pipe(lambda: asyncio.StreamReaderProtocol(requests), sys.stdin)
+    requests = asyncio.StreamReader(2**26)
+    pods = dict[str, Pod]()
+    await asyncio.get_running_loop().connect_read_pipe(
+        lambda: asyncio.StreamReaderProtocol(requests), sys.stdin
+    )
     resource.setrlimit(resource.RLIMIT_NOFILE, (resource.getrlimit(resource.RLIMIT_NOFILE)[1],) * 2)
     with _STATE.open("a") as lock:
         fcntl.flock(lock, fcntl.LOCK_EX)
@@ -75,10 +84,12 @@ async def serve(chain: str) -> None:
                     answer = {"error": str(error), "remedy": error.remedy}
                 except OSError as error:
                     answer = {"error": str(error)}
+
                 sys.stdout.write(f"= {json.dumps(answer)}\n")
                 sys.stdout.flush()
         finally:
             await _stop(list(pods.values()))
+
         _STATE.write_text("")
         os.write(1, b"= {}\n")
 
@@ -91,6 +102,7 @@ def guard(chain: str) -> None:
                 if _STATE.read_text():
                     fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
                     break
+
     for uid in _STATE.read_text().split():
         with suppress(LookupError):
             Network(uid, chain).remove_rules()

@@ -29,7 +29,9 @@ class Fault:
     limit: float = 0.0
 
     def matches(self, destination: tuple[str, int]) -> bool:
-        return any(ip == destination[0] and port in {0, destination[1]} for ip, port in self.addresses)
+        return any(
+            ip == destination[0] and port in {0, destination[1]} for ip, port in self.addresses
+        )
 
 
 @dataclass
@@ -53,7 +55,8 @@ class Call:
 
     def finish(self, outcome: str) -> None:
         if not self.outcome:
-            self.outcome, self.end = outcome, time.time()
+            self.outcome = outcome
+            self.end = time.time()
 
 
 @dataclass
@@ -65,7 +68,9 @@ class Caller:
     expired: set[str] = field(default_factory=set)
 
     def fault_on(self, destination: tuple[str, int]) -> Fault | None:
-        return next((f for f in self.faults if f.name not in self.expired and f.matches(destination)), None)
+        return next(
+            (f for f in self.faults if f.name not in self.expired and f.matches(destination)), None
+        )
 
     def add(self, call: Call, outcome: str = "") -> Call:
         self.calls.append(call)
@@ -79,10 +84,13 @@ class Caller:
         if call not in self.calls:
             self.calls.append(call)
 
-    async def hold(self, destination: tuple[str, int], waiting: dict[int, Call], arrived: float) -> None:
+    async def hold(
+        self, destination: tuple[str, int], waiting: dict[int, Call], arrived: float
+    ) -> None:
         """Waits until data that arrived at this time may pass, and marks the ``waiting`` calls with the fault."""
         while (fault := self.fault_on(destination)) and (
-            fault.action == "hang" or (fault.action == "delay" and time.time() < arrived + fault.seconds)
+            fault.action == "hang"
+            or (fault.action == "delay" and time.time() < arrived + fault.seconds)
         ):
             for call in waiting.values():
                 call.fault = fault.name

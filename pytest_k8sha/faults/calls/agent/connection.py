@@ -17,7 +17,8 @@ from pytest_k8sha.faults.calls.agent.streams import Streams
 
 Stream = tuple[asyncio.StreamReader, asyncio.StreamWriter]
 
-_CHUNK, _QUEUED = 256 * 1024, 64
+_CHUNK = 256 * 1024
+_QUEUED = 64
 _STREAMED = -1
 """Stands for data that belongs to no waiting call, such as a message of a subscription."""
 _REQUEST = re.compile(rb"[A-Z]{3,16} \S+ HTTP/1\.[01]\r\n")
@@ -31,7 +32,9 @@ _ERROR = b"HTTP/1.1 %d Injected Fault\r\nContent-Length: 0\r\nConnection: close\
 class Connection:
     def __init__(self, caller: Caller, destination: tuple[str, int], client: Stream) -> None:
         self._caller, self._destination, (self._reader, self._writer) = caller, destination, client
-        self._id, self._protocol, self._host = number(), "", ""
+        self._id = number()
+        self._protocol = ""
+        self._host = ""
         self._waiting: dict[int, Call] = {}
         """The calls without a complete answer, by HTTP/2 stream. Other protocols use 0."""
         self._unfinished: dict[int, Call] = {}
@@ -49,7 +52,10 @@ class Connection:
         server = None
         try:
             reader, server = await connect()
-            tasks += [asyncio.create_task(self._write_server(server)), asyncio.create_task(self._read_server(reader))]
+            tasks += [
+                asyncio.create_task(self._write_server(server)),
+                asyncio.create_task(self._read_server(reader)),
+            ]
             await asyncio.gather(*tasks)
             self._finish_all("error" if self._has_calls else "answered")
         except (OSError, EOFError):
@@ -57,7 +63,9 @@ class Connection:
             for writer in filter(None, (self._writer, server)):
                 with suppress(OSError):  # a reset is passed on as a reset
                     linger = struct.pack("ii", 1, 0)
-                    writer.get_extra_info("socket").setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, linger)
+                    writer.get_extra_info("socket").setsockopt(
+                        socket.SOL_SOCKET, socket.SO_LINGER, linger
+                    )
         finally:
             for task in tasks:
                 task.cancel()
@@ -75,7 +83,8 @@ class Connection:
         return call
 
     def _finish(self, stream: int, outcome: str) -> None:
-        if call := self._waiting.pop(stream, None):
+        call = self._waiting.pop(stream, None)
+        if call:
             call.finish(outcome)
 
     def _finish_all(self, outcome: str) -> None:
@@ -87,14 +96,22 @@ class Connection:
     async def _pass(self, arrived: float = 0.0) -> None:
         """Applies the fault to data in either direction. Only the client's data is delayed."""
         fault = self._fault
-        if fault and fault.action in {"refuse", "hang"} and not self._waiting and not self._abandoned:
+        if (
+            fault
+            and fault.action in {"refuse", "hang"}
+            and not self._waiting
+            and not self._abandoned
+        ):
             self._begin(_STREAMED).protocol = "stream"
+
         await self._caller.hold(self._destination, self._waiting, arrived)
-        if (fault := self._fault) and fault.action == "refuse":
+        fault = self._fault
+        if fault and fault.action == "refuse":
             for call in self._waiting.values():
                 call.fault = fault.name
                 call.finish("reset")
             raise ConnectionResetError
+
         self._finish(_STREAMED, "answered")
 
     async def _read_client(self) -> None:
@@ -110,20 +127,25 @@ class Connection:
             self._abandoned = bool(self._fault and self._fault.action == "hang")
             if self._waiting:
                 self._finish_all("cancelled")
+
         await self._outgoing.put((time.time(), b""))
 
     async def _on_client_data(self, data: bytes) -> None:
-        is_request, fault = self._protocol == "http" and _REQUEST.match(data), self._fault
+        is_request = self._protocol == "http" and _REQUEST.match(data)
+        fault = self._fault
         if (is_request or self._protocol != "http") and 0 not in self._waiting:
             self._begin()
         if is_request and fault and fault.action == "status":
-            self._waiting[0].fault, self._answered = fault.name, True
+            self._waiting[0].fault = fault.name
+            self._answered = True
             self._finish(0, "error")
             self._writer.write(_ERROR % statuses.http_status(fault))
             self._writer.write_eof()
             return
+
         await self._outgoing.put((time.time(), data))
-        while self._outgoing.qsize() > _QUEUED:  # HTTP/2 limits itself, and its cancellations must still be read
+        # HTTP/2 limits itself, and its cancellations must still be read.
+        while self._outgoing.qsize() > _QUEUED:
             await asyncio.sleep(POLL)
 
     async def _read_client_frames(self, start: bytes) -> None:
@@ -172,7 +194,8 @@ class Connection:
             if self._is_faultable(data):
                 await self._pass(arrived)
 
-            if self._abandoned:  # the server must not act on a request long after its client has left
+            # The server must not act on a request long after its client has left.
+            if self._abandoned:
                 raise EOFError
             if not data:
                 server.write_eof()
@@ -181,6 +204,7 @@ class Connection:
             if isinstance(data, DecodedFrame):
                 await self._send(self._streams.for_client(data.frame))
                 data = self._streams.for_server(data)
+
             server.write(data)
             await server.drain()
 
@@ -191,11 +215,13 @@ class Connection:
 
     async def _read_server(self, server: asyncio.StreamReader) -> None:
         while data := await server.read(_CHUNK):
-            if self._protocol == "http2" or (not self._protocol and http2.is_settings(data)):  # it may speak first
+            # It may speak first.
+            if self._protocol == "http2" or (not self._protocol and http2.is_settings(data)):
                 await self._read_server_frames(server, data)
                 break
             if not self._has_calls:
                 self._begin()
+
             await self._pass()
             self._on_server_data(data)
             await self._send(data)
@@ -256,6 +282,11 @@ def _identify(data: bytes) -> tuple[str, str]:
         return "http", host[1].decode().lower() if (host := _HOST.search(data)) else ""
     if not data.startswith(b"\x16\x03"):
         return "tcp", ""
+
     # The extension server_name of a ClientHello has three nested lengths.
-    names = [m[4][: ord(m[3])] for m in _SERVER_NAME.finditer(data) if ord(m[1]) == ord(m[2]) + 2 == ord(m[3]) + 5]
+    names = [
+        m[4][: ord(m[3])]
+        for m in _SERVER_NAME.finditer(data)
+        if ord(m[1]) == ord(m[2]) + 2 == ord(m[3]) + 5
+    ]
     return "tls", names[0].decode().lower() if names else ""

@@ -48,6 +48,7 @@ class Decoder:
         except hpack.HPACKError as error:
             # hpack's message can quote the headers, which may hold credentials.
             raise ProtocolError(f"cannot decode the headers on stream {frame.stream}") from error
+
         return DecodedFrame(frame, tuple((name, value) for name, value in headers))
 
 

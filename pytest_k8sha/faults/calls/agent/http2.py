@@ -95,7 +95,9 @@ class Frame:
 
         if self.flags & PADDED:
             if not payload or payload[0] >= len(payload):
-                raise ProtocolError(f"the padding of a frame on stream {self.stream} exceeds its payload")
+                raise ProtocolError(
+                    f"the padding of a frame on stream {self.stream} exceeds its payload"
+                )
             payload = payload[1 : len(payload) - payload[0]]
 
         prefix_size = 0
@@ -103,6 +105,7 @@ class Frame:
             prefix_size = 4
         elif self.flags & PRIORITY:
             prefix_size = 5
+
         return payload[:prefix_size], payload[prefix_size:]
 
 
@@ -125,7 +128,9 @@ async def frames(reader: asyncio.StreamReader, start: bytes) -> AsyncIterator[Fr
             buffer += data
             continue
 
-        is_continued = header[3] in {HEADERS, PUSH_PROMISE, CONTINUATION} and not header[4] & END_HEADERS
+        is_continued = (
+            header[3] in {HEADERS, PUSH_PROMISE, CONTINUATION} and not header[4] & END_HEADERS
+        )
         if is_continued:
             offset = end
             continue
@@ -136,7 +141,12 @@ async def frames(reader: asyncio.StreamReader, start: bytes) -> AsyncIterator[Fr
 
 
 def _serialize(frame_type: int, flags: int, stream: int, payload: bytes) -> bytes:
-    return len(payload).to_bytes(3, "big") + bytes([frame_type, flags]) + stream.to_bytes(4, "big") + payload
+    return (
+        len(payload).to_bytes(3, "big")
+        + bytes([frame_type, flags])
+        + stream.to_bytes(4, "big")
+        + payload
+    )
 
 
 def header_frame(frame_type: int, flags: int, stream: int, payload: bytes) -> Frame:

@@ -19,8 +19,11 @@ MARK = 0x6B38
 """The mark of the proxy's own connections, which the rules skip."""
 
 _LIBC = ctypes.CDLL(None, use_errno=True)
-_CLONE_NEWNET, _PIDFD_GETFD, _ORIGINAL_DST = 0x40000000, 438, 80
-_ESTABLISHED, _LISTEN = "01", "0A"
+_CLONE_NEWNET = 0x40000000
+_PIDFD_GETFD = 438
+_ORIGINAL_DST = 80
+_ESTABLISHED = "01"
+_LISTEN = "0A"
 _TABLES = ("nat", "filter")
 
 Address = tuple[str, int]
@@ -42,7 +45,11 @@ def _processes() -> Iterator[tuple[Path, str, int]]:
     """Yields the folder, the cgroups and the network namespace of each process of the node."""
     for folder in Path("/proc").glob("[0-9]*"):
         with suppress(OSError):
-            yield folder, (folder / "cgroup").read_text().replace("_", "-"), (folder / "ns/net").stat().st_ino
+            yield (
+                folder,
+                (folder / "cgroup").read_text().replace("_", "-"),
+                (folder / "ns/net").stat().st_ino,
+            )
 
 
 class Network:
@@ -50,11 +57,17 @@ class Network:
 
     def __init__(self, uid: str, chain: str) -> None:
         node = Path("/proc/1/ns/net").stat().st_ino
-        processes = [(folder, inode) for folder, cgroups, inode in _processes() if uid in cgroups and inode != node]
+        processes = [
+            (folder, inode)
+            for folder, cgroups, inode in _processes()
+            if uid in cgroups and inode != node
+        ]
         if not processes:
             raise LookupError(uid)
+
         sandbox, self._inode = min(processes, key=lambda process: int(process[0].name))
-        self._namespace, self._chain = os.open(sandbox / "ns/net", os.O_RDONLY), chain
+        self._namespace = os.open(sandbox / "ns/net", os.O_RDONLY)
+        self._chain = chain
         self._hooked: set[int] = set()
 
     @contextmanager
@@ -85,20 +98,31 @@ class Network:
         for table, rules in zip(_TABLES, (nat, filters), strict=True):
             lines += [f"*{table}", f":{self._chain} - [0:0]"]
             lines += [] if version in self._hooked else [f"-I OUTPUT -j {self._chain}"]
-            lines += [f"-A {self._chain} -p tcp {rule}" for rule in (f"-m mark --mark {MARK} -j RETURN", *rules)]
+            lines += [
+                f"-A {self._chain} -p tcp {rule}"
+                for rule in (f"-m mark --mark {MARK} -j RETURN", *rules)
+            ]
             lines.append("COMMIT")
+
         self._iptables(version, "-restore", "--noflush", text="\n".join([*lines, ""]))
         self._hooked.add(version)
 
     def packet_counts(self, version: int) -> list[int]:
         """Returns how many packets each of the ``filters`` of `set_rules` has matched."""
         listing = self._iptables(version, "", "-v", "-S", self._chain)
-        return iptables.packet_counts(listing)[1:]  # the first rule skips the proxy's own connections
+        # The first rule skips the proxy's own connections.
+        return iptables.packet_counts(listing)[1:]
 
     def remove_rules(self) -> None:
         for version in self._hooked or (4, 6):
             for table in _TABLES:
-                lines = [f"*{table}", f"-D OUTPUT -j {self._chain}", f"-F {self._chain}", f"-X {self._chain}", "COMMIT"]
+                lines = [
+                    f"*{table}",
+                    f"-D OUTPUT -j {self._chain}",
+                    f"-F {self._chain}",
+                    f"-X {self._chain}",
+                    "COMMIT",
+                ]
                 with suppress(OSError):  # there are none
                     self._iptables(version, "-restore", "--noflush", text="\n".join([*lines, ""]))
 
@@ -106,13 +130,18 @@ class Network:
         """Returns the connections that the pod has opened to other addresses."""
         with self.entered():
             tables = [path.read_text() for path in Path("/proc/thread-self/net").glob("tcp*")]
+
         rows = [line.split() for table in tables for line in table.splitlines()[1:]]
         listening = {_address(row[1])[1] for row in rows if row[3] == _LISTEN}
-        established = [(_address(row[1]), _address(row[2]), row[9]) for row in rows if row[3] == _ESTABLISHED]
+        established = [
+            (_address(row[1]), _address(row[2]), row[9]) for row in rows if row[3] == _ESTABLISHED
+        ]
         return [
             OpenConnection(local[1], remote, inode)
             for local, remote, inode in established
-            if local[1] not in listening and remote[0] != local[0] and not ipaddress.ip_address(remote[0]).is_loopback
+            if local[1] not in listening
+            and remote[0] != local[0]
+            and not ipaddress.ip_address(remote[0]).is_loopback
         ]
 
     def shut_down(self, connections: list[OpenConnection]) -> None:
@@ -121,26 +150,41 @@ class Network:
         for folder in self._members() if names else ():
             for link in folder.glob("fd/*"):
                 with suppress(FileNotFoundError, ProcessLookupError):
-                    if (name := str(link.readlink())) in names:
+                    name = str(link.readlink())
+                    if name in names:
                         with os.fdopen(os.pidfd_open(int(folder.name)), "rb") as process:
-                            copy = _checked(_LIBC.syscall(_PIDFD_GETFD, process.fileno(), int(link.name), 0))
-                        with socket.socket(fileno=copy) as connection, suppress(OSError):  # already closed
+                            copy = _checked(
+                                _LIBC.syscall(_PIDFD_GETFD, process.fileno(), int(link.name), 0)
+                            )
+
+                        # already closed.
+                        with socket.socket(fileno=copy) as connection, suppress(OSError):
                             connection.shutdown(socket.SHUT_RDWR)
                         names.remove(name)
 
     def _members(self) -> list[Path]:
-        return [folder for folder, _, inode in _processes() if inode == self._inode and int(folder.name) != os.getpid()]
+        return [
+            folder
+            for folder, _, inode in _processes()
+            if inode == self._inode and int(folder.name) != os.getpid()
+        ]
 
 
 def _address(text: str) -> Address:
     """Parses an address of /proc/net/tcp, which prints 32-bit words in the machine's byte order."""
     digits, port = text.split(":")
-    ip = ipaddress.ip_address(b"".join(struct.pack("=I", int(group, 16)) for group in re.findall(".{8}", digits)))
+    ip = ipaddress.ip_address(
+        b"".join(struct.pack("=I", int(group, 16)) for group in re.findall(".{8}", digits))
+    )
     return str(getattr(ip, "ipv4_mapped", None) or ip), int(port, 16)
 
 
 def original_destination(connection: socket.socket) -> Address:
     """Returns the address to which a redirected client wanted to connect."""
     is_v4 = connection.family == socket.AF_INET
-    raw = connection.getsockopt(socket.IPPROTO_IP if is_v4 else socket.IPPROTO_IPV6, _ORIGINAL_DST, 28)
-    return str(ipaddress.ip_address(raw[4:8] if is_v4 else raw[8:24])), int.from_bytes(raw[2:4], "big")
+    raw = connection.getsockopt(
+        socket.IPPROTO_IP if is_v4 else socket.IPPROTO_IPV6, _ORIGINAL_DST, 28
+    )
+    return str(ipaddress.ip_address(raw[4:8] if is_v4 else raw[8:24])), int.from_bytes(
+        raw[2:4], "big"
+    )

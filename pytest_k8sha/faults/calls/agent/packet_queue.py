@@ -11,24 +11,37 @@ from contextlib import suppress
 
 from pytest_k8sha.faults.calls.agent.calls import Call, Caller
 
-_NETFILTER, _PACKET, _VERDICT, _CONFIG = 12, 0x300, 0x301, 0x302
-_BIND, _COPY_PACKET, _ACCEPT = 1, 2, 1
-_PACKET_HEADER, _PAYLOAD = 1, 10
+_NETFILTER = 12
+_PACKET = 0x300
+_VERDICT = 0x301
+_CONFIG = 0x302
+_BIND = 1
+_COPY_PACKET = 2
+_ACCEPT = 1
+_PACKET_HEADER = 1
+_PAYLOAD = 10
 
 
 class PacketQueue:
     """Binds the queue ``number`` of the current network namespace."""
 
     def __init__(self, caller: Caller, number: int) -> None:
-        self._caller, self._number = caller, number
-        self._socket = socket.socket(socket.AF_NETLINK, socket.SOCK_RAW | socket.SOCK_NONBLOCK, _NETFILTER)
+        self._caller = caller
+        self._number = number
+        self._socket = socket.socket(
+            socket.AF_NETLINK, socket.SOCK_RAW | socket.SOCK_NONBLOCK, _NETFILTER
+        )
         self._send(_CONFIG, 1, struct.pack("!BxH", _BIND, 0))
         self._send(_CONFIG, 2, struct.pack("!IBxxx", 128, _COPY_PACKET))
         self._held: set[asyncio.Task[None]] = set()
         asyncio.get_running_loop().add_reader(self._socket, self._receive)
 
     def _send(self, kind: int, attribute: int, value: bytes) -> None:
-        body = struct.pack("!BBH", 0, 0, self._number) + struct.pack("=HH", 4 + len(value), attribute) + value
+        body = (
+            struct.pack("!BBH", 0, 0, self._number)
+            + struct.pack("=HH", 4 + len(value), attribute)
+            + value
+        )
         self._socket.send(struct.pack("=IHHII", 16 + len(body), kind, 1, 0, 0) + body)
 
     def _receive(self) -> None:
@@ -38,18 +51,30 @@ class PacketQueue:
                 length, kind = struct.unpack_from("=HH", message, offset)
                 attributes[kind] = message[offset + 4 : offset + length]
                 offset += (length + 3) & ~3
+
             if attributes:
-                task = asyncio.create_task(self._release(attributes[_PACKET_HEADER][:4], attributes[_PAYLOAD]))
+                task = asyncio.create_task(
+                    self._release(attributes[_PACKET_HEADER][:4], attributes[_PAYLOAD])
+                )
                 self._held.add(task)
                 task.add_done_callback(self._held.discard)
 
     async def _release(self, packet_id: bytes, packet: bytes) -> None:
         is_v4 = packet[0] >> 4 == 4
         tcp = packet[(packet[0] & 15) * 4 if is_v4 else 40 :]
-        destination = str(ipaddress.ip_address(packet[16:20] if is_v4 else packet[24:40])), tcp[2] << 8 | tcp[3]
-        size = int.from_bytes(packet[2:4], "big") - (packet[0] & 15) * 4 if is_v4 else packet[4] << 8 | packet[5]
-        if size > (tcp[12] >> 4) * 4 and self._caller.fault_on(destination):  # acknowledgements pass
+        destination = (
+            str(ipaddress.ip_address(packet[16:20] if is_v4 else packet[24:40])),
+            tcp[2] << 8 | tcp[3],
+        )
+        size = (
+            int.from_bytes(packet[2:4], "big") - (packet[0] & 15) * 4
+            if is_v4
+            else packet[4] << 8 | packet[5]
+        )
+        # acknowledgements pass.
+        if size > (tcp[12] >> 4) * 4 and self._caller.fault_on(destination):
             call = self._caller.add(Call(destination))
             await self._caller.hold(destination, {0: call}, time.time())
             call.finish("answered")
+
         self._send(_VERDICT, 2, struct.pack("!I", _ACCEPT) + packet_id)

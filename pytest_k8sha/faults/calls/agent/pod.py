@@ -10,7 +10,12 @@ from typing import Any
 
 from pytest_k8sha.faults.calls.agent.calls import Call, Caller, Fault
 from pytest_k8sha.faults.calls.agent.connection import Connection, Stream
-from pytest_k8sha.faults.calls.agent.network import Address, Network, OpenConnection, original_destination
+from pytest_k8sha.faults.calls.agent.network import (
+    Address,
+    Network,
+    OpenConnection,
+    original_destination,
+)
 from pytest_k8sha.faults.calls.agent.packet_queue import PacketQueue
 
 _LOOPBACK = {4: "127.0.0.1", 6: "::1"}
@@ -18,7 +23,8 @@ _LOOPBACK = {4: "127.0.0.1", 6: "::1"}
 
 class Pod:
     def __init__(self, network: Network) -> None:
-        self.network, self._caller = network, Caller()
+        self.network = network
+        self._caller = Caller()
         self._settings: dict[str, Any] = {}
         self._ports: dict[int, int] = {}
         """The proxy's port, by IP version."""
@@ -34,6 +40,7 @@ class Pod:
         ``close`` those that are not proxied."""
         if settings == self._settings:
             return
+
         self._count_refusals()
         self._caller.faults = faults = [Fault(**fault) for fault in settings["faults"]]
         self._caller.expired &= {fault.name for fault in faults}
@@ -42,16 +49,23 @@ class Pod:
             listener.bind((_LOOPBACK[version], 0))
             await asyncio.start_server(self._serve, sock=listener, backlog=1024)
             self._ports[version] = listener.getsockname()[1]
+
         self._set_rules(faults, [], everything=settings["all"])
-        was_closing, self._settings = self._settings.get("close"), settings
+        was_closing = self._settings.get("close")
+        self._settings = settings
         if was_closing:  # every connection is proxied, and reading the kernel's table is slow
             return
+
         await asyncio.sleep(0.005)  # accepts the connections that have just been redirected
         direct = {c: self._caller.fault_on(c.destination) for c in self._direct()}
-        if queued := [c for c, fault in direct.items() if fault and fault.action in {"hang", "delay"}]:
+        queued = [c for c, fault in direct.items() if fault and fault.action in {"hang", "delay"}]
+        if queued:
             self._set_rules(faults, queued, everything=settings["all"])
+
         # Only the proxy can answer with a status, so such a client has to connect again.
-        self._closed = [c for c, f in direct.items() if settings["close"] or (f and f.action == "status")]
+        self._closed = [
+            c for c, f in direct.items() if settings["close"] or (f and f.action == "status")
+        ]
         self.network.shut_down(self._closed)
 
     def stop_intercepting(self) -> None:
@@ -61,21 +75,33 @@ class Pod:
     def _direct(self) -> list[OpenConnection]:
         return [c for c in self.network.open_connections() if c.port not in self._proxied]
 
-    def _set_rules(self, faults: list[Fault], queued: list[OpenConnection], *, everything: bool) -> None:
+    def _set_rules(
+        self, faults: list[Fault], queued: list[OpenConnection], *, everything: bool
+    ) -> None:
         queue = min(self._ports.values())
         if queued and not self._queue:
             with self.network.entered():
                 self._queue = PacketQueue(self._caller, queue)
+
         for version, port in self._ports.items():
             # Without --syn, a connection that the kernel has not tracked so far would be redirected, and reset.
             redirect = f"--syn -j REDIRECT --to-ports {port}"
-            targets = [(f, (ip, to)) for f in faults for ip, to in f.addresses if _version(ip) == version]
-            nat = [f"{_to(address)} {'-j RETURN' if f.action == 'refuse' else redirect}" for f, address in targets]
+            targets = [
+                (f, (ip, to)) for f in faults for ip, to in f.addresses if _version(ip) == version
+            ]
+            nat = [
+                f"{_to(address)} {'-j RETURN' if f.action == 'refuse' else redirect}"
+                for f, address in targets
+            ]
             nat += [f"! -o lo {redirect}"] if everything else []
             # The kernel translates the addresses of proxied connections only while such a rule exists.
             nat.append(f"{_to((_LOOPBACK[version], port))} {redirect}")
-            refusals = [(fault, address, 0) for fault, address in targets if fault.action == "refuse"]
-            filters = [f"{_to(address)} -j REJECT --reject-with tcp-reset" for _, address, _ in refusals]
+            refusals = [
+                (fault, address, 0) for fault, address in targets if fault.action == "refuse"
+            ]
+            filters = [
+                f"{_to(address)} -j REJECT --reject-with tcp-reset" for _, address, _ in refusals
+            ]
             filters += [
                 f"{_to(c.destination)} --sport {c.port} -j NFQUEUE --queue-num {queue} --queue-bypass"
                 for c in queued
@@ -97,6 +123,7 @@ class Pod:
         if ipaddress.ip_address(destination[0]).is_loopback:  # not redirected
             writer.close()
             return
+
         ports = {writer.get_extra_info("peername")[1]}
         self._proxied |= ports
 
@@ -115,10 +142,15 @@ class Pod:
     def report(self) -> dict[str, Any]:
         """Returns the connections that are or were open, the waiting calls, and those that ended since last time."""
         self._count_refusals()
-        calls, self._caller.calls = self._caller.calls, [call for call in self._caller.calls if not call.outcome]
+        calls = self._caller.calls
+        self._caller.calls = [call for call in self._caller.calls if not call.outcome]
         is_watching = self._settings["all"] and not self._settings["close"]
-        connections, self._closed = self.network.open_connections() if is_watching else self._closed, []
-        return {"calls": list(map(asdict, calls)), "open": sorted({c.destination for c in connections})}
+        connections = self.network.open_connections() if is_watching else self._closed
+        self._closed = []
+        return {
+            "calls": list(map(asdict, calls)),
+            "open": sorted({c.destination for c in connections}),
+        }
 
 
 def _version(ip: str) -> int:
@@ -126,4 +158,6 @@ def _version(ip: str) -> int:
 
 
 def _to(address: Address) -> str:
-    return f"-d {ipaddress.ip_address(address[0])}" + (f" --dport {address[1]:d}" if address[1] else "")
+    return f"-d {ipaddress.ip_address(address[0])}" + (
+        f" --dport {address[1]:d}" if address[1] else ""
+    )

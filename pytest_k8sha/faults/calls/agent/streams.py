@@ -35,7 +35,8 @@ class Streams:
     def open(self, request: DecodedFrame) -> bool:
         """Returns whether this frame of the client starts a request, and if so, notes its protocol."""
         frame = request.frame
-        if frame.type != http2.HEADERS or frame.stream <= self._last_received:  # trailers reuse a stream id
+        # trailers reuse a stream id.
+        if frame.type != http2.HEADERS or frame.stream <= self._last_received:
             return False
 
         self._last_received = frame.stream
@@ -70,7 +71,9 @@ class Streams:
 
         # curl 7.88 hangs if the response arrives during its upload. Other requests must be answered at once, because
         # their client may wait for the server before it sends more.
-        is_upload = request.header("content-length") and not request.header("expect") and not is_grpc
+        is_upload = (
+            request.header("content-length") and not request.header("expect") and not is_grpc
+        )
         if is_upload:
             self._deferred[stream] = response
             return b""
@@ -98,7 +101,8 @@ class Streams:
         reply = b""
         if frame.type == http2.DATA and frame.length:
             reply += http2.window_update(0, frame.length)
-            if stream in self._rejected and not frame.ends_stream:  # lets the client send the rest of the body
+            # lets the client send the rest of the body.
+            if stream in self._rejected and not frame.ends_stream:
                 reply += http2.window_update(stream, frame.length)
 
         if frame.ends_stream or frame.type == http2.RST_STREAM:
@@ -126,7 +130,8 @@ class Streams:
             return _grpc_outcome(response)
 
         status = response.header(":status")
-        if frame.type == http2.HEADERS and status.isdecimal() and int(status) >= 200:  # 1xx is not final
+        # 1xx is not final.
+        if frame.type == http2.HEADERS and status.isdecimal() and int(status) >= 200:
             return statuses.http_outcome(int(status))
         return ""
 

@@ -10,7 +10,13 @@ from typing import TYPE_CHECKING, Literal
 
 from pytest_k8sha.clusters.kube.execute import execute
 from pytest_k8sha.core import clock
-from pytest_k8sha.core.errors import ApiError, Inconclusive, RequestError, TransportError, WaitTimeout
+from pytest_k8sha.core.errors import (
+    ApiError,
+    Inconclusive,
+    RequestError,
+    TransportError,
+    WaitTimeout,
+)
 from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.faults.chaos.effects.meters import (
     TargetsMeter,
@@ -70,7 +76,8 @@ class BeforeAfterMeter(TargetsMeter):
     """
 
     def __init__(self, effect: Effect, *, by: float = 0.0) -> None:
-        self._effect, self._by = effect, by
+        self._effect = effect
+        self._by = by
         self._baseline: dict[str, Answer] = {}
         # Reuse the threads: a new thread must open a connection, which would slow its first response.
         self._threads = ThreadPoolExecutor(MAX_PARALLEL, thread_name_prefix="k8sha-try")
@@ -97,7 +104,9 @@ class BeforeAfterMeter(TargetsMeter):
                 describe=lambda answer: answer.said,
             )
         except WaitTimeout as error:
-            raise Inconclusive(f"{name} did not work before the fault either: {error.last}") from error
+            raise Inconclusive(
+                f"{name} did not work before the fault either: {error.last}"
+            ) from error
 
     def _median_attempt(self, name: str) -> Answer:
         """Returns the median of several attempts, or the first failed one. Raises `Inconclusive` if responses vary even
@@ -110,15 +119,21 @@ class BeforeAfterMeter(TargetsMeter):
                 return Answer(worked=False, seconds=0.0, said=str(error))
             if not attempts[-1].worked:
                 return attempts[-1]
+
         texts = sorted({answer.text for answer in attempts})
         if self._effect == "answers otherwise" and len(texts) > 1:
-            raise Inconclusive(f"{name} returns varying responses even without a fault: {texts[0]!r}, {texts[1]!r}")
+            raise Inconclusive(
+                f"{name} returns varying responses even without a fault: {texts[0]!r}, {texts[1]!r}"
+            )
+
         return sorted(attempts, key=lambda answer: answer.seconds)[BASELINE_ATTEMPTS // 2]
 
     def looks(self) -> list[tuple[str, Observation]]:
         if not self._baseline:
             return [("", effect_unknown("no baseline was measured"))]
-        return list(zip(self._baseline, self._threads.map(self._observe, self._baseline), strict=True))
+        return list(
+            zip(self._baseline, self._threads.map(self._observe, self._baseline), strict=True)
+        )
 
     def _observe(self, name: str) -> Observation:
         description = ""
@@ -127,17 +142,25 @@ class BeforeAfterMeter(TargetsMeter):
                 now = self.attempt(name)
             except Inconclusive as error:
                 return effect_unknown(f"{name}: {error}")
+
             if self._effect not in {"fails", "falls silent"} and not now.worked:
-                return effect_unknown(f"{name}: the request failed: {now.said}")  # neither slow nor different
+                # neither slow nor different.
+                return effect_unknown(f"{name}: the request failed: {now.said}")
+
             affected, description = self._compare(self._baseline[name], now)
             if not affected:
                 return effect_absent(f"{name}: {description}")
+
         return effect_present(f"{name}: {description}")
 
     def _timeout(self, name: str) -> float:
         """Returns the timeout of an attempt, in seconds."""
         baseline = self._baseline.get(name)
-        timeout = BASELINE_TIMEOUT / 2 if baseline is None else max(RESPONSE_TIMEOUT, 10 * baseline.seconds)
+        timeout = (
+            BASELINE_TIMEOUT / 2
+            if baseline is None
+            else max(RESPONSE_TIMEOUT, 10 * baseline.seconds)
+        )
         return timeout + 2 * self._by
 
     def _compare(self, baseline: Answer, now: Answer) -> tuple[bool, str]:
@@ -147,8 +170,11 @@ class BeforeAfterMeter(TargetsMeter):
             return now.silent, now.said
         if self._effect == "slower":
             longer = now.seconds - baseline.seconds
-            description = f"{1000 * now.seconds:.0f} ms, {1000 * baseline.seconds:.0f} ms before the fault"
+            description = (
+                f"{1000 * now.seconds:.0f} ms, {1000 * baseline.seconds:.0f} ms before the fault"
+            )
             return longer >= self._by, f"{description} ({now.said})"
+
         return now.text != baseline.text, f"{now.text!r}, was {baseline.text!r} before the fault"
 
 
@@ -166,14 +192,16 @@ class Proxied(BeforeAfterMeter):
         path: str = "/",
     ) -> None:
         super().__init__(effect, by=by)
-        self._cluster, self._path = cluster, path
+        self._cluster = cluster
+        self._path = path
         self._pods = {name_of(p): port or port_of(p) for p in pods}
 
     def names(self) -> list[str]:
         return list(self._pods)
 
     def before(self) -> None:
-        if without_port := [name for name, port in self._pods.items() if not port]:
+        without_port = [name for name, port in self._pods.items() if not port]
+        if without_port:
             raise Inconclusive(f"{', '.join(without_port)} declares no TCP port to probe")
         super().before()
 
@@ -186,15 +214,23 @@ class Proxied(BeforeAfterMeter):
         except TransportError as error:
             spent = deadline.spent
             self._require_api_server(error)
-            return Answer(worked=False, seconds=spent, said=f"no answer ({error.kind})", silent=error.kind == "timeout")
+            return Answer(
+                worked=False,
+                seconds=spent,
+                said=f"no answer ({error.kind})",
+                silent=error.kind == "timeout",
+            )
         except ApiError as error:
             # Only the API server's proxy error is a failure. Any status from the pod itself is a response.
             unreached = UNREACHED in error.message
             silent = unreached and not any(phrase in error.message for phrase in REACHED)
             description = f"status {error.status}: {error.message[:120]}"
             if not unreached and is_servers_own(error.reason, error.message):
-                raise Inconclusive(f"the API server did not contact the pod: {description}") from error
+                raise Inconclusive(
+                    f"the API server did not contact the pod: {description}"
+                ) from error
             return Answer(not unreached, deadline.spent, description, str(error.status), silent)
+
         return Answer(worked=True, seconds=deadline.spent, said="answered", text=str(text)[:200])
 
     def _require_api_server(self, error: TransportError) -> None:
@@ -203,7 +239,9 @@ class Proxied(BeforeAfterMeter):
         try:
             self._cluster.client.request("GET", "/version", timeout=3 * RESPONSE_TIMEOUT)
         except RequestError as silent:
-            problem = f"no answer ({error.kind}), and the API server itself does not answer: {silent}"
+            problem = (
+                f"no answer ({error.kind}), and the API server itself does not answer: {silent}"
+            )
             raise Inconclusive(problem) from silent
 
 
@@ -256,9 +294,12 @@ class Commands(BeforeAfterMeter):
     Give each command its own timeout.
     """
 
-    def __init__(self, cluster: Cluster, commands: Sequence[Command], effect: Effect, *, by: float = 0.0) -> None:
+    def __init__(
+        self, cluster: Cluster, commands: Sequence[Command], effect: Effect, *, by: float = 0.0
+    ) -> None:
         super().__init__(effect, by=by)
-        self._cluster, self._commands = cluster, {str(command): command for command in commands}
+        self._cluster = cluster
+        self._commands = {str(command): command for command in commands}
 
     def names(self) -> list[str]:
         return list(self._commands)
@@ -269,11 +310,21 @@ class Commands(BeforeAfterMeter):
 
 def run(cluster: Cluster, command: Command) -> Answer:
     """Runs a command in a pod. Raises `Inconclusive` if it cannot be run or does not finish in time."""
-    pod, namespace, timeout = command.pod, command.namespace, command.timeout
+    pod = command.pod
+    namespace = command.namespace
+    timeout = command.timeout
     deadline = clock.Deadline(timeout)
     try:
-        result = execute(cluster.client, pod, namespace, command.argv, container=command.container, timeout=timeout)
+        result = execute(
+            cluster.client,
+            pod,
+            namespace,
+            command.argv,
+            container=command.container,
+            timeout=timeout,
+        )
     except RequestError as error:
         raise Inconclusive(f"the command could not be run: {error}") from error
+
     description = f"exit code {result.code}: {(result.stderr or result.stdout).strip()[:200]}"
     return Answer(result.code == 0, deadline.spent, description, result.stdout.strip()[:200])

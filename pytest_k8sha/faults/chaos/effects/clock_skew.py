@@ -14,7 +14,12 @@ from typing import TYPE_CHECKING
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import Inconclusive, RequestError
 from pytest_k8sha.faults.chaos.effects.before_after import UNREACHED, is_servers_own, proxied
-from pytest_k8sha.faults.chaos.effects.meters import TargetsMeter, effect_absent, effect_present, effect_unknown
+from pytest_k8sha.faults.chaos.effects.meters import (
+    TargetsMeter,
+    effect_absent,
+    effect_present,
+    effect_unknown,
+)
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
@@ -29,7 +34,8 @@ class Clocks(TargetsMeter):
     ``servers`` maps a pod, ``NAMESPACE/NAME``, to the ports to query."""
 
     def __init__(self, cluster: Cluster, servers: Mapping[str, list[int]], offset: float) -> None:
-        self._cluster, self._offset = cluster, offset
+        self._cluster = cluster
+        self._offset = offset
         self._endpoints = [(pod, port) for pod, ports in servers.items() for port in ports]
         self._baseline: dict[tuple[str, int], float] = {}
 
@@ -43,6 +49,7 @@ class Clocks(TargetsMeter):
             except Inconclusive as error:
                 yield pod, effect_unknown(str(error))
                 continue
+
             description = f"the clock of {pod} moved by {shift:.0f} s"
             if abs(shift - self._offset) <= abs(self._offset) / 2:
                 yield pod, effect_present(description)
@@ -57,13 +64,20 @@ class Clocks(TargetsMeter):
             response = self._cluster.client.answer(proxied(pod, port), timeout=10.0)
         except RequestError as error:
             raise Inconclusive(f"the clock of {pod} cannot be read: {error}") from error
+
         now = clock.epoch()
         if deadline.passed:
-            raise Inconclusive(f"the clock of {pod} cannot be read: its response took {deadline.spent:.1f} s")
+            raise Inconclusive(
+                f"the clock of {pod} cannot be read: its response took {deadline.spent:.1f} s"
+            )
+
         if response.status >= 400:
-            message, reason = str(response.body.get("message", "")), str(response.body.get("reason", ""))
-            if UNREACHED in message or is_servers_own(reason, message):  # the API server responded, not the pod
+            message = str(response.body.get("message", ""))
+            reason = str(response.body.get("reason", ""))
+            # The API server responded, not the pod.
+            if UNREACHED in message or is_servers_own(reason, message):
                 raise Inconclusive(f"the clock of {pod} cannot be read: {reason}: {message[:120]}")
+
         return server_date(response.headers, pod) - now
 
 

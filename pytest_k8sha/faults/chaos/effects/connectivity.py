@@ -7,7 +7,13 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.errors import Inconclusive
-from pytest_k8sha.faults.chaos.effects.before_after import Answer, BeforeAfterMeter, Command, port_of, run
+from pytest_k8sha.faults.chaos.effects.before_after import (
+    Answer,
+    BeforeAfterMeter,
+    Command,
+    port_of,
+    run,
+)
 from pytest_k8sha.faults.chaos.effects.meters import name_of
 
 if TYPE_CHECKING:
@@ -40,10 +46,14 @@ class Path:
 
     def commands(self) -> Iterator[Command]:
         """Yields each candidate command for each container, since all containers share the pod's network."""
-        host, meta = self.target["status"].get("podIP", ""), self.source["metadata"]
+        host = self.target["status"].get("podIP", "")
+        meta = self.source["metadata"]
         for container in self.source["spec"]["containers"]:
             for program in PROGRAMS:
-                argv = tuple(argument.replace("{host}", host).replace("{port}", str(self.port)) for argument in program)
+                argv = tuple(
+                    argument.replace("{host}", host).replace("{port}", str(self.port))
+                    for argument in program
+                )
                 yield Command(meta["namespace"], meta["name"], argv, container["name"])
 
 
@@ -52,7 +62,10 @@ def between(near: Sequence[Object], far: Sequence[Object]) -> list[Path]:
     paths: dict[str, Path] = {}
     for pods, peers in ((near, far), (far, near)):
         for pod in pods:
-            path = next((Path(source, to, port_of(to)) for source, to in _pairs(pod, peers) if port_of(to)), None)
+            path = next(
+                (Path(source, to, port_of(to)) for source, to in _pairs(pod, peers) if port_of(to)),
+                None,
+            )
             if path is None:
                 return []
             paths[str(path)] = path
@@ -60,7 +73,12 @@ def between(near: Sequence[Object], far: Sequence[Object]) -> list[Path]:
 
 
 def _pairs(pod: Object, peers: Sequence[Object]) -> list[tuple[Object, Object]]:
-    return [pair for other in peers if name_of(other) != name_of(pod) for pair in ((pod, other), (other, pod))]
+    return [
+        pair
+        for other in peers
+        if name_of(other) != name_of(pod)
+        for pair in ((pod, other), (other, pod))
+    ]
 
 
 class Paths(BeforeAfterMeter):
@@ -69,7 +87,8 @@ class Paths(BeforeAfterMeter):
 
     def __init__(self, cluster: Cluster, paths: Sequence[Path]) -> None:
         super().__init__("fails")
-        self._cluster, self._paths = cluster, {str(path): path for path in paths}
+        self._cluster = cluster
+        self._paths = {str(path): path for path in paths}
         self._commands: dict[str, Command] = {}
 
     def names(self) -> list[str]:
@@ -78,6 +97,7 @@ class Paths(BeforeAfterMeter):
     def attempt(self, name: str) -> Answer:
         if name in self._commands:
             return run(self._cluster, self._commands[name])
+
         failures = []
         for command in self._paths[name].commands():
             try:
@@ -85,8 +105,10 @@ class Paths(BeforeAfterMeter):
             except Inconclusive as error:  # usually the image lacks this tool
                 failures.append(f"{command.argv[0]}: {error.problem}")
                 continue
+
             if answer.worked:
                 self._commands[name] = command
                 return answer
             failures.append(f"{command.argv[0]}: {answer.said}")
+
         raise Inconclusive(f"no tool in the pod could open a connection ({'; '.join(failures)})")

@@ -40,7 +40,10 @@ def name_of(pod: Object) -> str:
 
 def _current(cluster: Cluster, pod: Object) -> Object:
     """Returns the pod that has this name now; empty if there is none."""
-    return cluster.resource("v1", "Pod").find(pod["metadata"]["name"], pod["metadata"]["namespace"]) or {}
+    return (
+        cluster.resource("v1", "Pod").find(pod["metadata"]["name"], pod["metadata"]["namespace"])
+        or {}
+    )
 
 
 STATS_TIMEOUT = 40.0
@@ -67,13 +70,17 @@ class TargetsMeter:
 
     def look(self) -> Observation:
         observations = [observation for _, observation in self.looks()]
-        return Observation.all_of(observations) if observations else effect_unknown("no target was observed")
+        if observations:
+            return Observation.all_of(observations)
+        return effect_unknown("no target was observed")
 
 
 def look_at_each(meter: Meter) -> list[tuple[str, Observation]]:
     """Returns the current observation for each target. A meter that does not separate targets gives one unnamed
     entry."""
-    return list(meter.looks()) if isinstance(meter, TargetsMeter) else [("", meter.look())]
+    if isinstance(meter, TargetsMeter):
+        return list(meter.looks())
+    return [("", meter.look())]
 
 
 class Identities:
@@ -81,7 +88,8 @@ class Identities:
     the pods are enough. The default is all of them."""
 
     def __init__(self, cluster: Cluster, pods: Sequence[Object], count: int | None = None) -> None:
-        self._cluster, self._pods = cluster, list(pods)
+        self._cluster = cluster
+        self._pods = list(pods)
         self._count = len(self._pods) if count is None else count
 
     def before(self) -> None:
@@ -91,12 +99,20 @@ class Identities:
         surviving = []
         for pod in self._pods:
             current = _current(self._cluster, pod)
-            if current and current["metadata"]["uid"] == pod["metadata"]["uid"] and not is_being_deleted(current):
+            if (
+                current
+                and current["metadata"]["uid"] == pod["metadata"]["uid"]
+                and not is_being_deleted(current)
+            ):
                 surviving.append(name_of(pod))
+
         if not self._count:
             return effect_unknown("there is no pod to observe")
-        if (replaced := len(self._pods) - len(surviving)) < self._count:
+
+        replaced = len(self._pods) - len(surviving)
+        if replaced < self._count:
             return effect_absent(f"{', '.join(surviving)} still running")
+
         return effect_present(f"{replaced} pods are gone (checked by UID)")
 
 
@@ -105,29 +121,40 @@ class Containers:
     pod."""
 
     def __init__(self, cluster: Cluster, pods: Sequence[Object], names: Sequence[str] = ()) -> None:
-        self._cluster, self._pods, self._names = cluster, list(pods), tuple(names)
+        self._cluster = cluster
+        self._pods = list(pods)
+        self._names = tuple(names)
         self._ids: dict[str, str] = {}
 
     def before(self) -> None:
         self._ids = {key: str(status.get("containerID", "")) for key, status in self._statuses()}
         if not all(self._ids.values()):
-            raise Inconclusive(f"{', '.join(k for k, v in self._ids.items() if not v)} has no running container yet")
+            raise Inconclusive(
+                f"{', '.join(k for k, v in self._ids.items() if not v)} has no running container yet"
+            )
 
     def look(self) -> Observation:
         unchanged = []
         for key, status in self._statuses():
-            died = status.get("state", {}).get("terminated") or status.get("state", {}).get("waiting")
+            died = status.get("state", {}).get("terminated") or status.get("state", {}).get(
+                "waiting"
+            )
             if not died and status.get("containerID") == self._ids.get(key):
                 unchanged.append(key)
+
         if unchanged:
             return effect_absent(f"{', '.join(unchanged)} still running")
         if not self._ids:
             return effect_unknown("there is no container to observe")
+
         return effect_present(f"{len(self._ids)} containers were restarted or stopped")
 
     def _statuses(self) -> Iterator[tuple[str, Object]]:
         for pod in self._pods:
-            statuses = {status["name"]: status for status in container_statuses(_current(self._cluster, pod))}
+            statuses = {
+                status["name"]: status
+                for status in container_statuses(_current(self._cluster, pod))
+            }
             for name in self._names or (pod["spec"]["containers"][0]["name"],):
                 yield f"{name_of(pod)}/{name}", statuses.get(name, {})
 
@@ -136,15 +163,22 @@ class Unready(TargetsMeter):
     """Checks that failed pods are no longer ready."""
 
     def __init__(self, cluster: Cluster, pods: Sequence[Object]) -> None:
-        self._cluster, self._pods = cluster, list(pods)
+        self._cluster = cluster
+        self._pods = list(pods)
 
     def before(self) -> None:
-        if not_ready := [name for name, ready in self._readiness() if not ready]:
+        not_ready = [name for name, ready in self._readiness() if not ready]
+        if not_ready:
             raise Inconclusive(f"{', '.join(not_ready)} was not ready before the fault")
 
     def looks(self) -> Iterator[tuple[str, Observation]]:
         for name, ready in self._readiness():
-            yield name, effect_absent(f"{name} is still ready") if ready else effect_present(f"{name} is not ready")
+            yield (
+                name,
+                effect_absent(f"{name} is still ready")
+                if ready
+                else effect_present(f"{name} is not ready"),
+            )
 
     def _readiness(self) -> list[tuple[str, bool]]:
         return [(name_of(pod), is_ready(_current(self._cluster, pod))) for pod in self._pods]
@@ -154,8 +188,16 @@ class Usage(TargetsMeter):
     """Checks in the kubelet's statistics that the CPU (cores) or memory (bytes) usage of pods rose by at least
     ``by``."""
 
-    def __init__(self, cluster: Cluster, pods: Sequence[Object], resource: Literal["cpu", "memory"], by: float) -> None:
-        self._cluster, self._resource, self._by = cluster, resource, by
+    def __init__(
+        self,
+        cluster: Cluster,
+        pods: Sequence[Object],
+        resource: Literal["cpu", "memory"],
+        by: float,
+    ) -> None:
+        self._cluster = cluster
+        self._resource = resource
+        self._by = by
         self._uids = {p["metadata"]["uid"]: name_of(p) for p in pods}
         self._nodes = sorted({p["spec"].get("nodeName", "") for p in pods})
         self._baseline: dict[str, float] = {}
@@ -166,9 +208,17 @@ class Usage(TargetsMeter):
             return [name for uid, name in self._uids.items() if uid not in self._baseline]
 
         try:
-            eventually(missing, what="the kubelet's statistics", timeout=STATS_TIMEOUT, interval=0.5, accept=not_)
+            eventually(
+                missing,
+                what="the kubelet's statistics",
+                timeout=STATS_TIMEOUT,
+                interval=0.5,
+                accept=not_,
+            )
         except WaitTimeout as error:
-            raise Inconclusive(f"the kubelet has no statistics for its pods: {error.last}") from error
+            raise Inconclusive(
+                f"the kubelet has no statistics for its pods: {error.last}"
+            ) from error
 
     def looks(self) -> Iterator[tuple[str, Observation]]:
         try:
@@ -176,21 +226,33 @@ class Usage(TargetsMeter):
         except RequestError as error:
             yield "", effect_unknown(f"the kubelet's statistics cannot be read: {error}")
             return
+
         unit, scale = ("cores", 1.0) if self._resource == "cpu" else ("MiB", 2.0**20)
         for uid, name in self._uids.items():
             if uid not in current:
                 yield name, effect_unknown(f"the kubelet currently has no statistics for {name}")
                 continue
-            usage, baseline = current[uid], self._baseline[uid]
+
+            usage = current[uid]
+            baseline = self._baseline[uid]
             amounts = f"{usage / scale:.2f} {unit}, {baseline / scale:.2f} before the fault"
             description = f"{self._resource} of {name}: {amounts}"
-            yield name, effect_present(description) if usage - baseline >= self._by else effect_absent(description)
+            yield (
+                name,
+                effect_present(description)
+                if usage - baseline >= self._by
+                else effect_absent(description),
+            )
 
     def _read(self) -> dict[str, float]:
-        key, scale = ("usageNanoCores", 1e9) if self._resource == "cpu" else ("workingSetBytes", 1.0)
+        key, scale = (
+            ("usageNanoCores", 1e9) if self._resource == "cpu" else ("workingSetBytes", 1.0)
+        )
         usage: dict[str, float] = {}
         for node in self._nodes:
-            stats = self._cluster.client.request("GET", f"/api/v1/nodes/{node}/proxy/stats/summary", timeout=10.0)
+            stats = self._cluster.client.request(
+                "GET", f"/api/v1/nodes/{node}/proxy/stats/summary", timeout=10.0
+            )
             for pod in stats.get("pods") or []:
                 if key in (pod.get(self._resource) or {}):
                     usage[pod["podRef"]["uid"]] = pod[self._resource][key] / scale
@@ -217,7 +279,8 @@ class Gated:
     be the cause."""
 
     def __init__(self, meter: Meter, gate: Callable[[], str]) -> None:
-        self._meter, self._gate = meter, gate
+        self._meter = meter
+        self._gate = gate
 
     def before(self) -> None:
         self._meter.before()
@@ -241,12 +304,22 @@ class SequentialMeter:
 
     def look(self) -> Observation:
         # Poll all pending meters: their order is unknown, and a missed effect does not recur.
-        pending = {number: meter.look() for number, meter in enumerate(self._meters) if number not in self._observed}
-        self._observed |= {number: observation for number, observation in pending.items() if observation.holds is True}
+        pending = {
+            number: meter.look()
+            for number, meter in enumerate(self._meters)
+            if number not in self._observed
+        }
+        self._observed |= {
+            number: observation
+            for number, observation in pending.items()
+            if observation.holds is True
+        }
         for observation in pending.values():
             if observation.holds is not True:
                 progress = f"observed so far: {len(self._observed)} of {len(self._meters)}"
                 return Observation(observation.holds, f"{observation.seen} ({progress})")
+
         if not self._observed:
             return effect_unknown("nothing measures the effect")
+
         return Observation.all_of(list(self._observed.values()))

@@ -18,7 +18,17 @@ if TYPE_CHECKING:
 
 _PYTHON = "import socket, sys; socket.create_connection((sys.argv[1], int(sys.argv[2])), 2)"
 PROGRAMS = (
-    ("timeout", "2", "env", "LC_ALL=C", "bash", "-c", 'exec 3<> "/dev/tcp/$0/$1"', "{host}", "{port}"),
+    (
+        "timeout",
+        "2",
+        "env",
+        "LC_ALL=C",
+        "bash",
+        "-c",
+        'exec 3<> "/dev/tcp/$0/$1"',
+        "{host}",
+        "{port}",
+    ),
     ("nc", "-v", "-z", "-w", "2", "{host}", "{port}"),
     ("python3", "-c", _PYTHON, "{host}", "{port}"),
     ("agnhost", "connect", "{address}", "--timeout=2s"),
@@ -40,15 +50,22 @@ def answered(result: Executed) -> bool | None:
     output = (result.stderr + result.stdout).strip()
     if result.code == 0 or "refused" in output.lower():
         return True
-    return False if result.code == _TIMED_OUT or _NO_ANSWER.search(output) else None
+    if result.code == _TIMED_OUT or _NO_ANSWER.search(output):
+        return False
+    return None
 
 
 class Reachability:
     """Opens connections from one pod. Any of its containers will do, because they share its network."""
 
     def __init__(self, cluster: Cluster, pod: Object) -> None:
-        self._cluster, self._pod = cluster, pod
-        self._tools = [(container["name"], program) for container in pod["spec"]["containers"] for program in PROGRAMS]
+        self._cluster = cluster
+        self._pod = pod
+        self._tools = [
+            (container["name"], program)
+            for container in pod["spec"]["containers"]
+            for program in PROGRAMS
+        ]
 
     def reaches(self, addresses: Sequence[Address]) -> list[Address]:
         """Returns the addresses that answer. Raises `Inconclusive` if no container has a tool that works."""
@@ -56,20 +73,31 @@ class Reachability:
         return [address for address, answer in zip(addresses, answers, strict=True) if answer]
 
     def _answers(self, address: Address) -> bool:
-        meta, errors = self._pod["metadata"], []
+        meta = self._pod["metadata"]
+        errors = []
         values = {"{host}": address.ip, "{port}": str(address.port), "{address}": str(address)}
         for tool in self._tools:
             container, program = tool
             command = [values.get(argument, argument) for argument in program]
             try:
-                result = execute(self._cluster.client, meta["name"], meta["namespace"], command, container=container)
+                result = execute(
+                    self._cluster.client,
+                    meta["name"],
+                    meta["namespace"],
+                    command,
+                    container=container,
+                )
             except RequestError as error:
                 errors.append(str(error))
                 continue
-            if (answer := answered(result)) is not None:
-                self._tools = [tool, *(other for other in self._tools if other != tool)]  # try it first next time
+
+            answer = answered(result)
+            if answer is not None:
+                # try it first next time.
+                self._tools = [tool, *(other for other in self._tools if other != tool)]
                 return answer
             errors.append(f"exit code {result.code}: {result.stderr.strip()[:200]}")
+
         problem = f"cannot test the connection from {name_of(self._pod)} to {address}: {errors[0]}"
         remedy = "allow pods/exec, and run a container that has nc, python3, or bash and timeout in the pod"
         raise Inconclusive(problem, remedy=remedy)

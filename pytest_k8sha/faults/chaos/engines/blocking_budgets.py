@@ -14,7 +14,14 @@ from pytest_k8sha.faults.chaos import preflight
 from pytest_k8sha.faults.chaos.effects.meters import name_of
 from pytest_k8sha.rules.workloads import operators
 from pytest_k8sha.rules.workloads.budgets import bound, desired_healthy
-from pytest_k8sha.rules.workloads.model import age, budget_selects, controller, is_ready, is_serving, is_terminated
+from pytest_k8sha.rules.workloads.model import (
+    age,
+    budget_selects,
+    controller,
+    is_ready,
+    is_serving,
+    is_terminated,
+)
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
@@ -29,7 +36,9 @@ UNSCHEDULABLE = 15.0
 BROKEN = 900.0
 """Seconds after which a pod that is not ready is no longer expected to become ready."""
 
-SWITCHOVER_KINDS: ExtensionPoint[tuple[str, str]] = ExtensionPoint("DatabaseSystem.switchover_kinds", tuple)
+SWITCHOVER_KINDS: ExtensionPoint[tuple[str, str]] = ExtensionPoint(
+    "DatabaseSystem.switchover_kinds", tuple
+)
 
 
 @dataclass(frozen=True)
@@ -47,7 +56,9 @@ def is_by_budget(error: ApiError) -> bool:
     if error.status == 500:
         return "more than one PodDisruptionBudget" in error.message
     causes = error.details.get("causes") or []
-    return error.status == 429 and any(cause.get("reason") == "DisruptionBudget" for cause in causes)
+    return error.status == 429 and any(
+        cause.get("reason") == "DisruptionBudget" for cause in causes
+    )
 
 
 class BlockingBudgets:
@@ -62,21 +73,35 @@ class BlockingBudgets:
         """Returns the pods whose eviction is blocked permanently. If the drain has ``timed_out``, this includes pods
         that an operator might have released."""
         blockages = {}
-        now = clock.now()  # one time for all pods, so that those blocked together are reported together
+        # One time for all pods, so that those blocked together are reported together.
+        now = clock.now()
         for namespace in sorted({target.namespace for target in refused}):
             budgets = self._cluster.resource("policy/v1", "PodDisruptionBudget").list(namespace)
-            pods = [pod for pod in self._cluster.resource("v1", "Pod").list(namespace) if not is_terminated(pod)]
+            pods = [
+                pod
+                for pod in self._cluster.resource("v1", "Pod").list(namespace)
+                if not is_terminated(pod)
+            ]
             for pod in pods:
                 target = preflight.pod_target(pod)
                 if target not in refused:
                     continue
+
                 matching = [budget for budget in budgets if budget_selects(budget, pod["metadata"])]
                 blockage = self._blockage(matching, pods)
-                selected = {p["metadata"]["uid"] for b in matching for p in pods if budget_selects(b, p["metadata"])}
+                selected = {
+                    p["metadata"]["uid"]
+                    for b in matching
+                    for p in pods
+                    if budget_selects(b, p["metadata"])
+                }
                 if target not in self._since or self._since[target][0] != (blockage, selected):
                     self._since[target] = (blockage, selected), now
+
                 unchanged = now - self._since[target][1]
-                if blockage and (timed_out if blockage.grace is None else unchanged >= blockage.grace):
+                if blockage and (
+                    timed_out if blockage.grace is None else unchanged >= blockage.grace
+                ):
                     blockages[target] = blockage
         return blockages
 
@@ -90,6 +115,7 @@ class BlockingBudgets:
                 "change their selectors so that exactly one of them selects each pod",
                 STABLE,
             )
+
         [budget] = budgets
         name = f"PodDisruptionBudget {name_of(budget)} ({bound(budget)})"
         status = condition(budget, "DisruptionAllowed")
@@ -99,11 +125,13 @@ class BlockingBudgets:
                 "set spec.minAvailable to a number; other values need a controller with a scale subresource",
                 STABLE,
             )
+
         selected = [pod for pod in pods if budget_selects(budget, pod["metadata"])]
         expected = self._expected(budget, selected)
         required = desired_healthy(budget, expected)
         if required < expected:
             return self._without_replacement(name, selected, required)
+
         all_ready = "its only pod is ready" if expected == 1 else f"all {expected} pods are ready"
         managed = _is_managed(budget, selected, pods)
         return Blockage(
@@ -117,32 +145,48 @@ class BlockingBudgets:
     def _expected(self, budget: Object, selected: list[Object]) -> int:
         """Returns the number of pods that the budget will select when all replacements exist."""
         counts = Counter(preflight.workload_key(pod) for pod in selected if preflight.runs(pod))
-        counts |= Counter(preflight.workload_key(p) for p in self._before if budget_selects(budget, p["metadata"]))
+        counts |= Counter(
+            preflight.workload_key(p) for p in self._before if budget_selects(budget, p["metadata"])
+        )
         namespace = budget["metadata"]["namespace"]
-        for key, owner in {preflight.workload_key(pod): controller(pod) for pod in selected}.items():
-            if owner.get("apiVersion") == "apps/v1" and owner["kind"] in {"ReplicaSet", "StatefulSet"}:
-                workload = self._cluster.resource("apps/v1", owner["kind"]).find(owner["name"], namespace)
+        for key, owner in {
+            preflight.workload_key(pod): controller(pod) for pod in selected
+        }.items():
+            if owner.get("apiVersion") == "apps/v1" and owner["kind"] in {
+                "ReplicaSet",
+                "StatefulSet",
+            }:
+                workload = self._cluster.resource("apps/v1", owner["kind"]).find(
+                    owner["name"], namespace
+                )
                 spec = workload["spec"] if workload else None
-                if spec and budget_selects(budget, {**spec["template"]["metadata"], "namespace": namespace}):
+                if spec and budget_selects(
+                    budget, {**spec["template"]["metadata"], "namespace": namespace}
+                ):
                     counts[key] = max(counts[key], spec["replicas"])
         return counts.total()
 
-    def _without_replacement(self, name: str, selected: list[Object], required: int) -> Blockage | None:
+    def _without_replacement(
+        self, name: str, selected: list[Object], required: int
+    ) -> Blockage | None:
         """Returns the blockage if the budget is waiting for pods that do not become ready. On an existing cluster, a
         node autoscaler may still resolve it."""
         unready = [pod for pod in selected if not is_serving(pod)]
         if not unready or len(selected) - len(unready) > required:
             return None
+
         scheduled_conditions = [condition(pod, "PodScheduled") for pod in unready]
         if not all(status.get("reason") == "Unschedulable" for status in scheduled_conditions):
             if not all(_is_broken(pod) or _backs_off(pod) for pod in unready):
                 return None
+
             names = preflight.join_names(pod["metadata"]["name"] for pod in unready)
             return Blockage(
                 f"{name} allows no eviction, because these pods do not become ready: {names}",
                 "repair those pods; spec.unhealthyPodEvictionPolicy: AlwaysAllow lets a drain evict them meanwhile",
                 STABLE if all(map(_is_broken, unready)) else None,
             )
+
         return Blockage(
             f"{name} allows no eviction until a replacement is ready, and no node accepts it: "
             f"{scheduled_conditions[0].get('message')}",
@@ -160,6 +204,7 @@ def _is_managed(budget: Object, selected: list[Object], pods: list[Object]) -> b
     owner = operators.kind_of(controller(selected[0]))
     if replicas == 1 and "." in owner[0]:
         return owner not in SWITCHOVER_KINDS  # it has no replica to switch over to
+
     return replicas > len(selected) or bool(budget["metadata"].get("ownerReferences"))
 
 
@@ -171,4 +216,6 @@ def _is_broken(pod: Object) -> bool:
 
 def _backs_off(pod: Object) -> bool:
     containers = [*(value_at(pod, "status.initContainerStatuses") or []), *container_statuses(pod)]
-    return any("BackOff" in (value_at(container, "state.waiting.reason") or "") for container in containers)
+    return any(
+        "BackOff" in (value_at(container, "state.waiting.reason") or "") for container in containers
+    )

@@ -13,7 +13,11 @@ from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import ApiError, RequestError, UsageError
 from pytest_k8sha.faults.chaos import preflight
 from pytest_k8sha.faults.chaos.engine import Candidates, Observation, Plan, Target
-from pytest_k8sha.faults.chaos.engines.blocking_budgets import Blockage, BlockingBudgets, is_by_budget
+from pytest_k8sha.faults.chaos.engines.blocking_budgets import (
+    Blockage,
+    BlockingBudgets,
+    is_by_budget,
+)
 from pytest_k8sha.faults.chaos.engines.partition import api_endpoints, provider_partitions
 from pytest_k8sha.faults.chaos.engines.pods import evict
 from pytest_k8sha.faults.chaos.spec import ExperimentSpec, Nodes, order
@@ -34,8 +38,11 @@ CONDITION_TAINT_PREFIX = "node.kubernetes.io/"
 def node_fault_spec(name: str, action: str, nodes: Iterable[str], within: float) -> ExperimentSpec:
     """Returns the spec of a fault on these nodes, whose effect must be verified ``within`` that many seconds. It
     accepts outages and PodDisruptionBudget violations, because the calling check reports them."""
-    accept, timeouts = ["outage", "budget", "foreign"], {"proveWithin": f"{within:g}s", "recoverWithin": "180s"}
-    return order(name, action, nodes={"names": sorted(nodes)}, blastRadius="100%", accept=accept, **timeouts)
+    accept = ["outage", "budget", "foreign"]
+    timeouts = {"proveWithin": f"{within:g}s", "recoverWithin": "180s"}
+    return order(
+        name, action, nodes={"names": sorted(nodes)}, blastRadius="100%", accept=accept, **timeouts
+    )
 
 
 class NodesEngine:
@@ -49,8 +56,12 @@ class NodesEngine:
 
     name = "nodes"
 
-    def __init__(self, cluster: Cluster, *, partly: bool = False, only: Collection[tuple[str, str]] = ()) -> None:
-        self._cluster, self._partly, self._only = cluster, partly, only
+    def __init__(
+        self, cluster: Cluster, *, partly: bool = False, only: Collection[tuple[str, str]] = ()
+    ) -> None:
+        self._cluster = cluster
+        self._partly = partly
+        self._only = only
         self._entries: dict[str, int] = {}
         self._waiting: set[Target] = set()
         self._refused: set[Target] = set()
@@ -70,24 +81,39 @@ class NodesEngine:
         selection = _selection_of(order)
         nodes = self._cluster.resource("v1", "Node").list()
         names = [node["metadata"]["name"] for node in nodes]
-        if unknown := set(selection.names) - set(names):
+        unknown = set(selection.names) - set(names)
+        if unknown:
             problem = f"{order.name}: cluster {self._cluster.name} has no such node"
             raise UsageError(problem, value=", ".join(sorted(unknown)), allowed=names)
+
         if order.spec.action == "partition":
             provider_partitions(self._cluster)
             if any(node_roles.is_control_plane(n) and _fits(n, selection) for n in nodes):
-                raise UsageError(f"{order.name}: a control plane node cannot be partitioned from its own API server")
-        self._taints = {name_of(n): {t for t in _taints(n) if not t.startswith(CONDITION_TAINT_PREFIX)} for n in nodes}
+                raise UsageError(
+                    f"{order.name}: a control plane node cannot be partitioned from its own API server"
+                )
+
+        self._taints = {
+            name_of(n): {t for t in _taints(n) if not t.startswith(CONDITION_TAINT_PREFIX)}
+            for n in nodes
+        }
         matching = [n for n in nodes if is_ready(n) and _fits(n, selection)]
-        targets = tuple(Target("Node", n["metadata"]["name"], uid=n["metadata"]["uid"]) for n in matching)
-        return Candidates(targets, len(nodes), "nodes", "" if targets else _why_no_target(selection, nodes))
+        targets = tuple(
+            Target("Node", n["metadata"]["name"], uid=n["metadata"]["uid"]) for n in matching
+        )
+        return Candidates(
+            targets, len(nodes), "nodes", "" if targets else _why_no_target(selection, nodes)
+        )
 
     def risks(self, order: ExperimentSpec, chosen: tuple[Target, ...]) -> Mapping[str, list[str]]:
         if order.spec.action == "cordon":
             return {}
-        pods, lost = self._cluster.resource("v1", "Pod").list(), {t.name for t in chosen}
+
+        pods = self._cluster.resource("v1", "Pod").list()
+        lost = {t.name for t in chosen}
         if order.spec.action == "drain":
             pods = [p for p in pods if preflight.owner_of(p)]
+
         budgets = self._cluster.resource("policy/v1", "PodDisruptionBudget").list()
         on_nodes = [p for p in pods if p["spec"].get("nodeName") in lost]
         uids = [p["metadata"]["uid"] for p in on_nodes if not _is_skipped_by_drain(p)]
@@ -108,7 +134,10 @@ class NodesEngine:
             if not is_ready(node) or taints:
                 reason = f"taints {', '.join(sorted(taints))}" if is_ready(node) else "not Ready"
                 return Observation(holds=False, seen=f"node {name}: {reason}")
-        return Observation(holds=bool(nodes) or None, seen=f"{len(nodes)} nodes are Ready and schedulable")
+
+        return Observation(
+            holds=bool(nodes) or None, seen=f"{len(nodes)} nodes are Ready and schedulable"
+        )
 
     def inject(self, plan: Plan) -> None:
         action = plan.order.spec.action
@@ -119,15 +148,21 @@ class NodesEngine:
                 case "stop-kubelet":
                     self._cluster.faults.stop_kubelet(target.name)
                 case "partition":
-                    provider_partitions(self._cluster).partition(target.name, "", api_endpoints(self._cluster))
+                    provider_partitions(self._cluster).partition(
+                        target.name, "", api_endpoints(self._cluster)
+                    )
                 case "cordon" | "drain":
                     self._cordon(target.name)
                 case _:
                     raise UsageError("this engine has no such action", value=action)
+
         if action == "drain":
             self._window = clock.Deadline(plan.order.spec.prove_within)
             pods = self._cluster.resource("v1", "Pod").list()
-            self._waiting, self._budgets = self._pods_to_evict(plan, pods), BlockingBudgets(self._cluster, pods)
+            self._waiting, self._budgets = (
+                self._pods_to_evict(plan, pods),
+                BlockingBudgets(self._cluster, pods),
+            )
 
     def observe(self, plan: Plan) -> Observation:
         """Whether the cluster has noticed the lost nodes, or the drain has evicted all pods.
@@ -144,8 +179,10 @@ class NodesEngine:
                     return Observation(holds=False, seen=f"{target} is still schedulable")
             elif is_ready(node):
                 return Observation(holds=False, seen=f"{target} is Ready")
+
         if action == "drain":
             return self._drain(plan)
+
         state = "is unschedulable" if action == "cordon" else "is not Ready"
         return Observation(holds=True, seen=f"{plan.names} {state}")
 
@@ -159,7 +196,9 @@ class NodesEngine:
             case "stop-kubelet":
                 plan.undo_each(lambda target: self._cluster.faults.start_kubelet(target.name))
             case "partition":
-                plan.undo_each(lambda target: provider_partitions(self._cluster).rejoin(target.name, ""))
+                plan.undo_each(
+                    lambda target: provider_partitions(self._cluster).rejoin(target.name, "")
+                )
             case _:  # API requests only, so this works without a provider
                 plan.undo_each(lambda target: self._uncordon(target.name))
 
@@ -179,7 +218,12 @@ class NodesEngine:
         on_nodes = [p for p in pods if p["spec"].get("nodeName") in names]
         evictable = [p for p in on_nodes if not _is_skipped_by_drain(p) and preflight.runs(p)]
         if self._only:
-            evictable = [p for p in evictable if (p["metadata"]["namespace"], p["metadata"]["name"]) in self._only]
+            evictable = [
+                p
+                for p in evictable
+                if (p["metadata"]["namespace"], p["metadata"]["name"]) in self._only
+            ]
+
         self.left = sorted(preflight.pod_target(p) for p in evictable if not preflight.owner_of(p))
         return {preflight.pod_target(p) for p in evictable if preflight.owner_of(p)}
 
@@ -188,18 +232,30 @@ class NodesEngine:
         that remain are reported in ``blocked``."""
         if not (self._window.passed and self.blocked):  # try each pod at least once
             self._evict()
+
         self.blockages = self._budgets.permanent(self._refused, timed_out=self._window.passed)
         if self.blockages and not self._partly:
-            reasons = dict.fromkeys(f"{b.reason}; remedy: {b.remedy}" for b in self.blockages.values())
+            reasons = dict.fromkeys(
+                f"{b.reason}; remedy: {b.remedy}" for b in self.blockages.values()
+            )
             problem = f"the drain of {plan.names} cannot finish: {'; '.join(reasons)}"
             return Observation(holds=False, seen=problem, blocked=True)
+
         description = f"{plan.names} is cordoned, and {len(self.evicted)} pods were evicted"
         if self.left:
-            description += f"; not evicted, because they have no controller: {', '.join(map(str, self.left))}"
+            description += (
+                f"; not evicted, because they have no controller: {', '.join(map(str, self.left))}"
+            )
+
         if self.blocked:
-            why = "; ".join(f"{target}: {reason}" for target, reason in sorted(self.blocked.items()))
+            why = "; ".join(
+                f"{target}: {reason}" for target, reason in sorted(self.blocked.items())
+            )
             ended = self._window.passed or self.blocked.keys() <= self.blockages.keys()
-            return Observation(self._partly and ended, f"{description}; could not be evicted: {why}")
+            return Observation(
+                self._partly and ended, f"{description}; could not be evicted: {why}"
+            )
+
         return Observation(bool(self.evicted) or self._partly, description)
 
     def _evict(self) -> None:
@@ -226,7 +282,11 @@ def _is_skipped_by_drain(pod: Object) -> bool:
 
 def _taints(node: Object) -> set[str]:
     """Returns the keys of the taints that prevent scheduling."""
-    return {t["key"] for t in (node.get("spec") or {}).get("taints") or [] if t["effect"] != "PreferNoSchedule"}
+    return {
+        t["key"]
+        for t in (node.get("spec") or {}).get("taints") or []
+        if t["effect"] != "PreferNoSchedule"
+    }
 
 
 def _fits(node: Object, selection: Nodes) -> bool:
@@ -237,6 +297,7 @@ def _fits(node: Object, selection: Nodes) -> bool:
         return False
     if selection.zone and labels.get(ZONE) != selection.zone:
         return False
+
     return selects(selection.selector.as_labels(), labels)
 
 
@@ -250,5 +311,7 @@ def _why_no_target(selection: Nodes, nodes: list[Object]) -> str:
 
 def _selection_of(experiment: ExperimentSpec) -> Nodes:
     if experiment.spec.nodes is None:
-        raise UsageError(f"{experiment.name}: this engine needs the block `nodes`", value=experiment.spec.block)
+        raise UsageError(
+            f"{experiment.name}: this engine needs the block `nodes`", value=experiment.spec.block
+        )
     return experiment.spec.nodes

@@ -15,7 +15,14 @@ from pytest_k8sha.core.errors import Inconclusive, NotEvaluated, UsageError
 from pytest_k8sha.core.registry import ExtensionPoint
 from pytest_k8sha.core.wait import parallel_map
 from pytest_k8sha.faults.chaos import preflight
-from pytest_k8sha.faults.chaos.engine import Candidates, Observation, PartitionBackend, Partitioner, Plan, Target
+from pytest_k8sha.faults.chaos.engine import (
+    Candidates,
+    Observation,
+    PartitionBackend,
+    Partitioner,
+    Plan,
+    Target,
+)
 from pytest_k8sha.faults.chaos.engines.pods import PodsEngine
 
 if TYPE_CHECKING:
@@ -48,7 +55,9 @@ class _ProviderPartitioner:
 def provider_partitions(cluster: Cluster) -> SupportsPartitions:
     """Returns the provider's journalled partitions. Raises `NotEvaluated` if it has none."""
     if cluster.capabilities.missing([CAPABILITY]):
-        raise NotEvaluated(f"the provider of cluster {cluster.name} cannot partition the network", allowed=["kind"])
+        raise NotEvaluated(
+            f"the provider of cluster {cluster.name} cannot partition the network", allowed=["kind"]
+        )
     return cast("SupportsPartitions", cluster.faults)
 
 
@@ -56,9 +65,12 @@ def partitioner_of(cluster: Cluster) -> Partitioner:
     """Returns the provider's partitioner, or that of an installed system. Raises `NotEvaluated` without one."""
     if not cluster.capabilities.missing([CAPABILITY]):
         return _ProviderPartitioner(provider_partitions(cluster))
+
     for backend in PARTITION_BACKENDS:
-        if partitioner := backend.create(cluster):
+        partitioner = backend.create(cluster)
+        if partitioner:
             return partitioner
+
     systems = " or ".join(backend.name for backend in PARTITION_BACKENDS) or "a chaos engine"
     problem = f"nothing on cluster {cluster.name} can partition the network"
     raise NotEvaluated(problem, remedy=f"install {systems}, or use kind")
@@ -82,18 +94,28 @@ class PartitionEngine:
 
     name = "partition"
 
-    def __init__(self, cluster: Cluster, partitioner: Partitioner | None = None, remote: Sequence[Object] = ()) -> None:
+    def __init__(
+        self,
+        cluster: Cluster,
+        partitioner: Partitioner | None = None,
+        remote: Sequence[Object] = (),
+    ) -> None:
         self._remote = [address for pod in remote for address in _pod_addresses(pod)]
-        self._cluster, self._pods_engine = cluster, PodsEngine(cluster)
+        self._cluster = cluster
+        self._pods_engine = PodsEngine(cluster)
         self._partitioner = partitioner or partitioner_of(cluster)
         self._cuts: list[tuple[Object, list[Address]]] = []
         """Each partitioned target, with the addresses that it reached before."""
 
     def resolve(self, order: ExperimentSpec) -> Candidates:
-        candidates, other = self._pods_engine.resolve(order), _other_side(order)
+        candidates = self._pods_engine.resolve(order)
+        other = _other_side(order)
         peers = tuple(preflight.pod_target(pod) for pod in self._peers(other))
         if other.pods and not set(peers) - set(candidates.targets):
-            return replace(candidates, targets=(), instead="`from.pods` matches no other running pod")
+            return replace(
+                candidates, targets=(), instead="`from.pods` matches no other running pod"
+            )
+
         return replace(candidates, beside=peers)
 
     def risks(self, order: ExperimentSpec, chosen: tuple[Target, ...]) -> Mapping[str, list[str]]:
@@ -103,12 +125,18 @@ class PartitionEngine:
         return self._pods_engine.steady(order)
 
     def inject(self, plan: Plan) -> None:
-        other, uids = _other_side(plan.order), {target.uid for target in plan.targets}
-        targets = [self._cluster.resource("v1", "Pod").get(t.name, t.namespace) for t in plan.targets]
+        other = _other_side(plan.order)
+        uids = {target.uid for target in plan.targets}
+        targets = [
+            self._cluster.resource("v1", "Pod").get(t.name, t.namespace) for t in plan.targets
+        ]
         peers = [pod for pod in self._peers(other) if pod["metadata"]["uid"] not in uids]
         for pod in (*targets, *peers):
             if pod["spec"].get("hostNetwork"):
-                raise Inconclusive(f"{preflight.pod_target(pod)} uses its node's network, so it cannot be partitioned")
+                raise Inconclusive(
+                    f"{preflight.pod_target(pod)} uses its node's network, so it cannot be partitioned"
+                )
+
         addresses = [address for pod in peers for address in _pod_addresses(pod)]
         api = self._api_addresses() if other.api_server else []
         cuts = [(pod, self._partitioner.reaches(pod, [*addresses, *api])) for pod in targets]
@@ -119,7 +147,10 @@ class PartitionEngine:
                     "effect of one cannot be measured",
                     value=", ".join(map(str, [*addresses, *api])),
                 )
-        blocked = list(dict.fromkeys([*addresses, *self._remote, *self._service_addresses(peers), *api]))
+
+        blocked = list(
+            dict.fromkeys([*addresses, *self._remote, *self._service_addresses(peers), *api])
+        )
         for pod, reached in cuts:
             self._cuts.append((pod, reached))
             self._partitioner.partition(pod, blocked)
@@ -130,9 +161,16 @@ class PartitionEngine:
             current = self._cluster.resource("v1", "Pod").find(target.name, target.namespace)
             if current is None or current["metadata"]["uid"] != target.uid:
                 return Observation(holds=False, seen=f"{target} was deleted")
-            if reached := self._partitioner.reaches(pod, before):
-                return Observation(holds=False, seen=f"{target} still reaches {', '.join(map(str, reached))}")
-            return Observation(holds=True, seen=f"{target} no longer reaches {', '.join(map(str, before))}")
+
+            reached = self._partitioner.reaches(pod, before)
+            if reached:
+                return Observation(
+                    holds=False, seen=f"{target} still reaches {', '.join(map(str, reached))}"
+                )
+
+            return Observation(
+                holds=True, seen=f"{target} no longer reaches {', '.join(map(str, before))}"
+            )
 
         return Observation.all_of(parallel_map(lambda cut: observe(*cut), self._cuts, workers=8))
 
@@ -141,20 +179,28 @@ class PartitionEngine:
 
     def recover(self, plan: Plan) -> None:
         pods = {pod["metadata"]["uid"]: pod for pod, _ in self._cuts}
-        partitioned = replace(plan, targets=tuple(target for target in plan.targets if target.uid in pods))
+        partitioned = replace(
+            plan, targets=tuple(target for target in plan.targets if target.uid in pods)
+        )
         partitioned.undo_each(lambda target: self._partitioner.rejoin(pods[target.uid]))
         self._cuts = []
 
     def _peers(self, other: OtherSide) -> list[Object]:
         if other.pods is None:
             return []
-        pods = [pod for name in other.pods.namespaces for pod in self._cluster.resource("v1", "Pod").list(name)]
+        pods = [
+            pod
+            for name in other.pods.namespaces
+            for pod in self._cluster.resource("v1", "Pod").list(name)
+        ]
         return preflight.fitting_pods(pods, other.pods)
 
     def _api_addresses(self) -> list[Address]:
         service = self._cluster.resource("v1", "Service").get("kubernetes", "default")["spec"]
         ports = [port["port"] for port in service["ports"]]
-        virtual = [Address(ip, port, only_port=True) for ip in service["clusterIPs"] for port in ports]
+        virtual = [
+            Address(ip, port, only_port=True) for ip in service["clusterIPs"] for port in ports
+        ]
         return [*virtual, *api_endpoints(self._cluster)]
 
     def _service_addresses(self, peers: Sequence[Object]) -> list[Address]:
@@ -164,7 +210,10 @@ class PartitionEngine:
             for namespace in sorted({pod["metadata"]["namespace"] for pod in peers})
             for service in self._cluster.resource("v1", "Service").list(namespace)
             if (selector := service["spec"].get("selector"))
-            and any(p["metadata"]["namespace"] == namespace and selector.items() <= labels_of(p).items() for p in peers)
+            and any(
+                p["metadata"]["namespace"] == namespace and selector.items() <= labels_of(p).items()
+                for p in peers
+            )
             for ip in service["spec"].get("clusterIPs") or []
             if ip != "None"
         ]
@@ -172,8 +221,16 @@ class PartitionEngine:
 
 def _pod_addresses(pod: Object) -> list[Address]:
     """The port is used to measure the effect. Without a declared one, a refusal from port 9 shows connectivity too."""
-    ports = [p for c in pod["spec"]["containers"] for p in c.get("ports") or [] if p.get("protocol", "TCP") == "TCP"]
-    return [Address(ip["ip"], ports[0]["containerPort"] if ports else 9) for ip in pod["status"].get("podIPs") or []]
+    ports = [
+        p
+        for c in pod["spec"]["containers"]
+        for p in c.get("ports") or []
+        if p.get("protocol", "TCP") == "TCP"
+    ]
+    return [
+        Address(ip["ip"], ports[0]["containerPort"] if ports else 9)
+        for ip in pod["status"].get("podIPs") or []
+    ]
 
 
 def _other_side(order: ExperimentSpec) -> OtherSide:

@@ -32,7 +32,9 @@ MAX_PARALLEL = 8
 so a serial injection would distort the measurement."""
 
 
-CONTAINER_KILLERS: ExtensionPoint[ContainerKiller] = ExtensionPoint("ManifestEngine.container_killer", ContainerKiller)
+CONTAINER_KILLERS: ExtensionPoint[ContainerKiller] = ExtensionPoint(
+    "ManifestEngine.container_killer", ContainerKiller
+)
 
 
 def container_killer_of(cluster: Cluster) -> ContainerKiller | None:
@@ -41,11 +43,15 @@ def container_killer_of(cluster: Cluster) -> ContainerKiller | None:
     missing = cluster.capabilities.missing(["faults:containers"])
     if not missing:
         return None
+
     for killer in CONTAINER_KILLERS:
         if killer.is_installed(cluster):
             return killer
+
     systems = " or ".join(killer.name for killer in CONTAINER_KILLERS) or "a chaos engine"
-    raise NotEvaluated(f"killing a container {missing[0]}", remedy=f"install {systems}, or use kind")
+    raise NotEvaluated(
+        f"killing a container {missing[0]}", remedy=f"install {systems}, or use kind"
+    )
 
 
 class PodsEngine:
@@ -57,8 +63,11 @@ class PodsEngine:
 
     name = "pods"
 
-    def __init__(self, cluster: Cluster, containers: Mapping[tuple[str, str], str] | None = None) -> None:
-        self._cluster, self._containers = cluster, containers or {}
+    def __init__(
+        self, cluster: Cluster, containers: Mapping[tuple[str, str], str] | None = None
+    ) -> None:
+        self._cluster = cluster
+        self._containers = containers or {}
         self._pods: dict[str, Object] = {}
         """The matching pods before the fault, by UID."""
         self._namespace_pods: list[Object] = []
@@ -70,6 +79,7 @@ class PodsEngine:
         matching = preflight.fitting_pods(pods, selection)
         if selection.container:
             matching = [p for p in matching if _status(p, selection.container)]
+
         owners = {preflight.owner_of(p) for p in matching}
         population = sum(preflight.owner_of(p) in owners and preflight.runs(p) for p in pods)
         self._pods = {p["metadata"]["uid"]: p for p in matching}
@@ -80,7 +90,9 @@ class PodsEngine:
     def risks(self, order: ExperimentSpec, chosen: tuple[Target, ...]) -> Mapping[str, list[str]]:
         selection = _selection_of(order)
         listed = self._cluster.resource("policy/v1", "PodDisruptionBudget")
-        budgets = [budget for namespace in selection.namespaces for budget in listed.list(namespace)]
+        budgets = [
+            budget for namespace in selection.namespaces for budget in listed.list(namespace)
+        ]
         risks = preflight.pod_risks(self._namespace_pods, budgets, [t.uid for t in chosen])
         risks["empty"] = preflight.unmatched_names(selection, self._pods.values())
         if order.spec.action == "evict":
@@ -97,33 +109,48 @@ class PodsEngine:
         target_labels = [labels_of(pod) for pod in self._pods.values()]
         current = self._list(selection)
         serving = [p for p in current if is_serving(p)]
-        counted, uncounted = 0, {preflight.workload_key(p) for p in self._pods.values()}
+        counted = 0
+        uncounted = {preflight.workload_key(p) for p in self._pods.values()}
         for namespace in selection.namespaces:
             for kind in KINDS:
                 for obj in self._cluster.resource("apps/v1", kind).list(namespace):
                     workload = Workload(obj)
-                    if not any(selects(workload.spec.get("selector"), labels) for labels in target_labels):
+                    if not any(
+                        selects(workload.spec.get("selector"), labels) for labels in target_labels
+                    ):
                         continue
+
                     local = [p for p in serving if p["metadata"]["namespace"] == namespace]
                     ready = sum(selects(workload.spec.get("selector"), labels_of(p)) for p in local)
                     counted += 1
                     uncounted -= {str(workload), f"ReplicaSet {namespace}/{workload.name}"}
                     if ready < workload.replicas:
-                        return Observation(holds=False, seen=f"{workload} has {ready} of {workload.replicas} ready")
-        before = preflight.serving(p for p in self._namespace_pods if preflight.workload_key(p) in uncounted)
-        if fewer := preflight.lost_replicas(before, preflight.serving(current)):
+                        return Observation(
+                            holds=False, seen=f"{workload} has {ready} of {workload.replicas} ready"
+                        )
+
+        before = preflight.serving(
+            p for p in self._namespace_pods if preflight.workload_key(p) in uncounted
+        )
+        fewer = preflight.lost_replicas(before, preflight.serving(current))
+        if fewer:
             return Observation(holds=False, seen=fewer)
+
         counted += len(before)
-        return Observation(holds=bool(counted) or None, seen=f"all replicas of {counted} workloads are ready")
+        return Observation(
+            holds=bool(counted) or None, seen=f"all replicas of {counted} workloads are ready"
+        )
 
     def inject(self, plan: Plan) -> None:
-        action, selection = plan.order.spec.action, _selection_of(plan.order)
+        action = plan.order.spec.action
+        selection = _selection_of(plan.order)
         if action in {"container-kill", "freeze"}:
             killer = container_killer_of(self._cluster) if action == "container-kill" else None
 
             def inject(target: Target) -> None:
                 if killer:
-                    pod, name = self._pods[target.uid], self._container_name(target, selection)
+                    pod = self._pods[target.uid]
+                    name = self._container_name(target, selection)
                     killer.kill(self._cluster, pod, name or pod["spec"]["containers"][0]["name"])
                 elif action == "freeze":
                     self._cluster.faults.freeze_container(*self._container(target, selection))
@@ -132,17 +159,21 @@ class PodsEngine:
 
             parallel_map(inject, plan.targets, workers=MAX_PARALLEL)
             return
+
         for target in plan.targets:
             if action in {"delete", "kill"}:
                 grace = 0 if action == "kill" else None
-                self._cluster.resource("v1", "Pod").delete(target.name, target.namespace, uid=target.uid, grace=grace)
+                self._cluster.resource("v1", "Pod").delete(
+                    target.name, target.namespace, uid=target.uid, grace=grace
+                )
             elif action == "evict":
                 evict(self._cluster.client, target.name, target.namespace, uid=target.uid)
             else:
                 raise UsageError("this engine has no such action", value=action)
 
     def observe(self, plan: Plan) -> Observation:
-        action, selection = plan.order.spec.action, _selection_of(plan.order)
+        action = plan.order.spec.action
+        selection = _selection_of(plan.order)
         current = {p["metadata"]["uid"]: p for p in self._list(selection)}
         for target in plan.targets:
             pod = current.get(target.uid)
@@ -153,13 +184,19 @@ class PodsEngine:
                 return Observation(holds=None, seen=f"{target} was deleted unexpectedly")
             elif action == "container-kill":
                 name = self._container_name(target, selection)
-                before, after = _status(self._pods[target.uid], name), _status(pod, name)
+                before = _status(self._pods[target.uid], name)
+                after = _status(pod, name)
                 if after is None or before is None:
                     return Observation(holds=None, seen=f"{target} reports no container status")
-                if after.get("containerID") == before.get("containerID") and "running" in (after.get("state") or {}):
-                    return Observation(holds=False, seen=f"the container of {target} was not restarted")
+                if after.get("containerID") == before.get("containerID") and "running" in (
+                    after.get("state") or {}
+                ):
+                    return Observation(
+                        holds=False, seen=f"the container of {target} was not restarted"
+                    )
             elif not self._cluster.faults.is_frozen(*self._container(target, selection)):
                 return Observation(holds=False, seen=f"processes of {target} are still running")
+
         return Observation(holds=True, seen=f"{action} took effect on {plan.names}")
 
     def lasts(self, plan: Plan) -> bool:  # noqa: ARG002 - part of the Protocol
@@ -168,10 +205,16 @@ class PodsEngine:
     def recover(self, plan: Plan) -> None:
         if plan.order.spec.action == "freeze":
             selection = _selection_of(plan.order)
-            plan.undo_each(lambda target: self._cluster.faults.thaw_container(*self._container(target, selection)))
+            plan.undo_each(
+                lambda target: self._cluster.faults.thaw_container(
+                    *self._container(target, selection)
+                )
+            )
 
     def _why_no_target(self, selection: Pods) -> str:
-        namespaces = [n["metadata"]["name"] for n in self._cluster.resource("v1", "Namespace").list()]
+        namespaces = [
+            n["metadata"]["name"] for n in self._cluster.resource("v1", "Namespace").list()
+        ]
         workloads = [
             Workload(manifest)
             for namespace in selection.namespaces
@@ -194,14 +237,21 @@ class PodsEngine:
 
     def _list(self, selection: Pods) -> list[Object]:
         namespaces = dict.fromkeys(selection.namespaces)
-        return [pod for name in namespaces for pod in self._cluster.resource("v1", "Pod").list(name)]
+        return [
+            pod for name in namespaces for pod in self._cluster.resource("v1", "Pod").list(name)
+        ]
 
 
 def evict(client: Client, name: str, namespace: str, *, uid: str = "") -> None:
     """Evicts one pod. Raises `ApiError`: 429 when its budget is used up, 500 when two budgets match."""
     options: Object = {"preconditions": {"uid": uid}} if uid else {}
     metadata = {"name": name, "namespace": namespace}
-    body = {"apiVersion": "policy/v1", "kind": "Eviction", "metadata": metadata, "deleteOptions": options}
+    body = {
+        "apiVersion": "policy/v1",
+        "kind": "Eviction",
+        "metadata": metadata,
+        "deleteOptions": options,
+    }
     with ApiError.suppress(404, 409):  # already deleted, or replaced by a pod with the same name
         client.request("POST", f"/api/v1/namespaces/{namespace}/pods/{name}/eviction", body=body)
 
@@ -214,5 +264,7 @@ def _status(pod: Object, container: str) -> Object | None:
 
 def _selection_of(experiment: ExperimentSpec) -> Pods:
     if experiment.spec.pods is None:
-        raise UsageError(f"{experiment.name}: this engine needs the block `pods`", value=experiment.spec.block)
+        raise UsageError(
+            f"{experiment.name}: this engine needs the block `pods`", value=experiment.spec.block
+        )
     return experiment.spec.pods

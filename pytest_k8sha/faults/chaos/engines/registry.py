@@ -41,7 +41,9 @@ MANIFESTS: Engines = ChainMap({}, _InstalledEngines())  # type: ignore[arg-type]
 """The engine for each API group whose manifests an experiment may contain."""
 
 
-def engine_for(cluster: Cluster, order: ExperimentSpec, more: Engines = MappingProxyType({})) -> ChaosEngine:
+def engine_for(
+    cluster: Cluster, order: ExperimentSpec, more: Engines = MappingProxyType({})
+) -> ChaosEngine:
     """Returns a new engine for the experiment. ``more`` adds engines by API group, as the
     ``pytest_k8sha_chaos_engines`` hook does.
 
@@ -56,8 +58,11 @@ def engine_for(cluster: Cluster, order: ExperimentSpec, more: Engines = MappingP
         return CallsEngine(cluster)
     if block is None:
         return ENGINES[order.spec.block](cluster)
+
     group = str(block.object.get("apiVersion", "")).partition("/")[0]
     engines = {**MANIFESTS, **more}
     if group not in engines:
-        raise NotEvaluated(f"{order.name}: no chaos engine supports this API group", value=group, allowed=engines)
+        raise NotEvaluated(
+            f"{order.name}: no chaos engine supports this API group", value=group, allowed=engines
+        )
     return engines[group](cluster)

@@ -35,7 +35,9 @@ This page is generated from the code by `k8sha chaos rules --markdown`.
 
 def rules_in(*modules: ModuleType) -> list[Rule]:
     """Returns the rules that the modules define or import."""
-    return [value for module in modules for value in vars(module).values() if isinstance(value, Rule)]
+    return [
+        value for module in modules for value in vars(module).values() if isinstance(value, Rule)
+    ]
 
 
 def rules() -> list[Rule]:
@@ -45,18 +47,24 @@ def rules() -> list[Rule]:
     for rule in [*rules_in(documents, k8sha_experiment, structure), *engine_rules]:
         if by_id.setdefault(rule.id, rule) is not rule:
             raise ValueError(f"two rules are {rule.id}")
+
     return [by_id[id_] for id_ in sorted(by_id)]
 
 
 def markdown() -> str:
     parts = [PREFACE + "".join(f"- {linter.note}\n" for linter in CHAOS_LINTERS if linter.note)]
-    sections = _SECTIONS | {prefix: title for linter in CHAOS_LINTERS for prefix, title in linter.sections.items()}
+    sections = _SECTIONS | {
+        prefix: title for linter in CHAOS_LINTERS for prefix, title in linter.sections.items()
+    }
     group = ""
     for rule in rules():
         if rule.id[:5] != group:
             group = rule.id[:5]
             parts.append(f"## {sections.get(group, group)}\n")
+
         fix = f"`--fix`: {rule.fix}.\n\n" if rule.fix else ""
-        section = f"**{rule.title}** ({rule.severity}). {rule.why}\n\nRemedy: {rule.remedy}.\n\n{fix}"
+        section = (
+            f"**{rule.title}** ({rule.severity}). {rule.why}\n\nRemedy: {rule.remedy}.\n\n{fix}"
+        )
         parts.append(f"### {rule.id}\n\n{section.rstrip()}\n")
     return "\n".join(parts)

@@ -44,11 +44,13 @@ def fix(text: str, path: str = "", bundle: Bundle | None = None) -> Fixed:
         fixable = [f for f in findings if f.edits and (f.rule.id, f.field) not in refused]
         if not fixable:
             break
+
         together = apart(fixable)
         # If one of the edits is unsafe, try the first one alone, and skip it from now on if it fails.
         for chosen in (together, together[:1]):
             is_safe = partial(_is_safe, result.text, chosen=chosen, path=path, bundle=bundle)
-            if (new := fixed(result.text, chosen, split(result.text)[1], is_safe)) is not None:
+            new = fixed(result.text, chosen, split(result.text)[1], is_safe)
+            if new is not None:
                 result.text = new
                 result.applied += chosen
                 break
@@ -64,22 +66,30 @@ def fix_file(path: Path, bundle: Bundle | None = None) -> list[LintFinding]:
         text = source.read(path) if path.is_file() else ""  # a pipe can be read only once
     except FileProblems:
         return []
+
     result = fix(text, str(path), bundle)
     if result.text != text:
         source.write(path, result.text)
     return result.applied
 
 
-def _is_safe(old: str, new: str, chosen: list[LintFinding], path: str, bundle: Bundle | None) -> bool:
+def _is_safe(
+    old: str, new: str, chosen: list[LintFinding], path: str, bundle: Bundle | None
+) -> bool:
     before, _ = tree.parse(old)
     after, mistakes = tree.parse(new)
     if any(m.fatal for m in mistakes) or len(before) != len(after):
         return False
+
     touched = [(e.start[0], e.end[0]) for f in chosen for e in f.edits]
     for left, right in zip(before, after, strict=True):
-        first, last = left.root.line, left.root.last_line
+        first = left.root.line
+        last = left.root.last_line
         edited = any(start <= last and first <= end for start, end in touched)
         if not edited and left.root.plain() != right.root.plain():
             return False
-    errors = [sum(f.severity == "error" for f in Linter(bundle).text(text, path)) for text in (old, new)]
+
+    errors = [
+        sum(f.severity == "error" for f in Linter(bundle).text(text, path)) for text in (old, new)
+    ]
     return errors[1] <= errors[0]

@@ -59,12 +59,16 @@ def check(report: Report, root: Node) -> Node | None:
     from pytest_k8sha.faults.chaos.spec import ExperimentSpec
 
     try:
-        _, errors = validate(lambda: checked(ExperimentSpec.model_validate(root.plain())), describe=validation_message)
+        _, errors = validate(
+            lambda: checked(ExperimentSpec.model_validate(root.plain())),
+            describe=validation_message,
+        )
     except UsageError as error:
         report.add(WRONG, root.get("spec", "manifest") or root, str(error), key=True)
     else:
         for field, message in errors:
             report.add(WRONG, _node(root, field), message, key=True)
+
     return root.get("spec", "manifest", "object")
 
 
@@ -73,11 +77,14 @@ def terms(report: Report, root: Node) -> None:
     annotations = root.get("metadata", "annotations")
     if annotations is None or not any(name.startswith(PREFIX) for name in annotations.entries):
         return
+
     names = annotations.entries
-    if unknown := unknown_annotations(names):
+    unknown = unknown_annotations(names)
+    if unknown:
         for name, reason in unknown.items():
             report.add(TERM, names[name], reason, key=True)
         return
+
     from pytest_k8sha.core.yaml_io.models import validate  # imported late, as above
     from pytest_k8sha.faults.chaos.manifests import spec_from_manifest
 
@@ -87,7 +94,9 @@ def terms(report: Report, root: Node) -> None:
         report.add(TERM, annotations, str(error), key=True)
     else:
         for field, message in errors:
-            node = next((names[PREFIX + str(n)] for n in field if PREFIX + str(n) in names), annotations)
+            node = next(
+                (names[PREFIX + str(n)] for n in field if PREFIX + str(n) in names), annotations
+            )
             report.add(TERM, node, message, key=True)
 
 
@@ -101,8 +110,15 @@ def accepts(root: Node) -> Collection[str]:
 
 def drop_accepted(report: Report, begun: int, accepted: Collection[str]) -> None:
     """Removes the findings about accepted risks, starting at the index ``begun``."""
-    dropped = {rule for linter in CHAOS_LINTERS for risk, rule in linter.risk_rules.items() if risk in accepted}
-    report.findings[begun:] = [finding for finding in report.findings[begun:] if finding.rule not in dropped]
+    dropped = {
+        rule
+        for linter in CHAOS_LINTERS
+        for risk, rule in linter.risk_rules.items()
+        if risk in accepted
+    }
+    report.findings[begun:] = [
+        finding for finding in report.findings[begun:] if finding.rule not in dropped
+    ]
 
 
 def validation_message(mistake: Any) -> str:

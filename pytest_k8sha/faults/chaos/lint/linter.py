@@ -42,7 +42,9 @@ class Result(LintResult):
 class Linter:
     """Lints texts and files in sequence, and remembers object names to detect duplicates."""
 
-    def __init__(self, bundle: Bundle | None = None, *, strict: bool = False, accept: Collection[str] = ()) -> None:
+    def __init__(
+        self, bundle: Bundle | None = None, *, strict: bool = False, accept: Collection[str] = ()
+    ) -> None:
         """``bundle`` replaces the engine's bundled schemas. ``strict`` turns warnings into errors. ``accept`` lists
         preflight risks (`faults.chaos.spec.RULES`) to accept in addition to those that the files accept."""
         self.bundle = bundle
@@ -57,7 +59,9 @@ class Linter:
             text = source.read(path)
         except FileProblems as error:
             problem = error.problems[0]
-            finding = UNREADABLE.finding(problem.path, problem.line, int(problem.line > 0), "", problem.message)
+            finding = UNREADABLE.finding(
+                problem.path, problem.line, int(problem.line > 0), "", problem.message
+            )
             self.result.findings.append(finding)
             self.result.files += 1
         else:
@@ -70,21 +74,31 @@ class Linter:
         documents, syntax_errors = tree.parse(text)
         for problem in syntax_errors:
             rule = UNREADABLE if problem.fatal else TWICE
-            report.findings.append(rule.finding(path, problem.line, problem.column, problem.field, problem.message))
+            report.findings.append(
+                rule.finding(path, problem.line, problem.column, problem.field, problem.message)
+            )
+
         count = 0
         for document in documents:
             for root in objects(document.root):
                 if k8sha_experiment.is_own(root):
                     count += 1
-                    if embedded := k8sha_experiment.check(report, root):
+                    embedded = k8sha_experiment.check(report, root)
+                    if embedded:
                         self._object(report, embedded, document, k8sha_experiment.accepts(root))
                 elif match := self._object(report, root, document, k8sha_experiment.accepts(root)):
                     count += 1
                     k8sha_experiment.terms(report, root)
                     self._collisions(report, root, *match)
+
         if not count and not report.findings:
             groups = [*(linter.group for linter in CHAOS_LINTERS), terms.GROUP]
-            report.add(k8sha_experiment.NOTHING, None, f"the file contains no object of {' or '.join(groups)}")
+            report.add(
+                k8sha_experiment.NOTHING,
+                None,
+                f"the file contains no object of {' or '.join(groups)}",
+            )
+
         kept, allowed = apart_by_comments(self._ordered(report.findings), lines)
         self.result.allowed += allowed
         self.result.findings += kept
@@ -99,40 +113,62 @@ class Linter:
     def _object(
         self, report: Report, root: tree.Node, document: tree.Document, accepted: Collection[str]
     ) -> tuple[ManifestLinter, Identity] | None:
-        first, match = len(report.findings), None
+        first = len(report.findings)
+        match = None
         for linter in CHAOS_LINTERS if version_and_kind(report, root) else ():
-            bundle = self.bundle if self.bundle and self.bundle.group in {"", linter.group} else None
-            if identity := linter.check(report, root, bundle, document.shared):
+            bundle = (
+                self.bundle if self.bundle and self.bundle.group in {"", linter.group} else None
+            )
+            identity = linter.check(report, root, bundle, document.shared)
+            if identity:
                 match = linter, identity
                 break
+
         k8sha_experiment.drop_accepted(report, first, {*self._accept, *accepted})
-        if document.shared or "sops" in root.entries:  # an edit would change the aliases too, or break SOPS' checksum
-            report.findings[first:] = [replace(finding, edits=()) for finding in report.findings[first:]]
+        # An edit would change the aliases too, or break SOPS' checksum.
+        if document.shared or "sops" in root.entries:
+            report.findings[first:] = [
+                replace(finding, edits=()) for finding in report.findings[first:]
+            ]
         return match
 
-    def _collisions(self, report: Report, root: tree.Node, linter: ManifestLinter, identity: Identity) -> None:
+    def _collisions(
+        self, report: Report, root: tree.Node, linter: ManifestLinter, identity: Identity
+    ) -> None:
         kind, namespace, name = identity
         node = root.get("metadata", "name")
         if not name or node is None:
             return
+
         location = f"{report.path}:{node.place[0]}"
         if identity in self._seen:
             # Separate files may be alternatives, but the documents of one file are applied together.
             in_other_file = not self._seen[identity].startswith(f"{report.path}:")
             message = f"{kind} {namespace or 'default'}/{name} is also in {self._seen[identity]}"
-            report.add(k8sha_experiment.SAME, node, message, severity="warning" if in_other_file else None)
+            report.add(
+                k8sha_experiment.SAME, node, message, severity="warning" if in_other_file else None
+            )
+
         self._seen.setdefault(identity, location)
-        if rule := linter.unique_name_rules.get(kind):
+        rule = linter.unique_name_rules.get(kind)
+        if rule:
             other = self._unique_names.setdefault((kind, name), (namespace, location))
             if other[0] != namespace:
-                report.add(rule, node, f"{name!r} is also defined for another namespace in {other[1]}")
+                report.add(
+                    rule, node, f"{name!r} is also defined for another namespace in {other[1]}"
+                )
 
     def _ordered(self, findings: list[LintFinding]) -> list[LintFinding]:
         """Sorts findings by position. Drops a CRD pattern finding if a more specific rule reported the same value."""
         reported = {(f.line, f.column) for f in findings if f.rule is not structure.PATTERN}
-        kept = [f for f in findings if f.rule is not structure.PATTERN or (f.line, f.column) not in reported]
+        kept = [
+            f
+            for f in findings
+            if f.rule is not structure.PATTERN or (f.line, f.column) not in reported
+        ]
         if self.strict:
             kept = [replace(f, severity="error") if f.severity == "warning" else f for f in kept]
+
         unique = {(f.line, f.column, f.rule.id, f.message): f for f in kept}
         return sorted(unique.values(), key=lambda f: (f.line, f.column, f.rule.id))
 
@@ -151,7 +187,10 @@ def files(paths: Iterable[Path]) -> list[Path]:
     for path in paths:
         if path.is_dir():
             listing = source.listing(path)
-            manifests += [*listing.files, *(Path(problem.path) for problem in listing.problems)] or [path / "*.yaml"]
+            manifests += [
+                *listing.files,
+                *(Path(problem.path) for problem in listing.problems),
+            ] or [path / "*.yaml"]
         else:
             manifests.append(path)
     return list(dict.fromkeys(manifests))

@@ -14,7 +14,14 @@ from typing import Any
 
 from pytest_k8sha.core import limits
 from pytest_k8sha.core.yaml_io import encoding
-from pytest_k8sha.rules.lint.unrendered import CHART, dependencies_in, joined, mapping_in, may_be_added_later, real_path
+from pytest_k8sha.rules.lint.unrendered import (
+    CHART,
+    dependencies_in,
+    joined,
+    mapping_in,
+    may_be_added_later,
+    real_path,
+)
 
 Files = dict[PurePosixPath, bytes]
 """The content of each file, by its path in the chart. Packaged subcharts are unpacked."""
@@ -53,9 +60,11 @@ def read(folder: Path) -> Files:
 
 
 def _walk(folder: Path) -> Iterator[tuple[PurePosixPath, bytes]]:
-    for number, (parent, folders, names) in enumerate(os.walk(folder, followlinks=True)):  # helm follows links too
+    # helm follows links too.
+    for number, (parent, folders, names) in enumerate(os.walk(folder, followlinks=True)):
         if number > MAX_FILES:
             raise UnreadableChartError
+
         folders[:] = [name for name in folders if name != ".git"]
 
         for file in (Path(parent, name) for name in names):
@@ -103,13 +112,19 @@ def default_values(files: Files) -> dict[str, Any]:
 
 def is_template(files: Files, path: PurePosixPath) -> bool:
     """Whether a file is a template of the chart or of a subchart."""
-    return any(folder.name == "templates" and folder.parent / CHART in files for folder in path.parents)
+    return any(
+        folder.name == "templates" and folder.parent / CHART in files for folder in path.parents
+    )
 
 
-def add_dependencies(files: Files, folder: Path, parents: tuple[Path, ...] = ()) -> MissingDependencies:
+def add_dependencies(
+    files: Files, folder: Path, parents: tuple[Path, ...] = ()
+) -> MissingDependencies:
     """Adds the dependencies with a ``file://`` repository, as ``helm dependency build`` does. Adds an empty chart for
     each other missing one, so that helm loads the chart. Raises `UnreadableChartError`."""
-    subcharts = [path for path in files if path.name == CHART and path.parent.parent == _ROOT / "charts"]
+    subcharts = [
+        path for path in files if path.name == CHART and path.parent.parent == _ROOT / "charts"
+    ]
     present = {str(mapping_in(text(files, path)).get("name")) for path in subcharts}
     declared = dependencies_in(text(files, _ROOT / CHART), text(files, _ROOT / "requirements.yaml"))
     parents = (*parents, real_path(folder))
@@ -146,7 +161,9 @@ def _may_be_provided(source: Path, *, is_packaged: bool) -> bool:
 def for_any_cluster(files: Files) -> Files:
     """Returns the chart without ``kubeVersion``, which helm would compare with a version of its own choice."""
     chart, count = re.subn(r"(?m)^kubeVersion: *[^\s>|].*$", "", text(files, _ROOT / CHART))
-    return {**files, _ROOT / CHART: chart.encode()} if count else files
+    if not count:
+        return files
+    return {**files, _ROOT / CHART: chart.encode()}
 
 
 def only_parsed(files: Files) -> Files:

@@ -28,11 +28,14 @@ Values = Sequence[Mapping[str, Any] | str]
 """Mappings, or files relative to the chart, with the lowest precedence first."""
 
 MAX_EXAMPLES = 4
-_EXAMPLES = ("ci/*-values.yaml", "values[-._]*.yaml", "values/*.yaml")  # the first is the convention of chart-testing
+# The first is the convention of chart-testing.
+_EXAMPLES = ("ci/*-values.yaml", "values[-._]*.yaml", "values/*.yaml")
 _TEMPLATE_IN_ERROR = re.compile(r"[\w.-]+/((?:charts/[\w.-]+/)*templates/[\w./-]*\w)(?::(\d+))?")
 _GENERATED_CHART = re.compile(r"(?m)^(?:name|version): *[\"']?[^\s#]*(?:[$<%@]|\{\{|__)")
 _MAY_NEED_VALUE = "helm does not render it, and it may need a value"
-_ADD_EXAMPLE = "if it needs values that you pass, put an example of them into ci/test-values.yaml in the chart"
+_ADD_EXAMPLE = (
+    "if it needs values that you pass, put an example of them into ci/test-values.yaml in the chart"
+)
 
 
 @dataclass
@@ -50,7 +53,11 @@ class Chart:
 
     def render(self) -> Outcome:
         """Raises `NoResultError` if helm does not work."""
-        missing_files = [name for name in self.values if isinstance(name, str) and not _is_file(self.folder / name)]
+        missing_files = [
+            name
+            for name in self.values
+            if isinstance(name, str) and not _is_file(self.folder / name)
+        ]
         if missing_files:
             return self._without_values_file(missing_files[0])
 
@@ -59,11 +66,14 @@ class Chart:
         except UnreadableChartError:
             done = self.helm(self.folder, self.values, False)  # noqa: FBT003
             if done.code:
-                return Outcome(Status.UNDECIDED, "helm does not render it, and its files cannot be copied")
+                return Outcome(
+                    Status.UNDECIDED, "helm does not render it, and its files cannot be copied"
+                )
             return Outcome(Status.RENDERED, text=done.stdout)
 
     def _without_values_file(self, name: str) -> Outcome:
-        is_elsewhere = re.search(r"^/|[:*]", name)  # from the root of the repository, a URL, or a pattern
+        # From the root of the repository, a URL, or a pattern.
+        is_elsewhere = re.search(r"^/|[:*]", name)
         if is_elsewhere or may_be_added_later(self.folder / name):
             return Outcome(Status.NOT_CHECKED, "its release has values that are not in the files")
         return Outcome(Status.REFUSED, f"the values file {name} does not exist")
@@ -80,7 +90,9 @@ class Chart:
 
         missing = chart_files.add_dependencies(files, self.folder)
         if missing.local:
-            return Outcome(Status.REFUSED, f"a local dependency does not exist: {listed(missing.local)}")
+            return Outcome(
+                Status.REFUSED, f"a local dependency does not exist: {listed(missing.local)}"
+            )
 
         # Syntax does not depend on values or on what the dependencies contain.
         files = chart_files.for_any_cluster(files)
@@ -97,7 +109,10 @@ class Chart:
             return Outcome(Status.RENDERED, text=done.stdout)
         if self.is_deployed:
             return self._failure_of_release(files, done)
-        return self._with_example_values(files) or replace(self._failure_with_defaults(files, done), hint=_ADD_EXAMPLE)
+
+        return self._with_example_values(files) or replace(
+            self._failure_with_defaults(files, done), hint=_ADD_EXAMPLE
+        )
 
     def _violates_schema(self, files: Files) -> bool:
         """Without a release, a value that is missing or empty is one that the user supplies."""
@@ -127,7 +142,11 @@ class Chart:
         if ".Capabilities" in templates:
             lenient = self._copy(placeholders.without_demands(files))
             if not _is_same_error(failure, lenient):
-                return Outcome(Status.UNDECIDED, "helm does not render it, and it may need an API of the cluster")
+                return Outcome(
+                    Status.UNDECIDED,
+                    "helm does not render it, and it may need an API of the cluster",
+                )
+
         return self._refused("helm does not render it with the values of its release", failure)
 
     def _failure_with_defaults(self, files: Files, failure: Completed) -> Outcome:
@@ -140,14 +159,22 @@ class Chart:
         defaults = chart_files.default_values(files)
         templates = self._failing_templates(files, with_placeholders)
         empty = placeholders.printed_values(templates) & {*placeholders.empty_values(defaults)}
-        if empty and not self._copy(lenient, placeholders.set_to(placeholders.PLACEHOLDER, empty)).code:
+        if (
+            empty
+            and not self._copy(lenient, placeholders.set_to(placeholders.PLACEHOLDER, empty)).code
+        ):
             return Outcome(Status.NEEDS_VALUE, NEEDS_VALUE)
 
-        lacks_values = self.has_other_values or chart_files.VALUES not in files or self._schema_lacks_values(files)
+        lacks_values = (
+            self.has_other_values
+            or chart_files.VALUES not in files
+            or self._schema_lacks_values(files)
+        )
         if lacks_values or _reads_objects("".join(templates)):
             return Outcome(Status.UNDECIDED, _MAY_NEED_VALUE)
         if _is_same_error(failure, with_placeholders):
             return self._refused("helm does not render it with its default values", failure)
+
         return self._failure_after_demand(files, with_placeholders)
 
     def _failure_after_demand(self, files: Files, failure: Completed) -> Outcome:
@@ -157,21 +184,35 @@ class Chart:
             return Outcome(Status.NEEDS_VALUE, NEEDS_VALUE)
 
         with_fail = self._copy(placeholders.without_demands(files, keep_fail=True))
-        is_constant = _is_same_error(failure, without_placeholders) and _is_same_error(failure, with_fail)
+        is_constant = _is_same_error(failure, without_placeholders) and _is_same_error(
+            failure, with_fail
+        )
 
-        templates = [chart_files.text(files, path) for path in files if chart_files.is_template(files, path)]
+        templates = [
+            chart_files.text(files, path) for path in files if chart_files.is_template(files, path)
+        ]
         required = {path[0] for path in placeholders.required_values(templates)}
-        used = {path[0] for path in placeholders.values_in("\n".join(self._failing_lines(files, failure)))}
+        used = {
+            path[0]
+            for path in placeholders.values_in("\n".join(self._failing_lines(files, failure)))
+        }
         is_in_subchart = any(path.parts[0] == "charts" for path, _ in _positions(failure))
         if is_constant and required.isdisjoint(used) and not is_in_subchart:
-            return self._refused("helm does not render it, even if its required values are given", failure)
+            return self._refused(
+                "helm does not render it, even if its required values are given", failure
+            )
+
         return Outcome(Status.UNDECIDED, _MAY_NEED_VALUE)
 
     def _schema_lacks_values(self, files: Files) -> bool:
         """Whether the schema demands a value that has no default."""
-        return schemas.are_local(files) and bool(self._copy(chart_files.only_parsed(files), validate=True).code)
+        return schemas.are_local(files) and bool(
+            self._copy(chart_files.only_parsed(files), validate=True).code
+        )
 
-    def _copy(self, files: Files, *values: Mapping[str, Any] | str, validate: bool = False) -> Completed:
+    def _copy(
+        self, files: Files, *values: Mapping[str, Any] | str, validate: bool = False
+    ) -> Completed:
         """Renders a copy of the chart with further values. All copies have one path, which an error may contain."""
         folder = self.scratch / "chart"
         shutil.rmtree(folder, ignore_errors=True)
@@ -189,7 +230,9 @@ class Chart:
     def _failing_templates(files: Files, failure: Completed) -> list[str]:
         """Returns the templates that an error names. The folder of a subchart need not have its name."""
         names = {path.name for path, _ in _positions(failure) if path not in files}
-        paths = {path for path, _ in _positions(failure)} | {path for path in files if path.name in names}
+        paths = {path for path, _ in _positions(failure)} | {
+            path for path in files if path.name in names
+        }
         return [chart_files.text(files, path) for path in paths]
 
     @staticmethod
@@ -204,12 +247,17 @@ class Chart:
 
 def _positions(failure: Completed) -> list[tuple[PurePosixPath, int]]:
     """Returns the templates that an error names, each with a line or 0."""
-    return [(PurePosixPath(path), int(line or 0)) for path, line in _TEMPLATE_IN_ERROR.findall(failure.stderr)]
+    return [
+        (PurePosixPath(path), int(line or 0))
+        for path, line in _TEMPLATE_IN_ERROR.findall(failure.stderr)
+    ]
 
 
 def _is_same_error(first: Completed, second: Completed) -> bool:
     # The order of helm's warnings varies.
-    return bool(second.code) and sorted(first.stderr.splitlines()) == sorted(second.stderr.splitlines())
+    return bool(second.code) and sorted(first.stderr.splitlines()) == sorted(
+        second.stderr.splitlines()
+    )
 
 
 def _reads_objects(template: str) -> bool:

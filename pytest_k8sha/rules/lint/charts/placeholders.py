@@ -13,7 +13,9 @@ ValuePath = tuple[str, ...]
 PLACEHOLDER = "x"
 _STRING = r'"(?:\\.|[^"\\])*"|`[^`]*`'
 _ACTION = re.compile(r"\{\{.*?\}\}", re.DOTALL)
-_CALL = re.compile(rf"{_STRING}|(?<![\w.$])(?:(?P<fail>fail)\b|(?P<required>required)\b(?P<message> +(?:{_STRING}))?)")
+_CALL = re.compile(
+    rf"{_STRING}|(?<![\w.$])(?:(?P<fail>fail)\b|(?P<required>required)\b(?P<message> +(?:{_STRING}))?)"
+)
 _CONDITION = re.compile(r"\{\{-?\s*(?:if|else|with|range)\b")
 _VALUE = re.compile(r"\.Values((?:\.\w+)+)")
 
@@ -27,7 +29,8 @@ def without_demands(files: Files, *, placeholder: bool = True, keep_fail: bool =
         if call["required"] and call["message"] and placeholder:
             return f'default "{PLACEHOLDER}"'.ljust(len(call[0]))
         if call["required"]:
-            return "and".ljust(len("required")) + (call["message"] or "")  # `and MESSAGE VALUE` returns the value
+            # `and MESSAGE VALUE` returns the value.
+            return "and".ljust(len("required")) + (call["message"] or "")
         if call["fail"] and not keep_fail:
             return 'and ""'
         return call[0]
@@ -37,8 +40,11 @@ def without_demands(files: Files, *, placeholder: bool = True, keep_fail: bool =
         template = content.decode(errors="surrogateescape")
         if is_template(files, path):
             template = _ACTION.sub(lambda action: _CALL.sub(replaced, action[0]), template)
-        elif path.name == VALUES.name:  # `tpl` renders such values; a quote could end their YAML string
-            template = _ACTION.sub(lambda action: re.sub(r"(?<![\w.$])required ", "and ", action[0]), template)
+        elif path.name == VALUES.name:
+            # `tpl` renders such values; a quote could end their YAML string.
+            template = _ACTION.sub(
+                lambda action: re.sub(r"(?<![\w.$])required ", "and ", action[0]), template
+            )
         copy[path] = template.encode(errors="surrogateescape")
     return copy
 

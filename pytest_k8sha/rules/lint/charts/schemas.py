@@ -12,8 +12,18 @@ from pytest_k8sha.rules.lint.charts.chart_files import Files, text
 SCHEMA = PurePosixPath("values.schema.json")
 
 _REFERENCES = {"$ref", "$dynamicRef", "$recursiveRef"}
-_BUILT_IN_DRAFT = re.compile(r"https?://json-schema\.org/(draft-0[467]/|draft/(2019-09|2020-12)/)?schema#?")
-_DEMAND_A_VALUE = {"required", "minProperties", "dependencies", "dependentRequired", "oneOf", "not", "if"}
+_BUILT_IN_DRAFT = re.compile(
+    r"https?://json-schema\.org/(draft-0[467]/|draft/(2019-09|2020-12)/)?schema#?"
+)
+_DEMAND_A_VALUE = {
+    "required",
+    "minProperties",
+    "dependencies",
+    "dependentRequired",
+    "oneOf",
+    "not",
+    "if",
+}
 """The last three could become stricter if the others were removed from them."""
 _SCHEMAS_BY_NAME = {"properties", "patternProperties", "definitions", "$defs"}
 _LITERALS = {"const", "enum", "default", "examples"}

@@ -32,7 +32,13 @@ RULE = "the pod template has none of the errors that k8sha lint reports for scri
     " only when the backup or the data is needed.",
     remedy="Correct the pod template as the finding describes.",
     controls=REDUNDANCY,
-    causes=[Cause("pod-template-mistake", "broken", "{object} {has|have} a script, probe or setting that cannot work")],
+    causes=[
+        Cause(
+            "pod-template-mistake",
+            "broken",
+            "{object} {has|have} a script, probe or setting that cannot work",
+        )
+    ],
     reads=["cronjobs.batch"],
 )
 def check_templates(inventory: Inventory, namespaces: list[str], judge: Judge) -> None:
@@ -45,19 +51,32 @@ def templates(inventory: Inventory, namespaces: Collection[str]) -> Iterator[Fin
     for workload in inventory.workloads:
         if workload.builtin and not workload.derived:
             objects.setdefault(("apps", workload.kind), []).append(workload.obj)
+
     try:
         cron_jobs = inventory.objects("batch", "CronJob")
-        objects["batch", "CronJob"] = [job for job in cron_jobs if is_judged(job["metadata"]["namespace"], namespaces)]
+        objects["batch", "CronJob"] = [
+            job for job in cron_jobs if is_judged(job["metadata"]["namespace"], namespaces)
+        ]
     except ApiError as error:
         if error.status != 403:
             raise
         reason = "the user may not list them; k8sha rbac prints a role that may"
         yield Finding.inconclusive(ObjectRef.for_name("CronJobs"), reason)
+
     pods = Scope(lambda group, kind: objects.get((group, kind), [])).pods
     require(pods, "Deployment, StatefulSet, DaemonSet or CronJob")
     for pod in pods:
         errors = [mistake for mistake in mistakes_of(pod) if severity_of(mistake) == "error"]
-        text = "; ".join(f"container {source_of(error).container}: {error.seen}" for error in errors)
+        text = "; ".join(
+            f"container {source_of(error).container}: {error.seen}" for error in errors
+        )
         remedy = "; ".join(dict.fromkeys(error.remedy for error in errors))
         code = ",".join(sorted({error.code for error in errors}))
-        yield Finding.that(not errors, pod.owner, text or "no rule found an error", rule=RULE, remedy=remedy, code=code)
+        yield Finding.that(
+            not errors,
+            pod.owner,
+            text or "no rule found an error",
+            rule=RULE,
+            remedy=remedy,
+            code=code,
+        )

@@ -36,8 +36,10 @@ def missing_optional_keys(container: Container) -> Iterator[Finding]:
                 source = value_at(container.env.get(name), "valueFrom.configMapKeyRef") or {}
                 if not source.get("optional") or container.may_import(name):
                     continue
+
                 config_maps = container.pod.scope.by_name("", "ConfigMap", container.pod.namespace)
-                config_map, at = config_maps.get(source.get("name", "")), container.location / field / index
+                config_map = config_maps.get(source.get("name", ""))
+                at = container.location / field / index
                 if config_map and source["key"] not in (config_map.get("data") or {}):
                     message = f"ConfigMap {source['name']} has no key {source['key']}, so $({name}) is passed as text"
                     remedy = f"add the key {source['key']} to the ConfigMap, or remove the argument"

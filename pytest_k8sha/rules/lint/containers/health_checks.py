@@ -37,15 +37,24 @@ def escaped_variables(container: Container) -> Iterator[Finding]:
     for script in container.scripts:
         if "<<" in script.text or script.is_open or script.runs("ssh", "su", "envsubst"):
             continue
+
         for command in script.commands:
             is_loop = command.program == "for"
-            operands = command.argv[3:4] if is_loop else command.condition if _NUMERIC & {*command.condition} else []
+            operands = (
+                command.argv[3:4]
+                if is_loop
+                else command.condition
+                if _NUMERIC & {*command.condition}
+                else []
+            )
             for text in command.escaped:
                 if text in operands and (match := re.match(r"\$\{?([?\w]+)", text)):
                     effect = "the loop runs once, on" if is_loop else "the test fails on"
                     message = f"a backslash keeps the shell from expanding ${match[1]}, so {effect} that text"
                     remedy = "remove the backslash before each $ of the script"
-                    yield NOT_EXPANDED.failed(f"escaped-variable:{match[1]}", script.at(command), message, remedy)
+                    yield NOT_EXPANDED.failed(
+                        f"escaped-variable:{match[1]}", script.at(command), message, remedy
+                    )
 
 
 @lint_rule(BLIND_CHECK, images=ALL_IMAGES)
@@ -53,13 +62,26 @@ def lost_statuses(container: Container) -> Iterator[Finding]:
     """``$?`` is tested after a command that always succeeds."""
     for script in container.scripts:
         for index, command in enumerate(script.commands):
-            if {"$?", "${?}"} & {*command.condition} and command.before == ";" and command.keyword != "elif":
-                previous = next((c for c in reversed(script.commands[:index]) if c.arguments or c.assignments), None)
+            if (
+                {"$?", "${?}"} & {*command.condition}
+                and command.before == ";"
+                and command.keyword != "elif"
+            ):
+                previous = next(
+                    (c for c in reversed(script.commands[:index]) if c.arguments or c.assignments),
+                    None,
+                )
                 closing = script.commands[index - 1]
-                if previous and closing.blocks == command.blocks and _hides_failure(previous, closing):
+                if (
+                    previous
+                    and closing.blocks == command.blocks
+                    and _hides_failure(previous, closing)
+                ):
                     message = f"$? is always 0 here, because the last command ends in || {previous.program}"
                     remedy = "set a variable when a check fails, as in || failed=1, and test that variable"
-                    yield BLIND_CHECK.failed("status-always-zero", script.at(command), message, remedy)
+                    yield BLIND_CHECK.failed(
+                        "status-always-zero", script.at(command), message, remedy
+                    )
 
 
 def _hides_failure(last: Command, closing: Command) -> bool:
@@ -73,18 +95,32 @@ def misleading_requests(container: Container) -> Iterator[Finding]:
     for script in container.scripts:
         for command in script.runs("curl"):
             yield from _matches_any_body(script, command)
-            if any(re.search(r"(?:alertmanager[^/]*|:9093)/api/v1/alerts$", argument) for argument in command.argv):
+            if any(
+                re.search(r"(?:alertmanager[^/]*|:9093)/api/v1/alerts$", argument)
+                for argument in command.argv
+            ):
                 message = "it sends alerts to /api/v1/alerts, which Alertmanager 0.27 and later answer with 410"
-                remedy = "post to /api/v2/alerts, and add -f so that curl fails if the alert is refused"
-                yield BLIND_CHECK.failed("alertmanager-api-v1", script.at(command), message, remedy, "warning")
+                remedy = (
+                    "post to /api/v2/alerts, and add -f so that curl fails if the alert is refused"
+                )
+                yield BLIND_CHECK.failed(
+                    "alertmanager-api-v1", script.at(command), message, remedy, "warning"
+                )
 
 
 def _matches_any_body(script: Script, curl: Command) -> Iterator[Finding]:
     """An unhealthy API server lists each of its checks, and most lines of that list end in ``ok``."""
     grep = curl.pipeline[-1]
     fails = curl.has_flag("f", "--fail", "--fail-with-body")
-    is_loose = grep.program == "grep" and [a for a in grep.argv[1:] if not _PLAIN_MATCH.fullmatch(a)] == ["ok"]
-    if is_loose and not fails and len(curl.pipeline) == 2 and any(map(_API_HEALTH.search, curl.argv)):
+    is_loose = grep.program == "grep" and [
+        a for a in grep.argv[1:] if not _PLAIN_MATCH.fullmatch(a)
+    ] == ["ok"]
+    if (
+        is_loose
+        and not fails
+        and len(curl.pipeline) == 2
+        and any(map(_API_HEALTH.search, curl.argv))
+    ):
         message = "grep finds ok in the response of an unhealthy API server too, which lists the checks that pass"
         remedy = "use curl -f, which fails unless the status is a success, and remove the grep"
         yield BLIND_CHECK.failed("matches-unhealthy-response", script.at(curl), message, remedy)
@@ -95,10 +131,17 @@ def missing_contexts(container: Container) -> Iterator[Finding]:
     """A well-known image has no kubeconfig, and the service account's credentials have no context."""
     if image_of(container) is None or container.mounts or container.may_define("KUBECONFIG"):
         return
+
     for script in container.scripts:
-        if script.is_open or re.search(r"(?i)kubeconfig|\.kube\b|config +set|get-credentials", script.text):
+        if script.is_open or re.search(
+            r"(?i)kubeconfig|\.kube\b|config +set|get-credentials", script.text
+        ):
             continue
-        if command := next((command for command in script.runs("kubectl") if command.option("--context")), None):
+
+        command = next(
+            (command for command in script.runs("kubectl") if command.option("--context")), None
+        )
+        if command:
             message = "kubectl is given --context, but the container has no kubeconfig"
             remedy = "mount a Secret with a kubeconfig that has the contexts, and set KUBECONFIG to its path"
             yield BLIND_CHECK.failed("no-kubeconfig", script.at(command), message, remedy)

@@ -25,21 +25,38 @@ CLEANUP = Rule(
 )
 
 RBAC = "rbac.authorization.k8s.io"
-_VERBS = {"get": "get", "wait": "watch", "delete": "delete", "patch": "patch", "label": "patch", "annotate": "patch"}
+_VERBS = {
+    "get": "get",
+    "wait": "watch",
+    "delete": "delete",
+    "patch": "patch",
+    "label": "patch",
+    "annotate": "patch",
+}
 """A verb that each subcommand needs."""
-_WITH_VALUE = frozenset({"-n", "--namespace", "-l", "--selector", "-o", "--output", "--for", "--timeout", "--sort-by"})
+_WITH_VALUE = frozenset(
+    {"-n", "--namespace", "-l", "--selector", "-o", "--output", "--for", "--timeout", "--sort-by"}
+)
 _SNAPSHOTS = re.compile(r"(?i)volumesnapshots?(?:[./].*)?|vs")
 
 
 def granted_rules(pod: Pod) -> list[Object] | None:
     """Returns the rules that the manifests bind to a pod's service account; None if they may not show all of them."""
-    scope, account = pod.scope, pod.spec.get("serviceAccountName") or pod.spec.get("serviceAccount") or "default"
+    scope = pod.scope
+    account = pod.spec.get("serviceAccountName") or pod.spec.get("serviceAccount") or "default"
     if account != "default" and account not in scope.by_name("", "ServiceAccount", pod.namespace):
         return None
+
     rules: list[Object] = []
-    for binding in (*scope.objects(RBAC, "RoleBinding"), *scope.objects(RBAC, "ClusterRoleBinding")):
+    for binding in (
+        *scope.objects(RBAC, "RoleBinding"),
+        *scope.objects(RBAC, "ClusterRoleBinding"),
+    ):
         names = [subject["name"] for subject in binding.get("subjects") or []]
-        if any(name == account or name.startswith(("system:serviceaccount", "system:authenticated")) for name in names):
+        if any(
+            name == account or name.startswith(("system:serviceaccount", "system:authenticated"))
+            for name in names
+        ):
             kind = binding["roleRef"]["kind"]
             namespace = binding["metadata"].get("namespace", "") if kind == "Role" else ""
             role = scope.by_name(RBAC, kind, namespace).get(binding["roleRef"]["name"])
@@ -51,33 +68,57 @@ def granted_rules(pod: Pod) -> list[Object] | None:
 
 def allows(rules: list[Object], verb: str, resource: str) -> bool:
     """Whether any rule may allow a verb on a resource, in any API group and namespace."""
-    return any({verb, "*"} & {*rule["verbs"]} and {resource, "*"} & {*rule.get("resources", ())} for rule in rules)
+    return any(
+        {verb, "*"} & {*rule["verbs"]} and {resource, "*"} & {*rule.get("resources", ())}
+        for rule in rules
+    )
 
 
 def _operands(command: Command) -> list[str]:
     pairs = zip(command.argv, command.argv[1:], strict=False)
-    return [argument for previous, argument in pairs if not argument.startswith("-") and previous not in _WITH_VALUE]
+    return [
+        argument
+        for previous, argument in pairs
+        if not argument.startswith("-") and previous not in _WITH_VALUE
+    ]
 
 
 @lint_rule(mistakes.FORBIDDEN, images=ALL_IMAGES)
 def permissions(container: Container) -> Iterator[Finding]:
     """Only resources that a bound role names are judged, since other manifests may grant the rest."""
-    calls = [(script, command) for script in container.scripts for command in script.runs("kubectl")]
+    calls = [
+        (script, command) for script in container.scripts for command in script.runs("kubectl")
+    ]
     if not calls or re.search(r"(?i)kubeconfig|--context|--token|\.kube\b", container.text):
         return
+
     rules = granted_rules(container.pod) or []
     resources = {resource for rule in rules for resource in rule.get("resources", ())}
     reported = set[tuple[str, str]]()
     for script, command in calls:
         subcommand, target, *names = [*_operands(command), "", ""]
         kind = re.split(r"[./]", target.lower())[0]
-        resource = next((plural for plural in (kind, f"{kind}s", f"{kind}es") if plural in resources), "")
-        verb = "list" if subcommand == "get" and "/" not in target and not any(names) else _VERBS.get(subcommand)
-        if verb and resource and not allows(rules, verb, resource) and (verb, resource) not in reported:
+        resource = next(
+            (plural for plural in (kind, f"{kind}s", f"{kind}es") if plural in resources), ""
+        )
+        verb = (
+            "list"
+            if subcommand == "get" and "/" not in target and not any(names)
+            else _VERBS.get(subcommand)
+        )
+        if (
+            verb
+            and resource
+            and not allows(rules, verb, resource)
+            and (verb, resource) not in reported
+        ):
             reported.add((verb, resource))
             polls = verb == "watch" and allows(rules, "list", resource)
-            code, at = f"missing-permission:{verb},{resource}", script.at(command)
-            lack = f"the verb {verb} on {resource}, which the roles of its service account do not have"
+            code = f"missing-permission:{verb},{resource}"
+            at = script.at(command)
+            lack = (
+                f"the verb {verb} on {resource}, which the roles of its service account do not have"
+            )
             effect = "; it logs errors, and notices a change only when it retries" if polls else ""
             message = f"kubectl {subcommand} needs {lack}{effect}"
             remedy = f"add {verb} to the verbs of the rule for {resource}"
@@ -91,10 +132,23 @@ def snapshot_cleanup(container: Container) -> Iterator[Finding]:
             subcommand, target, *names = [*_operands(command), "", ""]
             if not _SNAPSHOTS.fullmatch(target):
                 continue
+
             pipeline = command.pipeline
-            prunes = subcommand == "get" and pipeline[-1].program == "xargs" and "delete" in pipeline[-1].argv
-            filters = {step.program for step in pipeline[1:-1]} - {"head", "tail", "sort", "tac", "cut"}
-            is_selective = command.option("-l", "--selector", "--field-selector") or "?(" in " ".join(command.argv)
+            prunes = (
+                subcommand == "get"
+                and pipeline[-1].program == "xargs"
+                and "delete" in pipeline[-1].argv
+            )
+            filters = {step.program for step in pipeline[1:-1]} - {
+                "head",
+                "tail",
+                "sort",
+                "tac",
+                "cut",
+            }
+            is_selective = command.option(
+                "-l", "--selector", "--field-selector"
+            ) or "?(" in " ".join(command.argv)
             if prunes and not (filters or is_selective or any(names)):
                 message = "the cleanup lists all VolumeSnapshots of the namespace, so it also deletes those of other "
                 message += "volumes and those taken by hand"
@@ -106,8 +160,11 @@ def snapshot_cleanup(container: Container) -> Iterator[Finding]:
 
 def _retained(container: Container, script: Script, command: Command) -> Iterator[Finding]:
     names = re.findall(r"volumeSnapshotClassName: *[\"']?([\w.-]+)", script.text)
-    for snapshot_class in container.pod.scope.objects("snapshot.storage.k8s.io", "VolumeSnapshotClass"):
-        name, retains = snapshot_class["metadata"]["name"], snapshot_class.get("deletionPolicy") == "Retain"
+    for snapshot_class in container.pod.scope.objects(
+        "snapshot.storage.k8s.io", "VolumeSnapshotClass"
+    ):
+        name = snapshot_class["metadata"]["name"]
+        retains = snapshot_class.get("deletionPolicy") == "Retain"
         if name in names and retains and "volumesnapshotcontent" not in script.text.lower():
             message = f"the cleanup frees no storage, because VolumeSnapshotClass {name} has deletionPolicy: Retain"
             remedy = "use a class with deletionPolicy: Delete, or expire the snapshots in the storage system"

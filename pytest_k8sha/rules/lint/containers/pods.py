@@ -20,7 +20,10 @@ if TYPE_CHECKING:
 
 TEMPLATES = {
     ("", "Pod"): (),
-    **{("apps", kind): ("spec", "template") for kind in ("Deployment", "StatefulSet", "DaemonSet", "ReplicaSet")},
+    **{
+        ("apps", kind): ("spec", "template")
+        for kind in ("Deployment", "StatefulSet", "DaemonSet", "ReplicaSet")
+    },
     ("batch", "Job"): ("spec", "template"),
     ("batch", "CronJob"): ("spec", "jobTemplate", "spec", "template"),
 }
@@ -46,9 +49,12 @@ class Scope:
     those of the files that are linted separately, because some of them define the same object."""
 
     def __init__(
-        self, objects: Callable[[str, str], list[Object]], anywhere: Callable[[str, str], list[Object]] | None = None
+        self,
+        objects: Callable[[str, str], list[Object]],
+        anywhere: Callable[[str, str], list[Object]] | None = None,
     ) -> None:
-        self.objects, self.anywhere = objects, anywhere or objects
+        self.objects = objects
+        self.anywhere = anywhere or objects
         self._indexes: dict[tuple[str, str], dict[str, dict[str, Object]]] = {}
 
     def by_name(self, group: str, kind: str, namespace: str = "") -> dict[str, Object]:
@@ -56,12 +62,18 @@ class Scope:
         if (group, kind) not in self._indexes:
             index = self._indexes[group, kind] = {}
             for obj in self.objects(group, kind):
-                index.setdefault(obj["metadata"].get("namespace", ""), {})[obj["metadata"]["name"]] = obj
+                index.setdefault(obj["metadata"].get("namespace", ""), {})[
+                    obj["metadata"]["name"]
+                ] = obj
         return self._indexes[group, kind].get(namespace, {})
 
     @cached_property
     def pods(self) -> list[Pod]:
-        return [Pod(FieldPath(obj, path), self) for key, path in TEMPLATES.items() for obj in self.objects(*key)]
+        return [
+            Pod(FieldPath(obj, path), self)
+            for key, path in TEMPLATES.items()
+            for obj in self.objects(*key)
+        ]
 
     @cached_property
     def job_text(self) -> str:
@@ -80,15 +92,21 @@ class Pod:
         self.owner = template = self.location.obj
         for step in self.location.path:
             template = template.get(str(step)) or {}
+
         self.spec: Object = template.get("spec") or {}
         self.labels = labels_of(template)
         self.name: str = self.owner["metadata"]["name"]
         self.namespace: str = self.owner["metadata"].get("namespace", "")
-        self.is_job = self.owner["kind"] in {"Job", "CronJob"} or self.spec.get("restartPolicy", "Always") != "Always"
+        self.is_job = (
+            self.owner["kind"] in {"Job", "CronJob"}
+            or self.spec.get("restartPolicy", "Always") != "Always"
+        )
         replicas = value_at(self.owner, "spec.replicas")
         self.replicas: int = 1 if replicas is None else replicas
         self.containers = [
-            Container(self, spec, replace(self.location / "spec" / key / index, container=spec["name"]))
+            Container(
+                self, spec, replace(self.location / "spec" / key / index, container=spec["name"])
+            )
             for key in ("initContainers", "containers")
             for index, spec in enumerate(self.spec.get(key) or [])
         ]
@@ -98,7 +116,9 @@ class Pod:
         """The volumes by name, including those of ``volumeClaimTemplates``."""
         claims = value_at(self.owner, "spec.volumeClaimTemplates") or []
         volumes = {volume["name"]: volume for volume in self.spec.get("volumes") or []}
-        return volumes | {value_at(claim, "metadata.name"): {"persistentVolumeClaim": claim} for claim in claims}
+        return volumes | {
+            value_at(claim, "metadata.name"): {"persistentVolumeClaim": claim} for claim in claims
+        }
 
     @cached_property
     def text(self) -> str:
@@ -159,7 +179,9 @@ class Script:
     """The variables of the environment that have a literal value."""
 
     def at(self, command: Command) -> FieldPath:
-        return self.location.at_line(command.line) if self.shell else self.location
+        if self.shell:
+            return self.location.at_line(command.line)
+        return self.location
 
     def runs(self, *programs: str) -> list[Command]:
         if self.programs.isdisjoint(programs):
@@ -185,17 +207,24 @@ class Script:
     def _values(self) -> dict[str, str]:
         values: dict[str, set[str]] = {}
         for command in self.commands:
-            declared = command.argv[1:] if command.program in {"export", "local", "readonly"} else []
+            declared = (
+                command.argv[1:] if command.program in {"export", "local", "readonly"} else []
+            )
             pairs = [argument.split("=", 1) for argument in declared if "=" in argument]
             for name, value in [*command.assignments.items(), *pairs]:
                 values.setdefault(name, set()).add(value)
-        return self.constants | {name: min(texts) if len(texts) == 1 else f"${name}" for name, texts in values.items()}
+
+        return self.constants | {
+            name: min(texts) if len(texts) == 1 else f"${name}" for name, texts in values.items()
+        }
 
     def resolve(self, text: str) -> str:
         """Replaces the variables in an argument that have only one value."""
         for _ in range(3):
             if len(text) < 1000:
-                text = _VARIABLE.sub(lambda m: self._values.get(m[1] or m[2] or m[3], m[0])[:1000], text)
+                text = _VARIABLE.sub(
+                    lambda m: self._values.get(m[1] or m[2] or m[3], m[0])[:1000], text
+                )
         return text
 
 
@@ -215,15 +244,22 @@ def script_of(
     path = operand.strip().removeprefix("exec ")
     file = next((file for file in files if file.path == path), None)
     if is_inline and file is None:
-        location, commands = locations[len(argv) - len(arguments) + index], shell.parse(operand, environment)
+        location = locations[len(argv) - len(arguments) + index]
+        commands = shell.parse(operand, environment)
         return Script(role, location, commands or (), program, options, _COMMENT.sub("", operand))
+
     if file:
         shebang = re.match(r"#! ?(?:\S*/env (?:-S )?)?(?:\S*/)?(\w+)(.*)", file.text)
         if (is_inline or program not in SHELLS) and shebang:
-            program, options = shebang[1], shebang[2].split()
+            program = shebang[1]
+            options = shebang[2].split()
+
         if program in SHELLS:
             commands = shell.parse(file.text, environment)
-            return Script(role, file.location, commands or (), program, options, file.code, is_file=True)
+            return Script(
+                role, file.location, commands or (), program, options, file.code, is_file=True
+            )
+
     return Script(role, locations[0], [shell.Command(list(argv))])
 
 
@@ -238,8 +274,13 @@ class Container:
     def __post_init__(self) -> None:
         self.name: str = self.spec["name"]
         self.image: str = self.spec.get("image") or ""
-        self.is_init = self.location.path[-2] == "initContainers" and self.spec.get("restartPolicy") != "Always"
-        self.env: dict[str, Object] = {variable["name"]: variable for variable in self.spec.get("env") or []}
+        self.is_init = (
+            self.location.path[-2] == "initContainers"
+            and self.spec.get("restartPolicy") != "Always"
+        )
+        self.env: dict[str, Object] = {
+            variable["name"]: variable for variable in self.spec.get("env") or []
+        }
         self.argv: list[str] = [*(self.spec.get("command") or []), *(self.spec.get("args") or [])]
         name = self.image.partition("@")[0]
         self.tag: str = name.rpartition("/")[2].partition(":")[2]
@@ -251,17 +292,25 @@ class Container:
         """The newest version that the tag may stand for, as three numbers; empty if the tag does not show it."""
         if self.tag == "latest" or not (self.tag or "@" in self.image):
             return (NEWEST,) * 3
+
         match = re.match(r"v?(\d{1,4}(?:\.\d{1,4})*)(?:-|$)", self.tag)
-        return (*map(int, match[1].split(".")), NEWEST, NEWEST)[:3] if match else ()
+        if not match:
+            return ()
+
+        return (*map(int, match[1].split(".")), NEWEST, NEWEST)[:3]
 
     @cached_property
     def _imported(self) -> dict[str, str] | None:
         """The variables of ``envFrom``; None if the manifests do not show them. Secrets are never read."""
         variables: dict[str, str] = {}
         for source in self.spec.get("envFrom") or []:
-            if (config_map := self._config_map(value_at(source, "configMapRef.name"))) is None:
+            config_map = self._config_map(value_at(source, "configMapRef.name"))
+            if config_map is None:
                 return None
-            variables |= {source.get("prefix", "") + key: text for key, text in (config_map.get("data") or {}).items()}
+            variables |= {
+                source.get("prefix", "") + key: text
+                for key, text in (config_map.get("data") or {}).items()
+            }
         return variables
 
     def may_define(self, name: str) -> bool:
@@ -277,11 +326,19 @@ class Container:
 
     @cached_property
     def constants(self) -> dict[str, str]:
-        imported = {name: text for name, text in (self._imported or {}).items() if name not in self.env}
-        return imported | {name: item.get("value", "") for name, item in self.env.items() if "valueFrom" not in item}
+        imported = {
+            name: text for name, text in (self._imported or {}).items() if name not in self.env
+        }
+        return imported | {
+            name: item.get("value", "")
+            for name, item in self.env.items()
+            if "valueFrom" not in item
+        }
 
     def env_location(self, name: str) -> FieldPath:
-        return self.location / "env" / [variable["name"] for variable in self.spec["env"]].index(name)
+        return (
+            self.location / "env" / [variable["name"] for variable in self.spec["env"]].index(name)
+        )
 
     @cached_property
     def mounts(self) -> list[Mount]:
@@ -298,7 +355,11 @@ class Container:
 
     def mount_of(self, path: str) -> Mount | None:
         """Returns the mount that holds a path; None for the container's own file system."""
-        return max((m for m in self.mounts if is_within(path, m.path)), key=lambda m: len(m.path), default=None)
+        return max(
+            (m for m in self.mounts if is_within(path, m.path)),
+            key=lambda m: len(m.path),
+            default=None,
+        )
 
     @cached_property
     def files(self) -> list[File]:
@@ -306,9 +367,15 @@ class Container:
         return [file for mount in self.mounts for file in self._files(mount)]
 
     def _files(self, mount: Mount) -> Iterator[File]:
-        if config_map := self._config_map(value_at(mount.volume, "configMap.name")):
-            data, items = config_map.get("data") or {}, mount.volume["configMap"].get("items")
-            for key, name in [(item["key"], item["path"]) for item in items] if items else zip(data, data, strict=True):
+        config_map = self._config_map(value_at(mount.volume, "configMap.name"))
+        if config_map:
+            data = config_map.get("data") or {}
+            items = mount.volume["configMap"].get("items")
+            for key, name in (
+                [(item["key"], item["path"]) for item in items]
+                if items
+                else zip(data, data, strict=True)
+            ):
                 if key in data and mount.sub_path in {"", name}:
                     path = mount.path if mount.sub_path else f"{mount.path}/{name}"
                     yield File(path, data[key], mount, FieldPath(config_map, ("data", key)))
@@ -319,7 +386,11 @@ class Container:
     @cached_property
     def unseen_mounts(self) -> list[Mount]:
         """The mounts of Secrets and ConfigMaps whose files the linter does not have."""
-        mounts = [mount for mount in self.mounts if {"configMap", "secret", "projected"} & mount.volume.keys()]
+        mounts = [
+            mount
+            for mount in self.mounts
+            if {"configMap", "secret", "projected"} & mount.volume.keys()
+        ]
         return [mount for mount in mounts if not any(file.mount is mount for file in self.files)]
 
     @cached_property
@@ -327,8 +398,12 @@ class Container:
         """What its command, probes and hooks run."""
         scripts = [self._script(self.argv, self._locations, "command")] if self.argv else []
         for path, argv in self.handlers.items():
-            location = FieldPath(self.pod.owner, (*self.location.path, *path, "exec", "command"), self.name)
-            scripts.append(self._script(argv, [location / index for index in range(len(argv))], path[-1]))
+            location = FieldPath(
+                self.pod.owner, (*self.location.path, *path, "exec", "command"), self.name
+            )
+            scripts.append(
+                self._script(argv, [location / index for index in range(len(argv))], path[-1])
+            )
         return scripts
 
     @cached_property
@@ -336,43 +411,77 @@ class Container:
         """The arguments of its main program with their locations, whether or not a wrapper or a shell starts it. A
         script counts only if it does nothing else. Variables with a literal value are replaced."""
         script = self.scripts[0] if self.argv else None
-        commands = [c for c in script.commands if c.program != "set" and (c.program or c.assignments)] if script else []
-        has_unknowns = any(c.assignments or any(re.match(r"\$|\S* .*\$", text) for text in c.argv) for c in commands)
+        commands = (
+            [c for c in script.commands if c.program != "set" and (c.program or c.assignments)]
+            if script
+            else []
+        )
+        has_unknowns = any(
+            c.assignments or any(re.match(r"\$|\S* .*\$", text) for text in c.argv)
+            for c in commands
+        )
         if script and script.shell and len(commands) == 1 and not has_unknowns:
             return [(argument, script.at(commands[0])) for argument in commands[0].argv]
-        values = [REFERENCE.sub(lambda m: self.constants.get(m[1], m[0]), argument) for argument in self.argv]
-        return list(zip(values, self._locations, strict=True))[len(values) - len(shell.unwrap(values)) :]
+
+        values = [
+            REFERENCE.sub(lambda m: self.constants.get(m[1], m[0]), argument)
+            for argument in self.argv
+        ]
+        return list(zip(values, self._locations, strict=True))[
+            len(values) - len(shell.unwrap(values)) :
+        ]
 
     @property
     def _locations(self) -> list[FieldPath]:
-        return [self.location / key / i for key in ("command", "args") for i in range(len(self.spec.get(key) or []))]
+        return [
+            self.location / key / i
+            for key in ("command", "args")
+            for i in range(len(self.spec.get(key) or []))
+        ]
 
     @cached_property
     def handlers(self) -> dict[tuple[str, ...], list[str]]:
         """The command lines of its exec probes and hooks, by their path."""
         paths = (path for path in _HANDLERS if path[0] in self.spec)
-        return {path: argv for path in paths if (argv := value_at(self.spec, ".".join((*path, "exec.command"))))}
+        return {
+            path: argv
+            for path in paths
+            if (argv := value_at(self.spec, ".".join((*path, "exec.command"))))
+        }
 
     def _script(self, argv: list[str], locations: list[FieldPath], role: str) -> Script:
         def as_variable(match: re.Match[str]) -> str:
-            if not (name := match[1]):
+            name = match[1]
+            if not name:
                 return "$"
-            return f"${{{name}}}" if name.isupper() and self.may_define(name) else match[0]
+            if name.isupper() and self.may_define(name):
+                return f"${{{name}}}"
+            return match[0]
 
         constants = tuple(self.constants.items())
         script = script_of(argv, locations, role, self.files, constants)
-        if script.shell and not script.is_file and role in {"command", *PROBES} and REFERENCE.search(script.text):
+        if (
+            script.shell
+            and not script.is_file
+            and role in {"command", *PROBES}
+            and REFERENCE.search(script.text)
+        ):
             expanded = [REFERENCE.sub(as_variable, argument) for argument in argv]
             script = script_of(expanded, locations, role, (), constants)
+
         return replace(script, constants=self.constants)
 
     @cached_property
     def text(self) -> str:
         """Its command lines, variables and mounted files, without comments. Rules search it for any sign that something
         is configured."""
-        variables = (f"{name}={self.constants.get(name, '')}" for name in {*self.env, *self.constants})
+        variables = (
+            f"{name}={self.constants.get(name, '')}" for name in {*self.env, *self.constants}
+        )
         lines = [" ".join(argv) for argv in (self.argv, *self.handlers.values())]
-        return _COMMENT.sub("", "\n".join([*lines, *variables, *(file.code for file in self.files)]))
+        return _COMMENT.sub(
+            "", "\n".join([*lines, *variables, *(file.code for file in self.files)])
+        )
 
 
 def is_within(path: str, directory: str) -> bool:

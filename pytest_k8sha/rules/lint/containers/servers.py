@@ -20,7 +20,9 @@ if TYPE_CHECKING:
 INIT_SCRIPTS = "/docker-entrypoint-initdb.d"
 """Where the entrypoints of database images look for scripts."""
 
-_MEMBER = re.compile(r"(?<![\w.-])([a-z][a-z0-9-]{0,62})-(\d+|\{\d+\.\.\.\d+\})\.([a-z][a-z0-9-]*)(?![\w$({-])")
+_MEMBER = re.compile(
+    r"(?<![\w.-])([a-z][a-z0-9-]{0,62})-(\d+|\{\d+\.\.\.\d+\})\.([a-z][a-z0-9-]*)(?![\w$({-])"
+)
 
 
 def has_unseen_init_scripts(container: Container) -> bool:
@@ -32,47 +34,80 @@ def has_unseen_init_scripts(container: Container) -> bool:
 @lint_rule(mistakes.IGNORED, mistakes.DATA_DIRECTORY, mistakes.REPLICATION, images=ALL_IMAGES)
 def servers(container: Container) -> Iterator[Finding]:
     """Applies the rules of the container's image, and the general ones if it runs the image's server."""
-    if server := server_of(container):
+    server = server_of(container)
+    if server:
         for rule in (_bypassed_entrypoint, _unread_files, _data_off_volume, _separate_servers):
             yield from rule(container, server)
+
     for image_rule in image.rules if (image := image_of(container)) else ():
         yield from image_rule(container)
 
 
 def _bypassed_entrypoint(container: Container, server: Server) -> Iterator[Finding]:
     """An init container or a hook may do the entrypoint's work."""
-    program = basename(container.command_line[0][0]) if container.spec.get("command") and container.command_line else ""
+    program = (
+        basename(container.command_line[0][0])
+        if container.spec.get("command") and container.command_line
+        else ""
+    )
     if program not in server.programs or value_at(container.spec, "lifecycle.postStart"):
         return
-    if any(other.is_init and other.repository == container.repository for other in container.pod.containers):
+    if any(
+        other.is_init and other.repository == container.repository
+        for other in container.pod.containers
+    ):
         return
+
     names = [name for name in container.env if re.fullmatch(server.entrypoint_variables, name)]
-    if names := [name for name in names if f"$({name})" not in container.text]:
-        at, remedy = container.location / "command", "move the command line from command to args"
+    names = [name for name in names if f"$({name})" not in container.text]
+    if names:
+        at = container.location / "command"
+        remedy = "move the command line from command to args"
         remedy += server.entrypoint_note
         message = f"command replaces the image's entrypoint, and only the entrypoint reads {', '.join(names)}"
         is_used = any(re.search(rf"\$\{{?{name}", container.text) for name in names)  # for a probe
-        yield mistakes.IGNORED.failed("entrypoint-bypassed", at, message, remedy, "warning" if is_used else None)
+        yield mistakes.IGNORED.failed(
+            "entrypoint-bypassed", at, message, remedy, "warning" if is_used else None
+        )
 
 
 def _unread_files(container: Container, server: Server) -> Iterator[Finding]:
     if has_unseen_init_scripts(container):
         return
-    directories = [*server.config_paths, INIT_SCRIPTS, *filter(None, [server.data_directory(container)])]
+
+    directories = [
+        *server.config_paths,
+        INIT_SCRIPTS,
+        *filter(None, [server.data_directory(container)]),
+    ]
     for file in container.files:
         file_name = basename(file.path)
-        remedy = next((text for name, text in server.config_files.items() if re.fullmatch(name, file_name)), "")
-        if not remedy or any(is_within(file.path, path) for path in directories) or _is_mentioned(container, file):
+        remedy = next(
+            (text for name, text in server.config_files.items() if re.fullmatch(name, file_name)),
+            "",
+        )
+        if (
+            not remedy
+            or any(is_within(file.path, path) for path in directories)
+            or _is_mentioned(container, file)
+        ):
             continue
-        code, remedy = f"file-not-read:{file_name}", remedy.format(path=file.path)
+
+        code = f"file-not-read:{file_name}"
+        remedy = remedy.format(path=file.path)
         message = f"{file.path} is mounted, but the server does not read that path, and no argument names it"
         is_uncertain = container.unseen_mounts or container.may_import("")
-        yield mistakes.IGNORED.failed(code, file.mount.location, message, remedy, "warning" if is_uncertain else None)
+        yield mistakes.IGNORED.failed(
+            code, file.mount.location, message, remedy, "warning" if is_uncertain else None
+        )
 
 
 def _is_mentioned(container: Container, file: File) -> bool:
     """Whether anything names the file or its directory, or another container may copy it."""
-    if re.search(rf"{re.escape(basename(file.path))}|{re.escape(dirname(file.path))}/?(?![\w./-])", container.text):
+    if re.search(
+        rf"{re.escape(basename(file.path))}|{re.escape(dirname(file.path))}/?(?![\w./-])",
+        container.text,
+    ):
         return True
     siblings = (other for other in container.pod.containers if other is not container)
     return any(mount.name == file.mount.name for other in siblings for mount in other.mounts)
@@ -81,38 +116,65 @@ def _is_mentioned(container: Container, file: File) -> bool:
 def _data_off_volume(container: Container, server: Server) -> Iterator[Finding]:
     """Applies only if the path of a claim suggests that it is meant for the data."""
     claims = [mount for mount in container.mounts if "persistentVolumeClaim" in mount.volume]
-    claims = [mount for mount in claims if re.search(rf"data|/lib/|db|{container.repository[:5]}", mount.path)]
-    claims = [mount for mount in claims if not re.search(r"backup|dump|log|conf|init|^/etc/", mount.path)]
+    claims = [
+        mount
+        for mount in claims
+        if re.search(rf"data|/lib/|db|{container.repository[:5]}", mount.path)
+    ]
+    claims = [
+        mount for mount in claims if not re.search(r"backup|dump|log|conf|init|^/etc/", mount.path)
+    ]
     directory = server.data_directory(container) if claims else None
     if not directory or "$" in directory or not directory.startswith("/"):
         return
-    mount, volume = container.mount_of(directory), server.image_volume(container)
+
+    mount = container.mount_of(directory)
+    volume = server.image_volume(container)
     if mount is None and not any(is_within(claim.path, directory) for claim in claims):
         message = f"the server keeps its data in {directory}, but the claim is mounted at {claims[0].path}"
-    elif mount in claims and volume and is_within(directory, volume) and not is_within(mount.path, volume):
+    elif (
+        mount in claims
+        and volume
+        and is_within(directory, volume)
+        and not is_within(mount.path, volume)
+    ):
         message = f"the image declares the volume {volume}, which containerd mounts over the claim at {mount.path}"
     else:
         return
+
     target = volume if volume and is_within(directory, volume) else directory
-    at, message = (mount or claims[0]).location, f"{message}, so the data is not on the claim"
+    at = (mount or claims[0]).location
+    message = f"{message}, so the data is not on the claim"
     remedy = f"dump any existing data first, then mount the claim at {target}"
-    yield mistakes.DATA_DIRECTORY.failed("data-not-on-claim", at, message, remedy, "warning" if mount else None)
+    yield mistakes.DATA_DIRECTORY.failed(
+        "data-not-on-claim", at, message, remedy, "warning" if mount else None
+    )
 
 
 def _separate_servers(container: Container, server: Server) -> Iterator[Finding]:
     """Any other container except for an exporter, and any file that the linter does not have, may replicate."""
     pod = container.pod
-    if pod.replicas < 2 or not server.replication or container.unseen_mounts or container.may_import(""):
+    if (
+        pod.replicas < 2
+        or not server.replication
+        or container.unseen_mounts
+        or container.may_import("")
+    ):
         return
     if any(other is not container and "exporter" not in other.image for other in pod.containers):
         return
+
     text = f"{pod.text}\n{pod.scope.job_text}"
     for file in container.files:  # naming a file is no sign if its text is known
         text = re.sub(rf"(?:(?:--config|-f)[ =])?{re.escape(file.path)}", "", text)
+
     if not re.search(server.replication, text, re.IGNORECASE):
         effect = f"its {pod.replicas} pods are separate servers that do not share writes"
-        at, message = FieldPath(pod.owner, ("spec", "replicas")), f"nothing configures replication, so {effect}"
-        remedy = "configure replication or use an operator; for a single server, set spec.replicas: 1"
+        at = FieldPath(pod.owner, ("spec", "replicas"))
+        message = f"nothing configures replication, so {effect}"
+        remedy = (
+            "configure replication or use an operator; for a single server, set spec.replicas: 1"
+        )
         yield mistakes.REPLICATION.failed("no-replication", at, message, remedy)
 
 
@@ -120,19 +182,32 @@ def _separate_servers(container: Container, server: Server) -> Iterator[Finding]
 def member_names(container: Container) -> Iterator[Finding]:
     """A pod of a StatefulSet has a DNS name only under the Service that ``serviceName`` names."""
     pod = container.pod
-    if not (stateful_sets := pod.scope.by_name("apps", "StatefulSet", pod.namespace)):
+    stateful_sets = pod.scope.by_name("apps", "StatefulSet", pod.namespace)
+    if not stateful_sets:
         return
+
     services = pod.scope.by_name("", "Service", pod.namespace)
-    at, spec = container.location, container.spec
-    texts = [(at / "env" / i / "value", variable.get("value", "")) for i, variable in enumerate(spec.get("env") or [])]
-    texts += [(at / key / i, text) for key in ("command", "args") for i, text in enumerate(spec.get(key) or [])]
+    at = container.location
+    spec = container.spec
+    texts = [
+        (at / "env" / i / "value", variable.get("value", ""))
+        for i, variable in enumerate(spec.get("env") or [])
+    ]
+    texts += [
+        (at / key / i, text)
+        for key in ("command", "args")
+        for i, text in enumerate(spec.get(key) or [])
+    ]
     for location, text in texts:
         for match in _MEMBER.finditer(text):
             name, ordinal, service = match.groups()
             governing = value_at(stateful_sets.get(name), "spec.serviceName")
             is_own_service = f"{name}-{ordinal}" in services or service == pod.namespace
             if governing and service != governing and service in services and not is_own_service:
-                code, line = f"member-name:{name}", location.at_line(text.count("\n", 0, match.start()))
+                code = f"member-name:{name}"
+                line = location.at_line(text.count("\n", 0, match.start()))
                 message = f"{match[0]} does not resolve, because StatefulSet {name} has serviceName: {governing}"
-                yield mistakes.MEMBERS.failed(code, line, message, f"write {name}-{ordinal}.{governing}")
+                yield mistakes.MEMBERS.failed(
+                    code, line, message, f"write {name}-{ordinal}.{governing}"
+                )
                 return

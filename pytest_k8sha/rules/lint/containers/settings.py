@@ -30,25 +30,48 @@ class Setting:
 def flags(container: Container) -> Iterator[Setting]:
     """Yields the flags in the forms ``--a=b``, ``--a b``, ``-a b`` and ``-c a=b``."""
     arguments = container.command_line
-    for (argument, at), (following, _) in zip(arguments, [*arguments[1:], ("-", None)], strict=False):
+    for (argument, at), (following, _) in zip(
+        arguments, [*arguments[1:], ("-", None)], strict=False
+    ):
         if argument.startswith("-"):
             text = following if argument == "-c" and "=" in following else argument.lstrip("-")
             name, equals, value = text.partition("=")
             yield Setting(name, value if equals or following.startswith("-") else following, at)
 
 
-def setting(container: Container, *names: str, variable: str = "", files: Iterable[File] = ()) -> Setting | None:
+def setting(
+    container: Container, *names: str, variable: str = "", files: Iterable[File] = ()
+) -> Setting | None:
     """Returns the setting that takes effect: a flag overrides a file, and a file overrides ``variable``. The files are
     ``files`` and those that the command line names. In ``names``, case and ``_`` against ``-`` do not matter."""
-    settings = [Setting(variable, value, container.location / "env")] if (value := container.value(variable)) else []
-    named_files = (f for f in container.files if any(f.path in argument for argument, _ in container.command_line))
+    settings = (
+        [Setting(variable, value, container.location / "env")]
+        if (value := container.value(variable))
+        else []
+    )
+    named_files = (
+        f
+        for f in container.files
+        if any(f.path in argument for argument, _ in container.command_line)
+    )
     for file in (*files, *named_files):
         lines = ((number, _LINE.match(line)) for number, line in enumerate(file.code.split("\n")))
-        settings += [Setting(match[1], match[2].strip(), file.location.at_line(n)) for n, match in lines if match]
+        settings += [
+            Setting(match[1], match[2].strip(), file.location.at_line(n))
+            for n, match in lines
+            if match
+        ]
+
     keys = {_key(name) for name in names}
-    settings = [item for item in (*settings, *flags(container)) if item.name == variable or _key(item.name) in keys]
+    settings = [
+        item
+        for item in (*settings, *flags(container))
+        if item.name == variable or _key(item.name) in keys
+    ]
     return settings[-1] if settings else None
 
 
 def _key(name: str) -> str:
-    return name if len(name) == 1 else name.lower().replace("_", "-")
+    if len(name) == 1:
+        return name
+    return name.lower().replace("_", "-")

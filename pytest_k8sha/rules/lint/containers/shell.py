@@ -27,15 +27,36 @@ MAX_LENGTH = 200_000
 SHELLS = frozenset({"sh", "bash", "ash", "dash", "ksh", "zsh"})
 
 _WRAPPERS = {"gosu": 1, "su-exec": 1} | dict.fromkeys(
-    ["exec", "command", "time", "nohup", "env", "nice", "ionice", "timeout", "stdbuf", "tini", "dumb-init"], 0
+    [
+        "exec",
+        "command",
+        "time",
+        "nohup",
+        "env",
+        "nice",
+        "ionice",
+        "timeout",
+        "stdbuf",
+        "tini",
+        "dumb-init",
+    ],
+    0,
 )
 """Programs that run another, with the number of operands before it. Options and numbers are not counted."""
-_WRAPPER_OPTION = re.compile(r"-.*|[\d.]+[smhd]?|\w+=.*|(?:SIG)?(?:KILL|TERM|INT)|\$\{?\w*TIMEOUT\S*", re.DOTALL)
+_WRAPPER_OPTION = re.compile(
+    r"-.*|[\d.]+[smhd]?|\w+=.*|(?:SIG)?(?:KILL|TERM|INT)|\$\{?\w*TIMEOUT\S*", re.DOTALL
+)
 _VARIABLE = re.compile(r"\$(?:([A-Za-z_]\w*)|\{([A-Za-z_]\w*)\})", re.ASCII)
 _BARE_NAME = re.compile(r"(?<![\w$])(?<!\$\{)\w+|(?<=\$\{)\w+(?=:?=)")
-_SIMPLE = frozenset({"command", "declaration_command", "unset_command", "test_command", "variable_assignments"})
-_SEQUENCES = frozenset({"list", "pipeline", "redirected_statement", "elif_clause", "else_clause", "do_group"})
-_COMPOUND = frozenset({"if_statement", "while_statement", "for_statement", "c_style_for_statement", "case_statement"})
+_SIMPLE = frozenset(
+    {"command", "declaration_command", "unset_command", "test_command", "variable_assignments"}
+)
+_SEQUENCES = frozenset(
+    {"list", "pipeline", "redirected_statement", "elif_clause", "else_clause", "do_group"}
+)
+_COMPOUND = frozenset(
+    {"if_statement", "while_statement", "for_statement", "c_style_for_statement", "case_statement"}
+)
 _RESERVED = frozenset({"then", "elif", "else", "fi", "do", "done", "esac", "}"})
 
 Block = tuple[str, int]
@@ -96,14 +117,21 @@ class Command:
     def writer(self) -> Command:
         """The command whose pipe or redirection gets its output: itself, or the end of a compound command around it."""
         command = self
-        while command.end and command.operator == ";" and not command.output and not command.keyword:
+        while (
+            command.end and command.operator == ";" and not command.output and not command.keyword
+        ):
             command = command.end
-        return command if command.operator == "|" or command.output else self
+
+        if command.operator == "|" or command.output:
+            return command
+        return self
 
     @property
     def condition(self) -> list[str]:
         """The operands of ``test``, ``[`` or ``[[``; empty for another program."""
-        return [a for a in self.argv[1:] if a not in {"]", "]]"}] if self.program in {"[", "[[", "test"} else []
+        if self.program not in {"[", "[[", "test"}:
+            return []
+        return [a for a in self.argv[1:] if a not in {"]", "]]"}]
 
     def option(self, *names: str) -> str:
         """Returns the value of an option in any of the forms ``-f x``, ``-fx``, ``--file x`` and ``--file=x``."""
@@ -117,13 +145,18 @@ class Command:
 
     def has_flag(self, letter: str, *names: str) -> bool:
         """Whether it has an option in any of the forms ``-f``, ``-sf`` and ``--fail``."""
-        return any(a in names or (re.fullmatch(r"-[a-zA-Z]+", a) and letter in a) for a in self.argv[1:])
+        return any(
+            a in names or (re.fullmatch(r"-[a-zA-Z]+", a) and letter in a) for a in self.argv[1:]
+        )
 
 
 def unwrap(arguments: list[str]) -> list[str]:
     """Returns a command line without the wrappers at its start. ``command -v`` runs nothing."""
     start = 0
-    while start < len(arguments) and (operands := _WRAPPERS.get(arguments[start].rpartition("/")[2])) is not None:
+    while (
+        start < len(arguments)
+        and (operands := _WRAPPERS.get(arguments[start].rpartition("/")[2])) is not None
+    ):
         if arguments[start : start + 2] in (["command", "-v"], ["command", "-V"]):
             break
         start += 1 + operands
@@ -136,7 +169,9 @@ def shell_options(argv: Sequence[str]) -> tuple[list[str], bool]:
     """Returns the options on the command line of a shell, and whether the argument after them is a script."""
     options: list[str] = []
     for argument in argv[1:]:
-        if argument[:1] not in {"-", "+"} and not (options and re.fullmatch(r"[-+]\w*o", options[-1])):
+        if argument[:1] not in {"-", "+"} and not (
+            options and re.fullmatch(r"[-+]\w*o", options[-1])
+        ):
             return options, any(re.fullmatch(r"-\w*c\w*", option) for option in options)
         options.append(argument)
     return options, False
@@ -165,21 +200,32 @@ class _Context:
 
 
 class _Reader:
-    def __init__(self, text: str, environment: Iterable[tuple[str, str]] = (), length: int = MAX_LENGTH) -> None:
+    def __init__(
+        self, text: str, environment: Iterable[tuple[str, str]] = (), length: int = MAX_LENGTH
+    ) -> None:
         """``length`` is the number of characters that the script, and the scripts in it, may have together."""
         self.length = length - len(text)
         if self.length < 0:
             raise UnknownSyntax
+
         self.text, self.root, nodes = shell_syntax.parse(text)
         self.commands: list[Command] = []
         self.last: Command | None = None
         self.mentions = Counter(_BARE_NAME.findall(text))
         self.environment = [(name, value) for name, value in environment if not self.mentions[name]]
-        self.values = {name: (value, _Context().blocks) for name, value in self.environment if _is_literal(value)}
+        self.values = {
+            name: (value, _Context().blocks)
+            for name, value in self.environment
+            if _is_literal(value)
+        }
         calls = Counter(self.source(node) for node in nodes if node.type == "command_name")
-        functions = [(self.source(n.named_children[0]), n) for n in nodes if n.type == "function_definition"]
+        functions = [
+            (self.source(n.named_children[0]), n) for n in nodes if n.type == "function_definition"
+        ]
         definitions = Counter(name for name, _ in functions)
-        self.inlined = {name: node for name, node in functions if calls[name] == definitions[name] == 1}
+        self.inlined = {
+            name: node for name, node in functions if calls[name] == definitions[name] == 1
+        }
 
     def read(self, context: _Context) -> list[Command]:
         self.statements(self.root.children, context)
@@ -190,7 +236,8 @@ class _Reader:
 
     def statements(self, nodes: Sequence[Node], context: _Context) -> None:
         """Reads the nodes from left to right, because the grammar groups lists and redirections unlike a shell."""
-        inner, pending = context, list(reversed(nodes))
+        inner = context
+        pending = list(reversed(nodes))
         while pending:
             node = pending.pop()
             if node.type in _SEQUENCES:
@@ -224,7 +271,8 @@ class _Reader:
             body = [child for child in node.named_children if child.type != "comment"]
             if node.children[0].type == "((":
                 self.token(node, self.add(node, context).input_variables, context)
-            elif len(body) == 1 and not shell_syntax.has_list(body[0]):  # the brackets change nothing
+            elif len(body) == 1 and not shell_syntax.has_list(body[0]):
+                # The brackets change nothing.
                 self.statements(node.children, context)
             else:
                 inner = _group(context, self.last.operator if self.last else "", node)
@@ -232,23 +280,34 @@ class _Reader:
         elif node.is_named:  # such as the subject of case
             self.token(node, [], context)
 
-    def compound(self, node: Node, children: Sequence[Node], inner: _Context, outer: _Context) -> None:
+    def compound(
+        self, node: Node, children: Sequence[Node], inner: _Context, outer: _Context
+    ) -> None:
         end = Command()
         if node.type.endswith("for_statement"):
-            head, children = self.add(node, outer), children[-1:]
-            head.arguments = self.arguments([n for n in node.children[:-1] if n.type != ";"], head, outer)
+            head = self.add(node, outer)
+            children = children[-1:]
+            head.arguments = self.arguments(
+                [n for n in node.children[:-1] if n.type != ";"], head, outer
+            )
+
         self.statements(children, replace(inner, end=end))
         self.add(node.children[-1], outer, end)
 
     def add(self, node: Node, context: _Context, command: Command | None = None) -> Command:
         if len(self.commands) > MAX_COMMANDS or self.length < 0:
             raise UnknownSyntax
+
         command = command or Command()
-        command.line, command.blocks = context.first_line + node.start_point[0], context.blocks
-        command.keyword, command.is_negated = context.keyword, context.is_negated
-        command.end, command.shell = context.end, context.shell
+        command.line = context.first_line + node.start_point[0]
+        command.blocks = context.blocks
+        command.keyword = context.keyword
+        command.is_negated = context.is_negated
+        command.end = context.end
+        command.shell = context.shell
         if self.last:
             self.last.next, command.before = command, self.last.operator
+
         self.commands.append(command)
         self.last = command
         return command
@@ -260,11 +319,13 @@ class _Reader:
             self.statements(function.named_children[1:], context)
             self.arguments(node.children, self.last or Command(), context)
             return
+
         command = self.add(node, context)
         parts = [node] if node.type == "variable_assignment" else shell_syntax.tokens(node)
         while parts and parts[0].type == "variable_assignment":
             name, _, value = self.token(parts.pop(0), command.variables, context).partition("=")
             command.assignments[re.split(r"[+\[]", name)[0]] = value
+
         command.arguments = self.arguments(parts, command, context)
         if parts and self.source(parts[0]) in _RESERVED:
             raise UnknownSyntax
@@ -272,6 +333,7 @@ class _Reader:
             self.remember(command)
         if parts and parts[-1].type == "subshell":  # time ( … )
             self.statement(parts[-1], context)
+
         self.inner_script(command, node, context)
 
     def remember(self, command: Command) -> None:
@@ -279,7 +341,11 @@ class _Reader:
         pairs = [] if command.arguments else list(command.assignments.items())
         if command.arguments[:1] in (["export"], ["readonly"]):
             pairs = [argument.partition("=")[::2] for argument in command.arguments[1:]]
-        self.values |= {name: (v, command.blocks) for name, v in pairs if self.mentions[name] == 1 and _is_literal(v)}
+        self.values |= {
+            name: (v, command.blocks)
+            for name, v in pairs
+            if self.mentions[name] == 1 and _is_literal(v)
+        }
 
     def inner_script(self, command: Command, node: Node, context: _Context) -> None:
         argv = unwrap(command.arguments)
@@ -287,15 +353,20 @@ class _Reader:
         reads_input = command.input and len(argv) == len(options) + 1
         if not argv or argv[0].rpartition("/")[2] not in SHELLS or not (has_script or reads_input):
             return
-        end, text = Command(), argv[len(options) + 1] if has_script else command.input
+
+        end = Command()
+        text = argv[len(options) + 1] if has_script else command.input
         line = max(context.first_line + node.end_point[0] - text.count("\n"), command.line)
-        inner = replace(_group(context, command.before, node), end=end, shell=command, first_line=line)
+        inner = replace(
+            _group(context, command.before, node), end=end, shell=command, first_line=line
+        )
         try:
             reader = _Reader(text, self.environment, self.length)
             self.commands += reader.read(inner)
         except UnknownSyntax:
             self.length -= len(text)
             return
+
         self.length = reader.length
         self.add(node, context, end)
 
@@ -304,20 +375,30 @@ class _Reader:
         operator = next(child.type for child in node.children if not child.is_named)
         parts = [child for child in node.named_children if child.type != "file_descriptor"]
         if node.type == "heredoc_redirect":
-            command.arguments += self.arguments(node.children_by_field_name("argument"), command, context)
-            self.statements([child for child in node.children if not child.type.startswith("heredoc_")], context)
+            command.arguments += self.arguments(
+                node.children_by_field_name("argument"), command, context
+            )
+            self.statements(
+                [child for child in node.children if not child.type.startswith("heredoc_")], context
+            )
             for body in (part for part in parts if part.type == "heredoc_body"):
                 command.input = self.token(body, command.input_variables, context)
-                if re.fullmatch(r"\w+", self.source(parts[0])):  # the grammar misses a variable after an indentation
-                    command.input_variables += re.findall(r"(?m)^ *\$\{?([A-Za-z_]\w*+)(?![:=?+-])", self.source(body))
+                # The grammar misses a variable after an indentation.
+                if re.fullmatch(r"\w+", self.source(parts[0])):
+                    command.input_variables += re.findall(
+                        r"(?m)^ *\$\{?([A-Za-z_]\w*+)(?![:=?+-])", self.source(body)
+                    )
+
             if command is self.last and command.input:
                 self.inner_script(command, node, context)
             return
+
         target = self.token(parts[0], command.input_variables, context) if parts else ""
         if operator == "<<<":
             command.input = target
         elif operator in {">", ">>", ">|", "&>", "&>>"} and re.match(r"1?\D", self.source(node)):
             command.output = target
+
         command.arguments += self.arguments(parts[1:], command, context)
 
     def arguments(self, nodes: Iterable[Node], command: Command, context: _Context) -> list[str]:
@@ -326,7 +407,8 @@ class _Reader:
             if node.type.endswith("_redirect"):
                 self.redirect(node, command, context)
             elif node.type not in {"comment", "subshell"}:
-                text, source = self.token(node, command.variables, context), self.source(node)
+                text = self.token(node, command.variables, context)
+                source = self.source(node)
                 arguments += text.split() if _VARIABLE.fullmatch(source) else [text]
                 command.escaped += [text] if source.lstrip('"').startswith("\\$") else []
         return arguments
@@ -335,28 +417,40 @@ class _Reader:
         """Returns a word without its quotes, and adds the variables that it expands to ``variables``."""
         text = self.source(node)
         if node.type in {"command_substitution", "process_substitution"}:
-            last, self.last = self.last, None
+            last = self.last
+            self.last = None
             inner = replace(_inside(context, "$(", node), keyword="", is_negated=False, end=None)
             self.statements(node.children, inner)
             self.last = last
             return text
+
         if node.type.endswith("expansion"):
-            if match := _VARIABLE.fullmatch(text.strip()):
+            match = _VARIABLE.fullmatch(text.strip())
+            if match:
                 variables.append(name := match[1] or match[2])
                 value, blocks = self.values.get(name, (match[0], ()))
                 self.length -= len(value) - len(match[0])
-                return text.replace(match[0], value) if context.blocks[: len(blocks)] == blocks else text
+                if context.blocks[: len(blocks)] != blocks:
+                    return text
+                return text.replace(match[0], value)
+
             for child in node.named_children:
                 self.token(child, [], context)
             return text
         if node.type in {"raw_string", "ansi_c_string"}:
             return text[text.index("'") + 1 : -1]
-        parts, position = [], node.start_byte
+
+        parts = []
+        position = node.start_byte
         for child in node.children:
             if child.type not in {"string_content", "heredoc_content"}:
                 parts.append(_unescape(self.text[position : child.start_byte], node))
-                is_quote, position = child.type == '"', child.end_byte
-                parts.append(self.source(child)[:-1] if is_quote else self.token(child, variables, context))
+                is_quote = child.type == '"'
+                position = child.end_byte
+                parts.append(
+                    self.source(child)[:-1] if is_quote else self.token(child, variables, context)
+                )
+
         return "".join([*parts, _unescape(self.text[position : node.end_byte], node)])
 
 
@@ -373,7 +467,9 @@ def _group(context: _Context, before: str, node: Node) -> _Context:
 
 def _unescape(text: str, node: Node) -> str:
     escaped = r'[$`"\\]' if node.type in {"string", "heredoc_body"} else "."
-    return re.sub(rf"\\(?:\n|({escaped}))", r"\1", text) if "\\" in text else text
+    if "\\" not in text:
+        return text
+    return re.sub(rf"\\(?:\n|({escaped}))", r"\1", text)
 
 
 def _is_literal(value: str) -> bool:

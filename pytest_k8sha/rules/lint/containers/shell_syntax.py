@@ -39,17 +39,25 @@ def parse(text: str) -> tuple[str, Node, list[Node]]:
         raise UnknownSyntax
     if sum(map(text.count, "|()")) > _MAX_OPERATORS:
         raise UnknownSyntax
+
     text = re.sub(r"`(?=\s+`)", '`""', text) + "\n"  # the grammar joins two substitutions
     for _ in range(5):
         root = _tree(_MASKED.sub(lambda match: "x" * len(match[0]), text).encode())
         if root.has_error:
             break
+
         nodes = [root]
         for node in nodes:
             nodes += node.children
-        if not (insertions := dict(insertion for node in nodes for insertion in _corrections(node, text))):
+
+        insertions = dict(insertion for node in nodes for insertion in _corrections(node, text))
+        if not insertions:
             return text, root, nodes
-        text = "".join(insertions.get(offset, "") + character for offset, character in enumerate(text))
+
+        text = "".join(
+            insertions.get(offset, "") + character for offset, character in enumerate(text)
+        )
+
     raise UnknownSyntax
 
 
@@ -60,7 +68,9 @@ def _tree(source: bytes) -> Node:
 
     reads = count()
     parser = Parser(Language(tree_sitter_bash.language()))
-    tree = parser.parse(lambda offset, _: source[offset : offset + 256] if next(reads) < _MAX_READS else b"")
+    tree = parser.parse(
+        lambda offset, _: source[offset : offset + 256] if next(reads) < _MAX_READS else b""
+    )
     if next(reads) > _MAX_READS:
         raise UnknownSyntax
     return tree.root_node
@@ -81,7 +91,11 @@ def _corrections(node: Node, text: str) -> Iterator[tuple[int, str]]:
 def tokens(node: Node) -> list[Node]:
     """Returns the words of a command. The grammar makes a tree of those of a test."""
     is_tree = {"binary_expression", "unary_expression", "parenthesized_expression"}
-    return [token for child in node.children for token in (tokens(child) if child.type in is_tree else [child])]
+    return [
+        token
+        for child in node.children
+        for token in (tokens(child) if child.type in is_tree else [child])
+    ]
 
 
 def has_list(node: Node) -> bool:

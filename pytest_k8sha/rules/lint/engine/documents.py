@@ -39,7 +39,9 @@ def objects(root: Node) -> list[Node]:
     kind = root.text("kind") or ""
     items = root.get("items")
     if kind.endswith("List") and items is not None and isinstance(items.value, list):
-        nested = (objects(item) if item.text("kind") == "List" else [item] for item in items.members)
+        nested = (
+            objects(item) if item.text("kind") == "List" else [item] for item in items.members
+        )
         return [member for members in nested for member in members]
     return [root]
 
@@ -48,11 +50,18 @@ def version_and_kind(report: Report, root: Node) -> tuple[str, str] | None:
     """Returns the ``apiVersion`` and ``kind`` of an object. Reports a non-empty document that lacks either."""
     if root.value is None:
         return None
-    version, kind = root.text("apiVersion"), root.text("kind")
+
+    version = root.text("apiVersion")
+    kind = root.text("kind")
     if version is not None and kind is not None:
         return version, kind
-    problem = "it has no apiVersion and kind" if isinstance(root.value, dict) else describe_type(root)
+
+    problem = (
+        "it has no apiVersion and kind" if isinstance(root.value, dict) else describe_type(root)
+    )
     # A document with neither field probably belongs to another tool that shares the folder.
-    severity: Severity = "error" if "apiVersion" in root.entries or "kind" in root.entries else "warning"
+    severity: Severity = (
+        "error" if "apiVersion" in root.entries or "kind" in root.entries else "warning"
+    )
     report.add(NOT_AN_OBJECT, root, f"expected a Kubernetes object: {problem}", severity=severity)
     return None

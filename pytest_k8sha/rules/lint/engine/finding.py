@@ -46,7 +46,8 @@ class FieldPath:
         """Returns the node of the field, or else its nearest ancestor that exists."""
         node = self.node or root
         for step in self.path:
-            if (child := node.child(step)) is None:
+            child = node.child(step)
+            if child is None:
                 break
             node = child
         return node
@@ -81,15 +82,40 @@ class Rule(str):
         return self.page or f"{document}#{self.id.lower()}"
 
     def failed(
-        self, code: str, at: FieldPath, message: str, remedy: str = "", severity: Severity | None = None
+        self,
+        code: str,
+        at: FieldPath,
+        message: str,
+        remedy: str = "",
+        severity: Severity | None = None,
     ) -> core.Finding:
         """Returns a violation with a cause code. ``remedy`` and ``severity`` replace those of the rule. The texts may
         name programs, variables, users and paths, but never quote a script or a value, which may contain a password."""
-        ref = ObjectRef.of(at.obj) if "kind" in at.obj and isinstance(at.obj.get("metadata"), dict) else None
-        path = "".join(f"[{step}]" if isinstance(step, int) else f".{step}" for step in at.path).removeprefix(".")
-        location = core.Location(path, at.file.name if at.file else "", 0 if at.line is None else at.line + 1, at)
-        details: dict[str, Any] = {"code": code, "object": ref, "location": location, "severity": severity}
-        return core.Finding(str(ref or location.file), Verdict.FAILED, message, self, remedy or self.remedy, **details)
+        ref = (
+            ObjectRef.of(at.obj)
+            if "kind" in at.obj and isinstance(at.obj.get("metadata"), dict)
+            else None
+        )
+        path = "".join(
+            f"[{step}]" if isinstance(step, int) else f".{step}" for step in at.path
+        ).removeprefix(".")
+        location = core.Location(
+            path, at.file.name if at.file else "", 0 if at.line is None else at.line + 1, at
+        )
+        details: dict[str, Any] = {
+            "code": code,
+            "object": ref,
+            "location": location,
+            "severity": severity,
+        }
+        return core.Finding(
+            str(ref or location.file),
+            Verdict.FAILED,
+            message,
+            self,
+            remedy or self.remedy,
+            **details,
+        )
 
     def finding(self, path: str, line: int, column: int, field: str, message: str) -> LintFinding:
         """Returns a finding with this rule's severity and remedy."""
@@ -113,7 +139,9 @@ def severity_of(finding: core.Finding) -> Severity:
 def moved(finding: core.Finding, at: FieldPath, prefix: str = "") -> core.Finding:
     """Returns a lint rule's finding for another field, with a prefix before its message."""
     severity = cast("Severity | None", finding.severity)
-    return cast("Rule", finding.rule).failed(finding.code, at, prefix + finding.seen, finding.remedy, severity)
+    return cast("Rule", finding.rule).failed(
+        finding.code, at, prefix + finding.seen, finding.remedy, severity
+    )
 
 
 @dataclass(frozen=True, slots=True)
@@ -162,10 +190,25 @@ class LintFinding:
     """None without a baseline."""
 
     @staticmethod
-    def of(finding: core.Finding, path: str, position: tuple[int, int], field: str, message: str) -> LintFinding:
+    def of(
+        finding: core.Finding, path: str, position: tuple[int, int], field: str, message: str
+    ) -> LintFinding:
         """Places a lint rule's finding at a line and column."""
-        rule, severity, remedy = cast("Rule", finding.rule), severity_of(finding), finding.remedy
-        return LintFinding(path, *position, rule, severity, field, message, remedy, (), finding.code, finding.object)
+        rule = cast("Rule", finding.rule)
+        severity = severity_of(finding)
+        remedy = finding.remedy
+        return LintFinding(
+            path,
+            *position,
+            rule,
+            severity,
+            field,
+            message,
+            remedy,
+            (),
+            finding.code,
+            finding.object,
+        )
 
     @property
     def own_severity(self) -> Severity:
@@ -175,7 +218,16 @@ class LintFinding:
     @property
     def position(self) -> tuple[str | int, ...]:
         """What is the same for a finding that several overlays share."""
-        return self.path, self.line, self.column, self.field, self.rule.id, self.code, self.severity, self.occurrence
+        return (
+            self.path,
+            self.line,
+            self.column,
+            self.field,
+            self.rule.id,
+            self.code,
+            self.severity,
+            self.occurrence,
+        )
 
     @property
     def is_unchecked(self) -> bool:
@@ -250,8 +302,12 @@ class Report:
         (line, column), name = (0, 0), ""
         if node is not None:
             (line, column), name = node.key_place if key else node.place, node.field
-        severity, remedy = severity or rule.severity, remedy or rule.remedy
-        self.findings.append(LintFinding(self.path, line, column, rule, severity, name, message, remedy, edits))
+
+        severity = severity or rule.severity
+        remedy = remedy or rule.remedy
+        self.findings.append(
+            LintFinding(self.path, line, column, rule, severity, name, message, remedy, edits)
+        )
 
     def excuse(self, node: Node, name: str) -> None:
         """Suppresses the finding that ``name`` is missing from ``node``, because another rule covers it."""

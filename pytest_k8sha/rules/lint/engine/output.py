@@ -8,7 +8,12 @@ from urllib.parse import quote
 
 from pytest_k8sha import __version__
 from pytest_k8sha.core.text import printable
-from pytest_k8sha.rules.lint.engine.sarif import MAX_RESULTS, sarif_log, sarif_notification, sarif_rule
+from pytest_k8sha.rules.lint.engine.sarif import (
+    MAX_RESULTS,
+    sarif_log,
+    sarif_notification,
+    sarif_rule,
+)
 
 if TYPE_CHECKING:
     from pytest_k8sha.rules.lint.engine.finding import LintFinding, Rule
@@ -37,8 +42,11 @@ def text(result: LintResult, fixed: Sequence[LintFinding] = ()) -> Iterator[str]
     for finding in result.findings:
         yield line(str(finding))
         yield line(remedy_line(finding))
+
     totals = ((severity, result.count(severity)) for severity in ("error", "warning", "note"))
-    counts = ", ".join(f"{count} {severity}{'' if count == 1 else 's'}" for severity, count in totals)
+    counts = ", ".join(
+        f"{count} {severity}{'' if count == 1 else 's'}" for severity, count in totals
+    )
     files = f"{result.files} file{'' if result.files == 1 else 's'}"
     allowed = f", {len(result.allowed)} allowed by comments" if result.allowed else ""
     allowed += f", {len(result.accepted)} accepted by exceptions" if result.accepted else ""
@@ -66,10 +74,13 @@ def sarif(result: LintResult, catalogue: Sequence[Rule] | None = None) -> dict[s
     index = {rule.id: number for number, rule in enumerate(catalogue)}
     results = [_result(finding, index[finding.rule.id]) for finding in result.findings]
     in_source = {"suppressions": [{"kind": "inSource"}]}
-    results += [{**_result(finding, index[finding.rule.id]), **in_source} for finding in result.allowed]
+    results += [
+        {**_result(finding, index[finding.rule.id]), **in_source} for finding in result.allowed
+    ]
     for finding in result.accepted:
         suppression = {"kind": "external", "status": "accepted", "justification": finding.accepted}
         results.append({**_result(finding, index[finding.rule.id]), "suppressions": [suppression]})
+
     invocation: dict[str, Any] = {
         # GitHub rejects the log of an unsuccessful run, so one unreadable file must not hide the other findings.
         "executionSuccessful": not result.unreadable or result.objects > 0,
@@ -81,6 +92,7 @@ def sarif(result: LintResult, catalogue: Sequence[Rule] | None = None) -> dict[s
         levels = ("error", "warning", "note")
         results.sort(key=lambda entry: (bool(entry["suppressions"]), levels.index(entry["level"])))
         del results[MAX_RESULTS:]
+
     rules = [_rule(rule) for rule in catalogue]
     return sarif_log(result.tool, rules, invocation, results, columnKind="unicodeCodePoints")
 
@@ -100,9 +112,11 @@ def _result(finding: LintFinding, index: int) -> dict[str, Any]:
     physical: dict[str, Any] = {"artifactLocation": {"uri": quote(finding.path.replace("\\", "/"))}}
     if finding.line:
         physical["region"] = {"startLine": finding.line, "startColumn": finding.column}
+
     location: dict[str, Any] = {"physicalLocation": physical}
     if finding.field:
         location["logicalLocations"] = [{"fullyQualifiedName": finding.field}]
+
     message = f"{finding.field}: {finding.message}" if finding.field else finding.message
     return {
         "ruleId": finding.rule.id,
@@ -110,7 +124,8 @@ def _result(finding: LintFinding, index: int) -> dict[str, Any]:
         "level": finding.severity,
         "message": {"text": f"{message}. Remedy: {finding.remedy}."},
         "locations": [location],
-        "suppressions": [],  # in SARIF, a missing list means that nothing is known about suppressions
+        # In SARIF, a missing list means that nothing is known about suppressions.
+        "suppressions": [],
         **({} if finding.new is None else {"baselineState": "new" if finding.new else "unchanged"}),
         **({"properties": {"object": finding.object.as_dict()}} if finding.object else {}),
     }

@@ -57,7 +57,9 @@ class LintResult:
         return [by_id[id_] for id_ in sorted(by_id)]
 
 
-def apart_by_comments(findings: list[LintFinding], lines: list[str]) -> tuple[list[LintFinding], list[LintFinding]]:
+def apart_by_comments(
+    findings: list[LintFinding], lines: list[str]
+) -> tuple[list[LintFinding], list[LintFinding]]:
     """Splits findings into those that remain and those that a comment allows. An unreadable file is never allowed."""
     kept: list[LintFinding] = []
     allowed: list[LintFinding] = []
@@ -67,10 +69,18 @@ def apart_by_comments(findings: list[LintFinding], lines: list[str]) -> tuple[li
         near = lines[max(number - 2, 0) : number] if number else []
         # The line above counts only if it has nothing but the comment, which would otherwise apply to two lines.
         comments = near[-1:] + [above for above in near[:-1] if above.lstrip().startswith("#")]
-        return {id_ for line in comments if (match := _ALLOW.search(line)) for id_ in re.findall(_ID, match[1])}
+        return {
+            id_
+            for line in comments
+            if (match := _ALLOW.search(line))
+            for id_ in re.findall(_ID, match[1])
+        }
 
     for finding in findings:
-        is_allowed = finding.rule.id in allowed_on(finding.line) and finding.rule not in {UNREADABLE, "LNT-001"}
+        is_allowed = finding.rule.id in allowed_on(finding.line) and finding.rule not in {
+            UNREADABLE,
+            "LNT-001",
+        }
         (allowed if is_allowed else kept).append(finding)
     return kept, allowed
 

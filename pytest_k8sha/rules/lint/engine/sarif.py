@@ -13,14 +13,23 @@ MAX_RESULTS = 25_000
 Json = dict[str, Any]
 
 
-def sarif_log(tool: str, rules: list[Json], invocation: Json, results: list[Json], **run_fields: str) -> Json:
+def sarif_log(
+    tool: str, rules: list[Json], invocation: Json, results: list[Json], **run_fields: str
+) -> Json:
     """Returns a log with one run."""
     driver = {"name": tool, "semanticVersion": __version__, "rules": rules}
-    run = {"tool": {"driver": driver}, **run_fields, "invocations": [invocation], "results": results}
+    run = {
+        "tool": {"driver": driver},
+        **run_fields,
+        "invocations": [invocation],
+        "results": results,
+    }
     return {"$schema": SCHEMA, "version": "2.1.0", "runs": [run]}
 
 
-def sarif_rule(rule_id: str, *, title: str, description: str, help_text: str, level: str, properties: Json) -> Json:
+def sarif_rule(
+    rule_id: str, *, title: str, description: str, help_text: str, level: str, properties: Json
+) -> Json:
     return {
         "id": rule_id,
         "shortDescription": {"text": title},

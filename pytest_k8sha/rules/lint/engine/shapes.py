@@ -49,20 +49,25 @@ def read_bundle(data: dict[str, Any], group: str) -> Bundle:
 
     def by_name(name: str) -> Shape:
         if name not in shapes:
-            shape = shapes[name] = Shape("object")  # registered first, because schemas can be recursive
+            # registered first, because schemas can be recursive.
+            shape = shapes[name] = Shape("object")
             built = build(sources[name])
-            shape.fields, shape.required = built.fields, built.required
+            shape.fields = built.fields
+            shape.required = built.required
         return shapes[name]
 
     def build(source: Any) -> Shape:
         if isinstance(source, list):
             return Shape("list", items=build(source[0]))
         if isinstance(source, dict):
-            return Shape("map", items=build(source["*"])) if "*" in source else build_object(source)
+            if "*" in source:
+                return Shape("map", items=build(source["*"]))
+            return build_object(source)
         if source.startswith("$"):
             return by_name(source[1:])
         if source.startswith("one of "):
             return Shape("text", allowed=tuple(source.split()[2:]))
+
         kind, _, bounds = source.partition(" ")
         low, _, high = bounds.partition("..")
         return Shape(kind, low=int(low) if low else None, high=int(high) if high else None)
@@ -73,31 +78,40 @@ def read_bundle(data: dict[str, Any], group: str) -> Bundle:
         for inherited in map(by_name, source.get("+", [])):
             fields |= inherited.fields
             required |= inherited.required
+
         fields |= {name.rstrip("!"): build(below) for name, below in source.items() if name != "+"}
         return Shape("object", fields, frozenset(required))
 
-    return Bundle({kind: by_name(kind) for kind in data["kinds"]}, frozenset(data["unchecked"]), group)
+    return Bundle(
+        {kind: by_name(kind) for kind in data["kinds"]}, frozenset(data["unchecked"]), group
+    )
 
 
 def from_openapi(schema: dict[str, Any]) -> Shape:
     """Converts the OpenAPI schema of a CRD field."""
     if schema.get("x-kubernetes-int-or-string"):
         return Shape("int-or-text")
+
     kind = schema.get("type")
     if kind == "object" or "properties" in schema:
         below = schema.get("additionalProperties")
         if isinstance(below, dict):
             return Shape("map", items=from_openapi(below))
-        fields = {name: from_openapi(value) for name, value in (schema.get("properties") or {}).items()}
+
+        fields = {
+            name: from_openapi(value) for name, value in (schema.get("properties") or {}).items()
+        }
         is_open = bool(schema.get("x-kubernetes-preserve-unknown-fields")) or not fields
         return Shape("object", fields, frozenset(schema.get("required") or ()), open=is_open)
     if kind == "array":
         return Shape("list", items=from_openapi(schema.get("items") or {}))
+
     pattern = str(schema.get("pattern") or "")
     try:
         re.compile(pattern)
     except re.error:
         pattern = ""  # what Python cannot compile is not checked
+
     return Shape(
         "bytes" if schema.get("format") == "byte" else _OPENAPI.get(str(kind), "any"),
         allowed=tuple(str(value) for value in schema.get("enum") or ()),

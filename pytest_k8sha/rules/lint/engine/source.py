@@ -29,7 +29,9 @@ def listing(folder: Path, *, also: Callable[[str], bool] = lambda _: False) -> L
     result = Listing()
 
     def unlisted(error: OSError) -> None:
-        result.problems.append(FileProblem(str(error.filename), 0, "", f"cannot be read: {error.strerror}"))
+        result.problems.append(
+            FileProblem(str(error.filename), 0, "", f"cannot be read: {error.strerror}")
+        )
 
     root = folder.resolve()
     for parent, folders, names in os.walk(folder, onerror=unlisted):
@@ -41,8 +43,10 @@ def listing(folder: Path, *, also: Callable[[str], bool] = lambda _: False) -> L
                 result.skipped[path] = "symbolic link to a folder"
             if name == ".git" or path in result.skipped:
                 folders.remove(name)
+
         for name in sorted(names):
-            path, lower = Path(parent, name), name.lower()
+            path = Path(parent, name)
+            lower = name.lower()
             if lower.endswith(SUFFIXES) or also(name):
                 if os.path.isfile(path):  # noqa: PTH113
                     result.files.append(path)
@@ -50,6 +54,7 @@ def listing(folder: Path, *, also: Callable[[str], bool] = lambda _: False) -> L
                     result.skipped[path] = "not a regular file"
             elif ".yaml." in lower or ".yml." in lower or lower.endswith((".jsonnet", ".cue")):
                 result.skipped[path] = "not named *.yaml, *.yml or *.json"
+
     result.files.sort()
     return result
 
@@ -64,6 +69,7 @@ def read(path: Path) -> str:
         problem = encoding.undecodable(str(path), error)
     except MemoryError:
         problem = FileProblem(str(path), 0, "", limits.OUT_OF_MEMORY)
+
     raise FileProblems([problem])
 
 
@@ -72,4 +78,6 @@ def write(path: Path, text: str) -> None:
     try:
         path.write_bytes(encoding.encoded_like(text, limits.read_bytes(path)))
     except OSError as error:
-        raise EnvironmentFailure(f"the file cannot be written: {error.strerror}", value=str(path)) from error
+        raise EnvironmentFailure(
+            f"the file cannot be written: {error.strerror}", value=str(path)
+        ) from error

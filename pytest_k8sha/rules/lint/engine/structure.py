@@ -27,7 +27,13 @@ UNKNOWN = Rule(
     "not do what the file says.",
     "remove the field or spell it as the schema does",
 )
-MISSING = Rule("CHL-011", "error", "A required field is missing", "The API server rejects the object.", "add the field")
+MISSING = Rule(
+    "CHL-011",
+    "error",
+    "A required field is missing",
+    "The API server rejects the object.",
+    "add the field",
+)
 TYPE = Rule(
     "CHL-012",
     "error",
@@ -85,7 +91,9 @@ EMPTY = Rule(
 
 _SAFE_NUMBER = re.compile(r"-?(?:0|[1-9][0-9]*)(?:\.[0-9]+)?\Z")
 
-_FREE_TEXT = re.compile(r"(?:^|\.)(?:command|args|value|annotations|data|stringData|parameters|headers)(?:$|[.\[])")
+_FREE_TEXT = re.compile(
+    r"(?:^|\.)(?:command|args|value|annotations|data|stringData|parameters|headers)(?:$|[.\[])"
+)
 
 _NAMES = {"text": "a string", "int": "an integer", "number": "a number", "bool": "true or false"}
 _NAMES |= {"list": "a list", "map": "a mapping", "object": "a mapping", "bytes": "a base64 string"}
@@ -102,6 +110,7 @@ def describe_value(node: Node) -> str:
         return describe_type(node)
     if isinstance(value, str):
         return f"the string {value!r}"
+
     return f"{'true/false' if isinstance(value, bool) else 'the number'} {node.raw}"
 
 
@@ -114,7 +123,12 @@ def shown(node: Node) -> str:
 
 def describe_type(node: Node) -> str:
     """Like `describe_value`, without the value, which may be a secret."""
-    for types, name in ((dict, "a mapping"), (list, "a list"), (str, "a string"), (bool, "true/false")):
+    for types, name in (
+        (dict, "a mapping"),
+        (list, "a list"),
+        (str, "a string"),
+        (bool, "true/false"),
+    ):
         if isinstance(node.value, types):
             return name
     return "nothing" if node.value is None else "a number"
@@ -166,15 +180,20 @@ def _object(report: Report, node: Node, shape: Shape) -> None:
             check(report, below, fields[name])
         elif id(below) not in report.explained:
             report.add(EMPTY, below, "it has no value, so it has no effect", key=True)
+
     for name in sorted(shape.required) if shape.required else ():
         child = node.value.get(name)
         if (child is None or child.value is None) and (id(node), name) not in report.excused:
             choices = shape.fields[name].allowed if name in shape.fields else ()
             allowed = f": one of {', '.join(choices)}" if choices else ""
-            report.add(MISSING, node, f"{name!r} is missing", key=True, remedy=f"write {name}{allowed}")
+            report.add(
+                MISSING, node, f"{name!r} is missing", key=True, remedy=f"write {name}{allowed}"
+            )
 
 
-def _unknown(report: Report, node: Node, name: str, shape: Shape, siblings: Collection[str]) -> None:
+def _unknown(
+    report: Report, node: Node, name: str, shape: Shape, siblings: Collection[str]
+) -> None:
     near = nearest(name, [field for field in shape.fields if field not in siblings])
     parent = node.field.rpartition(".")[0] or "the object"
     hint = f"; the nearest field is {near!r}" if near else ""
@@ -191,23 +210,36 @@ def nearest(name: str, candidates: object) -> str | None:
 
 
 def _scalar(report: Report, node: Node, shape: Shape) -> None:
-    value, kind = node.value, shape.type
-    is_bool, is_number = type(value) is bool, type(value) is int or type(value) is float
+    value = node.value
+    kind = shape.type
+    is_bool = type(value) is bool
+    is_number = type(value) is int or type(value) is float
     if kind in {"text", "bytes"}:
         if isinstance(value, str):
             _text(report, node, value, shape)
         elif is_bool or is_number:
             unit = report.units.get(node.name, "") if is_number else ""
-            edits = replaced(node, f'"{node.raw}"') if _SAFE_NUMBER.match(node.raw) and not unit else ()
+            edits = (
+                replaced(node, f'"{node.raw}"') if _SAFE_NUMBER.match(node.raw) and not unit else ()
+            )
             remedy = f'write "{node.raw}{unit}", or another unit' if unit else f'write "{node.raw}"'
             if shown(node) == MASK:
                 remedy = "put the value in quotes, with a unit" if unit else QUOTE.remedy
-            report.add(QUOTE, node, f"expected a string, got {describe_value(node)}", edits=edits, remedy=remedy)
+
+            report.add(
+                QUOTE,
+                node,
+                f"expected a string, got {describe_value(node)}",
+                edits=edits,
+                remedy=remedy,
+            )
         else:
             report.add(TYPE, node, f"expected a string, got {describe_value(node)}")
     elif kind == "quantity":
         if not (is_number or isinstance(value, str)) or not _is_quantity(value):
-            report.add(TYPE, node, f"expected a quantity such as 500m or 1Gi, got {describe_value(node)}")
+            report.add(
+                TYPE, node, f"expected a quantity such as 500m or 1Gi, got {describe_value(node)}"
+            )
     elif kind == "int-or-text":
         if not isinstance(value, str | int) or is_bool:
             report.add(TYPE, node, f"expected {_NAMES[kind]}, got {describe_value(node)}")
@@ -233,16 +265,25 @@ def _text(report: Report, node: Node, value: str, shape: Shape) -> None:
         edits = replaced(node, matches[0]) if len(matches) == 1 else ()
         near = nearest(value, shape.allowed)
         hint = f"; did you mean {near!r}?" if near else ""
-        report.add(CHOICE, node, f"{shown(node)!r} is not one of {', '.join(shape.allowed)}{hint}", edits=edits)
+        report.add(
+            CHOICE,
+            node,
+            f"{shown(node)!r} is not one of {', '.join(shape.allowed)}{hint}",
+            edits=edits,
+        )
     elif shape.pattern and not re.search(shape.pattern, value):
         report.add(PATTERN, node, f"{shown(node)!r} does not match {shape.pattern}")
 
 
 def _range(report: Report, node: Node, shape: Shape) -> None:
-    low, high, value = shape.low, shape.high, node.value
+    low = shape.low
+    high = shape.high
+    value = node.value
     too_low = low is not None and (value <= low if shape.above else value < low)
     if too_low or (high is not None and value > high):
-        bounds = [f"{'more than' if shape.above else 'at least'} {low:g}"] if low is not None else []
+        bounds = (
+            [f"{'more than' if shape.above else 'at least'} {low:g}"] if low is not None else []
+        )
         bounds += [f"at most {high:g}"] if high is not None else []
         report.add(RANGE, node, f"{node.raw} is out of range: {' and '.join(bounds)}")
 
@@ -255,4 +296,6 @@ def _is_quoted(value: str, kind: str) -> bool:
 
 def _as_list(node: Node) -> tuple[Edit, ...]:
     """Turns a single word ``x`` into ``[x]``. Several words may be several items, and a bracket would end the list."""
-    return wrapped(node) if isinstance(node.value, str) and not re.search(r"[\s,;\[\]{}]", node.value) else ()
+    if isinstance(node.value, str) and not re.search(r"[\s,;\[\]{}]", node.value):
+        return wrapped(node)
+    return ()

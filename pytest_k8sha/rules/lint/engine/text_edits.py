@@ -19,19 +19,27 @@ _WORD = re.compile(r"[\w./-]+")
 
 def one_line(node: Node) -> bool:
     """Whether a value is a scalar that begins and ends on one line."""
-    return not isinstance(node.value, dict | list) and node.line == node.end[0] and node.style not in {"|", ">"}
+    return (
+        not isinstance(node.value, dict | list)
+        and node.line == node.end[0]
+        and node.style not in {"|", ">"}
+    )
 
 
 def replaced(node: Node, text: str) -> Edits:
     """Replaces a scalar with ``text``. A word keeps the double quotes of the old value, which JSON requires."""
     if node.style == '"' and _WORD.fullmatch(text) and isinstance(scalar(text), str):
         text = f'"{text}"'
-    return (Edit((node.line, node.column), node.end, text),) if one_line(node) else ()
+    if not one_line(node):
+        return ()
+    return (Edit((node.line, node.column), node.end, text),)
 
 
 def renamed(node: Node, name: str) -> Edits:
     """Renames the key of a value."""
-    return (Edit(node.key[:2], node.key[2:], name),) if node.key and node.key[0] == node.key[2] else ()
+    if node.key and node.key[0] == node.key[2]:
+        return (Edit(node.key[:2], node.key[2:], name),)
+    return ()
 
 
 def wrapped(node: Node) -> Edits:
@@ -46,9 +54,12 @@ def removed(report: Report, parent: Node, node: Node) -> Edits:
     """Removes the lines of a field. A trailing comment is kept on its own line."""
     if parent.flow or node.key is None or not parent.entries or len(parent.entries) == 1:
         return ()
-    first, last = node.key[0], node.last_line
+
+    first = node.key[0]
+    last = node.last_line
     if not is_alone(report, node) or last + 1 > len(report.lines):
         return ()
+
     kept = comments_of(report, node, first, last)
     indent = report.lines[first][: node.key[1]]
     text = "".join(f"{indent}{comment}{report.newline}" for comment in kept)
@@ -73,12 +84,15 @@ def comments_of(report: Report, node: Node, first: int, last: int) -> list[str]:
     scalars = [n for n in node.walk() if n.flow or not isinstance(n.value, dict | list)]
     if any(n.style in {"|", ">"} for n in scalars):
         return []
+
     ends: dict[int, int] = {}
     for below in node.walk():
         if below.key is not None:
             ends[below.key[2]] = max(ends.get(below.key[2], 0), below.key[3] + 1)
+
     for below in scalars:
         ends[below.end[0]] = max(ends.get(below.end[0], 0), below.end[1])
+
     rests = (report.lines[line][ends.get(line, 0) :].strip() for line in range(first, last + 1))
     return [rest for rest in rests if rest.startswith("#")]
 
@@ -89,11 +103,15 @@ def apply(text: str, edits: list[Edit]) -> str:
 
     def offset(position: tuple[int, int]) -> int:
         line, column = position
-        return min(starts[line] + column, len(text)) if line < len(starts) else len(text)
+        if line < len(starts):
+            return min(starts[line] + column, len(text))
+        return len(text)
 
-    pieces, at = [], 0
+    pieces = []
+    at = 0
     for edit in sorted(edits, key=lambda e: (offset(e.start), offset(e.end))):
-        start, end = offset(edit.start), offset(edit.end)
+        start = offset(edit.start)
+        end = offset(edit.end)
         pieces += [text[at:start], edit.text]
         if end == len(text) and text[-1:] not in {"\n", "\r"} and edit.text.endswith("\n"):
             pieces[-1] = edit.text.rstrip("\r\n")  # do not add a final line break
@@ -101,10 +119,16 @@ def apply(text: str, edits: list[Edit]) -> str:
     return "".join([*pieces, text[at:]])
 
 
-def fixed(text: str, findings: list[LintFinding], newline: str, is_safe: Callable[[str], bool]) -> str | None:
+def fixed(
+    text: str, findings: list[LintFinding], newline: str, is_safe: Callable[[str], bool]
+) -> str | None:
     """Returns the text with the edits of the findings, which must not overlap. ``newline`` is its line break. None if
     nothing changes, if JSON would not remain JSON, or if ``is_safe`` rejects the new text."""
-    edits = [replace(edit, text=re.sub(r"\r?\n", newline, edit.text)) for finding in findings for edit in finding.edits]
+    edits = [
+        replace(edit, text=re.sub(r"\r?\n", newline, edit.text))
+        for finding in findings
+        for edit in finding.edits
+    ]
     new = apply(text, edits)
     if new == text or (is_json(text) and not is_json(new)):
         return None
@@ -120,7 +144,9 @@ def apart(findings: list[LintFinding]) -> list[LintFinding]:
         after = bisect_right(accepted, edit.end, key=lambda other: other.start)
         return after > 0 and edit.start <= accepted[after - 1].end
 
-    for finding in sorted(findings, key=lambda finding: max(edit.end[0] - edit.start[0] for edit in finding.edits)):
+    for finding in sorted(
+        findings, key=lambda finding: max(edit.end[0] - edit.start[0] for edit in finding.edits)
+    ):
         if not any(map(overlaps, finding.edits)):
             for edit in finding.edits:
                 insort(accepted, edit, key=lambda other: (other.start, other.end))
@@ -132,6 +158,7 @@ def is_json(text: str) -> bool:
     """Whether a text is JSON. kubectl reads a file that begins with ``{`` as JSON, so an edit must keep it JSON."""
     if not text.lstrip().startswith("{"):
         return False
+
     try:
         json.loads(text)
     except (ValueError, RecursionError):

@@ -16,7 +16,16 @@ from pytest_k8sha.rules.lint.declarations import lint_rule
 from pytest_k8sha.rules.lint.engine.finding import FieldPath, Rule, Severity
 from pytest_k8sha.rules.lint.relations.paths import Field, find
 from pytest_k8sha.rules.lint.relations.references import Link, Problem, Resolver
-from pytest_k8sha.rules.lint.relations.schema import Claim, Kind, Limit, Quorum, Reference, Relation, Schedule, read
+from pytest_k8sha.rules.lint.relations.schema import (
+    Claim,
+    Kind,
+    Limit,
+    Quorum,
+    Reference,
+    Relation,
+    Schedule,
+    read,
+)
 from pytest_k8sha.rules.lint.variables import PLACEHOLDER
 
 if TYPE_CHECKING:
@@ -62,7 +71,13 @@ BAD_CRON = Rule(
     "correct the schedule",
 )
 _NO_VALUE = re.compile(f"{PLACEHOLDER.pattern}|<|^[A-Z_]*$")
-_RULES = {Reference: UNRESOLVED, Claim: CLAIMED_TWICE, Limit: CONTRADICTION, Quorum: EVEN_QUORUM, Schedule: BAD_CRON}
+_RULES = {
+    Reference: UNRESOLVED,
+    Claim: CLAIMED_TWICE,
+    Limit: CONTRADICTION,
+    Quorum: EVEN_QUORUM,
+    Schedule: BAD_CRON,
+}
 
 
 @dataclass
@@ -78,44 +93,68 @@ class Evaluation:
     """The reported claims, by their two objects and their field. Kubernetes and a system can declare the same one."""
 
     def add(self, relation: Relation, at: FieldPath, problem: Problem, name: str = "") -> None:
-        general = next((rule for rule in _RULES.values() if rule == relation.rule), _RULES[type(relation)])
+        general = next(
+            (rule for rule in _RULES.values() if rule == relation.rule), _RULES[type(relation)]
+        )
         rule, (code, message, remedy) = self.rules.get(relation.rule, general), problem
-        is_placed = code == "namespace-not-admitted" and at.obj["metadata"].get("namespace") != "default"
-        severity: Severity = "error" if is_placed else relation.severity  # helm renders an unknown namespace as default
+        is_placed = (
+            code == "namespace-not-admitted" and at.obj["metadata"].get("namespace") != "default"
+        )
+        # helm renders an unknown namespace as default.
+        severity: Severity = "error" if is_placed else relation.severity
         code = relation.code.replace("{name}", name) or (f"{code}:{name}" if name else code)
         self.findings.append(rule.failed(code, at, message, relation.remedy or remedy, severity))
 
 
-@lint_rule(*_RULES.values(), files="the fields that Kubernetes' and each system's relations declare")
+@lint_rule(
+    *_RULES.values(), files="the fields that Kubernetes' and each system's relations declare"
+)
 def evaluate(
-    applied: ManifestSet, declared: Sequence[Declared], counts: Mapping[tuple[Kind, str], int], result: Evaluation
+    applied: ManifestSet,
+    declared: Sequence[Declared],
+    counts: Mapping[tuple[Kind, str], int],
+    result: Evaluation,
 ) -> None:
     """The relations of a Pod also apply to pod templates."""
     roots: dict[Kind, list[tuple[Manifest, Field]]] = defaultdict(list)
     for manifest in applied.manifests:
-        kind, root = (manifest.group, manifest.kind), Field(manifest.data, FieldPath(manifest.data))
+        kind = (manifest.group, manifest.kind)
+        root = Field(manifest.data, FieldPath(manifest.data))
         roots[kind].append((manifest, root))
-        if path := TEMPLATES.get(kind):
+        path = TEMPLATES.get(kind)
+        if path:
             roots["", "Pod"] += [(manifest, template) for template in find(root, ".".join(path))]
+
     links: list[Link] = []
     for kinds, relations in declared:
         for relation in relations:
-            fields = [(m, match) for kind in kinds for m, root in roots[kind] for match in find(root, relation.at)]
+            fields = [
+                (m, match)
+                for kind in kinds
+                for m, root in roots[kind]
+                for match in find(root, relation.at)
+            ]
             if isinstance(relation, Reference):
                 links += filter(None, (Link.of(relation, *each) for each in fields))
             elif isinstance(relation, Claim):
                 _claims(relation, fields, result)
             else:
                 _amounts(relation, [match for _, match in fields], result)
+
     resolver = Resolver(applied, links, counts)
     for link in links:
         problems = list(resolver.problems(link))
         for problem in problems:
             result.add(link.reference, link.field.at, problem, str(link.field.value))
+
         is_elsewhere = (link.kind, link.name) in counts
         if problems or resolver.targets(link):
             result.checked.append(link.source.data)
-        elif link.is_custom and resolver.of_kind[link.kind] and not (is_elsewhere or link.is_built_in):
+        elif (
+            link.is_custom
+            and resolver.of_kind[link.kind]
+            and not (is_elsewhere or link.is_built_in)
+        ):
             result.unresolved.append(link)
 
 
@@ -123,7 +162,9 @@ def amount_mistakes(obj: Object, file: Path, rule: Rule) -> list[Finding]:
     """Applies the limits and quorums that a file declares for a rule to one object. A system's function includes them
     for its direct callers; the linter drops the repetition."""
     result = Evaluation({rule.id: rule})
-    for relation in (each for _, relations in read(file) for each in relations if each.rule == rule.id):
+    for relation in (
+        each for _, relations in read(file) for each in relations if each.rule == rule.id
+    ):
         _amounts(relation, list(find(Field(obj, FieldPath(obj)), relation.at)), result)
     return result.findings
 
@@ -132,21 +173,30 @@ def _amounts(relation: Relation, fields: Sequence[Field], result: Evaluation) ->
     if isinstance(relation, Limit):
         _limits(relation, fields, result)
     elif isinstance(relation, Quorum):
-        _quorums(relation, [match for match in fields if _runs(match.at.obj, relation.runs)], result)
+        _quorums(
+            relation, [match for match in fields if _runs(match.at.obj, relation.runs)], result
+        )
     elif isinstance(relation, Schedule):
         for value, at, _ in (match for match in fields if not _NO_VALUE.search(str(match.value))):
             try:
                 if str(value).lstrip().startswith("@") and not relation.descriptors:
-                    raise cron.CronError(f"its controller does not accept a descriptor such as {value}")
+                    raise cron.CronError(
+                        f"its controller does not accept a descriptor such as {value}"
+                    )
                 cron.parse(str(value), relation.fields)
             except cron.CronError as error:
                 remedy = f"write {'second, ' * (relation.fields == 6)}minute, hour, day, month and day of the week"
-                result.add(relation, at, ("invalid-schedule", f"{error}, so {relation.effect}", remedy))
+                result.add(
+                    relation, at, ("invalid-schedule", f"{error}, so {relation.effect}", remedy)
+                )
 
 
 def _runs(obj: Object, pattern: str) -> bool:
     containers = find(Field(obj, FieldPath(obj)), "spec.template.spec.containers[]")
-    lines = ("".join(f"{part.value} " for part in find(each, "{image,command[],args[]}")) for each in containers)
+    lines = (
+        "".join(f"{part.value} " for part in find(each, "{image,command[],args[]}"))
+        for each in containers
+    )
     return not pattern or any(re.search(pattern, line) for line in lines)
 
 
@@ -163,19 +213,25 @@ def _claims(claim: Claim, fields: Sequence[tuple[Manifest, Field]], result: Eval
             conflict = (id(owner), id(manifest), at.path)
             if conflict in result.conflicts:
                 continue
+
             result.conflicts.add(conflict)
 
             resource = claim.resource.replace("{name}", str(value))
             message = f"{owner.ref} also claims {resource}, so {claim.effect}"
-            result.add(claim, at, ("claimed-twice", message, "change or remove one of the two"), str(value))
+            result.add(
+                claim, at, ("claimed-twice", message, "change or remove one of the two"), str(value)
+            )
 
 
 def _amount(value: object) -> float | None:
     """Returns a number, or the seconds of a duration or of the longest wait for a schedule."""
     if re.fullmatch(r"\d{1,15}", text := str(value)):
         return int(text)
+
     try:
-        return cron.longest_interval(text) if " " in text or "@" in text else durations.seconds(text)
+        if " " in text or "@" in text:
+            return cron.longest_interval(text)
+        return durations.seconds(text)
     except cron.CronError:
         return None
 
@@ -184,27 +240,48 @@ def _operand(root: Field, path: str, default: object) -> tuple[float | None, str
     """Returns the amount, its description, and its location if the manifest has it."""
     if path[0].isdecimal():
         return _amount(path), path, None
-    name, match = re.findall(r"\w[\w.-]*", path.removesuffix(".value}"))[-1], next(find(root, path), None)
+
+    name = re.findall(r"\w[\w.-]*", path.removesuffix(".value}"))[-1]
+    match = next(find(root, path), None)
     if match is None:
         return _amount(default), f"{name} ({default} by default)", None
+
     is_schedule = " " in str(match.value) or "@" in str(match.value)
-    return _amount(match.value), f"{'the longest gap of ' * is_schedule}{name} ({match.value})", match.at
+    return (
+        _amount(match.value),
+        f"{'the longest gap of ' * is_schedule}{name} ({match.value})",
+        match.at,
+    )
 
 
 def _limits(limit: Limit, fields: Sequence[Field], result: Evaluation) -> None:
     zero_is_limit = limit.zero_is_limit or limit.defaults[1] == 0
     for root in fields:
-        operands = (_operand(root, *each) for each in zip((limit.less, limit.than), limit.defaults, strict=True))
+        operands = (
+            _operand(root, *each)
+            for each in zip((limit.less, limit.than), limit.defaults, strict=True)
+        )
         (low, less, low_at), (high, than, high_at) = operands
-        if low is None or high is None or (high == 0 and not zero_is_limit) or not (at := low_at or high_at):
+        if (
+            low is None
+            or high is None
+            or (high == 0 and not zero_is_limit)
+            or not (at := low_at or high_at)
+        ):
             continue
+
         result.checked.append(at.obj)
         if low * limit.factor > high or (low * limit.factor == high and not limit.or_equal):
             less = less if limit.factor == 1 else f"{limit.factor:g} times {less}"
             message = f"{than} is {'less' if limit.or_equal else 'not more'} than {less}, so {limit.effect}"
-            changes = (("raise the first value", limit.than), ("lower the second value", limit.less))
+            changes = (
+                ("raise the first value", limit.than),
+                ("lower the second value", limit.less),
+            )
             remedy = ", or ".join(change for change, path in changes if not path[0].isdecimal())
-            code = f"contradiction:{next(step for step in reversed(at.path) if isinstance(step, str))}"
+            code = (
+                f"contradiction:{next(step for step in reversed(at.path) if isinstance(step, str))}"
+            )
             result.add(limit, at, (code, message, remedy))
 
 
@@ -212,12 +289,20 @@ def _quorums(quorum: Quorum, fields: Sequence[Field], result: Evaluation) -> Non
     groups: dict[object, list[Field]] = defaultdict(list)
     for index, match in enumerate(fields):
         obj = match.at.obj
-        key = (_text(obj, "metadata.namespace"), _text(obj, quorum.shared_by)) if quorum.shared_by else index
+        key = (
+            (_text(obj, "metadata.namespace"), _text(obj, quorum.shared_by))
+            if quorum.shared_by
+            else index
+        )
         groups[key].append(match)
         result.checked.append(obj)
+
     for members in groups.values():
-        sizes = (len(match.value) if isinstance(match.value, list) else match.value for match in members)
-        if (count := sum(size for size in sizes if isinstance(size, int))) > 0 and count % 2 == 0:
+        sizes = (
+            len(match.value) if isinstance(match.value, list) else match.value for match in members
+        )
+        count = sum(size for size in sizes if isinstance(size, int))
+        if count > 0 and count % 2 == 0:
             message = f"{count} voting members tolerate no more failures than {count - 1}; {quorum.effect}"
             better = count + 1 if count < 6 else count - 1  # some operators refuse 7 or 9
             result.add(quorum, members[0].at, ("even-quorum", message, f"run {better}"))

@@ -27,8 +27,11 @@ class Field(NamedTuple):
 @cache
 def alternatives(path: str) -> list[list[str]]:
     """Returns the steps of each path that results from expanding ``{a,b}``."""
-    if match := re.search(r"\{([^{}]*)\}", path):
-        expanded = (path[: match.start()] + option + path[match.end() :] for option in match[1].split(","))
+    match = re.search(r"\{([^{}]*)\}", path)
+    if match:
+        expanded = (
+            path[: match.start()] + option + path[match.end() :] for option in match[1].split(",")
+        )
         return [steps for each in expanded for steps in alternatives(each)]
     return [_STEP.findall(path)]
 
@@ -43,7 +46,10 @@ def find(root: Field, path: str) -> Iterator[Field]:
 @cache
 def _with_first_keys(path: str) -> list[tuple[list[str], list[str]]]:
     """Returns the keys before the first list of each alternative, with all of its steps."""
-    keys = ([key.strip("'") for key in takewhile(lambda s: s[0] != "[", steps)] for steps in alternatives(path))
+    keys = (
+        [key.strip("'") for key in takewhile(lambda s: s[0] != "[", steps)]
+        for steps in alternatives(path)
+    )
     return list(zip(keys, alternatives(path), strict=True))
 
 
@@ -52,11 +58,14 @@ def _matches(root: _Match, path: str) -> Iterator[_Match]:
         value = root[0]
         for key in keys:
             value = value.get(key) if isinstance(value, dict) else None
+
         if keys and value is None:
             continue  # most paths
+
         fields = [root]
         for step in steps:
-            if not (fields := [child for parent in fields for child in _children(parent, step)]):
+            fields = [child for parent in fields for child in _children(parent, step)]
+            if not fields:
                 break
         yield from fields
 
@@ -65,18 +74,33 @@ def _children(parent: _Match, step: str) -> list[_Match]:
     value, at, _ = parent
     if step[0] != "[":
         key = step.strip("'")
-        return [(value[key], (*at, key), value)] if isinstance(value, dict) and value.get(key) is not None else []
-    items = [(item, (*at, index), {}) for index, item in enumerate(value)] if isinstance(value, list) else [parent]
-    if (condition := step[1:-1]).startswith("--"):
+        if isinstance(value, dict) and value.get(key) is not None:
+            return [(value[key], (*at, key), value)]
+        return []
+
+    items = (
+        [(item, (*at, index), {}) for index, item in enumerate(value)]
+        if isinstance(value, list)
+        else [parent]
+    )
+    condition = step[1:-1]
+    if condition.startswith("--"):
         flags = ((str(item).partition("="), location) for item, location, _ in items)
         return [(text, location, {}) for (flag, _, text), location in flags if flag == condition]
-    return [item for item in items if _holds(item, condition)] if condition else items
+    if not condition:
+        return items
+
+    return [item for item in items if _holds(item, condition)]
 
 
 def _holds(item: _Match, condition: str) -> bool:
     if condition.startswith("!"):
         return not _holds(item, condition[1:])
+
     path, has_value, expected = condition.partition("=")
     if has_value:
-        return any(str(value).lower() == expected.lower() for value, _, _ in _matches(item, f"{path}[]"))
+        return any(
+            str(value).lower() == expected.lower() for value, _, _ in _matches(item, f"{path}[]")
+        )
+
     return any(value for value, _, _ in _matches(item, path))

@@ -42,17 +42,30 @@ class Link:
     @classmethod
     def of(cls, reference: Reference, source: Manifest, field: Field) -> Link | None:
         """Returns None for an optional reference, a variable, and a kind that the declaration does not have."""
-        beside, kinds = field.siblings, kinds_in(reference.to)
+        beside = field.siblings
+        kinds = kinds_in(reference.to)
         match = re.fullmatch(reference.form, field.value) if isinstance(field.value, str) else None
-        group = beside.get("group") or beside.get("apiGroup") or str(beside.get("apiVersion")).rpartition("/")[0]
+        group = (
+            beside.get("group")
+            or beside.get("apiGroup")
+            or str(beside.get("apiVersion")).rpartition("/")[0]
+        )
         if reference.to == "*":
             kinds = ((str(group), str(beside.get("kind"))),)
+
         named = str(beside.get("kind") or "").lower()  # Velero documents the kind configmap
         kind = next((k for k in kinds if named in {"", k[1].lower()} and group in ("", k[0])), None)
         if not match or not kind or beside.get("optional"):
             return None
-        namespace = str(match.groupdict().get("namespace") or beside.get("namespace") or _namespace(source))
-        is_free = reference.any_namespace or _CLUSTER_SCOPED.fullmatch(kind[1]) or {"$", "{"} & {*namespace}
+
+        namespace = str(
+            match.groupdict().get("namespace") or beside.get("namespace") or _namespace(source)
+        )
+        is_free = (
+            reference.any_namespace
+            or _CLUSTER_SCOPED.fullmatch(kind[1])
+            or {"$", "{"} & {*namespace}
+        )
         return cls(reference, source, field, kind, "" if is_free else namespace, match["name"])
 
     @property
@@ -62,7 +75,9 @@ class Link:
     @property
     def is_custom(self) -> bool:
         """Whether the target is a custom resource. Operators create many objects of Kubernetes' own kinds."""
-        return "." in self.kind[0] and not re.fullmatch(r"\w+(\.authorization)?\.k8s\.io", self.kind[0])
+        return "." in self.kind[0] and not re.fullmatch(
+            r"\w+(\.authorization)?\.k8s\.io", self.kind[0]
+        )
 
     def reaches(self, target: Manifest) -> bool:
         return not self.namespace or _namespace(target) in {"", self.namespace}
@@ -70,20 +85,30 @@ class Link:
 
 def _namespace(manifest: Manifest) -> str:
     """Returns the namespace that the file gives, if any."""
-    return manifest.namespace if manifest.node("metadata.namespace")[1] and "$" not in manifest.namespace else ""
+    if manifest.node("metadata.namespace")[1] and "$" not in manifest.namespace:
+        return manifest.namespace
+    return ""
 
 
 def _spellings(name: str) -> set[str]:
     """Two names share a result if they differ in separators, or in one letter of a word that has at least four."""
-    positions = (index for token in re.finditer("[a-zA-Z]{4,}", name) for index in range(*token.span()))
-    return {re.sub("[-_.]", "", text).lower() for text in (name, *(name[:i] + name[i + 1 :] for i in positions))}
+    positions = (
+        index for token in re.finditer("[a-zA-Z]{4,}", name) for index in range(*token.span())
+    )
+    return {
+        re.sub("[-_.]", "", text).lower()
+        for text in (name, *(name[:i] + name[i + 1 :] for i in positions))
+    }
 
 
 class Resolver:
     """``counts`` has how often all inputs, also those that are linted separately, define each kind and name."""
 
-    def __init__(self, applied: ManifestSet, links: Sequence[Link], counts: Mapping[tuple[Kind, str], int]) -> None:
-        self.applied, self.counts = applied, counts
+    def __init__(
+        self, applied: ManifestSet, links: Sequence[Link], counts: Mapping[tuple[Kind, str], int]
+    ) -> None:
+        self.applied = applied
+        self.counts = counts
         self.named: dict[tuple[Kind, str], list[Manifest]] = defaultdict(list)
         self.of_kind: dict[Kind, list[Manifest]] = defaultdict(list)
         self.links: dict[tuple[Kind, str], list[Link]] = defaultdict(list)
@@ -92,8 +117,12 @@ class Resolver:
         for manifest in applied.manifests:
             kind = manifest.group, manifest.kind
             self.of_kind[kind].append(manifest)
-            for name in {manifest.name, str(value_at(manifest.data, aliases.get(kind, "")) or manifest.name)}:
+            for name in {
+                manifest.name,
+                str(value_at(manifest.data, aliases.get(kind, "")) or manifest.name),
+            }:
                 self.named[kind, name].append(manifest)
+
         for link in links:
             self.links[link.kind, link.name].append(link)
 
@@ -102,7 +131,8 @@ class Resolver:
 
     def problems(self, link: Link) -> Iterator[Problem]:
         """Yields what is wrong with a reference, as far as the manifests show it."""
-        key, effect = (link.kind, link.name), link.reference.effect
+        key = (link.kind, link.name)
+        effect = link.reference.effect
         if self.counts.get(key, 0) > len(self.named[key]):
             return
         if link.reference.requires or link.reference.excludes:
@@ -111,7 +141,9 @@ class Resolver:
             yield from _misuses(link, targets[0]) if len(targets) == 1 else ()
         elif self.applied.complete and not link.is_built_in and (sign := self._sign(link)):
             where = f" in {link.namespace}" if link.namespace else ""
-            message = f"it refers to {link.kind[1]} {link.name}{where}, but the manifests have {sign[1]}"
+            message = (
+                f"it refers to {link.kind[1]} {link.name}{where}, but the manifests have {sign[1]}"
+            )
             remedy = f"correct the reference, or create the {link.kind[1]}{where}"
             yield sign[0], f"{message}; unless it is created elsewhere, {effect}", remedy
 
@@ -120,19 +152,30 @@ class Resolver:
         sources = {id(other.source) for other in self.links[link.kind, link.name]}
         if not link.is_custom and not self._mentions.get(link.name, set()) <= sources:
             return None  # a custom resource may create it
+
         for other in self.named[link.kind, link.name]:
             if self._is_spare(other, link):
                 return "other-namespace", f"it only in {other.namespace}"
+
         for kind in kinds_in(f"{link.reference.to} {link.reference.confused_with}"):
             for other in self.named[kind, link.name]:
-                if (link.reaches(other) or _CLUSTER_SCOPED.fullmatch(other.kind)) and self._is_spare(other, link):
+                if (
+                    link.reaches(other) or _CLUSTER_SCOPED.fullmatch(other.kind)
+                ) and self._is_spare(other, link):
                     return "other-kind", f"only the {other.kind} {other.name}"
+
         for other in self._similar_to(link):
             if link.reaches(other) and self._is_spare(other, link):
                 return "missing-target", f"only the similar name {other.name}"
-        if link.reference.together and (link.kind[1] != "Service" or self.applied.shows_services(link.namespace)):
-            peers = (m for m in self.of_kind[link.kind] if m is not link.source and "$" not in m.name)
-            if peer := next((m for m in peers if link.namespace in {"", m.namespace}), None):
+
+        if link.reference.together and (
+            link.kind[1] != "Service" or self.applied.shows_services(link.namespace)
+        ):
+            peers = (
+                m for m in self.of_kind[link.kind] if m is not link.source and "$" not in m.name
+            )
+            peer = next((m for m in peers if link.namespace in {"", m.namespace}), None)
+            if peer:
                 return "missing-target", f"only others, such as {peer.name}"
         return None
 
@@ -141,18 +184,33 @@ class Resolver:
         if link.kind not in self._similar:
             index = self._similar[link.kind] = defaultdict(list)
             for manifest in self.of_kind[link.kind]:
-                shorter = {manifest.name.partition("-")[2], re.sub(r"-[2-9b-df-hkmt]{10}$", "", manifest.name)}
+                shorter = {
+                    manifest.name.partition("-")[2],
+                    re.sub(r"-[2-9b-df-hkmt]{10}$", "", manifest.name),
+                }
                 for spelling in _spellings(manifest.name) | {f"={name}" for name in shorter}:
                     index[spelling].append(manifest)
+
         spellings = [*sorted(_spellings(link.name)), *([] if link.is_custom else [f"={link.name}"])]
-        return [other for text in spellings for other in self._similar[link.kind][text] if other.name != link.name]
+        return [
+            other
+            for text in spellings
+            for other in self._similar[link.kind][text]
+            if other.name != link.name
+        ]
 
     def _is_spare(self, other: Manifest, link: Link) -> bool:
         """Whether the reference may have been meant for an object. One of Kubernetes' own kinds must be unused."""
         if link.is_custom or other is link.source:
             return other is not link.source
-        users = [user for user in self.links[(other.group, other.kind), other.name] if user.reaches(other)]
-        is_binding = link.source.kind.endswith("Binding")  # a pod uses a service account, but does not bind it
+
+        users = [
+            user
+            for user in self.links[(other.group, other.kind), other.name]
+            if user.reaches(other)
+        ]
+        # A pod uses a service account, but does not bind it.
+        is_binding = link.source.kind.endswith("Binding")
         is_used = any(user.source.kind.endswith("Binding") == is_binding for user in users)
         is_mentioned = self._mentions.get(other.name, set()) - {id(link.source)}
         is_copied = _COPIED.search(str(other.data["metadata"].get("annotations")))
@@ -171,8 +229,11 @@ class Resolver:
 
 
 def _unmet(link: Link, target: Manifest) -> Iterator[Problem]:
-    reference, name, source = link.reference, f"{target.kind} {target.name}", link.source.data
-    path, effect = reference.requires or reference.excludes, reference.effect
+    reference = link.reference
+    name = f"{target.kind} {target.name}"
+    source = link.source.data
+    path = reference.requires or reference.excludes
+    effect = reference.effect
     values = {str(match.value) for match in find(Field(target.data, FieldPath(target.data)), path)}
     if reference.excludes and values:
         yield "excluded-field", f"{name} sets {path}, so {effect}", f"remove {path} from {name}"
@@ -180,23 +241,41 @@ def _unmet(link: Link, target: Manifest) -> Iterator[Problem]:
         yield "missing-field", f"{name} has no {path}, so {effect}", f"set {path} in {name}"
     elif reference.member and values and "$" not in "".join(values):
         roots = Field(link.field.siblings, link.field.at), Field(source, FieldPath(source))
-        members = {str(match.value) for root in roots for match in find(root, reference.member)} - values
-        if absent := ", ".join(sorted(member for member in members if "$" not in member)):
+        members = {
+            str(match.value) for root in roots for match in find(root, reference.member)
+        } - values
+        absent = ", ".join(sorted(member for member in members if "$" not in member))
+        if absent:
             message = f"{name} has only {', '.join(sorted(values))}, not {absent}, so {effect}"
             yield "missing-member", message, f"use one of these, or add {absent} to {name}"
 
 
 def _misuses(link: Link, target: Manifest) -> Iterator[Problem]:
     """A ConfigMap or Secret without data is filled in later."""
-    name, effect, path = f"{target.kind} {target.name}", link.reference.effect, link.reference.admitted_by
+    name = f"{target.kind} {target.name}"
+    effect = link.reference.effect
+    path = link.reference.admitted_by
     if target.kind in {"ConfigMap", "Secret"}:
-        keys = {key for section in ("data", "stringData", "binaryData") for key in target.data.get(section) or ()}
-        for key, _, _ in find(Field(link.field.siblings, link.field.at), "{key,items[].key,valuesKey}"):
+        keys = {
+            key
+            for section in ("data", "stringData", "binaryData")
+            for key in target.data.get(section) or ()
+        }
+        for key, _, _ in find(
+            Field(link.field.siblings, link.field.at), "{key,items[].key,valuesKey}"
+        ):
             if keys and isinstance(key, str) and key not in keys and "$" not in key:
-                yield "missing-key", f"{name} has no key {key}, so {effect}", "add the key, or correct the reference"
+                yield (
+                    "missing-key",
+                    f"{name} has no key {key}, so {effect}",
+                    "add the key, or correct the reference",
+                )
+
     home = _namespace(link.source)
     if path and home and _namespace(target) not in {"", home} and not link.is_built_in:
-        patterns = [str(match.value) for match in find(Field(target.data, FieldPath(target.data)), path)]
+        patterns = [
+            str(match.value) for match in find(Field(target.data, FieldPath(target.data)), path)
+        ]
         if not any(fnmatchcase(home, pattern) or {"/", "$"} & {*pattern} for pattern in patterns):
             message = f"{name} is in {target.namespace} and does not admit the namespace {home}, so {effect}"
             admit = f"add {home} to {path.removesuffix('[]')} of {name} and to the namespaces of its controller"

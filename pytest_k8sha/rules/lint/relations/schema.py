@@ -102,7 +102,13 @@ class Schedule(Relation):
     """Whether the controller also accepts schedules such as ``@daily``."""
 
 
-_SECTIONS = {"references": Reference, "claims": Claim, "limits": Limit, "quorums": Quorum, "schedules": Schedule}
+_SECTIONS = {
+    "references": Reference,
+    "claims": Claim,
+    "limits": Limit,
+    "quorums": Quorum,
+    "schedules": Schedule,
+}
 
 Declared = tuple[tuple[Kind, ...], list[Relation]]
 
@@ -110,7 +116,9 @@ Declared = tuple[tuple[Kind, ...], list[Relation]]
 @cache
 def kinds_in(text: str) -> tuple[Kind, ...]:
     """Parses a text such as ``Service Deployment.apps``."""
-    return tuple((group, kind) for kind, _, group in (token.partition(".") for token in text.split()))
+    return tuple(
+        (group, kind) for kind, _, group in (token.partition(".") for token in text.split())
+    )
 
 
 @cache
@@ -118,12 +126,21 @@ def read(file: Path) -> list[Declared]:
     """Raises `EnvironmentFailure` if the file has an unknown or a missing key."""
     try:
         return [
-            (kinds_in(kinds), [_SECTIONS[name](**entry) for name, entries in sections.items() for entry in entries])
+            (
+                kinds_in(kinds),
+                [
+                    _SECTIONS[name](**entry)
+                    for name, entries in sections.items()
+                    for entry in entries
+                ],
+            )
             for kinds, sections in yaml_io.load(file.read_text()).items()
         ]
     except (AttributeError, KeyError, TypeError) as error:
         remedy = "correct the file, or upgrade or uninstall the package that provides it"
-        raise EnvironmentFailure(f"invalid relations: {error}", value=str(file), remedy=remedy) from error
+        raise EnvironmentFailure(
+            f"invalid relations: {error}", value=str(file), remedy=remedy
+        ) from error
 
 
 @cache
@@ -136,5 +153,7 @@ def _text_of(system: System) -> tuple[Path, str]:
 def declared_for(groups: Collection[str]) -> list[Declared]:
     """Returns the relations of Kubernetes, and those of each system whose file mentions one of the custom groups."""
     texts = dict(map(_text_of, systems() if groups else ()))
-    mentioned = [file for file, text in texts.items() if any(f".{group}" in text for group in groups)]
+    mentioned = [
+        file for file, text in texts.items() if any(f".{group}" in text for group in groups)
+    ]
     return [entry for file in (KUBERNETES, *mentioned) for entry in read(file)]

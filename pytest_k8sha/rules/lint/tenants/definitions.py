@@ -35,26 +35,41 @@ DEFINITION = Rule(
     "correct the definition",
 )
 
-GROUP, KIND = "apiextensions.k8s.io", "CustomResourceDefinition"
+GROUP = "apiextensions.k8s.io"
+KIND = "CustomResourceDefinition"
 _OBJECT_FIELDS = ("apiVersion", "kind", "metadata")
 
 
 @lint_rule(DEFINITION, kinds=[(GROUP, KIND)])
 def definition(crd: Object, scope: Scope) -> Iterator[Finding]:
-    spec, at = crd.get("spec") or {}, FieldPath(crd, ("spec",))
-    group, plural, versions = spec.get("group"), value_at(spec, "names.plural"), spec.get("versions")
+    spec = crd.get("spec") or {}
+    at = FieldPath(crd, ("spec",))
+    group = spec.get("group")
+    plural = value_at(spec, "names.plural")
+    versions = spec.get("versions")
     if not (group and plural and versions):
         return  # a patch
     if name_of(crd) != f"{plural}.{group}":
         message = "the API server rejects a name other than PLURAL.GROUP"
-        yield DEFINITION.failed("wrong-name", FieldPath(crd, ("metadata", "name")), message, f"write {plural}.{group}")
-    if (stored := sum(version.get("storage") is True for version in versions)) != 1:
+        yield DEFINITION.failed(
+            "wrong-name", FieldPath(crd, ("metadata", "name")), message, f"write {plural}.{group}"
+        )
+
+    stored = sum(version.get("storage") is True for version in versions)
+    if stored != 1:
         message = f"the API server rejects it, because {stored} versions have storage: true"
-        yield DEFINITION.failed("storage-versions", at / "versions", message, "set it on exactly one version")
+        yield DEFINITION.failed(
+            "storage-versions", at / "versions", message, "set it on exactly one version"
+        )
+
     used = {obj["apiVersion"] for obj in scope.objects(group, value_at(spec, "names.kind"))}
     for index, version in enumerate(versions):
         has_status = value_at(version, "schema.openAPIV3Schema.properties.status.properties")
-        if has_status and value_at(version, "subresources.status") is None and f"{group}/{version['name']}" in used:
+        if (
+            has_status
+            and value_at(version, "subresources.status") is None
+            and f"{group}/{version['name']}" in used
+        ):
             field = at / "versions" / index / "schema" / "openAPIV3Schema" / "properties" / "status"
             message = "status is not a subresource: a user who may edit the spec may also write the status, and a "
             message += "controller that updates /status gets 404"
@@ -66,18 +81,31 @@ def definition(crd: Object, scope: Scope) -> Iterator[Finding]:
 def custom_resources(applied: ManifestSet) -> Iterator[tuple[Manifest, list[LintFinding]]]:
     """Yields each custom resource whose definition is in the manifests, with its violations of the schema."""
     for crd in applied.inventory.objects(GROUP, KIND):
-        group, kind = value_at(crd, "spec.group"), value_at(crd, "spec.names.kind")
+        group = value_at(crd, "spec.group")
+        kind = value_at(crd, "spec.names.kind")
         instances = [manifest for manifest in applied.of_kind(kind) if manifest.group == group]
         try:
             served = {f"{group}/{v['name']}": v for v in crd["spec"]["versions"] if v.get("served")}
             shapes = {version: _shape(served[version]) for version in served if instances}
-        except (AttributeError, LookupError, TypeError):  # the schema of a definition is not validated
+        except (AttributeError, LookupError, TypeError):
+            # The schema of a definition is not validated.
             continue
+
         (path,) = (manifest.path for manifest in applied.of_kind(KIND) if manifest.data is crd)
-        in_same_file = (manifest for manifest in instances if manifest.path == path != STDIN and not manifest.source)
+        in_same_file = (
+            manifest
+            for manifest in instances
+            if manifest.path == path != STDIN and not manifest.source
+        )
         first = next(in_same_file, None)
         for manifest in instances if served else ():
-            yield manifest, [*_violations(manifest, shapes), *([_same_file(manifest)] if manifest is first else [])]
+            yield (
+                manifest,
+                [
+                    *_violations(manifest, shapes),
+                    *([_same_file(manifest)] if manifest is first else []),
+                ],
+            )
 
 
 def _same_file(manifest: Manifest) -> LintFinding:
@@ -98,13 +126,19 @@ def _as_enforced(schema: Any) -> Object:
     """Returns a schema without what the API server does not require of a manifest: fields with a default, and the
     metadata of an embedded object. Patterns are left out, because Python's syntax differs from Go's."""
     result = {key: value for key, value in schema.items() if key != "pattern"}
-    properties = {name: _as_enforced(field) for name, field in (schema.get("properties") or {}).items()}
+    properties = {
+        name: _as_enforced(field) for name, field in (schema.get("properties") or {}).items()
+    }
     if properties:
         embedded = _OBJECT_FIELDS if schema.get("x-kubernetes-embedded-resource") else ()
         result["properties"] = properties | {name: {} for name in embedded}
-    result["required"] = [name for name in schema.get("required") or () if "default" not in properties.get(name, {})]
+
+    result["required"] = [
+        name for name in schema.get("required") or () if "default" not in properties.get(name, {})
+    ]
     if schema.get("additionalProperties") is True:
         result["x-kubernetes-preserve-unknown-fields"] = True
+
     for key in ("items", "additionalProperties"):
         if isinstance(schema.get(key), dict):
             result[key] = _as_enforced(schema[key])
@@ -113,13 +147,20 @@ def _as_enforced(schema: Any) -> Object:
 
 def _violations(manifest: Manifest, shapes: dict[str, Shape]) -> list[LintFinding]:
     report = Report(manifest.path, api="its CustomResourceDefinition")
-    if shape := shapes.get(manifest.data["apiVersion"]):
+    shape = shapes.get(manifest.data["apiVersion"])
+    if shape:
         structure.check(report, manifest.root, shape)
     else:
-        message, remedy = "its CustomResourceDefinition does not serve this version", f"write {' or '.join(shapes)}"
+        message = "its CustomResourceDefinition does not serve this version"
+        remedy = f"write {' or '.join(shapes)}"
         report.add(SCHEMA, manifest.root.get("apiVersion"), message, remedy=remedy)
+
     # A later step substitutes a variable.
-    variables = {node.field for node in manifest.root.walk() if "$" in (node.text() or "")} if report.findings else ()
+    variables = (
+        {node.field for node in manifest.root.walk() if "$" in (node.text() or "")}
+        if report.findings
+        else ()
+    )
     return [
         replace(
             finding,
@@ -131,5 +172,6 @@ def _violations(manifest: Manifest, shapes: dict[str, Shape]) -> list[LintFindin
             code=CODES.get(finding.rule, "invalid-value"),
         )
         for finding in report.findings
-        if finding.rule is not structure.EMPTY and (finding.field not in variables or finding.rule is structure.UNKNOWN)
+        if finding.rule is not structure.EMPTY
+        and (finding.field not in variables or finding.rule is structure.UNKNOWN)
     ]

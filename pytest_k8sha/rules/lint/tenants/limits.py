@@ -44,7 +44,10 @@ REJECTED = Rule(
     "change the pod template, after testing that the program runs that way, or relax the restriction",
 )
 
-_OF_PODS = {"pods", *(f"{part}{name}" for part in ("", "requests.", "limits.") for name in ("cpu", "memory"))}
+_OF_PODS = {
+    "pods",
+    *(f"{part}{name}" for part in ("", "requests.", "limits.") for name in ("cpu", "memory")),
+}
 _OF_CLAIMS = {"persistentvolumeclaims", "requests.storage"}
 _STANDARD = {
     *_OF_PODS,
@@ -54,13 +57,24 @@ _STANDARD = {
     *("services", "services.loadbalancers", "services.nodeports"),
 }
 _HUGE_PAGES = ("hugepages-", "requests.hugepages-")
-_POD_SCOPES = ("Terminating", "NotTerminating", "NotBestEffort", "PriorityClass", "CrossNamespacePodAffinity")
-_IN_SCOPE = {**dict.fromkeys(_POD_SCOPES, _OF_PODS), "BestEffort": {"pods"}, "VolumeAttributesClass": _OF_CLAIMS}
+_POD_SCOPES = (
+    "Terminating",
+    "NotTerminating",
+    "NotBestEffort",
+    "PriorityClass",
+    "CrossNamespacePodAffinity",
+)
+_IN_SCOPE = {
+    **dict.fromkeys(_POD_SCOPES, _OF_PODS),
+    "BestEffort": {"pods"},
+    "VolumeAttributesClass": _OF_CLAIMS,
+}
 """The standard resources that a quota with each scope may limit."""
 
 _ASCENDING = ("min", "defaultRequest", "default", "max")
 _POD_SECURITY = "pod-security.kubernetes.io/"
-_MODES, _LEVELS = ("enforce", "audit", "warn"), ("privileged", "baseline", "restricted")
+_MODES = ("enforce", "audit", "warn")
+_LEVELS = ("privileged", "baseline", "restricted")
 
 
 def quota_mistakes(spec: Object, at: FieldPath) -> Iterator[Finding]:
@@ -71,13 +85,17 @@ def quota_mistakes(spec: Object, at: FieldPath) -> Iterator[Finding]:
         remedy = "write a standard name such as requests.cpu, or count/RESOURCE.GROUP such as count/deployments.apps"
         message = f"a quota cannot limit {name}"
         yield NOT_ENFORCED.failed(f"unknown-resource:{name}", at / "hard" / name, message, remedy)
+
     for scope in dict.fromkeys(scope.name for scope in scopes_of(spec) if scope.name in _IN_SCOPE):
-        if outside := [name for name in standard if name not in _IN_SCOPE[scope]]:
+        outside = [name for name in standard if name not in _IN_SCOPE[scope]]
+        if outside:
             field = "scopes" if scope in (spec.get("scopes") or ()) else "scopeSelector"
             cause = f"the scope {scope} does not apply to {', '.join(outside)}"
             message = f"the API server rejects the whole quota, because {cause}"
             remedy = "move these resources to a ResourceQuota without scopes"
-            yield NOT_ENFORCED.failed(f"resource-outside-scope:{scope}", at / field, message, remedy)
+            yield NOT_ENFORCED.failed(
+                f"resource-outside-scope:{scope}", at / field, message, remedy
+            )
 
 
 @lint_rule(NOT_ENFORCED, kinds=[("", "ResourceQuota")])
@@ -90,26 +108,42 @@ def limit_mistakes(spec: Object, at: FieldPath) -> Iterator[Finding]:
     for index, item in enumerate(spec.get("limits") or []):
         location = at / "limits" / index
         fields = {
-            key: {name: parse(value) for name, value in (item.get(key) or {}).items() if is_quantity(value)}
+            key: {
+                name: parse(value)
+                for name, value in (item.get(key) or {}).items()
+                if is_quantity(value)
+            }
             for key in (*_ASCENDING, "maxLimitRequestRatio")
         }
         for key in ("default", "defaultRequest"):
             if item.get("type") == "Pod" and fields[key]:
                 message = f"the API server rejects {key} for the type Pod"
-                yield NOT_ENFORCED.failed("pod-default", location / key, message, "move it to the type Container")
+                yield NOT_ENFORCED.failed(
+                    "pod-default", location / key, message, "move it to the type Container"
+                )
+
         for low, high in combinations(_ASCENDING, 2):
             for name in sorted(fields[low].keys() & fields[high].keys()):
                 if fields[low][name] > fields[high][name]:
-                    message = f"the API server rejects it, because {low} of {name} is greater than {high}"
+                    message = (
+                        f"the API server rejects it, because {low} of {name} is greater than {high}"
+                    )
                     remedy = f"keep the order {' <= '.join(_ASCENDING)}"
-                    yield NOT_ENFORCED.failed(f"limits-out-of-order:{name}", location / low / name, message, remedy)
+                    yield NOT_ENFORCED.failed(
+                        f"limits-out-of-order:{name}", location / low / name, message, remedy
+                    )
+
         for name, ratio in fields["maxLimitRequestRatio"].items():
-            limit, request = (fields["default"] or fields["max"]).get(name), fields["defaultRequest"].get(name)
+            limit = (fields["default"] or fields["max"]).get(name)
+            request = fields["defaultRequest"].get(name)
             if item.get("type") == "Container" and limit and request and limit / request > ratio:
-                code, field = f"defaults-exceed-ratio:{name}", location / "maxLimitRequestRatio" / name
+                code = f"defaults-exceed-ratio:{name}"
+                field = location / "maxLimitRequestRatio" / name
                 message = f"the default limit of {name} is {float(limit / request):g} times the default request, so "
                 message += "each container that gets both defaults is rejected"
-                yield NOT_ENFORCED.failed(code, field, message, "raise defaultRequest or the ratio, or lower default")
+                yield NOT_ENFORCED.failed(
+                    code, field, message, "raise defaultRequest or the ratio, or lower default"
+                )
 
 
 @lint_rule(NOT_ENFORCED, kinds=[("", "LimitRange")])
@@ -120,7 +154,9 @@ def limit_range(limits: Object, _: Scope) -> Iterator[Finding]:
 @lint_rule(NOT_ENFORCED, kinds=[("", "Namespace")])
 def pod_security(namespace: Object, _: Scope) -> Iterator[Finding]:
     at = FieldPath(namespace, ("metadata", "labels"))
-    labels = {key: value for key, value in labels_of(namespace).items() if key.startswith(_POD_SECURITY)}
+    labels = {
+        key: value for key, value in labels_of(namespace).items() if key.startswith(_POD_SECURITY)
+    }
     for key, value in labels.items():
         mode = key.removeprefix(_POD_SECURITY)
         if mode.removesuffix("-version") not in _MODES:
@@ -130,37 +166,83 @@ def pod_security(namespace: Object, _: Scope) -> Iterator[Finding]:
         elif mode in _MODES:
             remedy = "" if value in _LEVELS else f"use one of {', '.join(_LEVELS)}"
         else:
-            remedy = "" if re.fullmatch(r"latest|v1\.(0|[1-9]\d*)", value) else "use latest or a version such as v1.34"
+            remedy = (
+                ""
+                if re.fullmatch(r"latest|v1\.(0|[1-9]\d*)", value)
+                else "use latest or a version such as v1.34"
+            )
+
         if remedy:
             message = f"the API server rejects the label {key}={value}"
-            yield NOT_ENFORCED.failed(f"invalid-pod-security-label:{mode}", at / key, message, remedy)
-    reporting = [key for key in (f"{_POD_SECURITY}warn", f"{_POD_SECURITY}audit") if labels.get(key) in _LEVELS[1:]]
+            yield NOT_ENFORCED.failed(
+                f"invalid-pod-security-label:{mode}", at / key, message, remedy
+            )
+
+    reporting = [
+        key
+        for key in (f"{_POD_SECURITY}warn", f"{_POD_SECURITY}audit")
+        if labels.get(key) in _LEVELS[1:]
+    ]
     if reporting and f"{_POD_SECURITY}enforce" not in labels:
-        message = "Pod Security only reports violations, unless the cluster enforces a default level"
-        remedy = f"first correct the pods that it reports, then add the label {_POD_SECURITY}enforce"
-        yield NOT_ENFORCED.failed("pod-security-not-enforced", at / reporting[0], message, remedy, "note")
+        message = (
+            "Pod Security only reports violations, unless the cluster enforces a default level"
+        )
+        remedy = (
+            f"first correct the pods that it reports, then add the label {_POD_SECURITY}enforce"
+        )
+        yield NOT_ENFORCED.failed(
+            "pod-security-not-enforced", at / reporting[0], message, remedy, "note"
+        )
 
 
-@lint_rule(REJECTED, files="pod templates, with their Namespace and its ResourceQuotas and LimitRanges")
+@lint_rule(
+    REJECTED, files="pod templates, with their Namespace and its ResourceQuotas and LimitRanges"
+)
 def refused_pods(applied: ManifestSet, scope: Scope) -> Iterator[Finding]:
     """It is a warning if something may change the pod, or if the two objects may go to different namespaces."""
     owners = {id(manifest.data): manifest for manifest in applied.manifests}
-    policies = (str(m.data) for m in applied.manifests if "Mutating" in m.kind or "Policy" in m.kind)
-    is_final = applied.complete and not any("mutat" in t.lower() and re.search("'(pods|Pod)'", t) for t in policies)
+    policies = (
+        str(m.data) for m in applied.manifests if "Mutating" in m.kind or "Policy" in m.kind
+    )
+    is_final = applied.complete and not any(
+        "mutat" in t.lower() and re.search("'(pods|Pod)'", t) for t in policies
+    )
     limited = {obj["metadata"].get("namespace") for obj in scope.anywhere("", "LimitRange")}
-    for pod in (pod for pod in scope.pods if pod.replicas and "helm.sh/hook" not in str(pod.owner["metadata"])):
-        home, at = scope.by_name("", "Namespace").get(pod.namespace), pod.location
-        limits, quotas = ([*scope.by_name("", k, pod.namespace).values()] for k in ("LimitRange", "ResourceQuota"))
-        for other in (owners[id(obj)] for obj in (home, *limits, *quotas) if obj and pod.containers):
-            template, owner = value_at(at.obj, ".".join(map(str, at.path))) or at.obj, owners[id(at.obj)]
+    for pod in (
+        pod
+        for pod in scope.pods
+        if pod.replicas and "helm.sh/hook" not in str(pod.owner["metadata"])
+    ):
+        home = scope.by_name("", "Namespace").get(pod.namespace)
+        at = pod.location
+        limits, quotas = (
+            [*scope.by_name("", k, pod.namespace).values()] for k in ("LimitRange", "ResourceQuota")
+        )
+        for other in (
+            owners[id(obj)] for obj in (home, *limits, *quotas) if obj and pod.containers
+        ):
+            template = value_at(at.obj, ".".join(map(str, at.path))) or at.obj
+            owner = owners[id(at.obj)]
             with suppress(UsageError):  # a variable, or a quantity that LNT-002 reports
                 spec = next_pods.NextPod(Workload(at.obj), template, None, [], limits).spec
-                if reason := _rejection(other.data, {**template, "spec": spec}):
-                    is_named = all(m.data is home or m.node("metadata.namespace")[1] for m in (owner, other))
-                    is_together = is_named or owner.path.rpartition("/")[0] == other.path.rpartition("/")[0]
-                    is_proved = is_final and is_together and (limits or pod.namespace not in limited)
-                    code, message = f"rejected-by:{other.kind}/{other.name}", f"its pods are rejected: {reason}"
-                    yield REJECTED.failed(code, at / "spec", message, "", None if is_proved else "warning")
+                reason = _rejection(other.data, {**template, "spec": spec})
+                if reason:
+                    is_named = all(
+                        m.data is home or m.node("metadata.namespace")[1] for m in (owner, other)
+                    )
+                    is_together = (
+                        is_named or owner.path.rpartition("/")[0] == other.path.rpartition("/")[0]
+                    )
+                    is_proved = (
+                        is_final and is_together and (limits or pod.namespace not in limited)
+                    )
+                    code, message = (
+                        f"rejected-by:{other.kind}/{other.name}",
+                        f"its pods are rejected: {reason}",
+                    )
+                    yield REJECTED.failed(
+                        code, at / "spec", message, "", None if is_proved else "warning"
+                    )
 
 
 def _rejection(obj: Object, pod: Object) -> str:
@@ -169,8 +251,16 @@ def _rejection(obj: Object, pod: Object) -> str:
     if obj["kind"] == "LimitRange":
         unmet = "; ".join(resource_bounds.violations(obj, pod["spec"]))
         return unmet and f"under LimitRange {obj['metadata']['name']}, {unmet}"
-    level, version = (labels_of(obj).get(f"{_POD_SECURITY}{key}", "") for key in ("enforce", "enforce-version"))
+
+    level, version = (
+        labels_of(obj).get(f"{_POD_SECURITY}{key}", "") for key in ("enforce", "enforce-version")
+    )
     # Without a version, the label follows the server's, so the pod must violate an old and the newest standard.
     minors = [int(version[3:])] if re.fullmatch(r"v1\.\d{1,3}", version) else [25, 999]
-    lists = [violations(pod, level if level in _LEVELS else "privileged", minor) for minor in minors]
-    return f"under the namespace's Pod Security level {level}, {'; '.join(lists[-1])}" if all(lists) else ""
+    lists = [
+        violations(pod, level if level in _LEVELS else "privileged", minor) for minor in minors
+    ]
+    if not all(lists):
+        return ""
+
+    return f"under the namespace's Pod Security level {level}, {'; '.join(lists[-1])}"

@@ -41,76 +41,128 @@ def network_policy(policy: Object, scope: Scope) -> Iterator[Finding]:
 def policy_mistakes(spec: Object, at: FieldPath, scope: Scope) -> Iterator[Finding]:
     """Yields the mistakes in the spec of a NetworkPolicy, which may be part of a custom resource."""
     for direction, key in (("ingress", "from"), ("egress", "to")):
-        rules, types = spec.get(direction) or [], spec.get("policyTypes")
+        rules = spec.get(direction) or []
+        types = spec.get("policyTypes")
         if rules and types and direction.title() not in types:
             message = f"the {direction} rules have no effect, because policyTypes does not list {direction.title()}"
             remedy = f"first check that they allow all {direction} traffic in use, then add {direction.title()}"
             yield PEERS.failed(f"rules-ignored:{direction}", at / direction, message, remedy)
             continue
+
         for index, rule in enumerate(rules):
-            location, peers = at / direction / index / key, rule.get(key) or []
+            location = at / direction / index / key
+            peers = rule.get(key) or []
             is_dns = {port.get("port") for port in rule.get("ports") or []} == {DNS_PORT}
             for number, peer in enumerate(peers):
                 yield from _name_label(peer, location / number, scope)
                 is_every_pod = "namespaceSelector" in peer and all(map(_is_empty, peer.values()))
                 if is_every_pod and not is_dns and _is_empty(spec.get("podSelector") or {}):
                     yield _all_namespaces(direction, location / number)
+
             if direction == "egress" and at.obj["metadata"].get("namespace") != "kube-system":
                 yield from _dns_peers(peers, location)
+
     yield from _dns_protocols(spec, at, scope)
 
 
 @lint_rule(PEERS, files="the Services of the pods that a NetworkPolicy selects")
 def service_ports(applied: ManifestSet, scope: Scope) -> Iterator[Finding]:
     """A policy sees only the port that a Service translates to. Rules for addresses or all pods are left out."""
-    indexes, namespaces = applied.inventory.indexes, scope.by_name("", "Namespace")
+    indexes = applied.inventory.indexes
+    namespaces = scope.by_name("", "Namespace")
     for policy in scope.objects("networking.k8s.io", "NetworkPolicy"):
-        for rule in find(Field(policy, FieldPath(policy)), "spec.{ingress[ports],egress[ports][to]}"):
+        for rule in find(
+            Field(policy, FieldPath(policy)), "spec.{ingress[ports],egress[ports][to]}"
+        ):
             workloads: list[Workload] = []
             for peer in rule.value["to"] if rule.at.path[1] == "egress" else [policy["spec"]]:
-                names, selector = [policy["metadata"]["namespace"]], peer.get("namespaceSelector")
-                if name := required_labels(selector).get(NAME_LABEL):
+                names = [policy["metadata"]["namespace"]]
+                selector = peer.get("namespaceSelector")
+                name = required_labels(selector).get(NAME_LABEL)
+                if name:
                     names = [name]
                 elif selector is not None:
-                    names = [n for n in indexes.services if selects(selector, labels_of(namespaces.get(n, {})))]
+                    names = [
+                        n
+                        for n in indexes.services
+                        if selects(selector, labels_of(namespaces.get(n, {})))
+                    ]
                     names = names if selector or peer.get("podSelector") else []
-                workloads += [w for n in names for w in indexes.template_labels(n).select(peer.get("podSelector", {}))]
-            yield from () if any(find(rule, "to[ipBlock]")) else _untranslated(rule, workloads, applied)
+
+                workloads += [
+                    w
+                    for n in names
+                    for w in indexes.template_labels(n).select(peer.get("podSelector", {}))
+                ]
+
+            yield from (
+                () if any(find(rule, "to[ipBlock]")) else _untranslated(rule, workloads, applied)
+            )
 
 
 @lint_rule(PEERS, files="the pods of a NetworkPolicy's namespace")
 def separate_selectors(applied: ManifestSet, scope: Scope) -> Iterator[Finding]:
     """Finds a podSelector that selects nothing, in the list item after a namespaceSelector or in the only other one."""
     for policy in scope.objects("networking.k8s.io", "NetworkPolicy"):
-        name, indexes = policy["metadata"]["namespace"], applied.inventory.indexes
-        for peers, at, _ in find(Field(policy, FieldPath(policy)), "spec.{ingress[].from,egress[].to}"):
+        name = policy["metadata"]["namespace"]
+        indexes = applied.inventory.indexes
+        for peers, at, _ in find(
+            Field(policy, FieldPath(policy)), "spec.{ingress[].from,egress[].to}"
+        ):
             for index, peer in enumerate(peers if applied.shows_pods(name) else []):
-                is_pair = (index or len(peers) == 2) and {*(peers[index - 1] or ())} == {"namespaceSelector"}
+                is_pair = (index or len(peers) == 2) and {*(peers[index - 1] or ())} == {
+                    "namespaceSelector"
+                }
                 if is_pair and {*peer} == {"podSelector"} and not any(_dns_peers([peer], at)):
                     pods = indexes.template_labels(name), indexes.pod_labels(name)
                     if not any(any(each.select(peer["podSelector"])) for each in pods):
                         message = "it matches no pod here, and the namespaceSelector beside it allows all of its pods"
-                        remedy = "if they are meant as one peer, put both selectors in one list item"
-                        yield PEERS.failed("selectors-not-combined", at / index / "podSelector", message, remedy)
+                        remedy = (
+                            "if they are meant as one peer, put both selectors in one list item"
+                        )
+                        yield PEERS.failed(
+                            "selectors-not-combined", at / index / "podSelector", message, remedy
+                        )
 
 
-def _untranslated(rule: Field, workloads: list[Workload], applied: ManifestSet) -> Iterator[Finding]:
+def _untranslated(
+    rule: Field, workloads: list[Workload], applied: ManifestSet
+) -> Iterator[Finding]:
     """A port is correct if any selected pod has it, or if the rule also allows the port that it is translated to."""
-    allowed, in_use, translated = {port.get("port") for port in rule.value["ports"]}, set[object](), {}
+    allowed = {port.get("port") for port in rule.value["ports"]}
+    in_use = set[object]()
+    translated = {}
     for workload in workloads:
-        declared = [port for container in long_running(workload.pod) for port in container.get("ports") or []]
-        numbers = {port.get("name") or port["containerPort"]: port["containerPort"] for port in declared}
-        services = applied.inventory.indexes.service_selectors(workload.namespace).matching(workload.labels)
+        declared = [
+            port
+            for container in long_running(workload.pod)
+            for port in container.get("ports") or []
+        ]
+        numbers = {
+            port.get("name") or port["containerPort"]: port["containerPort"] for port in declared
+        }
+        services = applied.inventory.indexes.service_selectors(workload.namespace).matching(
+            workload.labels
+        )
         for service, port in ((s, port) for s in services for port in s["spec"].get("ports") or []):
-            in_use.add(number := numbers.get(target := port.get("targetPort") or port["port"], target))
+            in_use.add(
+                number := numbers.get(target := port.get("targetPort") or port["port"], target)
+            )
             if not any(numbers.get(each, each) in {None, number} for each in allowed):
-                translated[port["port"], port.get("protocol", "TCP")] = service["metadata"]["name"], number
+                translated[port["port"], port.get("protocol", "TCP")] = (
+                    service["metadata"]["name"],
+                    number,
+                )
         in_use.update(numbers.values())
+
     for port, at, _ in find(rule, "ports[port][!endPort]"):
-        if (key := (port["port"], port.get("protocol", "TCP"))) in translated and key[0] not in in_use:
+        key = (port["port"], port.get("protocol", "TCP"))
+        if key in translated and key[0] not in in_use:
             name, number = translated[key]
             message = f"{key[0]} is the port of Service {name}, but a policy sees the port of its pods, {number}"
-            yield PEERS.failed(f"service-port:{key[0]}", at / "port", message, f"allow port {number}")
+            yield PEERS.failed(
+                f"service-port:{key[0]}", at / "port", message, f"allow port {number}"
+            )
 
 
 def _is_empty(selector: Object) -> bool:
@@ -122,7 +174,10 @@ def _all_namespaces(direction: str, at: FieldPath) -> Finding:
     remedy = f"select the namespaces by {NAME_LABEL}"
     if direction == "egress":
         message += ", and no address outside the cluster"
-        remedy += "; for the internet, use an ipBlock that excepts the pod, node and link-local ranges"
+        remedy += (
+            "; for the internet, use an ipBlock that excepts the pod, node and link-local ranges"
+        )
+
     return PEERS.failed(f"all-namespaces:{direction}", at / "namespaceSelector", message, remedy)
 
 
@@ -130,23 +185,38 @@ def _name_label(peer: Object, at: FieldPath, scope: Scope) -> Iterator[Finding]:
     """Helm sets the label ``name`` on a namespace that it creates, so it may exist on one that is not in the files."""
     name = required_labels(peer.get("namespaceSelector")).get("name")
     namespaces = scope.by_name("", "Namespace")
-    if not name or any(labels_of(namespace).get("name") == name for namespace in namespaces.values()):
+    if not name or any(
+        labels_of(namespace).get("name") == name for namespace in namespaces.values()
+    ):
         return
-    code, field = f"namespace-name-label:{name}", at / "namespaceSelector" / "matchLabels" / "name"
+
+    code = f"namespace-name-label:{name}"
+    field = at / "namespaceSelector" / "matchLabels" / "name"
     cause = f"neither Kubernetes nor these manifests set the label name={name}"
     message = f"{cause}, and without it the peer selects nothing"
     remedy = f"select {NAME_LABEL}: {name}, which every namespace has"
-    yield PEERS.failed(code, field, message, remedy, None if name in namespaces or name.startswith("kube-") else "note")
+    yield PEERS.failed(
+        code,
+        field,
+        message,
+        remedy,
+        None if name in namespaces or name.startswith("kube-") else "note",
+    )
 
 
 def _dns_peers(peers: list[Object], at: FieldPath) -> Iterator[Finding]:
     for number, peer in enumerate(peers):
-        if peer.keys() == {"podSelector"} and required_labels(peer["podSelector"]).get("k8s-app") in DNS_PODS:
+        if (
+            peer.keys() == {"podSelector"}
+            and required_labels(peer["podSelector"]).get("k8s-app") in DNS_PODS
+        ):
             message = "a podSelector without a namespaceSelector selects pods of the policy's own namespace, not DNS"
             if any(other.keys() == {"namespaceSelector"} for other in peers):
                 message += "; the separate namespaceSelector allows all pods of its namespaces"
             remedy = f"put the podSelector and a namespaceSelector for {NAME_LABEL}: kube-system in one list item"
-            yield PEERS.failed("selectors-not-combined", at / number / "podSelector", message, remedy)
+            yield PEERS.failed(
+                "selectors-not-combined", at / number / "podSelector", message, remedy
+            )
 
 
 def _dns_protocols(spec: Object, at: FieldPath, scope: Scope) -> Iterator[Finding]:
@@ -159,10 +229,15 @@ def _dns_protocols(spec: Object, at: FieldPath, scope: Scope) -> Iterator[Findin
     protocols = {port.get("protocol", "TCP") for port in ports if port.get("port") == DNS_PORT}
     if len(protocols) != 1 or not all(rules):
         return
-    missing, effect = ("TCP", "large answers fail") if "UDP" in protocols else ("UDP", "ordinary lookups fail")
+
+    missing, effect = (
+        ("TCP", "large answers fail") if "UDP" in protocols else ("UDP", "ordinary lookups fail")
+    )
     for index, rule in enumerate(spec.get("egress") or []):
         if any(port.get("port") == DNS_PORT for port in rule.get("ports") or []):
             message = f"port {DNS_PORT} is not allowed for {missing}, so {effect}"
             remedy = f"allow port {DNS_PORT} for both UDP and TCP"
-            yield PEERS.failed(f"dns-without:{missing}", at / "egress" / index / "ports", message, remedy)
+            yield PEERS.failed(
+                f"dns-without:{missing}", at / "egress" / index / "ports", message, remedy
+            )
             return

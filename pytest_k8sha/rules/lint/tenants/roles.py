@@ -31,7 +31,8 @@ EMPTY_RULE = Rule(
     "name the resource and its API group as kubectl api-resources prints them",
 )
 
-_READ, _WRITE = ("get", "list", "watch"), ("create", "update", "patch", "delete")
+_READ = ("get", "list", "watch")
+_WRITE = ("create", "update", "patch", "delete")
 
 
 def _pairs(verbs: tuple[str, ...], group: str, *resources: str) -> list[Pair]:
@@ -40,7 +41,10 @@ def _pairs(verbs: tuple[str, ...], group: str, *resources: str) -> list[Pair]:
 
 _DANGEROUS = {
     "writes-endpoints": (
-        [*_pairs(_WRITE[:3], "", "endpoints"), *_pairs(_WRITE[:3], "discovery.k8s.io", "endpointslices")],
+        [
+            *_pairs(_WRITE[:3], "", "endpoints"),
+            *_pairs(_WRITE[:3], "discovery.k8s.io", "endpointslices"),
+        ],
         "can send the traffic of a Service to the pods of another tenant (TEN-HIJ-001, TEN-HIJ-002)",
     ),
     "writes-limits": (
@@ -61,12 +65,16 @@ _DANGEROUS = {
 _READS_SECRETS = _pairs(_READ, "", "secrets")
 _RUNS_PODS = _pairs(("create",), "apps", "deployments", "statefulsets", "daemonsets", "replicasets")
 _RUNS_PODS += [Pair("create", "", "pods"), *_pairs(("create",), "batch", "jobs", "cronjobs")]
-_GROUP_OF = {plural_of(kind).lower(): version.rpartition("/")[0] for kind, version in SERVED.items()}
+_GROUP_OF = {
+    plural_of(kind).lower(): version.rpartition("/")[0] for kind, version in SERVED.items()
+}
 _SINGULAR = {kind.lower(): plural_of(kind).lower() for kind in SERVED if kind != "Endpoints"}
 
 
 def _allowed(rule: Object, pairs: list[Pair]) -> list[Pair]:
-    return [] if rule.get("resourceNames") else [pair for pair in pairs if access.Rule.of(rule).matches(pair)]
+    if rule.get("resourceNames"):
+        return []
+    return [pair for pair in pairs if access.Rule.of(rule).matches(pair)]
 
 
 def _role_of(binding: Object, scope: Scope) -> Object:
@@ -79,8 +87,11 @@ def _role_of(binding: Object, scope: Scope) -> Object:
 @lint_rule(WIDE_ROLE, kinds=[("rbac.authorization.k8s.io", "RoleBinding")])
 def role_binding(binding: Object, scope: Scope) -> Iterator[Finding]:
     subjects = binding.get("subjects") or []
-    if not any(s["kind"] in {"User", "Group"} and not s["name"].startswith("system:") for s in subjects):
+    if not any(
+        s["kind"] in {"User", "Group"} and not s["name"].startswith("system:") for s in subjects
+    ):
         return
+
     role = _role_of(binding, scope)
     rules = role.get("rules") or []
     is_read_only = all(set(rule["verbs"]) <= set(_READ) for rule in rules)
@@ -88,10 +99,14 @@ def role_binding(binding: Object, scope: Scope) -> Iterator[Finding]:
     for index, rule in enumerate(rules):
         at = FieldPath(role, ("rules", index, "resources"))
         for code, (pairs, consequence) in _DANGEROUS.items():
-            if allowed := _allowed(rule, pairs):
+            allowed = _allowed(rule, pairs)
+            if allowed:
                 resources = " and ".join(dict.fromkeys(pair.resource for pair in allowed))
                 message = f"its users may {allowed[0].verb} {resources}, and so {consequence}"
-                yield WIDE_ROLE.failed(code, at, message, f"allow only get, list and watch on {resources}")
+                yield WIDE_ROLE.failed(
+                    code, at, message, f"allow only get, list and watch on {resources}"
+                )
+
         if not _allowed(rule, _READS_SECRETS) or writes_secrets:
             continue
         if is_read_only and "*" in rule["resources"]:
@@ -102,33 +117,57 @@ def role_binding(binding: Object, scope: Scope) -> Iterator[Finding]:
         else:
             message = "its users may read the values of all Secrets in the namespace; list and watch return them too"
             remedy = "remove secrets, or allow get on the ones that they need with resourceNames"
-            yield WIDE_ROLE.failed("reads-secrets", at, message, remedy, None if is_read_only else "note")
+            yield WIDE_ROLE.failed(
+                "reads-secrets", at, message, remedy, None if is_read_only else "note"
+            )
+
     yield from _stronger_accounts(binding, role, scope)
 
 
 def _stronger_accounts(binding: Object, role: Object, scope: Scope) -> Iterator[Finding]:
     """A pod may run as any service account of its namespace. Reports an account that shares a binding with users, and
     so has the permissions of a person, if that binding allows writes that this one does not."""
-    rules, namespace = role.get("rules") or [], binding["metadata"]["namespace"]
-    if (index := next((number for number, rule in enumerate(rules) if _allowed(rule, _RUNS_PODS)), None)) is None:
+    rules = role.get("rules") or []
+    namespace = binding["metadata"]["namespace"]
+    index = next((number for number, rule in enumerate(rules) if _allowed(rule, _RUNS_PODS)), None)
+    if index is None:
         return
+
     users = {(s["kind"], s["name"]) for s in binding["subjects"] if s["kind"] != "ServiceAccount"}
-    sensitive = [*_pairs(_WRITE, "", "secrets"), *_pairs(_WRITE, RBAC, "rolebindings"), Pair("delete", "", "pods")]
+    sensitive = [
+        *_pairs(_WRITE, "", "secrets"),
+        *_pairs(_WRITE, RBAC, "rolebindings"),
+        Pair("delete", "", "pods"),
+    ]
     for other in scope.by_name(RBAC, "RoleBinding", namespace).values():
         subjects = other.get("subjects") or []
-        accounts = [s for s in subjects if s["kind"] == "ServiceAccount" and s.get("namespace", namespace) == namespace]
+        accounts = [
+            s
+            for s in subjects
+            if s["kind"] == "ServiceAccount" and s.get("namespace", namespace) == namespace
+        ]
         other_users = {(s["kind"], s["name"]) for s in subjects if s["kind"] != "ServiceAccount"}
-        gained = [pair for rule in _role_of(other, scope).get("rules") or [] for pair in _allowed(rule, sensitive)]
+        gained = [
+            pair
+            for rule in _role_of(other, scope).get("rules") or []
+            for pair in _allowed(rule, sensitive)
+        ]
         gained = [pair for pair in gained if not any(_allowed(rule, [pair]) for rule in rules)]
         if accounts and other_users and gained and not users <= other_users:
-            account, at = accounts[0]["name"], FieldPath(role, ("rules", index, "verbs"))
+            account = accounts[0]["name"]
+            at = FieldPath(role, ("rules", index, "verbs"))
             message = f"its users may run a pod as ServiceAccount {account}, and so get {other['roleRef']['name']}, "
             message += f"which may {gained[0].verb} {gained[0].what} (TEN-ESC-004)"
             remedy = f"move {account} to a namespace where they cannot create pods, and name it there in RoleBinding "
-            yield WIDE_ROLE.failed(f"runs-as-stronger-account:{account}", at, message, remedy + name_of(other))
+            yield WIDE_ROLE.failed(
+                f"runs-as-stronger-account:{account}", at, message, remedy + name_of(other)
+            )
 
 
-@lint_rule(EMPTY_RULE, kinds=[("rbac.authorization.k8s.io", "Role"), ("rbac.authorization.k8s.io", "ClusterRole")])
+@lint_rule(
+    EMPTY_RULE,
+    kinds=[("rbac.authorization.k8s.io", "Role"), ("rbac.authorization.k8s.io", "ClusterRole")],
+)
 def role_rules(role: Object, _: Scope) -> Iterator[Finding]:
     """Another API group may have a resource of the same name, so only rules for built-in groups are judged. Rules for
     the removed group ``extensions`` are kept on purpose."""
@@ -137,14 +176,19 @@ def role_rules(role: Object, _: Scope) -> Iterator[Finding]:
         groups = set(rule.get("apiGroups") or ())
         if not groups or not groups <= GROUPS - {"extensions"}:
             continue
+
         for number, resource in enumerate(rule.get("resources") or []):
             name = resource.partition("/")[0]
             plural = _SINGULAR.get(name.lower(), name.lower())
             if plural not in _GROUP_OF or (name == plural and _GROUP_OF[name] in groups):
                 continue
+
             intended = [Pair(verb, _GROUP_OF[plural], plural) for verb in rule["verbs"]]
-            if all(any(access.Rule.of(other).matches(pair) for other in rules) for pair in intended):
+            if all(
+                any(access.Rule.of(other).matches(pair) for other in rules) for pair in intended
+            ):
                 continue
+
             at = FieldPath(role, ("rules", index, "resources", number))
             message = f"none of the rule's API groups has the resource {name}"
             remedy = f'if the permission is needed, name {plural} in a rule for the API group "{_GROUP_OF[plural]}"'

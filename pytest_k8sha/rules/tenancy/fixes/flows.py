@@ -30,22 +30,33 @@ def separate(cluster: Cluster, tenants: Sequence[Tenant], flow: Flow) -> Fix | N
         )
     except K8shaError:
         return None
-    schema, level = schemas.get(flow.schema), levels.get(DEFAULT_LEVEL if flow.level.exempt else flow.level.name)
+
+    schema = schemas.get(flow.schema)
+    level = levels.get(DEFAULT_LEVEL if flow.level.exempt else flow.level.name)
     if not schema or not level or _is_built_in(schema) or level["spec"]["type"] == "Exempt":
         return None
-    subjects = [subject for rule in schema["spec"].get("rules") or () for subject in rule["subjects"]]
+
+    subjects = [
+        subject for rule in schema["spec"].get("rules") or () for subject in rule["subjects"]
+    ]
     if not all(owners(tenants, _subject(subject)) for subject in subjects):
         return None
+
     spec = {
         "priorityLevelConfiguration": {"name": name_of(level)},
         "distinguisherMethod": {"type": flow.by or "ByUser"},
     }
-    needed = [changes.patch(schema, {"spec": spec}, "merge")] if flow.level.exempt or not flow.by else []
+    needed = (
+        [changes.patch(schema, {"spec": spec}, "merge")] if flow.level.exempt or not flow.by else []
+    )
     if (level["spec"]["limited"]["limitResponse"].get("queuing") or {}).get("queues", 0) < 2:
         if _is_built_in(level):
             return None
         response = {"type": "Queue", "queuing": QUEUING}
-        needed.append(changes.patch(level, {"spec": {"limited": {"limitResponse": response}}}, "merge"))
+        needed.append(
+            changes.patch(level, {"spec": {"limited": {"limitResponse": response}}}, "merge")
+        )
+
     summary = (
         f"Give the requests of FlowSchema {flow.schema} separate queues in priority level {name_of(level)}; a client "
         "that floods the API server is throttled."
@@ -59,6 +70,7 @@ def _is_built_in(obj: Mapping[str, Any]) -> bool:
 
 
 def _subject(subject: Mapping[str, Any]) -> str:
-    if account := subject.get("serviceAccount"):
+    account = subject.get("serviceAccount")
+    if account:
         return f"User system:serviceaccount:{account['namespace']}:{account['name']}"
     return f"{subject['kind']} {subject[subject['kind'].lower()]['name']}"

@@ -34,7 +34,16 @@ SYSCTLS = frozenset(
     }
 )
 VOLUMES = frozenset(
-    {"configMap", "csi", "downwardAPI", "emptyDir", "ephemeral", "persistentVolumeClaim", "projected", "secret"}
+    {
+        "configMap",
+        "csi",
+        "downwardAPI",
+        "emptyDir",
+        "ephemeral",
+        "persistentVolumeClaim",
+        "projected",
+        "secret",
+    }
 )
 SELINUX_TYPES = frozenset({"", "container_t", "container_init_t", "container_kvm_t"})
 CONFINED = frozenset({"RuntimeDefault", "Localhost"})
@@ -46,19 +55,28 @@ def set_labels(cluster: Cluster, namespace: Object, levels: Mapping[str, str]) -
     levels = dict(levels)
     if "enforce" in levels:
         templates = pod_specs.read(cluster, name_of(namespace))
-        if templates is None or not all(meets(template, levels["enforce"]) for template in templates.values()):
+        if templates is None or not all(
+            meets(template, levels["enforce"]) for template in templates.values()
+        ):
             del levels["enforce"]
+
     desired = {PREFIX + mode: level for mode, level in levels.items()}
     desired |= {f"{PREFIX}{mode}-version": "latest" for mode in levels}
-    labels = {key: value for key, value in desired.items() if labels_of(namespace).get(key) != value}
+    labels = {
+        key: value for key, value in desired.items() if labels_of(namespace).get(key) != value
+    }
     effect = (
         f"all current pods and templates meet {levels['enforce']}, and new pods that do not are refused"
         if "enforce" in levels
         else "no pod is refused"
     )
     modes = ", ".join(f"{mode}={level}" for mode, level in levels.items())
-    summary = f"Set Pod Security of namespace {name_of(namespace)} to {modes}, version latest; {effect}."
-    return dict.fromkeys(levels, Fix(summary, (changes.patch(namespace, {"metadata": {"labels": labels}}, "merge"),)))
+    summary = (
+        f"Set Pod Security of namespace {name_of(namespace)} to {modes}, version latest; {effect}."
+    )
+    return dict.fromkeys(
+        levels, Fix(summary, (changes.patch(namespace, {"metadata": {"labels": labels}}, "merge"),))
+    )
 
 
 def meets(template: Object, level: str) -> bool:
@@ -71,15 +89,37 @@ def _context(holder: Object) -> Object:
 
 
 def _is_baseline(template: Object) -> bool:
-    spec, containers = template["spec"], pod_specs.containers(template)
-    handlers = [c.get(probe) or {} for c in containers for probe in ("livenessProbe", "readinessProbe", "startupProbe")]
-    handlers += [hook for c in containers for hook in (c.get("lifecycle") or {}).values() if isinstance(hook, dict)]
-    profiles = [value for key, value in annotations_of(template).items() if key.startswith("container.apparmor.")]
+    spec = template["spec"]
+    containers = pod_specs.containers(template)
+    handlers = [
+        c.get(probe) or {}
+        for c in containers
+        for probe in ("livenessProbe", "readinessProbe", "startupProbe")
+    ]
+    handlers += [
+        hook
+        for c in containers
+        for hook in (c.get("lifecycle") or {}).values()
+        if isinstance(hook, dict)
+    ]
+    profiles = [
+        value
+        for key, value in annotations_of(template).items()
+        if key.startswith("container.apparmor.")
+    ]
     return not (
         any(spec.get(field) for field in ("hostNetwork", "hostPID", "hostIPC"))
         or any("hostPath" in volume for volume in spec.get("volumes") or ())
-        or any(port.get("hostPort") for container in containers for port in container.get("ports") or ())
-        or any((handler.get(action) or {}).get("host") for handler in handlers for action in ("httpGet", "tcpSocket"))
+        or any(
+            port.get("hostPort")
+            for container in containers
+            for port in container.get("ports") or ()
+        )
+        or any(
+            (handler.get(action) or {}).get("host")
+            for handler in handlers
+            for action in ("httpGet", "tcpSocket")
+        )
         or any(not profile.startswith(("runtime/default", "localhost/")) for profile in profiles)
     ) and all(_is_baseline_context(_context(holder)) for holder in (spec, *containers))
 
@@ -91,7 +131,11 @@ def _is_baseline_context(context: Object) -> bool:
         and CAPABILITIES.issuperset((context.get("capabilities") or {}).get("add") or ())
         and SYSCTLS.issuperset(sysctl["name"] for sysctl in context.get("sysctls") or ())
         and context.get("procMount", "Default") == "Default"
-        and all(context[key].get("type") in CONFINED for key in ("seccompProfile", "appArmorProfile") if key in context)
+        and all(
+            context[key].get("type") in CONFINED
+            for key in ("seccompProfile", "appArmorProfile")
+            if key in context
+        )
         and selinux.get("type", "") in SELINUX_TYPES
         and not (selinux.get("user") or selinux.get("role"))
     )

@@ -22,7 +22,9 @@ CONTROLLERS = {
 
 def read(cluster: Cluster, namespace: str) -> Templates | None:
     """Returns pod templates and pods by a name such as ``Deployment web``; None if they cannot be read."""
-    return cluster.snapshot.derived(("pod templates", namespace), lambda: _read(cluster, namespace), large=True)
+    return cluster.snapshot.derived(
+        ("pod templates", namespace), lambda: _read(cluster, namespace), large=True
+    )
 
 
 def _read(cluster: Cluster, namespace: str) -> Templates | None:
@@ -30,12 +32,15 @@ def _read(cluster: Cluster, namespace: str) -> Templates | None:
     try:
         for api_version, kinds in CONTROLLERS.items():
             for kind in kinds:
-                for obj in filter(_creates_pods, cluster.snapshot.current(api_version, kind, namespace)):
+                for obj in filter(
+                    _creates_pods, cluster.snapshot.current(api_version, kind, namespace)
+                ):
                     spec = obj["spec"]["jobTemplate"]["spec"] if kind == "CronJob" else obj["spec"]
                     templates[f"{kind} {name_of(obj)}"] = spec["template"]
         pods = cluster.snapshot.current("v1", "Pod", namespace)
     except K8shaError:
         return None
+
     return templates | {f"Pod {name_of(pod)}": pod for pod in pods if not is_terminated(pod)}
 
 

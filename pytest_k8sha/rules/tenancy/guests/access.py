@@ -19,7 +19,12 @@ if TYPE_CHECKING:
     from pytest_k8sha.clusters.kube.client import Client
     from pytest_k8sha.core.safety.guard import Guard
 
-_SERVER_KEYS = ("server", "certificate-authority-data", "tls-server-name", "insecure-skip-tls-verify")
+_SERVER_KEYS = (
+    "server",
+    "certificate-authority-data",
+    "tls-server-name",
+    "insecure-skip-tls-verify",
+)
 _USER_KEYS = ("client-certificate-data", "client-key-data", "token")
 """All that is used of a kubeconfig in a Secret. A tenant may be able to write it, so it must not name a command, a
 file or a proxy."""
@@ -51,16 +56,21 @@ class Access:
         with suppress(yaml_io.InvalidYaml, LookupError, TypeError, ValueError, AttributeError):
             config = yaml_io.load(base64.b64decode(secret["data"][key]).decode())
             contexts = {entry["name"]: entry["context"] for entry in config["contexts"]}
-            context = contexts.get(config.get("current-context")) or config["contexts"][0]["context"]
+            context = (
+                contexts.get(config.get("current-context")) or config["contexts"][0]["context"]
+            )
             server, user = (
                 {entry["name"]: entry[part] for entry in config[f"{part}s"]}[context[part]]
                 for part in ("cluster", "user")
             )
             used_server = {key: server[key] for key in _SERVER_KEYS if server.get(key)}
             access = cls(used_server, {key: user[key] for key in _USER_KEYS if user.get(key)})
-            host.run.secrets.update(str(user[k]) for k in ("client-key-data", "token") if user.get(k))
+            host.run.secrets.update(
+                str(user[k]) for k in ("client-key-data", "token") if user.get(k)
+            )
             if access.user and access.server["server"].startswith("https://"):
                 return access
+
         raise EnvironmentFailure(
             f"Secret {namespace}/{name} has no kubeconfig with an HTTPS server and embedded credentials under {key}",
             remedy="name a kubeconfig of the guest's administrator with the tenant's key `kubeconfig`",
@@ -72,14 +82,20 @@ class Access:
         return replace(self, server={**self.server, "server": url, **tls})
 
     def client(self, host: Cluster, guard: Guard, identity: str) -> Client:
-        from pytest_k8sha.clusters.kube.client import Client  # here: each command with a fleet imports this module
+        # here: each command with a fleet imports this module.
+        from pytest_k8sha.clusters.kube.client import Client
 
-        config = {"clusters": [{"cluster": dict(self.server)}], "users": [{"user": dict(self.user)}]}
+        config = {
+            "clusters": [{"cluster": dict(self.server)}],
+            "users": [{"user": dict(self.user)}],
+        }
         connector = kubeconfig.Context(identity, config).connector(host.private)
         return Client(connector, guard=guard, private=host.private, who=identity)
 
     @contextmanager
-    def forwarded(self, host: Cluster, namespace: str, service: str, port: int, server_name: str) -> Iterator[Access]:
+    def forwarded(
+        self, host: Cluster, namespace: str, service: str, port: int, server_name: str
+    ) -> Iterator[Access]:
         """Yields this access through a port-forward to a Service of the host. Raises `NotEvaluated` if the host's
         impact ceiling does not allow that."""
         if host.ceiling < (Impact.EXERCISE if host.guard.owns(namespace) else Impact.DISRUPT):

@@ -30,11 +30,16 @@ class GuestOptions(BaseModel):
 
     model_config = ConfigDict(extra="forbid")
 
-    existing: bool = Field(default=False, description="the guest exists already, and is neither created nor deleted")
-    kubeconfig: Path | None = Field(
-        None, description="a kubeconfig of an existing guest's administrator (default: the one in the host's Secret)"
+    existing: bool = Field(
+        default=False, description="the guest exists already, and is neither created nor deleted"
     )
-    timeout: float = Field(300.0, gt=0, description="seconds for the guest's API server to answer after its creation")
+    kubeconfig: Path | None = Field(
+        None,
+        description="a kubeconfig of an existing guest's administrator (default: the one in the host's Secret)",
+    )
+    timeout: float = Field(
+        300.0, gt=0, description="seconds for the guest's API server to answer after its creation"
+    )
 
 
 class Guest(Tenant):
@@ -57,7 +62,9 @@ class Guest(Tenant):
     def access(self) -> AbstractContextManager[Access]:
         """Provides the access of the guest's administrator. Raises `K8shaError`."""
         path = self.options.kubeconfig
-        return nullcontext(Access.from_file(path)) if path else self.model.access(self)
+        if path:
+            return nullcontext(Access.from_file(path))
+        return self.model.access(self)
 
     def guard(self) -> Guard:
         """Returns a guard for the guest's API. An existing guest has the impact ceiling of its host."""
@@ -108,10 +115,21 @@ class GuestModel(ABC):
         options = self.options_of(order)
         if options.existing:
             if not order.name or order.template or order.overlays:
-                raise UsageError("an existing guest has a name, and no template or overlays", value=order.name or None)
+                raise UsageError(
+                    "an existing guest has a name, and no template or overlays",
+                    value=order.name or None,
+                )
+
             personas = order.personas or self.personas(order.name)
-            filled = order.model_copy(update={"namespaces": order.namespaces or [order.name], "personas": personas})
-            return [filled.model_copy(update={"promises": promised(filled, self.promises - {"lifecycle"})})]
+            filled = order.model_copy(
+                update={"namespaces": order.namespaces or [order.name], "personas": personas}
+            )
+            return [
+                filled.model_copy(
+                    update={"promises": promised(filled, self.promises - {"lifecycle"})}
+                )
+            ]
+
         folder = order.template or self.default_template
         if folder is None or options.kubeconfig:
             raise UsageError(
@@ -119,6 +137,7 @@ class GuestModel(ABC):
                 value=order.name or None,
                 remedy="set `template`, or set `existing: true` for a guest that exists",
             )
+
         order = order.model_copy(update={"name": order.name or nonce("guest"), "template": folder})
         filled, _ = template.prepare(order)
         return [filled.model_copy(update={"promises": promised(filled, self.promises)})]
@@ -135,6 +154,7 @@ class GuestModel(ABC):
             return guest
         if exists:
             raise template.already_exists(self.kind[1], guest.name)
+
         template.establish(cluster, order, self)
         self.install(guest)
         try:
@@ -155,10 +175,14 @@ class GuestModel(ABC):
     def describe(self, cluster: Cluster, order: TenantOrder) -> Guest:
         existing = self.options_of(order).existing
         personas = {
-            role: template.persona(cluster, role, persona, order.namespaces[0], impersonated=existing)
+            role: template.persona(
+                cluster, role, persona, order.namespaces[0], impersonated=existing
+            )
             for role, persona in order.personas.items()
         }
-        return Guest(cluster, order.name, tuple(order.namespaces), personas, order=order, model=self)
+        return Guest(
+            cluster, order.name, tuple(order.namespaces), personas, order=order, model=self
+        )
 
     def delete(self, tenant: Tenant) -> None:
         """Deletes the guest's object first and waits for it, because its finalizers need the other objects."""
@@ -166,10 +190,19 @@ class GuestModel(ABC):
             raise UsageError(f"the model {self.name} did not create this tenant", value=tenant.name)
         if tenant.options.existing:
             raise UsageError("an existing guest cannot be deleted", value=tenant.name)
-        obj, host = self.find(tenant), tenant.cluster
+
+        obj = self.find(tenant)
+        host = tenant.cluster
         if obj and labels_of(obj).get(LABEL_RUN) == host.run.id:
-            self._resource(host).delete(tenant.name, obj["metadata"].get("namespace", ""), missing_ok=True)
-            eventually(lambda: self.find(tenant) is None, what=f"{tenant} is deleted", timeout=tenant.options.timeout)
+            self._resource(host).delete(
+                tenant.name, obj["metadata"].get("namespace", ""), missing_ok=True
+            )
+            eventually(
+                lambda: self.find(tenant) is None,
+                what=f"{tenant} is deleted",
+                timeout=tenant.options.timeout,
+            )
+
         for namespace in filter(host.guard.owns, tenant.namespaces):
             host.delete_namespace(namespace, wait=False)
 
@@ -180,18 +213,25 @@ class GuestModel(ABC):
 
     def _resource(self, host: Cluster) -> Resource:
         for _ in range(2):
-            if served := next((kind for kind in host.kinds if (kind.group, kind.kind) == self.kind), None):
+            served = next(
+                (kind for kind in host.kinds if (kind.group, kind.kind) == self.kind), None
+            )
+            if served:
                 return host.resource(served.api_version, served.kind)
             host.client.discovery.forget()  # the manifests of `apply` may have added the CRD
+
         raise EnvironmentFailure(
-            f"cluster {host.name} does not serve {self.kind[1]} of {self.kind[0]}", remedy=f"install {self.name} on it"
+            f"cluster {host.name} does not serve {self.kind[1]} of {self.kind[0]}",
+            remedy=f"install {self.name} on it",
         )
 
 
 def _startup_problem(guest: Guest) -> str:
     try:
         with guest.access() as access:
-            access.client(guest.cluster, guest.guard(), str(guest)).get("/api/v1/namespaces/default")
+            access.client(guest.cluster, guest.guard(), str(guest)).get(
+                "/api/v1/namespaces/default"
+            )
     except (RequestError, EnvironmentFailure, WaitTimeout) as error:
         return str(error)
     return ""

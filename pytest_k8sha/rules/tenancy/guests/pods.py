@@ -35,7 +35,9 @@ def manifest(session: GuestSession, namespace: str, **spec: Any) -> Object:
     """Returns a pod that complies with the restricted level, except for ``spec``."""
     name = nonce("probe")
     resources = {"cpu": "10m", "memory": "16Mi"}
-    container = pod_variants.container(session.guest, resources={"requests": resources, "limits": resources})
+    container = pod_variants.container(
+        session.guest, resources={"requests": resources, "limits": resources}
+    )
     fields = {"nodeSelector": {MARK: name}, "containers": [container], **spec}
     pod = pod_variants.pod(session.guest, name=name, labels={MARK: name}, **fields)
     return {**pod, "metadata": {**pod["metadata"], "namespace": namespace}}
@@ -43,14 +45,23 @@ def manifest(session: GuestSession, namespace: str, **spec: Any) -> Object:
 
 def denial_in(message: str) -> Denial | None:
     """Returns the denial that a controller quotes in an event, after its own words."""
-    starts = [0, *(match.end() for match in re.finditer(r"is forbidden: |host cluster: |create object: ", message))]
+    starts = [
+        0,
+        *(
+            match.end()
+            for match in re.finditer(r"is forbidden: |host cluster: |create object: ", message)
+        ),
+    ]
     return next(filter(None, (attribute_message(message[start:]) for start in starts)), None)
 
 
 def submit(session: GuestSession, pod: Object) -> Outcome:
     """Creates the pod, waits for the outcome, and deletes the pod. Raises `RequestError`."""
-    guest, name, namespace = session.guest, name_of(pod), pod["metadata"]["namespace"]
-    pods, events = session.client.resource("v1", "Pod"), session.client.resource("v1", "Event")
+    guest = session.guest
+    name = name_of(pod)
+    namespace = pod["metadata"]["namespace"]
+    pods = session.client.resource("v1", "Pod")
+    events = session.client.resource("v1", "Event")
     try:
         pods.create(pod)
     except ApiError as error:
@@ -59,7 +70,11 @@ def submit(session: GuestSession, pod: Object) -> Outcome:
     def observe() -> Outcome:
         warnings = events.list(namespace, fields=f"involvedObject.name={name},type=Warning")
         messages = [event.get("message", "") for event in warnings]
-        on_host = (obj for home in guest.namespaces for obj in guest.cluster.resource("v1", "Pod").list(home))
+        on_host = (
+            obj
+            for home in guest.namespaces
+            for obj in guest.cluster.resource("v1", "Pod").list(home)
+        )
         return Outcome(
             next((obj for obj in on_host if name in labels_of(obj).values()), None),
             next(filter(None, map(denial_in, messages)), None),
@@ -88,6 +103,13 @@ def populate(session: GuestSession) -> None:
         namespace = session.create_namespace()
         session.client.resource("v1", "Pod").create(manifest(session, namespace))
         # Pods are synced in order, so the first is on the host once the second is.
-        if not (outcome := submit(session, manifest(session, namespace))).arrived:
-            raise WaitTimeout("a pod of the guest is on the host", waited=SYNC_TIMEOUT, attempts=1, last=outcome.detail)
+        outcome = submit(session, manifest(session, namespace))
+        if not outcome.arrived:
+            raise WaitTimeout(
+                "a pod of the guest is on the host",
+                waited=SYNC_TIMEOUT,
+                attempts=1,
+                last=outcome.detail,
+            )
+
     session.keep()

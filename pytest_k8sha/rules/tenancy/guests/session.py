@@ -27,20 +27,32 @@ class GuestSession:
     """``client`` sends requests to the guest's API server as its administrator."""
 
     def __init__(self, guest: Guest, access: Access, cleanup: ExitStack) -> None:
-        self.guest, self.access, self._cleanup = guest, access, cleanup
+        self.guest = guest
+        self.access = access
+        self._cleanup = cleanup
         self.client = access.client(guest.cluster, guest.guard(), f"the administrator of {guest}")
 
     def create(self, manifest: Object) -> Object:
         """Creates a cluster-scoped object with a unique name, until the session ends. Raises `NotEvaluated` if the
         owner of an existing guest has not allowed it, or if the guest does not serve the kind."""
-        guest, resource = self.guest, self.client.resource(manifest["apiVersion"], manifest["kind"])
+        guest = self.guest
+        resource = self.client.resource(manifest["apiVersion"], manifest["kind"])
         if guest.options.existing and not guest.order.allowProbes:
             remedy = "set `allowProbes: true` for the tenant"
             raise NotEvaluated("the check creates objects in the guest", remedy=remedy)
-        path, entry = resource.kind.path("", name_of(manifest)), 0
+
+        path = resource.kind.path("", name_of(manifest))
+        entry = 0
         if guest.options.existing:  # a guest of the run is deleted with all of its objects
-            details = {"of": GUEST_OBJECT, "tenant": guest.order.model_dump(mode="json"), "path": path}
-            entry = undo.begin(guest.cluster, f"{manifest['kind']} {name_of(manifest)} of {guest}", way=details)
+            details = {
+                "of": GUEST_OBJECT,
+                "tenant": guest.order.model_dump(mode="json"),
+                "path": path,
+            }
+            entry = undo.begin(
+                guest.cluster, f"{manifest['kind']} {name_of(manifest)} of {guest}", way=details
+            )
+
         created = resource.create(manifest)
         self._cleanup.callback(self._delete, path, entry)
         return created
@@ -51,9 +63,17 @@ class GuestSession:
 
     def create_namespace(self) -> str:
         """Like `create`, for a namespace. Returns its name once pods can be created in it."""
-        name = name_of(self.create({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": nonce("k8sha")}}))
+        name = name_of(
+            self.create(
+                {"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": nonce("k8sha")}}
+            )
+        )
         accounts = self.client.resource("v1", "ServiceAccount")
-        eventually(lambda: accounts.find("default", name), what=f"{name} has its account", timeout=ACCOUNT_TIMEOUT)
+        eventually(
+            lambda: accounts.find("default", name),
+            what=f"{name} has its account",
+            timeout=ACCOUNT_TIMEOUT,
+        )
         return name
 
     def create_cluster_objects(self, name: str) -> list[Object]:
@@ -86,6 +106,7 @@ def delete_object(host: Cluster, details: Mapping[str, Any]) -> None:
         raise UsageError("the journal names a tenant that is not a guest", value=guest.name)
     if guest.model.find(guest) is None:
         return
+
     with guest.access() as access:
         guard = guest.guard()
         guard.ceiling = Impact.DISRUPT  # the journal proves that the object is the run's
@@ -93,8 +114,14 @@ def delete_object(host: Cluster, details: Mapping[str, Any]) -> None:
 
 
 def _cluster_objects(name: str) -> Iterator[Object]:
-    group, metadata = f"{name}.k8sha.dev", {"metadata": {"name": name}}
-    version = {"name": "v1", "served": True, "storage": True, "schema": {"openAPIV3Schema": {"type": "object"}}}
+    group = f"{name}.k8sha.dev"
+    metadata = {"metadata": {"name": name}}
+    version = {
+        "name": "v1",
+        "served": True,
+        "storage": True,
+        "schema": {"openAPIV3Schema": {"type": "object"}},
+    }
     names = {"kind": "Probe", "plural": "probes"}
     yield {
         "apiVersion": "apiextensions.k8s.io/v1",
@@ -103,7 +130,12 @@ def _cluster_objects(name: str) -> Iterator[Object]:
         "spec": {"group": group, "scope": "Namespaced", "names": names, "versions": [version]},
     }
     yield {"apiVersion": "rbac.authorization.k8s.io/v1", "kind": "ClusterRole", **metadata}
-    yield {"apiVersion": "storage.k8s.io/v1", "kind": "StorageClass", **metadata, "provisioner": "k8sha.dev/none"}
+    yield {
+        "apiVersion": "storage.k8s.io/v1",
+        "kind": "StorageClass",
+        **metadata,
+        "provisioner": "k8sha.dev/none",
+    }
     priority = {"value": -1, "preemptionPolicy": "Never"}
     yield {"apiVersion": "scheduling.k8s.io/v1", "kind": "PriorityClass", **metadata, **priority}
     volume = {

@@ -30,4 +30,5 @@ def promised(order: TenantOrder, made: Iterable[str]) -> list[str]:
         if promise not in allowed:
             message = f"tenant {order.name}: the model {order.model} makes no such promise"
             raise UsageError(message, value=promise, allowed=allowed)
+
     return sorted(order.promises) or allowed

@@ -24,7 +24,8 @@ class ExistingOptions(BaseModel):
     model_config = ConfigDict(extra="forbid")
 
     mapping: Path | None = Field(
-        None, description="a mapping file (`k8sha schema tenants`): all of its tenants, or only the one in `name`"
+        None,
+        description="a mapping file (`k8sha schema tenants`): all of its tenants, or only the one in `name`",
     )
 
 
@@ -42,7 +43,11 @@ class ExistingModel:
     def prepare(self, order: TenantOrder) -> list[TenantOrder]:
         options = ExistingOptions.model_validate(order.keys)
         if order.template or order.overlays:
-            raise UsageError("an existing tenant has no template and no overlays", value=order.name or order.template)
+            raise UsageError(
+                "an existing tenant has no template and no overlays",
+                value=order.name or order.template,
+            )
+
         if options.mapping is None:
             if not (order.name and order.personas):
                 raise UsageError(
@@ -51,26 +56,48 @@ class ExistingModel:
                     remedy="see `k8sha schema tenants` for the schema",
                 )
             return [self._filled(order)]
+
         if order.allowProbes:
-            raise UsageError("allowProbes must be set for each tenant in the mapping file", value=str(options.mapping))
+            raise UsageError(
+                "allowProbes must be set for each tenant in the mapping file",
+                value=str(options.mapping),
+            )
+
         if order.namespaces or order.personas:
-            raise UsageError("namespaces and personas must be set in the mapping file", value=str(options.mapping))
+            raise UsageError(
+                "namespaces and personas must be set in the mapping file",
+                value=str(options.mapping),
+            )
+
         mapped = [mapping.order_of(tenant) for tenant in mapping.read(options.mapping)]
         tenants = [tenant for tenant in mapped if not order.name or tenant.name == order.name]
         if not tenants:
             names = [tenant.name for tenant in mapped]
-            raise UsageError(f"{options.mapping} has no such tenant", value=order.name, allowed=names)
-        return [self._filled(t.model_copy(update={"promises": t.promises or order.promises})) for t in tenants]
+            raise UsageError(
+                f"{options.mapping} has no such tenant", value=order.name, allowed=names
+            )
+
+        return [
+            self._filled(t.model_copy(update={"promises": t.promises or order.promises}))
+            for t in tenants
+        ]
 
     def _filled(self, order: TenantOrder) -> TenantOrder:
-        update = {"namespaces": order.namespaces or [order.name], "promises": promised(order, self.promises)}
+        update = {
+            "namespaces": order.namespaces or [order.name],
+            "promises": promised(order, self.promises),
+        }
         return order.model_copy(update=update)
 
     def create(self, cluster: Cluster, order: TenantOrder) -> Tenant:
         """Verifies that the tenant matches its description. Raises `EnvironmentFailure` with all mismatches."""
         tenant = self.describe(cluster, order)
         namespaces = cluster.resource("v1", "Namespace")
-        problems = [f"there is no namespace {name}" for name in tenant.namespaces if namespaces.find(name) is None]
+        problems = [
+            f"there is no namespace {name}"
+            for name in tenant.namespaces
+            if namespaces.find(name) is None
+        ]
         problems += filter(None, map(impersonation.problem, tenant.personas.values()))
         if problems:
             raise EnvironmentFailure(
@@ -81,10 +108,14 @@ class ExistingModel:
 
     def describe(self, cluster: Cluster, order: TenantOrder) -> Tenant:
         personas = {
-            role: template.persona(cluster, role, persona_order, order.namespaces[0], impersonated=True)
+            role: template.persona(
+                cluster, role, persona_order, order.namespaces[0], impersonated=True
+            )
             for role, persona_order in order.personas.items()
         }
-        return Tenant(cluster, order.name, tuple(order.namespaces), personas, order=order, model=self)
+        return Tenant(
+            cluster, order.name, tuple(order.namespaces), personas, order=order, model=self
+        )
 
     def delete(self, tenant: Tenant) -> None:
         raise UsageError("an existing tenant cannot be deleted", value=tenant.name)

@@ -36,6 +36,7 @@ class NamespaceModel:
     def prepare(self, order: TenantOrder) -> list[TenantOrder]:
         if not order.name and not order.template:
             raise UsageError("a tenant without a template must already exist, so it needs a name")
+
         named_order = order if order.name else order.model_copy(update={"name": nonce("tenant")})
         filled, _ = template.prepare(named_order)
         promises = self.promises if filled.template else self.promises - {"lifecycle"}

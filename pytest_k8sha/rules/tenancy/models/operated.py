@@ -11,7 +11,14 @@ from pydantic import BaseModel, ConfigDict, Field
 
 from pytest_k8sha.clusters.kube.normalize import built_in
 from pytest_k8sha.clusters.kube.objects import name_of
-from pytest_k8sha.core.errors import ApiError, EnvironmentFailure, FileProblem, FileProblems, NotEvaluated, WaitTimeout
+from pytest_k8sha.core.errors import (
+    ApiError,
+    EnvironmentFailure,
+    FileProblem,
+    FileProblems,
+    NotEvaluated,
+    WaitTimeout,
+)
 from pytest_k8sha.core.model import nonce
 from pytest_k8sha.core.wait import await_no_problem
 from pytest_k8sha.rules.tenancy import template
@@ -43,7 +50,9 @@ class OperatorOptions(BaseModel):
 
     model_config = ConfigDict(extra="forbid")
 
-    deadline: float = Field(120.0, gt=0, description="seconds for the operator to complete each step of the set-up")
+    deadline: float = Field(
+        120.0, gt=0, description="seconds for the operator to complete each step of the set-up"
+    )
 
 
 class OperatedModel(ABC):
@@ -66,12 +75,23 @@ class OperatedModel(ABC):
         return str(self.folder)
 
     def prepare(self, order: TenantOrder) -> list[TenantOrder]:
-        update: dict[str, Any] = {"name": order.name or nonce("tenant"), "template": order.template or self.folder}
+        update: dict[str, Any] = {
+            "name": order.name or nonce("tenant"),
+            "template": order.template or self.folder,
+        }
         filled, objects = template.prepare(order.model_copy(update=update))
         listed = [name_of(obj) for obj in objects if built_in(obj) == "Namespace"]
-        problems = [f"tenant.yaml does not list the Namespace {n}" for n in listed if n not in filled.namespaces]
-        if problems := [*problems, *self.template_problems(filled, self.main_objects(objects))]:
-            raise FileProblems([FileProblem(str(filled.template), 0, "", problem) for problem in problems])
+        problems = [
+            f"tenant.yaml does not list the Namespace {n}"
+            for n in listed
+            if n not in filled.namespaces
+        ]
+        problems = [*problems, *self.template_problems(filled, self.main_objects(objects))]
+        if problems:
+            raise FileProblems(
+                [FileProblem(str(filled.template), 0, "", problem) for problem in problems]
+            )
+
         return [filled.model_copy(update={"promises": promised(filled, self.promises)})]
 
     def create(self, cluster: Cluster, order: TenantOrder) -> Tenant:
@@ -85,10 +105,13 @@ class OperatedModel(ABC):
                 f"cluster {cluster.name} has no {self.api_version} {self.kind}",
                 remedy=f"install {self.operator}, or choose another tenancy model",
             ) from error
+
         template.refuse_foreign(cluster, tenant.namespaces)
         written = {name_of(obj): obj for obj in objects if built_in(obj) == "Namespace"}
         bare = {"apiVersion": "v1", "kind": "Namespace"}
-        namespaces = [written.get(name) or {**bare, "metadata": {"name": name}} for name in tenant.namespaces]
+        namespaces = [
+            written.get(name) or {**bare, "metadata": {"name": name}} for name in tenant.namespaces
+        ]
         rest = [obj for obj in objects if built_in(obj) != "Namespace"]
         self.establish(tenant, namespaces, rest)
         for namespace in tenant.namespaces:
@@ -100,7 +123,11 @@ class OperatedModel(ABC):
         return template.describe(cluster, order, self)
 
     def main_objects(self, objects: Sequence[Object]) -> list[Object]:
-        return [obj for obj in objects if (obj["apiVersion"], obj["kind"]) == (self.api_version, self.kind)]
+        return [
+            obj
+            for obj in objects
+            if (obj["apiVersion"], obj["kind"]) == (self.api_version, self.kind)
+        ]
 
     def template_problems(self, order: TenantOrder, main: Sequence[Object]) -> list[str]:
         """Returns what is wrong with the template's objects of the main kind."""
@@ -121,7 +148,9 @@ class OperatedModel(ABC):
         for namespace in tenant.namespaces:
             tenant.cluster.await_namespace(namespace)
         for obj in sorted(objects, key=lambda obj: obj["kind"] == "RoleBinding"):
-            for namespace in (tenant.namespace,) if obj["metadata"].get("namespace") else tenant.namespaces:
+            for namespace in (
+                (tenant.namespace,) if obj["metadata"].get("namespace") else tenant.namespaces
+            ):
                 tenant.cluster.apply([obj], namespace)
 
     def wait(self, tenant: Tenant, pending: Callable[[], str]) -> None:
@@ -131,7 +160,9 @@ class OperatedModel(ABC):
         try:
             await_no_problem(pending, goal=goal, timeout=options.deadline)
         except WaitTimeout as error:
-            raise EnvironmentFailure(str(error), remedy=f"check that {self.operator} runs, and read its log") from error
+            raise EnvironmentFailure(
+                str(error), remedy=f"check that {self.operator} runs, and read its log"
+            ) from error
 
     @abstractmethod
     def establish(self, tenant: Tenant, namespaces: list[Object], objects: list[Object]) -> None:

@@ -26,7 +26,9 @@ class Models:
 
     def __init__(self, extra: Iterable[TenancyModel] = ()) -> None:
         self._models: dict[str, TenancyModel] = {}
-        if (extra := list(extra)) or has_third_party_systems():  # otherwise the models are imported on first use
+        # Otherwise the models are imported on first use.
+        extra = list(extra)
+        if extra or has_third_party_systems():
             self._load(TENANCY_MODELS.merged_with(extra))
 
     def _load(self, extra: Iterable[TenancyModel]) -> None:
@@ -40,10 +42,12 @@ class Models:
         for model in [*built_in, *extra]:
             if models.get(model.name, model) is not model:
                 raise UsageError("two tenancy models have the same name", value=model.name)
-            if unknown := ", ".join(sorted(model.promises - PROMISES.keys())):
+            unknown = ", ".join(sorted(model.promises - PROMISES.keys()))
+            if unknown:
                 message = f"the tenancy model {model.name} declares an unknown promise"
                 raise UsageError(message, value=unknown, allowed=PROMISES)
             models[model.name] = model
+
         self._models = models | self._models
 
     def get(self, name: str) -> TenancyModel:
@@ -64,8 +68,13 @@ class Models:
         name, _, argument = text.partition(":")
         model = self.get(name)
         if not (argument or model.default):
-            raise UsageError(f"the tenancy model {name} needs its {model.argument}", remedy=f"tenants={name}:FILE")
-        return [{"model": name, model.argument: argument or model.default} for _ in range(model.several)]
+            raise UsageError(
+                f"the tenancy model {name} needs its {model.argument}",
+                remedy=f"tenants={name}:FILE",
+            )
+        return [
+            {"model": name, model.argument: argument or model.default} for _ in range(model.several)
+        ]
 
     def prepare(self, orders: Iterable[TenantOrder]) -> list[TenantOrder]:
         """Expands the specs into one per tenant. Raises `FileProblems` with the validation errors of all files, and
@@ -77,14 +86,21 @@ class Models:
                 prepared += self.get(order.model).prepare(order)
             except FileProblems as error:
                 problems += error.problems
+
         if problems:
             raise FileProblems(dict.fromkeys(problems))
+
         names = [order.name for order in prepared]
-        if duplicates := [name for name in names if names.count(name) > 1]:
+        duplicates = [name for name in names if names.count(name) > 1]
+        if duplicates:
             raise UsageError("two tenants have the same name", value=duplicates[0])
+
         namespaces = [namespace for order in prepared for namespace in order.namespaces]
-        if shared := [namespace for namespace in namespaces if namespaces.count(namespace) > 1]:
-            raise UsageError("two tenants share a namespace, so they cannot be isolated", value=shared[0])
+        shared = [namespace for namespace in namespaces if namespaces.count(namespace) > 1]
+        if shared:
+            raise UsageError(
+                "two tenants share a namespace, so they cannot be isolated", value=shared[0]
+            )
         return prepared
 
     def ordinary(self, name: str, overlays: Iterable[Path] = ()) -> TenantOrder:

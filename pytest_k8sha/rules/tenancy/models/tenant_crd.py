@@ -10,7 +10,14 @@ from pydantic import BaseModel, ConfigDict, Field
 from pytest_k8sha.clusters.kube.objects import labels_of
 from pytest_k8sha.clusters.kube.quantity import parse
 from pytest_k8sha.clusters.spec import Expectations, TenantOrder
-from pytest_k8sha.core.errors import ApiError, EnvironmentFailure, FileProblem, FileProblems, NotEvaluated, WaitTimeout
+from pytest_k8sha.core.errors import (
+    ApiError,
+    EnvironmentFailure,
+    FileProblem,
+    FileProblems,
+    NotEvaluated,
+    WaitTimeout,
+)
 from pytest_k8sha.core.model import LABEL_RUN, nonce
 from pytest_k8sha.core.safety.free_text import redact_text
 from pytest_k8sha.core.settings import bundled
@@ -39,7 +46,9 @@ class TenantCrdOptions(BaseModel):
 
     model_config = ConfigDict(extra="forbid")
 
-    deadline: float = Field(60.0, gt=0, description="seconds for the controller to report a tenant ready")
+    deadline: float = Field(
+        60.0, gt=0, description="seconds for the controller to report a tenant ready"
+    )
 
 
 class TenantCrdModel:
@@ -64,6 +73,7 @@ class TenantCrdModel:
         spec = normalized(written, filled.namespaces)["spec"]
         if has_handbook_schema(written) and filled.expects is None:
             filled = filled.model_copy(update={"expects": _expectations(written)})
+
         promises = set(self.promises)
         if not (spec.get("networking") or {}).get("isolation", True):
             promises.remove("network")
@@ -71,6 +81,7 @@ class TenantCrdModel:
             promises.remove("quota")
         if (spec.get("security") or {}).get("podSecurity") == "privileged":
             promises.remove("pod-security")
+
         return [filled.model_copy(update={"promises": promised(filled, promises)})]
 
     def create(self, cluster: Cluster, order: TenantOrder) -> Tenant:
@@ -80,6 +91,7 @@ class TenantCrdModel:
         tenants = self._resource(cluster)
         if tenants.find(order.name) is not None:
             raise template.already_exists(KIND, order.name)
+
         template.refuse_foreign(cluster, order.namespaces)
         # The controller creates the namespaces, so record them in the journal before creating the Tenant.
         cluster.announce_namespaces(order.namespaces)
@@ -89,11 +101,13 @@ class TenantCrdModel:
             if error.status == 409:
                 raise template.already_exists(KIND, order.name) from error
             raise
+
         self._await_ready(tenants, order.name, options.deadline)
         for namespace in order.namespaces:
             cluster.claim_namespace(namespace)
             cluster.await_namespace(namespace)
             template.await_quotas(cluster, namespace)
+
         cluster.apply([o for o in objects if o is not body], order.namespaces[0])
         return self.describe(cluster, filled)
 
@@ -104,7 +118,9 @@ class TenantCrdModel:
         self._resource(tenant.cluster).delete(tenant.name, missing_ok=True)
 
     def total_quota(self, tenant: Tenant) -> dict[str, Fraction]:
-        spec = normalized(tenant.cluster.resource(API, KIND).get(tenant.name), tenant.namespaces)["spec"]
+        spec = normalized(tenant.cluster.resource(API, KIND).get(tenant.name), tenant.namespaces)[
+            "spec"
+        ]
         return {name: parse(amount) for name, amount in (spec.get("quota") or {}).items()}
 
     def is_inherited(self, tenant: Tenant, obj: Object) -> bool:  # noqa: ARG002 - the signature of NamespaceGroups
@@ -124,19 +140,26 @@ class TenantCrdModel:
     @staticmethod
     def _object(order: TenantOrder, objects: list[Object]) -> Object:
         """Returns the template's Tenant object, which must be the only one and must match ``tenant.yaml``."""
-        tenants = [o for o in objects if o["kind"] == KIND and o["apiVersion"].startswith(f"{GROUP}/")]
+        tenants = [
+            o for o in objects if o["kind"] == KIND and o["apiVersion"].startswith(f"{GROUP}/")
+        ]
         where = str(order.template)
         problems = []
         if len(tenants) != 1 or tenants[0]["metadata"].get("name") != order.name:
-            problems.append(FileProblem(where, 0, "", f"one {API} {KIND} named ${{tenant}} is expected"))
+            problems.append(
+                FileProblem(where, 0, "", f"one {API} {KIND} named ${{tenant}} is expected")
+            )
         elif not isinstance(tenants[0].get("spec"), dict):
             problems.append(FileProblem(where, 0, "spec", f"is missing in the {KIND}"))
         elif normalized(tenants[0], order.namespaces)["spec"].get("namespaces") != order.namespaces:
             namespaces = tenants[0]["spec"].get("namespaces")
             message = f"the {KIND} lists {namespaces}, but tenant.yaml lists {order.namespaces}"
             problems.append(FileProblem(where, 0, "spec.namespaces", message))
+
         if any(o["kind"] == "Namespace" for o in objects):
-            problems.append(FileProblem(where, 0, "", "the controller creates the namespaces; remove them"))
+            problems.append(
+                FileProblem(where, 0, "", "the controller creates the namespaces; remove them")
+            )
         if problems:
             raise FileProblems(problems)
         return tenants[0]
@@ -145,10 +168,16 @@ class TenantCrdModel:
     def _await_ready(tenants: Resource, name: str, deadline: float) -> None:
         def phase() -> Object:
             tenant = normalized(tenants.get(name), ())
-            return {**(tenant.get("status") or {}), "generation": tenant["metadata"].get("generation")}
+            return {
+                **(tenant.get("status") or {}),
+                "generation": tenant["metadata"].get("generation"),
+            }
 
         def settled(status: Object) -> bool:
-            ready = status.get("phase") == "Ready" and status.get("observedGeneration") == status["generation"]
+            ready = (
+                status.get("phase") == "Ready"
+                and status.get("observedGeneration") == status["generation"]
+            )
             return ready or status.get("phase") == "Failed"
 
         try:
@@ -161,22 +190,33 @@ class TenantCrdModel:
                 describe=lambda status: f"phase {status.get('phase', 'none')}: {messages(status)}",
             )
         except WaitTimeout as error:
-            raise EnvironmentFailure(str(error), remedy="check that the Tenant controller is running") from error
+            raise EnvironmentFailure(
+                str(error), remedy="check that the Tenant controller is running"
+            ) from error
+
         if status["phase"] == "Failed":
-            raise EnvironmentFailure(f"the controller could not create tenant {name}: {messages(status)}")
+            raise EnvironmentFailure(
+                f"the controller could not create tenant {name}: {messages(status)}"
+            )
 
 
 def _expectations(tenant: Object) -> Expectations:
     """Returns the rules for pods that a Tenant of the handbook schema declares."""
     security = tenant["spec"].get("security") or {}
     return Expectations(
-        podSecurity="restricted" if security.get("podSecurityStandard") == "restricted" else "baseline",
-        registries=[f"{registry.rstrip('/')}/" for registry in security.get("allowedRegistries") or []],
+        podSecurity="restricted"
+        if security.get("podSecurityStandard") == "restricted"
+        else "baseline",
+        registries=[
+            f"{registry.rstrip('/')}/" for registry in security.get("allowedRegistries") or []
+        ],
     )
 
 
 def messages(status: Object) -> str:
     """Formats the conditions of a status."""
     conditions = status.get("conditions") or []
-    lines = (f"{c.get('type')}={c.get('status')} {redact_text(c.get('message', ''))}" for c in conditions)
+    lines = (
+        f"{c.get('type')}={c.get('status')} {redact_text(c.get('message', ''))}" for c in conditions
+    )
     return "; ".join(lines) or "no condition"

@@ -44,16 +44,23 @@ class AddonPolicies:
         for addon in NETWORK_ADDONS:
             if addon.enforcer is None or not any(map(addon.serves, self.view.cluster.kinds)):
                 continue
+
             try:
                 enforcer = addon.enforcer(self.view)
                 if isinstance(enforcer, Mesh):
                     self.view.read_services()
             except (RequestError, NotEvaluated) as error:
-                advice = "; `k8sha rbac` prints a role that may read it" if isinstance(error, RequestError) else ""
+                advice = (
+                    "; `k8sha rbac` prints a role that may read it"
+                    if isinstance(error, RequestError)
+                    else ""
+                )
                 self.notes[f"the policies of {addon.group}"] = f"not evaluated: {error}{advice}"
                 continue
+
             if enforcer is None:
                 continue
+
             self.groups.add(addon.group)
             if enforcer.assumption:
                 self.notes[f"the settings of {enforcer.name}"] = enforcer.assumption
@@ -78,19 +85,38 @@ class AddonPolicies:
 
     @cached_property
     def _comparisons(self) -> list[Comparison]:
-        conditions = (each for enforcer in (*self.plugins, *self.meshes) for each in enforcer.conditions())
-        return [*dict.fromkeys(atom for each in conditions for atom in atoms(each) if isinstance(atom, Comparison))]
+        conditions = (
+            each for enforcer in (*self.plugins, *self.meshes) for each in enforcer.conditions()
+        )
+        return [
+            *dict.fromkeys(
+                atom for each in conditions for atom in atoms(each) if isinstance(atom, Comparison)
+            )
+        ]
 
     def keys(self, attribute: Attribute) -> set[str]:
         """Returns the keys of the labels that the policies use."""
-        return {each.variable.key for each in self._comparisons if each.variable.attribute == attribute}
+        return {
+            each.variable.key for each in self._comparisons if each.variable.attribute == attribute
+        }
 
     @cached_property
     def _dividing_networks(self) -> list[tuple[str, ...]]:
-        networks = {each.values for each in self._comparisons if each.variable.attribute == "address"}
-        return [cidrs for cidrs in networks if not isinstance(self.facts.new_pod_within(cidrs), bool)]
+        networks = {
+            each.values for each in self._comparisons if each.variable.attribute == "address"
+        }
+        return [
+            cidrs for cidrs in networks if not isinstance(self.facts.new_pod_within(cidrs), bool)
+        ]
 
     def traits(self, obj: Object, pod: Pod) -> Hashable:
         """Returns what the policies can tell pods apart by, except for labels."""
-        networks = tuple(is_within(pod.ips or (pod.ip,), cidrs) for cidrs in self._dividing_networks)
-        return account_of(obj), networks, declared_ports(obj), tuple(mesh.proxy(obj) for mesh in self.meshes)
+        networks = tuple(
+            is_within(pod.ips or (pod.ip,), cidrs) for cidrs in self._dividing_networks
+        )
+        return (
+            account_of(obj),
+            networks,
+            declared_ports(obj),
+            tuple(mesh.proxy(obj) for mesh in self.meshes),
+        )

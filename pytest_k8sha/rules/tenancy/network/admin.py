@@ -19,7 +19,13 @@ from pytest_k8sha.clusters.kube.objects import name_of
 from pytest_k8sha.core.errors import FileProblem, FileProblems
 from pytest_k8sha.rules.tenancy.network import cluster_policy
 from pytest_k8sha.rules.tenancy.network.endpoints import TCP, Address, Namespace, Place, Pod
-from pytest_k8sha.rules.tenancy.network.evaluate import Decision, Side, exemption, is_subject_to_policies, judge
+from pytest_k8sha.rules.tenancy.network.evaluate import (
+    Decision,
+    Side,
+    exemption,
+    is_subject_to_policies,
+    judge,
+)
 from pytest_k8sha.rules.tenancy.network.policy import (
     DIRECTIONS,
     NAME_LABEL,
@@ -45,7 +51,9 @@ class PodsIn(Strict):
     pod_selector: Selector = Field(default_factory=Selector)
 
     def holds(self, pod: Pod) -> bool:
-        return self.namespace_selector.matches(pod.namespace.labels) and self.pod_selector.matches(pod.labels)
+        return self.namespace_selector.matches(pod.namespace.labels) and self.pod_selector.matches(
+            pod.labels
+        )
 
 
 class Subject(Strict):
@@ -62,7 +70,9 @@ class Subject(Strict):
 
     @property
     def namespace_selector(self) -> Selector | None:
-        return self.pods.namespace_selector if self.pods else self.namespaces
+        if self.pods:
+            return self.pods.namespace_selector
+        return self.namespaces
 
     def pod_selector_in(self, namespace: Namespace) -> Selector | None:
         """The pods that it selects in a namespace; None if it does not select the namespace."""
@@ -98,7 +108,10 @@ class EgressPeer(Subject):
 
     def holds(self, endpoint: Place) -> bool:
         if self.networks is not None:
-            return any(ip_address(endpoint.ip) in ip_network(cidr, strict=False) for cidr in self.networks)
+            return any(
+                ip_address(endpoint.ip) in ip_network(cidr, strict=False) for cidr in self.networks
+            )
+
         if self.nodes is not None:
             # Node labels are not modelled, so only a selector for all nodes can be evaluated.
             host = isinstance(endpoint, Address) or endpoint.host_network
@@ -132,12 +145,19 @@ class AdminPort(Strict):
     def numbers(self) -> PortRange | None:
         """None for a named port."""
         if self.port_number:
-            return PortRange(self.port_number.protocol, self.port_number.port, self.port_number.port)
+            return PortRange(
+                self.port_number.protocol, self.port_number.port, self.port_number.port
+            )
+
         ports = self.port_range
-        return PortRange(ports.protocol, ports.start, ports.end) if ports else None
+        if not ports:
+            return None
+
+        return PortRange(ports.protocol, ports.start, ports.end)
 
     def holds(self, dst: Place, protocol: str, port: int) -> bool:
-        if numbers := self.numbers:
+        numbers = self.numbers
+        if numbers:
             return numbers.protocol == protocol and numbers.start <= port <= numbers.end
         return isinstance(dst, Pod) and port in dst.number(str(self.named_port), protocol)
 
@@ -186,21 +206,35 @@ class AdminPolicy:
     @classmethod
     def of(cls, obj: Mapping[str, Any], *, path: str = "the cluster") -> AdminPolicy:
         """Parses an object of either API version. Raises `FileProblems`."""
-        raw_spec, baseline = obj.get("spec") or {}, obj["kind"] == "BaselineAdminNetworkPolicy"
+        raw_spec = obj.get("spec") or {}
+        baseline = obj["kind"] == "BaselineAdminNetworkPolicy"
         if obj["kind"] == cluster_policy.KIND:
-            raw_spec, baseline = cluster_policy.as_admin_spec(raw_spec), raw_spec.get("tier") == "Baseline"
+            raw_spec, baseline = (
+                cluster_policy.as_admin_spec(raw_spec),
+                raw_spec.get("tier") == "Baseline",
+            )
+
         try:
             spec = AdminSpec.model_validate(raw_spec)
         except ValidationError as error:
             raise FileProblems(
-                FileProblem(path, 0, ".".join(map(str, ("spec", *e["loc"]))), e["msg"].removeprefix("Value error, "))
+                FileProblem(
+                    path,
+                    0,
+                    ".".join(map(str, ("spec", *e["loc"]))),
+                    e["msg"].removeprefix("Value error, "),
+                )
                 for e in error.errors()
             ) from error
+
         return cls(name_of(obj), spec, baseline, obj["kind"])
 
     def with_rules(self, keep: Callable[[Direction, AdminRule], AdminRule | None]) -> AdminPolicy:
         """A copy in which ``keep`` has replaced or removed each rule."""
-        rules = {d.lower(): [kept for rule in self.spec.rules(d) if (kept := keep(d, rule))] for d in DIRECTIONS}
+        rules = {
+            d.lower(): [kept for rule in self.spec.rules(d) if (kept := keep(d, rule))]
+            for d in DIRECTIONS
+        }
         return replace(self, spec=self.spec.model_copy(update=rules))
 
     def __str__(self) -> str:
@@ -208,13 +242,24 @@ class AdminPolicy:
 
 
 def evaluate(
-    policies: Iterable[Policy], admin: Iterable[AdminPolicy], src: Place, dst: Place, protocol: str, port: int
+    policies: Iterable[Policy],
+    admin: Iterable[AdminPolicy],
+    src: Place,
+    dst: Place,
+    protocol: str,
+    port: int,
 ) -> Decision:
     """As `pytest_k8sha.rules.tenancy.network.evaluate.evaluate`, with the administrator's policies."""
-    if exempt := exemption(src, dst):
+    exempt = exemption(src, dst)
+    if exempt:
         return Decision(allowed=True, why=(exempt,))
-    plain, tiers = list(policies), list(admin)
-    sides = [side(plain, tiers, direction, src, dst, protocol, port) for direction in reversed(DIRECTIONS)]
+
+    plain = list(policies)
+    tiers = list(admin)
+    sides = [
+        side(plain, tiers, direction, src, dst, protocol, port)
+        for direction in reversed(DIRECTIONS)
+    ]
     deciding = [why for allowed, why in sides if not allowed] or [why for _, why in sides]
     return Decision(allowed=all(allowed for allowed, _ in sides), why=tuple(deciding))
 
@@ -230,41 +275,58 @@ def side(
 ) -> tuple[bool, str]:
     """Returns whether one direction allows the connection, and the deciding policies. Ignores exemptions."""
     subject = src if direction == "Egress" else dst
-    if first := deciding_rule([a for a in admin if not a.baseline], direction, src, dst, protocol, port):
+    first = deciding_rule([a for a in admin if not a.baseline], direction, src, dst, protocol, port)
+    if first:
         return first[0].action == "Allow", f"{direction.lower()}: {first[1]}"
+
     below: Side = judge(plain, direction, src, dst, protocol, port)
     if below.isolated or not is_subject_to_policies(subject):
         return below.allowed, str(below)
-    if last := deciding_rule([a for a in admin if a.baseline], direction, src, dst, protocol, port):
+
+    last = deciding_rule([a for a in admin if a.baseline], direction, src, dst, protocol, port)
+    if last:
         return last[0].action == "Allow", f"{direction.lower()}: {last[1]}"
     return below.allowed, str(below)
 
 
 def deciding_rule(
-    tier: Sequence[AdminPolicy], direction: Direction, src: Place, dst: Place, protocol: str, port: int
+    tier: Sequence[AdminPolicy],
+    direction: Direction,
+    src: Place,
+    dst: Place,
+    protocol: str,
+    port: int,
 ) -> tuple[AdminRule, str] | None:
     """The first matching rule of one tier and its description; None if no rule matches or its action is Pass."""
     subject, other = (src, dst) if direction == "Egress" else (dst, src)
     for policy in sorted(tier, key=lambda policy: policy.spec.priority or 0):
         if not policy.spec.subject.holds(subject):
             continue
+
         for number, rule in enumerate(policy.spec.rules(direction)):
             matches = any(peer.holds(other) for peer in rule.peers)
-            if matches and (not rule.ports or any(p.holds(dst, protocol, port) for p in rule.ports)):
+            if matches and (
+                not rule.ports or any(p.holds(dst, protocol, port) for p in rule.ports)
+            ):
                 text = f"{rule.action} by {policy}, rule {rule.name or number}"
                 return None if rule.action == "Pass" else (rule, text)
     return None
 
 
-def default_action(tier: Sequence[AdminPolicy], pod: Pod, direction: Direction) -> tuple[Action | None, str]:
+def default_action(
+    tier: Sequence[AdminPolicy], pod: Pod, direction: Direction
+) -> tuple[Action | None, str]:
     """Returns the action of one tier on all ports between a pod and an arbitrary namespace, and the deciding rule.
     Ignores a policy that the pod could escape by adding a label."""
     name = "any-other-namespace"
     other = Pod("any pod", Namespace(name, {NAME_LABEL: name}), "192.0.2.1")
     covering = [
-        policy.with_rules(lambda _, rule: rule.model_copy(update={"peers": []}) if rule.ports else rule)
+        policy.with_rules(
+            lambda _, rule: rule.model_copy(update={"peers": []}) if rule.ports else rule
+        )
         for policy in tier
-        if (selector := policy.spec.subject.pod_selector_in(pod.namespace)) and selector.keys <= pod.labels.keys()
+        if (selector := policy.spec.subject.pod_selector_in(pod.namespace))
+        and selector.keys <= pod.labels.keys()
     ]
     src, dst = (pod, other) if direction == "Egress" else (other, pod)
     rule = deciding_rule(covering, direction, src, dst, TCP, 1)

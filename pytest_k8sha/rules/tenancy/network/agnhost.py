@@ -28,7 +28,13 @@ if TYPE_CHECKING:
     from pytest_k8sha.rules.tenancy.network.endpoints import Pod
 
 SILENT = ("i/o timeout", "deadline exceeded", "Client.Timeout", "connection timed out")
-REFUSED = ("connection refused", "no route to host", "network is unreachable", "permission denied", "not permitted")
+REFUSED = (
+    "connection refused",
+    "no route to host",
+    "network is unreachable",
+    "permission denied",
+    "not permitted",
+)
 """The agent's error messages for a timeout and for a closed port."""
 
 
@@ -48,16 +54,22 @@ class Lane:
 
     @property
     def latency(self) -> float | None:
-        return None if self.answered is None else self.answered - self.sent
+        if self.answered is None:
+            return None
+        return self.answered - self.sent
 
     @property
     def status(self) -> int:
         """The HTTP status; 0 without a complete response."""
-        return int(self.raw.split(b" ", 2)[1]) if self.answered is not None else 0
+        if self.answered is None:
+            return 0
+        return int(self.raw.split(b" ", 2)[1])
 
     @property
     def body(self) -> str:
-        return read(bytes(self.raw), "GET")[2] if self.answered is not None else ""
+        if self.answered is None:
+            return ""
+        return read(bytes(self.raw), "GET")[2]
 
     def take(self, data: bytes) -> None:
         """Appends bytes to the response, and marks it complete at its end."""
@@ -89,20 +101,23 @@ class Line:
 
     def send(self, path: str) -> Lane:
         """Sends one GET on a stream of its own."""
-        number, lane = len(self.lanes), Lane(path)
+        number = len(self.lanes)
+        lane = Lane(path)
         request = f"GET {path} HTTP/1.1\r\nHost: agent\r\nConnection: close\r\n\r\n"
         lane.sent = clock.now()
         try:
             self._forward.write(number, request.encode())
         except Exception as error:  # noqa: BLE001 - whatever the WebSocket library raises, nothing was observed
             lane.problem = f"the control connection failed: {error}"
+
         self.lanes.append(lane)
         return lane
 
     def listen(self, seconds: float) -> None:
         """Receives until the timeout or until every request has a response. Data that arrived in time is always read,
         even on a busy machine."""
-        deadline, over = clock.Deadline(seconds), False
+        deadline = clock.Deadline(seconds)
+        over = False
         while not (over or all(lane.done for lane in self.lanes)):
             over = deadline.passed
             try:
@@ -112,6 +127,7 @@ class Line:
                 closed, cause = True, f"the control connection broke: {error}"
             else:
                 cause = "the control connection was closed"
+
             if closed:
                 for lane in self.lanes:
                     lane.problem = lane.problem or ("" if lane.done else cause)
@@ -146,7 +162,9 @@ class Agent:
         chunks = [paths[i : i + LANES] for i in range(0, len(paths), LANES)]
         if len(chunks) == 1:
             return self._chunk(chunks[0], timeout)
-        results = parallel_map(lambda chunk: self._chunk(chunk, timeout), chunks, workers=max(1, len(chunks)))
+        results = parallel_map(
+            lambda chunk: self._chunk(chunk, timeout), chunks, workers=max(1, len(chunks))
+        )
         return [lane for lanes in results for lane in lanes]
 
     def _chunk(self, paths: Sequence[str], timeout: float) -> list[Lane]:
@@ -157,7 +175,10 @@ class Agent:
                 line.listen(timeout)
                 return line.lanes
         except RequestError as error:
-            return [Lane(path, problem=f"no control connection to {self.pod}: {error}") for path in paths]
+            return [
+                Lane(path, problem=f"no control connection to {self.pod}: {error}")
+                for path in paths
+            ]
 
     def line(self, lanes: int = LANES) -> Line:
         return Line(self.client, self.pod, self.port, lanes)
@@ -166,7 +187,12 @@ class Agent:
         """One request to the agent itself. Raises `TransportError` when no answer comes."""
         lane = self.batch([path], timeout)[0]
         if lane.problem or lane.answered is None:
-            raise TransportError("other", method="GET", path=path, cause=lane.problem or f"no answer in {timeout:g} s")
+            raise TransportError(
+                "other",
+                method="GET",
+                path=path,
+                cause=lane.problem or f"no answer in {timeout:g} s",
+            )
         return lane.body
 
 

@@ -15,8 +15,18 @@ from pytest_k8sha.clusters.kube import manifests
 from pytest_k8sha.clusters.kube.objects import name_of
 from pytest_k8sha.core import clock
 from pytest_k8sha.rules.tenancy.network import policy as written
-from pytest_k8sha.rules.tenancy.network.connectivity_matrix import Cell, Listener, ProbeResult, cells
-from pytest_k8sha.rules.tenancy.network.convergence import LONGEST, Settled, probe_timeout_after, settle
+from pytest_k8sha.rules.tenancy.network.connectivity_matrix import (
+    Cell,
+    Listener,
+    ProbeResult,
+    cells,
+)
+from pytest_k8sha.rules.tenancy.network.convergence import (
+    LONGEST,
+    Settled,
+    probe_timeout_after,
+    settle,
+)
 from pytest_k8sha.rules.tenancy.network.probe_pods import ProbePods, Site, address_of, prepare
 from pytest_k8sha.rules.tenancy.network.survey import POD_PORTS, Rules
 
@@ -44,10 +54,14 @@ class PolicyTestBed:
         """Creates the namespaces and pods, and probes all connections without policies as the positive control."""
         values = {letter: cluster.create_namespace(letter) for letter in NAMESPACES}
         each = [{"pod": letter} for letter in PODS]
-        probes = prepare(cluster, [Site(name, each=each, services=False) for name in values.values()])
+        probes = prepare(
+            cluster, [Site(name, each=each, services=False) for name in values.values()]
+        )
         connections = cells(probes.every, [Listener(pod, POD_PORTS) for pod in probes.every])
         nodes = [address_of(node) for node in cluster.resource("v1", "Node").list()]
-        opened = settle(probes.eyes(), Rules.of(cluster).promises(connections, nodes), probe_timeout=LONGEST)
+        opened = settle(
+            probes.eyes(), Rules.of(cluster).promises(connections, nodes), probe_timeout=LONGEST
+        )
         return cls(cluster, probes, values, connections, nodes, opened.table.seen)
 
     def run(self, path: Path) -> Settled:
@@ -57,9 +71,16 @@ class PolicyTestBed:
         try:
             for policy in objects:
                 policies.create(policy, policy["metadata"]["namespace"])
+
             promises = Rules.of(self.cluster).promises(self.ways, self.nodes)
             probe_timeout, since = probe_timeout_after(self.lifted), clock.now()
-            return settle(self.ground.eyes(), promises, lifted=self.lifted, since=since, probe_timeout=probe_timeout)
+            return settle(
+                self.ground.eyes(),
+                promises,
+                lifted=self.lifted,
+                since=since,
+                probe_timeout=probe_timeout,
+            )
         finally:
             for policy in objects:
                 policies.delete(name_of(policy), policy["metadata"]["namespace"], missing_ok=True)

@@ -32,7 +32,9 @@ LABEL = "k8sha.dev/new-pod"
 DIAL_TIMEOUT = 2.0
 INTERVAL = 0.25
 
-ADDRESSES, ENFORCED, LIFTED = "new pods get addresses", "a new policy takes effect", "a deleted policy is lifted"
+ADDRESSES = "new pods get addresses"
+ENFORCED = "a new policy takes effect"
+LIFTED = "a deleted policy is lifted"
 
 
 @dataclass(frozen=True)
@@ -48,16 +50,26 @@ def has_answered(lane: Lane) -> bool:
     """Whether the target of a dial answered. Raises `Inconclusive` if the client pod could not try."""
     if lane.answered is None and not lane.problem:
         return False
+
     try:
-        responses, errors = dialled(lane.body) if lane.status == 200 else ([], [lane.problem or lane.body])
+        responses, errors = (
+            dialled(lane.body) if lane.status == 200 else ([], [lane.problem or lane.body])
+        )
     except ValueError as error:
         raise Inconclusive("the client pod gave an answer that cannot be read") from error
-    if responses or (not lane.problem and any(phrase in text for text in errors for phrase in (*SILENT, *REFUSED))):
+
+    if responses or (
+        not lane.problem
+        and any(phrase in text for text in errors for phrase in (*SILENT, *REFUSED))
+    ):
         return bool(responses)
+
     raise Inconclusive(f"the client pod could not send a request: {'; '.join(errors)[:200]}")
 
 
-def await_answers(name: str, look: Callable[[], Answers], *, denied: bool, start: float, timeout: float) -> Step:
+def await_answers(
+    name: str, look: Callable[[], Answers], *, denied: bool, start: float, timeout: float
+) -> Step:
     """Waits until every pod answers on both ports or, if ``denied``, only on the allowed one. Two rounds in a row must
     show a denial, because one request can be lost. Raises `Inconclusive` if the last round proves nothing."""
     confirmed: float | None = None
@@ -71,15 +83,24 @@ def await_answers(name: str, look: Callable[[], Answers], *, denied: bool, start
             confirmed = None
             clock.pause(INTERVAL)
             continue
+
         pending = sorted(node for node, ports in answers.items() if ports != (not denied, True))
         if not pending and (confirmed is not None or not denied):
             return Step(name, clock.now() - start if confirmed is None else confirmed)
+
         confirmed = None if pending else sent
         if pending and sent > timeout:
             break
         clock.pause(INTERVAL)
-    if name != ADDRESSES and (down := [node for node in pending if not answers[node][1]]) == pending:
-        raise Inconclusive(f"the pods on {', '.join(down)} stopped answering on the port that the policy allows")
+
+    if (
+        name != ADDRESSES
+        and (down := [node for node in pending if not answers[node][1]]) == pending
+    ):
+        raise Inconclusive(
+            f"the pods on {', '.join(down)} stopped answering on the port that the policy allows"
+        )
+
     attribute = "still answer on a port that it denies" if denied else "do not answer"
     return Step(name, sent, f"after {sent:.0f} s, the new pods on {', '.join(pending)} {attribute}")
 
@@ -96,7 +117,8 @@ class NetworkChanges:
     def measure(self, timeout: float) -> list[Step]:
         """Returns the steps up to the first that did not happen within ``timeout`` seconds. Raises `Inconclusive` for
         a cause other than the network."""
-        labels, image = {LABEL: nonce("new")}, probe_pods.ensure_image(self.cluster)
+        labels = {LABEL: nonce("new")}
+        image = probe_pods.ensure_image(self.cluster)
         manifests = [probe_pods.pod_of(nonce("new"), labels, node, image) for node in self.nodes]
         start = clock.now()
         with helper_pods.created(self.cluster, manifests, self.namespace) as pods:
@@ -106,30 +128,47 @@ class NetworkChanges:
                 )
             except WaitTimeout:
                 return [Step(ADDRESSES, timeout, self._not_started(pods, timeout))]
+
             look = partial(self._look, pods)
             steps = [await_answers(ADDRESSES, look, denied=False, start=start, timeout=timeout)]
             if not steps[-1].problem:
                 start = clock.now()
                 with self._policy(labels):
-                    steps.append(await_answers(ENFORCED, look, denied=True, start=start, timeout=timeout))
+                    steps.append(
+                        await_answers(ENFORCED, look, denied=True, start=start, timeout=timeout)
+                    )
                     start = clock.now()
+
             if not steps[-1].problem:
-                steps.append(await_answers(LIFTED, look, denied=False, start=start, timeout=timeout))
+                steps.append(
+                    await_answers(LIFTED, look, denied=False, start=start, timeout=timeout)
+                )
         return steps
 
     def _not_started(self, pods: Sequence[Object], timeout: float) -> str:
         """Names the nodes whose pod has no address. Raises `Inconclusive` if no pod is waiting for the network."""
         current = [helper_pods.refresh(self.cluster, pod) for pod in pods]
-        nodes = [p["spec"]["nodeName"] for p in current if p["spec"].get("nodeName") and not p["status"].get("podIP")]
+        nodes = [
+            p["spec"]["nodeName"]
+            for p in current
+            if p["spec"].get("nodeName") and not p["status"].get("podIP")
+        ]
         if not nodes:
-            reasons = "; ".join(f"{name_of(pod)}: {helper_pods.explain(pod)}" for pod in current[:2])
+            reasons = "; ".join(
+                f"{name_of(pod)}: {helper_pods.explain(pod)}" for pod in current[:2]
+            )
             raise Inconclusive(
                 f"new pods were not ready in {timeout:g} s for a reason other than their address: {reasons}"
             )
+
         return f"after {timeout:g} s, the new pods on {', '.join(sorted(nodes))} have no address"
 
     def _look(self, pods: Sequence[Object]) -> Answers:
-        paths = [dial(pod["status"]["podIP"], port, "http", b"hostname") for pod in pods for port in (DENIED, ALLOWED)]
+        paths = [
+            dial(pod["status"]["podIP"], port, "http", b"hostname")
+            for pod in pods
+            for port in (DENIED, ALLOWED)
+        ]
         answered = map(has_answered, self.client.batch(paths, DIAL_TIMEOUT))
         return {pod["spec"]["nodeName"]: (next(answered), next(answered)) for pod in pods}
 

@@ -39,9 +39,11 @@ class ClientPod:
             [helper_pods.reference(self.name, self.namespace)],
             what=f"the probe in {self.namespace} runs",
             timeout=probe_pods.START_DEADLINE,
-            until=lambda pod: value_at(pod, "status.phase") == "Running",  # its readiness gate is never set
+            # Its readiness gate is never set.
+            until=lambda pod: value_at(pod, "status.phase") == "Running",
             start_error=lambda _, reason: NotEvaluated(
-                f"the probe in {self.namespace} cannot start: {reason}", remedy="set K8SHA_PROBE_IMAGE"
+                f"the probe in {self.namespace} cannot start: {reason}",
+                remedy="set K8SHA_PROBE_IMAGE",
             ),
         )
 
@@ -49,15 +51,23 @@ class ClientPod:
         """One TCP handshake, with time for two retransmissions. A probe that fails has observed nothing."""
         command = ["agnhost", "connect", "--timeout=4s", join_host_port(ip, port)]
         try:
-            result = execute(self.tenant.cluster.client, self.name, self.namespace, command, container=CONTAINER)
+            result = execute(
+                self.tenant.cluster.client, self.name, self.namespace, command, container=CONTAINER
+            )
         except RequestError as error:
             return ProbeResult(Outcome.UNSEEN, str(error))
+
         message = result.stderr.strip()
         if result.code == 0:
             return ProbeResult(Outcome.OPEN)
-        if message == "REFUSED" or (message.startswith("OTHER: dial") and any(text in message for text in REFUSED)):
+        if message == "REFUSED" or (
+            message.startswith("OTHER: dial") and any(text in message for text in REFUSED)
+        ):
             return ProbeResult(Outcome.REFUSED, message)
-        return ProbeResult(Outcome.BLOCKED if message == "TIMEOUT" else Outcome.UNSEEN, message[-300:])
+
+        return ProbeResult(
+            Outcome.BLOCKED if message == "TIMEOUT" else Outcome.UNSEEN, message[-300:]
+        )
 
 
 def are_allowed(tenant: Tenant) -> bool:
@@ -70,15 +80,20 @@ def created(tenant: Tenant, namespace: str) -> Iterator[ClientPod]:
     own; the rest of the namespace stays protected. Raises `UsageError` without the owner's consent, and `ApiError`."""
     if not are_allowed(tenant) or namespace not in tenant.namespaces:
         remedy = "set allowProbes: true for it"
-        raise UsageError(f"{tenant} does not allow probe pods in this namespace", value=namespace, remedy=remedy)
-    cluster, name = tenant.cluster, nonce("k8sha-probe")
+        raise UsageError(
+            f"{tenant} does not allow probe pods in this namespace", value=namespace, remedy=remedy
+        )
+
+    cluster = tenant.cluster
+    name = nonce("k8sha-probe")
     size = {"cpu": "200m", "memory": "128Mi"}
     container = {
         "name": CONTAINER,
         "image": probe_pods.image_of(cluster),
         "imagePullPolicy": "IfNotPresent",
         "args": ["pause"],
-        "env": [{"name": "PATH", "value": "/:/usr/local/bin:/usr/bin:/bin"}],  # the published image has /agnhost
+        # The published image has /agnhost.
+        "env": [{"name": "PATH", "value": "/:/usr/local/bin:/usr/bin:/bin"}],
         "resources": {"requests": size, "limits": size},
         "securityContext": {**probe_pods.SECURITY, "readOnlyRootFilesystem": True},
     }

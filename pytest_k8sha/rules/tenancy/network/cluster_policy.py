@@ -10,7 +10,9 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any
 
-GROUP, PLURAL, KIND = "policy.networking.k8s.io", "clusternetworkpolicies", "ClusterNetworkPolicy"
+GROUP = "policy.networking.k8s.io"
+PLURAL = "clusternetworkpolicies"
+KIND = "ClusterNetworkPolicy"
 
 LAST_PORT = 65535
 
@@ -37,6 +39,7 @@ def _ports(entry: Mapping[str, Any]) -> list[dict[str, Any]]:
     """A protocol without a port means all of its ports."""
     if "destinationNamedPort" in entry:
         return [{"namedPort": entry["destinationNamedPort"]}]
+
     ports = []
     for protocol, match in entry.items():
         if not isinstance(match or {}, dict):

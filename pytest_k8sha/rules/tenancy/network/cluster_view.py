@@ -39,7 +39,9 @@ class ClusterView:
 
     def objects(self, group: str, kind: str) -> list[Object]:
         """Returns all objects of a kind; none, without a request, if the cluster does not serve it."""
-        served = next((each for each in self.cluster.kinds if (each.group, each.kind) == (group, kind)), None)
+        served = next(
+            (each for each in self.cluster.kinds if (each.group, each.kind) == (group, kind)), None
+        )
         if served is None:
             return []
         listed = self.cluster.snapshot.current(served.api_version, kind)
@@ -49,7 +51,9 @@ class ClusterView:
         """Returns the ConfigMaps with a name or a label, except those in the namespaces of tenants, who could forge
         them."""
         resource = self.cluster.resource("v1", "ConfigMap")
-        config_maps = resource.list(fields=f"metadata.name={name}") if name else resource.list(labels=label)
+        config_maps = (
+            resource.list(fields=f"metadata.name={name}") if name else resource.list(labels=label)
+        )
         return [obj for obj in config_maps if obj["metadata"]["namespace"] not in self.namespaces]
 
     def account_labels(self, namespace: str, name: str) -> Mapping[str, str] | None:
@@ -63,23 +67,39 @@ class ClusterView:
     def services(self, pod: Pod) -> list[Object]:
         """Returns the Services that select a pod."""
         services = self._in_namespace("Service", pod.namespace.name)
-        return [service for service in services if covers(service["spec"].get("selector"), pod.labels)]
+        return [
+            service for service in services if covers(service["spec"].get("selector"), pod.labels)
+        ]
 
     def service_ports(self, pod: Pod) -> Iterator[tuple[int, Object]]:
         """Yields each port of a pod that a Service targets, with the Service's entry for it."""
         for service in self.services(pod):
             for entry in service["spec"].get("ports") or ():
                 target = entry.get("targetPort", entry["port"])
-                numbers = pod.number(target, entry.get("protocol", TCP)) if isinstance(target, str) else {target}
+                numbers = (
+                    pod.number(target, entry.get("protocol", TCP))
+                    if isinstance(target, str)
+                    else {target}
+                )
                 yield from ((number, entry) for number in sorted(numbers))
 
-    def backends(self, end: End, namespace: str, name: str, *, with_ports: bool = False) -> Condition:
+    def backends(
+        self, end: End, namespace: str, name: str, *, with_ports: bool = False
+    ) -> Condition:
         """Returns when an end is a backend of a Service."""
-        spec = next((obj["spec"] for obj in self._in_namespace("Service", namespace) if name_of(obj) == name), None)
+        spec = next(
+            (
+                obj["spec"]
+                for obj in self._in_namespace("Service", namespace)
+                if name_of(obj) == name
+            ),
+            None,
+        )
         if spec is None or (namespace, name) == ("default", "kubernetes"):
             return False
         if not spec.get("selector"):
             return Unknown(f"the endpoints of Service {namespace}/{name}, which has no selector")
+
         selector = Selector.model_validate({"matchLabels": spec["selector"]})
         ports = any_of(map(_target_port, spec.get("ports") or ())) if with_ports else True
         return all_of([equals(end, "namespace", namespace), selected(selector, end), ports])
@@ -96,8 +116,11 @@ class ClusterView:
 
 
 def _target_port(entry: Object) -> Condition:
-    protocol, target = entry.get("protocol", TCP), entry.get("targetPort", entry["port"])
-    return port_range(protocol, name=target) if isinstance(target, str) else port_range(protocol, target, target)
+    protocol = entry.get("protocol", TCP)
+    target = entry.get("targetPort", entry["port"])
+    if isinstance(target, str):
+        return port_range(protocol, name=target)
+    return port_range(protocol, target, target)
 
 
 def containers(pod: Object) -> list[Object]:
@@ -119,9 +142,14 @@ def tcp_ports(text: str) -> Condition:
     """Converts a list such as ``80,8000-8010``, or ``*`` for all ports."""
     if text.strip() == "*":
         return port_range(TCP)
+
     ports: list[Condition] = []
     for entry in filter(None, map(str.strip, text.split(","))):
         start, _, end = entry.partition("-")
         is_valid = start.isdecimal() and (end or start).isdecimal()
-        ports.append(port_range(TCP, int(start), int(end or start)) if is_valid else Unknown(f"the port {entry!r}"))
+        ports.append(
+            port_range(TCP, int(start), int(end or start))
+            if is_valid
+            else Unknown(f"the port {entry!r}")
+        )
     return any_of(ports)

@@ -17,7 +17,16 @@ if TYPE_CHECKING:
     from pytest_k8sha.rules.tenancy.network.policy import Direction, Selector
 
 End = Literal["source", "target"]
-Attribute = Literal["namespace", "namespace label", "label", "account", "account label", "address", "mesh", "request"]
+Attribute = Literal[
+    "namespace",
+    "namespace label",
+    "label",
+    "account",
+    "account label",
+    "address",
+    "mesh",
+    "request",
+]
 Operator = Literal["exists", "in", "starts with", "ends with", "contains"]
 
 
@@ -45,7 +54,9 @@ class Comparison(NamedTuple):
             return value in self.values
         if self.operator == "contains":
             return any(part in value for part in self.values)
-        return value.startswith(self.values) if self.operator == "starts with" else value.endswith(self.values)
+        if self.operator == "starts with":
+            return value.startswith(self.values)
+        return value.endswith(self.values)
 
 
 class Ports(NamedTuple):
@@ -89,6 +100,7 @@ def _join(parts: Iterable[Condition], *, every: bool) -> Condition:
         if isinstance(part, bool):
             return part
         kept += part.parts if isinstance(part, Junction) and part.every is every else (part,)
+
     unique = tuple(dict.fromkeys(kept) if len(kept) > 1 else kept)
     if len(unique) > 1:
         return Junction(every, unique)
@@ -108,7 +120,10 @@ def negate(condition: Condition) -> Condition:
         return not condition
     if isinstance(condition, Junction):
         return Junction(not condition.every, tuple(map(negate, condition.parts)))
-    return condition if isinstance(condition, Unknown) else condition._replace(negated=not condition.negated)
+    if isinstance(condition, Unknown):
+        return condition
+
+    return condition._replace(negated=not condition.negated)
 
 
 def assign(condition: Condition, resolve: Callable[[Atom], Condition | None]) -> Condition:
@@ -117,10 +132,13 @@ def assign(condition: Condition, resolve: Callable[[Atom], Condition | None]) ->
         return condition
     if isinstance(condition, Junction):
         return _join((assign(part, resolve) for part in condition.parts), every=condition.every)
+
     value = resolve(condition)
     if value is None:
         return condition
-    return negate(value) if not isinstance(condition, Unknown) and condition.negated else value
+    if not isinstance(condition, Unknown) and condition.negated:
+        return negate(value)
+    return value
 
 
 def assuming(condition: Condition, *, unknown: bool) -> Condition:
@@ -138,7 +156,9 @@ def atoms(condition: Condition) -> Iterator[Atom]:
 
 def ends(direction: Direction) -> tuple[End, End]:
     """Returns the end that a policy of this direction selects, and its peer."""
-    return ("target", "source") if direction == "Ingress" else ("source", "target")
+    if direction == "Ingress":
+        return ("target", "source")
+    return ("source", "target")
 
 
 def equals(end: End, attribute: Attribute, *values: str) -> Condition:
@@ -159,12 +179,14 @@ def selected(selector: Selector | None, end: End, attribute: Attribute = "label"
     """Converts a label selector. An absent one matches everything."""
     if selector is None:
         return True
+
     parts: list[Condition] = [
         Comparison(Variable(end, attribute, key), "in", (value,))
         for key, value in (selector.match_labels or {}).items()
     ]
     for expression in selector.match_expressions or ():
-        variable, values = Variable(end, attribute, expression.key), tuple(expression.values or ())
+        variable = Variable(end, attribute, expression.key)
+        values = tuple(expression.values or ())
         negated = expression.operator in {"NotIn", "DoesNotExist"}
         parts.append(Comparison(variable, "in" if values else "exists", values, negated))
     return all_of(parts)

@@ -6,7 +6,15 @@ from collections.abc import Iterator
 from typing import TYPE_CHECKING, NamedTuple
 
 from pytest_k8sha.rules.tenancy.network import pod_facts, witness
-from pytest_k8sha.rules.tenancy.network.conditions import Condition, Ports, Unknown, all_of, any_of, assign, negate
+from pytest_k8sha.rules.tenancy.network.conditions import (
+    Condition,
+    Ports,
+    Unknown,
+    all_of,
+    any_of,
+    assign,
+    negate,
+)
 from pytest_k8sha.rules.tenancy.network.endpoints import TCP
 from pytest_k8sha.rules.tenancy.network.steps import Step, Steps, allowed
 
@@ -23,7 +31,9 @@ class Stage(NamedTuple):
     enforcers: tuple[str, ...] = ()
 
     def assigned(self, *resolvers: Resolver) -> Stage:
-        return self._replace(variants=tuple(tuple(_assigned(steps, resolvers)) for steps in self.variants))
+        return self._replace(
+            variants=tuple(tuple(_assigned(steps, resolvers)) for steps in self.variants)
+        )
 
     @property
     def condition(self) -> Condition:
@@ -38,7 +48,8 @@ class Stage(NamedTuple):
         return next(
             step
             for step in _assigned(self.variants[0], resolvers)
-            if step.action == "allow" and witness.substitute(step.when, values, others_absent=True) is True
+            if step.action == "allow"
+            and witness.substitute(step.when, values, others_absent=True) is True
         )
 
 
@@ -70,7 +81,9 @@ class Path(NamedTuple):
         tunnel = self.tunnel
         for resolve in resolvers:
             tunnel = tunnel and tunnel._replace(member=assign(tunnel.member, resolve))
-        return Path(self.egress.assigned(*resolvers), self.ingress.assigned(*resolvers), proxies, tunnel)
+        return Path(
+            self.egress.assigned(*resolvers), self.ingress.assigned(*resolvers), proxies, tunnel
+        )
 
     @property
     def condition(self) -> Condition:
@@ -81,6 +94,7 @@ class Path(NamedTuple):
         network = all_of([self.ingress.condition, self.egress.condition])
         if self.tunnel is None:
             return network, False
+
         uses_tunnel = all_of([self.tunnel.member, Ports(TCP)])
         tunnelled = all_of([uses_tunnel, assign(network, pod_facts.of_port(TCP, self.tunnel.port))])
         return all_of([network, negate(uses_tunnel)]) if self.tunnel.always else network, tunnelled
@@ -92,5 +106,6 @@ class Path(NamedTuple):
             direct = assign(self._deliveries()[0], at_port)
             if witness.substitute(direct, values, others_absent=True) is not True:
                 on_network = pod_facts.of_port(TCP, self.tunnel.port)
+
         network = [stage.allowing(values, on_network) for stage in (self.egress, self.ingress)]
         return [*network, *(stage.allowing(values, at_port) for stage in self.proxies)]

@@ -12,7 +12,12 @@ from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.rules.tenancy.network import admin as above
 from pytest_k8sha.rules.tenancy.network.endpoints import Address, Place, Pod, Service
-from pytest_k8sha.rules.tenancy.network.evaluate import OWN_NODE, exemption, host_of, is_subject_to_policies
+from pytest_k8sha.rules.tenancy.network.evaluate import (
+    OWN_NODE,
+    exemption,
+    host_of,
+    is_subject_to_policies,
+)
 
 if TYPE_CHECKING:
     from pytest_k8sha.rules.tenancy.network.admin import AdminPolicy
@@ -100,11 +105,15 @@ class Cell:
         nodes = {end.node for end, _ in self.ends}
         if len(nodes) != 1 or "" in nodes:
             return "outside" if nodes == {""} else "several nodes"
-        return "same node" if self.source.node in nodes else "other node"
+        if self.source.node in nodes:
+            return "same node"
+        return "other node"
 
     def __str__(self) -> str:
         target = self.what or str(self.target)
-        return f"{self.source} → {target}, {self.route} {self.protocol}/{self.port}, {self.placement}"
+        return (
+            f"{self.source} → {target}, {self.route} {self.protocol}/{self.port}, {self.placement}"
+        )
 
 
 @dataclass(frozen=True)
@@ -170,17 +179,29 @@ def _routes(
             if entry.protocol == protocol and number in {port for _, port in ends}:
                 yield Route.SERVICE_IP, service.cluster_ip, entry.port, ends
                 # The trailing dot bypasses the DNS search list, so there is only one query.
-                yield Route.SERVICE_NAME, f"{service.name}.{service.namespace}.svc.{domain}.", entry.port, ends
-                yield from ((Route.NODE_PORT, node.ip, entry.node_port, ends) for node in nodes if entry.node_port)
+                yield (
+                    Route.SERVICE_NAME,
+                    f"{service.name}.{service.namespace}.svc.{domain}.",
+                    entry.port,
+                    ends,
+                )
+                yield from (
+                    (Route.NODE_PORT, node.ip, entry.node_port, ends)
+                    for node in nodes
+                    if entry.node_port
+                )
 
 
-def expect(policies: Sequence[Policy], admin: Sequence[AdminPolicy], cell: Cell, nodes: Sequence[Address]) -> Promise:
+def expect(
+    policies: Sequence[Policy], admin: Sequence[AdminPolicy], cell: Cell, nodes: Sequence[Address]
+) -> Promise:
     """Returns what the policies specify for a connection. A Service address is translated to a backend before policies
     apply. For a node port, the API does not define whether policies see the node or the backend, or whether the source
     address is preserved, so there is an expectation only if all variants agree."""
 
     def side(direction: Direction, source: Place, target: Place, number: int) -> tuple[bool, str]:
-        if exempt := exemption(source, target):
+        exempt = exemption(source, target)
+        if exempt:
             return True, exempt
         return above.side(policies, admin, direction, source, target, cell.protocol, number)
 
@@ -188,23 +209,43 @@ def expect(policies: Sequence[Policy], admin: Sequence[AdminPolicy], cell: Cell,
         if cell.route is not Route.NODE_PORT:
             decision = above.evaluate(policies, admin, cell.source, end, cell.protocol, port)
             to_node = decision.why == (OWN_NODE,) and is_subject_to_policies(cell.source)
-            if to_node and not above.side(policies, admin, "Egress", cell.source, end, cell.protocol, port)[0]:
-                return Promise(Expected.UNDEFINED, decision.why)  # Calico applies egress policies to it
+            if (
+                to_node
+                and not above.side(
+                    policies, admin, "Egress", cell.source, end, cell.protocol, port
+                )[0]
+            ):
+                # Calico applies egress policies to it.
+                return Promise(Expected.UNDEFINED, decision.why)
             return Promise(Expected.OPEN if decision else Expected.BLOCKED, decision.why)
+
         entry_node = next((node for node in nodes if node.ip == cell.host), Address(cell.host))
-        egress = [side("Egress", cell.source, end, port), side("Egress", cell.source, entry_node, cell.port)]
-        ingress = [side("Ingress", cell.source, end, port), *(side("Ingress", node, end, port) for node in nodes)]
+        egress = [
+            side("Egress", cell.source, end, port),
+            side("Egress", cell.source, entry_node, cell.port),
+        ]
+        ingress = [
+            side("Ingress", cell.source, end, port),
+            *(side("Ingress", node, end, port) for node in nodes),
+        ]
         why = tuple(dict.fromkeys(reason for _, reason in (*egress, *ingress)))
         if all(allowed for allowed, _ in (*egress, *ingress)):
             return Promise(Expected.OPEN, why)
         if not any(allowed for allowed, _ in egress) or not any(allowed for allowed, _ in ingress):
             return Promise(Expected.BLOCKED, why)
-        return Promise(Expected.UNDEFINED, ("node ports: the API does not say whose address policies see", *why))
+
+        return Promise(
+            Expected.UNDEFINED,
+            ("node ports: the API does not say whose address policies see", *why),
+        )
 
     promises = [at_backend(end, port) for end, port in cell.ends]
     if len({p.expected for p in promises}) == 1:
         return promises[0]
-    return Promise(Expected.UNDEFINED, ("the backends differ", *(w for p in promises for w in p.why)))
+
+    return Promise(
+        Expected.UNDEFINED, ("the backends differ", *(w for p in promises for w in p.why))
+    )
 
 
 @dataclass
@@ -224,7 +265,9 @@ class Table:
     def __iter__(self) -> Iterator[Cell]:
         return iter(self.promises)
 
-    def add(self, promises: Mapping[Cell, Promise], observations: Mapping[Cell, ProbeResult]) -> None:
+    def add(
+        self, promises: Mapping[Cell, Promise], observations: Mapping[Cell, ProbeResult]
+    ) -> None:
         """Adds connections that were probed separately."""
         self.promises = {**self.promises, **promises}
         self.seen = {**self.seen, **observations}
@@ -235,7 +278,8 @@ class Table:
     def agrees(self, cell: Cell) -> bool | None:
         """Returns whether the network behaved as expected. None if there is no expectation, observation or proof: a
         connection that also fails with the policies lifted does not prove a block."""
-        promise, observation = self.promises[cell].expected, self.result_of(cell)
+        promise = self.promises[cell].expected
+        observation = self.result_of(cell)
         if promise is Expected.UNDEFINED or not observation.outcome.known:
             return None
         if observation.outcome is Outcome.REFUSED and not self.rejects:
@@ -244,6 +288,7 @@ class Table:
             return observation.outcome.through
         if observation.outcome.through:
             return False
+
         return True if self.works(cell) is not False else None
 
     def works(self, cell: Cell) -> bool | None:
@@ -258,7 +303,9 @@ class Table:
     def _working_ends(self) -> tuple[set[Pod], set[tuple[str, str, int]]]:
         """The control of an unliftable connection: its source reaches another server, and its server answers others."""
         working = [cell for cell, result in self.lifted.items() if result.outcome.through]
-        return {cell.source for cell in working}, {(cell.host, cell.protocol, cell.port) for cell in working}
+        return {cell.source for cell in working}, {
+            (cell.host, cell.protocol, cell.port) for cell in working
+        }
 
     @property
     def differences(self) -> list[Cell]:
@@ -273,7 +320,11 @@ class Table:
     @property
     def unproved(self) -> list[Cell]:
         """The connections that have an expectation but no proof."""
-        return [c for c in self if self.agrees(c) is None and self.promises[c].expected is not Expected.UNDEFINED]
+        return [
+            c
+            for c in self
+            if self.agrees(c) is None and self.promises[c].expected is not Expected.UNDEFINED
+        ]
 
     def count(self) -> Counter[str]:
         labels = {True: "as promised", False: "different", None: "not proved"}
@@ -284,7 +335,8 @@ class Table:
         labels = {True: "yes", False: "no", None: "not proved"}
         result = []
         for cell in self:
-            observation, lifted = self.result_of(cell), self.lifted.get(cell)
+            observation = self.result_of(cell)
+            lifted = self.lifted.get(cell)
             row = {
                 "source": str(cell.source),
                 "source_node": cell.source.node,
@@ -313,7 +365,8 @@ class Table:
         for cell in self:
             if self.promises[cell].expected is not Expected.BLOCKED or self.agrees(cell) is None:
                 continue
-            enforced, responsible = self.agrees(cell), enforcing_nodes(cell, self.promises[cell])
+            enforced = self.agrees(cell)
+            responsible = enforcing_nodes(cell, self.promises[cell])
             for node in responsible if not enforced or len(responsible) == 1 else ():
                 counts.setdefault(node, Counter())["enforced" if enforced else "not enforced"] += 1
         return counts
@@ -327,8 +380,11 @@ def holds(table: Table, cell: Cell, expected: Expected) -> bool | None:
     outcome = table.result_of(cell).outcome
     if outcome.through:
         return expected is Expected.OPEN
+
     silent = outcome is Outcome.BLOCKED or (outcome is Outcome.REFUSED and table.rejects)
-    return expected is Expected.BLOCKED if silent and table.works(cell) else None
+    if silent and table.works(cell):
+        return expected is Expected.BLOCKED
+    return None
 
 
 def enforcing_nodes(cell: Cell, promise: Promise) -> set[str]:
@@ -341,7 +397,9 @@ def enforcing_nodes(cell: Cell, promise: Promise) -> set[str]:
 def suspects(table: Table) -> list[str]:
     """Returns the nodes that enforce nothing: every connection that only they had to block was open."""
     counts = table.nodes()
-    return sorted(node for node, count in counts.items() if count["not enforced"] and not count["enforced"])
+    return sorted(
+        node for node, count in counts.items() if count["not enforced"] and not count["enforced"]
+    )
 
 
 def is_own_node(cell: Cell) -> bool:

@@ -79,7 +79,8 @@ def settle(
     deadline = clock.Deadline(timeout)
     times: list[float] = []
     last: dict[Cell, Outcome] = {}
-    equal, lo = 0, 0.0
+    equal = 0
+    lo = 0.0
     hi: float | None = None
     state = "are open without policies" if lifted is None else "follow the policies"
     while True:
@@ -88,7 +89,9 @@ def settle(
         table = Table(promises, eyes.look(list(promises), timeout=probe_timeout), lifted or {})
         times.append(clock.now() - start)
         # OPEN and REACHED count as the same: a change between them is not a change in enforcement.
-        outcomes = {cell: Outcome.OPEN if s.outcome.through else s.outcome for cell, s in table.seen.items()}
+        outcomes = {
+            cell: Outcome.OPEN if s.outcome.through else s.outcome for cell, s in table.seen.items()
+        }
         equal = equal + 1 if outcomes == last else 1
         last = outcomes
         unobserved = any(s.outcome is Outcome.UNSEEN for s in table.seen.values())
@@ -97,19 +100,27 @@ def settle(
         if as_expected and hi is None:
             hi = clock.now() - began
         elif not as_expected:
-            lo, hi = start - began, None
+            lo = start - began
+            hi = None
             # Responses are slow on a busy machine, so increase the timeout, up to the agent's own.
             probe_timeout = max(probe_timeout, min(1.5 * probe_timeout, LONGEST))
+
         # Rounds are slow on a busy machine: after one that is as expected, allow time for another to confirm it.
         longest = (3 if as_expected else 2) * timeout
-        if (as_expected and equal >= agreeing) or (deadline.passed and (equal >= agreeing or deadline.spent > longest)):
-            return Settled(table, equal >= agreeing, len(times), max(lo, 0.0), hi, deadline.spent, times)
+        if (as_expected and equal >= agreeing) or (
+            deadline.passed and (equal >= agreeing or deadline.spent > longest)
+        ):
+            return Settled(
+                table, equal >= agreeing, len(times), max(lo, 0.0), hi, deadline.spent, times
+            )
 
 
 def probe_timeout_after(observations: Mapping[Cell, ProbeResult]) -> float:
     """Returns the response timeout in seconds: three times the slowest immediate response among ``observations``,
     between `PROBE_TIMEOUT` and `LONGEST`."""
-    latencies = (result.latency or 0.0 for cell, result in observations.items() if cell.ask is not Ask.SLOW)
+    latencies = (
+        result.latency or 0.0 for cell, result in observations.items() if cell.ask is not Ask.SLOW
+    )
     return min(max(PROBE_TIMEOUT, 3 * max(latencies, default=0.0)), LONGEST)
 
 
@@ -123,7 +134,9 @@ class Enforced:
     probes: int
 
     def __str__(self) -> str:
-        return f"{self.lo:.2f} to {self.hi:.2f} s" if self.hi is not None else f"not within {self.lo:.1f} s"
+        if self.hi is not None:
+            return f"{self.lo:.2f} to {self.hi:.2f} s"
+        return f"not within {self.lo:.1f} s"
 
 
 def stopwatch(
@@ -154,13 +167,16 @@ def stopwatch(
                 if _has_changed(lanes, towards, probe_timeout, clock.now()):
                     break
             line.listen(probe_timeout)
+
         enforced = verdict(lanes, towards, began, resent=cell.protocol == TCP)
         if enforced.hi is not None:
             return enforced
     return enforced
 
 
-def _has_changed(lanes: Sequence[Lane], towards: Expected, probe_timeout: float, now: float) -> bool:
+def _has_changed(
+    lanes: Sequence[Lane], towards: Expected, probe_timeout: float, now: float
+) -> bool:
     """Returns whether the result is certain: half a second of responses, or of probes that have timed out."""
     if towards is Expected.OPEN:
         return len(lanes) > 3 and all(answered(lane) for lane in lanes[-10:-3])
@@ -182,7 +198,9 @@ def retransmitted(lane: Lane) -> bool:
     return answered(lane) and (lane.latency or 0.0) > RETRANSMISSION
 
 
-def verdict(lanes: Sequence[Lane], towards: Expected, began: float, *, resent: bool = False) -> Enforced:
+def verdict(
+    lanes: Sequence[Lane], towards: Expected, began: float, *, resent: bool = False
+) -> Enforced:
     """Returns the bounds that the probes imply. Ignores probes lost on the control connection and, if packets are
     ``resent``, responses that may belong to a retransmission."""
     usable = [lane for lane in lanes if not (lane.problem or (resent and retransmitted(lane)))]
@@ -193,4 +211,5 @@ def verdict(lanes: Sequence[Lane], towards: Expected, began: float, *, resent: b
     after = [at for at, open_ in answers if open_ is expect_open and (at > lo or not unchanged)]
     if after:
         return Enforced(lo, max(after[0], lo), len(answers))
+
     return Enforced(answers[-1][0] if answers else 0.0, None, len(answers))

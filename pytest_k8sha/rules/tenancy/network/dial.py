@@ -14,7 +14,13 @@ from pytest_k8sha.core.errors import RequestError
 from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.core.wait import parallel_map
 from pytest_k8sha.rules.tenancy.network.agnhost import REFUSED, SILENT, Agent, Lane, dial, dialled
-from pytest_k8sha.rules.tenancy.network.connectivity_matrix import Ask, Cell, Outcome, ProbeResult, Route
+from pytest_k8sha.rules.tenancy.network.connectivity_matrix import (
+    Ask,
+    Cell,
+    Outcome,
+    ProbeResult,
+    Route,
+)
 from pytest_k8sha.rules.tenancy.network.endpoints import TCP, Pod
 
 if TYPE_CHECKING:
@@ -24,7 +30,9 @@ PROBE_TIMEOUT = 1.0
 """Seconds to wait for a response. A lost packet is first retransmitted after one second. A loss that looks like a block
 is probed again, because two rounds must agree."""
 
-_ECHOED = re.compile(r"(?:GET /echo\?msg=|Echoing )(n[0-9a-f]{12})(?: to \w+ client \[?([0-9a-fA-F.:]+)\]?:\d+)?")
+_ECHOED = re.compile(
+    r"(?:GET /echo\?msg=|Echoing )(n[0-9a-f]{12})(?: to \w+ client \[?([0-9a-fA-F.:]+)\]?:\d+)?"
+)
 """The ``netexec`` log line for a received nonce, with the client's address if logged. Nonces that it sent also appear
 in its log, but in other lines."""
 
@@ -55,7 +63,9 @@ class ConnectivityProber:
         self.servers = list(servers)
         self.control = control
 
-    def look(self, cells: Sequence[Cell], *, timeout: float = PROBE_TIMEOUT) -> dict[Cell, ProbeResult]:
+    def look(
+        self, cells: Sequence[Cell], *, timeout: float = PROBE_TIMEOUT
+    ) -> dict[Cell, ProbeResult]:
         """Probes every connection once, concurrently, from new sockets. A failed probe raises nothing: its result is
         "not observed", with the reason."""
         began = clock.now()
@@ -64,9 +74,15 @@ class ConnectivityProber:
 
         def probe(source: Pod) -> Iterable[tuple[Cell, Lane]]:
             paths = [question(cell, nonces[cell]) for cell in by_source[source]]
-            return zip(by_source[source], Agent(self.client, source, self.control).batch(paths, timeout), strict=True)
+            return zip(
+                by_source[source],
+                Agent(self.client, source, self.control).batch(paths, timeout),
+                strict=True,
+            )
 
-        lanes = dict(chain.from_iterable(parallel_map(probe, by_source, workers=max(1, len(by_source)))))
+        lanes = dict(
+            chain.from_iterable(parallel_map(probe, by_source, workers=max(1, len(by_source))))
+        )
         observations = {cell: classify(cell, lanes[cell], nonces[cell]) for cell in cells}
         return self._with_logs(observations, nonces, began)
 
@@ -74,25 +90,43 @@ class ConnectivityProber:
         self, observations: dict[Cell, ProbeResult], nonces: Mapping[Cell, str], began: float
     ) -> dict[Cell, ProbeResult]:
         """Checks unanswered probes against the server logs: a logged nonce means that the packet arrived."""
-        without_dns = {c.source for c, s in observations.items() if c.ask is Ask.DNS and not s.outcome.through}
+        without_dns = {
+            c.source for c, s in observations.items() if c.ask is Ask.DNS and not s.outcome.through
+        }
         for cell, result in observations.items():
-            if cell.route is Route.SERVICE_NAME and cell.source in without_dns and result.outcome is Outcome.BLOCKED:
+            if (
+                cell.route is Route.SERVICE_NAME
+                and cell.source in without_dns
+                and result.outcome is Outcome.BLOCKED
+            ):
                 # The resolver's timeout is longer than the batch's.
-                observations[cell] = ProbeResult(Outcome.NO_NAME, "timed out, and so did the DNS probe")
+                observations[cell] = ProbeResult(
+                    Outcome.NO_NAME, "timed out, and so did the DNS probe"
+                )
+
         without_nonce = {Outcome.BLOCKED, Outcome.REACHED}
-        unanswered = [c for c, result in observations.items() if result.outcome in without_nonce and c.ask is Ask.ECHO]
+        unanswered = [
+            c
+            for c, result in observations.items()
+            if result.outcome in without_nonce and c.ask is Ask.ECHO
+        ]
         ends = {str(end) for cell in unanswered for end, _ in cell.ends}
         arrived, unread = self.logs([s for s in self.servers if str(s.pod) in ends], began)
         for cell in unanswered:
-            if logged := arrived.get(nonces[cell]):
+            logged = arrived.get(nonces[cell])
+            if logged:
                 detail = f"no answer with the nonce came back, but {logged[0]} logged it"
-                observations[cell] = ProbeResult(Outcome.REACHED, detail, None, logged[1], logged[0])
+                observations[cell] = ProbeResult(
+                    Outcome.REACHED, detail, None, logged[1], logged[0]
+                )
             elif errors := [unread[str(end)] for end, _ in cell.ends if str(end) in unread]:
                 detail = f"no answer, and the server's log cannot be read: {errors[0]}"
                 observations[cell] = ProbeResult(Outcome.UNSEEN, detail)
         return observations
 
-    def logs(self, servers: Sequence[Server], since: float) -> tuple[dict[str, tuple[str, str]], dict[str, str]]:
+    def logs(
+        self, servers: Sequence[Server], since: float
+    ) -> tuple[dict[str, tuple[str, str]], dict[str, str]]:
         """Returns the nonces received after the monotonic time ``since``, each with pod and client address, and the
         pods whose log could not be read, with the error."""
         arrived: dict[str, tuple[str, str]] = {}
@@ -139,19 +173,31 @@ def classify(cell: Cell, lane: Lane, nonce: str) -> ProbeResult:
         text = lane.body.strip()[:300]
         outcome = Outcome.NO_NAME if "lookup " in text or "no such host" in text else Outcome.UNSEEN
         return ProbeResult(outcome, f"the agent answered {lane.status}: {text}")
+
     try:
         responses, errors = dialled(lane.body)
     except ValueError:
-        return ProbeResult(Outcome.UNSEEN, f"the agent's answer cannot be read: {lane.body[:200]!r}")
+        return ProbeResult(
+            Outcome.UNSEEN, f"the agent's answer cannot be read: {lane.body[:200]!r}"
+        )
+
     if responses:
         if nonce in responses[0] or cell.ask in ANY_ANSWER:
             return ProbeResult(Outcome.OPEN, "", lane.latency)
-        return ProbeResult(Outcome.REACHED, f"an answer came, without the nonce: {responses[0][:100]!r}", lane.latency)
+        return ProbeResult(
+            Outcome.REACHED,
+            f"an answer came, without the nonce: {responses[0][:100]!r}",
+            lane.latency,
+        )
+
     text = errors[0] if errors else "an empty answer"
     if any(phrase in text for phrase in SILENT):
         return ProbeResult(Outcome.BLOCKED, text[-200:])
     if any(phrase in text for phrase in REFUSED):
         return ProbeResult(Outcome.REFUSED, text[-200:])
     if any(phrase in text for phrase in _ANSWERED) and cell.protocol == TCP:
-        return ProbeResult(Outcome.OPEN if cell.ask in ANY_ANSWER else Outcome.REACHED, text[-200:], lane.latency)
+        return ProbeResult(
+            Outcome.OPEN if cell.ask in ANY_ANSWER else Outcome.REACHED, text[-200:], lane.latency
+        )
+
     return ProbeResult(Outcome.UNSEEN, text[-300:])

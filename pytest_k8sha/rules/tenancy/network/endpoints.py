@@ -11,7 +11,9 @@ from pytest_k8sha.core.model import ObjectRef
 
 Labels = Mapping[str, str]
 
-TCP, UDP, SCTP = "TCP", "UDP", "SCTP"
+TCP = "TCP"
+UDP = "UDP"
+SCTP = "SCTP"
 
 
 @dataclass(frozen=True)
@@ -49,9 +51,12 @@ class Pod:
     @classmethod
     def of(cls, obj: Mapping[str, Any], namespace: Namespace) -> Pod:
         """Converts a Pod object, which must have ``status.podIP``."""
-        spec, status = obj["spec"], obj.get("status") or {}
+        spec = obj["spec"]
+        status = obj.get("status") or {}
         # Restartable init containers are sidecars, and their ports count like any other's.
-        sidecars = [c for c in spec.get("initContainers") or [] if c.get("restartPolicy") == "Always"]
+        sidecars = [
+            c for c in spec.get("initContainers") or [] if c.get("restartPolicy") == "Always"
+        ]
         ports = tuple(
             NamedPort(port["name"], port["containerPort"], port.get("protocol", TCP))
             for container in [*spec["containers"], *sidecars]
@@ -59,15 +64,28 @@ class Pod:
             if port.get("name")
         )
         ips = tuple(entry["ip"] for entry in status.get("podIPs") or [])
-        node, host_network = spec.get("nodeName", ""), bool(spec.get("hostNetwork"))
-        return cls(name_of(obj), namespace, status["podIP"], dict(labels_of(obj)), node, host_network, ports, ips)
+        node = spec.get("nodeName", "")
+        host_network = bool(spec.get("hostNetwork"))
+        return cls(
+            name_of(obj),
+            namespace,
+            status["podIP"],
+            dict(labels_of(obj)),
+            node,
+            host_network,
+            ports,
+            ips,
+        )
 
     def at(self, ip: str) -> Pod:
         """Returns a copy of the pod that uses another of its addresses."""
         return replace(self, ip=ip)
 
     def same(self, other: Place) -> bool:
-        return isinstance(other, Pod) and (self.namespace.name, self.name) == (other.namespace.name, other.name)
+        return isinstance(other, Pod) and (self.namespace.name, self.name) == (
+            other.namespace.name,
+            other.name,
+        )
 
     def number(self, name: str, protocol: str) -> set[int]:
         """The numbers of a named port on this pod: none, one, or several if containers differ only by protocol."""
@@ -121,11 +139,22 @@ class Service:
     def of(cls, obj: Mapping[str, Any]) -> Service:
         spec = obj["spec"]
         ports = tuple(
-            ServicePort(p["port"], p.get("targetPort", p["port"]), p.get("protocol", TCP), p.get("nodePort", 0))
+            ServicePort(
+                p["port"],
+                p.get("targetPort", p["port"]),
+                p.get("protocol", TCP),
+                p.get("nodePort", 0),
+            )
             for p in spec.get("ports") or []
         )
         meta = obj["metadata"]
-        return cls(meta["name"], meta["namespace"], spec.get("clusterIP", ""), ports, dict(spec.get("selector") or {}))
+        return cls(
+            meta["name"],
+            meta["namespace"],
+            spec.get("clusterIP", ""),
+            ports,
+            dict(spec.get("selector") or {}),
+        )
 
     def backends(self, protocol: str, port: int, pods: Iterable[Pod]) -> list[tuple[Pod, int]]:
         """Returns the backend pods of a Service port, each with its target port.
@@ -136,10 +165,19 @@ class Service:
         for entry in self.ports:
             if (entry.protocol, entry.port) != (protocol, port) or not self.selector:
                 continue
+
             for pod in pods:
-                if pod.namespace.name != self.namespace or not self.selector.items() <= pod.labels.items():
+                if (
+                    pod.namespace.name != self.namespace
+                    or not self.selector.items() <= pod.labels.items()
+                ):
                     continue
-                targets = pod.number(entry.target, protocol) if isinstance(entry.target, str) else {entry.target}
+
+                targets = (
+                    pod.number(entry.target, protocol)
+                    if isinstance(entry.target, str)
+                    else {entry.target}
+                )
                 backends += [(pod, number) for number in sorted(targets)]
         return backends
 

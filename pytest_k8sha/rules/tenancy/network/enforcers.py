@@ -46,7 +46,9 @@ class NetworkPlugin(Enforcer):
     """Enforces its own policies together with those of Kubernetes."""
 
     @abstractmethod
-    def steps(self, namespace: str, direction: Direction, kubernetes: KubernetesPolicies) -> Mapping[str, Steps]:
+    def steps(
+        self, namespace: str, direction: Direction, kubernetes: KubernetesPolicies
+    ) -> Mapping[str, Steps]:
         """Returns the steps for the pods of a namespace, by a description of who applies them. If there are several
         entries, a connection is decided only if all agree."""
 

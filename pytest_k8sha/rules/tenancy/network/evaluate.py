@@ -50,17 +50,24 @@ class Decision:
         return self.allowed
 
 
-def evaluate(policies: Iterable[Policy], src: Place, dst: Place, protocol: str, port: int) -> Decision:
+def evaluate(
+    policies: Iterable[Policy], src: Place, dst: Place, protocol: str, port: int
+) -> Decision:
     """Returns whether ``src`` may open a connection to ``port`` of ``dst``.
 
     For a Service, pass the backend and its target port (`Service.backends`). ``src.ip`` and ``dst.ip`` are the packet
     addresses at the time the policies apply. A hostNetwork pod is treated as its node's address, which the
     documentation describes as the most common behaviour.
     """
-    if exempt := exemption(src, dst):
+    exempt = exemption(src, dst)
+    if exempt:
         return Decision(allowed=True, why=(exempt,))
+
     listed = list(policies)
-    sides = [judge(listed, "Egress", src, dst, protocol, port), judge(listed, "Ingress", src, dst, protocol, port)]
+    sides = [
+        judge(listed, "Egress", src, dst, protocol, port),
+        judge(listed, "Ingress", src, dst, protocol, port),
+    ]
     deciding = [side for side in sides if not side.allowed] or sides
     return Decision(allowed=all(side.allowed for side in sides), why=tuple(map(str, deciding)))
 
@@ -69,13 +76,19 @@ def exemption(src: Place, dst: Place) -> str:
     """Returns why no policy can block this connection; empty if one can."""
     if isinstance(src, Pod) and src.same(dst):
         return ITSELF
-    a, b = host_of(src), host_of(dst)
-    return OWN_NODE if (a and a == node_of(dst)) or (b and b == node_of(src)) else ""
+
+    a = host_of(src)
+    b = host_of(dst)
+    if (a and a == node_of(dst)) or (b and b == node_of(src)):
+        return OWN_NODE
+    return ""
 
 
 def host_of(endpoint: Place) -> str:
     """Returns the node that owns this address; empty for a pod on the pod network."""
-    return endpoint.node if isinstance(endpoint, Address) or endpoint.host_network else ""
+    if isinstance(endpoint, Address) or endpoint.host_network:
+        return endpoint.node
+    return ""
 
 
 def node_of(endpoint: Place) -> str:
@@ -87,23 +100,37 @@ def is_subject_to_policies(endpoint: Place) -> bool:
     return isinstance(endpoint, Pod) and not endpoint.host_network
 
 
-def judge(policies: Sequence[Policy], direction: Direction, src: Place, dst: Place, protocol: str, port: int) -> Side:
+def judge(
+    policies: Sequence[Policy],
+    direction: Direction,
+    src: Place,
+    dst: Place,
+    protocol: str,
+    port: int,
+) -> Side:
     """Evaluates the policies of one direction."""
     subject, other = (src, dst) if direction == "Egress" else (dst, src)
     selecting = [p for p in policies if selects(p, subject) and direction in p.directions]
     if not selecting:
         return Side(direction, allowed=True, isolated=False, by=())
+
     allowing = [p for p in selecting if lets(p, direction, other, dst, protocol, port)]
-    return Side(direction, allowed=bool(allowing), isolated=True, by=tuple(map(str, allowing or selecting)))
+    return Side(
+        direction, allowed=bool(allowing), isolated=True, by=tuple(map(str, allowing or selecting))
+    )
 
 
 def selects(policy: Policy, endpoint: Place) -> bool:
     if not isinstance(endpoint, Pod) or endpoint.host_network:
         return False
-    return endpoint.namespace.name == policy.namespace and policy.spec.pod_selector.matches(endpoint.labels)
+    return endpoint.namespace.name == policy.namespace and policy.spec.pod_selector.matches(
+        endpoint.labels
+    )
 
 
-def lets(policy: Policy, direction: Direction, other: Place, dst: Place, protocol: str, port: int) -> bool:
+def lets(
+    policy: Policy, direction: Direction, other: Place, dst: Place, protocol: str, port: int
+) -> bool:
     """Whether a rule of the policy matches both the peer and the port. An empty list of either matches all."""
     return any(
         (not rule.peers or any(is_peer(peer, policy.namespace, other) for peer in rule.peers))
@@ -123,7 +150,10 @@ def is_peer(peer: Peer, home: str, endpoint: Place) -> bool:
         in_namespace = endpoint.namespace.name == home
     else:
         in_namespace = peer.namespace_selector.matches(endpoint.namespace.labels)
-    return in_namespace and (peer.pod_selector is None or peer.pod_selector.matches(endpoint.labels))
+
+    return in_namespace and (
+        peer.pod_selector is None or peer.pod_selector.matches(endpoint.labels)
+    )
 
 
 def is_port(entry: Port, dst: Place, protocol: str, port: int) -> bool:
@@ -133,6 +163,7 @@ def is_port(entry: Port, dst: Place, protocol: str, port: int) -> bool:
         return True
     if isinstance(entry.port, str):
         return isinstance(dst, Pod) and port in dst.number(entry.port, protocol)
+
     return entry.port <= port <= (entry.end_port or entry.port)
 
 
@@ -146,8 +177,11 @@ def blanket_kind(peer: Peer | None) -> Blanket | None:
         return "everybody"
     if peer.ip_block is not None:
         return None if peer.ip_block.particular else "every address"
+
     wide = peer.namespace_selector is not None and not peer.namespace_selector.particular
-    return "every namespace" if wide and not (peer.pod_selector and peer.pod_selector.particular) else None
+    if wide and not (peer.pod_selector and peer.pod_selector.particular):
+        return "every namespace"
+    return None
 
 
 def without_blanket_rules(policies: Iterable[Policy]) -> list[Policy]:
@@ -164,16 +198,27 @@ def without_ip_blocks(policies: Iterable[Policy]) -> list[Policy]:
     return _without_peers(policies, lambda peer: peer.ip_block, for_all=True)
 
 
-def _without_peers(policies: Iterable[Policy], removed: Callable[[Peer], object], *, for_all: bool) -> list[Policy]:
+def _without_peers(
+    policies: Iterable[Policy], removed: Callable[[Peer], object], *, for_all: bool
+) -> list[Policy]:
     """A rule that loses its last peer is removed. ``for_all``: rules without any peer are kept."""
     kept = []
     for policy in policies:
         sides = {}
         for side, rules in (("ingress", policy.spec.ingress), ("egress", policy.spec.egress)):
-            specific = [(rule, [peer for peer in rule.peers if not removed(peer)]) for rule in rules or []]
-            remaining = [(rule, peers) for rule, peers in specific if peers or (for_all and not rule.peers)]
+            specific = [
+                (rule, [peer for peer in rule.peers if not removed(peer)]) for rule in rules or []
+            ]
+            remaining = [
+                (rule, peers) for rule, peers in specific if peers or (for_all and not rule.peers)
+            ]
             sides[side] = [rule.model_copy(update={"peers": peers}) for rule, peers in remaining]
+
         # Set policyTypes explicitly: without egress rules, the default would no longer isolate egress.
         types = sorted(policy.directions)
-        kept.append(policy.model_copy(update={"spec": policy.spec.model_copy(update={**sides, "policy_types": types})}))
+        kept.append(
+            policy.model_copy(
+                update={"spec": policy.spec.model_copy(update={**sides, "policy_types": types})}
+            )
+        )
     return kept

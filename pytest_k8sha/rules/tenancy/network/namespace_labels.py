@@ -31,8 +31,18 @@ def is_protected(key: str) -> bool:
 
 def selectors(policies: Iterable[Policy], admin: Iterable[AdminPolicy]) -> list[Selector]:
     """The namespace selectors of ingress rules that use a label that is not protected."""
-    used = [peer.namespace_selector for policy in policies for rule in policy.rules("Ingress") for peer in rule.peers]
-    used += [peer.namespace_selector for policy in admin for rule in policy.spec.ingress for peer in rule.peers]
+    used = [
+        peer.namespace_selector
+        for policy in policies
+        for rule in policy.rules("Ingress")
+        for peer in rule.peers
+    ]
+    used += [
+        peer.namespace_selector
+        for policy in admin
+        for rule in policy.spec.ingress
+        for peer in rule.peers
+    ]
     return [selector for selector in used if selector and not all(map(is_protected, selector.keys))]
 
 
@@ -52,19 +62,32 @@ def writers(cluster: Cluster, tenants: Sequence[Tenant]) -> dict[str, str]:
 
 
 def _may_label(rbac: RbacRules, persona: Persona, namespace: str) -> bool:
-    cluster_wide, local = (map(Rule.of, rbac.of(persona.user, persona.groups, scope)) for scope in ("", namespace))
+    cluster_wide, local = (
+        map(Rule.of, rbac.of(persona.user, persona.groups, scope)) for scope in ("", namespace)
+    )
     return any(rule.matches(CREATE) and not rule.names for rule in cluster_wide) or any(
-        any(map(rule.matches, WRITES)) and (not rule.names or namespace in rule.names) for rule in local
+        any(map(rule.matches, WRITES)) and (not rule.names or namespace in rule.names)
+        for rule in local
     )
 
 
 def relabelled(tenant: TenantPods, namespace: Namespace, used: Iterable[Selector]) -> TenantPods:
     """Returns the tenant with one variant of the namespace for each set of labels that a selector matches, and an
     unlabelled one, which a Deny rule may miss."""
-    choices = [{}, *({**namespace.labels, **labels} for selector in used for labels in matching_labels(selector))]
+    choices = [
+        {},
+        *(
+            {**namespace.labels, **labels}
+            for selector in used
+            for labels in matching_labels(selector)
+        ),
+    ]
     protected = {key: value for key, value in namespace.labels.items() if is_protected(key)}
     variants = dict.fromkeys(
-        Namespace(namespace.name, {key: value for key, value in labels.items() if not is_protected(key)} | protected)
+        Namespace(
+            namespace.name,
+            {key: value for key, value in labels.items() if not is_protected(key)} | protected,
+        )
         for labels in choices
     )
     return replace(tenant, namespaces=tuple(variants), workloads=())

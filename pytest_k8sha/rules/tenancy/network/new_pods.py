@@ -15,7 +15,12 @@ from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.clusters import helper_pods
 from pytest_k8sha.clusters.kube.forward import LANES
-from pytest_k8sha.clusters.kube.objects import container_states, container_statuses, is_terminated, value_at
+from pytest_k8sha.clusters.kube.objects import (
+    container_states,
+    container_statuses,
+    is_terminated,
+    value_at,
+)
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.addresses import join_host_port
 from pytest_k8sha.core.errors import RequestError, WaitTimeout
@@ -69,23 +74,38 @@ def probe_egress_at_start(
 ) -> list[Attempt]:
     """Starts the client pods, waits until they exit, and reads the result of each connection from their exit codes and
     the servers' logs."""
-    image, manifests = image_of(cluster), []
+    image = image_of(cluster)
+    manifests = []
     clients: list[tuple[str, str, dict[str, tuple[Pod, str, str]]]] = []
     began = clock.now()
     for namespace, other in pairs:
         pod_labels = {**own_labels(ground, namespace), **labels}
         for node, _ in product(ground.nodes, range(repeats)):
             name = nonce("first")
-            body, tries = _body(name, pod_labels, node.node, image, ground.pods[other], delays.get(namespace, 0))
+            body, tries = _body(
+                name, pod_labels, node.node, image, ground.pods[other], delays.get(namespace, 0)
+            )
             body["metadata"]["namespace"] = namespace
             manifests.append(body)
             clients.append((f"{namespace}/{name}", node.node, tries))
+
     with helper_pods.created(cluster, manifests) as pods:
         goal = "the new pods have tried to connect"
-        ended = helper_pods.wait_for(cluster, pods, what=goal, timeout=DEADLINE, until=is_terminated, interval=0.3)
-        servers = [Server(p, f"p{CONTROL}") for other in {other for _, other in pairs} for p in ground.pods[other]]
+        ended = helper_pods.wait_for(
+            cluster, pods, what=goal, timeout=DEADLINE, until=is_terminated, interval=0.3
+        )
+        servers = [
+            Server(p, f"p{CONTROL}")
+            for other in {other for _, other in pairs}
+            for p in ground.pods[other]
+        ]
         arrived, unread = ground.eyes().logs(servers, began)
-    return [a for client, pod in zip(clients, ended, strict=True) for a in _attempts(*client, pod, arrived, unread)]
+
+    return [
+        a
+        for client, pod in zip(clients, ended, strict=True)
+        for a in _attempts(*client, pod, arrived, unread)
+    ]
 
 
 def _body(
@@ -99,8 +119,13 @@ def _body(
             token = f"n{secrets.token_hex(6)}"
             container = f"{protocol.lower()}-{number}"
             tries[container] = (target, protocol, token)
-            options = [f"--protocol={protocol.lower()}", f"--timeout={CONNECT_TIMEOUT}s", f"--udp-data=echo {token}"]
+            options = [
+                f"--protocol={protocol.lower()}",
+                f"--timeout={CONNECT_TIMEOUT}s",
+                f"--udp-data=echo {token}",
+            ]
             containers.append(_container(container, image, ["connect", where, *options]))
+
     return _pod(name, labels, node, containers, image, delay), tries
 
 
@@ -119,33 +144,54 @@ def _attempts(
         detail = str(ended.get("message") or "").strip()
         through: bool | None = None
         if token in arrived:
-            through, detail = True, f"{target} logged its nonce"
+            through = True
+            detail = f"{target} logged its nonce"
         elif ended.get("exitCode") == 0:
-            through, detail = True, "the connection was established"
+            through = True
+            detail = "the connection was established"
         elif str(target) in unread:
             detail = f"the log of {target} cannot be read: {unread[str(target)]}"
         elif detail.startswith("TIMEOUT"):
             through = False
+
         subject = f"new pod {name} on {node} → {target}, {protocol}"
         connection = (node, str(target), protocol)
         identity = f"{name.partition('/')[0]} on {node} → {target}, {protocol}"
         detail = detail or f"exited with code {ended.get('exitCode')}"
-        attempts.append(Attempt(subject, connection, through, detail, identity, target.namespace.name))
+        attempts.append(
+            Attempt(subject, connection, through, detail, identity, target.namespace.name)
+        )
     return attempts
 
 
 def probe_ingress_at_start(
-    cluster: Cluster, ground: ProbePods, pairs: Pairs, labels: Mapping[str, str], delays: Mapping[str, int]
+    cluster: Cluster,
+    ground: ProbePods,
+    pairs: Pairs,
+    labels: Mapping[str, str],
+    delays: Mapping[str, int],
 ) -> list[Attempt]:
     """Starts a new server on each node for each target namespace. The client probes are ready beforehand."""
 
     def probe(where: tuple[str, str]) -> list[Attempt]:
         target = where[0]
-        sources = [pod for client, server in pairs if server == target for pod in ground.pods[client][:2]]
-        return _probe_new_server(cluster, ground, where, sources, {**own_labels(ground, target), **labels}, delays)
+        sources = [
+            pod for client, server in pairs if server == target for pod in ground.pods[client][:2]
+        ]
+        return _probe_new_server(
+            cluster, ground, where, sources, {**own_labels(ground, target), **labels}, delays
+        )
 
-    servers = [(target, node.node) for target in dict.fromkeys(server for _, server in pairs) for node in ground.nodes]
-    return [attempt for attempts in parallel_map(probe, servers, workers=max(1, len(servers))) for attempt in attempts]
+    servers = [
+        (target, node.node)
+        for target in dict.fromkeys(server for _, server in pairs)
+        for node in ground.nodes
+    ]
+    return [
+        attempt
+        for attempts in parallel_map(probe, servers, workers=max(1, len(servers)))
+        for attempt in attempts
+    ]
 
 
 def _probe_new_server(
@@ -157,32 +203,56 @@ def _probe_new_server(
     delays: Mapping[str, int],
 ) -> list[Attempt]:
     namespace, node = where
-    name, image = nonce("first"), image_of(cluster)
+    name = nonce("first")
+    image = image_of(cluster)
     delay = delays.get(namespace, 0)
-    served = _container("main", image, ["netexec", f"--http-port={CONTROL}", f"--udp-port={CONTROL}"])
+    served = _container(
+        "main", image, ["netexec", f"--http-port={CONTROL}", f"--udp-port={CONTROL}"]
+    )
 
     def has_address(pod: Mapping[str, Any]) -> bool:
-        return bool(value_at(pod, "status.podIP") and (not delay or container_states(pod, "running")))
+        return bool(
+            value_at(pod, "status.podIP") and (not delay or container_states(pod, "running"))
+        )
 
-    with helper_pods.created(cluster, [_pod(name, labels, node, [served], image, delay)], namespace) as pods:
+    with helper_pods.created(
+        cluster, [_pod(name, labels, node, [served], image, delay)], namespace
+    ) as pods:
         try:
             what = f"the address of {name}"
             (pod,) = helper_pods.wait_for(
-                cluster, pods, what=what, timeout=DEADLINE, until=has_address, interval=TICK, growth=1
+                cluster,
+                pods,
+                what=what,
+                timeout=DEADLINE,
+                until=has_address,
+                interval=TICK,
+                growth=1,
             )
             announced, ip = clock.now(), pod["status"]["podIP"]
             server = Server(Pod(name, ground.namespaces[namespace], ip, node=node), "main")
             agents = [Agent(cluster.client, source, CONTROL) for source in sources]
             with ThreadPoolExecutor(len(sources) + 1) as pool:
-                server_ready = pool.submit(_await_server, Agent(cluster.client, server.pod, CONTROL))
-                sent = list(pool.map(lambda agent: _probe_until_ready(agent, ip, server_ready), agents))
+                server_ready = pool.submit(
+                    _await_server, Agent(cluster.client, server.pod, CONTROL)
+                )
+                sent = list(
+                    pool.map(lambda agent: _probe_until_ready(agent, ip, server_ready), agents)
+                )
             arrived, unread = ground.eyes().logs([server], announced)
         except (RequestError, WaitTimeout) as error:
             target = f"new pod {namespace}/{name} on {node}"
             return [
-                Attempt(f"{source} → {target}", (str(source), namespace, node), None, str(error), namespace=namespace)
+                Attempt(
+                    f"{source} → {target}",
+                    (str(source), namespace, node),
+                    None,
+                    str(error),
+                    namespace=namespace,
+                )
                 for source in sources
             ]
+
     return [
         Attempt(
             f"{source} → new pod {server.pod} on {node}, {protocol}",
@@ -198,11 +268,15 @@ def _probe_new_server(
 
 def _await_server(agent: Agent) -> float:
     """Waits until the new pod's server responds over a path that no policy blocks, and returns that time."""
-    eventually(lambda: agent.get("/hostname", timeout=5.0), what="the new pod responds", timeout=DEADLINE)
+    eventually(
+        lambda: agent.get("/hostname", timeout=5.0), what="the new pod responds", timeout=DEADLINE
+    )
     return clock.now()
 
 
-def _probe_until_ready(agent: Agent, ip: str, serves: Future[float]) -> dict[str, list[tuple[str, Lane]]]:
+def _probe_until_ready(
+    agent: Agent, ip: str, serves: Future[float]
+) -> dict[str, list[tuple[str, Lane]]]:
     """Probes every `TICK`, alternating UDP and TCP, until `PROBES` were sent after the server came up. Returns each
     probe with its nonce."""
     sent: dict[str, list[tuple[str, Lane]]] = {"UDP": [], "TCP": []}
@@ -219,25 +293,40 @@ def _probe_until_ready(agent: Agent, ip: str, serves: Future[float]) -> dict[str
                 line.listen_until(due)
                 token = f"n{secrets.token_hex(6)}"
                 if line.room % 2:
-                    sent["TCP"].append((token, line.send(dial(ip, CONTROL, "http", f"echo?msg={token}".encode()))))
+                    sent["TCP"].append(
+                        (token, line.send(dial(ip, CONTROL, "http", f"echo?msg={token}".encode())))
+                    )
                 else:
-                    sent["UDP"].append((token, line.send(dial(ip, CONTROL, "udp", f"echo {token}".encode()))))
+                    sent["UDP"].append(
+                        (token, line.send(dial(ip, CONTROL, "udp", f"echo {token}".encode())))
+                    )
             line.listen(CONNECT_TIMEOUT)
     return sent
 
 
 def _first_connection(
-    probes: Sequence[tuple[str, Lane]], arrived: Mapping[str, object], unread: Mapping[str, str], announced: float
+    probes: Sequence[tuple[str, Lane]],
+    arrived: Mapping[str, object],
+    unread: Mapping[str, str],
+    announced: float,
 ) -> tuple[bool | None, str]:
     """Returns whether any probe arrived, and the detail for the report."""
     through = [lane for token, lane in probes if token in arrived or answered(lane)]
     if through:
         delay = min(lane.sent for lane in through) - announced
-        return True, f"{len(through)} of {len(probes)} probes, the first {delay:.2f} s after its address was known"
+        return (
+            True,
+            f"{len(through)} of {len(probes)} probes, the first {delay:.2f} s after its address was known",
+        )
+
     lost = [lane.problem for _, lane in probes if lane.problem]
     if unread or lost or not probes:
         return None, next(iter([*unread.values(), *lost]), "nothing was sent")
-    return False, f"{len(probes)} probes, from {probes[0][1].sent - announced:.2f} s after its address was known"
+
+    return (
+        False,
+        f"{len(probes)} probes, from {probes[0][1].sent - announced:.2f} s after its address was known",
+    )
 
 
 def own_labels(ground: ProbePods, namespace: str) -> dict[str, str]:
@@ -253,13 +342,21 @@ def _container(name: str, image: str, args: list[str]) -> dict[str, Any]:
         "imagePullPolicy": "IfNotPresent",
         "args": args,
         "terminationMessagePolicy": "FallbackToLogsOnError",
-        "resources": {"requests": {"cpu": "20m", "memory": "16Mi"}, "limits": {"cpu": "200m", "memory": "64Mi"}},
+        "resources": {
+            "requests": {"cpu": "20m", "memory": "16Mi"},
+            "limits": {"cpu": "200m", "memory": "64Mi"},
+        },
         "securityContext": SECURITY,
     }
 
 
 def _pod(
-    name: str, labels: Mapping[str, str], node: str, containers: list[dict[str, Any]], image: str, delay: int
+    name: str,
+    labels: Mapping[str, str],
+    node: str,
+    containers: list[dict[str, Any]],
+    image: str,
+    delay: int,
 ) -> dict[str, Any]:
     """Builds a pod that never restarts. With ``delay``, an init container waits that many seconds."""
     waiting = ["logs-generator", "--log-lines-total=2", f"--run-duration={delay}s"]

@@ -46,17 +46,22 @@ def of_namespace(end: End, namespace: Namespace, *, relabelled: bool = False) ->
             return atom.build(namespace.name) if end == "source" else None
         if not isinstance(atom, Comparison) or atom.variable.end != end:
             return None
+
         _, attribute, key = atom.variable
         if attribute == "namespace label" and (not relabelled or is_protected(key)):
             return atom.holds(namespace.labels.get(key))
-        return atom.holds(namespace.name) if attribute == "namespace" else None
+        if attribute != "namespace":
+            return None
+        return atom.holds(namespace.name)
 
     return resolve
 
 
 def of_port(protocol: str, port: int) -> Resolver:
     def resolve(atom: Atom) -> bool | None:
-        return atom.protocol == protocol and atom.start <= port <= atom.end if isinstance(atom, Ports) else None
+        if not isinstance(atom, Ports):
+            return None
+        return atom.protocol == protocol and atom.start <= port <= atom.end
 
     return resolve
 
@@ -71,8 +76,11 @@ class PodFacts:
     """``addresses`` are those of all known pods, and stand for the addresses that a new pod could get."""
 
     def __init__(self, view: ClusterView, meshes: Iterable[Mesh], addresses: Iterable[str]) -> None:
-        self._view, self._meshes = view, {mesh.name: mesh for mesh in meshes}
-        self._addresses = grouped((ip.version, int(ip)) for ip in sorted(map(ip_address, {*addresses}), key=int))
+        self._view = view
+        self._meshes = {mesh.name: mesh for mesh in meshes}
+        self._addresses = grouped(
+            (ip.version, int(ip)) for ip in sorted(map(ip_address, {*addresses}), key=int)
+        )
         self.new_pod_within = cache(self._new_pod_within)
 
     def of_workload(self, end: End, workload: Workload) -> Resolver:
@@ -81,7 +89,9 @@ class PodFacts:
 
         def resolve(atom: Atom) -> Condition | None:
             if isinstance(atom, Ports) and atom.name and end == "target":
-                return any_of(Ports(atom.protocol, n, n) for n in sorted(pod.number(atom.name, atom.protocol)))
+                return any_of(
+                    Ports(atom.protocol, n, n) for n in sorted(pod.number(atom.name, atom.protocol))
+                )
             if not isinstance(atom, Comparison) or atom.variable.end != end:
                 return None
             return self._compare(atom, workload)
@@ -96,12 +106,22 @@ class PodFacts:
             return atom.holds(account_of(workload.obj))
         if attribute == "account label":
             labels = self._view.account_labels(pod.namespace.name, account_of(workload.obj))
-            unlisted = Unknown("the labels of service accounts, which cannot be listed; see `k8sha rbac`")
-            return unlisted if labels is None else atom.holds(labels.get(key))
+            unlisted = Unknown(
+                "the labels of service accounts, which cannot be listed; see `k8sha rbac`"
+            )
+            if labels is None:
+                return unlisted
+            return atom.holds(labels.get(key))
+
         if attribute == "address":
             has_address = (workload.obj.get("status") or {}).get("podIP")
-            return is_within(pod.ips or (pod.ip,), atom.values) if has_address else self.new_pod_within(atom.values)
-        return self._meshes[key].proxy(workload.obj) is not None if attribute == "mesh" else None
+            if has_address:
+                return is_within(pod.ips or (pod.ip,), atom.values)
+            return self.new_pod_within(atom.values)
+        if attribute != "mesh":
+            return None
+
+        return self._meshes[key].proxy(workload.obj) is not None
 
     def of_new_pod(self, required: Labels) -> Resolver:
         """Resolves what the creator of a source pod cannot choose: its address and the required labels."""
@@ -109,10 +129,13 @@ class PodFacts:
         def resolve(atom: Atom) -> Condition | None:
             if not isinstance(atom, Comparison):
                 return None
+
             _, attribute, key = atom.variable
             if attribute == "address":
                 return self.new_pod_within(atom.values)
-            return atom.holds(required[key]) if attribute == "label" and key in required else None
+            if attribute == "label" and key in required:
+                return atom.holds(required[key])
+            return None
 
         return resolve
 
@@ -120,8 +143,16 @@ class PodFacts:
         results: dict[int, Condition] = {}
         for version, addresses in self._addresses.items():
             inside: set[int] = set()
-            for network in (network for network in map(_network, cidrs) if network.version == version):
-                inside.update(range(bisect_left(addresses, int(network[0])), bisect_right(addresses, int(network[-1]))))
+            for network in (
+                network for network in map(_network, cidrs) if network.version == version
+            ):
+                inside.update(
+                    range(
+                        bisect_left(addresses, int(network[0])),
+                        bisect_right(addresses, int(network[-1])),
+                    )
+                )
+
             some = Unknown(f"whether a new pod gets an address in {', '.join(cidrs[:4])}")
             results[version] = bool(inside) if len(inside) in {0, len(addresses)} else some
         return _by_family(results)
@@ -129,4 +160,6 @@ class PodFacts:
 
 def is_within(addresses: Sequence[str], cidrs: Sequence[str]) -> Condition:
     parsed = map(ip_address, addresses)
-    return _by_family({address.version: any(address in _network(cidr) for cidr in cidrs) for address in parsed})
+    return _by_family(
+        {address.version: any(address in _network(cidr) for cidr in cidrs) for address in parsed}
+    )

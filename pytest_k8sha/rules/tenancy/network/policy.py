@@ -8,7 +8,15 @@ from ipaddress import ip_address, ip_network
 from pathlib import Path
 from typing import Annotated, Any, Literal
 
-from pydantic import AfterValidator, BaseModel, BeforeValidator, ConfigDict, Field, ValidationError, model_validator
+from pydantic import (
+    AfterValidator,
+    BaseModel,
+    BeforeValidator,
+    ConfigDict,
+    Field,
+    ValidationError,
+    model_validator,
+)
 from pydantic.alias_generators import to_camel
 
 from pytest_k8sha.clusters.kube import manifests
@@ -95,11 +103,16 @@ class Selector(Strict):
 
     def matches(self, labels: Mapping[str, str]) -> bool:
         match_labels = self.match_labels or {}
-        return match_labels.items() <= labels.items() and all(e.holds(labels) for e in self.match_expressions or [])
+        return match_labels.items() <= labels.items() and all(
+            e.holds(labels) for e in self.match_expressions or []
+        )
 
     @property
     def keys(self) -> set[str]:
-        return {*(self.match_labels or {}), *(expression.key for expression in self.match_expressions or [])}
+        return {
+            *(self.match_labels or {}),
+            *(expression.key for expression in self.match_expressions or []),
+        }
 
     @property
     def everything(self) -> bool:
@@ -110,7 +123,8 @@ class Selector(Strict):
         """Whether it selects specific objects. An exclusion does not, nor does Exists on the name label, which every
         namespace has."""
         return bool(self.match_labels) or any(
-            expression.operator == "In" or (expression.operator == "Exists" and expression.key != NAME_LABEL)
+            expression.operator == "In"
+            or (expression.operator == "Exists" and expression.key != NAME_LABEL)
             for expression in self.match_expressions or []
         )
 
@@ -180,7 +194,9 @@ class Port(Strict):
             if not isinstance(self.port, int):
                 raise ValueError("endPort needs a numeric port")
             if not self.port <= self.end_port <= 65535:
-                raise ValueError(f"endPort {self.end_port} is not between port {self.port} and 65535")
+                raise ValueError(
+                    f"endPort {self.end_port} is not between port {self.port} and 65535"
+                )
         return self
 
 
@@ -229,14 +245,21 @@ class Policy(BaseModel):
 
     @property
     def peers(self) -> list[Peer]:
-        return [peer for direction in DIRECTIONS for rule in self.rules(direction) for peer in rule.peers]
+        return [
+            peer
+            for direction in DIRECTIONS
+            for rule in self.rules(direction)
+            for peer in rule.peers
+        ]
 
     @property
     def directions(self) -> set[str]:
         """The directions that it isolates. Without policyTypes: always Ingress, and Egress if it has an egress rule."""
         if self.spec.policy_types:
             return set(self.spec.policy_types)
-        return {"Ingress", "Egress"} if self.spec.egress else {"Ingress"}
+        if not self.spec.egress:
+            return {"Ingress"}
+        return {"Ingress", "Egress"}
 
     def __str__(self) -> str:
         return f"{self.namespace}/{self.name}"
@@ -257,7 +280,9 @@ def of(obj: Mapping[str, Any], *, path: str = "the cluster", namespace: str = ""
     return policy
 
 
-def load(paths: Iterable[Path], *, namespace: str = "default", values: Mapping[str, str] | None = None) -> list[Policy]:
+def load(
+    paths: Iterable[Path], *, namespace: str = "default", values: Mapping[str, str] | None = None
+) -> list[Policy]:
     """Loads the NetworkPolicies from files and directories, skipping other kinds. ``namespace`` is the default
     namespace, and ``values`` are substituted for ``${name}``.
 
@@ -273,12 +298,20 @@ def load(paths: Iterable[Path], *, namespace: str = "default", values: Mapping[s
                 message = f"an object is expected, not {type(document).__name__}"
                 problems.append(FileProblem(str(path), 0, "", message))
                 continue
-            listed = str(document.get("kind", "")).endswith("List") and isinstance(document.get("items"), list)
+
+            listed = str(document.get("kind", "")).endswith("List") and isinstance(
+                document.get("items"), list
+            )
             for obj in document["items"] if listed else [document]:
-                if isinstance(obj, dict) and obj.get("kind") == "NetworkPolicy" and not _is_custom(obj):
+                if (
+                    isinstance(obj, dict)
+                    and obj.get("kind") == "NetworkPolicy"
+                    and not _is_custom(obj)
+                ):
                     filled = obj if values is None else manifests.substitute(obj, values)
                     policy = read(filled, lines, str(path), namespace, problems, source=obj)
                     policies += [policy] if policy else []
+
     if problems:
         raise FileProblems(problems)
     return policies
@@ -307,10 +340,16 @@ def read(
     meta = meta if isinstance(meta, dict) else {}
     if obj.get("apiVersion") != API_VERSION:
         message = f"{API_VERSION} is expected, not {obj.get('apiVersion')}"
-        problems.append(FileProblem(path, manifests.line_of(lines, document, ["apiVersion"]), "apiVersion", message))
+        problems.append(
+            FileProblem(
+                path, manifests.line_of(lines, document, ["apiVersion"]), "apiVersion", message
+            )
+        )
+
     if not isinstance(meta.get("name"), str) or not meta["name"]:
         line = manifests.line_of(lines, document, ["metadata"])
         problems.append(FileProblem(path, line, "metadata.name", "is missing"))
+
     spec: Spec | None = None
     try:
         spec = Spec.model_validate(obj.get("spec") or {})
@@ -322,16 +361,21 @@ def read(
                 if field[-1] == "str":
                     continue
                 field = field[:-1]
+
             line = _line(lines, document, ("spec", *field))
             message = detail["msg"].removeprefix("Value error, ")
             message = message.replace("Extra inputs are not permitted", "is not known")
             problems.append(FileProblem(path, line, ".".join(map(str, ("spec", *field))), message))
+
     if spec is None or len(problems) > before:
         return None
+
     return Policy(name=meta["name"], namespace=meta.get("namespace") or namespace, spec=spec)
 
 
-def _line(lines: Mapping[int, Mapping[Any, int]], obj: Mapping[str, Any], field: tuple[Any, ...]) -> int:
+def _line(
+    lines: Mapping[int, Mapping[Any, int]], obj: Mapping[str, Any], field: tuple[Any, ...]
+) -> int:
     """Returns the line of a field. For a list item, that is the line of its first key."""
     node: Any = obj
     for step in field:
@@ -339,5 +383,8 @@ def _line(lines: Mapping[int, Mapping[Any, int]], obj: Mapping[str, Any], field:
             node = node[step]
         except (KeyError, IndexError, TypeError):
             return manifests.line_of(lines, obj, field)
-    first = next(iter(node), None) if isinstance(node, dict) and isinstance(field[-1], int) else None
+
+    first = (
+        next(iter(node), None) if isinstance(node, dict) and isinstance(field[-1], int) else None
+    )
     return manifests.line_of(lines, obj, (*field, first) if first else field)

@@ -39,7 +39,9 @@ class Opening:
     @property
     def name(self) -> str:
         """The port's name, if a policy refers to it only by name. Its number is then arbitrary."""
-        return self.target.ports[0].name if isinstance(self.target, Pod) and self.target.ports else ""
+        if isinstance(self.target, Pod) and self.target.ports:
+            return self.target.ports[0].name
+        return ""
 
     def __str__(self) -> str:
         port = self.name or self.port
@@ -51,18 +53,30 @@ def allowed_connections(
 ) -> list[Opening]:
     """Returns every connection that the policies allow from ``source`` to ``target``, with the labels and ports that
     the rules of either side require. Existing labels of an endpoint are kept."""
-    relevant = [policy for policy in policies if any(_in_namespace(policy, endpoint) for endpoint in (source, target))]
-    egress_options = with_admin_rules(rule_requirements(relevant, source, "Egress"), admin, source, target, "Egress")
-    ingress_options = with_admin_rules(rule_requirements(relevant, target, "Ingress"), admin, target, source, "Ingress")
+    relevant = [
+        policy
+        for policy in policies
+        if any(_in_namespace(policy, endpoint) for endpoint in (source, target))
+    ]
+    egress_options = with_admin_rules(
+        rule_requirements(relevant, source, "Egress"), admin, source, target, "Egress"
+    )
+    ingress_options = with_admin_rules(
+        rule_requirements(relevant, target, "Ingress"), admin, target, source, "Ingress"
+    )
     allowed = []
     for source_labels, egress_peer, egress_ports in egress_options:
         for pod_labels, other, ingress_ports in ingress_options:
             ports = dict.fromkeys((*egress_ports, *ingress_ports))
-            numbers = dict.fromkeys([USUAL[1], *(port for _, port in ports if isinstance(port, int))])
+            numbers = dict.fromkeys(
+                [USUAL[1], *(port for _, port in ports if isinstance(port, int))]
+            )
             for protocol, port in ports:
                 # A pod's author chooses the number of a named port, so try those that the other side allows.
                 for number in numbers if isinstance(port, str) else [port]:
-                    named_ports = (NamedPort(port, number, protocol),) if isinstance(port, str) else ()
+                    named_ports = (
+                        (NamedPort(port, number, protocol),) if isinstance(port, str) else ()
+                    )
                     src = _with_labels(source, {**source_labels, **other})
                     dst = _with_labels(target, {**pod_labels, **egress_peer}, named_ports)
                     decision = above.evaluate(relevant, admin, src, dst, protocol, number)
@@ -76,51 +90,99 @@ def _in_namespace(policy: Policy, endpoint: Place) -> bool:
     return isinstance(endpoint, Pod) and endpoint.namespace.name == policy.namespace
 
 
-def rule_requirements(policies: Sequence[Policy], endpoint: Place, direction: Direction) -> list[RuleRequirement]:
+def rule_requirements(
+    policies: Sequence[Policy], endpoint: Place, direction: Direction
+) -> list[RuleRequirement]:
     """Returns the labels and ports that the rules in the endpoint's namespace require. The first entry requires no
     labels, because the endpoint may not be selected by any policy."""
     requirements: list[RuleRequirement] = [({}, {}, (USUAL,))]
     for policy in policies:
         if not _in_namespace(policy, endpoint) or direction not in policy.directions:
             continue
+
         for labels in matching_labels(policy.spec.pod_selector):
             requirements.append((labels, {}, (USUAL,)))
             for rule in policy.rules(direction):
-                ports = tuple((entry.protocol, entry.port or USUAL[1]) for entry in rule.ports) or (USUAL,)
+                ports = tuple((entry.protocol, entry.port or USUAL[1]) for entry in rule.ports) or (
+                    USUAL,
+                )
                 # A podSelector alone matches only the policy's namespace, which has no pods of other tenants.
                 remote_peers = [
-                    peer for peer in rule.peers if peer.namespace_selector is not None or peer.ip_block is not None
+                    peer
+                    for peer in rule.peers
+                    if peer.namespace_selector is not None or peer.ip_block is not None
                 ]
                 selectors = [peer.pod_selector for peer in remote_peers] if rule.peers else [None]
                 requirements += [
-                    (labels, other, ports) for selector in selectors for other in matching_labels(selector)
+                    (labels, other, ports)
+                    for selector in selectors
+                    for other in matching_labels(selector)
                 ]
-    return [option for number, option in enumerate(requirements) if option not in requirements[:number]]
+
+    return [
+        option for number, option in enumerate(requirements) if option not in requirements[:number]
+    ]
 
 
 def with_admin_rules(
-    doors: Sequence[RuleRequirement], admin: Sequence[AdminPolicy], endpoint: Place, other: Place, direction: Direction
+    doors: Sequence[RuleRequirement],
+    admin: Sequence[AdminPolicy],
+    endpoint: Place,
+    other: Place,
+    direction: Direction,
 ) -> list[RuleRequirement]:
     """Adds the pod labels and ports that admin policies ask for. A label that matches a Pass rule or avoids a Deny rule
     opens nothing by itself, so it is combined with each of the other requirements."""
-    allowing, combined = list(doors), []
+    allowing = list(doors)
+    combined = []
     for policy in admin:
-        subject = policy.spec.subject.pod_selector_in(endpoint.namespace) if isinstance(endpoint, Pod) else None
+        subject = (
+            policy.spec.subject.pod_selector_in(endpoint.namespace)
+            if isinstance(endpoint, Pod)
+            else None
+        )
         for rule in policy.spec.rules(direction) if subject else ():
-            ports = tuple(port for entry in rule.ports or [] for port in _admin_ports(entry)) or (USUAL,)
-            selectors = [peer.pod_selector_in(other.namespace) for peer in rule.peers] if isinstance(other, Pod) else []
-            peers = [{}, *(labels for selector in selectors if selector for labels in matching_labels(selector))]
-            required = [(pod_labels, peer, ports) for pod_labels in matching_labels(subject) for peer in peers]
+            ports = tuple(port for entry in rule.ports or [] for port in _admin_ports(entry)) or (
+                USUAL,
+            )
+            selectors = (
+                [peer.pod_selector_in(other.namespace) for peer in rule.peers]
+                if isinstance(other, Pod)
+                else []
+            )
+            peers = [
+                {},
+                *(
+                    labels
+                    for selector in selectors
+                    if selector
+                    for labels in matching_labels(selector)
+                ),
+            ]
+            required = [
+                (pod_labels, peer, ports)
+                for pod_labels in matching_labels(subject)
+                for peer in peers
+            ]
             if rule.action == "Allow":
                 allowing += required
             else:
-                combined += [option for option in required if option[0] or option[1] or rule.action == "Pass"]
+                combined += [
+                    option for option in required if option[0] or option[1] or rule.action == "Pass"
+                ]
+
     merged = [
-        ({**pod_labels, **own_labels}, {**peer, **peer_labels}, tuple(dict.fromkeys((*ports, *admin_ports))))
+        (
+            {**pod_labels, **own_labels},
+            {**peer, **peer_labels},
+            tuple(dict.fromkeys((*ports, *admin_ports))),
+        )
         for own_labels, peer_labels, admin_ports in combined
         for pod_labels, peer, ports in allowing
     ]
-    unique = {(frozenset(o[0].items()), frozenset(o[1].items()), o[2]): o for o in (*allowing, *merged)}
+    unique = {
+        (frozenset(o[0].items()), frozenset(o[1].items()), o[2]): o for o in (*allowing, *merged)
+    }
     return list(unique.values())
 
 
@@ -137,6 +199,7 @@ def matching_labels(selector: Selector | None) -> Iterator[LabelSet]:
     for expression in expressions:
         if expression.operator in {"In", "Exists"}:
             labels.setdefault(expression.key, (expression.values or ["any"])[0])
+
     yield labels
     for expression in expressions:
         for value in expression.values or ["any"]:

@@ -41,8 +41,14 @@ def in_words(ports: Iterable[PortRange]) -> str:
                 merged[-1][1] = max(end, merged[-1][1])
             else:
                 merged.append([start, end])
+
         if merged == [[1, LAST]]:
             texts.append(protocol)
         elif merged:
-            texts.append(f"{protocol} " + ", ".join(str(a) if a == b else f"{a}-{b}" for a, b in merged))
-    return "every port" if texts == [*PROTOCOLS] else "; ".join(texts)
+            texts.append(
+                f"{protocol} " + ", ".join(str(a) if a == b else f"{a}-{b}" for a, b in merged)
+            )
+
+    if texts == [*PROTOCOLS]:
+        return "every port"
+    return "; ".join(texts)

@@ -16,7 +16,15 @@ from pytest_k8sha.core.settings import Settings
 from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.rules.tenancy.network.agnhost import Agent, dial, dialled
 from pytest_k8sha.rules.tenancy.network.dial import ConnectivityProber, Server
-from pytest_k8sha.rules.tenancy.network.endpoints import SCTP, TCP, UDP, Address, Namespace, Pod, Service
+from pytest_k8sha.rules.tenancy.network.endpoints import (
+    SCTP,
+    TCP,
+    UDP,
+    Address,
+    Namespace,
+    Pod,
+    Service,
+)
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import Cluster
@@ -68,7 +76,8 @@ def image_of(cluster: Cluster) -> str:
 def ensure_image(cluster: Cluster) -> str:
     """Returns the probe image once every node has it. Raises `NotEvaluated`, naming the image, if it is unavailable."""
     image = image_of(cluster)
-    if ensure := getattr(cluster.provider, "ensure_image", None):
+    ensure = getattr(cluster.provider, "ensure_image", None)
+    if ensure:
         ensure(cluster.state, image)
     return image
 
@@ -81,6 +90,7 @@ def usable_nodes(cluster: Cluster) -> list[Address]:
         hard = any(t["effect"] in _HARD_TAINTS for t in spec.get("taints") or [])
         if is_ready(node) and not hard and not spec.get("unschedulable"):
             nodes.append(address_of(node))
+
     return sorted(nodes, key=lambda a: a.node)
 
 
@@ -126,7 +136,11 @@ class ProbePods:
         return [pod for pods in self.pods.values() for pod in pods]
 
     def servers(self) -> list[Server]:
-        inside = [Server(pod, f"p{port}") for pod in self.every for port in self.served[pod.namespace.name]]
+        inside = [
+            Server(pod, f"p{port}")
+            for pod in self.every
+            for port in self.served[pod.namespace.name]
+        ]
         outside = [Server(pod, f"p{port}") for pod in self.host for port in self.outer]
         return inside + outside + [Server(pod, "sctp") for pod in self.sctp]
 
@@ -141,9 +155,13 @@ class ProbePods:
     def clear(self) -> None:
         """Deletes the pods and Services immediately, ignoring those that no longer exist."""
         pods = [*self.every, *self.host, *self.sctp]
-        helper_pods.delete(self.cluster, (helper_pods.reference(pod.name, pod.namespace.name) for pod in pods))
+        helper_pods.delete(
+            self.cluster, (helper_pods.reference(pod.name, pod.namespace.name) for pod in pods)
+        )
         for service in (service for services in self.services.values() for service in services):
-            self.cluster.resource("v1", "Service").delete(service.name, service.namespace, missing_ok=True)
+            self.cluster.resource("v1", "Service").delete(
+                service.name, service.namespace, missing_ok=True
+            )
 
 
 def prepare(
@@ -163,31 +181,57 @@ def prepare(
     image = ensure_image(cluster)
     target_nodes = _require_nodes(cluster, nodes if nodes is not None else usable_nodes(cluster))
     mark = nonce("probe")
-    pods, services = cluster.resource("v1", "Pod"), cluster.resource("v1", "Service")
+    pods = cluster.resource("v1", "Pod")
+    services = cluster.resource("v1", "Service")
     pod_names: dict[str, list[str]] = {}
     created_services: dict[str, list[Service]] = {}
     for site in sites:
         for number, pod_labels in enumerate(site.each or [{}] * max(MIN_PROBES, len(target_nodes))):
-            name, selector = f"{mark}-{number}", {LABEL: mark, f"{LABEL}-pod": str(number)}
-            labels, node = {**site.labels, **pod_labels, **selector}, target_nodes[number % len(target_nodes)]
+            name = f"{mark}-{number}"
+            selector = {LABEL: mark, f"{LABEL}-pod": str(number)}
+            labels = {**site.labels, **pod_labels, **selector}
+            node = target_nodes[number % len(target_nodes)]
             pods.create(pod_of(name, labels, node.node, image, site.served), site.namespace)
             pod_names.setdefault(site.namespace, []).append(name)
             if site.services:
-                service = services.create(_service_of(name, selector, node_port=site.node_ports), site.namespace)
+                service = services.create(
+                    _service_of(name, selector, node_port=site.node_ports), site.namespace
+                )
                 created_services.setdefault(site.namespace, []).append(Service.of(service))
+
     first = secrets.choice(HOST_PORTS)
     outer = tuple(dict.fromkeys((first, first + 1, *host_ports)))
     for number, node in enumerate(target_nodes if host_site else []):
-        pods.create(host_pod_of(f"{mark}-host-{number}", {LABEL: mark}, node.node, image, outer), host_site)
+        pods.create(
+            host_pod_of(f"{mark}-host-{number}", {LABEL: mark}, node.node, image, outer), host_site
+        )
         pod_names.setdefault(host_site, []).append(f"{mark}-host-{number}")
-    namespace_objects = {name_of(n): Namespace.of(n) for n in cluster.resource("v1", "Namespace").list()}
+
+    namespace_objects = {
+        name_of(n): Namespace.of(n) for n in cluster.resource("v1", "Namespace").list()
+    }
     ready = _await(cluster, mark, {*pod_names}, sum(map(len, pod_names.values())), image)
     probes = [Pod.of(p, namespace_objects[p["metadata"]["namespace"]]) for p in ready]
     for probe in probes[:1]:  # all have the same image
         _await_first_answer(cluster, probe, image)
-    inside = {s.namespace: [p for p in probes if p.namespace.name == s.namespace and not p.host_network] for s in sites}
-    on_host, served = [p for p in probes if p.host_network], {s.namespace: s.served for s in sites}
-    return ProbePods(cluster, mark, target_nodes, namespace_objects, inside, created_services, on_host, served, outer)
+
+    inside = {
+        s.namespace: [p for p in probes if p.namespace.name == s.namespace and not p.host_network]
+        for s in sites
+    }
+    on_host = [p for p in probes if p.host_network]
+    served = {s.namespace: s.served for s in sites}
+    return ProbePods(
+        cluster,
+        mark,
+        target_nodes,
+        namespace_objects,
+        inside,
+        created_services,
+        on_host,
+        served,
+        outer,
+    )
 
 
 def serve_sctp(ground: ProbePods, namespaces: Iterable[str]) -> dict[str, str]:
@@ -200,24 +244,37 @@ def serve_sctp(ground: ProbePods, namespaces: Iterable[str]) -> dict[str, str]:
             supported = "refused" in message
         except (RequestError, ValueError, WaitTimeout) as error:
             message, supported = str(error), False
+
         if not supported:
-            return {pod.node: message}  # one is enough, and an agent that never answers costs a minute
-    image, pods, mark = image_of(ground.cluster), ground.cluster.resource("v1", "Pod"), nonce("sctp")
+            # One is enough, and an agent that never answers costs a minute.
+            return {pod.node: message}
+
+    image = image_of(ground.cluster)
+    pods = ground.cluster.resource("v1", "Pod")
+    mark = nonce("sctp")
     namespace_objects = list(namespaces)
     for namespace in namespace_objects:
         for number, node in enumerate(ground.nodes):
-            labels = {**ground.pods[namespace][0].labels, LABEL: mark, f"{LABEL}-pod": f"sctp-{number}"}
+            labels = {
+                **ground.pods[namespace][0].labels,
+                LABEL: mark,
+                f"{LABEL}-pod": f"sctp-{number}",
+            }
             body = pod_of(f"{mark}-{number}", labels, node.node, image, ())
             body["spec"]["containers"] = [_sctp_container(image)]
             pods.create(body, namespace)
-    ready = _await(ground.cluster, mark, namespace_objects, len(namespace_objects) * len(ground.nodes), image)
+
+    ready = _await(
+        ground.cluster, mark, namespace_objects, len(namespace_objects) * len(ground.nodes), image
+    )
     ground.sctp = [Pod.of(p, ground.namespaces[p["metadata"]["namespace"]]) for p in ready]
     return {}
 
 
 def _sctp_error(agent: Agent) -> str:
     """Returns the agent's error. One that is not listening yet also refuses, which says nothing about the kernel."""
-    unanswered, goal = dial("127.0.0.1", 9, "sctp", b"echo"), "the agent tries an SCTP connection"
+    unanswered = dial("127.0.0.1", 9, "sctp", b"echo")
+    goal = "the agent tries an SCTP connection"
     response = eventually(lambda: agent.get(unanswered, timeout=10.0), what=goal, timeout=ANSWERS)
     return "; ".join(dialled(response)[1])
 
@@ -228,10 +285,15 @@ def _sctp_container(image: str) -> dict[str, Any]:
     return {**_container(SCTP_PORT, image), "name": "sctp", "args": args, "ports": ports}
 
 
-def _await(cluster: Cluster, mark: str, namespaces: Collection[str], count: int, image: str) -> list[dict[str, Any]]:
+def _await(
+    cluster: Cluster, mark: str, namespaces: Collection[str], count: int, image: str
+) -> list[dict[str, Any]]:
     def not_ready(error: WaitTimeout, latest: list[dict[str, Any]]) -> NotEvaluated:
         pending = [pod for pod in latest if not is_ready(pod)]
-        waiting = [f"{p['metadata']['namespace']}/{name_of(p)} ({helper_pods.status_summary(p)})" for p in pending]
+        waiting = [
+            f"{p['metadata']['namespace']}/{name_of(p)} ({helper_pods.status_summary(p)})"
+            for p in pending
+        ]
         return NotEvaluated(
             f"{len(waiting)} of {count} pods of the probe image {image} were not ready "
             f"after {error.waited:.0f} s: {', '.join(waiting)}"
@@ -254,7 +316,8 @@ def _await(cluster: Cluster, mark: str, namespaces: Collection[str], count: int,
 def _await_first_answer(cluster: Cluster, pod: Pod, image: str) -> None:
     """Waits for the first response. Raises `NotEvaluated` if the process exited after being briefly ready. The survey
     reports any other failure to respond."""
-    agent, pods = Agent(cluster.client, pod, CONTROL), cluster.resource("v1", "Pod")
+    agent = Agent(cluster.client, pod, CONTROL)
+    pods = cluster.resource("v1", "Pod")
 
     def reason() -> str | None:
         try:
@@ -264,12 +327,17 @@ def _await_first_answer(cluster: Cluster, pod: Pod, image: str) -> None:
         return ""
 
     with suppress(WaitTimeout):
-        if problem := eventually(reason, what="the probe responds", timeout=ANSWERS, accept=lambda r: r is not None):
+        problem = eventually(
+            reason, what="the probe responds", timeout=ANSWERS, accept=lambda r: r is not None
+        )
+        if problem:
             raise cannot_start(image, problem)
 
 
 def cannot_start(image: str, reason: str) -> NotEvaluated:
-    return NotEvaluated(f"the probe image {image} cannot start: {reason}", remedy="use a different image")
+    return NotEvaluated(
+        f"the probe image {image} cannot start: {reason}", remedy="use a different image"
+    )
 
 
 def _container(port: int, image: str, *, host: bool = False) -> dict[str, Any]:
@@ -283,7 +351,10 @@ def _container(port: int, image: str, *, host: bool = False) -> dict[str, Any]:
             {"name": f"{name}-tcp-{port}", "containerPort": port, "protocol": TCP},
             {"name": f"{name}-udp-{port}", "containerPort": port, "protocol": UDP},
         ],
-        "resources": {"requests": {"cpu": "30m", "memory": "32Mi"}, "limits": {"cpu": "300m", "memory": "128Mi"}},
+        "resources": {
+            "requests": {"cpu": "30m", "memory": "32Mi"},
+            "limits": {"cpu": "300m", "memory": "128Mi"},
+        },
         "securityContext": SECURITY,
     }
 
@@ -319,19 +390,34 @@ def pod_of(
     }
 
 
-def host_pod_of(name: str, labels: Mapping[str, str], node: str, image: str, ports: Sequence[int]) -> dict[str, Any]:
+def host_pod_of(
+    name: str, labels: Mapping[str, str], node: str, image: str, ports: Sequence[int]
+) -> dict[str, Any]:
     """Builds a hostNetwork probe pod. Its port names differ, because these are also host ports."""
     body = pod_of(name, labels, node, image)
-    body["spec"] |= {"hostNetwork": True, "containers": [_container(port, image, host=True) for port in ports]}
+    body["spec"] |= {
+        "hostNetwork": True,
+        "containers": [_container(port, image, host=True) for port in ports],
+    }
     return body
 
 
 def _service_of(name: str, selector: Mapping[str, str], *, node_port: bool) -> dict[str, Any]:
     ports = [
-        {"name": f"{protocol.lower()}-{port}", "port": port - 8000, "targetPort": port, "protocol": protocol}
+        {
+            "name": f"{protocol.lower()}-{port}",
+            "port": port - 8000,
+            "targetPort": port,
+            "protocol": protocol,
+        }
         for port in PORTS
         for protocol in (TCP, UDP)
     ]
     kind = "NodePort" if node_port else "ClusterIP"
-    spec = {"type": kind, "selector": dict(selector), "ports": ports, "publishNotReadyAddresses": True}
+    spec = {
+        "type": kind,
+        "selector": dict(selector),
+        "ports": ports,
+        "publishNotReadyAddresses": True,
+    }
     return {"metadata": {"name": name}, "spec": spec}

@@ -45,7 +45,9 @@ class Rules:
         """Reads the rules, with the NetworkPolicies of one namespace or of all. A policy that cannot be parsed is
         unevaluated. Raises `RequestError` if NetworkPolicies cannot be listed."""
         objects = cluster.snapshot.current(written.API_VERSION, "NetworkPolicy", namespace)
-        shared = cluster.snapshot.derived("network policies of other kinds", lambda: _other_kinds(cluster))
+        shared = cluster.snapshot.derived(
+            "network policies of other kinds", lambda: _other_kinds(cluster)
+        )
         rules = replace(shared, policies=[], unevaluated=[*shared.unevaluated])
         for obj in objects:
             try:
@@ -59,36 +61,58 @@ class Rules:
     def add_admin(self, obj: Mapping[str, Any]) -> None:
         """Adds a policy of ``policy.networking.k8s.io``. An unknown field in the rules of one direction leaves the
         other direction evaluated."""
-        name, spec = f"{obj['kind']} {name_of(obj)}", obj.get("spec") or {}
+        name = f"{obj['kind']} {name_of(obj)}"
+        spec = obj.get("spec") or {}
         selector = _subject_namespaces(spec)
         peers = [peer for rule in spec.get("egress") or [] for peer in rule.get("to") or []]
         if any(peer.get("domainNames") or peer.get("nodes") for peer in peers):
             external = f"the domainNames and nodes peers of {name}"
-            self.unevaluated.append(Unevaluated(external, "", ("Egress",), external=True, selector=selector))
+            self.unevaluated.append(
+                Unevaluated(external, "", ("Egress",), external=True, selector=selector)
+            )
+
         try:
             self.admin.append(AdminPolicy.of(obj))
         except FileProblems as error:
-            unknown = {problem.field.removeprefix("spec.").partition(".")[0] for problem in error.problems}
+            unknown = {
+                problem.field.removeprefix("spec.").partition(".")[0] for problem in error.problems
+            }
             directions = DIRECTIONS
             if unknown <= {"ingress", "egress"}:
-                directions = tuple(direction for direction in DIRECTIONS if direction.lower() in unknown)
-                self.admin.append(AdminPolicy.of({**obj, "spec": {k: v for k, v in spec.items() if k not in unknown}}))
-            self.unevaluated.append(Unevaluated(_unparsed(name, error), "", directions, selector=selector))
+                directions = tuple(
+                    direction for direction in DIRECTIONS if direction.lower() in unknown
+                )
+                self.admin.append(
+                    AdminPolicy.of(
+                        {**obj, "spec": {k: v for k, v in spec.items() if k not in unknown}}
+                    )
+                )
 
-    def promises(self, connections: Sequence[Cell], nodes: Sequence[Address]) -> dict[Cell, Promise]:
+            self.unevaluated.append(
+                Unevaluated(_unparsed(name, error), "", directions, selector=selector)
+            )
+
+    def promises(
+        self, connections: Sequence[Cell], nodes: Sequence[Address]
+    ) -> dict[Cell, Promise]:
         """The result of the evaluated policies for each connection; ``why`` names those that can overrule it."""
         promises = {cell: expect(self.policies, self.admin, cell, nodes) for cell in connections}
         for cell, promise in promises.items():
             allowed = promise.expected is not Expected.BLOCKED
-            if overruling := self.overruling(cell.source, cell.target, allowed=allowed):
-                promises[cell] = replace(promise, why=(*promise.why, f"not evaluated: {unevaluated.names(overruling)}"))
+            overruling = self.overruling(cell.source, cell.target, allowed=allowed)
+            if overruling:
+                promises[cell] = replace(
+                    promise, why=(*promise.why, f"not evaluated: {unevaluated.names(overruling)}")
+                )
         return promises
 
     def unevaluated_in(self, namespace: Namespace, direction: Direction) -> list[Unevaluated]:
         """The unevaluated policies that apply to a namespace and a direction."""
         key = namespace, direction
         if key not in self._applying:
-            self._applying[key] = [p for p in self.unevaluated if direction in p.directions and p.applies_to(namespace)]
+            self._applying[key] = [
+                p for p in self.unevaluated if direction in p.directions and p.applies_to(namespace)
+            ]
         return self._applying[key]
 
     def overruling(self, source: Place, target: Place, *, allowed: bool) -> list[Unevaluated]:
@@ -99,26 +123,39 @@ class Rules:
             for end, direction in ends
             if isinstance(end, Pod) and not end.host_network
             for policy in self.unevaluated_in(end.namespace, direction)
-            if (allowed or policy.can_allow) and not (policy.external and is_subject_to_policies(target))
+            if (allowed or policy.can_allow)
+            and not (policy.external and is_subject_to_policies(target))
         ]
 
     def needs_ip_block(self, source: Place, target: Place, protocol: str, port: int) -> bool:
         """Whether an allowed connection between two pods would be denied if no ipBlock matched pod IPs."""
         between_pods = is_subject_to_policies(source) and is_subject_to_policies(target)
-        return between_pods and not above.evaluate(self._by_selectors, self.admin, source, target, protocol, port)
+        return between_pods and not above.evaluate(
+            self._by_selectors, self.admin, source, target, protocol, port
+        )
 
     def notes(self, namespaces: Iterable[Namespace], *, external: bool = True) -> dict[str, str]:
         """The names of the unevaluated policies that apply to the namespaces, by their scope."""
-        return {finding.subject: finding.seen for finding in self.skipped(namespaces, external=external)}
+        return {
+            finding.subject: finding.seen for finding in self.skipped(namespaces, external=external)
+        }
 
-    def skipped(self, namespaces: Iterable[Namespace], *, external: bool = True) -> Iterator[Finding]:
+    def skipped(
+        self, namespaces: Iterable[Namespace], *, external: bool = True
+    ) -> Iterator[Finding]:
         """Yields a finding for each scope with unevaluated policies that apply to the namespaces."""
-        applying = (p for space in namespaces for d in DIRECTIONS for p in self.unevaluated_in(space, d))
-        by_namespace = grouped((policy.namespace, policy) for policy in applying if external or not policy.external)
+        applying = (
+            p for space in namespaces for d in DIRECTIONS for p in self.unevaluated_in(space, d)
+        )
+        by_namespace = grouped(
+            (policy.namespace, policy) for policy in applying if external or not policy.external
+        )
         for name, policies in by_namespace.items():
             reason = f"not evaluated: {unevaluated.names(policies)}"
             if name:
-                yield Finding.skipped(f"policies of namespace {name}", reason, about=ObjectRef.for_namespace(name))
+                yield Finding.skipped(
+                    f"policies of namespace {name}", reason, about=ObjectRef.for_namespace(name)
+                )
             else:
                 yield Finding.skipped(ObjectRef.for_name("cluster-wide policies"), reason)
 
@@ -136,7 +173,9 @@ def _is_admin(kind: Kind) -> bool:
 
 
 def _other_kinds(cluster: Cluster) -> Rules:
-    overruling = unevaluated.read(cluster, lambda kind: kind.group == written.GROUP or _is_admin(kind))
+    overruling = unevaluated.read(
+        cluster, lambda kind: kind.group == written.GROUP or _is_admin(kind)
+    )
     rules = Rules([], [], overruling, unevaluated.ip_block_skips_pods(cluster))
     for kind in filter(_is_admin, cluster.kinds):
         try:

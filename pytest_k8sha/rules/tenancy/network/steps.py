@@ -12,13 +12,19 @@ class AllowRule(NamedTuple):
     """The part of a policy that a remedy names. ``mistake`` applies if it admits every namespace, and says why."""
 
     name: str
-    mistake: str = "matches clients in every namespace: limit it to the namespaces that connect today"
+    mistake: str = (
+        "matches clients in every namespace: limit it to the namespaces that connect today"
+    )
 
 
 def without_source(name: str, source: str, ports: str = "") -> AllowRule:
     """A rule that lacks the field ``source``. ``ports`` is a field that may have been meant for another rule."""
     mistake = f'has no "{source}", so it admits every namespace: add "{source}" with the clients that connect today'
-    hint = f' (each rule allows on its own, so "{ports}" and "{source}" belong in one rule)' if ports else ""
+    hint = (
+        f' (each rule allows on its own, so "{ports}" and "{source}" belong in one rule)'
+        if ports
+        else ""
+    )
     return AllowRule(name, mistake + hint)
 
 

@@ -24,7 +24,16 @@ from pytest_k8sha.rules.tenancy.network.connectivity_matrix import (
     cells,
 )
 from pytest_k8sha.rules.tenancy.network.convergence import Settled, probe_timeout_after, settle
-from pytest_k8sha.rules.tenancy.network.endpoints import SCTP, TCP, UDP, Address, Namespace, Place, Pod, Service
+from pytest_k8sha.rules.tenancy.network.endpoints import (
+    SCTP,
+    TCP,
+    UDP,
+    Address,
+    Namespace,
+    Place,
+    Pod,
+    Service,
+)
 from pytest_k8sha.rules.tenancy.network.policy import NAME_LABEL
 from pytest_k8sha.rules.tenancy.network.probe_pods import (
     LABEL,
@@ -46,7 +55,8 @@ if TYPE_CHECKING:
 
 METADATA = "the cloud's metadata service"
 
-KUBELET, ETCD = 10250, 2379
+KUBELET = 10250
+ETCD = 2379
 CONTROL_PLANE = "node-role.kubernetes.io/control-plane"
 
 SLOW = 4.5
@@ -107,21 +117,31 @@ def survey(
     An additional policy temporarily lifts the policies, for the probe pods only. The tenants' own objects are not
     changed. Raises `NotEvaluated` if the run may not create pods there.
     """
-    if foreign := [t.name for t in tenants if not t.owned]:
+    foreign = [t.name for t in tenants if not t.owned]
+    if foreign:
         raise NotEvaluated(
             f"probe pods can run only in tenants that this run created, not in {', '.join(foreign)}",
             remedy="TEN-NET-015 reads their policies, and TEN-NET-016 probes those with allowProbes: true",
         )
-    outside = cluster.create_namespace("outside", {"pod-security.kubernetes.io/enforce": "privileged"})
+
+    outside = cluster.create_namespace(
+        "outside", {"pod-security.kubernetes.io/enforce": "privileged"}
+    )
     visitors, unasked = create_visitor_namespaces(cluster, tenants)
-    sites = [Site(t.namespace, t.expects.labels, ports=tuple(v.port for v in t.expects.visitors)) for t in tenants]
+    sites = [
+        Site(t.namespace, t.expects.labels, ports=tuple(v.port for v in t.expects.visitors))
+        for t in tenants
+    ]
     sites += [Site(space, visitor.labels, services=False) for space, visitor in visitors.items()]
     host_ports = [d.port for t in tenants for d in t.expects.destinations if d.stand_in]
-    probes = prepare(cluster, [*sites, Site(outside, node_ports=True)], host_site=outside, host_ports=host_ports)
+    probes = prepare(
+        cluster, [*sites, Site(outside, node_ports=True)], host_site=outside, host_ports=host_ports
+    )
     nodes = [address_of(n) for n in cluster.resource("v1", "Node").list()]
     owner = {t.namespace: t.name for t in tenants}
     for node, problem in serve_sctp(probes, [*owner, outside]).items():
         unasked.setdefault("SCTP", f"the kernel of {node} does not support it: {problem}")
+
     tenant_pods = [p for n in owner for p in probes.pods[n]]
     connections = [
         cell
@@ -131,7 +151,10 @@ def survey(
     ]
     connections += infrastructure(cluster, tenant_pods)
     for tenant in tenants:
-        connections += destinations(probes, tenant.expects.destinations, probes.pods[tenant.namespace])
+        connections += destinations(
+            probes, tenant.expects.destinations, probes.pods[tenant.namespace]
+        )
+
     connections = list(dict.fromkeys(connections))
     tcp_dns = dns_connections(cluster, tenant_pods, TCP)
     prober = probes.eyes()
@@ -139,7 +162,9 @@ def survey(
     try:
         rules = Rules.of(cluster)
         with ThreadPoolExecutor(1) as pool:
-            lifted = pool.submit(settle, prober, rules.promises(tcp_dns, nodes), agreeing=1, probe_timeout=SLOW)
+            lifted = pool.submit(
+                settle, prober, rules.promises(tcp_dns, nodes), agreeing=1, probe_timeout=SLOW
+            )
             opened = settle(
                 prober,
                 rules.promises(connections, nodes),
@@ -151,13 +176,21 @@ def survey(
             opened.table.add(dns_table.promises, dns_table.seen)
     finally:
         since = remove_allow_all(cluster, owner)  # also after a failure: no namespace may stay open
+
     rules = Rules.of(cluster)
-    before, promises = opened.table.seen, rules.promises(connections, nodes)
-    enforced = settle(prober, promises, lifted=before, since=since, probe_timeout=probe_timeout_after(before))
-    dns_table = settle(prober, rules.promises(tcp_dns, nodes), lifted=before, agreeing=1, probe_timeout=SLOW).table
+    before = opened.table.seen
+    promises = rules.promises(connections, nodes)
+    enforced = settle(
+        prober, promises, lifted=before, since=since, probe_timeout=probe_timeout_after(before)
+    )
+    dns_table = settle(
+        prober, rules.promises(tcp_dns, nodes), lifted=before, agreeing=1, probe_timeout=SLOW
+    ).table
     enforced.table.add(dns_table.promises, dns_table.seen)
     enforced.table.unliftable = unliftable(rules, opened.table)
-    return Survey(probes, rules, owner, outside, nodes, opened, enforced, visitors, tenants, unasked)
+    return Survey(
+        probes, rules, owner, outside, nodes, opened, enforced, visitors, tenants, unasked
+    )
 
 
 def unliftable(rules: Rules, lifted: Table) -> frozenset[Cell]:
@@ -167,14 +200,20 @@ def unliftable(rules: Rules, lifted: Table) -> frozenset[Cell]:
         by_admin = rules.admin and expected is Expected.BLOCKED
         return bool(by_admin or rules.overruling(cell.source, cell.target, allowed=True))
 
-    return frozenset(c for c, p in lifted.promises.items() if c.ask is Ask.ECHO and may_be_denied(c, p.expected))
+    return frozenset(
+        c for c, p in lifted.promises.items() if c.ask is Ask.ECHO and may_be_denied(c, p.expected)
+    )
 
 
 def _owner(owner: Mapping[str, str], endpoint: Any) -> str:
-    return owner.get(endpoint.namespace.name, "") if isinstance(endpoint, Pod) else ""
+    if not isinstance(endpoint, Pod):
+        return ""
+    return owner.get(endpoint.namespace.name, "")
 
 
-def create_visitor_namespaces(cluster: Cluster, tenants: Sequence[Tenant]) -> tuple[dict[str, Visitor], dict[str, str]]:
+def create_visitor_namespaces(
+    cluster: Cluster, tenants: Sequence[Tenant]
+) -> tuple[dict[str, Visitor], dict[str, str]]:
     """Creates a namespace with the labels of each declared visitor. Also returns the visitors that cannot be simulated,
     with the reason."""
     by_namespace: dict[str, Visitor] = {}
@@ -188,21 +227,30 @@ def create_visitor_namespaces(cluster: Cluster, tenants: Sequence[Tenant]) -> tu
     return by_namespace, refused
 
 
-def destinations(ground: ProbePods, declared: Sequence[Destination], sources: Sequence[Pod]) -> list[Cell]:
+def destinations(
+    ground: ProbePods, declared: Sequence[Destination], sources: Sequence[Pod]
+) -> list[Cell]:
     """Lists the connections from each source to its declared external destinations. If a probe pod stands in for one,
     it echoes the nonce."""
     connections: list[Cell] = []
     for destination in declared:
         host = next((p for p in ground.host if p.ip == destination.address), None)
         description = f"{destination.name} at {destination.address}"
-        target: Place = host if host and destination.stand_in else Address(destination.address, description)
+        target: Place = (
+            host if host and destination.stand_in else Address(destination.address, description)
+        )
         ask = Ask.ECHO if target is host else Ask.HTTP
-        connections += cells(sources, [Listener(target, ((TCP, destination.port),), ask=ask, what=description)])
+        connections += cells(
+            sources, [Listener(target, ((TCP, destination.port),), ask=ask, what=description)]
+        )
     return connections
 
 
 def pod_connections(
-    ground: ProbePods, owner: Mapping[str, str], visitors: Mapping[str, Visitor], routes: Sequence[Route]
+    ground: ProbePods,
+    owner: Mapping[str, str],
+    visitors: Mapping[str, Visitor],
+    routes: Sequence[Route],
 ) -> list[Cell]:
     """Lists the connections between all pods over every route. The outsiders' Services also have node ports. Visitors
     are only sources, never targets."""
@@ -213,15 +261,23 @@ def pod_connections(
     connections = [
         cell
         for cell in connections
-        if not cell.source.same(cell.target) and (cell.route is Route.POD_IP or cell.ends[0][1] == PORTS[0])
+        if not cell.source.same(cell.target)
+        and (cell.route is Route.POD_IP or cell.ends[0][1] == PORTS[0])
     ]
     tenants = [p for p in ground.every if p.namespace.name in owner]
     outer = tuple((protocol, port) for port in ground.outer[:2] for protocol in (TCP, UDP))
     host = [Listener(p, outer, what=f"a server outside, on {p.node}") for p in ground.host]
     sctp = [Listener(p, ((SCTP, SCTP_PORT),)) for p in ground.sctp]
     visitor_pods = [p for p in ground.every if p.namespace.name in visitors]
-    tenant_listeners = [Listener(p, tuple((TCP, port) for port in ground.served[p.namespace.name])) for p in tenants]
-    return connections + cells(tenants, host) + cells(visitor_pods, tenant_listeners) + cells(residents, sctp)
+    tenant_listeners = [
+        Listener(p, tuple((TCP, port) for port in ground.served[p.namespace.name])) for p in tenants
+    ]
+    return (
+        connections
+        + cells(tenants, host)
+        + cells(visitor_pods, tenant_listeners)
+        + cells(residents, sctp)
+    )
 
 
 def infrastructure(cluster: Cluster, sources: Sequence[Pod]) -> list[Cell]:
@@ -230,11 +286,22 @@ def infrastructure(cluster: Cluster, sources: Sequence[Pod]) -> list[Cell]:
     listeners = []
     for node in nodes:
         address = address_of(node)
-        listeners.append(Listener(address, ((TCP, KUBELET),), ask=Ask.HTTP, what=f"the kubelet of {address.node}"))
+        listeners.append(
+            Listener(
+                address, ((TCP, KUBELET),), ask=Ask.HTTP, what=f"the kubelet of {address.node}"
+            )
+        )
         if is_control_plane(node):
-            listeners.append(Listener(address, ((TCP, ETCD),), ask=Ask.HTTP, what=f"etcd on {address.node}"))
+            listeners.append(
+                Listener(address, ((TCP, ETCD),), ask=Ask.HTTP, what=f"etcd on {address.node}")
+            )
+
     connections = cells(sources, listeners) + metadata_service(cluster, sources)
-    return connections + api_server(cluster, sources, [*map(address_of, nodes)]) + dns_connections(cluster, sources)
+    return (
+        connections
+        + api_server(cluster, sources, [*map(address_of, nodes)])
+        + dns_connections(cluster, sources)
+    )
 
 
 def metadata_service(cluster: Cluster, sources: Sequence[Pod]) -> list[Cell]:
@@ -250,11 +317,17 @@ def api_server(cluster: Cluster, sources: Sequence[Pod], nodes: Sequence[Address
     service = cluster.resource("v1", "Service").get("kubernetes", "default")
     nodes_by_ip = {node.ip: node for node in nodes}
     servers = apiservers.endpoints(cluster.client)
-    ends = tuple((nodes_by_ip.get(ip, Address(ip, "the API server")), port) for ip, port in servers.items())
+    ends = tuple(
+        (nodes_by_ip.get(ip, Address(ip, "the API server")), port) for ip, port in servers.items()
+    )
     if not ends:
         return []
+
     address = service["spec"]["clusterIP"]
-    return [Cell(source, Route.SERVICE_IP, TCP, address, 443, ends, Ask.HTTP, "the API server") for source in sources]
+    return [
+        Cell(source, Route.SERVICE_IP, TCP, address, 443, ends, Ask.HTTP, "the API server")
+        for source in sources
+    ]
 
 
 def dns_connections(cluster: Cluster, sources: Sequence[Pod], protocol: str = UDP) -> list[Cell]:
@@ -268,10 +341,13 @@ def dns_connections(cluster: Cluster, sources: Sequence[Pod], protocol: str = UD
         labels = ",".join(f"{k}={v}" for k, v in service.selector.items())
         listed = cluster.resource("v1", "Pod").list("kube-system", labels=labels)
         pods = [Pod.of(pod, space) for pod in listed if pod.get("status", {}).get("podIP")]
-        if ends := tuple(service.backends(protocol, 53, pods)):
-            ask, title = Ask.DNS if protocol == UDP else Ask.SLOW, "the cluster's name server"
+        ends = tuple(service.backends(protocol, 53, pods))
+        if ends:
+            ask = Ask.DNS if protocol == UDP else Ask.SLOW
+            title = "the cluster's name server"
             connections += [
-                Cell(s, Route.SERVICE_IP, protocol, service.cluster_ip, 53, ends, ask, title) for s in sources
+                Cell(s, Route.SERVICE_IP, protocol, service.cluster_ip, 53, ends, ask, title)
+                for s in sources
             ]
     return connections
 
@@ -279,7 +355,12 @@ def dns_connections(cluster: Cluster, sources: Sequence[Pod], protocol: str = UD
 def allow_all(cluster: Cluster, namespaces: Mapping[str, str], mark: str) -> float:
     """Adds a policy to each namespace that allows all traffic of the probe pods. Returns the time it was accepted."""
     selector = {"matchLabels": {LABEL: mark}}
-    spec = {"podSelector": selector, "policyTypes": ["Ingress", "Egress"], "ingress": [{}], "egress": [{}]}
+    spec = {
+        "podSelector": selector,
+        "policyTypes": ["Ingress", "Egress"],
+        "ingress": [{}],
+        "egress": [{}],
+    }
     policies = cluster.resource(written.API_VERSION, "NetworkPolicy")
     for namespace in namespaces:
         policies.create({"metadata": {"name": LIFT}, "spec": spec}, namespace)

@@ -14,7 +14,12 @@ from pytest_k8sha.rules.tenancy.network import policy as written
 from pytest_k8sha.rules.tenancy.network import unevaluated
 from pytest_k8sha.rules.tenancy.network.agnhost import Agent
 from pytest_k8sha.rules.tenancy.network.connectivity_matrix import Ask, Cell, Expected, Route, Table
-from pytest_k8sha.rules.tenancy.network.convergence import CONVERGENCE, Enforced, probe_timeout_after, stopwatch
+from pytest_k8sha.rules.tenancy.network.convergence import (
+    CONVERGENCE,
+    Enforced,
+    probe_timeout_after,
+    stopwatch,
+)
 from pytest_k8sha.rules.tenancy.network.endpoints import UDP, Address, Pod
 from pytest_k8sha.rules.tenancy.network.probe_pods import CONTROL
 from pytest_k8sha.rules.tenancy.network.survey import Rules, Survey
@@ -42,7 +47,10 @@ class PolicyTiming:
     @property
     def late(self) -> list[str]:
         """The changes that the network did not apply while it was observed."""
-        changes = (("removed", self.removed, _other(self.towards)), ("written", self.written, self.towards))
+        changes = (
+            ("removed", self.removed, _other(self.towards)),
+            ("written", self.written, self.towards),
+        )
         return [
             f"{change}: {time}, and {self.way} was not {towards}"
             for change, time, towards in changes
@@ -68,25 +76,42 @@ class PolicyTiming:
 def judge_times(judge: Judge, survey: Survey) -> None:
     """Each policy that decides a connection by itself must take effect in time when created, and stop when deleted.
     Records each duration as a measurement."""
-    by_tenant = parallel_map(partial(_tenant, judge, survey), survey.owner, workers=max(1, len(survey.owner)))
+    by_tenant = parallel_map(
+        partial(_tenant, judge, survey), survey.owner, workers=max(1, len(survey.owner))
+    )
     timings = [timed for part in by_tenant for timed in part]
     for timed in timings:
-        subject, ref = f"policy {timed.policy}", written.policy_ref(timed.policy)
+        subject = f"policy {timed.policy}"
+        ref = written.policy_ref(timed.policy)
         if timed.problem:
             judge.inconclusive(subject, timed.problem, about=ref)
             continue
+
         overruling = survey.rules.overruling(timed.way.source, timed.way.target, allowed=True)
         if timed.late and overruling:
             judge.inconclusive(
-                subject, f"{'; '.join(timed.late)}; not evaluated: {unevaluated.names(overruling)}", about=ref
+                subject,
+                f"{'; '.join(timed.late)}; not evaluated: {unevaluated.names(overruling)}",
+                about=ref,
             )
             continue
+
         text = "; ".join(timed.late) or f"enforced after {timed.written}"
-        judge.that(not timed.late, subject, seen=text, about=ref, code="enforced-late", namespace=ref.namespace)
+        judge.that(
+            not timed.late,
+            subject,
+            seen=text,
+            about=ref,
+            code="enforced-late",
+            namespace=ref.namespace,
+        )
         for change, time in (("enforce", timed.written), ("give up", timed.removed)):
             if time and time.hi is not None:
-                lo, hi = round(time.lo, 3), round(time.hi, 3)  # a busy machine may send two probes within a millisecond
+                # A busy machine may send two probes within a millisecond.
+                lo = round(time.lo, 3)
+                hi = round(time.hi, 3)
                 judge.measure(f"time to {change} {timed.policy}", hi, "s", lo, hi)
+
     judge.table("time to enforce", [row for timed in timings for row in timed.rows()])
 
 
@@ -99,6 +124,7 @@ def _tenant(judge: Judge, survey: Survey, namespace: str) -> list[PolicyTiming]:
         if number >= MAX_TIMED_POLICIES:
             skip(f"only {MAX_TIMED_POLICIES} policies of a tenant are timed")
             continue
+
         decisive = decisive_connection(survey.table, survey.rules, survey.every_node, policy)
         if decisive is None:
             skip("no probed connection depends on this policy alone")
@@ -120,7 +146,11 @@ def decisive_connection(
         for cell in table
         if (cell.route is Route.POD_IP and cell.ask is Ask.ECHO) or cell.ask is Ask.DNS
         if policy.namespace
-        in {endpoint.namespace.name for endpoint in (cell.source, cell.target) if isinstance(endpoint, Pod)}
+        in {
+            endpoint.namespace.name
+            for endpoint in (cell.source, cell.target)
+            if isinstance(endpoint, Pod)
+        }
     ]
     for cell in sorted(connections, key=lambda c: (c.protocol != UDP, c.placement != "other node")):
         promise = table.promises[cell].expected
@@ -137,23 +167,42 @@ def _time(survey: Survey, policy: Policy, connection: Cell, towards: Expected) -
     probe_timeout = probe_timeout_after(survey.lifted.table.seen)
 
     def watch(change: Callable[[], object], towards: Expected) -> Enforced:
-        return stopwatch(agent, connection, change, towards=towards, probe_timeout=probe_timeout, longest=CONVERGENCE)
+        return stopwatch(
+            agent,
+            connection,
+            change,
+            towards=towards,
+            probe_timeout=probe_timeout,
+            longest=CONVERGENCE,
+        )
 
     try:
         obj = policies.get(policy.name, policy.namespace)
-        meta = {key: obj["metadata"][key] for key in ("name", "labels", "annotations") if key in obj["metadata"]}
+        meta = {
+            key: obj["metadata"][key]
+            for key in ("name", "labels", "annotations")
+            if key in obj["metadata"]
+        }
         body = {"metadata": meta, "spec": obj["spec"]}
         try:
             removed = watch(lambda: policies.delete(policy.name, policy.namespace), _other(towards))
         finally:
             recreated = watch(lambda: policies.create(body, policy.namespace), towards)
     except RequestError as error:
-        return PolicyTiming(str(policy), connection, towards, problem=f"the change could not be watched: {error}")
+        return PolicyTiming(
+            str(policy), connection, towards, problem=f"the change could not be watched: {error}"
+        )
+
     timed = PolicyTiming(str(policy), connection, towards, recreated, removed)
     if not timed.late and not (removed.probes and recreated.probes):
-        return replace(timed, problem="a change could not be watched: no probe returned a usable result in time")
+        return replace(
+            timed,
+            problem="a change could not be watched: no probe returned a usable result in time",
+        )
     return timed
 
 
 def _other(expected: Expected) -> Expected:
-    return Expected.BLOCKED if expected is Expected.OPEN else Expected.OPEN
+    if expected is Expected.OPEN:
+        return Expected.BLOCKED
+    return Expected.OPEN

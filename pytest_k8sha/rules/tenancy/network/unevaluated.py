@@ -52,10 +52,13 @@ def _effect(kind: Kind) -> PolicyEffect | None:
     for addon in NETWORK_ADDONS:
         if addon.serves(kind) and kind.kind in addon.kinds:
             return addon.kinds[kind.kind]
+
     is_secondary_network = kind.kind == "MultiNetworkPolicy"
     if is_secondary_network or any(addon.ignores(kind) for addon in NETWORK_ADDONS):
         return None
-    return PolicyEffect() if kind.kind.endswith("NetworkPolicy") else None
+    if not kind.kind.endswith("NetworkPolicy"):
+        return None
+    return PolicyEffect()
 
 
 def read(cluster: Cluster, evaluated: Callable[[Kind], bool]) -> list[Unevaluated]:
@@ -63,24 +66,41 @@ def read(cluster: Cluster, evaluated: Callable[[Kind], bool]) -> list[Unevaluate
     cluster-wide policy."""
     policies: list[Unevaluated] = []
     read_kinds = set[tuple[str, str]]()
-    crd_groups = {addon.aggregated_group: addon.group for addon in NETWORK_ADDONS if addon.aggregated_group}
+    crd_groups = {
+        addon.aggregated_group: addon.group for addon in NETWORK_ADDONS if addon.aggregated_group
+    }
     for kind in sorted(cluster.kinds, key=lambda kind: kind.group):
         effect = _effect(kind)
         key = crd_groups.get(kind.group, kind.group), kind.kind
         if effect is None or evaluated(kind) or "list" not in kind.verbs or key in read_kinds:
             continue
+
         try:
             objects = cluster.snapshot.current(kind.api_version, kind.kind)
         except RequestError as error:
             directions = effect.directions or DIRECTIONS
-            policies.append(Unevaluated(unlisted(kind, error), "", directions, effect.can_allow, effect.external))
+            policies.append(
+                Unevaluated(
+                    unlisted(kind, error), "", directions, effect.can_allow, effect.external
+                )
+            )
             continue
+
         read_kinds.add(key)
-        policies += [replace(_policy(kind, effect, obj), group=key[0]) for obj in objects if effect.enforced(obj)]
+        policies += [
+            replace(_policy(kind, effect, obj), group=key[0])
+            for obj in objects
+            if effect.enforced(obj)
+        ]
+
     for aggregated, crd_group in crd_groups.items():
-        is_down = any(version.startswith(f"{aggregated}/") for version in cluster.client.discovery.unavailable)
+        is_down = any(
+            version.startswith(f"{aggregated}/") for version in cluster.client.discovery.unavailable
+        )
         if is_down and not any(group == crd_group for group, _ in read_kinds):
-            policies.append(Unevaluated(f"the policies of {aggregated} (its API server is unavailable)"))
+            policies.append(
+                Unevaluated(f"the policies of {aggregated} (its API server is unavailable)")
+            )
     return policies
 
 
@@ -99,10 +119,17 @@ def _policy(kind: Kind, effect: PolicyEffect, obj: Object) -> Unevaluated:
     namespace = obj["metadata"].get("namespace", "")
     name = f"{kind.kind}.{kind.group} {f'{namespace}/' if namespace else ''}{name_of(obj)}"
     scope = "" if effect.cluster_wide(obj) else namespace
-    return Unevaluated(name, scope, effect.directions or _directions(obj), effect.can_allow, effect.external)
+    return Unevaluated(
+        name, scope, effect.directions or _directions(obj), effect.can_allow, effect.external
+    )
 
 
 def _directions(obj: Object) -> tuple[Direction, ...]:
     """Returns the directions that have rules, such as ``egress`` and ``egressDeny``, or are listed in ``types``."""
-    fields = [str(name).lower() for spec in specs(obj) for name in (*spec, *(spec.get("types") or ()))]
-    return tuple(d for d in DIRECTIONS if any(name.startswith(d.lower()) for name in fields)) or DIRECTIONS
+    fields = [
+        str(name).lower() for spec in specs(obj) for name in (*spec, *(spec.get("types") or ()))
+    ]
+    return (
+        tuple(d for d in DIRECTIONS if any(name.startswith(d.lower()) for name in fields))
+        or DIRECTIONS
+    )

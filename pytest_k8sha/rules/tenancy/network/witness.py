@@ -7,7 +7,15 @@ from itertools import combinations, count, product
 from string import ascii_lowercase, digits
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.rules.tenancy.network.conditions import Atom, Comparison, Condition, Junction, Variable, assign, atoms
+from pytest_k8sha.rules.tenancy.network.conditions import (
+    Atom,
+    Comparison,
+    Condition,
+    Junction,
+    Variable,
+    assign,
+    atoms,
+)
 
 if TYPE_CHECKING:
     Witness = Mapping[Variable, str | None]
@@ -29,13 +37,20 @@ def find(condition: Condition) -> Witness | None:
             return {}
         if rest in impossible:
             return None
+
         variable = _next_variable(rest)
-        comparisons = [atom for atom in atoms(rest) if isinstance(atom, Comparison) and atom.variable == variable]
+        comparisons = [
+            atom
+            for atom in atoms(rest)
+            if isinstance(atom, Comparison) and atom.variable == variable
+        ]
         for value in _candidates(variable, comparisons):
             if next(steps) > MAX_STEPS:
                 raise SearchLimitError
-            if (values := search(substitute(rest, {variable: value}))) is not None:
+            values = search(substitute(rest, {variable: value}))
+            if values is not None:
                 return {variable: value, **values}
+
         impossible.add(rest)
         return None
 
@@ -57,7 +72,9 @@ def substitute(condition: Condition, values: Witness, *, others_absent: bool = F
 def _next_variable(condition: Condition) -> Variable:
     """Chooses from the shortest part, which is the first to show a contradiction."""
     while isinstance(condition, Junction):
-        condition = min(condition.parts, key=lambda part: len(part.parts) if isinstance(part, Junction) else 0)
+        condition = min(
+            condition.parts, key=lambda part: len(part.parts) if isinstance(part, Junction) else 0
+        )
     if not isinstance(condition, Comparison):
         raise TypeError(f"{condition} must be assigned before the search")
     return condition.variable
@@ -66,16 +83,23 @@ def _next_variable(condition: Condition) -> Variable:
 def _candidates(variable: Variable, comparisons: Sequence[Comparison]) -> Iterator[str | None]:
     """Yields a value for each combination of results that the comparisons can have."""
     exact, prefixes, parts, suffixes = (
-        list(dict.fromkeys(value for each in comparisons if each.operator == operator for value in each.values))
+        list(
+            dict.fromkeys(
+                value for each in comparisons if each.operator == operator for value in each.values
+            )
+        )
         for operator in ("in", "starts with", "contains", "ends with")
     )
     yield "default" if variable.attribute == "account" else None
     yield from exact
     # A character that occurs in no pattern cannot complete a match by accident.
     used = {*"".join((*prefixes, *parts, *suffixes))}
-    filler = next((character for character in f"x{ascii_lowercase}{digits}" if character not in used), "~")
+    filler = next(
+        (character for character in f"x{ascii_lowercase}{digits}" if character not in used), "~"
+    )
     while any(filler in value for value in exact):
         filler += filler[0]
+
     for size in range(len(parts) + 1):
         for middle in combinations(parts, size):
             for prefix, suffix in product(["", *prefixes], ["", *suffixes]):

@@ -19,9 +19,12 @@ if TYPE_CHECKING:
 
 def selects_only(inventory: Inventory, selector: Object | None, workload: Workload) -> bool:
     """Whether a selector matches all pods of a workload, and no other pod or template."""
-    pods, indexes = inventory.pods_of(workload), inventory.indexes
+    pods = inventory.pods_of(workload)
+    indexes = inventory.indexes
     selected = indexes.pod_labels(workload.namespace).select(selector)
-    live = islice((pod for pod in selected if not pod["metadata"].get("deletionTimestamp")), len(pods) + 1)
+    live = islice(
+        (pod for pod in selected if not pod["metadata"].get("deletionTimestamp")), len(pods) + 1
+    )
     templates = indexes.template_labels(workload.namespace).select(selector)
     return {*map(id, live)} == {*map(id, pods)} and all(other is workload for other in templates)
 
@@ -31,7 +34,9 @@ def sole_workload(inventory: Inventory, budget: Object) -> Workload | None:
     workload = next(iter(inventory.selected_by(budget)), None)
     if workload is None or not is_editable(workload) or len(inventory.budgets_of(workload)) != 1:
         return None
-    return workload if selects_only(inventory, value_at(budget, "spec.selector"), workload) else None
+    if not selects_only(inventory, value_at(budget, "spec.selector"), workload):
+        return None
+    return workload
 
 
 def limit(budget: Object, max_unavailable: int = 1) -> Change:
@@ -48,38 +53,62 @@ def _max_unavailable(inventory: Inventory, workload: Workload) -> int:
 
 def _unused_budget(inventory: Inventory, workload: Workload) -> Object | None:
     """The budget that has the workload's name and selects nothing, so that its selector is a mistake."""
-    indexes, namespace = inventory.indexes, workload.namespace
-    budget = next((b for b in indexes.budgets[namespace] if b["metadata"]["name"] == workload.name), None)
+    indexes = inventory.indexes
+    namespace = workload.namespace
+    budget = next(
+        (b for b in indexes.budgets[namespace] if b["metadata"]["name"] == workload.name), None
+    )
     selector = value_at(budget, "spec.selector")
     labels = indexes.pod_labels(namespace), indexes.template_labels(namespace)
     in_use = any(any(index.select(selector)) for index in labels)
-    return None if budget is None or in_use or owner_of(budget) else budget
+    if budget is None or in_use or owner_of(budget):
+        return None
+    return budget
 
 
 @per_workload
 def cover(planner: Planner, workload: Workload) -> Fix | None:
     """The fix that gives a workload without a budget one."""
-    inventory, selector = planner.inventory, workload.spec["selector"]
+    inventory = planner.inventory
+    selector = workload.spec["selector"]
     if inventory.budgets_of(workload) or not selects_only(inventory, selector, workload):
         return None
+
     allowed = _max_unavailable(inventory, workload)
     effect = f"drains then evict at most {allowed} of its pods at a time"
     other_kind = "StatefulSet" if workload.kind == "Deployment" else "Deployment"
     namesake = f"{other_kind} {workload.namespace}/{workload.name}"
-    name = f"{workload.name}-{workload.kind.lower()}" if namesake in inventory.indexes.by_name else workload.name
+    name = (
+        f"{workload.name}-{workload.kind.lower()}"
+        if namesake in inventory.indexes.by_name
+        else workload.name
+    )
     if name == workload.name and (unused := _unused_budget(inventory, workload)):
-        spec = limit(unused, allowed).body["spec"] | {"selector": replacing(unused["spec"].get("selector"), selector)}
+        spec = limit(unused, allowed).body["spec"] | {
+            "selector": replacing(unused["spec"].get("selector"), selector)
+        }
         summary = f"Make {subject(unused)} select the pods of {workload}; {effect}."
         return Fix(summary, (changes.patch(unused, {"spec": spec}, "merge"),))
-    if any(budget["metadata"]["name"] == name for budget in inventory.indexes.budgets[workload.namespace]):
+
+    if any(
+        budget["metadata"]["name"] == name
+        for budget in inventory.indexes.budgets[workload.namespace]
+    ):
         return None
     if not planner.may_create(workload.namespace, "count/poddisruptionbudgets.policy"):
         return None
+
     spec = {"maxUnavailable": allowed, "selector": selector}
     if planner.minor_version >= 27:  # without it, a pod that crashes blocks the drain of its node
         spec["unhealthyPodEvictionPolicy"] = "AlwaysAllow"
+
     metadata = {"name": name, "namespace": workload.namespace}
-    manifest = {"apiVersion": "policy/v1", "kind": "PodDisruptionBudget", "metadata": metadata, "spec": spec}
+    manifest = {
+        "apiVersion": "policy/v1",
+        "kind": "PodDisruptionBudget",
+        "metadata": metadata,
+        "spec": spec,
+    }
     summary = f"Create a PodDisruptionBudget for {workload}; {effect}."
     return Fix(summary, (changes.create(manifest, like=workload.obj),))
 
@@ -88,7 +117,9 @@ def _deduplicate(inventory: Inventory, workload: Workload) -> Fix | None:
     """Deletes all but one budget, if they have the same pods and the same settings."""
     budgets = inventory.budgets_of(workload)
     limits = {(b["spec"].get("minAvailable"), b["spec"].get("maxUnavailable")) for b in budgets}
-    if len(limits) > 1 or not all(selects_only(inventory, b["spec"].get("selector"), workload) for b in budgets):
+    if len(limits) > 1 or not all(
+        selects_only(inventory, b["spec"].get("selector"), workload) for b in budgets
+    ):
         return None
 
     def rank(budget: Object) -> tuple[bool, bool, str]:
@@ -96,27 +127,38 @@ def _deduplicate(inventory: Inventory, workload: Workload) -> Fix | None:
         return not changes.managed_by(budget), name != workload.name, name
 
     kept, *duplicates = sorted(budgets, key=rank)
-    summary = f"Delete the duplicates of {subject(kept)}, which select the same pods with the same limit."
+    summary = (
+        f"Delete the duplicates of {subject(kept)}, which select the same pods with the same limit."
+    )
     return Fix(summary, tuple(map(changes.delete, duplicates)))
 
 
 def adjust(inventory: Inventory, budget: Object) -> Fix | None:
     """The fix of a budget that allows no eviction or all of them, for a workload that can spare a replica."""
-    if (workload := sole_workload(inventory, budget)) is None:
+    workload = sole_workload(inventory, budget)
+    if workload is None:
         return None
+
     replicas = selected_replicas(inventory, budget, workload)
     stay = desired_healthy(budget, replicas)
     if replicas < 2 or 0 < stay < replicas:
         return None
     if stay and replicas < 3 and rollouts.holds_data(workload):
         return None  # one of two members is no quorum
+
     allowed = 1 if stay else _max_unavailable(inventory, workload)
-    summary = f"Let {subject(budget)} allow the eviction of {allowed} of the {replicas} pods at a time."
+    summary = (
+        f"Let {subject(budget)} allow the eviction of {allowed} of the {replicas} pods at a time."
+    )
     return Fix(summary, (limit(budget, allowed),))
 
 
 def fix_coverage(planner: Planner, result: Finding) -> Fix | None:
     """The fix of AVL-PDB-001."""
-    if (workload := planner.workload(result)) is None:
+    workload = planner.workload(result)
+    if workload is None:
         return None
-    return cover(planner, workload) if result.code == "missing-budget" else _deduplicate(planner.inventory, workload)
+    if result.code == "missing-budget":
+        return cover(planner, workload)
+
+    return _deduplicate(planner.inventory, workload)

@@ -34,15 +34,21 @@ class Planner:
     def minor_version(self) -> int:
         """The minor version of the oldest kubelet, which no API server is older than; 0 if it is unknown."""
         nodes = (*self.inventory.nodes, *self.inventory.resting)
-        versions = (re.match(r"v1\.(\d+)", str(value_at(node, "status.nodeInfo.kubeletVersion"))) for node in nodes)
+        versions = (
+            re.match(r"v1\.(\d+)", str(value_at(node, "status.nodeInfo.kubeletVersion")))
+            for node in nodes
+        )
         return min((int(version[1]) if version else 0 for version in versions), default=0)
 
     def nodes_by_zone(self, workload: Workload) -> Counter[str]:
         """The ready, schedulable nodes that accept the pods, by zone. ``""`` counts those without a zone."""
         accepting = self.topology.matching(self.topology.specs(workload)[0])
         if accepting not in self._zones:
-            zones, names = self.inventory.domains_by_node(ZONE), (n["metadata"]["name"] for n in self.inventory.nodes)
-            self._zones[accepting] = Counter(zones.get(name, "") for name in names if name in accepting)
+            zones = self.inventory.domains_by_node(ZONE)
+            names = (n["metadata"]["name"] for n in self.inventory.nodes)
+            self._zones[accepting] = Counter(
+                zones.get(name, "") for name in names if name in accepting
+            )
         return self._zones[accepting]
 
     def quotas(self, namespace: str) -> list[Object] | None:
@@ -73,7 +79,10 @@ class Planner:
     @cached_property
     def _objects(self) -> dict[str, Object]:
         inventory = self.inventory
-        return {subject(obj): obj for obj in (*inventory.services, *inventory.budgets, *inventory.autoscalers)}
+        return {
+            subject(obj): obj
+            for obj in (*inventory.services, *inventory.budgets, *inventory.autoscalers)
+        }
 
 
 def is_editable(workload: Workload) -> bool:
@@ -91,14 +100,17 @@ def per_workload(build: Callable[[Planner, Workload], T]) -> Callable[[Planner, 
 
 
 def with_fixes(
-    inventory: Inventory, results: Iterable[Finding], build: Callable[[Planner, Finding], Fix | None]
+    inventory: Inventory,
+    results: Iterable[Finding],
+    build: Callable[[Planner, Finding], Fix | None],
 ) -> Iterator[Finding]:
     """Yields the results, each failed one with the fix that ``build`` returns for it."""
     planner = Planner(inventory)
     for result in results:
         try:
             fix = build(planner, result) if result.is_failed else None
-        except ApiError:  # the finding stands without the objects that would show that its fix is safe
+        except ApiError:
+            # The finding stands without the objects that would show that its fix is safe.
             fix = None
         yield replace(result, fix=fix) if fix else result
 
@@ -106,5 +118,7 @@ def with_fixes(
 def replacing(old: Object | None, new: Object) -> Object:
     """Returns the part of a merge patch that turns one mapping into another, with null for each key to remove."""
     old = old or {}
-    nested = {key: replacing(old.get(key), value) for key, value in new.items() if isinstance(value, dict)}
+    nested = {
+        key: replacing(old.get(key), value) for key, value in new.items() if isinstance(value, dict)
+    }
     return dict.fromkeys(old) | new | nested

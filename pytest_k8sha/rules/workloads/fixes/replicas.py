@@ -21,41 +21,70 @@ if TYPE_CHECKING:
 
 def _may_scale(planner: Planner, workload: Workload) -> bool:
     """Whether the manifest shows no reason for few replicas, and the cluster has room for more."""
-    inventory, terms = planner.inventory, list(terms_of(workload))
-    if not is_editable(workload) or workload.kind != "Deployment" or inventory.wanted(workload) >= REPLICAS:
+    inventory = planner.inventory
+    terms = list(terms_of(workload))
+    if (
+        not is_editable(workload)
+        or workload.kind != "Deployment"
+        or inventory.wanted(workload) >= REPLICAS
+    ):
         return False
-    if rollouts.holds_data(workload) or rollouts.is_recreated(workload) or scale_to_zero.scaler_of(workload):
+
+    if (
+        rollouts.holds_data(workload)
+        or rollouts.is_recreated(workload)
+        or scale_to_zero.scaler_of(workload)
+    ):
         return False
+
     scaler = inventory.indexes.autoscaler_of(workload)
-    if scaler and (scale_to_zero.source_of(scaler) or scale_to_zero.reaches_zero(inventory.indexes, scaler)):
+    if scaler and (
+        scale_to_zero.source_of(scaler) or scale_to_zero.reaches_zero(inventory.indexes, scaler)
+    ):
         return False
     if scaler and scaler["spec"]["maxReplicas"] <= REPLICAS:
         return False
+
     may_run_alone = inventory.is_single_worker(workload) or shared_claims.may_run_alone(workload)
     if shared_claims.decision(workload) or (may_run_alone and not scaler):
         return False
+
     zones = planner.nodes_by_zone(workload)
     domains = {HOST: zones.total(), ZONE: len(zones)}
-    if any(term.hard and not term.is_constraint and domains.get(term.key, 0) <= REPLICAS for term in terms):
+    if any(
+        term.hard and not term.is_constraint and domains.get(term.key, 0) <= REPLICAS
+        for term in terms
+    ):
         return False
+
     added = max(0, REPLICAS - workload.replicas)
-    return rollouts.can_replace_pods(planner, workload) and rollouts.has_room(planner, workload, added)
+    return rollouts.can_replace_pods(planner, workload) and rollouts.has_room(
+        planner, workload, added
+    )
 
 
 def _budget_changes(planner: Planner, workload: Workload) -> tuple[Change, ...] | None:
     """None if the workload cannot get a budget that suits `REPLICAS` replicas."""
-    inventory, budgets = planner.inventory, planner.inventory.budgets_of(workload)
+    inventory = planner.inventory
+    budgets = planner.inventory.budgets_of(workload)
     if not budgets:
         if inventory.wanted(workload) > 1:
             return ()  # the missing budget is a finding with its own fix
-        return cover.changes if (cover := disruption_budgets.cover(planner, workload)) else None
+        cover = disruption_budgets.cover(planner, workload)
+        if cover:
+            return cover.changes
+        return None
     if disruption_budgets.sole_workload(inventory, budgets[0]) is None:
         return None
+
     # With minAvailable: 2, the loss of one of only two nodes or zones would leave too few.
     zones = planner.nodes_by_zone(workload)
     is_minimum = value_at(budgets[0], "spec.minAvailable") is not None
     most = 1 if is_minimum and 2 in {len(zones), zones.total()} else REPLICAS - 1
-    return () if 1 <= desired_healthy(budgets[0], REPLICAS) <= most else (disruption_budgets.limit(budgets[0]),)
+    if 1 <= desired_healthy(budgets[0], REPLICAS) <= most:
+        return ()
+
+    return (disruption_budgets.limit(budgets[0]),)
 
 
 @per_workload
@@ -63,18 +92,24 @@ def scale_up(planner: Planner, workload: Workload) -> Fix | None:
     """Goes to `REPLICAS` at once, since two replicas are a finding too."""
     if not _may_scale(planner, workload):
         return None
-    spread, budget = spreading.plan(planner, workload), _budget_changes(planner, workload)
+
+    spread = spreading.plan(planner, workload)
+    budget = _budget_changes(planner, workload)
     is_single = planner.inventory.wanted(workload) == 1
     required = {HOST, ZONE} if planner.topology.zoned else {HOST}
     if spread is None or budget is None or (is_single and {*spread.keys} != required):
         return None
-    spec = spread.patch(workload) if is_single or any(term.hard for term in terms_of(workload)) else {}
+
+    spec = (
+        spread.patch(workload) if is_single or any(term.hard for term in terms_of(workload)) else {}
+    )
     effects = [f"spread over {spread}"] if spec else []
     effects += ["with a PodDisruptionBudget that allows one eviction"] * len(budget)
     rollout = f"; {rollouts.side_effect(workload)}" if spec else ""
     stops_all = rollouts.unavailable(workload, workload.replicas) >= workload.replicas
     if stops_all or rollouts.unavailable(workload, REPLICAS) > 1:
         spec = {"strategy": rollouts.surge_strategy(workload), **spec}
+
     scaler = planner.inventory.indexes.autoscaler_of(workload)
     condition = ", if its pods keep no state of their own" if is_single and not scaler else ""
 
@@ -82,9 +117,15 @@ def scale_up(planner: Planner, workload: Workload) -> Fix | None:
         scaling = [changes.patch(workload.obj, {"spec": {"replicas": replicas, **spec}}, "merge")]
         if scaler:
             template = [changes.patch(workload.obj, {"spec": spec}, "merge")] if spec else []
-            scaling = [*template, changes.patch(scaler, {"spec": {"minReplicas": replicas}}, "merge")]
+            scaling = [
+                *template,
+                changes.patch(scaler, {"spec": {"minReplicas": replicas}}, "merge"),
+            ]
+
         count = f"Run {'at least ' if scaler else ''}{replicas} replicas of {workload}"
-        return Fix(f"{', '.join([count, *effects])}{condition}{rollout}.", (*scaling, *budget), fallback)
+        return Fix(
+            f"{', '.join([count, *effects])}{condition}{rollout}.", (*scaling, *budget), fallback
+        )
 
     return to(REPLICAS, to(2) if is_single else None)
 
@@ -99,9 +140,13 @@ def fix_autoscaler(planner: Planner, result: Finding) -> Fix | None:
     """The fix of AVL-HPA-001. The target, the maximum and the requests are decisions."""
     if result.code != "autoscaler:min-replicas-too-low":
         return None
+
     scaler = planner.object(result)
-    target, namespace = scaler["spec"]["scaleTargetRef"], scaler["metadata"]["namespace"]
-    workload = planner.inventory.indexes.by_name.get(f"{target['kind']} {namespace}/{target['name']}")
+    target = scaler["spec"]["scaleTargetRef"]
+    namespace = scaler["metadata"]["namespace"]
+    workload = planner.inventory.indexes.by_name.get(
+        f"{target['kind']} {namespace}/{target['name']}"
+    )
     return scale_up(planner, workload) if workload else None
 
 
@@ -109,10 +154,13 @@ def fix_budget(planner: Planner, result: Finding) -> Fix | None:
     """The fix of AVL-PDB-002. A budget over one replica needs more replicas, not another limit."""
     if result.code not in {"blocks-eviction", "protects-no-pod"}:
         return None
-    inventory, budget = planner.inventory, planner.object(result)
+
+    inventory = planner.inventory
+    budget = planner.object(result)
     workload = disruption_budgets.sole_workload(inventory, budget)
     if workload and inventory.wanted(workload) == 1:
         return scale_up(planner, workload)
+
     return disruption_budgets.adjust(inventory, budget)
 
 
@@ -121,10 +169,18 @@ def fix_domain_loss(planner: Planner, result: Finding) -> Fix | None:
     workload, (cause, _, domain) = planner.workload(result), result.code.partition(":")
     if workload is None or cause == "no-ready-replica":
         return None
-    inventory, budgets = planner.inventory, planner.inventory.budgets_of(workload)
+
+    inventory = planner.inventory
+    budgets = planner.inventory.budgets_of(workload)
     if inventory.wanted(workload) == 1:
         return scale_up(planner, workload)
     if cause == "below-min-available":
         return disruption_budgets.adjust(inventory, budgets[0])
-    has_minimum = any(value_at(budget, "spec.minAvailable") not in {None, 0, 1} for budget in budgets)
-    return None if has_minimum else spreading.over(planner, workload, domain)
+
+    has_minimum = any(
+        value_at(budget, "spec.minAvailable") not in {None, 0, 1} for budget in budgets
+    )
+    if has_minimum:
+        return None
+
+    return spreading.over(planner, workload, domain)

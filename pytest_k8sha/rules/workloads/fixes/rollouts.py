@@ -25,9 +25,21 @@ if TYPE_CHECKING:
 def holds_data(workload: Workload) -> bool:
     """Whether the pods may have data of their own, which a second pod would not have or would corrupt."""
     volumes = workload.pod.get("volumes") or []
-    ports = {port.get("containerPort") for container in workload.containers for port in container.get("ports") or []}
-    persistent = any({"persistentVolumeClaim", "hostPath", "nfs", "iscsi", "ephemeral"} & {*item} for item in volumes)
-    return workload.kind == "StatefulSet" or persistent or bool(ports & DATA_PORTS) or may_keep_data(workload)
+    ports = {
+        port.get("containerPort")
+        for container in workload.containers
+        for port in container.get("ports") or []
+    }
+    persistent = any(
+        {"persistentVolumeClaim", "hostPath", "nfs", "iscsi", "ephemeral"} & {*item}
+        for item in volumes
+    )
+    return (
+        workload.kind == "StatefulSet"
+        or persistent
+        or bool(ports & DATA_PORTS)
+        or may_keep_data(workload)
+    )
 
 
 def is_recreated(workload: Workload) -> bool:
@@ -41,6 +53,7 @@ def unavailable(workload: Workload, replicas: int) -> int:
         return max(1, scaled(limit, replicas, up=workload.kind == "DaemonSet"))
     if is_recreated(workload):
         return replicas
+
     rolling = value_at(workload.spec, "strategy.rollingUpdate") or {}
     stopped = scaled(rolling.get("maxUnavailable", "25%"), replicas, up=False)
     return stopped or int(not scaled(rolling.get("maxSurge", "25%"), replicas, up=True))
@@ -49,7 +62,9 @@ def unavailable(workload: Workload, replicas: int) -> int:
 def has_room(planner: Planner, workload: Workload, added: int = 0) -> bool:
     """Whether a surge pod can start next to the replicas and ``added`` more. Quotas with scopes are not evaluated."""
     quotas = planner.quotas(workload.namespace)
-    if quotas is None or any({"scopes", "scopeSelector"} & {*(quota.get("spec") or {})} for quota in quotas):
+    if quotas is None or any(
+        {"scopes", "scopeSelector"} & {*(quota.get("spec") or {})} for quota in quotas
+    ):
         return False
     return surge.obstacle(planner.inventory, planner.topology.autoscalers, workload, added) is None
 
@@ -57,22 +72,33 @@ def has_room(planner: Planner, workload: Workload, added: int = 0) -> bool:
 @per_workload
 def can_replace_pods(planner: Planner, workload: Workload) -> bool:
     """Whether all replicas are ready now, and a new pod would be admitted, scheduled and given its volumes."""
-    inventory, pods = planner.inventory, planner.inventory.pods_of(workload)
-    if not pods or not all(map(is_ready, pods)) or (workload.scalable and len(pods) != workload.replicas):
+    inventory = planner.inventory
+    pods = planner.inventory.pods_of(workload)
+    if (
+        not pods
+        or not all(map(is_ready, pods))
+        or (workload.scalable and len(pods) != workload.replicas)
+    ):
         return False
+
     strategy = workload.spec.get("updateStrategy") or {}
     is_manual = workload.spec.get("paused") or strategy.get("type") == "OnDelete"
     if is_manual or value_at(strategy, "rollingUpdate.partition"):
         return False
     if workload.spec.get("volumeClaimTemplates") or (len(pods) == 1 and holds_data(workload)):
         return False
+
     for name in claim_names(workload.pod):
-        claim = (inventory.indexes.objects_by_name("", "PersistentVolumeClaim", workload.namespace) or {}).get(name)
+        claim = (
+            inventory.indexes.objects_by_name("", "PersistentVolumeClaim", workload.namespace) or {}
+        ).get(name)
         if not {"ReadWriteMany", "ReadOnlyMany"} & {*(value_at(claim, "spec.accessModes") or ())}:
             return False
+
     constraints = [term for term in terms_of(workload) if term.hard and term.is_constraint]
     if any(term.min_domains > 1 or not inventory.domains_by_node(term.key) for term in constraints):
         return False
+
     return bool(planner.nodes_by_zone(workload)) and _declares_quota_resources(planner, workload)
 
 
@@ -80,11 +106,25 @@ def _declares_quota_resources(planner: Planner, workload: Workload) -> bool:
     """A quota on CPU or memory rejects a new pod without that request or limit, even if older pods run without it."""
     quotas = planner.quotas(workload.namespace)
     limited = {name for quota in quotas or () for name in value_at(quota, "spec.hard") or {}}
-    for name in limited & {"cpu", "memory", "requests.cpu", "requests.memory", "limits.cpu", "limits.memory"}:
+    for name in limited & {
+        "cpu",
+        "memory",
+        "requests.cpu",
+        "requests.memory",
+        "limits.cpu",
+        "limits.memory",
+    }:
         part, _, resource = name.rpartition(".")
-        parts, defaults = {part or "requests", "limits"}, planner.inventory.defaults(workload.namespace)
-        containers = [] if any(resource in defaults[key] for key in parts) else pod_resources.containers(workload.pod)
-        if not all(any(value_at(c, f"resources.{key}.{resource}") for key in parts) for c in containers):
+        parts = {part or "requests", "limits"}
+        defaults = planner.inventory.defaults(workload.namespace)
+        containers = (
+            []
+            if any(resource in defaults[key] for key in parts)
+            else pod_resources.containers(workload.pod)
+        )
+        if not all(
+            any(value_at(c, f"resources.{key}.{resource}") for key in parts) for c in containers
+        ):
             return False
     return quotas is not None
 
@@ -103,26 +143,39 @@ def side_effect(workload: Workload) -> str:
     """The end of the summary of a fix that changes the pod template."""
     images = [str(container.get("image")) for container in long_running(workload.pod)]
     if any(image.endswith(":latest") or ":" not in image.rpartition("/")[2] for image in images):
-        return "this starts a rollout, which may pull a newer version of an image that is not pinned"
+        return (
+            "this starts a rollout, which may pull a newer version of an image that is not pinned"
+        )
     return "this starts a rollout"
 
 
-def container_patch(workload: Workload, container: Object, fields: Object, **pod_fields: object) -> Object:
+def container_patch(
+    workload: Workload, container: Object, fields: Object, **pod_fields: object
+) -> Object:
     """Returns a strategic merge patch for the fields of one container."""
     key = "containers" if container in workload.containers else "initContainers"
-    return {"spec": {"template": {"spec": {**pod_fields, key: [{"name": container["name"], **fields}]}}}}
+    return {
+        "spec": {"template": {"spec": {**pod_fields, key: [{"name": container["name"], **fields}]}}}
+    }
 
 
 def container_of(workload: Workload, result: Finding) -> Object | None:
     """The container of the template that has the field of a result; the default container for a field of the pod."""
-    matching = [c for c in long_running(workload.pod) if result.location.field.startswith(field_path(workload, c))]
+    matching = [
+        c
+        for c in long_running(workload.pod)
+        if result.location.field.startswith(field_path(workload, c))
+    ]
     return next(iter(matching or workload.default_containers), None)
 
 
 def surge_strategy(workload: Workload) -> Object:
     """Returns the strategy that stops no pod before its replacement is ready."""
     has_surge = scaled(value_at(workload.spec, "strategy.rollingUpdate.maxSurge"), 1, up=True)
-    return {"type": "RollingUpdate", "rollingUpdate": {"maxUnavailable": 0, **({} if has_surge else {"maxSurge": 1})}}
+    return {
+        "type": "RollingUpdate",
+        "rollingUpdate": {"maxUnavailable": 0, **({} if has_surge else {"maxSurge": 1})},
+    }
 
 
 def fix(planner: Planner, result: Finding) -> Fix | None:
@@ -130,18 +183,34 @@ def fix(planner: Planner, result: Finding) -> Fix | None:
     workload = planner.workload(result)
     if workload is None or workload.kind != "Deployment" or not can_replace_pods(planner, workload):
         return None
-    inventory, recreated = planner.inventory, is_recreated(workload)
-    if singletons.exemption(workload.pod) or (recreated and (inventory.wanted(workload) == 1 or holds_data(workload))):
+
+    inventory = planner.inventory
+    recreated = is_recreated(workload)
+    if singletons.exemption(workload.pod) or (
+        recreated and (inventory.wanted(workload) == 1 or holds_data(workload))
+    ):
         return None  # the strategy may be what keeps two pods from running at once
+
     # A constraint that counts the old pods can block a surge pod, and leaves the new pods unevenly spread.
-    counts_old_pods = any(term.hard and term.is_constraint and not term.per_revision for term in terms_of(workload))
+    counts_old_pods = any(
+        term.hard and term.is_constraint and not term.per_revision for term in terms_of(workload)
+    )
     if has_room(planner, workload) and not counts_old_pods:
-        strategy, summary = surge_strategy(workload), f"Let updates of {workload} start a new pod before they stop one"
+        strategy = surge_strategy(workload)
+        summary = f"Let updates of {workload} start a new pod before they stop one"
     else:
-        allowed = [total - stay for total, stay in (counts(inventory, b) for b in inventory.budgets_of(workload))]
+        allowed = [
+            total - stay
+            for total, stay in (counts(inventory, b) for b in inventory.budgets_of(workload))
+        ]
         if recreated or min([inventory.wanted(workload) - 1, *allowed]) < 1:
             return None
+
         strategy = {"rollingUpdate": {"maxUnavailable": 1}}
         summary = f"Let updates of {workload} stop one pod at a time"
+
     effect = "; two versions then run side by side during an update" if recreated else ""
-    return Fix(f"{summary}{effect}.", (changes.patch(workload.obj, {"spec": {"strategy": strategy}}, "merge"),))
+    return Fix(
+        f"{summary}{effect}.",
+        (changes.patch(workload.obj, {"spec": {"strategy": strategy}}, "merge"),),
+    )

@@ -26,77 +26,139 @@ def _can_serve(inventory: Inventory, workload: Workload, service: Object) -> boo
     def failures(services: list[Object]) -> Counter[tuple[str, str]]:
         alone = Inventory(workloads=[workload], services=services)
         results = (result for rule in (probes, distinct_probes, shutdown) for result in rule(alone))
-        return Counter((result.location.field, result.code) for result in results if result.is_failed)
+        return Counter(
+            (result.location.field, result.code) for result in results if result.is_failed
+        )
 
     current = inventory.services_of(workload)
-    return not inventory.is_single_worker(workload) and failures([*current, service]) <= failures(current)
+    return not inventory.is_single_worker(workload) and failures([*current, service]) <= failures(
+        current
+    )
 
 
 def _pod_selector(inventory: Inventory, workload: Workload) -> Object | None:
     """The selector for a Service of the workload; None if its labels also match other pods."""
     labels = required_labels(workload.spec["selector"])
-    return labels if labels and disruption_budgets.selects_only(inventory, {"matchLabels": labels}, workload) else None
+    if labels and disruption_budgets.selects_only(inventory, {"matchLabels": labels}, workload):
+        return labels
+    return None
 
 
 def fix_headless(planner: Planner, result: Finding) -> Fix | None:
     """The fix of AVL-STS-001. A Service with a cluster IP stays, because clients may use that address."""
-    inventory, workload = planner.inventory, planner.workload(result)
-    if workload is None or result.code != "missing-service" or not (selector := _pod_selector(inventory, workload)):
+    inventory = planner.inventory
+    workload = planner.workload(result)
+    if (
+        workload is None
+        or result.code != "missing-service"
+        or not (selector := _pod_selector(inventory, workload))
+    ):
         return None
-    name, namespace = workload.spec["serviceName"], workload.namespace
-    if sum(other.spec.get("serviceName") == name for other in inventory.indexes.workloads[namespace]) > 1:
+
+    name = workload.spec["serviceName"]
+    namespace = workload.namespace
+    if (
+        sum(
+            other.spec.get("serviceName") == name
+            for other in inventory.indexes.workloads[namespace]
+        )
+        > 1
+    ):
         return None
+
     declared = ports_of(long_running(workload.pod))
-    numbers = {(port["containerPort"], port.get("protocol", "TCP")): port.get("name") for port in declared}
+    numbers = {
+        (port["containerPort"], port.get("protocol", "TCP")): port.get("name") for port in declared
+    }
     ports = [
         {"name": port_name or f"{protocol.lower()}-{number}", "port": number, "protocol": protocol}
         for (number, protocol), port_name in numbers.items()
     ]
     spec = {"clusterIP": "None", "selector": selector, "ports": ports}
-    service = {"apiVersion": "v1", "kind": "Service", "metadata": {"name": name, "namespace": namespace}, "spec": spec}
-    if not (planner.may_create(namespace, "services", "count/services") and _can_serve(inventory, workload, service)):
+    service = {
+        "apiVersion": "v1",
+        "kind": "Service",
+        "metadata": {"name": name, "namespace": namespace},
+        "spec": spec,
+    }
+    if not (
+        planner.may_create(namespace, "services", "count/services")
+        and _can_serve(inventory, workload, service)
+    ):
         return None
-    return Fix(f"Create the headless Service {name} for {workload}.", (changes.create(service, like=workload.obj),))
+
+    return Fix(
+        f"Create the headless Service {name} for {workload}.",
+        (changes.create(service, like=workload.obj),),
+    )
 
 
 def fix_selector(planner: Planner, result: Finding) -> Fix | None:
     """The fix of AVL-SEL-001, for an object that has the name of exactly one workload."""
-    inventory, obj = planner.inventory, planner.object(result)
+    inventory = planner.inventory
+    obj = planner.object(result)
     name = f"{obj['metadata']['namespace']}/{obj['metadata']['name']}"
-    namesakes = [w for kind in ("Deployment", "StatefulSet") if (w := inventory.indexes.by_name.get(f"{kind} {name}"))]
+    namesakes = [
+        w
+        for kind in ("Deployment", "StatefulSet")
+        if (w := inventory.indexes.by_name.get(f"{kind} {name}"))
+    ]
     if len(namesakes) != 1 or not is_editable(workload := namesakes[0]) or owner_of(obj):
         return None
     if obj["kind"] != "Service":
-        return disruption_budgets.cover(planner, workload) if inventory.wanted(workload) > 1 else None
+        if inventory.wanted(workload) > 1:
+            return disruption_budgets.cover(planner, workload)
+        return None
     if result.code == "selects-no-pod":
         return _select(inventory, workload, obj)
+
     return _target_port(inventory, workload, obj)
 
 
 def _select(inventory: Inventory, workload: Workload, service: Object) -> Fix | None:
     """Corrects only the values of labels: another key may be set at run time, or keep traffic away on purpose."""
-    spec, selector = service["spec"], _pod_selector(inventory, workload)
+    spec = service["spec"]
+    selector = _pod_selector(inventory, workload)
     if not selector or {*spec["selector"]} != {*selector} or inventory.services_of(workload):
         return None
-    declared = {value for p in ports_of(long_running(workload.pod)) for value in (p["containerPort"], p.get("name"))}
-    if spec.get("type") != "ClusterIP" or not {port.get("targetPort") for port in spec.get("ports") or []} <= declared:
+
+    declared = {
+        value
+        for p in ports_of(long_running(workload.pod))
+        for value in (p["containerPort"], p.get("name"))
+    }
+    if (
+        spec.get("type") != "ClusterIP"
+        or not {port.get("targetPort") for port in spec.get("ports") or []} <= declared
+    ):
         return None
     if not _can_serve(inventory, workload, {**service, "spec": {**spec, "selector": selector}}):
         return None
-    patch = changes.patch(service, {"spec": {"selector": replacing(spec["selector"], selector)}}, "merge")
-    return Fix(f"Make {subject(service)} select the pods of {workload}, which then get its requests.", (patch,))
+
+    patch = changes.patch(
+        service, {"spec": {"selector": replacing(spec["selector"], selector)}}, "merge"
+    )
+    return Fix(
+        f"Make {subject(service)} select the pods of {workload}, which then get its requests.",
+        (patch,),
+    )
 
 
 def _target_port(inventory: Inventory, workload: Workload, service: Object) -> Fix | None:
     """Only if the Service and its pods have one port each."""
-    spec, ports = service["spec"], ports_of(long_running(workload.pod))
-    if not len(spec["ports"]) == len(ports) == 1 or spec["ports"][0].get("protocol") != ports[0].get("protocol"):
+    spec = service["spec"]
+    ports = ports_of(long_running(workload.pod))
+    if not len(spec["ports"]) == len(ports) == 1 or spec["ports"][0].get("protocol") != ports[
+        0
+    ].get("protocol"):
         return None
     if not disruption_budgets.selects_only(inventory, {"matchLabels": spec["selector"]}, workload):
         return None
+
     target = ports[0].get("name") or ports[0]["containerPort"]
     port = {"port": spec["ports"][0]["port"], "targetPort": target}
     if not _can_serve(inventory, workload, {**service, "spec": {**spec, "ports": [port]}}):
         return None
+
     summary = f"Point {subject(service)} at {target}, the only port of its pods."
     return Fix(summary, (changes.patch(service, {"spec": {"ports": [port]}}),))

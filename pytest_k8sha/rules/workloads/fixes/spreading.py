@@ -53,11 +53,19 @@ def plan(planner: Planner, workload: Workload) -> Spread | None:
     """Requires a spread over nodes and zones, or else over one of them and prefers the other. None if each of these
     could leave a pod Pending, or move it away from its data."""
     terms = list(terms_of(workload))
-    if planner.minor_version < SINCE or not workload.scalable or _has_other_restrictions(planner, workload):
+    if (
+        planner.minor_version < SINCE
+        or not workload.scalable
+        or _has_other_restrictions(planner, workload)
+    ):
         return None
-    zones, replicas = planner.nodes_by_zone(workload), max(2, planner.inventory.wanted(workload))
+
+    zones = planner.nodes_by_zone(workload)
+    replicas = max(2, planner.inventory.wanted(workload))
     possible = {HOST: zones.total() > 1, ZONE: len(zones) > 1 and "" not in zones}
-    keys = [key for key in PLACES if possible[key] and not confinement(planner.topology, workload, key)]
+    keys = [
+        key for key in PLACES if possible[key] and not confinement(planner.topology, workload, key)
+    ]
     bound = {term.key for term in terms if term.binds(replicas)}
     for required in ({*keys}, {*keys} & bound or {*keys[-1:]}) if keys else ():
         constraints = [
@@ -68,8 +76,14 @@ def plan(planner: Planner, workload: Workload) -> Spread | None:
         ]
         for key in (key for key in keys if key not in bound):
             mode = {"whenUnsatisfiable": "DoNotSchedule" if key in required else "ScheduleAnyway"}
-            added = {"topologyKey": key, "maxSkew": 1, **mode, "labelSelector": workload.spec["selector"]}
+            added = {
+                "topologyKey": key,
+                "maxSkew": 1,
+                **mode,
+                "labelSelector": workload.spec["selector"],
+            }
             constraints.append(_complete(workload, added))
+
         if not blocks(planner.topology, workload, constraints):
             return Spread(constraints, tuple(keys))
     return None
@@ -78,7 +92,9 @@ def plan(planner: Planner, workload: Workload) -> Spread | None:
 def _has_other_restrictions(planner: Planner, workload: Workload) -> bool:
     """Whether volumes or other pods also decide where a pod may run."""
     pod = workload.pod
-    has_volumes = any(claim_names(pod)) or any("hostPath" in volume for volume in pod.get("volumes") or [])
+    has_volumes = any(claim_names(pod)) or any(
+        "hostPath" in volume for volume in pod.get("volumes") or []
+    )
     has_affinity = value_at(pod, f"affinity.podAffinity.{REQUIRED}")
     return bool(has_volumes or has_affinity or planner.topology.other_pods(workload))
 
@@ -88,13 +104,22 @@ def blocks(topology: Topology, workload: Workload, constraints: list[Object]) ->
     Deployment places its new pods afresh; a StatefulSet starts from its current placement."""
     spec = workload.pod | {"topologySpreadConstraints": constraints}
     template = {"metadata": {"labels": workload.labels}, "spec": spec}
-    terms, inventory = required_terms(Workload(workload.obj, template)), topology.inventory
+    terms = required_terms(Workload(workload.obj, template))
+    inventory = topology.inventory
     pods = [] if workload.kind == "Deployment" else inventory.pods_of(workload)
     most = value_at(inventory.indexes.autoscaler_of(workload), "spec.maxReplicas") or 0
-    if len(terms) == 1 and terms[0].honors and terms[0].min_domains == 1 and not topology.volumes(workload):
-        return terms[0].obj.get("nodeAffinityPolicy") == "Ignore"  # else its emptiest domain always has a node
+    if (
+        len(terms) == 1
+        and terms[0].honors
+        and terms[0].min_domains == 1
+        and not topology.volumes(workload)
+    ):
+        # else its emptiest domain always has a node.
+        return terms[0].obj.get("nodeAffinityPolicy") == "Ignore"
+
     return any(
-        any(term.is_constraint for term in obstacle.terms) or not (obstacle.terms or obstacle.certain)
+        any(term.is_constraint for term in obstacle.terms)
+        or not (obstacle.terms or obstacle.certain)
         for replicas in {max(REPLICAS, workload.replicas), max(most, workload.replicas)}
         for obstacle in Scheduling(topology, workload, pods, replicas, terms).obstacles()
     )
@@ -103,7 +128,11 @@ def blocks(topology: Topology, workload: Workload, constraints: list[Object]) ->
 def _complete(workload: Workload, constraint: Object) -> Object:
     """Makes a constraint ignore lost nodes, and the old pods of a Deployment."""
     keys = constraint.get("matchLabelKeys") or []
-    revision = {"matchLabelKeys": [*keys, REVISION]} if workload.kind == "Deployment" and REVISION not in keys else {}
+    revision = (
+        {"matchLabelKeys": [*keys, REVISION]}
+        if workload.kind == "Deployment" and REVISION not in keys
+        else {}
+    )
     return {**constraint, "nodeTaintsPolicy": "Honor", **revision}
 
 
@@ -119,10 +148,14 @@ def of_workload(planner: Planner, workload: Workload) -> Fix | None:
 def over(planner: Planner, workload: Workload, domain: str) -> Fix | None:
     """The fix, if it spreads the workload over a ``node`` or ``zone`` domain."""
     spread = plan(planner, workload)
-    return of_workload(planner, workload) if spread and domain in map(PLACES.get, spread.keys) else None
+    if spread and domain in map(PLACES.get, spread.keys):
+        return of_workload(planner, workload)
+    return None
 
 
 def fix(planner: Planner, result: Finding) -> Fix | None:
     """The fix of AVL-SPR-001, AVL-SPR-002 and AVL-PLC-001."""
     workload, (cause, _, domain) = planner.workload(result), result.code.partition(":")
-    return over(planner, workload, domain) if workload and cause in CODES else None
+    if workload and cause in CODES:
+        return over(planner, workload, domain)
+    return None

@@ -26,7 +26,9 @@ DRY_RUN_TIMEOUT = 240
 LABEL_DELAY = 60
 """Seconds after which every API server is assumed to enforce a new namespace label."""
 
-_DENIER = re.compile(rf"""({POLICY}|webhook) ['"]([^'"]+)['"].*? denied (?:the )?request:? ?(.*)""", re.DOTALL)
+_DENIER = re.compile(
+    rf"""({POLICY}|webhook) ['"]([^'"]+)['"].*? denied (?:the )?request:? ?(.*)""", re.DOTALL
+)
 _WITHHELD = "its message is not recorded, because it can quote secret values"
 _READS_USER = re.compile(r"\b(userInfo|authorizer)\b")
 _ANY = [{"apiGroups": ["*"], "operations": ["*"], "resources": ["*"]}]
@@ -43,19 +45,33 @@ class Admission:
     is_copy: bool = False
     relaxed: Collection[str] = ()
     """The policies that a copy does not enforce, because they read values that it lacks."""
-    _deadline: clock.Deadline = field(default_factory=lambda: clock.Deadline(DRY_RUN_TIMEOUT), init=False)
+    _deadline: clock.Deadline = field(
+        default_factory=lambda: clock.Deadline(DRY_RUN_TIMEOUT), init=False
+    )
 
     def built_in(self, pod: NextPod) -> Iterator[Finding]:
         """Check Pod Security, LimitRanges and ResourceQuotas."""
         rejections = [*self._pod_security(pod), *_limit_ranges(pod)]
         if rejections and not self.is_copy and self._server_denial(pod) == "":
             rejections = []  # the server knows its exemptions, and what webhooks inject today
+
         quotas = self.lookup.by_name("ResourceQuota", pod.namespace).values()
-        if reason := pod_quotas.rejection(quotas, pod.pod, removed=[newest(pod.pods)] if pod.pods else []):
-            remedy = "set that value in the pod template" if " requires " in reason else "raise that quota"
-            rejections.append(pod.failed("quota", f"a replacement pod is rejected: {reason}", remedy))
+        reason = pod_quotas.rejection(
+            quotas, pod.pod, removed=[newest(pod.pods)] if pod.pods else []
+        )
+        if reason:
+            remedy = (
+                "set that value in the pod template"
+                if " requires " in reason
+                else "raise that quota"
+            )
+            rejections.append(
+                pod.failed("quota", f"a replacement pod is rejected: {reason}", remedy)
+            )
+
         for rejection in rejections:
             yield self._unless_mutated(pod, rejection)
+
         if not rejections:
             yield pod.passed("Pod Security, LimitRanges and ResourceQuotas admit a replacement pod")
 
@@ -67,36 +83,55 @@ class Admission:
         webhooks = self._webhooks("Validating", request)
         if self.dry_run and not self.is_copy:  # an injector can reject a pod too
             webhooks += self._webhooks("Mutating", request)
-        denials = {name: denial(policy, request) for name, policy in policies.items()} | dict.fromkeys(webhooks)
+
+        denials = {
+            name: denial(policy, request) for name, policy in policies.items()
+        } | dict.fromkeys(webhooks)
         # A dry run is not sent by the pod's controller, so it cannot decide policies that depend on the user.
-        by_user = {name for name, policy in policies.items() if _READS_USER.search(str(policy["spec"]))}
+        by_user = {
+            name for name, policy in policies.items() if _READS_USER.search(str(policy["spec"]))
+        }
         answer = self._server_denial(pod) if denials else None
         if answer == "":
             denials |= dict.fromkeys(denials.keys() - by_user, "")
         elif (match := _DENIER.search(answer or "")) and f"{match[1]} {match[2]}" not in by_user:
             name = f"{match[1]} {match[2]}"
             fixed = map(message, value_at(policies.get(name), "spec.validations") or ())
-            denials[name] = next((text for text in fixed if text == match[3].strip()), denials.get(name) or _WITHHELD)
+            denials[name] = next(
+                (text for text in fixed if text == match[3].strip()), denials.get(name) or _WITHHELD
+            )
+
         if self.is_copy:
             redacted = policies.keys() & {f"{POLICY} {name}" for name in self.relaxed}
             denials |= dict.fromkeys([*redacted, *webhooks])
+
         for name, reason in denials.items():
             if reason:
-                code, observation = f"denied:{name.replace(' ', '/')}", f"{name} denies a new pod: {reason}"
+                code = f"denied:{name.replace(' ', '/')}"
+                observation = f"{name} denies a new pod: {reason}"
                 command = _message_command(pod) if reason == _WITHHELD else ""
-                result = pod.failed(code, observation, "", f"make the pod template comply with {name}{command}")
+                result = pod.failed(
+                    code, observation, "", f"make the pod template comply with {name}{command}"
+                )
                 yield self._unless_mutated(pod, result)
-        if undecided := sorted(name for name, reason in denials.items() if reason is None):
+
+        undecided = sorted(name for name, reason in denials.items() if reason is None)
+        if undecided:
             yield pod.skipped(f"cannot evaluate {', '.join(undecided)}; {self.hint}")
         elif not any(denials.values()):
             names = ", ".join(denials)
-            yield pod.passed(f"admitted by {names}" if denials else "no admission policy applies to its pods")
+            yield pod.passed(
+                f"admitted by {names}" if denials else "no admission policy applies to its pods"
+            )
 
     def mutators(self, pod: NextPod) -> list[str]:
         """The webhooks and policies that may change the pod."""
         request = self._request(pod)
         policies = bound(self.lookup, "MutatingAdmissionPolicy", request)
-        return [*self._webhooks("Mutating", request), *(policy["metadata"]["name"] for policy in policies)]
+        return [
+            *self._webhooks("Mutating", request),
+            *(policy["metadata"]["name"] for policy in policies),
+        ]
 
     def admitted_spec(self, pod: NextPod) -> Object | None:
         """The spec that mutating admission produces today; None if no dry run shows it."""
@@ -115,13 +150,15 @@ class Admission:
         return f"with ceiling=rehearse{' on the source' if self.is_copy else ''}, the API server decides in a dry run"
 
     def _namespace(self, pod: NextPod) -> Object:
-        if namespace := self.lookup.find("Namespace", pod.namespace):
+        namespace = self.lookup.find("Namespace", pod.namespace)
+        if namespace:
             return namespace
         raise Inconclusive(f"namespace {pod.namespace} was not found")
 
     def _request(self, pod: NextPod) -> Request:
         request = admission_requests.to_create(pod.pod, self._namespace(pod))
-        if request.obj:  # only the name is unknown, so has() can decide whether labels and annotations exist
+        # Only the name is unknown, so has() can decide whether labels and annotations exist.
+        if request.obj:
             name = pod.sample["metadata"]["name"] if pod.sample else f"{pod.workload.name}-0"
             request.obj["metadata"] = {**pod.pod["metadata"], "name": name, "uid": pod.workload.uid}
         return request
@@ -137,45 +174,70 @@ class Admission:
     def _unless_mutated(self, pod: NextPod, result: Finding) -> Finding:
         """Without a pod of the current template, it is unknown whether mutating admission corrects a violation."""
         conditions = (pod.workload.obj.get("status") or {}).get("conditions") or ()
-        if pod.sample or not result.is_failed or any(c.get("reason") == "FailedCreate" for c in conditions):
+        if (
+            pod.sample
+            or not result.is_failed
+            or any(c.get("reason") == "FailedCreate" for c in conditions)
+        ):
             return result
-        if not (mutators := self.mutators(pod)) or (not self.is_copy and self._server_denial(pod)):
+
+        mutators = self.mutators(pod)
+        if not mutators or (not self.is_copy and self._server_denial(pod)):
             return result
-        return pod.unknown(f"unless {' or '.join(mutators)} changes the pod, {result.seen}; {self.hint}")
+
+        return pod.unknown(
+            f"unless {' or '.join(mutators)} changes the pod, {result.seen}; {self.hint}"
+        )
 
     def _server_denial(self, pod: NextPod) -> str | None:
         """Why admission rejects a dry run: empty if it admits the pod, None if it did not decide."""
         if self.dry_run is None:
             return None
         if self._deadline.passed:
-            raise Inconclusive(f"the dry runs took more than {DRY_RUN_TIMEOUT} s; select fewer namespaces")
+            raise Inconclusive(
+                f"the dry runs took more than {DRY_RUN_TIMEOUT} s; select fewer namespaces"
+            )
+
         try:
             self.dry_run(_submitted(pod, mutated=self.is_copy))
         except ApiError as error:
-            if "exceeded quota" in error.message:  # quotas are checked last, and the old pod still counts
+            # quotas are checked last, and the old pod still counts.
+            if "exceeded quota" in error.message:
                 return ""
-            is_built_in = re.search("violates PodSecurity|failed quota| per (Container|Pod) is", error.message)
+
+            is_built_in = re.search(
+                "violates PodSecurity|failed quota| per (Container|Pod) is", error.message
+            )
             if is_built_in or _DENIER.search(error.message):
                 return error.message
             if error.status not in {400, 403, 422}:
-                call = re.search(r'failed calling webhook "[\w.-]+"', error.message)  # the rest can quote its response
-                raise Inconclusive(f"the dry run got status {error.status}{f': {call[0]}' if call else ''}") from None
+                # The rest can quote its response.
+                call = re.search(r'failed calling webhook "[\w.-]+"', error.message)
+                raise Inconclusive(
+                    f"the dry run got status {error.status}{f': {call[0]}' if call else ''}"
+                ) from None
             return None
         return ""
 
     def _pod_security(self, pod: NextPod) -> Iterator[Finding]:
         namespace = self._namespace(pod)
         labels = labels_of(namespace)
-        level, version = labels.get(ENFORCE, "privileged"), labels.get(f"{ENFORCE}-version", "latest")
-        minor = min(int(version[3:]), self.minor) if re.fullmatch(r"v1\.\d+", version) else self.minor
-        if not (unmet := pod_security.violations(pod.pod, level, minor)):
+        level = labels.get(ENFORCE, "privileged")
+        version = labels.get(f"{ENFORCE}-version", "latest")
+        minor = (
+            min(int(version[3:]), self.minor) if re.fullmatch(r"v1\.\d+", version) else self.minor
+        )
+        unmet = pod_security.violations(pod.pod, level, minor)
+        if not unmet:
             return
+
         # An upgrade of the server can tighten "latest", so only a violation of the first stable version proves this.
         is_under_label = pod.sample and _created_under_label(pod.sample, namespace)
         if is_under_label and pod_security.violations(pod.pod, level, min(minor, 25)):
             reason = f"a pod that violates Pod Security {level} was admitted under that label, so it is exempt"
             yield pod.skipped(reason)
             return
+
         yield pod.failed(
             f"pod-security:{level}",
             f"Pod Security {level}:{version} of namespace {pod.namespace} rejects a new pod: {'; '.join(unmet)}",
@@ -187,22 +249,36 @@ class Admission:
 
 def _limit_ranges(pod: NextPod) -> Iterator[Finding]:
     for limit_range in pod.limit_ranges:
-        if unmet := "; ".join(resource_bounds.violations(limit_range, pod.spec)):
+        unmet = "; ".join(resource_bounds.violations(limit_range, pod.spec))
+        if unmet:
             name = limit_range["metadata"]["name"]
             observation = f"LimitRange {name} rejects a new pod: {unmet}"
-            yield pod.failed(f"limit-range:{name}", observation, f"widen LimitRange {name}", "set resources within it")
+            yield pod.failed(
+                f"limit-range:{name}",
+                observation,
+                f"widen LimitRange {name}",
+                "set resources within it",
+            )
 
 
 def _message_command(pod: NextPod) -> str:
     if not pod.sample:
-        return "; to read the message, pass a pod of the template to `kubectl create --dry-run=server`"
-    source = commands.command("kubectl get pod {} -n {} -o json", pod.sample["metadata"]["name"], pod.namespace)
+        return (
+            "; to read the message, pass a pod of the template to `kubectl create --dry-run=server`"
+        )
+    source = commands.command(
+        "kubectl get pod {} -n {} -o json", pod.sample["metadata"]["name"], pod.namespace
+    )
     return f"; to read the message, run `{source} | kubectl create --dry-run=server -f -`"
 
 
 def _created_under_label(pod: Object, namespace: Object) -> bool:
     entries = namespace["metadata"].get("managedFields") or ()
-    ages = [age(entry["time"]) for entry in entries if "time" in entry and ENFORCE in str(entry.get("fieldsV1"))]
+    ages = [
+        age(entry["time"])
+        for entry in entries
+        if "time" in entry and ENFORCE in str(entry.get("fieldsV1"))
+    ]
     return bool(ages) and age(pod["metadata"]["creationTimestamp"]) + LABEL_DELAY < min(ages)
 
 
@@ -211,19 +287,31 @@ def _submitted(pod: NextPod, *, mutated: bool) -> Object:
     source = pod.pod if mutated else pod.template
     computed = {"priority", "preemptionPolicy", "overhead", "ephemeralContainers"}
     spec = {key: value for key, value in source["spec"].items() if key not in computed}
-    claims = [{"name": name, "persistentVolumeClaim": {"claimName": name}} for name in pod.claim_templates]
-    spec["volumes"] = list({volume["name"]: volume for volume in (*claims, *(spec.get("volumes") or ()))}.values())
-    return pod.manifest({"metadata": {**(source.get("metadata") or {}), "labels": labels_of(pod.pod)}}, spec)
+    claims = [
+        {"name": name, "persistentVolumeClaim": {"claimName": name}} for name in pod.claim_templates
+    ]
+    spec["volumes"] = list(
+        {volume["name"]: volume for volume in (*claims, *(spec.get("volumes") or ()))}.values()
+    )
+    return pod.manifest(
+        {"metadata": {**(source.get("metadata") or {}), "labels": labels_of(pod.pod)}}, spec
+    )
 
 
-def bound(lookup: Lookup, kind: str, request: Request, relaxed: Collection[str] = ()) -> Iterator[Object]:
+def bound(
+    lookup: Lookup, kind: str, request: Request, relaxed: Collection[str] = ()
+) -> Iterator[Object]:
     """The policies of a kind that a binding enforces for the request. Warnings and audits do not count, except
     for the ``relaxed`` policies, which deny in the source of a copy."""
     for binding in lookup.by_name(f"{kind}Binding").values():
         spec = binding["spec"]
-        enforced = "Deny" in spec.get("validationActions", ["Deny"]) or spec["policyName"] in relaxed
+        enforced = (
+            "Deny" in spec.get("validationActions", ["Deny"]) or spec["policyName"] in relaxed
+        )
         policy = lookup.find(kind, spec["policyName"]) if enforced else None
-        selections = (policy["spec"].get("matchConstraints"), spec.get("matchResources")) if policy else ()
+        selections = (
+            (policy["spec"].get("matchConstraints"), spec.get("matchResources")) if policy else ()
+        )
         if policy and all(_matches(resources or {}, request) for resources in selections):
             yield policy
 
@@ -236,9 +324,13 @@ def denial(policy: Object, request: Request) -> str | None:
     variables = match_conditions.bind(spec.get("variables") or (), variables)
 
     def results(field: str) -> list[bool | None]:
-        return [match_conditions.evaluate(rule["expression"], variables) for rule in spec.get(field) or ()]
+        return [
+            match_conditions.evaluate(rule["expression"], variables)
+            for rule in spec.get(field) or ()
+        ]
 
-    applies, valid = match_conditions.all_of(results("matchConditions")), results("validations")
+    applies = match_conditions.all_of(results("matchConditions"))
+    valid = results("validations")
     if spec.get("paramKind"):  # the binding decides what happens if the parameters are missing
         return None
     if applies is False or all(valid):
@@ -250,12 +342,18 @@ def denial(policy: Object, request: Request) -> str | None:
 
 def message(validation: Object) -> str:
     """The fixed message of a validation. Unlike a ``messageExpression``, it cannot quote the pod."""
-    return str(validation.get("message") or f"failed expression: {validation['expression'].strip()}").strip()
+    return str(
+        validation.get("message") or f"failed expression: {validation['expression'].strip()}"
+    ).strip()
 
 
 def _matches(resources: Object, request: Request) -> bool:
     def unnamed(rules: list[Object]) -> list[Object]:
         return [rule for rule in rules if not rule.get("resourceNames")]
 
-    included = request.matched_by({**resources, "rules": unnamed(resources.get("resourceRules") or _ANY)})
-    return bool(included) and not request.matched_by({"rules": unnamed(resources.get("excludeResourceRules") or [])})
+    included = request.matched_by(
+        {**resources, "rules": unnamed(resources.get("resourceRules") or _ANY)}
+    )
+    return bool(included) and not request.matched_by(
+        {"rules": unnamed(resources.get("excludeResourceRules") or [])}
+    )

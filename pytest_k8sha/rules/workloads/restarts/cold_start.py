@@ -12,7 +12,13 @@ from pytest_k8sha.clusters.kube.selectors import covers
 from pytest_k8sha.core.finding import Finding
 from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.rules.workloads import admission_requests
-from pytest_k8sha.rules.workloads.objects import Object, controller, is_terminated, labels_of, value_at
+from pytest_k8sha.rules.workloads.objects import (
+    Object,
+    controller,
+    is_terminated,
+    labels_of,
+    value_at,
+)
 from pytest_k8sha.rules.workloads.pod_resources import containers
 from pytest_k8sha.rules.workloads.topology import claim_names
 
@@ -37,12 +43,18 @@ class ColdStart:
     """The components that other pods need in order to start, and what each of them needs."""
 
     def __init__(
-        self, lookup: Lookup, hooks: Sequence[Hook], pods: Sequence[Object], services: Sequence[Object]
+        self,
+        lookup: Lookup,
+        hooks: Sequence[Hook],
+        pods: Sequence[Object],
+        services: Sequence[Object],
     ) -> None:
         self._lookup = lookup
         self._hooks = [hook for hook in hooks if hook.fails and hook.pods]
         self._pods = [pod for pod in pods if not is_terminated(pod)]
-        self._services = {address: s for s in services if (address := value_at(s, "spec.clusterIP"))}
+        self._services = {
+            address: s for s in services if (address := value_at(s, "spec.clusterIP"))
+        }
         self._members = {hook.place: list(hook.pods) for hook in self._hooks}
         self._refs = {hook.place: hook.ref for hook in self._hooks}
         for pod in self._pods:
@@ -53,18 +65,28 @@ class ColdStart:
     def results(self, namespaces: Collection[str]) -> Iterator[Finding]:
         """Yield a result for each component in the namespaces, or for all if none is given."""
         graph: dict[str, dict[str, _Need]] = {}
-        while pending := sorted(self._members.keys() - graph.keys()):  # a volume can add its server as a component
+        # A volume can add its server as a component.
+        while pending := sorted(self._members.keys() - graph.keys()):
             graph |= {component: self._common_needs(component) for component in pending}
-        certain = {name: {other: n for other, n in needs.items() if n.certain} for name, needs in graph.items()}
+
+        certain = {
+            name: {other: n for other, n in needs.items() if n.certain}
+            for name, needs in graph.items()
+        }
         for component in graph:
-            ref, namespace = self._refs[component], self._members[component][0]["metadata"]["namespace"]
+            ref = self._refs[component]
+            namespace = self._members[component][0]["metadata"]["namespace"]
             if namespaces and namespace not in namespaces:
                 continue
-            if steps := _cycle(certain, component):
+
+            steps = _cycle(certain, component)
+            if steps:
                 yield _failure(ref, steps, namespace)
             elif steps := _cycle(graph, component):
                 is_guess = any(relation == _MAY_MOUNT for relation, _ in steps)
-                doubt = "the driver runs elsewhere" if is_guess else "matchConditions exclude the pods"
+                doubt = (
+                    "the driver runs elsewhere" if is_guess else "matchConditions exclude the pods"
+                )
                 yield Finding.inconclusive(ref, f"unless {doubt}, {_describe(steps)}")
             else:
                 yield Finding.passed(ref, "it is not part of a dependency cycle")
@@ -73,76 +95,126 @@ class ColdStart:
     def _drivers(self) -> set[str]:
         """A driver need not have a CSIDriver object."""
         volumes = self._lookup.by_name("PersistentVolume").values()
-        return {*self._lookup.by_name("CSIDriver"), *filter(None, (value_at(v, "spec.csi.driver") for v in volumes))}
+        return {
+            *self._lookup.by_name("CSIDriver"),
+            *filter(None, (value_at(v, "spec.csi.driver") for v in volumes)),
+        }
 
     def _plugins(self, pod: Object) -> list[ObjectRef]:
         """The CSI drivers that a pod runs. A plugin of the kubelet that names no driver is known by its DaemonSet."""
         if controller(pod).get("kind") != "DaemonSet":
             return []
-        paths = [value_at(volume, "hostPath.path") or "" for volume in pod["spec"].get("volumes") or ()]
-        names = {match[1] for match in map(_PLUGIN_FOLDER.search, paths) if match and match[1] in self._drivers}
+
+        paths = [
+            value_at(volume, "hostPath.path") or "" for volume in pod["spec"].get("volumes") or ()
+        ]
+        names = {
+            match[1]
+            for match in map(_PLUGIN_FOLDER.search, paths)
+            if match and match[1] in self._drivers
+        }
         if not names and any(path.rstrip("/").endswith("/plugins_registry") for path in paths):
             names = self._drivers.intersection(re.findall(r"[\w.-]+", _settings(pod["spec"])))
             if not names:
-                return [ObjectRef("DaemonSet", controller(pod)["name"], pod["metadata"]["namespace"], "apps/v1")]
+                return [
+                    ObjectRef(
+                        "DaemonSet",
+                        controller(pod)["name"],
+                        pod["metadata"]["namespace"],
+                        "apps/v1",
+                    )
+                ]
+
         return [ObjectRef("CSIDriver", name, api_version="storage.k8s.io/v1") for name in names]
 
     def _common_needs(self, component: str) -> dict[str, _Need]:
         """One pod that can start is enough, so only the needs of all its controllers count."""
         samples = {controller(pod).get("uid") or id(pod): pod for pod in self._members[component]}
-        first, *rest = (dict(sorted(self._needs(pod))) for pod in samples.values())  # a certain need sorts last
+        # A certain need sorts last.
+        first, *rest = (dict(sorted(self._needs(pod))) for pod in samples.values())
         return {name: need for name, need in first.items() if all(name in needs for needs in rest)}
 
     def _needs(self, pod: Object) -> Iterator[tuple[str, _Need]]:
-        spec, namespace = pod["spec"], pod["metadata"]["namespace"]
+        spec = pod["spec"]
+        namespace = pod["metadata"]["namespace"]
         if controller(pod).get("kind") != "Node":  # a static pod starts without the API server
             home = self._lookup.find("Namespace", namespace) or {"metadata": {"name": namespace}}
             requests = list(admission_requests.to_start(pod, home))
             for hook in self._hooks:
-                if (matched := hook.matches(requests)) is not False:
+                matched = hook.matches(requests)
+                if matched is not False:
                     yield hook.place, _Need(_ADMITTED, certain=bool(matched))
-        volumes = [value_at(self._lookup.volume_of(claim, namespace), "spec") for claim in claim_names(spec)]
+
+        volumes = [
+            value_at(self._lookup.volume_of(claim, namespace), "spec")
+            for claim in claim_names(spec)
+        ]
         for volume in (*volumes, *(spec.get("volumes") or ())):
-            if driver := value_at(volume, "csi.driver"):
+            driver = value_at(volume, "csi.driver")
+            if driver:
                 if f"CSIDriver {driver}" in self._members:
                     yield f"CSIDriver {driver}", _Need(_MOUNTS)
                 else:
                     plugins = [name for name in self._members if name.startswith("DaemonSet ")]
                     yield from ((name, _Need(_MAY_MOUNT, certain=False)) for name in plugins)
-            address = value_at(volume, "nfs.server") or value_at(volume, "csi.volumeAttributes.server")
-            if server := self._server(address):
+
+            address = value_at(volume, "nfs.server") or value_at(
+                volume, "csi.volumeAttributes.server"
+            )
+            server = self._server(address)
+            if server:
                 yield server, _Need(_MOUNTS)
+
         policy = spec.get("dnsPolicy", "ClusterFirst")
-        uses_dns = policy == "ClusterFirstWithHostNet" or (policy == "ClusterFirst" and not spec.get("hostNetwork"))
+        uses_dns = policy == "ClusterFirstWithHostNet" or (
+            policy == "ClusterFirst" and not spec.get("hostNetwork")
+        )
         if uses_dns and _SERVICE_ADDRESS.search(_settings(spec)) and not _is_dns(pod):
             yield DNS, _Need("resolves a Service name with")
 
     def _server(self, address: str | None) -> str:
         """The component of the Service at the address of a file server; empty if it is outside the cluster."""
         match = re.match(r"([\w-]+)\.([\w-]+)\.svc\b", address or "")
-        service = self._lookup.find("Service", match[1], match[2]) if match else self._services.get(address)
+        service = (
+            self._lookup.find("Service", match[1], match[2])
+            if match
+            else self._services.get(address)
+        )
         if service is None:
             return ""
-        namespace, selector = service["metadata"]["namespace"], service["spec"].get("selector")
+
+        namespace = service["metadata"]["namespace"]
+        selector = service["spec"].get("selector")
         ref = ObjectRef("Service", service["metadata"]["name"], namespace)
         candidates = (pod for pod in self._pods if pod["metadata"]["namespace"] == namespace)
-        if pods := [pod for pod in candidates if covers(selector, labels_of(pod))]:
+        pods = [pod for pod in candidates if covers(selector, labels_of(pod))]
+        if pods:
             self._refs[str(ref)] = ref
             self._members.setdefault(str(ref), pods)
         return str(ref)
 
 
 def _is_dns(pod: Object) -> bool:
-    return labels_of(pod).get("k8s-app") in {"kube-dns", "coredns"} and pod["metadata"]["namespace"] == "kube-system"
+    return (
+        labels_of(pod).get("k8s-app") in {"kube-dns", "coredns"}
+        and pod["metadata"]["namespace"] == "kube-system"
+    )
 
 
 def _settings(spec: Object) -> str:
-    return str([container.get(field) for container in containers(spec) for field in ("command", "args", "env")])
+    return str(
+        [
+            container.get(field)
+            for container in containers(spec)
+            for field in ("command", "args", "env")
+        ]
+    )
 
 
 def _cycle(graph: Mapping[str, Mapping[str, _Need]], start: str) -> list[tuple[str, str]]:
     """The shortest cycle through a component, as pairs of a relation and the next component."""
-    paths, visited = deque([[("", start)]]), set()
+    paths = deque([[("", start)]])
+    visited = set()
     while paths:
         path = paths.popleft()
         for component, need in graph.get(path[-1][1], {}).items():
@@ -155,14 +227,24 @@ def _cycle(graph: Mapping[str, Mapping[str, _Need]], start: str) -> list[tuple[s
 
 
 def _describe(steps: list[tuple[str, str]]) -> str:
-    return f"it {', which '.join(map(' '.join, steps))}: once all their pods are down, none can start"
+    return (
+        f"it {', which '.join(map(' '.join, steps))}: once all their pods are down, none can start"
+    )
 
 
 def _failure(component: ObjectRef, steps: list[tuple[str, str]], namespace: str) -> Finding:
     relations = {relation for relation, _ in steps}
     remedy = "move the volume to storage that does not depend on these pods"
     if _ADMITTED in relations:
-        remedy = "exclude the admitted pods with a selector of the webhook, if they can run without it"
+        remedy = (
+            "exclude the admitted pods with a selector of the webhook, if they can run without it"
+        )
+
     if relations == {_ADMITTED}:
-        return Finding.skipped(component, f"AVL-WBH-001 reports this cycle of webhooks: {_describe(steps)}")
-    return Finding.failed(component, _describe(steps), remedy=remedy, code="cold-start-cycle", namespace=namespace)
+        return Finding.skipped(
+            component, f"AVL-WBH-001 reports this cycle of webhooks: {_describe(steps)}"
+        )
+
+    return Finding.failed(
+        component, _describe(steps), remedy=remedy, code="cold-start-cycle", namespace=namespace
+    )

@@ -10,30 +10,61 @@ from pytest_k8sha.rules.workloads.pod_resources import containers
 from pytest_k8sha.rules.workloads.restarts.pod_security import SYSCTLS_SINCE
 
 _OS = "kubernetes.io/os"
-_NAMESPACED_SYSCTLS = ("net.", "kernel.sem", "kernel.shm", "kernel.msg", "kernel.domainname", "fs.mqueue.")
+_NAMESPACED_SYSCTLS = (
+    "net.",
+    "kernel.sem",
+    "kernel.shm",
+    "kernel.msg",
+    "kernel.domainname",
+    "fs.mqueue.",
+)
 
 
 def rejections(owner: object, pod: Object, nodes: Iterable[Object]) -> Iterator[Finding]:
     """``pod`` may be a template. ``nodes`` are those that the scheduler may choose, which ignores these fields."""
 
     def rejected(code: str, reason: str, remedy: str, *, certain: bool = True) -> Finding:
-        finding = Finding.failed(owner, f"the kubelet rejects a new pod: {reason}", code=code, remedy=remedy)
-        return finding if certain else finding.as_inconclusive(f"the kubelet may reject a new pod: {reason}")
+        finding = Finding.failed(
+            owner, f"the kubelet rejects a new pod: {reason}", code=code, remedy=remedy
+        )
+        if certain:
+            return finding
+        return finding.as_inconclusive(f"the kubelet may reject a new pod: {reason}")
 
-    spec, context = pod["spec"], pod["spec"].get("securityContext") or {}
+    spec = pod["spec"]
+    context = pod["spec"].get("securityContext") or {}
     for container in containers(spec):
         effective = {**context, **(container.get("securityContext") or {})}
         if effective.get("runAsNonRoot") and effective.get("runAsUser") == 0:
             reason = f"container {container['name']} has runAsNonRoot: true and runAsUser: 0"
-            yield rejected(f"kubelet-rejects:root:{container['name']}", reason, "set a runAsUser other than 0")
-    if system := value_at(spec, "os.name") or labels_of(pod).get(_OS):
+            yield rejected(
+                f"kubelet-rejects:root:{container['name']}", reason, "set a runAsUser other than 0"
+            )
+
+    system = value_at(spec, "os.name") or labels_of(pod).get(_OS)
+    if system:
         differs = [labels_of(node).get(_OS, system) != system for node in nodes]
         if any(differs):
             reason = f"it needs {system}, and {sum(differs)} of its {len(differs)} nodes run another operating system"
-            yield rejected("kubelet-rejects:os", reason, f"add {system} nodes, and select them", certain=all(differs))
+            yield rejected(
+                "kubelet-rejects:os",
+                reason,
+                f"add {system} nodes, and select them",
+                certain=all(differs),
+            )
+
     for name in (sysctl["name"].replace("/", ".") for sysctl in context.get("sysctls") or ()):
         code = f"kubelet-rejects:sysctl:{name}"
-        if not name.startswith(_NAMESPACED_SYSCTLS) or spec.get("hostNetwork" if name[:4] == "net." else "hostIPC"):
-            yield rejected(code, f"sysctl {name} would apply to the whole node", "set it on the nodes instead")
+        if not name.startswith(_NAMESPACED_SYSCTLS) or spec.get(
+            "hostNetwork" if name[:4] == "net." else "hostIPC"
+        ):
+            yield rejected(
+                code, f"sysctl {name} would apply to the whole node", "set it on the nodes instead"
+            )
         elif name not in SYSCTLS_SINCE:
-            yield rejected(code, f"sysctl {name} is unsafe, so it must be in allowedUnsafeSysctls", "", certain=False)
+            yield rejected(
+                code,
+                f"sysctl {name} is unsafe, so it must be in allowedUnsafeSysctls",
+                "",
+                certain=False,
+            )

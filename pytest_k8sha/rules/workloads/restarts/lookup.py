@@ -34,18 +34,33 @@ class Lookup:
     def by_name(self, kind: str, namespace: str = "") -> dict[str, Object]:
         if kind not in self._objects:
             index = self._objects[kind] = {}
-            group = "admissionregistration.k8s.io" if kind.startswith(("Validating", "Mutating")) else ""
+            group = (
+                "admissionregistration.k8s.io"
+                if kind.startswith(("Validating", "Mutating"))
+                else ""
+            )
             try:
                 for obj in self._list_kind(_GROUPS.get(kind, group), kind):
-                    index.setdefault(obj["metadata"].get("namespace", ""), {})[obj["metadata"]["name"]] = obj
+                    index.setdefault(obj["metadata"].get("namespace", ""), {})[
+                        obj["metadata"]["name"]
+                    ] = obj
             except (RequestError, Inconclusive) as error:
-                hint = "; `k8sha rbac --secrets` prints a role that may read them" if kind == "Secret" else ""
+                hint = (
+                    "; `k8sha rbac --secrets` prints a role that may read them"
+                    if kind == "Secret"
+                    else ""
+                )
                 self._errors[kind] = f"the {kind} objects are unknown: {error}{hint}"
         if kind in self._errors:
             raise Inconclusive(self._errors[kind])
+
         return self._objects[kind].get(namespace, {})
 
     def volume_of(self, claim: str, namespace: str) -> Object | None:
         """The PersistentVolume that a claim is bound to."""
-        name = (self.find("PersistentVolumeClaim", claim, namespace) or {}).get("spec", {}).get("volumeName")
+        name = (
+            (self.find("PersistentVolumeClaim", claim, namespace) or {})
+            .get("spec", {})
+            .get("volumeName")
+        )
         return self.find("PersistentVolume", name) if name else None

@@ -11,7 +11,14 @@ from typing import TYPE_CHECKING
 from pytest_k8sha.core.finding import Finding
 from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.rules.workloads import limit_ranges, remedies
-from pytest_k8sha.rules.workloads.objects import annotations_of, is_terminated, labels_of, newest, owner_of, value_at
+from pytest_k8sha.rules.workloads.objects import (
+    annotations_of,
+    is_terminated,
+    labels_of,
+    newest,
+    owner_of,
+    value_at,
+)
 from pytest_k8sha.rules.workloads.topology import claim_names
 from pytest_k8sha.rules.workloads.workload import Workload
 
@@ -42,17 +49,28 @@ class NextPod:
     def spec(self) -> Object:
         """The spec after mutating admission, with the current defaults of LimitRanges."""
         source = self.sample or self.template
-        spec = {key: value for key, value in source["spec"].items() if key not in {"nodeName", "ephemeralContainers"}}
+        spec = {
+            key: value
+            for key, value in source["spec"].items()
+            if key not in {"nodeName", "ephemeralContainers"}
+        }
         # Pods keep a default PriorityClass that has been deleted, and a DaemonSet pins each pod to its node.
-        for key in ("nodeName", "priorityClassName", *(() if self.workload.scalable else ("affinity",))):
+        for key in (
+            "nodeName",
+            "priorityClassName",
+            *(() if self.workload.scalable else ("affinity",)),
+        ):
             spec.pop(key, None)
             if key in self.template["spec"]:
                 spec[key] = self.template["spec"][key]
+
         entries = _DEFAULTED.findall(annotations_of(source).get("kubernetes.io/limit-ranger", ""))
         stale = {(container, f"{field}s"): names.split(", ") for names, field, container in entries}
         defaults = limit_ranges.container_defaults(self.limit_ranges)
         for key in spec.keys() & {"containers", "initContainers"}:
-            spec[key] = [_with_defaults(container, stale, defaults) for container in spec[key] or ()]
+            spec[key] = [
+                _with_defaults(container, stale, defaults) for container in spec[key] or ()
+            ]
         return spec
 
     @cached_property
@@ -65,18 +83,27 @@ class NextPod:
     @property
     def distinct_pods(self) -> list[Object]:
         """The existing pods, if each can have its own claims and other references."""
-        return self.pods if self.workload.derived or "StatefulSet" in self.workload.kind else []
+        if self.workload.derived or "StatefulSet" in self.workload.kind:
+            return self.pods
+        return []
 
     @property
     def claim_templates(self) -> list[str]:
-        return [claim["metadata"]["name"] for claim in self.workload.spec.get("volumeClaimTemplates") or ()]
+        return [
+            claim["metadata"]["name"]
+            for claim in self.workload.spec.get("volumeClaimTemplates") or ()
+        ]
 
     def claims_of(self, pod: Object) -> list[str]:
         """The claims that the replacement of one of the `distinct_pods` would mount."""
         if self.workload.derived:
             return claim_names(pod["spec"])
         generated = {name: f"{name}-{pod['metadata']['name']}" for name in self.claim_templates}
-        shared = [volume for volume in self.template["spec"].get("volumes") or () if volume["name"] not in generated]
+        shared = [
+            volume
+            for volume in self.template["spec"].get("volumes") or ()
+            if volume["name"] not in generated
+        ]
         return [*generated.values(), *claim_names({"volumes": shared})]
 
     def manifest(self, source: Object, spec: Object) -> Object:
@@ -91,16 +118,28 @@ class NextPod:
             **(owner_of(self.sample) if self.sample else {}),
             "blockOwnerDeletion": False,
         }
-        metadata = {"namespace": self.namespace, "generateName": f"{workload.name}-", "ownerReferences": [owner]}
-        copied = {key: value for key in ("labels", "annotations") if (value := value_at(source, f"metadata.{key}"))}
+        metadata = {
+            "namespace": self.namespace,
+            "generateName": f"{workload.name}-",
+            "ownerReferences": [owner],
+        }
+        copied = {
+            key: value
+            for key in ("labels", "annotations")
+            if (value := value_at(source, f"metadata.{key}"))
+        }
         return {"apiVersion": "v1", "kind": "Pod", "metadata": metadata | copied, "spec": spec}
 
     def passed(self, observation: str) -> Finding:
         return Finding.passed(self.workload, observation)
 
-    def failed(self, code: str, observation: str, remedy: str, template_remedy: str = "") -> Finding:
+    def failed(
+        self, code: str, observation: str, remedy: str, template_remedy: str = ""
+    ) -> Finding:
         """``template_remedy`` is an alternative that changes the pods; it is directed to their operator, if any."""
-        remedy = ", or ".join(filter(None, [remedy, remedies.for_workload(self.workload, template_remedy)]))
+        remedy = ", or ".join(
+            filter(None, [remedy, remedies.for_workload(self.workload, template_remedy)])
+        )
         return Finding.failed(self.workload, observation, remedy=remedy, code=code)
 
     def skipped(self, reason: str) -> Finding:
@@ -110,49 +149,82 @@ class NextPod:
         return Finding.inconclusive(self.workload, reason)
 
 
-def predict(inventory: Inventory, is_selected: Callable[[str], bool]) -> Iterator[NextPod | Finding]:
+def predict(
+    inventory: Inventory, is_selected: Callable[[str], bool]
+) -> Iterator[NextPod | Finding]:
     """Yield the next pod of each workload, CronJob and active Job, or the reason why it creates none."""
     jobs, cron_jobs = (
-        [obj for obj in inventory.objects("batch", kind) if is_selected(obj["metadata"]["namespace"])]
+        [
+            obj
+            for obj in inventory.objects("batch", kind)
+            if is_selected(obj["metadata"]["namespace"])
+        ]
         for kind in ("Job", "CronJob")
     )
     owners = {obj["metadata"].get("uid"): obj for obj in (*inventory.replica_sets, *jobs)}
     job_uids = grouped((owner_of(job).get("uid", ""), job["metadata"]["uid"]) for job in jobs)
     for workload in (
         *inventory.workloads,
-        *(Workload(obj, controllers=tuple(job_uids.get(obj["metadata"]["uid"], ()))) for obj in cron_jobs),
-        *(Workload(job) for job in jobs if value_at(job, "status.active") and owner_of(job).get("kind") != "CronJob"),
+        *(
+            Workload(obj, controllers=tuple(job_uids.get(obj["metadata"]["uid"], ())))
+            for obj in cron_jobs
+        ),
+        *(
+            Workload(job)
+            for job in jobs
+            if value_at(job, "status.active") and owner_of(job).get("kind") != "CronJob"
+        ),
     ):
-        pods, spec = inventory.pods_of(workload), workload.obj.get("spec")
+        pods = inventory.pods_of(workload)
+        spec = workload.obj.get("spec")
         running = [pod for pod in pods if not is_terminated(pod)]
-        template = workload.template or value_at(spec, "jobTemplate.spec.template") or value_at(spec, "template")
+        template = (
+            workload.template
+            or value_at(spec, "jobTemplate.spec.template")
+            or value_at(spec, "template")
+        )
         if not value_at(template, "spec.containers"):
             yield Finding.skipped(workload, "its pod template is not known")
         elif not running and not _creates_pods(inventory, workload):
-            yield Finding.skipped(workload, "it is suspended, scaled to 0 or selects no node", code="scaled-to-zero")
+            yield Finding.skipped(
+                workload, "it is suspended, scaled to 0 or selects no node", code="scaled-to-zero"
+            )
         else:
             current = [pod for pod in pods if _is_current(workload, template, pod, owners)]
             sample = newest(current) if current else None
-            yield NextPod(workload, template, sample, running, inventory.indexes.limits[workload.namespace])
+            yield NextPod(
+                workload, template, sample, running, inventory.indexes.limits[workload.namespace]
+            )
 
 
 def _creates_pods(inventory: Inventory, workload: Workload) -> bool:
     if workload.group == "batch":
         return not workload.spec.get("suspend")
-    count = inventory.wanted(workload) if workload.scalable else value_at(workload.obj, "status.desiredNumberScheduled")
+    count = (
+        inventory.wanted(workload)
+        if workload.scalable
+        else value_at(workload.obj, "status.desiredNumberScheduled")
+    )
     return bool(count)
 
 
-def _is_current(workload: Workload, template: Object, pod: Object, owners: Mapping[object, Object]) -> bool:
+def _is_current(
+    workload: Workload, template: Object, pod: Object, owners: Mapping[object, Object]
+) -> bool:
     """Whether a pod was created from the current template. This is assumed for custom kinds."""
     labels = labels_of(pod)
     if "." in workload.group:
         return True
     if workload.kind == "StatefulSet":
-        return bool(labels.get("controller-revision-hash") == value_at(workload.obj, "status.updateRevision"))
+        return bool(
+            labels.get("controller-revision-hash")
+            == value_at(workload.obj, "status.updateRevision")
+        )
+
     if workload.kind == "DaemonSet":
         generation = annotations_of(workload.obj).get("deprecated.daemonset.template.generation")
         return generation in {None, labels.get("pod-template-generation")}
+
     original = value_at(owners.get(owner_of(pod).get("uid")), "spec.template") or template
     return (
         original["spec"] == template["spec"]
@@ -162,13 +234,22 @@ def _is_current(workload: Workload, template: Object, pod: Object, owners: Mappi
 
 
 def _with_defaults(
-    container: Object, stale: Mapping[tuple[str, str], list[str]], defaults: Mapping[str, dict[str, str]]
+    container: Object,
+    stale: Mapping[tuple[str, str], list[str]],
+    defaults: Mapping[str, dict[str, str]],
 ) -> Object:
     resources = dict(container.get("resources") or {})
     explicit: Object = {}
-    for field in ("limits", "requests"):  # in this order, because a missing request defaults to the explicit limit
+    # In this order, because a missing request defaults to the explicit limit.
+    for field in ("limits", "requests"):
         dropped = stale.get((container["name"], field), [])
-        explicit |= {name: value for name, value in (resources.pop(field, None) or {}).items() if name not in dropped}
-        if values := defaults[field] | explicit:
+        explicit |= {
+            name: value
+            for name, value in (resources.pop(field, None) or {}).items()
+            if name not in dropped
+        }
+        values = defaults[field] | explicit
+        if values:
             resources[field] = values
+
     return {**container, "resources": resources}

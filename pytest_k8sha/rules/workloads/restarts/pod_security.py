@@ -24,9 +24,23 @@ _IPV4_SYSCTLS = {
     37: ("tcp_notsent_lowat", "tcp_slow_start_after_idle"),
 }
 SYSCTLS_SINCE = {"kernel.shm_rmid_forced": 0}
-SYSCTLS_SINCE |= {f"net.ipv4.{name}": minor for minor, names in _IPV4_SYSCTLS.items() for name in names}
-_SELINUX_TYPES_SINCE = {"": 0, "container_t": 0, "container_init_t": 0, "container_kvm_t": 0, "container_engine_t": 31}
-_HANDLERS = ("livenessProbe", "readinessProbe", "startupProbe", "lifecycle.postStart", "lifecycle.preStop")
+SYSCTLS_SINCE |= {
+    f"net.ipv4.{name}": minor for minor, names in _IPV4_SYSCTLS.items() for name in names
+}
+_SELINUX_TYPES_SINCE = {
+    "": 0,
+    "container_t": 0,
+    "container_init_t": 0,
+    "container_kvm_t": 0,
+    "container_engine_t": 31,
+}
+_HANDLERS = (
+    "livenessProbe",
+    "readinessProbe",
+    "startupProbe",
+    "lifecycle.postStart",
+    "lifecycle.preStop",
+)
 _PROFILES = {None, "RuntimeDefault", "Localhost"}
 
 _Requirement = tuple[str, Any]
@@ -37,15 +51,26 @@ def violations(pod: Object, level: str, minor: int) -> list[str]:
     """The requirements of a level that a pod does not meet, in version 1.``minor`` of the standards."""
     if level == "privileged":
         return []
-    spec, restricted = pod["spec"], level != "baseline"
-    parts = {"the pod": [*_pod(pod, minor, restricted=restricted), *_context(spec, spec, minor, restricted=restricted)]}
+
+    spec = pod["spec"]
+    restricted = level != "baseline"
+    parts = {
+        "the pod": [
+            *_pod(pod, minor, restricted=restricted),
+            *_context(spec, spec, minor, restricted=restricted),
+        ]
+    }
     for container in containers(spec):
         parts[f"container {container['name']}"] = [
             *_context(container, spec, minor, restricted=restricted),
             *_baseline_container(container, minor),
             *(_restricted_container(container, spec, minor) if restricted else ()),
         ]
-    unmet = {part: dict.fromkeys(text for text, violated in rules if violated) for part, rules in parts.items()}
+
+    unmet = {
+        part: dict.fromkeys(text for text, violated in rules if violated)
+        for part, rules in parts.items()
+    }
     return [f"{part} needs {', '.join(texts)}" for part, texts in unmet.items() if texts]
 
 
@@ -57,15 +82,25 @@ def _pod(pod: Object, minor: int, *, restricted: bool) -> Iterator[_Requirement]
     spec = pod["spec"]
     for field in ("hostNetwork", "hostPID", "hostIPC"):
         yield f"{field}: false", spec.get(field)
+
     for volume in spec.get("volumes") or ():
         for source in volume.keys() - _VOLUME_FIELDS:
             yield f"no {source} volume", restricted or source == "hostPath"
+
     for sysctl in value_at(spec, "securityContext.sysctls") or ():
         yield f"no sysctl {sysctl['name']}", SYSCTLS_SINCE.get(sysctl["name"], minor + 1) > minor
+
     for key, value in annotations_of(pod).items():
-        seccomp = minor < 19 and "seccomp.security.alpha.kubernetes.io/" in key and value != "docker/default"
+        seccomp = (
+            minor < 19
+            and "seccomp.security.alpha.kubernetes.io/" in key
+            and value != "docker/default"
+        )
         if seccomp or key.startswith("container.apparmor.security.beta.kubernetes.io/"):
-            yield f"{key}: runtime/default", value not in {"", "runtime/default"} and not value.startswith("localhost/")
+            yield (
+                f"{key}: runtime/default",
+                value not in {"", "runtime/default"} and not value.startswith("localhost/"),
+            )
 
 
 def _context(part: Object, spec: Object, minor: int, *, restricted: bool) -> Iterator[_Requirement]:
@@ -74,11 +109,17 @@ def _context(part: Object, spec: Object, minor: int, *, restricted: bool) -> Ite
     selinux = context.get("seLinuxOptions") or {}
     yield "privileged: false", context.get("privileged")
     yield "windowsOptions.hostProcess: false", value_at(context, "windowsOptions.hostProcess")
-    yield "appArmorProfile.type: RuntimeDefault", value_at(context, "appArmorProfile.type") not in _PROFILES
+    yield (
+        "appArmorProfile.type: RuntimeDefault",
+        value_at(context, "appArmorProfile.type") not in _PROFILES,
+    )
     seccomp = value_at(context, "seccompProfile.type")
     yield "seccompProfile.type: RuntimeDefault", minor >= 19 and seccomp not in _PROFILES
     yield "no SELinux user or role", selinux.get("user") or selinux.get("role")
-    yield "seLinuxOptions.type: container_t", _SELINUX_TYPES_SINCE.get(selinux.get("type", ""), minor + 1) > minor
+    yield (
+        "seLinuxOptions.type: container_t",
+        _SELINUX_TYPES_SINCE.get(selinux.get("type", ""), minor + 1) > minor,
+    )
     if restricted or not _may_be_root(spec, minor):
         yield "procMount: Default", context.get("procMount", "Default") != "Default"
     if restricted and not _may_be_root(spec, minor):
@@ -91,7 +132,10 @@ def _baseline_container(container: Object, minor: int) -> Iterator[_Requirement]
     for capability in value_at(container, "securityContext.capabilities.add") or ():
         yield f"no capability {capability}", capability not in _CAPABILITIES
     for handler in _HANDLERS if minor >= 34 else ():
-        yield f"no host in {handler}", any(value_at(container, f"{handler}.{a}.host") for a in ("httpGet", "tcpSocket"))
+        yield (
+            f"no host in {handler}",
+            any(value_at(container, f"{handler}.{a}.host") for a in ("httpGet", "tcpSocket")),
+        )
 
 
 def _restricted_container(container: Object, spec: Object, minor: int) -> Iterator[_Requirement]:
@@ -99,9 +143,16 @@ def _restricted_container(container: Object, spec: Object, minor: int) -> Iterat
     yield "runAsNonRoot: true", not (context.get("runAsNonRoot") or _may_be_root(spec, minor))
     if minor >= 25 and value_at(spec, "os.name") == "windows":
         return
-    yield "allowPrivilegeEscalation: false", minor >= 8 and context.get("allowPrivilegeEscalation") is not False
+
+    yield (
+        "allowPrivilegeEscalation: false",
+        minor >= 8 and context.get("allowPrivilegeEscalation") is not False,
+    )
     yield "seccompProfile.type: RuntimeDefault", minor >= 19 and not context.get("seccompProfile")
     if minor >= 22:
-        yield "capabilities.drop: [ALL]", "ALL" not in (value_at(context, "capabilities.drop") or ())
+        yield (
+            "capabilities.drop: [ALL]",
+            "ALL" not in (value_at(context, "capabilities.drop") or ()),
+        )
         for capability in value_at(context, "capabilities.add") or ():
             yield f"no capability {capability}", capability != "NET_BIND_SERVICE"

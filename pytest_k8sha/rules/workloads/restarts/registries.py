@@ -42,8 +42,10 @@ class Image(NamedTuple):
 
 def parse(name: str) -> Image | None:
     """Split the name of an image as a container runtime does; None if it is invalid."""
-    if not (match := _IMAGE.fullmatch(name)):
+    match = _IMAGE.fullmatch(name)
+    if not match:
         return None
+
     registry = _canonical(match[1] or _HUB)
     repository = f"library/{match[2]}" if registry == _HUB and "/" not in match[2] else match[2]
     return Image(registry, repository, match[4] or match[3] or "latest")
@@ -53,9 +55,15 @@ def read_credentials(path: Path) -> dict[str, str]:
     """The ``auth`` entries of a Docker configuration file, by registry."""
     try:
         entries = json.loads(path.read_bytes())["auths"].items()
-        return {_canonical(key.split("://")[-1].split("/")[0]): e["auth"] for key, e in entries if e.get("auth")}
+        return {
+            _canonical(key.split("://")[-1].split("/")[0]): e["auth"]
+            for key, e in entries
+            if e.get("auth")
+        }
     except (OSError, ValueError, LookupError, TypeError, AttributeError):
-        raise Inconclusive(f"cannot read `auths` from {path}; create the file with `podman login --authfile`") from None
+        raise Inconclusive(
+            f"cannot read `auths` from {path}; create the file with `podman login --authfile`"
+        ) from None
 
 
 def _canonical(host: str) -> str:
@@ -66,14 +74,22 @@ class Registries:
     """Contacts only the allowed hosts, and follows no redirect. ``all`` excludes loopback, which means the node."""
 
     def __init__(self, allowed: Collection[str], credentials: Mapping[str, str]) -> None:
-        self._allowed, self._credentials = set(map(_canonical, allowed)), credentials
+        self._allowed = set(map(_canonical, allowed))
+        self._credentials = credentials
         self._unavailable: dict[str, str] = {}
         self._deadline = clock.Deadline(TOTAL_TIMEOUT)
 
     def results(self, pods: Sequence[NextPod]) -> Iterator[Finding]:
         """Yield a result for each image of each workload. Each image is requested once."""
-        pulled = ((pod, [c for c in containers(pod.spec) if c.get("imagePullPolicy") != "Never"]) for pod in pods)
-        uses = [(pod, name, parse(name)) for pod, each in pulled for name in sorted({c.get("image", "") for c in each})]
+        pulled = (
+            (pod, [c for c in containers(pod.spec) if c.get("imagePullPolicy") != "Never"])
+            for pod in pods
+        )
+        uses = [
+            (pod, name, parse(name))
+            for pod, each in pulled
+            for name in sorted({c.get("image", "") for c in each})
+        ]
         images = sorted({image for _, _, image in uses if image and self._allows(image.registry)})
         answers = dict(zip(images, parallel_map(self._answer, images, workers=4), strict=True))
         for pod, name, image in uses:
@@ -85,7 +101,12 @@ class Registries:
                 yield pod.passed(f"image {name} exists")
             elif answers[image] is False:
                 text = f"the registry no longer has image {name}, so a node that must pull it cannot start the pod"
-                yield pod.failed(f"missing-image:{name}", text, "push the image again", "use an image that exists")
+                yield pod.failed(
+                    f"missing-image:{name}",
+                    text,
+                    "push the image again",
+                    "use an image that exists",
+                )
             else:
                 yield pod.unknown(f"it is unknown whether image {name} exists: {answers[image]}")
 
@@ -96,13 +117,17 @@ class Registries:
         """Whether the image exists, or why that is unknown."""
         if self._deadline.passed:
             return f"the registries took more than {TOTAL_TIMEOUT:g} s"
+
         try:
             return self._unavailable.get(image.registry) or self._exists(image)
         except Inconclusive as error:
             return str(error)
         except http_request.FAILURES as error:
-            return self._unavailable.setdefault(image.registry, f"the request failed ({type(error).__name__})")
-        except (ValueError, LookupError, TypeError, AttributeError):  # the message could contain a token
+            return self._unavailable.setdefault(
+                image.registry, f"the request failed ({type(error).__name__})"
+            )
+        except (ValueError, LookupError, TypeError, AttributeError):
+            # The message could contain a token.
             return "the registry's response is malformed"
 
     def _exists(self, image: Image) -> bool:
@@ -113,13 +138,15 @@ class Registries:
         if reply.status == 401:
             headers |= self._authorize(image, reply.headers.get("www-authenticate", ""))
             reply = http_request.ask("HEAD", url, timeout=TIMEOUT, headers=headers)
-        if reply.status == 404:  # only the body distinguishes a missing image from a proxy or a hidden repository
+        # Only the body distinguishes a missing image from a proxy or a hidden repository.
+        if reply.status == 404:
             reply = http_request.ask("GET", url, timeout=TIMEOUT, headers=headers)
         if reply.status == 404:
             codes = {error["code"] for error in json.loads(reply.body)["errors"]}
             logged_in = image.registry in self._credentials and "Authorization" in headers
             if codes & {"MANIFEST_UNKNOWN", "NOT_FOUND"} or (logged_in and "NAME_UNKNOWN" in codes):
                 return False
+
         self._require_success(image, reply)
         media_type = reply.headers.get("content-type", "")
         if "docker-content-digest" not in reply.headers and "application/vnd." not in media_type:
@@ -131,13 +158,17 @@ class Registries:
         basic = {"Authorization": f"Basic {login}"} if login else {}
         if not challenge.lower().startswith("bearer "):
             return basic
+
         fields = dict(re.findall(r'(\w+)="([^"]*)"', challenge))
         realm = urlsplit(fields["realm"])
         host = realm.netloc.rpartition("@")[2]
         if not (self._allows(host) or (image.registry, host) == (_HUB, f"auth.{_HUB}")):
             option = commands.command("--check-registry {}", host)
             raise Inconclusive(f"its token service is on another host; allow it with {option}")
-        query = urlencode({"service": fields.get("service", ""), "scope": f"repository:{image.repository}:pull"})
+
+        query = urlencode(
+            {"service": fields.get("service", ""), "scope": f"repository:{image.repository}:pull"}
+        )
         url = f"{_scheme(host)}://{host}{realm.path}?{'&'.join(filter(None, [realm.query, query]))}"
         reply = http_request.ask("GET", url, timeout=TIMEOUT, headers=basic)
         self._require_success(image, reply)
@@ -149,7 +180,11 @@ class Registries:
         if reply.status == 429:
             self._unavailable[image.registry] = reason
         if reply.status != 200:
-            hint = "; if the repository is private, set REGISTRY_AUTH_FILE" if reply.status in {401, 403, 404} else ""
+            hint = (
+                "; if the repository is private, set REGISTRY_AUTH_FILE"
+                if reply.status in {401, 403, 404}
+                else ""
+            )
             raise Inconclusive(reason + hint)
 
 

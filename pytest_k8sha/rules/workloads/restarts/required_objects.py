@@ -24,7 +24,9 @@ _VOLUME_SECRETS = ("controllerPublishSecretRef", "nodeStageSecretRef", "nodePubl
 def objects(lookup: Lookup, pod: NextPod) -> Iterator[Finding]:
     """Check all references except those to Secrets."""
     required = [reference for reference in _references(pod) if reference.kind != "Secret"]
-    yield from list(_problems(lookup, pod, required, pod.namespace)) or [pod.passed("no required object is missing")]
+    yield from list(_problems(lookup, pod, required, pod.namespace)) or [
+        pod.passed("no required object is missing")
+    ]
 
 
 def secrets(lookup: Lookup, pod: NextPod) -> Iterator[Finding]:
@@ -34,6 +36,7 @@ def secrets(lookup: Lookup, pod: NextPod) -> Iterator[Finding]:
         for problem in _problems(lookup, pod, required, namespace):
             complete = False
             yield problem
+
     if complete:
         yield pod.passed("no required Secret or key is missing")
 
@@ -44,72 +47,121 @@ def pull_secrets(admission: Admission, pod: NextPod) -> Iterator[Finding]:
 
     def missing(parent: Object | None) -> set[str]:
         names = (entry.get("name") for entry in value_at(parent, "imagePullSecrets") or ())
-        return {name for name in names if name and lookup.find("Secret", name, pod.namespace) is None}
+        return {
+            name for name in names if name and lookup.find("Secret", name, pod.namespace) is None
+        }
 
     sources = dict.fromkeys(missing(pod.template["spec"]), "the pod template")
-    if uses_account := not pod.template["spec"].get("imagePullSecrets"):
+    uses_account = not pod.template["spec"].get("imagePullSecrets")
+    if uses_account:
         account = pod.spec.get("serviceAccountName") or "default"
         names = missing(lookup.find("ServiceAccount", account, pod.namespace))
         sources = dict.fromkeys(names, f"ServiceAccount {account}")
+
     results = []
-    if (extra := missing(pod.spec) - sources.keys()) and (mutators := " or ".join(admission.mutators(pod))):
-        if (admitted := admission.admitted_spec(pod)) or not uses_account:
+    extra = missing(pod.spec) - sources.keys()
+    if extra and (mutators := " or ".join(admission.mutators(pod))):
+        admitted = admission.admitted_spec(pod)
+        if admitted or not uses_account:
             sources = dict.fromkeys(missing(admitted or pod.spec), mutators) | sources
         else:  # the pod may have got it from an earlier version of the service account
             text = f"the pull secret {', '.join(sorted(extra))} of its newest pod does not exist"
-            results.append(pod.unknown(f"{text}, and {mutators} may inject it again; {admission.hint}"))
+            results.append(
+                pod.unknown(f"{text}, and {mutators} may inject it again; {admission.hint}")
+            )
+
     for name, source in sorted(sources.items()):
         text = f"the pull secret {name} of {source} does not exist, so a node cannot pull an image that needs it"
         alternative = f"if no image needs it, remove it from imagePullSecrets of {source}"
         remedy = f"restore Secret {pod.namespace}/{name}; {alternative}"
         results.append(pod.failed(f"missing-pull-secret:{name}", text, remedy))
+
     yield from results or [pod.passed("no pull secret is missing")]
 
 
 def _references(pod: NextPod) -> list[Reference]:
     generated = pod.claim_templates  # they replace volumes of the same name
     required = []
-    for spec in (pod.spec, pod.template["spec"], *(p["spec"] for p in pod.pods if pod.workload.derived)):
-        volumes = [volume for volume in spec.get("volumes") or () if volume["name"] not in generated]
+    for spec in (
+        pod.spec,
+        pod.template["spec"],
+        *(p["spec"] for p in pod.pods if pod.workload.derived),
+    ):
+        volumes = [
+            volume for volume in spec.get("volumes") or () if volume["name"] not in generated
+        ]
         required += references({**spec, "volumes": volumes})
-        classes = (value_at(volume, "ephemeral.volumeClaimTemplate.spec.storageClassName") for volume in volumes)
+        classes = (
+            value_at(volume, "ephemeral.volumeClaimTemplate.spec.storageClassName")
+            for volume in volumes
+        )
         required += [Reference("StorageClass", name) for name in classes if name]
+
     # During a rollout, each ReplicaSet replaces its own pods.
-    by_replica_set = {owner_of(p)["uid"]: p for p in pod.pods if owner_of(p).get("kind") == "ReplicaSet"}
+    by_replica_set = {
+        owner_of(p)["uid"]: p for p in pod.pods if owner_of(p).get("kind") == "ReplicaSet"
+    }
     for running in by_replica_set.values():
         required += [r for r in references(running["spec"]) if r.kind in {"ConfigMap", "Secret"}]
-    required += [Reference(_CLAIM, name) for replica in pod.distinct_pods for name in pod.claims_of(replica)]
+
+    required += [
+        Reference(_CLAIM, name) for replica in pod.distinct_pods for name in pod.claims_of(replica)
+    ]
     return [reference for reference in dict.fromkeys(required) if reference[:2] not in _RECREATED]
 
 
 def _secret_references(lookup: Lookup, pod: NextPod) -> Iterator[tuple[str, list[Reference]]]:
     required = _references(pod)
     # The Secrets Store CSI driver creates the Secrets of these classes when the pod mounts its volume.
-    classes = (lookup.find(r.kind, r.name, pod.namespace) for r in required if r.kind == "SecretProviderClass")
-    synced = {secret.get("secretName") for obj in classes for secret in value_at(obj, "spec.secretObjects") or ()}
+    classes = (
+        lookup.find(r.kind, r.name, pod.namespace)
+        for r in required
+        if r.kind == "SecretProviderClass"
+    )
+    synced = {
+        secret.get("secretName")
+        for obj in classes
+        for secret in value_at(obj, "spec.secretObjects") or ()
+    }
     yield pod.namespace, [r for r in required if r.kind == "Secret" and r.name not in synced]
     volumes = (lookup.volume_of(r.name, pod.namespace) for r in required if r.kind == _CLAIM)
     sources = (value_at(volume, "spec.csi") or {} for volume in volumes)
-    names = {(csi[key]["namespace"], csi[key]["name"]) for csi in sources for key in _VOLUME_SECRETS if key in csi}
+    names = {
+        (csi[key]["namespace"], csi[key]["name"])
+        for csi in sources
+        for key in _VOLUME_SECRETS
+        if key in csi
+    }
     for namespace, name in sorted(names):
         yield namespace, [Reference("Secret", name)]
 
 
-def _problems(lookup: Lookup, pod: NextPod, required: Iterable[Reference], namespace: str) -> Iterator[Finding]:
-    for (kind, name), needed in grouped(((kind, name), key) for kind, name, key in required).items():
+def _problems(
+    lookup: Lookup, pod: NextPod, required: Iterable[Reference], namespace: str
+) -> Iterator[Finding]:
+    for (kind, name), needed in grouped(
+        ((kind, name), key) for kind, name, key in required
+    ).items():
         label = f"{kind} {name}" if namespace == pod.namespace else f"{kind} {namespace}/{name}"
         try:
             obj = lookup.find(kind, name, namespace)
         except Inconclusive as error:
             yield pod.unknown(f"it needs {label}, but {error}")
             continue
+
         if obj is None:
             observation = f"{label} does not exist, so a new pod cannot start"
-            yield pod.failed(f"missing-object:{kind}/{name}", observation, f"restore {label} before a pod restarts")
+            yield pod.failed(
+                f"missing-object:{kind}/{name}",
+                observation,
+                f"restore {label} before a pod restarts",
+            )
         elif missing := sorted({key for key in needed if Reference(kind, name, key).problem(obj)}):
             code = f"missing-key:{kind}/{name}:{','.join(missing)}"
             observation = f"{label} has no key {', '.join(missing)}, so a new pod cannot start"
-            yield pod.failed(code, observation, f"restore the key in {label}", "refer to a key that exists")
+            yield pod.failed(
+                code, observation, f"restore the key in {label}", "refer to a key that exists"
+            )
         elif kind == _CLAIM and obj["metadata"].get("deletionTimestamp"):
             yield pod.failed(
                 f"claim-terminating:{name}",
@@ -123,4 +175,8 @@ def _problems(lookup: Lookup, pod: NextPod, required: Iterable[Reference], names
         elif kind == _CLAIM and value_at(obj, "status.phase") == "Lost":
             volume = value_at(obj, "spec.volumeName")
             remedy = f"back up the data from a running pod, and restore PersistentVolume {volume}"
-            yield pod.failed(f"claim-lost:{name}", f"{label} has lost its volume, so a new pod cannot mount it", remedy)
+            yield pod.failed(
+                f"claim-lost:{name}",
+                f"{label} has lost its volume, so a new pod cannot mount it",
+                remedy,
+            )

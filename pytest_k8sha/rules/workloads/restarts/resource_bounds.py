@@ -14,22 +14,29 @@ def violations(limit_range: Object, spec: Object) -> Iterator[str]:
     for item in value_at(limit_range, "spec.limits") or ():
         if item.get("type") == "Pod":
             bare = {**spec, "overhead": None}
-            yield from _bounds(item, "the pod", pod_resources.requests(bare), pod_resources.limits(bare))
+            yield from _bounds(
+                item, "the pod", pod_resources.requests(bare), pod_resources.limits(bare)
+            )
         elif item.get("type") == "Container":
             for c in pod_resources.containers(spec):
-                yield from _bounds(item, f"container {c['name']}", declared(c, "requests"), declared(c, "limits"))
+                yield from _bounds(
+                    item, f"container {c['name']}", declared(c, "requests"), declared(c, "limits")
+                )
 
 
 def _bounds(item: Object, part: str, requests: Amounts, limits: Amounts) -> Iterator[str]:
     for name, bound in amounts(item.get("min")).items():
         if name not in requests or min(requests[name], limits.get(name, bound)) < bound:
             yield f"{part} must request at least {show(name, bound)} {name}"
+
     for name, bound in amounts(item.get("max")).items():
         if name not in limits or max(limits[name], requests.get(name, bound)) > bound:
             yield f"{part} must be limited to at most {show(name, bound)} {name}"
+
     for name, bound in amounts(item.get("maxLimitRequestRatio")).items():
         if not (requests.get(name) and limits.get(name)) or limits[name] > bound * requests[name]:
             yield f"{part} must have a {name} limit of at most {float(bound):g} times its request"
+
     for name, bound in amounts(item.get("default")).items():
         if limits.get(name) == bound < requests[name]:
             yield f"{part} requests more {name} than the default limit of {show(name, bound)}"

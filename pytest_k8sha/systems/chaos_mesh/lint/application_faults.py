@@ -157,7 +157,9 @@ IO_METHODS = frozenset(
     fsync opendir readdir releasedir fsyncdir statfs setxattr getxattr listxattr removexattr access create getlk setlk
     bmap""".split()  # noqa: SIM905
 )
-HTTP_METHODS = frozenset(["GET", "POST", "PUT", "DELETE", "PATCH", "HEAD", "OPTIONS", "TRACE", "CONNECT"])
+HTTP_METHODS = frozenset(
+    ["GET", "POST", "PUT", "DELETE", "PATCH", "HEAD", "OPTIONS", "TRACE", "CONNECT"]
+)
 IO_BLOCKS = {"latency": "delay", "fault": "errno", "attrOverride": "attr", "mistake": "mistake"}
 JVM_FIELDS = {
     "latency": ("class", "method", "latency"),
@@ -169,60 +171,81 @@ JVM_FIELDS = {
 
 
 def io(subject: Subject) -> None:
-    report, spec, action = subject.report, subject.spec, subject.action
+    report = subject.report
+    spec = subject.spec
+    action = subject.action
     action = {"delay": "latency", "errno": "fault"}.get(action, action)
     needed = IO_BLOCKS.get(action)
     for other, name in IO_BLOCKS.items():
         node = spec.get(name)
         if needed and other != action and node is not None:
             report.add(STRAY, node, f"it does not belong to action {action}", key=True)
+
     if action == "fault" and (spec.get("errno") is None or spec.number("errno") == 0):
         report.add(ERRNO, spec.get("errno") or spec.get("action"), "errno is missing or 0")
     elif needed and action != "fault" and _is_blank(spec.get(needed)):
         report.add(NO_BLOCK, spec.get("action"), f"action {action} needs a non-empty {needed!r}")
+
     length = timing.parsed(report, spec.get("delay"))
     if length is not None and length <= 0:
         report.add(NO_BLOCK, spec.get("delay"), "a delay of zero or less delays nothing")
+
     _paths(subject)
     percent = spec.number("percent")
     if percent is not None and not 1 <= percent <= 100:
         report.add(PERCENT, spec.get("percent"), f"{percent} is not from 1 to 100")
+
     for node in spec.members_at("methods"):
         if isinstance(node.value, str) and node.value.lower() not in IO_METHODS:
             report.add(METHOD, node, f"{short(node.value)!r} is not a file system call")
-    if (mistake := spec.get("mistake")) and isinstance(mistake.value, dict):
-        missing = ", ".join(n for n in ("filling", "maxOccurrences", "maxLength") if mistake.get(n) is None)
+
+    mistake = spec.get("mistake")
+    if mistake and isinstance(mistake.value, dict):
+        missing = ", ".join(
+            n for n in ("filling", "maxOccurrences", "maxLength") if mistake.get(n) is None
+        )
         if missing:
             report.add(MISTAKE, mistake, f"{missing} missing", key=True)
 
 
 def _is_blank(node: Node | None) -> bool:
     """Whether a block is missing or contains no value. The API server accepts such a block, and it has no effect."""
-    return node is None or all(below.value is None or isinstance(below.value, dict | list) for below in node.walk())
+    return node is None or all(
+        below.value is None or isinstance(below.value, dict | list) for below in node.walk()
+    )
 
 
 def _paths(subject: Subject) -> None:
-    report, volume, path = subject.report, subject.spec.get("volumePath"), subject.spec.get("path")
+    report = subject.report
+    volume = subject.spec.get("volumePath")
+    path = subject.spec.get("path")
     if volume is None or not isinstance(volume.value, str):
         return
     if not volume.value.startswith("/"):
         report.add(VOLUME, volume, f"{short(volume.value)!r} does not begin with /")
         return
-    if path is None or not isinstance(path.value, str) or not path.value:  # an empty path means every file
+    # An empty path means every file.
+    if path is None or not isinstance(path.value, str) or not path.value:
         return
     if not path_patterns.is_valid(path.value):
-        report.add(GLOB, path, f"{short(path.value)!r} is not a valid pattern, so every file is affected")
+        report.add(
+            GLOB, path, f"{short(path.value)!r} is not a valid pattern, so every file is affected"
+        )
     elif not path_patterns.reaches_below(path.value, volume.value):
-        report.add(OUTSIDE, path, f"{short(path.value)!r} matches no file below {short(volume.value)!r}")
+        report.add(
+            OUTSIDE, path, f"{short(path.value)!r} matches no file below {short(volume.value)!r}"
+        )
 
 
 def dns(subject: Subject) -> None:
-    report, spec = subject.report, subject.spec
+    report = subject.report
+    spec = subject.spec
     patterns = spec.get("patterns")
     if patterns is None or not patterns.value:
         if "scope" not in spec.entries:
             report.add(EVERY_NAME, patterns or spec, "every name is affected", key=True)
         return
+
     for node in patterns.members:
         if not isinstance(node.value, str):
             continue
@@ -233,7 +256,8 @@ def dns(subject: Subject) -> None:
 
 
 def http(subject: Subject) -> None:
-    report, spec = subject.report, subject.spec
+    report = subject.report
+    spec = subject.spec
     abort = spec.get("abort")
     aborts = abort is not None and abort.value is not False
     changes = [n for n in ("delay", "replace", "patch") if not _is_blank(spec.get(n))]
@@ -241,28 +265,46 @@ def http(subject: Subject) -> None:
         report.add(NO_FAULT, abort or spec.get("target") or spec, "it changes nothing")
     if aborts and changes:
         report.add(ABORT_FIRST, spec.get(changes[0]), "abort: true takes precedence", key=True)
+
     port = spec.get("port")
-    if port is None or (spec.number("port") is not None and not 1 <= (spec.number("port") or 0) <= 65535):
-        report.add(PORT, port or spec.get("target") or spec, "port is missing or not from 1 to 65535")
+    if port is None or (
+        spec.number("port") is not None and not 1 <= (spec.number("port") or 0) <= 65535
+    ):
+        report.add(
+            PORT, port or spec.get("target") or spec, "port is missing or not from 1 to 65535"
+        )
+
     length = timing.parsed(report, spec.get("delay"))
     if length is not None and length <= 0:
         report.add(NO_FAULT, spec.get("delay"), "a delay of zero or less delays nothing")
-    other_side: dict[str, tuple[str, ...]] = {"Request": ("code", "response_headers", "replace.code")}
+
+    other_side: dict[str, tuple[str, ...]] = {
+        "Request": ("code", "response_headers", "replace.code")
+    }
     other_side["Response"] = ("replace.path", "replace.method", "replace.queries", "patch.queries")
     for name in other_side.get(spec.text("target") or "", ()):
         node = spec.get(*name.split("."))
         if node is not None:
             report.add(OTHER_SIDE, node, f"target is {spec.text('target')}", key=True)
+
     for node in (spec.get("method"), spec.get("replace", "method")):
-        if node is not None and isinstance(node.value, str) and node.value and node.value not in HTTP_METHODS:
+        if (
+            node is not None
+            and isinstance(node.value, str)
+            and node.value
+            and node.value not in HTTP_METHODS
+        ):
             report.add(HTTP_METHOD, node, f"{short(node.value)!r} is not an HTTP method")
+
     _patch(subject, spec.get("patch"))
 
 
 def _patch(subject: Subject, patch: Node | None) -> None:
     if patch is None:
         return
-    kind, value = patch.get("body", "type"), patch.get("body", "value")
+
+    kind = patch.get("body", "type")
+    value = patch.get("body", "value")
     if kind is not None and isinstance(kind.value, str) and kind.value != "JSON":
         subject.report.add(BODY, kind, f"{short(kind.value)!r} is not JSON")
     elif value is not None and isinstance(value.value, str):
@@ -270,42 +312,71 @@ def _patch(subject: Subject, patch: Node | None) -> None:
             json.loads(value.value)
         except (ValueError, RecursionError):
             subject.report.add(BODY, value, "it does not parse as JSON")
+
     for name in ("headers", "queries"):
         for row in patch.members_at(name):
             if isinstance(row.value, list) and len(row.value) != 2:
-                subject.report.add(PAIR, row, f"{len(row.value)} values instead of a name and a value")
+                subject.report.add(
+                    PAIR, row, f"{len(row.value)} values instead of a name and a value"
+                )
 
 
 def block(subject: Subject) -> None:
-    report, spec = subject.report, subject.spec
+    report = subject.report
+    spec = subject.spec
     if spec.get("delay") is None:
         if subject.action == "delay":
             report.add(NO_BLOCK, spec.get("action"), "action delay needs the block 'delay'")
         return
+
     latency = spec.get("delay", "latency")
     length = timing.parsed(report, latency)
     timing.parsed(report, spec.get("delay", "jitter"))
     if latency is None or (length is not None and length <= 0):
-        report.add(BLOCK_LATENCY, latency or spec.get("delay"), "there is no latency above zero", key=latency is None)
+        report.add(
+            BLOCK_LATENCY,
+            latency or spec.get("delay"),
+            "there is no latency above zero",
+            key=latency is None,
+        )
 
 
 def jvm(subject: Subject) -> None:
-    report, spec, action = subject.report, subject.spec, subject.action
+    report = subject.report
+    spec = subject.spec
+    action = subject.action
     action_node = spec.get("action")
     missing = [name for name in JVM_FIELDS.get(action, ()) if spec.get(name) is None]
     if missing and "flags" not in spec.entries:
         report.add(JVM_NEEDS, action_node, f"action {action} needs {', '.join(missing)}")
-    alternatives = {"stress": ("cpuCount", "memType"), "mysql": ("exception", "latency")}.get(action)
+
+    alternatives = {"stress": ("cpuCount", "memType"), "mysql": ("exception", "latency")}.get(
+        action
+    )
     if alternatives is not None:
         present = [name for name in alternatives if spec.get(name) is not None]
         if not present:
             report.add(JVM_NEEDS, action_node, f"action {action} needs {' or '.join(alternatives)}")
         elif len(present) == 2:
-            report.add(JVM_EITHER, spec.get(present[1]), f"action {action} takes {' or '.join(alternatives)}", key=True)
+            report.add(
+                JVM_EITHER,
+                spec.get(present[1]),
+                f"action {action} takes {' or '.join(alternatives)}",
+                key=True,
+            )
+
     for name, values in {"memType": ("stack", "heap"), "mysqlConnectorVersion": ("5", "8")}.items():
-        if (text := spec.text(name)) is not None and text not in values:
-            report.add(JVM_NEEDS, spec.get(name), f"{short(text)!r} is neither {' nor '.join(values)}")
+        text = spec.text(name)
+        if text is not None and text not in values:
+            report.add(
+                JVM_NEEDS, spec.get(name), f"{short(text)!r} is neither {' nor '.join(values)}"
+            )
+
     for name in ("latency", "cpuCount"):
         number = spec.number(name)
-        if number is not None and number <= 0 and name in {*JVM_FIELDS.get(action, ()), *(alternatives or ())}:
+        if (
+            number is not None
+            and number <= 0
+            and name in {*JVM_FIELDS.get(action, ()), *(alternatives or ())}
+        ):
             report.add(JVM_NEEDS, spec.get(name), f"{name} of {number} does nothing")

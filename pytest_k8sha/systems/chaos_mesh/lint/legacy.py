@@ -8,7 +8,14 @@ from typing import TYPE_CHECKING
 from pytest_k8sha.extension import Rule
 from pytest_k8sha.rules.lint.engine import text_edits
 from pytest_k8sha.rules.lint.engine.finding import Edit, Report
-from pytest_k8sha.rules.lint.engine.text_edits import Edits, one_line, removed, renamed, replaced, wrapped
+from pytest_k8sha.rules.lint.engine.text_edits import (
+    Edits,
+    one_line,
+    removed,
+    renamed,
+    replaced,
+    wrapped,
+)
 from pytest_k8sha.systems.chaos_mesh.lint.rule_context import BLOCKS, Subject
 
 if TYPE_CHECKING:
@@ -116,12 +123,20 @@ def check_object(report: Report, root: Node) -> None:
     if version is not None and str(version.value).startswith("pingcap.com/"):
         edits = replaced(version, "chaos-mesh.org/v1alpha1")
         report.add(GROUP, version, f"{version.value} is from versions before 1.0", edits=edits)
+
     for name, node in root.entries_at("metadata", "annotations").items():
         prefix, slash, rest = name.partition("/")
         if slash and prefix.endswith("pingcap.com"):
             new = f"{prefix.removesuffix('pingcap.com')}chaos-mesh.org/{rest}"
             edits = renamed(node, new)
-            report.add(ANNOTATION, node, "has no effect in 2.x", key=True, remedy=f"write {new}", edits=edits)
+            report.add(
+                ANNOTATION,
+                node,
+                "has no effect in 2.x",
+                key=True,
+                remedy=f"write {new}",
+                edits=edits,
+            )
 
 
 def check(subject: Subject) -> None:
@@ -137,7 +152,8 @@ def check(subject: Subject) -> None:
 def _old_fields(subject: Subject, *names: str) -> Iterator[tuple[str, Node]]:
     """Yields those of the fields that the spec has. The schema check then no longer reports them as unknown."""
     for name in names:
-        if node := subject.spec.entries.get(name):
+        node = subject.spec.entries.get(name)
+        if node:
             subject.report.explain(node)
             yield name, node
 
@@ -146,6 +162,7 @@ def _scheduler(subject: Subject) -> None:
     report = subject.report
     if subject.kind in {"Schedule", "Workflow", "StatusCheck"}:
         return
+
     for name, node in _old_fields(subject, "scheduler", "cron", "schedule"):
         cron = node.text("cron") or (node.value if isinstance(node.value, str) else None) or "CRON"
         if subject.host:
@@ -153,23 +170,34 @@ def _scheduler(subject: Subject) -> None:
             remedy = f"remove it; the {subject.host} controls when it runs"
             report.add(SCHEDULER, node, message, key=True, remedy=remedy)
             continue
-        edits = () if subject.shared or name != "scheduler" else to_schedule(report, subject.root, subject.kind)
+
+        edits = (
+            ()
+            if subject.shared or name != "scheduler"
+            else to_schedule(report, subject.root, subject.kind)
+        )
         message = "2.x drops this field: the experiment would run once, immediately"
         remedy = f'write kind: Schedule with schedule: "{cron}", type: {subject.kind}, and this spec under its block'
         report.add(SCHEDULER, node, message, key=True, remedy=remedy, edits=edits)
 
 
 def _container(subject: Subject) -> None:
-    report, spec = subject.report, subject.spec
+    report = subject.report
+    spec = subject.spec
     for _, node in _old_fields(subject, "containerName"):
         if subject.kind in {"NetworkChaos", "HTTPChaos"}:
             message = f"{subject.kind} affects the whole pod; it takes no container name"
             report.add(CONTAINER, node, message, key=True, remedy="remove the field")
             return
-        has_names, is_text = "containerNames" in spec.entries, isinstance(node.value, str)
+
+        has_names = "containerNames" in spec.entries
+        is_text = isinstance(node.value, str)
         if not has_names:
             report.excuse(spec, "containerNames")
-        edits = (*renamed(node, "containerNames"), *wrapped(node)) if is_text and not has_names else ()
+
+        edits = (
+            (*renamed(node, "containerNames"), *wrapped(node)) if is_text and not has_names else ()
+        )
         message = "2.x drops this field and targets the first container"
         remedy = f"write containerNames: [{node.value if is_text else 'NAME'}]"
         report.add(CONTAINER, node, message, key=True, remedy=remedy, edits=edits)
@@ -177,7 +205,8 @@ def _container(subject: Subject) -> None:
 
 def _dns(subject: Subject) -> None:
     for _, node in _old_fields(subject, "scope"):
-        message, remedy = "2.x drops this field and affects every name", "list the intended names in patterns"
+        message = "2.x drops this field and affects every name"
+        remedy = "list the intended names in patterns"
         edits: Edits = ()
         if node.value == "all" and "patterns" not in subject.spec.entries and not subject.shared:
             remedy = "remove it: without patterns every name is affected"
@@ -186,7 +215,8 @@ def _dns(subject: Subject) -> None:
 
 
 def _http(subject: Subject) -> None:
-    report, spec = subject.report, subject.spec
+    report = subject.report
+    spec = subject.spec
     remedies = {
         "percent": "remove it: 2.x affects every request that path, method and headers match",
         "headers": "write request_headers",
@@ -197,41 +227,75 @@ def _http(subject: Subject) -> None:
         if name == "action" and node.value == "abort" and "abort" not in spec.entries:
             edits = (*renamed(node, "abort"), *replaced(node, "true"))
             report.excuse(spec, "abort")
-        elif name == "headers" and isinstance(node.value, dict) and "request_headers" not in spec.entries:
+        elif (
+            name == "headers"
+            and isinstance(node.value, dict)
+            and "request_headers" not in spec.entries
+        ):
             edits = renamed(node, "request_headers")
-        report.add(HTTP, node, "2.x has no such field and drops it", key=True, remedy=remedies[name], edits=edits)
+
+        report.add(
+            HTTP,
+            node,
+            "2.x has no such field and drops it",
+            key=True,
+            remedy=remedies[name],
+            edits=edits,
+        )
 
 
 def _jvm(subject: Subject) -> None:
-    report, spec = subject.report, subject.spec
+    report = subject.report
+    spec = subject.spec
     for _, node in _old_fields(subject, "flags", "matchers", "matcher", "target"):
         report.add(JVM, node, "2.x has no such field and drops it", key=True)
+
     action = spec.get("action")
     if action is not None and isinstance(action.value, str) and action.value in JVM_ACTIONS:
         report.explain(action)
-        report.add(JVM, action, f"{action.value!r} is a 1.x action", remedy=f"write {JVM_ACTIONS[action.value]}")
+        report.add(
+            JVM,
+            action,
+            f"{action.value!r} is a 1.x action",
+            remedy=f"write {JVM_ACTIONS[action.value]}",
+        )
 
 
 def _io(subject: Subject) -> None:
-    report, spec = subject.report, subject.spec
+    report = subject.report
+    spec = subject.spec
     for name, node in _old_fields(subject, "layer", "configName", "addr"):
         edits = () if name == "addr" or subject.shared else removed(report, spec, node)
         remedy = "remove it; volumePath selects the affected volume"
-        report.add(IO, node, "2.x has no such field and drops it", key=True, remedy=remedy, edits=edits)
+        report.add(
+            IO, node, "2.x has no such field and drops it", key=True, remedy=remedy, edits=edits
+        )
+
     action = spec.get("action")
-    new = {"delay": "latency", "errno": "fault"}.get(str(action.value)) if action is not None else None
+    new = (
+        {"delay": "latency", "errno": "fault"}.get(str(action.value))
+        if action is not None
+        else None
+    )
     if action is not None and (new or action.value == "mixed"):
         report.explain(action)
-        remedy = f"write action: {new}" if new else "write two experiments, one with latency and one with fault"
+        remedy = (
+            f"write action: {new}"
+            if new
+            else "write two experiments, one with latency and one with fault"
+        )
         edits = replaced(action, new) if new else ()
         report.add(IO, action, f"{action.value!r} is a 1.x action", remedy=remedy, edits=edits)
 
 
 def _stress(subject: Subject) -> None:
-    if (node := subject.spec.get("stressors", "vm")) is not None:
+    node = subject.spec.get("stressors", "vm")
+    if node is not None:
         subject.report.explain(node)
         message = "2.x drops this field; it is named memory"
-        subject.report.add(RENAMED, node, message, key=True, remedy="write memory", edits=renamed(node, "memory"))
+        subject.report.add(
+            RENAMED, node, message, key=True, remedy="write memory", edits=renamed(node, "memory")
+        )
 
 
 def _time(subject: Subject) -> None:
@@ -239,8 +303,14 @@ def _time(subject: Subject) -> None:
     if node is not None and isinstance(node.value, dict):
         subject.report.explain(node)
         seconds = node.number("sec")
-        remedy = f'write timeOffset: "{seconds}s"' if seconds is not None else "write one duration, such as -10m"
-        subject.report.add(RENAMED, node, "2.x takes one duration, not sec and nsec", key=True, remedy=remedy)
+        remedy = (
+            f'write timeOffset: "{seconds}s"'
+            if seconds is not None
+            else "write one duration, such as -10m"
+        )
+        subject.report.add(
+            RENAMED, node, "2.x takes one duration, not sec and nsec", key=True, remedy=remedy
+        )
 
 
 def to_schedule(report: Report, root: Node, kind: str) -> Edits:
@@ -248,29 +318,58 @@ def to_schedule(report: Report, root: Node, kind: str) -> Edits:
 
     Returns no edit for JSON, for flow style, or if ``scheduler`` has anything but a one-line cron expression.
     """
-    spec, kind_node = root.get("spec"), root.get("kind")
-    if spec is None or kind_node is None or kind not in BLOCKS or spec.key is None or len(spec.entries) < 2:
+    spec = root.get("spec")
+    kind_node = root.get("kind")
+    if (
+        spec is None
+        or kind_node is None
+        or kind not in BLOCKS
+        or spec.key is None
+        or len(spec.entries) < 2
+    ):
         return ()
+
     scheduler = spec.get("scheduler")
     cron = spec.get("scheduler", "cron")
     if scheduler is None or cron is None or scheduler.key is None or len(scheduler.entries) != 1:
         return ()
-    convertible = not spec.flow and one_line(cron) and one_line(kind_node) and isinstance(cron.value, str)
+
+    convertible = (
+        not spec.flow and one_line(cron) and one_line(kind_node) and isinstance(cron.value, str)
+    )
     step = spec.column - spec.key[1]
-    first, last = spec.line, spec.last_line
+    first = spec.line
+    last = spec.last_line
     is_indented = step >= 1 and first > spec.key[0]
-    if not (convertible and is_indented and last < len(report.lines) and text_edits.is_alone(report, scheduler)):
+    if not (
+        convertible
+        and is_indented
+        and last < len(report.lines)
+        and text_edits.is_alone(report, scheduler)
+    ):
         return ()
+
     removed_lines = range(scheduler.key[0], scheduler.last_line + 1)
     if any("\t" in report.lines[line][: spec.column] for line in range(first, last + 1)):
         return ()
-    indent, extra_indent = " " * spec.column, " " * step
+
+    indent = " " * spec.column
+    extra_indent = " " * step
     text = report.lines[cron.line][cron.column : cron.end[1]]
-    comments = text_edits.comments_of(report, scheduler, removed_lines.start, removed_lines.stop - 1)
+    comments = text_edits.comments_of(
+        report, scheduler, removed_lines.start, removed_lines.stop - 1
+    )
     head = [f"{indent}{comment}" for comment in comments]
-    head += [f"{indent}schedule: {text}", f"{indent}type: {kind}", f"{indent}concurrencyPolicy: Forbid"]
+    head += [
+        f"{indent}schedule: {text}",
+        f"{indent}type: {kind}",
+        f"{indent}concurrencyPolicy: Forbid",
+    ]
     head += [f"{indent}{BLOCKS[kind]}:"]
     body = [line for line in range(first, last + 1) if line not in removed_lines]
-    moved = [extra_indent + report.lines[line] if report.lines[line].strip() else report.lines[line] for line in body]
+    moved = [
+        extra_indent + report.lines[line] if report.lines[line].strip() else report.lines[line]
+        for line in body
+    ]
     text = report.newline.join([*head, *moved]) + report.newline
     return (*replaced(kind_node, "Schedule"), Edit((first, 0), (last + 1, 0), text))

@@ -140,13 +140,16 @@ def check(subject: Subject) -> None:
 
 
 def _action(subject: Subject) -> None:
-    report, spec, action = subject.report, subject.spec, subject.action
+    report = subject.report
+    spec = subject.spec
+    action = subject.action
     node = spec.get("action")
     present = [name for name in BLOCKS if spec.get(name) is not None]
     if action == "rate" and node is not None:
         report.explain(node)
         report.add(RATE, node, "there is no action rate", edits=replaced(node, "netem"))
         return
+
     allowed = {"netem": NETEM, "partition": ()}.get(action, (action,))
     if action == "netem":
         if not set(present) & set(NETEM):
@@ -155,6 +158,7 @@ def _action(subject: Subject) -> None:
         report.add(NO_BLOCK, node, f"action {action} needs the block {action!r}")
     elif action not in {*BLOCKS, "partition"}:
         return
+
     for name in present:
         if name not in allowed:
             message = f"it does not belong to action {action}, and may be applied or ignored"
@@ -162,21 +166,35 @@ def _action(subject: Subject) -> None:
 
 
 def _targets(subject: Subject) -> None:
-    report, spec = subject.report, subject.spec
-    direction, target, external = spec.get("direction"), spec.get("target"), spec.get("externalTargets")
+    report = subject.report
+    spec = subject.spec
+    direction = spec.get("direction")
+    target = spec.get("target")
+    external = spec.get("externalTargets")
     other_than_partition = subject.action != "partition"
     if direction is not None and direction.value in ("from", "both") and other_than_partition:
         if target is None:
             report.add(DIRECTION, direction, f"direction {direction.value} needs target")
         if external is not None:
             report.add(EXTERNAL, external, f"direction is {direction.value}", key=True)
+
     if not other_than_partition and target is None and not spec.members_at("externalTargets"):
-        report.add(ALONE, spec.get("action"), "without target and externalTargets all traffic is dropped")
+        report.add(
+            ALONE, spec.get("action"), "without target and externalTargets all traffic is dropped"
+        )
     if spec.get("targetDevice") is not None and target is None:
         report.add(DEVICE, spec.get("targetDevice"), "there is no target", key=True)
-    selector, target_selector = spec.get("selector"), spec.get("target", "selector")
-    if selector and target_selector and selector.value and selector.plain() == target_selector.plain():
+
+    selector = spec.get("selector")
+    target_selector = spec.get("target", "selector")
+    if (
+        selector
+        and target_selector
+        and selector.value
+        and selector.plain() == target_selector.plain()
+    ):
         report.add(SELF, target_selector, "it is the same as spec.selector", key=True)
+
     for node in spec.members_at("externalTargets"):
         text = node.value
         if isinstance(text, str) and not (_ADDRESS if _DIGITS.match(text) else _HOST).match(text):
@@ -185,23 +203,38 @@ def _targets(subject: Subject) -> None:
 
 
 def _blocks(report: Report, spec: Node) -> None:
-    if delay := spec.get("delay"):
+    delay = spec.get("delay")
+    if delay:
         latency = timing.single(report, delay.get("latency"))
         jitter = timing.single(report, delay.get("jitter"))
         if latency == 0 and not jitter:
             report.add(NOTHING, delay.get("latency"), "a delay of zero")
         if latency and jitter and jitter > latency:
-            report.add(JITTER, delay.get("jitter"), f"{delay.text('jitter')} is above {delay.text('latency')}")
+            report.add(
+                JITTER,
+                delay.get("jitter"),
+                f"{delay.text('jitter')} is above {delay.text('latency')}",
+            )
+
         _percent(report, delay.get("correlation"))
-        if units.number(delay.text("correlation") or "0") and not jitter and delay.get("jitter") is None:
-            report.add(NO_GAP, delay.get("correlation"), "there is no jitter to correlate", key=True)
+        if (
+            units.number(delay.text("correlation") or "0")
+            and not jitter
+            and delay.get("jitter") is None
+        ):
+            report.add(
+                NO_GAP, delay.get("correlation"), "there is no jitter to correlate", key=True
+            )
+
         _percent(report, delay.get("reorder", "reorder"))
         _percent(report, delay.get("reorder", "correlation"))
+
     for name in ("loss", "duplicate", "corrupt"):
         amount = spec.get(name, name)
         if _percent(report, amount) == 0:
             report.add(NOTHING, amount, f"{name} of zero")
         _percent(report, spec.get(name, "correlation"))
+
     for name in ("rate", "bandwidth"):
         rate = spec.get(name, "rate")
         if rate is not None and isinstance(rate.value, str):
@@ -214,6 +247,7 @@ def _blocks(report: Report, spec: Node) -> None:
 def _percent(report: Report, node: Node | None) -> float | None:
     if node is None or not isinstance(node.value, str):
         return None
+
     number = units.number(node.value)
     if number is None or not 0 <= number <= 100:
         hint = "; write it without %" if node.value.strip().endswith("%") else ""

@@ -106,49 +106,75 @@ RULES: dict[str, tuple[Callable[[Subject], Any], ...]] = {
 """The rules of each kind, besides the schema check. `check` descends into Schedules and Workflows."""
 
 
-def check(report: Report, root: Node, bundle: Bundle, *, shared: bool) -> tuple[str, str, str] | None:
+def check(
+    report: Report, root: Node, bundle: Bundle, *, shared: bool
+) -> tuple[str, str, str] | None:
     """Lints one object. Returns its kind, namespace and name if it belongs to Chaos Mesh."""
     object_type = version_and_kind(report, root)
     if object_type is None:
         return None
+
     version, kind = object_type
     group, _, served = version.partition("/")
     if group != GROUP and group != "pingcap.com":
         return None
-    report.api, report.units = CHAOS_MESH, _UNITS
+
+    report.api = CHAOS_MESH
+    report.units = _UNITS
     legacy.check_object(report, root)
     if group == GROUP and served != "v1alpha1":
         node = root.get("apiVersion")
         edits = replaced(node, f"{GROUP}/v1alpha1") if node is not None else ()
         report.add(VERSION, node, f"{short(version)!r} is not served", edits=edits)
+
     name, namespace = _metadata(report, root)
     canonical_kind = _kind(report, root, kind, bundle)
     if canonical_kind is None:
         return None
-    if status := root.entries.get("status"):
+
+    status = root.entries.get("status")
+    if status:
         report.add(STATUS, status, "it is dropped", key=True)
+
     for field, node in root.entries.items():
         if field not in {"apiVersion", "kind", "metadata", "spec", "status"}:
             message = "unknown top-level field; the fields of the experiment belong under spec"
             report.add(structure.UNKNOWN, node, message, key=True)
+
     if canonical_kind in bundle.unchecked:
-        report.add(UNCHECKED, root.get("kind"), f"{canonical_kind} is known, but its fields are not checked")
+        report.add(
+            UNCHECKED,
+            root.get("kind"),
+            f"{canonical_kind} is known, but its fields are not checked",
+        )
     elif spec := root.get("spec"):
-        _spec(Subject(canonical_kind, spec, root, report, bundle, namespace=namespace, shared=shared), structured=False)
+        _spec(
+            Subject(canonical_kind, spec, root, report, bundle, namespace=namespace, shared=shared),
+            structured=False,
+        )
     else:
         report.add(structure.MISSING, root, "'spec' is missing")
+
     return canonical_kind, namespace, name
 
 
 def _kind(report: Report, root: Node, kind: str, bundle: Bundle) -> str | None:
     if kind in bundle.names:
         return kind
+
     node = root.get("kind")
     matches = [name for name in bundle.names if name.lower() == kind.lower()]
     if matches and node is not None:
         name = matches[0]
-        report.add(legacy.KIND, node, f"the kind is {name}", remedy=f"write kind: {name}", edits=replaced(node, name))
+        report.add(
+            legacy.KIND,
+            node,
+            f"the kind is {name}",
+            remedy=f"write kind: {name}",
+            edits=replaced(node, name),
+        )
         return name
+
     near = nearest(kind, bundle.names)
     hint = f"; did you mean {near!r}?" if near else ""
     remedy = f"kinds: {', '.join(bundle.names)}"
@@ -159,29 +185,40 @@ def _kind(report: Report, root: Node, kind: str, bundle: Bundle) -> str | None:
 def _metadata(report: Report, root: Node) -> tuple[str, str]:
     """Checks the name and namespace of the object."""
     meta = root.get("metadata")
-    name, generated = root.get("metadata", "name"), root.get("metadata", "generateName")
+    name = root.get("metadata", "name")
+    generated = root.get("metadata", "generateName")
     if name is None and generated is None:
         report.add(NAME, meta or root, "metadata.name is missing")
     elif name is not None:
         if not isinstance(name.value, str):
             edits = replaced(name, f'"{name.raw}"') if name.raw.isalnum() else ()
-            report.add(structure.QUOTE, name, f"expected a string, got {describe_value(name)}", edits=edits)
+            report.add(
+                structure.QUOTE, name, f"expected a string, got {describe_value(name)}", edits=edits
+            )
         elif not units.is_subdomain(name.value):
             report.add(NAME, name, f"{short(name.value)!r} cannot be the name of an object")
+
     for field in ("labels", "annotations"):
         node = root.get("metadata", field)
         if node is not None and node.value is not None and not isinstance(node.value, dict):
-            report.add(structure.TYPE, node, f"expected a mapping of strings, got {describe_value(node)}")
+            report.add(
+                structure.TYPE, node, f"expected a mapping of strings, got {describe_value(node)}"
+            )
+
         for below in root.entries_at("metadata", field).values():
             if below.value is not None and not isinstance(below.value, str):
                 plain = isinstance(below.value, int | float)
                 edits = replaced(below, f'"{below.raw}"') if plain else ()
                 rule = structure.QUOTE if plain else structure.TYPE
-                report.add(rule, below, f"expected a string, got {describe_value(below)}", edits=edits)
+                report.add(
+                    rule, below, f"expected a string, got {describe_value(below)}", edits=edits
+                )
+
     for key in (PAUSE, ABORT):
         node = root.get("metadata", "annotations", key)
         if node is not None and node.raw == "true":
             report.add(ANNOTATION, node, "the experiment would not begin", key=True)
+
     return str(name.value) if name is not None else "", root.text("metadata", "namespace") or ""
 
 
@@ -190,31 +227,48 @@ def _spec(subject: Subject, *, structured: bool) -> None:
     inner_subjects = _embedded(subject)
     for inner in inner_subjects:
         legacy.check(inner)
+
     if not structured:
         legacy.check(subject)
+
     for rule in RULES.get(subject.kind, ()):
         rule(subject)
+
     if not structured:
         # Mark the fields that rules of embedded specs explain before checking the schema of the parent.
         for inner in inner_subjects:
-            if inner.kind == "NetworkChaos" and inner.action == "rate" and (action := inner.spec.get("action")):
+            if (
+                inner.kind == "NetworkChaos"
+                and inner.action == "rate"
+                and (action := inner.spec.get("action"))
+            ):
                 subject.report.explain(action)
         structure.check(subject.report, subject.spec, subject.bundle.kinds[subject.kind])
+
     for inner in inner_subjects:
         _spec(inner, structured=True)
 
 
 def _embedded(subject: Subject) -> list[Subject]:
     """Lints a Schedule or Workflow, and returns the specs embedded in it."""
-    report, bundle = subject.report, subject.bundle
+    report = subject.report
+    bundle = subject.bundle
     inner_specs: list[tuple[str, Node]] = []
     if subject.kind == "Schedule":
         experiment = orchestration.schedule(subject, hosted=subject.host == "Workflow")
         inner_specs = [experiment] if experiment is not None else []
     if subject.kind == "Workflow":
         inner_specs = orchestration.workflow(subject)
+
     for kind, spec in inner_specs:
         if kind not in bundle.kinds:
-            report.add(UNCHECKED, spec, f"{kind} is known, but its fields are not checked", key=True)
+            report.add(
+                UNCHECKED, spec, f"{kind} is known, but its fields are not checked", key=True
+            )
+
     host: Any = subject.kind
-    return [replace(subject, kind=kind, spec=spec, host=host) for kind, spec in inner_specs if kind in bundle.kinds]
+    return [
+        replace(subject, kind=kind, spec=spec, host=host)
+        for kind, spec in inner_specs
+        if kind in bundle.kinds
+    ]

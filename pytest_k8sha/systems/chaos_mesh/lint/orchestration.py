@@ -154,8 +154,10 @@ OWN_BLOCK = {**BLOCKS, "Task": "task", "Schedule": "schedule", "StatusCheck": "s
 
 def schedule(subject: Subject, *, hosted: bool = False) -> tuple[str, Node] | None:
     """Lints a Schedule, which may be in a template. Returns the kind and spec of its experiment."""
-    report, spec = subject.report, subject.spec
-    expression, parsed = spec.get("schedule"), None
+    report = subject.report
+    spec = subject.spec
+    expression = spec.get("schedule")
+    parsed = None
     if expression is not None and isinstance(expression.value, str):
         try:
             parsed = cron.parse(expression.value)
@@ -165,14 +167,23 @@ def schedule(subject: Subject, *, hosted: bool = False) -> tuple[str, Node] | No
             report.add(NEVER, expression, f"{short(expression.value)!r} never fires")
     if spec.get("concurrencyPolicy") is None:
         report.add(POLICY, spec, "concurrencyPolicy is not set, and defaults to Forbid", key=True)
+
     kind = spec.text("type")
-    name, max_length = subject.root.get("metadata", "name"), 51 if kind == "Workflow" else 57
-    if not hosted and name is not None and isinstance(name.value, str) and len(name.value) > max_length:
+    name = subject.root.get("metadata", "name")
+    max_length = 51 if kind == "Workflow" else 57
+    if (
+        not hosted
+        and name is not None
+        and isinstance(name.value, str)
+        and len(name.value) > max_length
+    ):
         report.add(LONG_NAME, name, f"{len(name.value)} characters; at most {max_length}")
+
     choices = {**BLOCKS} if hosted else {**BLOCKS, "Workflow": "workflow"}
     block = _block(subject, spec, kind, spec.get("type"), choices)
     if kind is None or block is None:
         return None
+
     length = units.duration(block.text("duration") or "x") if block.text("duration") else None
     once = kind == "PodChaos" and block.text("action") in ONE_SHOT
     if parsed is not None and length is not None and length >= parsed.interval and not once:
@@ -184,7 +195,11 @@ def schedule(subject: Subject, *, hosted: bool = False) -> tuple[str, Node] | No
 
 
 def _block(
-    subject: Subject, holder: Node, kind: str | None, type_node: Node | None, choices: dict[str, str]
+    subject: Subject,
+    holder: Node,
+    kind: str | None,
+    type_node: Node | None,
+    choices: dict[str, str],
 ) -> Node | None:
     """Returns the block for ``kind`` in ``holder``. Reports an unknown kind, a missing block and unused blocks."""
     report = subject.report
@@ -193,22 +208,29 @@ def _block(
     if kind not in choices and kind not in STEPS:
         near = nearest(kind, choices)
         hint = f"; did you mean {near!r}?" if near else ""
-        report.add(TYPE, type_node, f"{short(kind)!r} is not one of {', '.join(sorted(choices))}{hint}")
+        report.add(
+            TYPE, type_node, f"{short(kind)!r} is not one of {', '.join(sorted(choices))}{hint}"
+        )
         return None
+
     block_name = choices.get(kind)
     for name in {*choices.values()}:
         node = holder.get(name)
         if node is not None and name != block_name:
             report.add(STRAY, node, f"it does not belong to {kind}", key=True)
+
     block = holder.get(block_name) if block_name else None
     if block_name and block is None:
         report.add(NO_BLOCK, type_node, f"{kind} needs the block {block_name!r}")
-    return block if block is not None and isinstance(block.value, dict) else None
+    if block is not None and isinstance(block.value, dict):
+        return block
+    return None
 
 
 def workflow(subject: Subject) -> list[tuple[str, Node]]:
     """Lints a Workflow. Returns the kinds and specs in its templates."""
-    report, spec = subject.report, subject.spec
+    report = subject.report
+    spec = subject.spec
     templates = [t for t in (spec.get("templates") or spec).members if isinstance(t.value, dict)]
     names: dict[str, Node] = {}
     for template in templates:
@@ -220,12 +242,17 @@ def workflow(subject: Subject) -> list[tuple[str, Node]]:
                 message = f"{short(name.value)!r} cannot be a name: lowercase letters, digits, '-' and '.'"
                 report.add(ENTRY, name, message)
             names.setdefault(name.value, template)
+
     references = {name: _references(template) for name, template in names.items()}
     entry = spec.get("entry")
-    for node in [*([entry] if entry is not None else []), *(n for nodes in references.values() for n in nodes)]:
+    for node in [
+        *([entry] if entry is not None else []),
+        *(n for nodes in references.values() for n in nodes),
+    ]:
         if isinstance(node.value, str) and node.value not in names:
             hint = f"; there is {near!r}" if (near := nearest(node.value, names)) else ""
             report.add(ENTRY, node, f"no template is named {short(node.value)!r}{hint}")
+
     inner_specs = [inner for template in templates for inner in _template(subject, template)]
     if entry is not None and isinstance(entry.value, str) and entry.value in names:
         _reach(subject, entry.value, names, references)
@@ -238,16 +265,26 @@ def _references(template: Node) -> list[Node]:
 
 
 def _template(subject: Subject, template: Node) -> list[tuple[str, Node]]:
-    report, kind, type_node = subject.report, template.text("templateType"), template.get("templateType")
-    children, deadline = template.get("children"), template.get("deadline")
+    report = subject.report
+    kind = template.text("templateType")
+    type_node = template.get("templateType")
+    children = template.get("children")
+    deadline = template.get("deadline")
     length = timing.parsed(report, deadline)
     if length is not None and length <= 0:
         report.add(timing.NOT_POSITIVE, deadline, "a deadline of zero or less expires immediately")
+
     block = _block(subject, template, kind, type_node, OWN_BLOCK)
     if kind in {"Serial", "Parallel"} and (children is None or not children.value):
         report.add(NO_CHILDREN, children or type_node, f"{kind} has no children")
-    elif kind not in {"Serial", "Parallel"} and kind in OWN_BLOCK and children is not None and children.value:
+    elif (
+        kind not in {"Serial", "Parallel"}
+        and kind in OWN_BLOCK
+        and children is not None
+        and children.value
+    ):
         report.add(NO_CHILDREN, children, f"{kind} has no children", key=True)
+
     branches = template.get("conditionalBranches")
     if kind in {*BLOCKS, *STEPS} - {"Task"} and branches is not None and branches.value:
         report.add(STRAY, branches, f"it does not belong to {kind}", key=True)
@@ -255,14 +292,22 @@ def _template(subject: Subject, template: Node) -> list[tuple[str, Node]]:
         report.add(SUSPEND, type_node, "it has no deadline")
     if kind not in BLOCKS and kind not in {"Schedule", "StatusCheck"}:
         return []
+
     once = kind == "PodChaos" and block is not None and block.text("action") in ONE_SHOT
     duration = block.entries.get("duration") if block is not None and kind in BLOCKS else None
     if duration is not None and block is not None:
         edits = () if subject.shared else _to_deadline(subject, template, block, duration)
         remedy = "" if deadline is None else "remove duration; the template has a deadline"
-        report.add(EMBEDDED, duration, "the webhook rejects it", key=True, remedy=remedy, edits=edits)
+        report.add(
+            EMBEDDED, duration, "the webhook rejects it", key=True, remedy=remedy, edits=edits
+        )
     elif deadline is None and not once and kind != "StatusCheck":
-        report.add(DEADLINE, template.get("name") or template, f"a {kind} without deadline lasts until it is deleted")
+        report.add(
+            DEADLINE,
+            template.get("name") or template,
+            f"a {kind} without deadline lasts until it is deleted",
+        )
+
     return [(str(kind), block)] if block is not None else []
 
 
@@ -272,18 +317,31 @@ def _to_deadline(subject: Subject, template: Node, block: Node, duration: Node) 
     type_node = template.get("templateType")
     if type_node is None or type_node.key is None or type_node.line != type_node.end[0]:
         return ()
-    if not removals or template.flow or "deadline" in template.entries or not isinstance(duration.value, str):
+    if (
+        not removals
+        or template.flow
+        or "deadline" in template.entries
+        or not isinstance(duration.value, str)
+    ):
         return ()
-    lines, after = subject.report.lines, (type_node.line + 1, 0)
+
+    lines = subject.report.lines
+    after = (type_node.line + 1, 0)
     if type_node.line + 1 >= len(lines) or duration.line != duration.end[0]:
         return ()
-    indent, text = " " * type_node.key[1], lines[duration.line][duration.column : duration.end[1]]
+
+    indent = " " * type_node.key[1]
+    text = lines[duration.line][duration.column : duration.end[1]]
     return (Edit(after, after, f"{indent}deadline: {text}{subject.report.newline}"), *removals)
 
 
-def _reach(subject: Subject, entry: str, names: dict[str, Node], references: dict[str, list[Node]]) -> None:
+def _reach(
+    subject: Subject, entry: str, names: dict[str, Node], references: dict[str, list[Node]]
+) -> None:
     """Reports cycles and unreachable templates."""
-    report, done, ancestors = subject.report, set[str](), set[str]()
+    report = subject.report
+    done = set[str]()
+    ancestors = set[str]()
     stack: list[tuple[str, Node | None, bool]] = [(entry, None, False)]
     while stack:
         name, referrer, leaving = stack.pop()
@@ -295,31 +353,47 @@ def _reach(subject: Subject, entry: str, names: dict[str, Node], references: dic
         elif name not in done:
             ancestors.add(name)
             stack.append((name, referrer, True))
-            stack += [(n.value, n, False) for n in references[name] if isinstance(n.value, str) and n.value in names]
+            stack += [
+                (n.value, n, False)
+                for n in references[name]
+                if isinstance(n.value, str) and n.value in names
+            ]
+
     for name, template in names.items():
         if name not in done:
             report.add(UNREACHED, template.get("name"), f"nothing starts {short(name)!r}")
 
 
 def status_check(subject: Subject) -> None:
-    report, spec = subject.report, subject.spec
+    report = subject.report
+    spec = subject.spec
     if spec.get("http") is None:
         report.add(NO_HTTP, spec.get("type") or spec, "the block 'http' is missing")
         return
-    url, code = spec.get("http", "url"), spec.get("http", "criteria", "statusCode")
+
+    url = spec.get("http", "url")
+    code = spec.get("http", "criteria", "statusCode")
     if url is not None and isinstance(url.value, str) and not _is_url(url.value):
         report.add(URL, url, f"{short(url.value)!r} is not an absolute URL with http or https")
     if code is not None and isinstance(code.value, str):
         ends = code.value.split("-")
-        valid = len(ends) <= 2 and all(re.fullmatch(r"[0-9]{1,3}", end, re.ASCII) and int(end) > 0 for end in ends)
+        valid = len(ends) <= 2 and all(
+            re.fullmatch(r"[0-9]{1,3}", end, re.ASCII) and int(end) > 0 for end in ends
+        )
         if not valid or int(ends[0]) > int(ends[-1]):
             report.add(URL, code, f"{short(code.value)!r} is not a status code or a range of codes")
+
     timing.parsed(report, spec.get("duration"))
 
 
 def _is_url(text: str) -> bool:
     try:
         parts = urlsplit(text)
-        return parts.scheme in {"http", "https"} and bool(parts.hostname) and " " not in text and parts.port != 0
+        return (
+            parts.scheme in {"http", "https"}
+            and bool(parts.hostname)
+            and " " not in text
+            and parts.port != 0
+        )
     except ValueError:
         return False

@@ -107,62 +107,82 @@ CLOCKS = frozenset(
 
 
 def pod(subject: Subject) -> None:
-    report, spec, action = subject.report, subject.spec, subject.action
+    report = subject.report
+    spec = subject.spec
+    action = subject.action
     names = spec.entries.get("containerNames")
-    missing = (names is None or not names.value) and (id(spec), "containerNames") not in report.excused
+    missing = (names is None or not names.value) and (
+        id(spec),
+        "containerNames",
+    ) not in report.excused
     if action == "container-kill" and missing:
         report.add(CONTAINERS, names or spec.get("action"), "it needs containerNames")
     if action == "pod-kill" and names is not None:
         report.add(GRACE, names, "pod-kill deletes the whole pod", key=True)
+
     grace = spec.get("gracePeriod")
     if grace is not None and action in {"pod-failure", "container-kill"}:
         report.add(GRACE, grace, f"{action} does not use it", key=True)
 
 
 def stress(subject: Subject) -> None:
-    report, spec = subject.report, subject.spec
-    stressors, raw = spec.get("stressors"), spec.get("stressngStressors")
+    report = subject.report
+    spec = subject.spec
+    stressors = spec.get("stressors")
+    raw = spec.get("stressngStressors")
     stressor_names = [name for name in ("cpu", "memory", "vm") if spec.get("stressors", name)]
     has_none = not stressor_names and (raw is None or raw.value == "")
     if has_none and (stressors is None or isinstance(stressors.value, dict)):
         report.add(NO_STRESSOR, stressors or spec, "there is no stressor", key=True)
     if stressor_names and raw is not None and raw.value:
         report.add(TWO_STRESSORS, stressors, "stressngStressors is used instead", key=True)
+
     for name in ("cpu", "memory"):
         workers = spec.get("stressors", name, "workers")
         if workers is not None and isinstance(workers.value, int) and workers.value <= 0:
             report.add(NO_WORKERS, workers, f"{workers.raw} workers stress nothing")
+
     load = spec.get("stressors", "cpu", "load")
     if load is not None and load.value == 0 and load.value is not False:
         report.add(NO_LOAD, load, "a load of zero")
-    memory, size = spec.get("stressors", "memory"), spec.get("stressors", "memory", "size")
+
+    memory = spec.get("stressors", "memory")
+    size = spec.get("stressors", "memory", "size")
     if memory is not None and (size is None or size.value == "") and memory.get("options") is None:
         report.add(NO_LOAD, size or memory, "without size no memory is allocated", key=True)
     if size is not None and isinstance(size.value, str) and size.value:
         percent = units.percent_of_memory(size.value)
         if percent is not None and 0 < percent <= 100:
             return
-        if percent == 0 or (units.is_size(size.value) and not size.value.strip("0. kKmMgGtTpPiIbB")):
+        if percent == 0 or (
+            units.is_size(size.value) and not size.value.strip("0. kKmMgGtTpPiIbB")
+        ):
             report.add(NO_LOAD, size, f"{size.value!r} allocates no memory")
         elif percent is not None or not units.is_size(size.value):
-            report.add(SIZE, size, f"{short(size.value)!r} is not a size or a percentage from 1% to 100%")
+            report.add(
+                SIZE, size, f"{short(size.value)!r} is not a size or a percentage from 1% to 100%"
+            )
 
 
 def time(subject: Subject) -> None:
-    report, spec = subject.report, subject.spec
+    report = subject.report
+    spec = subject.spec
     if timing.parsed(report, spec.get("timeOffset"), OFFSET) == 0:
         report.add(NO_OFFSET, spec.get("timeOffset"), "an offset of zero changes no clock")
+
     for node in spec.members_at("clockIds"):
         if isinstance(node.value, str) and node.value not in CLOCKS:
             report.add(CLOCK, node, f"{short(node.value)!r} is not a Linux clock")
 
 
 def kernel(subject: Subject) -> None:
-    report, request = subject.report, subject.spec.get("failKernRequest")
+    report = subject.report
+    request = subject.spec.get("failKernRequest")
     if request is None or not isinstance(request.value, dict):
         return
     if request.number("probability") == 0:
         report.add(CHANCE, request.get("probability"), "a probability of zero fails nothing")
+
     chain = request.get("callchain")
     if chain is None or not chain.value:
         report.add(CALLCHAIN, chain or request, "every call of the pod may fail", key=True)

@@ -28,7 +28,14 @@ BLOCKS = {
 }
 """Maps each kind to the field that holds it in a Schedule or a Workflow template."""
 
-FILTERS = ("labelSelectors", "expressionSelectors", "annotationSelectors", "fieldSelectors", "nodes", "nodeSelectors")
+FILTERS = (
+    "labelSelectors",
+    "expressionSelectors",
+    "annotationSelectors",
+    "fieldSelectors",
+    "nodes",
+    "nodeSelectors",
+)
 """The fields of a selector that narrow down the pods of its namespaces, apart from their phase."""
 
 ONE_SHOT = {"pod-kill", "container-kill"}

@@ -18,7 +18,9 @@ GROUP = "chaos-mesh.org"
 @functools.cache
 def bundled() -> Bundle:
     """Returns the schemas that ship with the package."""
-    return read_bundle(yaml_io.load(Path(__file__).with_name("kinds.yaml").read_text(encoding="utf-8")), GROUP)
+    return read_bundle(
+        yaml_io.load(Path(__file__).with_name("kinds.yaml").read_text(encoding="utf-8")), GROUP
+    )
 
 
 def from_folder(folder: Path) -> Bundle:
@@ -37,18 +39,31 @@ def from_folder(folder: Path) -> Bundle:
         except yaml_io.InvalidYaml as error:
             problems.append(FileProblem(str(path), error.line, "", error.message))
             continue
+
         try:
             for document in documents:
                 kinds |= _crds(document)
         except (AttributeError, KeyError, TypeError, ValueError) as error:
-            problems.append(FileProblem(str(path), 0, "", f"contains a malformed CustomResourceDefinition ({error})"))
+            problems.append(
+                FileProblem(
+                    str(path), 0, "", f"contains a malformed CustomResourceDefinition ({error})"
+                )
+            )
+
     if not problems and not kinds:
-        problems.append(FileProblem(str(folder), 0, "", f"contains no CustomResourceDefinition of {GROUP}"))
+        problems.append(
+            FileProblem(str(folder), 0, "", f"contains no CustomResourceDefinition of {GROUP}")
+        )
     if problems:
         raise FileProblems(problems)
+
     base = bundled()
     checked_kinds = {kind: shape for kind, shape in kinds.items() if kind not in base.unchecked}
-    return Bundle({**base.kinds, **checked_kinds}, base.unchecked | frozenset(kinds) - frozenset(checked_kinds), GROUP)
+    return Bundle(
+        {**base.kinds, **checked_kinds},
+        base.unchecked | frozenset(kinds) - frozenset(checked_kinds),
+        GROUP,
+    )
 
 
 def _crds(document: Any) -> dict[str, Shape]:
@@ -57,9 +72,15 @@ def _crds(document: Any) -> dict[str, Shape]:
         return {}
     if isinstance(document.get("items"), list):
         return {kind: shape for item in document["items"] for kind, shape in _crds(item).items()}
+
     spec = document.get("spec")
-    if document.get("kind") != "CustomResourceDefinition" or not isinstance(spec, dict) or spec.get("group") != GROUP:
+    if (
+        document.get("kind") != "CustomResourceDefinition"
+        or not isinstance(spec, dict)
+        or spec.get("group") != GROUP
+    ):
         return {}
+
     shapes = {}
     for version in spec.get("versions") or []:
         schema = (version.get("schema") or {}).get("openAPIV3Schema") or {}

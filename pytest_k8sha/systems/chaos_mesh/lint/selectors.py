@@ -152,26 +152,34 @@ FIELDS = frozenset(
 def check(subject: Subject) -> None:
     """Checks the selector, mode and value of an experiment, and those of the ``target`` of a NetworkChaos."""
     _mode(subject.report, subject.spec)
-    if (selector := subject.spec.get("selector")) and isinstance(selector.value, dict):
+    selector = subject.spec.get("selector")
+    if selector and isinstance(selector.value, dict):
         _selector(subject, selector, subject.spec, hits=True)
     if subject.kind == "NetworkChaos" and (target := subject.spec.get("target")):
         _mode(subject.report, target)
-        if (chosen := target.get("selector")) and isinstance(chosen.value, dict):
+        chosen = target.get("selector")
+        if chosen and isinstance(chosen.value, dict):
             # A partition drops packets at both ends; other actions modify the target only for traffic from it.
-            hits = subject.action == "partition" or subject.spec.text("direction") in {"from", "both"}
+            hits = subject.action == "partition" or subject.spec.text("direction") in {
+                "from",
+                "both",
+            }
             _selector(subject, chosen, target, hits=hits)
     if subject.kind == "KernelChaos" and (containers := subject.spec.get("containerNames")):
         subject.report.add(NO_CONTAINERS, containers, "KernelChaos does not use it", key=True)
 
 
 def _mode(report: Report, holder: Node) -> None:
-    mode, value = holder.text("mode"), holder.get("value")
+    mode = holder.text("mode")
+    value = holder.get("value")
     if mode in {"one", "all"}:
-        if value is not None and value.value not in (None, ""):  # the dashboard writes an empty value
+        # The dashboard writes an empty value.
+        if value is not None and value.value not in (None, ""):
             report.add(UNUSED_VALUE, value, f"mode {mode} ignores it", key=True)
         return
     if mode not in {"fixed", "fixed-percent", "random-max-percent"}:
         return
+
     node = value or holder.get("mode")
     amount = value.value if value is not None else None
     if amount is None:
@@ -182,7 +190,12 @@ def _mode(report: Report, holder: Node) -> None:
         if number is None:
             report.add(VALUE, node, f"{amount[:40]!r} is not an integer")
         elif number < 1 or (high is not None and number > high):
-            report.add(VALUE, node, f"{amount!r} is not {'at least 1' if high is None else 'from 1 to 100'}")
+            report.add(
+                VALUE,
+                node,
+                f"{amount!r} is not {'at least 1' if high is None else 'from 1 to 100'}",
+            )
+
     if mode == "random-max-percent":
         report.add(NO_TARGET, holder.get("mode"), "the random percentage can be zero")
 
@@ -197,15 +210,21 @@ def _selector(subject: Subject, selector: Node, holder: Node, *, hits: bool) -> 
     elif not filters:
         mode = holder.text("mode")
         if mode == "all" or (mode == "fixed-percent" and holder.text("value") == "100"):
-            report.add(ALL_PODS, selector, "it has no filter, and the mode selects all pods", key=True)
+            report.add(
+                ALL_PODS, selector, "it has no filter, and the mode selects all pods", key=True
+            )
+
         phases = selector.get("podPhaseSelectors")
         if hits and subject.action != "pod-kill" and (phases is None or not phases.value):
             report.add(FINISHED, selector, "completed pods of Jobs are also selected", key=True)
+
     if selector.get("nodes") and (node_selectors := selector.get("nodeSelectors")):
         report.add(UNION, node_selectors, "is added to nodes", key=True)
+
     for node in selector.members_at("nodes"):
         if isinstance(node.value, str) and not units.is_subdomain(node.value):
             report.add(NAME, node, f"{node.value[:60]!r} cannot be the name of a node")
+
     allowed_phases = PHASES if subject.action == "pod-kill" else {"Running"}
     _fields(report, selector, allowed_phases)
     _phases(report, selector, allowed_phases)
@@ -217,7 +236,9 @@ def _namespaces(subject: Subject, selector: Node, pods: Node | None, *, hits: bo
     namespaces = selector.get("namespaces")
     if namespaces is None or not namespaces.value:
         if pods is None or not pods.value:
-            default = f"{subject.namespace!r}" if subject.namespace else "the object's own namespace"
+            default = (
+                f"{subject.namespace!r}" if subject.namespace else "the object's own namespace"
+            )
             message = f"the webhook fills in {default}; without the webhook every namespace matches"
             report.add(NAMESPACES, namespaces or selector, message, key=True)
             if hits and is_system(subject.namespace):
@@ -225,6 +246,7 @@ def _namespaces(subject: Subject, selector: Node, pods: Node | None, *, hits: bo
                 remedy = "write selector.namespaces, with the namespace of the application"
                 report.add(SYSTEM, namespaces or selector, message, key=True, remedy=remedy)
         return
+
     for node in namespaces.members:
         if isinstance(node.value, str):
             if not units.is_subdomain(node.value):
@@ -236,33 +258,50 @@ def _namespaces(subject: Subject, selector: Node, pods: Node | None, *, hits: bo
 def _pods(report: Report, pods: Node, filters: list[str], *, hits: bool) -> None:
     if pods.value and filters:
         report.add(OVERRIDDEN, pods, f"it overrides {', '.join(filters)}", key=True)
+
     names = [name for node in pods.entries.values() for name in node.members]
-    if not names and not any(node.value and not isinstance(node.value, list) for node in pods.entries.values()):
+    if not names and not any(
+        node.value and not isinstance(node.value, list) for node in pods.entries.values()
+    ):
         report.add(NO_NAMES, pods, "it names no pod", key=True)
+
     for namespace, node in pods.entries.items():
         if hits and is_system(namespace):
             report.add(SYSTEM, node, f"{namespace!r} is a system namespace", key=True)
         elif not units.is_subdomain(namespace):
-            report.add(NAME, node, f"{namespace[:60]!r} cannot be the name of a namespace", key=True)
+            report.add(
+                NAME, node, f"{namespace[:60]!r} cannot be the name of a namespace", key=True
+            )
+
     for name in names:
         if isinstance(name.value, str) and not units.is_subdomain(name.value):
             report.add(NAME, name, f"{name.value[:60]!r} cannot be the name of a pod")
 
 
 def _fields(report: Report, selector: Node, allowed_phases: set[str]) -> None:
-    if (fields := selector.get("fieldSelectors")) is None:
+    fields = selector.get("fieldSelectors")
+    if fields is None:
         return
+
     for name, node in fields.entries.items():
         if name not in FIELDS:
             report.add(FIELD, node, f"pods cannot be selected by {name[:60]!r}", key=True)
+
     limits = {"metadata.namespace": selector.get("namespaces")}
     if selector.get("nodeSelectors") is None:
         limits["spec.nodeName"] = selector.get("nodes")
+
     for name, allowed in limits.items():
         field = fields.get(name)
-        if field is not None and allowed is not None and allowed.texts and field.value not in allowed.texts:
+        if (
+            field is not None
+            and allowed is not None
+            and allowed.texts
+            and field.value not in allowed.texts
+        ):
             message = f"{field.raw!r} is not in {allowed.name}: {', '.join(allowed.texts)}"
             report.add(CONTRADICTION, field, message)
+
     phase = fields.get("status.phase")
     if phase is not None and phase.value not in allowed_phases:
         report.add(PHASE, phase, f"pods in phase {phase.raw!r} cannot be injected")
@@ -272,13 +311,19 @@ def _phases(report: Report, selector: Node, allowed_phases: set[str]) -> None:
     phases = selector.get("podPhaseSelectors")
     if phases is None or not phases.texts:
         return
+
     selected = {p for p in phases.texts if not p.startswith("!")}
     unwanted = {p.removeprefix("!") for p in phases.texts if p.startswith("!")}
     for node in phases.members:
         bare = str(node.value).removeprefix("!")
         if bare not in PHASES:
-            report.add(PHASE, node, f"{bare[:40]!r} is not a pod phase: {', '.join(sorted(PHASES))}")
-    if (selected and selected <= PHASES and not selected & allowed_phases) or allowed_phases <= unwanted:
+            report.add(
+                PHASE, node, f"{bare[:40]!r} is not a pod phase: {', '.join(sorted(PHASES))}"
+            )
+
+    if (
+        selected and selected <= PHASES and not selected & allowed_phases
+    ) or allowed_phases <= unwanted:
         report.add(PHASE, phases, "running pods are left out", key=True)
 
 
@@ -296,10 +341,18 @@ def _labels(report: Report, selector: Node) -> None:
                 report.add(LABEL, node, f"{node.value[:80]!r} cannot be the value of a label")
             allowed[key] = {node.value}
             present[key] = node
+
     for node in selector.members_at("expressionSelectors"):
-        label, operator, values = node.text("key"), node.text("operator"), node.get("values")
-        if label is None or operator is None or not _expression(report, node, label, operator, values):
+        label = node.text("key")
+        operator = node.text("operator")
+        values = node.get("values")
+        if (
+            label is None
+            or operator is None
+            or not _expression(report, node, label, operator, values)
+        ):
             continue
+
         listed = set(values.texts if values else ())
         if operator == "In":
             allowed[label] = allowed.get(label, listed) & listed
@@ -309,12 +362,18 @@ def _labels(report: Report, selector: Node) -> None:
             present.setdefault(label, node)
         if operator == "DoesNotExist":
             absent[label] = node
+
     for key, node in absent.items():
         if key in present:
             report.add(CONTRADICTION, node, f"the label {key!r} must both exist and not exist")
+
     for key, choices in allowed.items():
         if not choices - forbidden.get(key, set()):
-            report.add(CONTRADICTION, present.get(key), f"no value of the label {key!r} meets every condition")
+            report.add(
+                CONTRADICTION,
+                present.get(key),
+                f"no value of the label {key!r} meets every condition",
+            )
 
 
 def _expression(report: Report, node: Node, key: str, operator: str, chosen: Node | None) -> bool:
@@ -323,18 +382,26 @@ def _expression(report: Report, node: Node, key: str, operator: str, chosen: Nod
     if operator not in OPERATORS:
         matches = [o for o in OPERATORS if o.lower() == operator.lower()]
         hint = f"; did you mean {matches[0]!r}?" if matches else ""
-        report.add(EXPRESSION, operator_node, f"{operator[:40]!r} is not one of {', '.join(sorted(OPERATORS))}{hint}")
+        report.add(
+            EXPRESSION,
+            operator_node,
+            f"{operator[:40]!r} is not one of {', '.join(sorted(OPERATORS))}{hint}",
+        )
         return False
+
     listed = node.members_at("values")
     if operator in {"In", "NotIn"} and not listed:
         report.add(EXPRESSION, operator_node, f"{operator} needs values")
         return False
+
     if operator in {"Exists", "DoesNotExist"} and listed:
         report.add(EXPRESSION, chosen, f"{operator} takes no values", key=True)
         return False
+
     if not units.is_label_key(key):
         report.add(LABEL, node.get("key"), f"{key[:80]!r} cannot be the key of a label")
         return False
+
     for value in listed:
         if isinstance(value.value, str) and not units.is_label_value(value.value):
             report.add(LABEL, value, f"{value.value[:80]!r} cannot be the value of a label")

@@ -82,24 +82,32 @@ EMPTY = Rule(
 
 
 def check(subject: Subject) -> None:
-    report, spec = subject.report, subject.spec
+    report = subject.report
+    spec = subject.spec
     node = spec.get("duration")
     if subject.host == "Workflow":
         return  # a duration is not allowed there; the Workflow rules report it
+
     once = subject.kind == "PodChaos" and subject.action in ONE_SHOT
     if node is None:
         if subject.kind == "PodChaos" and subject.action == "pod-failure":
-            report.add(POD_FAILURE, spec.get("action"), "without duration it lasts until it is deleted")
+            report.add(
+                POD_FAILURE, spec.get("action"), "without duration it lasts until it is deleted"
+            )
         elif not once:
             message = "it lasts until it is deleted"
             if subject.host == "Schedule":
-                message = "each run lasts until it is deleted, and with Forbid there is no second one"
+                message = (
+                    "each run lasts until it is deleted, and with Forbid there is no second one"
+                )
             report.add(ABSENT, spec, message, key=True)
     elif once:
         report.add(UNUSED, node, f"{subject.action} happens once", key=True)
     elif node.value == "":
         report.add(EMPTY, node, "an empty duration counts as none: the experiment never expires")
-    elif (length := parsed(report, node, FOREVER if subject.kind == "TimeChaos" else DURATION)) is not None:
+    elif (
+        length := parsed(report, node, FOREVER if subject.kind == "TimeChaos" else DURATION)
+    ) is not None:
         if length <= 0:
             report.add(NOT_POSITIVE, node, f"{node.value!r} expires immediately")
         elif length > units.DAY:
@@ -110,6 +118,7 @@ def parsed(report: Report, node: Node | None, rule: Rule = DURATION) -> int | No
     """Returns a duration in nanoseconds, or None if it is missing. Reports an invalid duration."""
     if node is None or not isinstance(node.value, str):
         return None
+
     length = units.duration(node.value)
     if length is None:
         why = ""
@@ -128,5 +137,7 @@ def single(report: Report, node: Node | None) -> int | None:
     length = parsed(report, node)
     if node is not None and length is not None and not units.one_unit(node.value):
         edits = replaced(node, f'"{units.in_one_unit(length)}"') if length >= 0 else ()
-        report.add(ONE_UNIT, node, f"{node.value!r} must be exactly one number and one unit", edits=edits)
+        report.add(
+            ONE_UNIT, node, f"{node.value!r} must be exactly one number and one unit", edits=edits
+        )
     return length

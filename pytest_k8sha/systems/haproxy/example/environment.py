@@ -41,7 +41,14 @@ REQUEST_TIMEOUT = 12.0
 QUICK = {"every": "300ms", "timeout": "1s", "lease": "3s", "cooldown": "6m", "failbackAfter": "1s"}
 """The reference mechanism with shorter times than in production, so that a trial is quick."""
 
-OBJECTIVES = {"rto": "1m", "errors": "50%", "window": "2m", "pause": "8s", "calm": "5m", "failback": "90s"}
+OBJECTIVES = {
+    "rto": "1m",
+    "errors": "50%",
+    "window": "2m",
+    "pause": "8s",
+    "calm": "5m",
+    "failback": "90s",
+}
 """The example's objectives, far above the few seconds that an idle machine needs."""
 _START_TIMEOUT = 60.0
 
@@ -65,7 +72,8 @@ class ExampleEnvironment:
         service: str = SERVICE,
         service_args: tuple[str, ...] = (),
     ) -> None:
-        self._clusters, self._folder = clusters, folder
+        self._clusters = clusters
+        self._folder = folder
         self.plan = folder / "failover.yaml"
         self._patches = {"gate.yaml": gate, self.plan.name: plan_patches}
         self._argv = [sys.executable, "-m", service, *service_args]
@@ -79,28 +87,49 @@ class ExampleEnvironment:
             hold = ports.reserve(Settings.from_environment().state / "ports", 3 + 4 * len(names))
             stack.callback(hold.release)
             free = iter(hold.ports)
-            users, control, fault_port = next(free), next(free), next(free)
+            users = next(free)
+            control = next(free)
+            fault_port = next(free)
             member_ports = {name: next(free) for name in names}
             ends = {f"to {name}": (next(free), member_ports[name]) for name in names}
             ends |= {f"from {name}": (next(free), control) for name in names}
-            ends |= {f"copies of {name}": (next(free), member_ports[_other(names, name)]) for name in names}
+            ends |= {
+                f"copies of {name}": (next(free), member_ports[_other(names, name)])
+                for name in names
+            }
             self._links = stack.enter_context(TcpForwarder(ends))
             token = self._folder / "token"
             token.touch(mode=0o600)
             token.write_text(nonce("token"))
-            plan = _plan(member_ports, {n: ends[f"to {n}"][0] for n in names}, (users, control, fault_port))
-            at = {"hand": f"http://127.0.0.1:{fault_port}", "control": f"http://127.0.0.1:{control}"}
+            plan = _plan(
+                member_ports, {n: ends[f"to {n}"][0] for n in names}, (users, control, fault_port)
+            )
+            at = {
+                "hand": f"http://127.0.0.1:{fault_port}",
+                "control": f"http://127.0.0.1:{control}",
+            }
             for file, patches in self._patches.items():
                 changed = reduce(merge, (manifests.fill(patch, at) for patch in patches), plan)
                 (self._folder / file).write_text(yaml.safe_dump(changed, sort_keys=False))
+
             server = Server(f"127.0.0.1:{fault_port}", self._answer, threads=4)
             stack.callback(server.server_close)
             stack.callback(server.shutdown)
-            threading.Thread(target=server.serve_forever, kwargs={"poll_interval": 0.1}, daemon=True).start()
+            threading.Thread(
+                target=server.serve_forever, kwargs={"poll_interval": 0.1}, daemon=True
+            ).start()
             for name in names:
                 peers = {_other(names, name): f"http://127.0.0.1:{ends[f'copies of {name}'][0]}"}
                 arbiter = f"http://127.0.0.1:{ends[f'from {name}'][0]}"
-                self._start(stack, name, f"127.0.0.1:{member_ports[name]}", arbiter, peers, token.read_text())
+                self._start(
+                    stack,
+                    name,
+                    f"127.0.0.1:{member_ports[name]}",
+                    arbiter,
+                    peers,
+                    token.read_text(),
+                )
+
             self._gate(stack)
             self._stack = stack.pop_all()
         return self
@@ -108,7 +137,15 @@ class ExampleEnvironment:
     def __exit__(self, *_: object) -> None:
         self._stack.close()
 
-    def _start(self, stack: ExitStack, name: str, listen: str, arbiter: str, peers: dict[str, str], token: str) -> None:
+    def _start(
+        self,
+        stack: ExitStack,
+        name: str,
+        listen: str,
+        arbiter: str,
+        peers: dict[str, str],
+        token: str,
+    ) -> None:
         cluster = self._clusters[name]
         namespace = cluster.create_namespace("k8sha-example")
         stack.callback(self._delete_namespace, cluster, namespace)
@@ -132,36 +169,55 @@ class ExampleEnvironment:
 
     def _gate(self, stack: ExitStack) -> None:
         plan = self._folder / "gate.yaml"
-        gate = self._run(stack, "gate", [sys.executable, "-m", "pytest_k8sha.cli", "failover", "gate", str(plan)])
+        gate = self._run(
+            stack, "gate", [sys.executable, "-m", "pytest_k8sha.cli", "failover", "gate", str(plan)]
+        )
         gate_client = mechanism(plans.load(plan), self._folder)
 
         def ready() -> Status | None:
             if gate.code is not None:
                 log = self._folder / "gate.log"
-                raise StartFailed("the reference mechanism exited at startup", logs={log: log.read_text()[-2000:]})
+                raise StartFailed(
+                    "the reference mechanism exited at startup", logs={log: log.read_text()[-2000:]}
+                )
+
             try:
                 return gate_client.status()
             except MechanismFailed:
                 return None
 
         goal = "the example serves, and its second member is ready to take over"
-        eventually(ready, what=goal, timeout=_START_TIMEOUT, accept=lambda status: status is not None and status.ready)
+        eventually(
+            ready,
+            what=goal,
+            timeout=_START_TIMEOUT,
+            accept=lambda status: status is not None and status.ready,
+        )
         first = next(iter(self._clusters))
-        if gate_client.status().active != first:  # its process started later than that of the other member
+        # Its process started later than that of the other member.
+        if gate_client.status().active != first:
             goal = f"{first} serves"
-            eventually(lambda: gate_client.switch(first), what=goal, timeout=_START_TIMEOUT, accept=lambda _: True)
+            eventually(
+                lambda: gate_client.switch(first),
+                what=goal,
+                timeout=_START_TIMEOUT,
+                accept=lambda _: True,
+            )
 
     def _run(self, stack: ExitStack, name: str, argv: list[str]) -> processes.Program:
         package = Path(__file__).parents[4]
         path = os.pathsep.join(filter(None, [str(package), os.environ.get("PYTHONPATH")]))
         env = {**os.environ, "PYTHONPATH": path}
-        started = processes.start(argv, log=self._folder / f"{name}.log", env=env, die_with_parent=True, detached=True)
+        started = processes.start(
+            argv, log=self._folder / f"{name}.log", env=env, die_with_parent=True, detached=True
+        )
         stack.callback(started.end, 3.0)
         return started
 
     @staticmethod
     def _delete_namespace(cluster: Cluster, namespace: str) -> None:
-        with suppress(K8shaError):  # it is in the journal, and `k8sha recover` removes it when the cluster is back
+        # It is in the journal, and `k8sha recover` removes it when the cluster is back.
+        with suppress(K8shaError):
             cluster.delete_namespace(namespace, wait=False)
 
     def _answer(self, request: Request) -> Response:
@@ -169,16 +225,23 @@ class ExampleEnvironment:
         check."""
         if request.path == "/seen":
             return Response(body=f"all was well {request.query.get('nonce', '')}")
+
         name, _, part = request.path.strip("/").partition("/")
         is_restored = request.query.get("is") == "there"
         if name not in self._members:
             return Response(404, "no such member")
+
         match part:
             case "service":
                 self._members[name].signal(signal.SIGCONT if is_restored else signal.SIGSTOP)
             case "path":
                 other = _other(list(self._members), name)
-                for link in (f"to {name}", f"from {name}", f"copies of {name}", f"copies of {other}"):
+                for link in (
+                    f"to {name}",
+                    f"from {name}",
+                    f"copies of {name}",
+                    f"copies of {other}",
+                ):
                     self._links.change(link, forward=is_restored, back=is_restored)
             case "answers":
                 self._links.change(f"to {name}", forward=True, back=is_restored)
@@ -191,7 +254,9 @@ def _other(names: list[str], name: str) -> str:
     return next(other for other in names if other != name)
 
 
-def _plan(member_ports: Mapping[str, int], reached: Mapping[str, int], at: tuple[int, int, int]) -> dict[str, Any]:
+def _plan(
+    member_ports: Mapping[str, int], reached: Mapping[str, int], at: tuple[int, int, int]
+) -> dict[str, Any]:
     """The failover plan, as a user would write it."""
     users, control, fault_port = at
 
@@ -201,7 +266,8 @@ def _plan(member_ports: Mapping[str, int], reached: Mapping[str, int], at: tuple
 
     members = {}
     for priority, name in enumerate(member_ports, 1):
-        direct, inside = f"http://127.0.0.1:{member_ports[name]}", f"http://127.0.0.1:{reached[name]}"
+        direct = f"http://127.0.0.1:{member_ports[name]}"
+        inside = f"http://127.0.0.1:{reached[name]}"
         members[name] = {
             "priority": priority,
             "url": f"{direct}/books",
@@ -212,7 +278,13 @@ def _plan(member_ports: Mapping[str, int], reached: Mapping[str, int], at: tuple
             "path": loss(name, "path", f"{inside}/alive"),
             "answers": loss(name, "answers", f"{inside}/alive"),
         }
-    gate = {"listen": f"127.0.0.1:{users}", "control": f"127.0.0.1:{control}", "token": "token", **QUICK}
+
+    gate = {
+        "listen": f"127.0.0.1:{users}",
+        "control": f"127.0.0.1:{control}",
+        "token": "token",
+        **QUICK,
+    }
     return {
         "service": {"url": f"http://127.0.0.1:{users}/books", "ledger": True, "timeout": "3s"},
         "members": members,

@@ -56,7 +56,8 @@ class ConfigMapRecords:
     """The records in the cluster, each a ConfigMap. Raises `ApiError` and `TransportError`."""
 
     def __init__(self, client: Client, namespace: str, timeout: float) -> None:
-        self._client, self._timeout = client, timeout
+        self._client = client
+        self._timeout = timeout
         self._space = f"/api/v1/namespaces/{namespace}"
         self._path = f"{self._space}/configmaps"
 
@@ -75,7 +76,11 @@ class ConfigMapRecords:
 
     def get(self, name: str) -> str | None:
         with ApiError.suppress(404):
-            return str(self._client.request("GET", f"{self._path}/{name}", timeout=self._timeout)["data"]["text"])
+            return str(
+                self._client.request("GET", f"{self._path}/{name}", timeout=self._timeout)["data"][
+                    "text"
+                ]
+            )
         return None
 
     def all(self, book: str = "") -> dict[str, str]:
@@ -95,13 +100,16 @@ class Service:
     """A member's request handling and replication."""
 
     def __init__(self, settings: Settings, shelf: ConfigMapRecords) -> None:
-        self.settings, self.shelf = settings, shelf
-        self.right, self.door = WriteLease(settings), WriteBarrier()
+        self.settings = settings
+        self.shelf = shelf
+        self.right = WriteLease(settings)
+        self.door = WriteBarrier()
         self.copying = 0
         """The term in which every write is replicated before it is acknowledged; 0 if they are not."""
         self._owed: dict[str, str] = {}
         """Records that were written while the other members catch up, which they may be missing."""
-        self._pause, self._since = _RESYNC_DELAYS[0], 0.0
+        self._pause = _RESYNC_DELAYS[0]
+        self._since = 0.0
         self._rest = clock.Deadline(0.0)
         self._seen = 0
 
@@ -111,11 +119,14 @@ class Service:
             term = self.right.held()
             if not term:
                 return False
+
             self.shelf.put(name, text)
             if self.copying != term:
                 self._owed[name] = text  # after the put, so it is either in our listing or here
-            elif not self._copied(term, {name: text}) and self.copying:  # only the first failed write reports it
+            elif not self._copied(term, {name: text}) and self.copying:
+                # Only the first failed write reports it.
                 self._behind()
+
             if self.copying != term and not (self.right.alone or self.right.renew(level=False)):
                 return False
             return self.right.held() == term
@@ -131,31 +142,43 @@ class Service:
         """Replicates records within half of the request timeout, since a user waits for both the write and its
         copies."""
         timeout = self.settings.timeout / 2
-        return all(self._sent(url, "PUT", records, term, timeout) for url in self.settings.peers.values())
+        return all(
+            self._sent(url, "PUT", records, term, timeout) for url in self.settings.peers.values()
+        )
 
-    def _tell(self, url: str, method: str, path: str, term: int, text: str = "", timeout: float = 0.0) -> int:
-        headers, timeout = {**self.settings.headers, "X-Term": str(term)}, timeout or self.settings.timeout
+    def _tell(
+        self, url: str, method: str, path: str, term: int, text: str = "", timeout: float = 0.0
+    ) -> int:
+        headers = {**self.settings.headers, "X-Term": str(term)}
+        timeout = timeout or self.settings.timeout
         try:
-            return http_request.ask(method, url + path, text.encode(), timeout=timeout, headers=headers).status
+            return http_request.ask(
+                method, url + path, text.encode(), timeout=timeout, headers=headers
+            ).status
         except http_request.FAILURES:
             return 0
 
     def catch_up(self) -> None:
         """Syncs the other members and then reports that to the arbiter. Users keep writing, and wait only for the last
         few records."""
-        term, peers = self.right.held(), self.settings.peers
+        term = self.right.held()
+        peers = self.settings.peers
         if not term or self.copying == term or not self._rest.passed:
             return
+
         self._owed.clear()  # what was written before is in our own list below
         if not all(self._levelled(url, term) for url in peers.values()):
             return
+
         while len(self._owed) > _MAX_BLOCKING_COPIES:
             pending = dict(self._owed.popitem() for _ in range(len(self._owed)))
             if not all(self._sent(url, "PUT", pending, term) for url in peers.values()):
                 return
+
         with self.door.closed():
             if self._copied(term, self._owed):
-                self.copying, self._since = term, clock.now()
+                self.copying = term
+                self._since = clock.now()
                 self.right.renew(level=True)
             else:
                 self._behind()
@@ -166,14 +189,17 @@ class Service:
         theirs = self._digests(url)  # first: a concurrent write reaches our store before theirs
         if theirs is None:
             return False
+
         ours = self.shelf.all()
         identical = {name for name in ours.keys() & theirs if theirs[name] == _digest(ours[name])}
         # Records are immutable, so those that differ are deleted first.
-        return self._sent(url, "DELETE", dict.fromkeys(theirs.keys() - identical, ""), term) and self._sent(
-            url, "PUT", {name: ours[name] for name in ours.keys() - identical}, term
-        )
+        return self._sent(
+            url, "DELETE", dict.fromkeys(theirs.keys() - identical, ""), term
+        ) and self._sent(url, "PUT", {name: ours[name] for name in ours.keys() - identical}, term)
 
-    def _sent(self, url: str, method: str, records: dict[str, str], term: int, timeout: float = 0.0) -> bool:
+    def _sent(
+        self, url: str, method: str, records: dict[str, str], term: int, timeout: float = 0.0
+    ) -> bool:
         """Sends records, and returns whether all arrived. Those that did need not be sent again."""
 
         def send(name: str) -> bool:
@@ -181,19 +207,26 @@ class Service:
 
         if len(records) < 2:  # a single user write needs no thread pool
             return all(map(send, records))
+
         with ThreadPoolExecutor(_COPY_THREADS) as pool:
             return all(list(pool.map(send, records)))
 
     def _digests(self, url: str) -> dict[str, str] | None:
         try:
-            reply = http_request.ask("GET", f"{url}/copies", timeout=_LIST_TIMEOUT, headers=self.settings.headers)
-            return dict(json.loads(reply.body)) if reply.status == 200 else None
+            reply = http_request.ask(
+                "GET", f"{url}/copies", timeout=_LIST_TIMEOUT, headers=self.settings.headers
+            )
+            if reply.status != 200:
+                return None
+            return dict(json.loads(reply.body))
         except (*http_request.FAILURES, ValueError):
             return None
 
     def answer(self, request: Request) -> Response:
         response = self._answered(request)
-        return Response(response.status, response.body, {**response.headers, "X-Member": self.settings.member})
+        return Response(
+            response.status, response.body, {**response.headers, "X-Member": self.settings.member}
+        )
 
     def _answered(self, request: Request) -> Response:
         try:
@@ -219,10 +252,14 @@ class Service:
 
     def _book(self, request: Request, book: str, number: str = "") -> Response:
         """Only the lease holder serves reads, because another member may be behind."""
-        name, term = f"{book}-{number}", self.right.held()
+        name = f"{book}-{number}"
+        term = self.right.held()
         if request.method == "PUT" and number:
             written = self.write(name, request.body.decode())
-            return Response(200 if written else 503, "" if written else "this member may not write now")
+            return Response(
+                200 if written else 503, "" if written else "this member may not write now"
+            )
+
         body: Any = ""
         if request.method == "DELETE" and term and not number:
             self.shelf.clear(book)
@@ -232,9 +269,12 @@ class Service:
             body = self.shelf.get(name)
         else:
             body = {key.rpartition("-")[2]: text for key, text in self.shelf.all(book).items()}
+
         if not term or self.right.held() != term:
             return Response(503, "this member does not serve now")
-        return Response(404, "no such record") if body is None else Response(body=body)
+        if body is None:
+            return Response(404, "no such record")
+        return Response(body=body)
 
     def _right(self, granted: bool) -> Response:  # noqa: FBT001 - as the arbiter says it
         if granted:
@@ -246,10 +286,12 @@ class Service:
     def _copy(self, request: Request, name: str = "") -> Response:
         if not name:
             return Response(body={name: _digest(text) for name, text in self.shelf.all().items()})
+
         term = int(request.headers.get("X-Term") or 0)
         self._seen = max(self._seen, self.right.term)
         if term < self._seen:
             return Response(409, f"term {term} is over")  # from a deposed writer
+
         self._seen = term
         if request.method == "PUT":
             self.shelf.put(name, request.body.decode())
@@ -265,7 +307,9 @@ def _digest(text: str) -> str:
 
 
 def serve(
-    settings: Settings, kind: type[Service] = Service, records: type[ConfigMapRecords] = ConfigMapRecords
+    settings: Settings,
+    kind: type[Service] = Service,
+    records: type[ConfigMapRecords] = ConfigMapRecords,
 ) -> None:
     """Serves until the process exits."""
     private = Path(settings.private)
@@ -289,6 +333,7 @@ def serve(
 
     for work in (renew, catch_up):
         threading.Thread(target=work, daemon=True).start()
+
     server.serve_forever()
 
 

@@ -39,6 +39,7 @@ class WriteLease:
             self._level = self._level if level is None else level
             if self._level:
                 self.alone = False  # from the moment when the arbiter may receive the report
+
             started = clock.now()
             request = {
                 "member": self._settings.member,
@@ -46,18 +47,27 @@ class WriteLease:
                 "level": list(self._settings.peers) if self._level else [],
                 "word": self._word,
             }
-            url, timeout, headers = f"{self._settings.arbiter}/lease", self._settings.timeout, self._settings.headers
+            url = f"{self._settings.arbiter}/lease"
+            timeout = self._settings.timeout
+            headers = self._settings.headers
             try:
-                reply = http_request.ask("POST", url, json.dumps(request).encode(), timeout=timeout, headers=headers)
+                reply = http_request.ask(
+                    "POST", url, json.dumps(request).encode(), timeout=timeout, headers=headers
+                )
                 lease = json.loads(reply.body)
             except (*http_request.FAILURES, ValueError):
                 return False  # the current lease lasts until it expires
+
             if reply.status != 200:
                 self.until = min(self.until, clock.now())
                 return False
+
             self._word = lease["word"]
             if lease["term"] != self.term:
-                self.term, self._level = lease["term"], False  # each term starts with no member in sync
+                # Each term starts with no member in sync.
+                self.term = lease["term"]
+                self._level = False
+
             self.alone = not self._level
             # Counted from the request: the arbiter counts from its response, which is later.
             self.until = started + lease["seconds"]
@@ -73,13 +83,15 @@ class WriteBarrier:
 
     def __init__(self) -> None:
         self._change = threading.Condition()
-        self._inside, self._closed = 0, False
+        self._inside = 0
+        self._closed = False
 
     @contextmanager
     def through(self) -> Iterator[None]:
         with self._change:
             self._change.wait_for(lambda: not self._closed)
             self._inside += 1
+
         try:
             yield
         finally:
@@ -93,6 +105,7 @@ class WriteBarrier:
             self._change.wait_for(lambda: not self._closed)
             self._closed = True
             self._change.wait_for(lambda: not self._inside)
+
         try:
             yield
         finally:

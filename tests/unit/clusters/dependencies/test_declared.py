@@ -26,11 +26,16 @@ SERVICES = [
 
 
 def targets(*objects: dict[str, Any]) -> set[str]:
-    return {f"{e.target.removeprefix('Service ')}:{e.port}" for e in declared_edges([*SERVICES, *objects])}
+    return {
+        f"{e.target.removeprefix('Service ')}:{e.port}"
+        for e in declared_edges([*SERVICES, *objects])
+    }
 
 
 def of_file(text: str, name: str = "app.conf", **env: str) -> set[str]:
-    return targets(deployment("shop/api", env, mounts="files"), config_map("shop/files", {name: text}))
+    return targets(
+        deployment("shop/api", env, mounts="files"), config_map("shop/files", {name: text})
+    )
 
 
 @pytest.mark.parametrize(
@@ -43,14 +48,30 @@ def of_file(text: str, name: str = "app.conf", **env: str) -> set[str]:
         ("DB_ADDR", "10.96.0.7", "shop/db:5432"),
         ("DATABASE_URL", "postgres://app:s3cret@db/shop?sslmode=disable", "shop/db:5432"),
         ("DATABASE_URL", "postgres://app:s3/c#r@t@db/shop", "shop/db:5432"),
-        ("JDBC", "jdbc:postgresql://db:5432,eu.example.com:6432/shop", "shop/db:5432 eu.example.com:6432"),
+        (
+            "JDBC",
+            "jdbc:postgresql://db:5432,eu.example.com:6432/shop",
+            "shop/db:5432 eu.example.com:6432",
+        ),
         ("JDBC", "jdbc:sqlserver://sql.example.com:1433;user=a;password=b", "sql.example.com:1433"),
         ("DSN", "app:s3cret@tcp(db:5432)/shop", "shop/db:5432"),
         ("DSN", "host=db user=postgres dbname=redis", "shop/db:5432"),
         ("ConnectionStrings__Main", "Server=db;Database=redis;User Id=postgres", "shop/db:5432"),
-        ("MONGO", "mongodb://u:p@mongo-0.mongo.data.svc,mongo-1.mongo.data:27017/?replicaSet=a", "data/mongo:27017"),
-        ("AMQP", "amqp://u:p@a.example.com,amqps://u:p@b.example.com/vhost", "a.example.com:5672 b.example.com:5671"),
-        ("KAFKA_BROKERS", "kafka.data:9093, k.example.com:9092", "data/kafka:9093 k.example.com:9092"),
+        (
+            "MONGO",
+            "mongodb://u:p@mongo-0.mongo.data.svc,mongo-1.mongo.data:27017/?replicaSet=a",
+            "data/mongo:27017",
+        ),
+        (
+            "AMQP",
+            "amqp://u:p@a.example.com,amqps://u:p@b.example.com/vhost",
+            "a.example.com:5672 b.example.com:5671",
+        ),
+        (
+            "KAFKA_BROKERS",
+            "kafka.data:9093, k.example.com:9092",
+            "data/kafka:9093 k.example.com:9092",
+        ),
         ("KAFKA_HOST", "kafka.data", "data/kafka:0"),
         ("STORE", "dnssrv+_grpc._tcp.mongo.data.svc", "data/mongo:27017"),
         ("STORE", "db.shop.svc.clusterset.local:5432", "db.shop.svc.clusterset.local:5432"),
@@ -107,9 +128,16 @@ def test_what_only_resembles_a_call_is_no_edge(name: str, value: str) -> None:
 def test_no_part_of_a_credential_becomes_a_host_or_a_port(text: str, password: str) -> None:
     value = text.format(password)
     workloads = [
-        deployment("shop/a", {"DATABASE_URL": value, "DB_PASSWORD": password}, args=["--server", "$(DB_PASSWORD)"]),
+        deployment(
+            "shop/a",
+            {"DATABASE_URL": value, "DB_PASSWORD": password},
+            args=["--server", "$(DB_PASSWORD)"],
+        ),
         deployment("shop/b", args=["--password", password, f"--url={value}"], mounts="files"),
-        config_map("shop/files", {"app.yaml": f"url: {value}\npassword: {password}\nsecret: |\n  {password}\n"}),
+        config_map(
+            "shop/files",
+            {"app.yaml": f"url: {value}\npassword: {password}\nsecret: |\n  {password}\n"},
+        ),
     ]
     assert targets(*workloads) <= {"shop/db:5432"}
 
@@ -126,14 +154,19 @@ def test_a_password_under_a_name_like_that_of_a_host_is_no_host() -> None:
 def test_variables_come_from_config_maps_and_from_each_other() -> None:
     api = deployment("shop/api", {"NAME": "mongo"}, args=["--cache", "$(APP_CACHE):6379"])
     container = api["spec"]["template"]["spec"]["containers"][0]
-    container["envFrom"] = [{"prefix": "APP_", "configMapRef": {"name": "env"}}, {"secretRef": {"name": "env"}}]
+    container["envFrom"] = [
+        {"prefix": "APP_", "configMapRef": {"name": "env"}},
+        {"secretRef": {"name": "env"}},
+    ]
     container["env"] += [
         {"name": "SPACE", "valueFrom": {"fieldRef": {"fieldPath": "metadata.namespace"}}},
         {"name": "DB", "value": "postgres://db.$(SPACE)/shop"},
         {"name": "STORE_HOST", "valueFrom": {"configMapKeyRef": {"name": "other", "key": "used"}}},
     ]
     other = config_map("shop/other", {"used": "mongo.data", "unused": "http://postgres"})
-    env = config_map("shop/env", {"CACHE": "redis", "MAIL_HOST": "smtp.example.com", "MAIL_PORT": "587"})
+    env = config_map(
+        "shop/env", {"CACHE": "redis", "MAIL_HOST": "smtp.example.com", "MAIL_PORT": "587"}
+    )
     assert declared_edges([*SERVICES, api, other, env]) == [
         Edge("Deployment shop/api", "Service data/mongo", 27017, "environment", "STORE_HOST"),
         Edge("Deployment shop/api", "Service shop/db", 5432, "environment", "DB"),
@@ -188,7 +221,9 @@ def test_yaml_properties_and_xml_are_read_by_their_keys() -> None:
     """
     expected = {"shop/db:5432", "shop/redis:6379", "data/kafka:9092", "k.example.com:9092"}
     assert of_file(yaml, "application.yaml", DB_HOST="db") == expected
-    assert of_file("! db.host=db\ncache.host = redis\nname=postgres", "a.properties") == {"shop/redis:6379"}
+    assert of_file("! db.host=db\ncache.host = redis\nname=postgres", "a.properties") == {
+        "shop/redis:6379"
+    }
     xml = '<a xmlns="http://maven.example.org/POM">\n<!--\n<host>db</host>\n-->\n<host>redis</host></a>'
     assert of_file(xml, "a.xml") == {"shop/redis:6379"}
 
@@ -203,11 +238,16 @@ def test_only_the_mounted_keys_count() -> None:
 
 
 def test_routes_lead_to_services_and_a_workload_does_not_call_its_public_name() -> None:
-    backends = [{"name": "kafka", "namespace": "data", "port": 9093}, {"name": "db", "port": 5432, "weight": 0}]
+    backends = [
+        {"name": "kafka", "namespace": "data", "port": 9093},
+        {"name": "db", "port": 5432, "weight": 0},
+    ]
     route = {"apiVersion": "gateway.networking.k8s.io/v1", "kind": "TCPRoute", "spec": {"rules": [{"backendRefs": backends}]}}  # fmt: skip
     route["metadata"] = {"name": "events", "namespace": "shop"}
     api = deployment("shop/api", {"BASE_URL": "https://shop.example.com"})
-    assert declared_edges([*SERVICES, api, ingress("shop/web", "shop.example.com", "api"), route]) == [
+    assert declared_edges(
+        [*SERVICES, api, ingress("shop/web", "shop.example.com", "api"), route]
+    ) == [
         Edge("Ingress shop/web", "Service shop/api", 80, "route", "shop.example.com"),
         Edge("TCPRoute shop/events", "Service data/kafka", 9093, "route"),
     ]
@@ -220,11 +260,16 @@ def test_the_pods_of_an_operator_call_in_the_name_of_their_owner() -> None:
         references = [{"kind": owner, "name": owner_name, "controller": True}]
         return {"kind": kind, "metadata": {"name": name, "namespace": "shop", "ownerReferences": references}, "spec": spec}  # fmt: skip
 
-    objects = [owned("Pod", "web-1-a", "ReplicaSet", "web-1"), owned("ReplicaSet", "web-1", "Rollout", "web")]
+    objects = [
+        owned("Pod", "web-1-a", "ReplicaSet", "web-1"),
+        owned("ReplicaSet", "web-1", "Rollout", "web"),
+    ]
     assert [edge.caller for edge in declared_edges([*SERVICES, *objects])] == ["Rollout shop/web"]
 
 
-@pytest.mark.parametrize("unit", ["a", "a.", "a:", "a ", "a,", "-", "http://", "${a:", "<!--", "@", " ", "a=", "\n"])
+@pytest.mark.parametrize(
+    "unit", ["a", "a.", "a:", "a ", "a,", "-", "http://", "${a:", "<!--", "@", " ", "a=", "\n"]
+)
 def test_a_large_file_takes_linear_time(unit: str) -> None:
     start, text = os.times().user, f"x{unit * (20_000 // len(unit))}x"
     of_file(text)

@@ -13,13 +13,20 @@ from pytest_k8sha.reports.fix_text import command, ownership_warnings
 HELM = {"meta.helm.sh/release-name": "api", "meta.helm.sh/release-namespace": "shop"}
 TRACKING = "argocd.argoproj.io/tracking-id"
 INSTANCE = {"app.kubernetes.io/instance": "store"}
-KUSTOMIZATION = {"kustomize.toolkit.fluxcd.io/name": "apps", "kustomize.toolkit.fluxcd.io/namespace": "flux"}
+KUSTOMIZATION = {
+    "kustomize.toolkit.fluxcd.io/name": "apps",
+    "kustomize.toolkit.fluxcd.io/namespace": "flux",
+}
 RELEASE = {"helm.toolkit.fluxcd.io/name": "api", "helm.toolkit.fluxcd.io/namespace": "flux"}
 OWNER = {"kind": "Kafka", "name": "events"}
 
 
 def deployment(**metadata: Any) -> dict[str, Any]:
-    return {"apiVersion": "apps/v1", "kind": "Deployment", "metadata": {"name": "api", "namespace": "shop", **metadata}}
+    return {
+        "apiVersion": "apps/v1",
+        "kind": "Deployment",
+        "metadata": {"name": "api", "namespace": "shop", **metadata},
+    }
 
 
 @pytest.mark.parametrize(
@@ -30,11 +37,26 @@ def deployment(**metadata: Any) -> dict[str, Any]:
         ({"annotations": HELM}, "Helm release shop/api"),
         ({"annotations": HELM, "labels": RELEASE}, "Flux HelmRelease flux/api"),
         ({"labels": KUSTOMIZATION}, "Flux Kustomization flux/apps"),
-        ({"labels": KUSTOMIZATION, "annotations": {"kustomize.toolkit.fluxcd.io/reconcile": "disabled"}}, ""),
-        ({"annotations": {TRACKING: "store:apps/Deployment:shop/api"}}, "Argo CD Application store"),
+        (
+            {
+                "labels": KUSTOMIZATION,
+                "annotations": {"kustomize.toolkit.fluxcd.io/reconcile": "disabled"},
+            },
+            "",
+        ),
+        (
+            {"annotations": {TRACKING: "store:apps/Deployment:shop/api"}},
+            "Argo CD Application store",
+        ),
         ({"annotations": {TRACKING: "store:apps/Deployment:shop/other"}}, ""),
-        ({"labels": INSTANCE, "managedFields": [{"manager": "argocd-controller"}]}, "Argo CD Application store"),
-        ({"labels": RELEASE, "ownerReferences": [{**OWNER, "controller": True}]}, "The controller of Kafka events"),
+        (
+            {"labels": INSTANCE, "managedFields": [{"manager": "argocd-controller"}]},
+            "Argo CD Application store",
+        ),
+        (
+            {"labels": RELEASE, "ownerReferences": [{**OWNER, "controller": True}]},
+            "The controller of Kafka events",
+        ),
         ({"ownerReferences": [OWNER]}, ""),
     ],
 )

@@ -102,7 +102,11 @@ def client(url: str, tmp_path: Path, ceiling: Impact = Impact.DISRUPT) -> Client
 
 @pytest.mark.parametrize(
     ("answer", "kind"),
-    [(silence, "timeout"), (reset, "reset"), (respond("200 OK", {"a": "b" * 100}, cut=20), "truncated")],
+    [
+        (silence, "timeout"),
+        (reset, "reset"),
+        (respond("200 OK", {"a": "b" * 100}, cut=20), "truncated"),
+    ],
     ids=["half-open", "reset", "truncated"],
 )
 def test_a_broken_transport_is_no_answer(answer: Answer, kind: str, tmp_path: Path) -> None:
@@ -110,7 +114,9 @@ def test_a_broken_transport_is_no_answer(answer: Answer, kind: str, tmp_path: Pa
     with server(answer) as (url, _):
         deadline = Deadline(30)
         with pytest.raises(TransportError) as caught:
-            client(url, tmp_path).request("GET", "/version", timeout=0.1 if answer is silence else 30)
+            client(url, tmp_path).request(
+                "GET", "/version", timeout=0.1 if answer is silence else 30
+            )
         assert caught.value.kind == kind
         assert caught.value.retryable
         assert not deadline.passed
@@ -141,7 +147,9 @@ def test_an_answer_that_is_no_json_is_no_answer(tmp_path: Path) -> None:
     """A body that claims to be JSON and is not counts as truncated, never as an empty success."""
 
     def answer(connection: socket.socket, _: bytes) -> None:
-        connection.sendall(b'HTTP/1.1 200 OK\r\nContent-Type: application/json\r\nContent-Length: 3\r\n\r\n{"a')
+        connection.sendall(
+            b'HTTP/1.1 200 OK\r\nContent-Type: application/json\r\nContent-Length: 3\r\n\r\n{"a'
+        )
 
     with server(answer) as (url, _), pytest.raises(TransportError, match="truncated"):
         client(url, tmp_path).get("/version")
@@ -149,12 +157,22 @@ def test_an_answer_that_is_no_json_is_no_answer(tmp_path: Path) -> None:
 
 def test_the_status_object_is_kept(tmp_path: Path) -> None:
     """Status, reason, message and Retry-After of a refusal are on the error."""
-    body = {"kind": "Status", "reason": "TooManyRequests", "message": "slow down", "details": {"x": 1}}
+    body = {
+        "kind": "Status",
+        "reason": "TooManyRequests",
+        "message": "slow down",
+        "details": {"x": 1},
+    }
     with server(respond("429 Too Many Requests", body, extra="Retry-After: 3\r\n")) as (url, _):
         with pytest.raises(ApiError) as caught:
             client(url, tmp_path).get("/api/v1/pods")
     error = caught.value
-    assert (error.status, error.reason, error.message, error.retry_after) == (429, "TooManyRequests", "slow down", 3.0)
+    assert (error.status, error.reason, error.message, error.retry_after) == (
+        429,
+        "TooManyRequests",
+        "slow down",
+        3.0,
+    )
     assert error.retryable
 
 
@@ -196,7 +214,9 @@ def test_nothing_is_sent_above_the_ceiling(tmp_path: Path) -> None:
 
 def test_the_token_is_sent_and_never_shown(tmp_path: Path) -> None:
     """The credentials go into the header and into no error message."""
-    with server(respond("403 Forbidden", {"kind": "Status", "reason": "Forbidden", "message": "no"})) as (url, heads):
+    with server(
+        respond("403 Forbidden", {"kind": "Status", "reason": "Forbidden", "message": "no"})
+    ) as (url, heads):
         with pytest.raises(ApiError) as caught:
             client(url, tmp_path).get("/api/v1/pods")
     assert b"Bearer secret-token" in heads[0]
@@ -220,7 +240,10 @@ def test_new_objects_are_stamped(tmp_path: Path) -> None:
     """What is created carries run id, owner and expiry; what exists and is patched is not claimed."""
     guard = Guard("t", Impact.DISRUPT, Run("run-1", "me", 42), look=lambda _: None)
     made = guard.admit(
-        "POST", "/api/v1/namespaces/x/configmaps", None, {"metadata": {"name": "c", "labels": {"a": "b"}}}
+        "POST",
+        "/api/v1/namespaces/x/configmaps",
+        None,
+        {"metadata": {"name": "c", "labels": {"a": "b"}}},
     )
     assert made.body["metadata"]["labels"] == {
         "a": "b",
@@ -228,7 +251,9 @@ def test_new_objects_are_stamped(tmp_path: Path) -> None:
         "k8sha.dev/owner": "me",
         "k8sha.dev/expires": "42",
     }
-    patched = guard.admit("PATCH", "/api/v1/namespaces/x/configmaps/c", None, {"metadata": {"labels": {"a": "c"}}})
+    patched = guard.admit(
+        "PATCH", "/api/v1/namespaces/x/configmaps/c", None, {"metadata": {"labels": {"a": "c"}}}
+    )
     assert patched.body == {"metadata": {"labels": {"a": "c"}}}
 
 
@@ -242,7 +267,10 @@ def test_many_threads_make_the_first_client() -> None:
 def test_many_threads_have_the_same_keys_at_once(tmp_path: Path) -> None:
     """A thread that makes a client beside others finds the certificate whole, in a file that no other user may read."""
     text = "-----BEGIN CERTIFICATE-----\n" + "k8sha\n" * 20000
-    cluster = {"server": "https://127.0.0.1:1", "certificate-authority-data": base64.b64encode(text.encode()).decode()}
+    cluster = {
+        "server": "https://127.0.0.1:1",
+        "certificate-authority-data": base64.b64encode(text.encode()).decode(),
+    }
     names = [f"c{number}" for number in range(40)]
     configs = [
         {
@@ -256,7 +284,9 @@ def test_many_threads_have_the_same_keys_at_once(tmp_path: Path) -> None:
 
     def found(one: dict[str, Any]) -> str:
         return Path(
-            Context(one["current-context"], one).connector(tmp_path / "keys")().configuration.ssl_ca_cert
+            Context(one["current-context"], one)
+            .connector(tmp_path / "keys")()
+            .configuration.ssl_ca_cert
         ).read_text()
 
     with ThreadPoolExecutor(16) as pool:
@@ -283,7 +313,10 @@ for identity in (client, client.anonymous(), client.with_token("other-token", wh
 print(sorted({"kubernetes", "requests", "websocket", "aiohttp", "cryptography"} & set(sys.modules)))
 """
     with server(respond("200 OK", {})) as (url, heads):
-        assert processes.run([sys.executable, "-c", program, url, str(tmp_path)], timeout=60).stdout == "[]\n"
+        assert (
+            processes.run([sys.executable, "-c", program, url, str(tmp_path)], timeout=60).stdout
+            == "[]\n"
+        )
     tokens = [re.findall(rb"Bearer (\S+)", head) for head in heads]
     assert tokens == [[b"secret-token"], [], [b"other-token"], [b"secret-token"]]
 
@@ -294,13 +327,20 @@ def test_a_client_is_built_from_a_users_own_api_client(tmp_path: Path) -> None:
 
     with server(respond("200 OK", {})) as (url, heads):
         own = ApiClient(Configuration(host=url, api_key={"BearerToken": "Bearer first"}))
-        built = Client(lambda: own, guard=Guard("t", Impact.OBSERVE, Run("run-1", "me", 0)), private=tmp_path)
+        built = Client(
+            lambda: own, guard=Guard("t", Impact.OBSERVE, Run("run-1", "me", 0)), private=tmp_path
+        )
         built.get("/version")
         own.configuration.api_key["BearerToken"] = "Bearer second"
         for identity in (built, built.at(url), built.anonymous()):
             identity.get("/version")
     assert built.api_client is own
-    assert [re.findall(rb"Bearer (\S+)", head) for head in heads] == [[b"first"], [b"second"], [b"second"], []]
+    assert [re.findall(rb"Bearer (\S+)", head) for head in heads] == [
+        [b"first"],
+        [b"second"],
+        [b"second"],
+        [],
+    ]
 
 
 @pytest.mark.parametrize("body", [{"kind": "ConfigMap", "data": "\ud800"}, {"count": 2**70 + 1}])
@@ -323,5 +363,10 @@ def test_a_websocket_is_opened_with_the_credentials_of_its_identity(tmp_path: Pa
         administrator = client(url, tmp_path)
         for identity in (administrator, administrator.with_token("other-token", who="x")):
             with pytest.raises(ApiError, match="Forbidden"):
-                identity.socket("/api/v1/namespaces/a/pods/p/exec", query={"command": ["true"]}, timeout=5)
-    assert [re.findall(rb"Bearer (\S+)", head) for head in heads] == [[b"secret-token"], [b"other-token"]]
+                identity.socket(
+                    "/api/v1/namespaces/a/pods/p/exec", query={"command": ["true"]}, timeout=5
+                )
+    assert [re.findall(rb"Bearer (\S+)", head) for head in heads] == [
+        [b"secret-token"],
+        [b"other-token"],
+    ]

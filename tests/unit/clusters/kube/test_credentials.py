@@ -27,14 +27,19 @@ def context(**user: Any) -> Context:
 
 
 def jwt(**claims: Any) -> str:
-    parts = [base64.urlsafe_b64encode(json.dumps(part).encode()).decode().rstrip("=") for part in ({}, claims)]
+    parts = [
+        base64.urlsafe_b64encode(json.dumps(part).encode()).decode().rstrip("=")
+        for part in ({}, claims)
+    ]
     return ".".join([*parts, "signature"])
 
 
 def pem(end: datetime) -> bytes:
     key = ec.generate_private_key(ec.SECP256R1())
     name = x509.Name([x509.NameAttribute(NameOID.COMMON_NAME, "somebody")])
-    made = x509.CertificateBuilder().subject_name(name).issuer_name(name).public_key(key.public_key())
+    made = (
+        x509.CertificateBuilder().subject_name(name).issuer_name(name).public_key(key.public_key())
+    )
     made = made.serial_number(1).not_valid_before(end - timedelta(days=365)).not_valid_after(end)
     return made.sign(key, hashes.SHA256()).public_bytes(serialization.Encoding.PEM)
 
@@ -45,7 +50,10 @@ def test_a_certificate_says_when_it_ends(tmp_path: Path) -> None:
     file = tmp_path / "client.crt"
     file.write_bytes(raw)
     inline = context(**{"client-certificate-data": base64.b64encode(raw).decode()})
-    for found in (credentials.of(inline), credentials.of(context(**{"client-certificate": str(file)}))):
+    for found in (
+        credentials.of(inline),
+        credentials.of(context(**{"client-certificate": str(file)})),
+    ):
         assert found.sort == "certificate"
         assert found.ends == END.timestamp()
 

@@ -44,13 +44,20 @@ class Recorder:
     def headers(self, prefix: str = "") -> list[list[tuple[str, str]]]:
         names = ("authorization", "impersonate")
         return [
-            [(name, value) for name, value in request if name.lower().startswith(names) and name.startswith(prefix)]
+            [
+                (name, value)
+                for name, value in request
+                if name.lower().startswith(names) and name.startswith(prefix)
+            ]
             for request in self.requests
         ]
 
     @property
     def tokens(self) -> list[str]:
-        return [{name.lower(): value for name, value in r}.get("authorization", "") for r in self.requests]
+        return [
+            {name.lower(): value for name, value in r}.get("authorization", "")
+            for r in self.requests
+        ]
 
 
 @pytest.fixture
@@ -67,7 +74,9 @@ def servers() -> Iterator[list[Recorder]]:
             def do_GET(self) -> None:
                 self.owner.requests.append(list(self.headers.items()))
                 refused = self.headers.get("authorization") in self.owner.refused
-                body = json.dumps({"kind": "Status"} if refused else {"server": self.owner.url}).encode()
+                body = json.dumps(
+                    {"kind": "Status"} if refused else {"server": self.owner.url}
+                ).encode()
                 self.send_response(401 if refused else 200)
                 self.send_header("Content-Type", "application/json")
                 self.send_header("Content-Length", str(len(body)))
@@ -87,7 +96,12 @@ def servers() -> Iterator[list[Recorder]]:
         server.server_close()
 
 
-def client(server: Recorder, folder: Path, user: Mapping[str, Any], cluster: Mapping[str, Any] | None = None) -> Client:
+def client(
+    server: Recorder,
+    folder: Path,
+    user: Mapping[str, Any],
+    cluster: Mapping[str, Any] | None = None,
+) -> Client:
     config = {
         "contexts": [{"name": "c", "context": {"cluster": "k", "user": "u"}}],
         "clusters": [{"name": "k", "cluster": {"server": server.url, **(cluster or {})}}],
@@ -104,7 +118,14 @@ def plugin(folder: Path, *lines: str, **fields: Any) -> dict[str, Any]:
     program = folder / "login.sh"
     program.write_text("\n".join(["#!/bin/sh", f"echo called >> {folder}/calls", *lines]) + "\n")
     program.chmod(0o755)
-    return {"exec": {"apiVersion": VERSION, "command": str(program), "interactiveMode": "Never", **fields}}
+    return {
+        "exec": {
+            "apiVersion": VERSION,
+            "command": str(program),
+            "interactiveMode": "Never",
+            **fields,
+        }
+    }
 
 
 def prints(**status: str) -> str:
@@ -136,7 +157,9 @@ def test_the_named_api_server_is_asked(login: str, servers: list[Recorder], tmp_
 
 def test_a_plugin_is_run_once_for_all_threads(servers: list[Recorder], tmp_path: Path) -> None:
     """Its credential serves every thread, and each client that is derived."""
-    asking = client(servers[0], tmp_path, plugin(tmp_path, prints(token="T", expirationTimestamp=NEVER)))
+    asking = client(
+        servers[0], tmp_path, plugin(tmp_path, prints(token="T", expirationTimestamp=NEVER))
+    )
     threads = [threading.Thread(target=asking.get, args=("/version",)) for _ in range(8)]
     for thread in threads:
         thread.start()
@@ -242,7 +265,11 @@ def test_a_pod_has_its_service_account(tmp_path: Path, monkeypatch: pytest.Monke
     monkeypatch.setenv("KUBERNETES_SERVICE_HOST", "::1")
     monkeypatch.setenv("KUBERNETES_SERVICE_PORT", "6443")
     assert kubeconfig.names() == ["in-cluster"]
-    assert kubeconfig.load().server == kubeconfig.load(context="in-cluster").server == "https://[::1]:6443"
+    assert (
+        kubeconfig.load().server
+        == kubeconfig.load(context="in-cluster").server
+        == "https://[::1]:6443"
+    )
     with pytest.raises(UsageError):
         kubeconfig.load(context="prod")
 
@@ -250,14 +277,30 @@ def test_a_pod_has_its_service_account(tmp_path: Path, monkeypatch: pytest.Monke
 @pytest.mark.parametrize(
     ("lines", "fields", "says"),
     [
-        (["echo 'SSO session expired' >&2; exit 255"], {}, "exited with code 255: SSO session expired"),
+        (
+            ["echo 'SSO session expired' >&2; exit 255"],
+            {},
+            "exited with code 255: SSO session expired",
+        ),
         ([prints()], {}, "neither a token nor a certificate"),
         ([prints(clientKeyData="k")], {}, "neither a token nor a certificate"),
         (["echo no JSON"], {}, "did not print an ExecCredential"),
-        ([prints(token="T")], {"apiVersion": "client.authentication.k8s.io/v1beta1"}, "returned apiVersion"),
-        ([prints(token="T")], {"apiVersion": "client.authentication.k8s.io/v1alpha1"}, "apiVersion"),
+        (
+            [prints(token="T")],
+            {"apiVersion": "client.authentication.k8s.io/v1beta1"},
+            "returned apiVersion",
+        ),
+        (
+            [prints(token="T")],
+            {"apiVersion": "client.authentication.k8s.io/v1alpha1"},
+            "apiVersion",
+        ),
         ([prints(token="T")], {"interactiveMode": "Always"}, "requires a terminal"),
-        ([], {"command": "k8sha-no-such-login", "installHint": "brew install it"}, "is not installed.*brew install it"),
+        (
+            [],
+            {"command": "k8sha-no-such-login", "installHint": "brew install it"},
+            "is not installed.*brew install it",
+        ),
     ],
 )
 def test_without_credentials_nothing_is_sent(
@@ -272,7 +315,9 @@ def test_without_credentials_nothing_is_sent(
 
 def test_a_login_that_fails_later_is_no_denial(servers: list[Recorder], tmp_path: Path) -> None:
     """The session ends in the middle of a run."""
-    asking = client(servers[0], tmp_path, plugin(tmp_path, prints(token="T", expirationTimestamp=NEVER)))
+    asking = client(
+        servers[0], tmp_path, plugin(tmp_path, prints(token="T", expirationTimestamp=NEVER))
+    )
     asking.get("/version")
     servers[0].refused.add("Bearer T")
     with pytest.raises(ApiError, match="401"):
@@ -283,14 +328,18 @@ def test_a_login_that_fails_later_is_no_denial(servers: list[Recorder], tmp_path
     assert servers[0].tokens == ["Bearer T"] * 2
 
 
-def test_what_the_kubeconfig_holds_goes_before_a_plugin(servers: list[Recorder], tmp_path: Path) -> None:
+def test_what_the_kubeconfig_holds_goes_before_a_plugin(
+    servers: list[Recorder], tmp_path: Path
+) -> None:
     """As client-go has it: a token is sent, and the plugin is not run."""
     client(servers[0], tmp_path, {"token": "fixed", **plugin(tmp_path, "exit 1")}).get("/version")
     assert servers[0].tokens == ["Bearer fixed"]
     assert not (tmp_path / "calls").exists()
 
 
-def test_a_token_file_is_read_without_its_last_newline(servers: list[Recorder], tmp_path: Path) -> None:
+def test_a_token_file_is_read_without_its_last_newline(
+    servers: list[Recorder], tmp_path: Path
+) -> None:
     """An empty one is an error."""
     path = tmp_path / "token"
     path.write_text(" T\n")
@@ -304,12 +353,18 @@ def test_a_token_file_is_read_without_its_last_newline(servers: list[Recorder], 
 def test_as_is_sent(servers: list[Recorder], tmp_path: Path) -> None:
     """A user who is to act as another user does so, with groups, uid and extra fields; alone these are refused. A
     persona whom this user impersonates has none of them."""
-    acting = {"as-uid": "7", "as-groups": ["dev", "ops"], "as-user-extra": {"example.com/team": ["a", "b"]}}
+    acting = {
+        "as-uid": "7",
+        "as-groups": ["dev", "ops"],
+        "as-user-extra": {"example.com/team": ["a", "b"]},
+    }
     asking = client(servers[0], tmp_path, {"token": "T", "as": "jane", **acting})
     assert asking.impersonates
     asking.get("/version")
     asking.impersonate("joe", ("qa",)).get("/version")
-    with pytest.raises(EnvironmentFailure, match="as-uid and as-groups and as-user-extra cannot be used without"):
+    with pytest.raises(
+        EnvironmentFailure, match="as-uid and as-groups and as-user-extra cannot be used without"
+    ):
         client(servers[0], tmp_path, {"token": "T", **acting}).get("/version")
     assert servers[0].headers("Impersonate")[0] == [
         ("Impersonate-User", "jane"),
@@ -319,14 +374,27 @@ def test_as_is_sent(servers: list[Recorder], tmp_path: Path) -> None:
         ("Impersonate-Extra-example.com%2Fteam", "a"),
         ("Impersonate-Extra-example.com%2Fteam", "b"),
     ]
-    assert servers[0].headers("Impersonate")[1:] == [[("Impersonate-User", "joe"), ("Impersonate-Group", "qa")]]
+    assert servers[0].headers("Impersonate")[1:] == [
+        [("Impersonate-User", "joe"), ("Impersonate-Group", "qa")]
+    ]
 
 
-def test_the_plugin_receives_the_cluster_where_it_asks(servers: list[Recorder], tmp_path: Path) -> None:
+def test_the_plugin_receives_the_cluster_where_it_asks(
+    servers: list[Recorder], tmp_path: Path
+) -> None:
     """``provideClusterInfo``: server, certificate authority and the plugin's own extension."""
     extension = {"name": "client.authentication.k8s.io/exec", "extension": {"audience": "shop"}}
     tell = f'printf %s "$KUBERNETES_EXEC_INFO" > {tmp_path}/info'
-    user = plugin(tmp_path, tell, prints(token="T"), provideClusterInfo=True, env=[{"name": "A", "value": "b"}])
+    user = plugin(
+        tmp_path,
+        tell,
+        prints(token="T"),
+        provideClusterInfo=True,
+        env=[{"name": "A", "value": "b"}],
+    )
     client(servers[0], tmp_path, user, {"extensions": [extension]}).get("/version")
     info = json.loads((tmp_path / "info").read_text())
-    assert info["spec"] == {"interactive": False, "cluster": {"server": servers[0].url, "config": {"audience": "shop"}}}
+    assert info["spec"] == {
+        "interactive": False,
+        "cluster": {"server": servers[0].url, "config": {"audience": "shop"}},
+    }

@@ -68,4 +68,6 @@ def test_the_socket_is_closed_after_an_error(tmp_path):
 
 def test_nothing_is_written_below_the_impact_disrupt(tmp_path):
     with pytest.raises(ImpactRefused):
-        Etcd(EtcdAccess((f"unix://{tmp_path}/etcd",)), Impact.OBSERVE).write_each(0, "/v3/kv/txn", WRITES)
+        Etcd(EtcdAccess((f"unix://{tmp_path}/etcd",)), Impact.OBSERVE).write_each(
+            0, "/v3/kv/txn", WRITES
+        )

@@ -59,10 +59,16 @@ def test_an_end_without_a_status_is_no_answer() -> None:
 
 
 @pytest.mark.parametrize("looks", range(6))
-def test_a_conversation_tells_how_its_command_ended(looks: int, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_conversation_tells_how_its_command_ended(
+    looks: int, monkeypatch: pytest.MonkeyPatch
+) -> None:
     """One that ends instead of answering is no broken connection: its exit code and last words are told."""
-    socket = Connection([[], *[[] for _ in range(looks)], [(ERR, b"no such table"), (STATUS, DONE)]])
-    monkeypatch.setattr("pytest_k8sha.clusters.kube.exec_session.connect", lambda *_, **__: (socket, "/exec"))
+    socket = Connection(
+        [[], *[[] for _ in range(looks)], [(ERR, b"no such table"), (STATUS, DONE)]]
+    )
+    monkeypatch.setattr(
+        "pytest_k8sha.clusters.kube.exec_session.connect", lambda *_, **__: (socket, "/exec")
+    )
     talk = ExecSession(None, "pod", "space", ["psql"])  # type: ignore[arg-type]
     with pytest.raises(CommandEnded, match="no such table"):
         talk.ask(b"select", b"done", 5)

@@ -35,11 +35,18 @@ def listed(*answers: Any) -> tuple[list[str], list[dict[str, Any]]]:
 
 
 def page(*names: str, rest: str = "") -> dict[str, Any]:
-    return {"metadata": {"continue": rest}, "items": [{"metadata": {"name": name}} for name in names]}
+    return {
+        "metadata": {"continue": rest},
+        "items": [{"metadata": {"name": name}} for name in names],
+    }
 
 
 GONE = ApiError(
-    410, method="GET", path="/api/v1/pods", reason="Expired", message="The provided continue parameter is too old"
+    410,
+    method="GET",
+    path="/api/v1/pods",
+    reason="Expired",
+    message="The provided continue parameter is too old",
 )
 
 
@@ -60,10 +67,14 @@ def test_a_first_page_that_is_gone_is_an_error() -> None:
 def test_a_restored_claim_is_as_large_as_its_snapshot(size: str, storage: str) -> None:
     """A driver that rounds up refuses a claim of the size that was asked for."""
     claim = {"spec": {"storageClassName": "fast", "resources": {"requests": {"storage": "500Mi"}}}}
-    assert claim_like(claim, "restored", size=size)["spec"]["resources"] == {"requests": {"storage": storage}}
+    assert claim_like(claim, "restored", size=size)["spec"]["resources"] == {
+        "requests": {"storage": storage}
+    }
 
 
-def snapshot_of(*pages: dict[str, Any], kind: Kind = PODS, read_only: bool = True) -> tuple[Snapshot, list[str]]:
+def snapshot_of(
+    *pages: dict[str, Any], kind: Kind = PODS, read_only: bool = True
+) -> tuple[Snapshot, list[str]]:
     """A cache on a server that sends these answers, and the paths that it requests."""
     paths: list[str] = []
 
@@ -72,7 +83,10 @@ def snapshot_of(*pages: dict[str, Any], kind: Kind = PODS, read_only: bool = Tru
         return json.loads(json.dumps(pages[len(paths) - 1]))
 
     client: Any = SimpleNamespace(request=request, guard=SimpleNamespace(ceiling=Impact.OBSERVE))
-    client.retries, client.resource = SimpleNamespace(enabled=read_only), lambda *_: Resource(client, kind)
+    client.retries, client.resource = (
+        SimpleNamespace(enabled=read_only),
+        lambda *_: Resource(client, kind),
+    )
     return Snapshot(client), paths
 
 
@@ -80,10 +94,15 @@ def test_equal_parts_of_a_large_list_are_stored_once() -> None:
     """Also across pages, and without confusing 1 with true. Only the field sets of managedFields are dropped."""
     managers = [{"manager": "kubelet", "fieldsV1": {"f:status": {}}}]
     pods = [
-        {"metadata": {"name": f"p{n:03}", "managedFields": managers}, "spec": {"a": [True if n % 2 else 1]}}
+        {
+            "metadata": {"name": f"p{n:03}", "managedFields": managers},
+            "spec": {"a": [True if n % 2 else 1]},
+        }
         for n in range(200)
     ]
-    snapshot, _ = snapshot_of({"metadata": {"continue": "more"}, "items": pods[:100]}, {"items": pods[100:]})
+    snapshot, _ = snapshot_of(
+        {"metadata": {"continue": "more"}, "items": pods[:100]}, {"items": pods[100:]}
+    )
     cached = snapshot.list("v1", "Pod")
     assert json.dumps([pod["spec"] for pod in cached]) == json.dumps([pod["spec"] for pod in pods])
     assert len({id(pod["spec"]) for pod in cached}) == 2
@@ -99,7 +118,9 @@ def test_a_page_that_orjson_cannot_write_is_kept() -> None:
 
 
 @pytest.mark.parametrize(("read_only", "requests"), [(True, 2), (False, 3)])
-def test_only_a_read_only_run_takes_a_namespace_from_the_list(read_only: bool, requests: int) -> None:
+def test_only_a_read_only_run_takes_a_namespace_from_the_list(
+    read_only: bool, requests: int
+) -> None:
     """One that the list lacks is requested. Its field sets are kept, since a rule reads them."""
     shop = {"metadata": {"name": "shop", "managedFields": [{"fieldsV1": {"f:metadata": {}}}]}}
     kind = Kind("", "v1", "Namespace", "namespaces", False, frozenset())
@@ -114,19 +135,33 @@ def test_only_a_pod_without_a_controller_keeps_its_managers() -> None:
     """A fix names the tool that manages an object, which for the other pods is their controller."""
     managers = {"managedFields": [{"manager": "argocd-controller"}]}
     owners = {"ownerReferences": [{"kind": "ReplicaSet", "name": "web", "controller": True}]}
-    pods = [{"metadata": {"name": "a", **managers}}, {"metadata": {"name": "b", **managers, **owners}}]
+    pods = [
+        {"metadata": {"name": "a", **managers}},
+        {"metadata": {"name": "b", **managers, **owners}},
+    ]
     cached = snapshot_of({"items": pods})[0].list("v1", "Pod")
-    assert [pod["metadata"] for pod in cached] == [{"name": "a", **managers}, {"name": "b", **owners}]
+    assert [pod["metadata"] for pod in cached] == [
+        {"name": "a", **managers},
+        {"name": "b", **owners},
+    ]
 
 
 def test_a_release_drops_only_large_results_and_causes_no_request() -> None:
     snapshot, paths = snapshot_of({"items": [{"metadata": {"name": "a"}}]})
 
     def derive() -> list[Any]:
-        return [snapshot.derived(size, lambda: [*snapshot.list("v1", "Pod")], large=size) for size in (False, True)]
+        return [
+            snapshot.derived(size, lambda: [*snapshot.list("v1", "Pod")], large=size)
+            for size in (False, True)
+        ]
 
     first, second = derive(), derive()
     snapshot.release()
     third = derive()
-    assert [a is b for a, b in zip(first * 2, second + third, strict=True)] == [True, True, True, False]
+    assert [a is b for a, b in zip(first * 2, second + third, strict=True)] == [
+        True,
+        True,
+        True,
+        False,
+    ]
     assert (third, len(paths)) == (first, 1)

@@ -27,7 +27,8 @@ def test_files_and_folders_are_read_in_the_order_of_need(tmp_path: Path) -> None
     """A namespace comes before what lies in it, whatever the file's order; `List` objects are taken apart."""
     (tmp_path / "b.yml").write_text("apiVersion: v1\nkind: Namespace\nmetadata: {name: n}\n")
     (tmp_path / "a.yaml").write_text(
-        GOOD + "---\n---\napiVersion: v1\nkind: List\nitems:\n- {apiVersion: v1, kind: Secret, metadata: {name: s}}\n"
+        GOOD
+        + "---\n---\napiVersion: v1\nkind: List\nitems:\n- {apiVersion: v1, kind: Secret, metadata: {name: s}}\n"
     )
     assert [o["kind"] for o in load([tmp_path])] == ["Namespace", "Secret", "ConfigMap"]
 
@@ -39,7 +40,9 @@ def test_a_key_that_is_given_twice_is_a_mistake(tmp_path: Path) -> None:
     (problem,) = problems_of(path)
     assert (problem.line, problem.field) == (7, "a")
     assert "first on line 5" in problem.message
-    path.write_text("x: &x {a: 1}\napiVersion: v1\nkind: K\nmetadata: {name: a, <<: *x, y: {<<: *x, a: 2}}\n")
+    path.write_text(
+        "x: &x {a: 1}\napiVersion: v1\nkind: K\nmetadata: {name: a, <<: *x, y: {<<: *x, a: 2}}\n"
+    )
     assert load([path])[0]["metadata"] == {"a": 1, "name": "a", "y": {"a": 2}}
 
 
@@ -50,7 +53,9 @@ def test_all_mistakes_of_all_files_are_reported(tmp_path: Path) -> None:
     (tmp_path / "bytes.yaml").write_bytes(b"\xff\xfe\x00")
     (tmp_path / "kind.yaml").write_text("apiVersion: v1\nmetadata: {name: a}\n")
     (tmp_path / "name.yaml").write_text("apiVersion: v1\nkind: K\nmetadata:\n  labels: {}\n")
-    (tmp_path / "value.yaml").write_text(GOOD.replace("name: ", "namespace: 'team-${nobody}', name: "))
+    (tmp_path / "value.yaml").write_text(
+        GOOD.replace("name: ", "namespace: 'team-${nobody}', name: ")
+    )
     (tmp_path / "items.yaml").write_text("kind: List\nitems: 5\n")
     (tmp_path / "none.yaml").write_text("kind: List\nitems:\n")
     (tmp_path / "empty").mkdir()
@@ -69,7 +74,9 @@ def test_all_mistakes_of_all_files_are_reported(tmp_path: Path) -> None:
 
 
 @given(st.text(max_size=30))
-def test_a_value_cannot_become_structure(tmp_path_factory: pytest.TempPathFactory, value: str) -> None:
+def test_a_value_cannot_become_structure(
+    tmp_path_factory: pytest.TempPathFactory, value: str
+) -> None:
     """Placeholders are filled in the parsed strings, so that a value with quotes, newlines or `${x}` stays a text."""
     path = tmp_path_factory.mktemp("m") / "m.yaml"
     path.write_text(GOOD + "data: {k: '<${tenant}>', '${tenant}!': v, n: 3}\n")
@@ -84,7 +91,8 @@ def test_a_lone_dollar_stays(tmp_path: Path) -> None:
     placeholder, and none with another dollar before it."""
     path = tmp_path / "m.yaml"
     path.write_text(
-        GOOD + "data: {a: 'costs $5', b: '$(HOME) $x', c: '$${tenant} ${tenant} $1 $', d: '${HOME##*/} $${1}'}\n"
+        GOOD
+        + "data: {a: 'costs $5', b: '$(HOME) $x', c: '$${tenant} ${tenant} $1 $', d: '${HOME##*/} $${1}'}\n"
     )
     data = {"a": "costs $5", "b": "$(HOME) $x", "c": "${tenant} t $1 $", "d": "${HOME##*/} $${1}"}
     assert load([path], {"tenant": "t"})[0]["data"] == data
@@ -92,8 +100,14 @@ def test_a_lone_dollar_stays(tmp_path: Path) -> None:
 
 
 json = st.recursive(
-    st.none() | st.booleans() | st.integers() | st.text(alphabet=st.characters(exclude_characters="$"), max_size=8),
-    lambda inner: st.lists(inner, max_size=3) | st.dictionaries(st.text("abcd", max_size=3), inner, max_size=3),
+    st.none()
+    | st.booleans()
+    | st.integers()
+    | st.text(alphabet=st.characters(exclude_characters="$"), max_size=8),
+    lambda inner: (
+        st.lists(inner, max_size=3)
+        | st.dictionaries(st.text("abcd", max_size=3), inner, max_size=3)
+    ),
     max_leaves=12,
 )
 
@@ -110,7 +124,9 @@ def test_strict_reading_gives_what_yaml_gives(value: Any) -> None:
 
 
 @given(st.text(alphabet="ab: {}[]\n-'\"&*!|>#%\té\0<<$", max_size=60))
-def test_no_text_leads_to_anything_but_problems(tmp_path_factory: pytest.TempPathFactory, text: str) -> None:
+def test_no_text_leads_to_anything_but_problems(
+    tmp_path_factory: pytest.TempPathFactory, text: str
+) -> None:
     """No text makes the reader fail with anything but `FileProblems`."""
     path = tmp_path_factory.mktemp("m") / "m.yaml"
     path.write_text(text)
@@ -125,7 +141,13 @@ def test_plain_words_are_read_as_kubernetes_reads_them() -> None:
     problems: list[FileProblem] = []
     ((document, _),) = parse(text, "x", problems)
     assert problems == []
-    texts = {"day": "2026-01-01", "at": "2026-01-01T02:00:00Z", "noon": "12:30", "half": "1:30.5", "sign": "="}
+    texts = {
+        "day": "2026-01-01",
+        "at": "2026-01-01T02:00:00Z",
+        "noon": "12:30",
+        "half": "1:30.5",
+        "sign": "=",
+    }
     assert document == {**texts, "mode": 0o644, "share": 0.5}
 
 
@@ -141,7 +163,10 @@ def test_lines_of_fields() -> None:
     """A field's own line, and that of the nearest parent where it is absent."""
     problems: list[FileProblem] = []
     ((document, lines),) = parse("a:\n  b:\n  - c: 1\n  - d: 2\n", "x", problems)
-    assert [line_of(lines, document, f) for f in (["a"], ["a", "b"], ["a", "b", 1, "d"], ["a", "z"], ["z"])] == [
+    assert [
+        line_of(lines, document, f)
+        for f in (["a"], ["a", "b"], ["a", "b", 1, "d"], ["a", "z"], ["z"])
+    ] == [
         1,
         2,
         4,
@@ -152,12 +177,16 @@ def test_lines_of_fields() -> None:
 
 def test_the_order_is_stable() -> None:
     """Objects of kinds that are not listed keep their order and come last."""
-    objects = [{"kind": k, "n": i} for i, k in enumerate(["Pod", "Role", "Job", "Namespace", "Role"])]
+    objects = [
+        {"kind": k, "n": i} for i, k in enumerate(["Pod", "Role", "Job", "Namespace", "Role"])
+    ]
     assert [o["n"] for o in in_order(objects)] == [3, 1, 4, 0, 2]
 
 
 @pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig", "utf-16"])
-def test_the_locale_does_not_matter(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, encoding: str) -> None:
+def test_the_locale_does_not_matter(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, encoding: str
+) -> None:
     """Manifests are UTF-8, or what PowerShell makes of the output of a command."""
     monkeypatch.setattr("locale.getpreferredencoding", lambda *_: "ascii")
     path = tmp_path / "m.yaml"

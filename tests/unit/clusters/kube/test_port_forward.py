@@ -61,7 +61,10 @@ def asked(*pods: Any) -> tuple[bytes, list[Any]]:
             raise pod
         return pod
 
-    with PortForward(connect) as forwarded, socket.create_connection((HOST, forwarded.port), 10) as caller:
+    with (
+        PortForward(connect) as forwarded,
+        socket.create_connection((HOST, forwarded.port), 10) as caller,
+    ):
         caller.sendall(b"hello\n")
         answer = b""
         with contextlib.suppress(ConnectionResetError):

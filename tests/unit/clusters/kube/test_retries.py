@@ -26,7 +26,9 @@ def enabled() -> Retries:
     return retries
 
 
-def attempts(retries: Retries, error: Exception, path: str = "/api/v1/pods", method: str = "GET") -> int:
+def attempts(
+    retries: Retries, error: Exception, path: str = "/api/v1/pods", method: str = "GET"
+) -> int:
     sent = []
 
     def request() -> None:
@@ -43,12 +45,16 @@ def test_only_a_busy_server_is_asked_again(monkeypatch: pytest.MonkeyPatch) -> N
     pauses: list[float] = []
     monkeypatch.setattr(clock, "pause", pauses.append)
     assert (attempts(enabled(), status(429, 1)), pauses) == (4, [1, 1, 2])
-    assert {attempts(enabled(), error) for error in (status(403), status(429, 3600), TIMEOUT)} == {1}
+    assert {attempts(enabled(), error) for error in (status(403), status(429, 3600), TIMEOUT)} == {
+        1
+    }
     assert attempts(enabled(), status(500), "/readyz") == attempts(Retries(), status(500)) == 1
     assert attempts(enabled(), status(500), method="POST") == 1
 
 
-def test_a_group_that_hangs_is_left_alone_and_others_are_not(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_group_that_hangs_is_left_alone_and_others_are_not(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
     """For a while."""
     retries, metrics = enabled(), "/apis/metrics.k8s.io/v1beta1/pods"
     assert sum(attempts(retries, TIMEOUT, metrics) for _ in range(100)) == 3
@@ -62,7 +68,12 @@ def test_a_group_that_hangs_is_left_alone_and_others_are_not(monkeypatch: pytest
 
 def test_shared_parts_change_no_value() -> None:
     """Python takes 1, 1.0 and True for equal; JSON does not."""
-    text = json.dumps([{"name": n, "spec": {"ports": [80], "value": [1, True, 1.0, "1"][n % 4]}} for n in range(200)])
+    text = json.dumps(
+        [
+            {"name": n, "spec": {"ports": [80], "value": [1, True, 1.0, "1"][n % 4]}}
+            for n in range(200)
+        ]
+    )
     page = json.loads(text)
     Compactor()(page)
     assert json.dumps(page) == text

@@ -30,7 +30,9 @@ labels = st.dictionaries(words, words, max_size=4)
         ({"matchExpressions": [{"key": "tier", "operator": "Resembles"}]}, False),
     ],
 )
-def test_a_selector_matches_as_the_api_server_says(selector: dict[str, Any] | None, expected: bool) -> None:
+def test_a_selector_matches_as_the_api_server_says(
+    selector: dict[str, Any] | None, expected: bool
+) -> None:
     """None is nothing, empty is everything, each operator as documented, an unknown one nothing."""
     assert selects(selector, LABELS) is expected
 
@@ -44,7 +46,9 @@ def test_a_plain_map_and_match_labels_agree(wanted: dict[str, str], given_: dict
 @given(labels, words)
 def test_in_and_not_in_are_opposites(given_: dict[str, str], key: str) -> None:
     """Whatever the labels: one of In and NotIn holds, and never both."""
-    rules = [{"key": key, "operator": operator, "values": ["a", "b"]} for operator in ("In", "NotIn")]
+    rules = [
+        {"key": key, "operator": operator, "values": ["a", "b"]} for operator in ("In", "NotIn")
+    ]
     assert [selects({"matchExpressions": [rule]}, given_) for rule in rules].count(True) == 1
 
 
@@ -54,4 +58,7 @@ def test_selectors_are_formatted_as_kubectl_takes_them() -> None:
     assert text({}) == "everything"
     assert text({"app": "web"}) == "app=web"
     expression = {"key": "tier", "operator": "In", "values": ["a", "b"]}
-    assert text({"matchLabels": {"app": "web"}, "matchExpressions": [expression]}) == "app=web,tier in (a,b)"
+    assert (
+        text({"matchLabels": {"app": "web"}, "matchExpressions": [expression]})
+        == "app=web,tier in (a,b)"
+    )

@@ -59,7 +59,11 @@ def test_frames_of_one_record_arrive_together(ends: tuple[Stream, ssl.SSLSocket]
     stream, server = ends
     server.sendall(frame(OUT, b"rows") + frame(ERR, b"a notice") + frame(OUT, b" and more"))
     stream.update(30)
-    assert (stream.take(OUT), stream.take(ERR), stream.take(OUT)) == (b"rows and more", b"a notice", b"")
+    assert (stream.take(OUT), stream.take(ERR), stream.take(OUT)) == (
+        b"rows and more",
+        b"a notice",
+        b"",
+    )
 
 
 def test_an_answer_that_comes_in_parts_is_not_waited_for(
@@ -67,7 +71,9 @@ def test_an_answer_that_comes_in_parts_is_not_waited_for(
 ) -> None:
     """A command prints its answer and, a moment later, the line that ends it, at any moment between two looks."""
     stream, server = ends
-    monkeypatch.setattr("pytest_k8sha.clusters.kube.exec_session.connect", lambda *_, **__: (stream, "/exec"))
+    monkeypatch.setattr(
+        "pytest_k8sha.clusters.kube.exec_session.connect", lambda *_, **__: (stream, "/exec")
+    )
     talk = ExecSession(None, "pod", "space", ["psql"])  # type: ignore[arg-type]
     take = stream.take
 

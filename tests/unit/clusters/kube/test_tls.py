@@ -96,13 +96,19 @@ def _gateway(port: int, folder: Path) -> None:
 
 
 def _listener(port: int, _: Path) -> None:
-    assert "before the handshake" in tls_handshake.ask(Listener("kube-apiserver", 0, "127.0.0.1", port)).problem
+    assert (
+        "before the handshake"
+        in tls_handshake.ask(Listener("kube-apiserver", 0, "127.0.0.1", port)).problem
+    )
 
 
 @pytest.mark.parametrize("use", [_client, _etcd, _gateway, _listener])
-def test_no_socket_is_left_open(resetting: int, tmp_path: Path, use: Callable[[int, Path], None]) -> None:
+def test_no_socket_is_left_open(
+    resetting: int, tmp_path: Path, use: Callable[[int, Path], None]
+) -> None:
     """What the balancer of a killed API server does leaves nothing to the garbage collector, and is told as a reset."""
-    gc.freeze()  # only what is made from here on is looked through: all of the process takes a second
+    # Only what is made from here on is looked through: all of the process takes a second.
+    gc.freeze()
     try:
         with warnings.catch_warnings(record=True) as caught:
             warnings.simplefilter("always", ResourceWarning)
@@ -117,18 +123,27 @@ def test_certificates_are_loaded_once_for_all_threads(tmp_path: Path) -> None:
     """The threads of a client share one context, which no thread changes while another one shakes hands: that ended
     whole processes. urllib3 is left nothing to load into it."""
     access = _access(1, tmp_path)
-    options: dict[str, Any] = {"maxsize": 4, "cert_reqs": ssl.CERT_REQUIRED, "ca_certs": str(access.ca)}
+    options: dict[str, Any] = {
+        "maxsize": 4,
+        "cert_reqs": ssl.CERT_REQUIRED,
+        "ca_certs": str(access.ca),
+    }
     options |= {"cert_file": str(access.cert), "key_file": str(access.key)}
     with ThreadPoolExecutor(8) as threads:
         list(threads.map(lambda _: tls.pooled(options), range(32)))
     context = options.pop("ssl_context")
     assert options == {"maxsize": 4, "cert_reqs": ssl.CERT_REQUIRED}
-    assert [dict(sum(one["subject"], ())) for one in context.get_ca_certs()] == [{"commonName": "test-ca"}]
+    assert [dict(sum(one["subject"], ())) for one in context.get_ca_certs()] == [
+        {"commonName": "test-ca"}
+    ]
 
 
 def test_certificates_that_cannot_be_loaded_are_reported_with_the_request(tmp_path: Path) -> None:
     """They stay as they were given, for urllib3 to fail on."""
-    options: dict[str, Any] = {"cert_reqs": ssl.CERT_REQUIRED, "ca_certs": str(tmp_path / "none.crt")}
+    options: dict[str, Any] = {
+        "cert_reqs": ssl.CERT_REQUIRED,
+        "ca_certs": str(tmp_path / "none.crt"),
+    }
     before = dict(options)
     tls.pooled(options)
     assert options == before
@@ -136,7 +151,9 @@ def test_certificates_that_cannot_be_loaded_are_reported_with_the_request(tmp_pa
 
 def test_the_client_of_the_package_kubernetes_gets_the_same_tls_setup(tmp_path: Path) -> None:
     """Its threads share a context that nothing reloads, and it does not warn of what the kubeconfig asks for."""
-    connector = Connector("c", {"server": "https://127.0.0.1:1", "insecure-skip-tls-verify": True}, {}, tmp_path)
+    connector = Connector(
+        "c", {"server": "https://127.0.0.1:1", "insecure-skip-tls-verify": True}, {}, tmp_path
+    )
     guard = Guard(cluster="c", ceiling=Impact.OBSERVE, run=Run("r-test", "test", 9_999_999_999))
     pools = Client(connector, guard=guard, private=tmp_path).api_client.rest_client.pool_manager
 

@@ -167,7 +167,9 @@ def test_a_connection_without_a_healthy_member_is_reset() -> None:
     with_members(1, body)
 
 
-@pytest.mark.skipif(not sys.platform.startswith("linux"), reason="others refuse what their queue has no room for")
+@pytest.mark.skipif(
+    not sys.platform.startswith("linux"), reason="others refuse what their queue has no room for"
+)
 def test_only_a_refusal_shows_a_closed_port(tmp_path: Path) -> None:
     """A member too busy to accept more connections is not one that has ended: its clients would all be reset."""
     certs.create(tmp_path / "pki", ())

@@ -46,7 +46,11 @@ def test_each_family(builder: Builder, tmp_path: Path, family: Family) -> None:
     builder.build(family, tmp_path / "bin")
     assert sorted(path.name for path in (tmp_path / "bin").iterdir()) == sorted(family.programs)
     assert all(path.stat().st_mode & 0o111 for path in (tmp_path / "bin").iterdir())
-    builds = [line for line in (tmp_path / "asked").read_text().splitlines() if line.startswith("build -v")]
+    builds = [
+        line
+        for line in (tmp_path / "asked").read_text().splitlines()
+        if line.startswith("build -v")
+    ]
     assert len(builds) == 1
     assert set(family.programs) <= set(PROGRAMS)
 
@@ -54,7 +58,12 @@ def test_each_family(builder: Builder, tmp_path: Path, family: Family) -> None:
 def test_threads_that_share_a_module(builder: Builder, tmp_path: Path) -> None:
     """Threads that build servers of one release at once describe its module once, with what it replaces by version."""
     with ThreadPoolExecutor() as pool:
-        list(pool.map(lambda name: builder.build(KUBERNETES.only(name), tmp_path / "bin"), KUBERNETES.programs))
+        list(
+            pool.map(
+                lambda name: builder.build(KUBERNETES.only(name), tmp_path / "bin"),
+                KUBERNETES.programs,
+            )
+        )
     asked = (tmp_path / "asked").read_text()
     assert asked.count("mod tidy") == 1
     minor = KUBERNETES.version.removeprefix("1.")

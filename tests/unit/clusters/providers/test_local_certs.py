@@ -53,27 +53,42 @@ def test_clients_are_no_servers(pki: Path) -> None:
     """A client's certificate cannot be used to serve, and carries the name and groups that RBAC will see."""
     for name, (user, groups) in CLIENTS.items():
         cert = load(pki, name)
-        assert list(cert.extensions.get_extension_for_class(x509.ExtendedKeyUsage).value) == [CLIENT]
+        assert list(cert.extensions.get_extension_for_class(x509.ExtendedKeyUsage).value) == [
+            CLIENT
+        ]
         assert [a.value for a in cert.subject.get_attributes_for_oid(NameOID.COMMON_NAME)] == [user]
-        assert [a.value for a in cert.subject.get_attributes_for_oid(NameOID.ORGANIZATION_NAME)] == list(groups)
+        assert [
+            a.value for a in cert.subject.get_attributes_for_oid(NameOID.ORGANIZATION_NAME)
+        ] == list(groups)
 
 
 def test_the_server_answers_to_every_name(pki: Path) -> None:
     """Clients may come by loopback, by the advertised addresses and by the service's names."""
-    names = load(pki, "apiserver-1").extensions.get_extension_for_class(x509.SubjectAlternativeName).value
-    assert {"localhost", "kubernetes", "kubernetes.default.svc"} <= set(names.get_values_for_type(x509.DNSName))
+    names = (
+        load(pki, "apiserver-1")
+        .extensions.get_extension_for_class(x509.SubjectAlternativeName)
+        .value
+    )
+    assert {"localhost", "kubernetes", "kubernetes.default.svc"} <= set(
+        names.get_values_for_type(x509.DNSName)
+    )
     addresses = {str(address) for address in names.get_values_for_type(x509.IPAddress)}
     assert {"127.0.0.1", certs.SERVICE_IP, "192.0.2.10", "192.0.2.11"} <= addresses
 
 
-@given(st.text("abcdefgh:-", min_size=1, max_size=40), st.lists(st.text("xyz:", min_size=1), max_size=3, unique=True))
+@given(
+    st.text("abcdefgh:-", min_size=1, max_size=40),
+    st.lists(st.text("xyz:", min_size=1), max_size=3, unique=True),
+)
 def test_issued_users(pki: Path, user: str, groups: list[str]) -> None:
     """Any user in any groups gets a certificate that the cluster's authority signed, valid for a day."""
     text, key = certs.LocalIssuer(pki).issue(user, tuple(groups))
     cert = x509.load_pem_x509_certificate(text.encode())
     cert.verify_directly_issued_by(load(pki, "ca"))
     assert cert.subject.get_attributes_for_oid(NameOID.COMMON_NAME)[0].value == user
-    assert [a.value for a in cert.subject.get_attributes_for_oid(NameOID.ORGANIZATION_NAME)] == groups
+    assert [
+        a.value for a in cert.subject.get_attributes_for_oid(NameOID.ORGANIZATION_NAME)
+    ] == groups
     assert (cert.not_valid_after_utc - cert.not_valid_before_utc).days == 1
     assert "PRIVATE KEY" in key
 
@@ -87,7 +102,9 @@ def test_a_kubeconfig_is_private_and_complete(pki: Path, tmp_path: Path) -> None
     assert stat.S_IMODE(path.stat().st_mode) == 0o600
     context = read(path)
     assert (context.name, context.server) == ("east", "https://127.0.0.1:1")
-    ssl.create_default_context(cafile=str(pki / "ca.crt")).load_cert_chain(pki / "admin.crt", pki / "admin.key")
+    ssl.create_default_context(cafile=str(pki / "ca.crt")).load_cert_chain(
+        pki / "admin.crt", pki / "admin.key"
+    )
 
 
 def test_a_certificate_of_another_life(tmp_path: Path) -> None:

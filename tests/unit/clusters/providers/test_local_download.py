@@ -60,7 +60,11 @@ def test_a_cut_download_is_resumed(server: Files, tmp_path: Path) -> None:
     fetch(publish(server, "tool", BODY), tmp_path / "tool", said.append)
     assert (tmp_path / "tool").read_bytes() == BODY
     ranges = [wanted for path, wanted in server.asked if path == "/tool"]
-    assert ranges == ["", f"bytes={len(BODY) // 2}-", f"bytes={len(BODY) // 2 + (len(BODY) - len(BODY) // 2) // 2}-"]
+    assert ranges == [
+        "",
+        f"bytes={len(BODY) // 2}-",
+        f"bytes={len(BODY) // 2 + (len(BODY) - len(BODY) // 2) // 2}-",
+    ]
     assert any("resumed" in text for text in said)
 
 
@@ -72,7 +76,9 @@ def test_a_server_without_ranges(server: Files, tmp_path: Path) -> None:
 
 
 @pytest.mark.usefixtures("leaps")
-def test_a_download_that_never_ends(server: Files, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_download_that_never_ends(
+    server: Files, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     """A body that is always cut short is an error that says so, and never a program."""
     monkeypatch.setattr(download, "_RETRY_FOR", 0.2)
     server.cuts, server.ranges = 1000, False
@@ -111,11 +117,19 @@ def test_a_checksum_from_the_description_of_a_release(server: Files, tmp_path: P
         {"name": "kwok-linux-amd64", "digest": f"sha256:{hashlib.sha256(BODY).hexdigest()}"},
     ]
     server.files["/tags/v1"] = json.dumps({"assets": assets}).encode()
-    fetch(Release(f"{server.url}/kwok-linux-amd64", f"{server.url}/tags/v1"), tmp_path / "kwok", print)
+    fetch(
+        Release(f"{server.url}/kwok-linux-amd64", f"{server.url}/tags/v1"), tmp_path / "kwok", print
+    )
     assert (tmp_path / "kwok").read_bytes() == BODY
-    server.files["/tags/v1"] = json.dumps({"assets": [{"name": "kwok-linux-amd64", "digest": None}]}).encode()
+    server.files["/tags/v1"] = json.dumps(
+        {"assets": [{"name": "kwok-linux-amd64", "digest": None}]}
+    ).encode()
     with pytest.raises(Unreachable, match="no SHA-256"):
-        fetch(Release(f"{server.url}/kwok-linux-amd64", f"{server.url}/tags/v1"), tmp_path / "kwok", print)
+        fetch(
+            Release(f"{server.url}/kwok-linux-amd64", f"{server.url}/tags/v1"),
+            tmp_path / "kwok",
+            print,
+        )
 
 
 def test_every_checksum_on_a_mirror(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -151,7 +165,9 @@ def test_no_room(server: Files, tmp_path: Path, monkeypatch: pytest.MonkeyPatch)
         fetch(publish(server, "tool", BODY), tmp_path / "tool", print)
 
 
-def test_a_mirror_feeds_the_cache(server: Files, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_mirror_feeds_the_cache(
+    server: Files, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     """With K8SHA_MIRROR a program comes from there once, and from the cache afterwards."""
     monkeypatch.setenv("PATH", str(tmp_path / "none"))
     monkeypatch.setattr(build, "go", lambda: None)
@@ -201,16 +217,27 @@ with ThreadPoolExecutor(8) as pool:
 """
 
 
-@pytest.mark.skipif(not sys.platform.startswith("linux"), reason="the servers are published for Linux alone")
+@pytest.mark.skipif(
+    not sys.platform.startswith("linux"), reason="the servers are published for Linux alone"
+)
 def test_threads_and_processes_on_an_empty_cache(server: Files, tmp_path: Path) -> None:
     """Three processes of eight threads each begin on an empty cache: every thread gets every program, and each program
     is downloaded once."""
     scripts = {name: f"#!/bin/sh\necho v{version}\n".encode() for name, version in VERSIONS.items()}
     publish_all(server, scripts)
-    env = {"PATH": str(tmp_path / "none"), "K8SHA_CACHE": str(tmp_path / "cache"), "K8SHA_MIRROR": server.url}
+    env = {
+        "PATH": str(tmp_path / "none"),
+        "K8SHA_CACHE": str(tmp_path / "cache"),
+        "K8SHA_MIRROR": server.url,
+    }
     logs = [tmp_path / f"{number}.log" for number in range(3)]
-    started = [processes.start([sys.executable, "-c", GETS_ALL], env={**os.environ, **env}, log=log) for log in logs]
-    assert [program.wait(60) for program in started] == [0, 0, 0], "".join(log.read_text() for log in logs)
+    started = [
+        processes.start([sys.executable, "-c", GETS_ALL], env={**os.environ, **env}, log=log)
+        for log in logs
+    ]
+    assert [program.wait(60) for program in started] == [0, 0, 0], "".join(
+        log.read_text() for log in logs
+    )
     got = [line for log in logs for line in log.read_text().splitlines() if line.startswith("got")]
     assert got == [f"got {KWOK_VERSION} 1.36.3 3.6.16"] * 24
     downloads = [path for path, _ in server.asked if not path.endswith(("sha256", "SHA256SUMS"))]
@@ -235,7 +262,9 @@ def test_no_servers_for_macos(monkeypatch: pytest.MonkeyPatch) -> None:
 
 @pytest.mark.parametrize(("system", "version"), [("linux", "0.7.0"), ("darwin", "0.8.0")])
 @pytest.mark.parametrize("machine", ["amd64", "arm64"])
-def test_kwok_has_a_pinned_checksum(system: str, version: str, machine: str, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_kwok_has_a_pinned_checksum(
+    system: str, version: str, machine: str, monkeypatch: pytest.MonkeyPatch
+) -> None:
     """The version of KWOK that each platform downloads is verified without GitHub's API."""
     monkeypatch.setattr(download, "_platform", lambda: (system, machine))
     assert system != sys.platform or version == KWOK_VERSION
@@ -265,11 +294,16 @@ def test_etcd_for_macos(server: Files, tmp_path: Path, monkeypatch: pytest.Monke
     packed = io.BytesIO()
     with zipfile.ZipFile(packed, "w") as file:
         file.writestr("etcd-v3.6.16-darwin-arm64/etcdutl", BODY)
-    folder, name = "/github.com/etcd-io/etcd/releases/download/v3.6.16", "etcd-v3.6.16-darwin-arm64.zip"
+    folder, name = (
+        "/github.com/etcd-io/etcd/releases/download/v3.6.16",
+        "etcd-v3.6.16-darwin-arm64.zip",
+    )
     others = f"{'1' * 64}  {name}.sig\n{'2' * 64}  etcd-v3.6.16-linux-arm64.tar.gz\n"
     server.files |= {f"{folder}/{name}": packed.getvalue(), f"{folder}/SHA256SUMS": others.encode()}
     with pytest.raises(Unreachable, match="no SHA-256"):
         fetch(official.at(server.url), tmp_path / "etcdutl", print)
-    server.files[f"{folder}/SHA256SUMS"] += f"{hashlib.sha256(packed.getvalue()).hexdigest()}  {name}\n".encode()
+    server.files[f"{folder}/SHA256SUMS"] += (
+        f"{hashlib.sha256(packed.getvalue()).hexdigest()}  {name}\n".encode()
+    )
     fetch(official.at(server.url), tmp_path / "etcdutl", print)
     assert (tmp_path / "etcdutl").read_bytes() == BODY

@@ -49,7 +49,9 @@ class World:
     async def connect(self, a: int, b: int) -> Pair:
         """A connection from member ``a`` to the peer port of member ``b``, by the proxy of ``a``."""
         reader, writer = await self.dial(self.ends[a]["proxy"])
-        writer.write(f"CONNECT {self.ends[b]['address']}:{self.ends[b]['peer']} HTTP/1.1\r\nHost: x\r\n\r\n".encode())
+        writer.write(
+            f"CONNECT {self.ends[b]['address']}:{self.ends[b]['peer']} HTTP/1.1\r\nHost: x\r\n\r\n".encode()
+        )
         return reader, writer
 
     async def greeted(self, a: int, b: int) -> Pair:
@@ -126,12 +128,18 @@ def test_a_cut_is_silence_in_both_directions_and_for_one_member_alone() -> None:
 
     async def body() -> None:
         async with world() as here:
-            there, back, others = await here.greeted(0, 1), await here.greeted(1, 2), await here.greeted(0, 2)
+            there, back, others = (
+                await here.greeted(0, 1),
+                await here.greeted(1, 2),
+                await here.greeted(0, 2),
+            )
             here.links.cut("etcd", 1)
             late = await here.connect(0, 1)
             for _, writer in (there, back):
                 writer.write(b"hello")
-            answers = [asyncio.create_task(reader.readexactly(5)) for reader, _ in (there, back, late)]
+            answers = [
+                asyncio.create_task(reader.readexactly(5)) for reader, _ in (there, back, late)
+            ]
             assert await silent(answers, others)
             assert len(here.links.as_list()) == 4
             here.links.mend("etcd", 1)

@@ -17,7 +17,13 @@ from pytest_k8sha.core.settings import DEFAULT_KUBERNETES
 
 def test_every_mistake_is_reported() -> None:
     """Five wrong keys give five errors, each at its key."""
-    wrong = {"members": "6", "nodes": "-1", "kubernetes": "latest", "memory": "lots", "colour": "red"}
+    wrong = {
+        "members": "6",
+        "nodes": "-1",
+        "kubernetes": "latest",
+        "memory": "lots",
+        "colour": "red",
+    }
     with pytest.raises(ValidationError) as caught:
         LocalOptions.model_validate(wrong)
     assert {error["loc"][0] for error in caught.value.errors()} == set(wrong)
@@ -31,7 +37,9 @@ def test_both_spellings_of_a_key(key: str) -> None:
 
 def test_lists_on_a_command_line() -> None:
     """A list is written with plus signs, and a flag with or without its dashes."""
-    options = LocalOptions.model_validate({"admission-off": "PodSecurity+LimitRanger", "apiserver-args": "--v=4+quiet"})
+    options = LocalOptions.model_validate(
+        {"admission-off": "PodSecurity+LimitRanger", "apiserver-args": "--v=4+quiet"}
+    )
     assert options.admission_off == ("PodSecurity", "LimitRanger")
     assert options.apiserver_args == ("v=4", "quiet")
 
@@ -42,7 +50,10 @@ def test_lists_on_a_command_line() -> None:
         ({"admission_on": "podsecurity"}, "PodSecurity"),
         ({"feature_gates": "Gate"}, "Name=true"),
         ({"apiserver_args": "UPPER=1"}, "flag=value"),
-        ({"admission_on": "PodSecurity", "admission_off": "PodSecurity"}, "both enabled and disabled"),
+        (
+            {"admission_on": "PodSecurity", "admission_off": "PodSecurity"},
+            "both enabled and disabled",
+        ),
         ({"audit": "loud"}, "requestresponse"),
     ],
 )
@@ -71,7 +82,10 @@ def test_ports_and_zones(members: int, nodes: int, zones: int) -> None:
     assert len({member.advertised for member in plan.members}) == members
     options = LocalOptions(members=members, nodes=nodes, zones=zones)
     labels = [manifest(index, options, "1.36.3")["metadata"]["labels"] for index in range(nodes)]
-    counts = [sum(label["topology.kubernetes.io/zone"] == zone for label in labels) for zone in _zones(labels)]
+    counts = [
+        sum(label["topology.kubernetes.io/zone"] == zone for label in labels)
+        for zone in _zones(labels)
+    ]
     assert len(counts) == min(nodes, zones)
     assert max(counts) - min(counts) <= 1
 

@@ -49,7 +49,9 @@ def test_released_ports_leave_no_file(tmp_path: Path) -> None:
 def test_two_state_folders_do_not_compete(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """Folders whose locks do not see each other begin in blocks of their own, and a block that is full is no end: more
     ports than it holds can be had."""
-    one, other = (ports._candidates(Path(folder)) for folder in ("/state/one/ports", "/state/other/ports"))
+    one, other = (
+        ports._candidates(Path(folder)) for folder in ("/state/one/ports", "/state/other/ports")
+    )
     assert len({*one}) == len(one) == ports.LAST - ports.FIRST + 1
     assert not set(one[: ports.BLOCK]) & set(other[: ports.BLOCK])
 

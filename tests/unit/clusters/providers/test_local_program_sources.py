@@ -9,8 +9,19 @@ from pathlib import Path
 import pytest
 
 from pytest_k8sha.clusters.providers.local import build, download
-from pytest_k8sha.clusters.providers.local.commands import APISERVER, CONTROLLER_MANAGER, ETCD, KWOK, SCHEDULER
-from pytest_k8sha.clusters.providers.local.components import KUBERNETES, STORE, STORE_TOOLS, server_gates
+from pytest_k8sha.clusters.providers.local.commands import (
+    APISERVER,
+    CONTROLLER_MANAGER,
+    ETCD,
+    KWOK,
+    SCHEDULER,
+)
+from pytest_k8sha.clusters.providers.local.components import (
+    KUBERNETES,
+    STORE,
+    STORE_TOOLS,
+    server_gates,
+)
 from pytest_k8sha.clusters.providers.local.programs import EtcdTools, Finder
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import ProgramUnavailable
@@ -79,7 +90,8 @@ def test_conda_forge(settings: Settings, tmp_path: Path, name: str) -> None:
     assert f"/{name} create -y" in line
     assert "--override-channels -c conda-forge kubernetes-server>=1.34.0,<1.37" in line
     assert (
-        "Kubernetes 1.34.3: no version was requested, and this is the newest one available without a long build" in said
+        "Kubernetes 1.34.3: no version was requested, and this is the newest one available without a long build"
+        in said
     )
     assert not list((settings.cache / "src").iterdir())
 
@@ -107,7 +119,9 @@ def test_a_client_that_fails(settings: Settings, tmp_path: Path) -> None:
     """What the client said last is told, and what else would help."""
     (tmp_path / "path" / "conda").write_text("#!/bin/sh\necho no such package >&2\nexit 1\n")
     (tmp_path / "path" / "conda").chmod(0o755)
-    with pytest.raises(ProgramUnavailable, match=r"Go is not available to build it.*no such package.*K8SHA_BIN_DIR"):
+    with pytest.raises(
+        ProgramUnavailable, match=r"Go is not available to build it.*no such package.*K8SHA_BIN_DIR"
+    ):
         Finder(settings, "1.36.3", progress=print).get(APISERVER)
 
 
@@ -115,7 +129,12 @@ def test_the_newest_version_on_the_machine(settings: Settings, tmp_path: Path) -
     """Without a version that is asked for, the newest one counts of which all servers are here, also before another
     place; one that is newer than what is supported does not."""
     finder = Finder(settings, "1.36.3", progress=print)
-    for version, names in {"1.34.3": SERVERS, "1.35.0": SERVERS, "1.36.3": SERVERS[:2], "1.37.0": SERVERS}.items():
+    for version, names in {
+        "1.34.3": SERVERS,
+        "1.35.0": SERVERS,
+        "1.36.3": SERVERS[:2],
+        "1.37.0": SERVERS,
+    }.items():
         for name in names:
             program(settings.cache / "bin" / f"kubernetes-{version}", name, version)
     for name in SERVERS:
@@ -137,7 +156,10 @@ def test_what_goes_with_a_folder_that_is_named(settings: Settings, tmp_path: Pat
     named = dataclasses.replace(settings, kubebuilder_assets=tmp_path / "assets")
     found = Finder(named, "1.36.3", progress=print).all()
     assert {name: found[name].version for name in SERVERS} == dict.fromkeys(SERVERS, "1.33.4")
-    assert (found[APISERVER].source, found[SCHEDULER].source) == ("KUBEBUILDER_ASSETS", "conda-forge")
+    assert (found[APISERVER].source, found[SCHEDULER].source) == (
+        "KUBEBUILDER_ASSETS",
+        "conda-forge",
+    )
     assert found[ETCD].version == "3.5.1"
     assert "==1.33.4" in asked.read_text()
 
@@ -186,7 +208,10 @@ def test_the_plan(settings: Settings, tmp_path: Path, monkeypatch: pytest.Monkey
     assert [way.name for way in ways.of(STORE, [])] == ["download", "conda-forge", "go build"]
     assert [way.name for way in ways.of(STORE_TOOLS, [])] == ["download", "go build"]
     notes: list[str] = []
-    assert [way.name for way in Finder(settings, "1.36.3").ways.of(KUBERNETES, notes)] == ["conda-forge", "go build"]
+    assert [way.name for way in Finder(settings, "1.36.3").ways.of(KUBERNETES, notes)] == [
+        "conda-forge",
+        "go build",
+    ]
     assert notes == ["K8SHA_MIRROR=none disables downloads"]
 
 
@@ -201,7 +226,9 @@ def test_the_plan(settings: Settings, tmp_path: Path, monkeypatch: pytest.Monkey
         ("1.36.3", "3.6.16", ()),
     ],
 )
-def test_an_etcd_that_does_not_tell_its_progress(server: str, etcd: str, gates: tuple[str, ...]) -> None:
+def test_an_etcd_that_does_not_tell_its_progress(
+    server: str, etcd: str, gates: tuple[str, ...]
+) -> None:
     """KWOK's watches are refused on an old etcd, unless the API server serves them as it did before."""
     assert server_gates(server, etcd) == gates
 
@@ -210,7 +237,9 @@ def test_a_module_that_an_earlier_release_kept(tmp_path: Path) -> None:
     """Version 0.1.0 kept a module of etcd without its tools in the cache; they are built all the same."""
     kept = tmp_path / "src" / f"etcd-{STORE_TOOLS.version}"
     kept.mkdir(parents=True)
-    (kept / "go.mod").write_text("module k8sha/program\n\nrequire go.etcd.io/etcd/server/v3 v3.6.16\n")
+    (kept / "go.mod").write_text(
+        "module k8sha/program\n\nrequire go.etcd.io/etcd/server/v3 v3.6.16\n"
+    )
     (kept / "done").touch()
     go = tmp_path / "go"
     go.write_text(
@@ -231,13 +260,21 @@ def test_prepare_installs_the_snapshot_tools(
     settings: Settings, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """After `prepare` nothing is left to build, even if an old etcd was already there, and clusters use the new one."""
-    for name, version in {**dict.fromkeys(SERVERS, "1.34.3"), ETCD: "3.4.16", KWOK: "0.7.0"}.items():
+    for name, version in {
+        **dict.fromkeys(SERVERS, "1.34.3"),
+        ETCD: "3.4.16",
+        KWOK: "0.7.0",
+    }.items():
         program(tmp_path / "path", name, version)
     monkeypatch.setattr(build, "go", lambda: Path("go"))
     monkeypatch.setattr(
-        build.Builder, "build", lambda _, family, target: [program(target, n, family.version) for n in family.programs]
+        build.Builder,
+        "build",
+        lambda _, family, target: [program(target, n, family.version) for n in family.programs],
     )
     Finder(settings, "1.36.3").prepare()
     monkeypatch.setattr(build, "go", lambda: None)
-    assert {EtcdTools(settings, "1.36.3").version(name) for name in STORE_TOOLS.programs} == {(3, 6, 16)}
+    assert {EtcdTools(settings, "1.36.3").version(name) for name in STORE_TOOLS.programs} == {
+        (3, 6, 16)
+    }
     assert versions(Finder(settings, "1.36.3"))[ETCD] == "3.6.16"

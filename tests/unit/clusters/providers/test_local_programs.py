@@ -59,22 +59,32 @@ def test_the_order(settings: Settings, tmp_path: Path, said: list[str]) -> None:
     )
     for source, folder in places.items():
         found = finder(both, said).get("kube-apiserver")
-        assert (found.source, found.path, found.version) == (source, folder / "kube-apiserver", "1.36.3")
+        assert (found.source, found.path, found.version) == (
+            source,
+            folder / "kube-apiserver",
+            "1.36.3",
+        )
         found.path.unlink()
     with pytest.raises(ProgramUnavailable, match="was not found"):
         finder(both, said).get("kube-apiserver")
 
 
-def test_another_version_is_passed_over(settings: Settings, tmp_path: Path, said: list[str]) -> None:
+def test_another_version_is_passed_over(
+    settings: Settings, tmp_path: Path, said: list[str]
+) -> None:
     """On PATH only the version asked for counts, and the reason is kept for `k8sha doctor`."""
     program(tmp_path / "path", "kube-scheduler", "1.30.0")
-    cached = program(finder(settings, said).cached("kube-scheduler").parent, "kube-scheduler", "1.36.3")
+    cached = program(
+        finder(settings, said).cached("kube-scheduler").parent, "kube-scheduler", "1.36.3"
+    )
     found = finder(settings, said).get("kube-scheduler")
     assert found.path == cached
     assert "is 1.30.0, not 1.36.3" in found.notes[0]
 
 
-def test_a_named_folder_counts_as_it_is(settings: Settings, tmp_path: Path, said: list[str]) -> None:
+def test_a_named_folder_counts_as_it_is(
+    settings: Settings, tmp_path: Path, said: list[str]
+) -> None:
     """A folder that the user names may hold another version, unless just one version was asked for."""
     import dataclasses
 
@@ -85,7 +95,9 @@ def test_a_named_folder_counts_as_it_is(settings: Settings, tmp_path: Path, said
         finder(named, said, exact=True).get("kube-apiserver")
 
 
-def test_etcd_of_the_same_minor_version(settings: Settings, tmp_path: Path, said: list[str]) -> None:
+def test_etcd_of_the_same_minor_version(
+    settings: Settings, tmp_path: Path, said: list[str]
+) -> None:
     """Another patch of etcd on PATH will do."""
     minor = ETCD_VERSION.rpartition(".")[0]
     program(tmp_path / "path", "etcd", f"{minor}.1")
@@ -94,7 +106,11 @@ def test_etcd_of_the_same_minor_version(settings: Settings, tmp_path: Path, said
 
 @pytest.mark.parametrize(
     ("damage", "why"),
-    [({"mode": 0o644}, "is not executable"), ({"code": 3}, "does not run"), ({"version": "x"}, "does not report")],
+    [
+        ({"mode": 0o644}, "is not executable"),
+        ({"code": 3}, "does not run"),
+        ({"version": "x"}, "does not report"),
+    ],
 )
 def test_a_damaged_program(
     settings: Settings, tmp_path: Path, said: list[str], damage: dict[str, object], why: str
@@ -152,7 +168,11 @@ def test_threads_that_remember_at_once(settings: Settings, tmp_path: Path, said:
 
     def look(folder: Path) -> str:
         start.wait(30)
-        return finder(dataclasses.replace(settings, bin_dir=folder), said).get("kube-apiserver").version
+        return (
+            finder(dataclasses.replace(settings, bin_dir=folder), said)
+            .get("kube-apiserver")
+            .version
+        )
 
     with ThreadPoolExecutor(len(folders)) as pool:
         assert set(pool.map(look, folders)) == {"1.36.3"}

@@ -34,7 +34,9 @@ def test_the_time_to_start_does_not_count_the_building_of_programs(
     assert began[0] >= got[0]
 
 
-@pytest.mark.parametrize(("quota", "is_small"), [(32 * 2**20, True), (8 * 2**30, False), (0, False)])
+@pytest.mark.parametrize(
+    ("quota", "is_small"), [(32 * 2**20, True), (8 * 2**30, False), (0, False)]
+)
 def test_only_a_small_quota_is_a_capability(quota: int, is_small: bool, tmp_path: Path) -> None:
     """With 0, etcd uses its default of 2 GiB."""
     provider = LocalProvider(Settings(cache=tmp_path / "cache", state=tmp_path / "state"))

@@ -60,10 +60,16 @@ def test_stored_objects_get_uids_and_dates_of_their_own(monkeypatch: pytest.Monk
     assert new != UID
     assert uuid.UUID(new.decode()).version == 4
     seconds = 1927857906  # date -d 2031-02-03T04:05:06Z +%s
-    wire = bytes([seconds >> shift & 0x7F | (0x80 if shift < 28 else 0) for shift in range(0, 35, 7)])
+    wire = bytes(
+        [seconds >> shift & 0x7F | (0x80 if shift < 28 else 0) for shift in range(0, 35, 7)]
+    )
     assert namespace == NAMESPACE.replace(UID, new).replace(b"\xd0\x90\xb4\xd9\x06", wire)
-    text = renew(b'{"uid":"%s","owner":"%s","creationTimestamp":"2026-12-24T11:56:00Z"}' % (OTHER, UID))
-    match = re.fullmatch(rb'{"uid":"(.*)","owner":"(.*)","creationTimestamp":"2031-02-03T04:05:06Z"}', text)
+    text = renew(
+        b'{"uid":"%s","owner":"%s","creationTimestamp":"2026-12-24T11:56:00Z"}' % (OTHER, UID)
+    )
+    match = re.fullmatch(
+        rb'{"uid":"(.*)","owner":"(.*)","creationTimestamp":"2031-02-03T04:05:06Z"}', text
+    )
     assert match
     assert match[1] not in {OTHER, new}
     assert match[2] == new
@@ -99,7 +105,10 @@ def test_what_a_cluster_has_already_stays(seed: Seed) -> None:
     seed.keep(first)
     second.keys = {"/registry/namespaces/default": b"its own"}
     assert seed.sow(second, lambda: True)
-    assert second.keys == {"/registry/namespaces/default": b"its own", "/registry/roles/kube-system/a": b"1"}
+    assert second.keys == {
+        "/registry/namespaces/default": b"its own",
+        "/registry/roles/kube-system/a": b"1",
+    }
 
 
 def test_a_start_that_failed_is_not_waited_for(seed: Seed) -> None:

@@ -26,7 +26,9 @@ class Control:
 
 
 @pytest.mark.parametrize(("fails", "content"), [(True, "old"), (False, "new")])
-def test_a_comparison_that_fails_puts_the_old_data_back(fails: bool, content: str, tmp_path: Path) -> None:
+def test_a_comparison_that_fails_puts_the_old_data_back(
+    fails: bool, content: str, tmp_path: Path
+) -> None:
     """At once and by this process: the control plane is stopped, and started again on the data from before. Without an
     error the new ones stay. Nothing of the exchange is left either way."""
     data, restored = tmp_path / "data", tmp_path / "restored"

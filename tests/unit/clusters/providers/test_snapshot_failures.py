@@ -42,11 +42,20 @@ def definition(group, strategy):
 
 def documents():
     groups = [{"name": group, "versions": [{"version": "v1"}]} for group in KINDS if group]
-    paths = {"/version": {"gitVersion": "v1.34.0"}, "/api": {"versions": ["v1"]}, "/apis": {"groups": groups}}
+    paths = {
+        "/version": {"gitVersion": "v1.34.0"},
+        "/api": {"versions": ["v1"]},
+        "/apis": {"groups": groups},
+    }
     for group, kinds in KINDS.items():
-        resources = [{"name": f"{kind.lower()}s", "kind": kind, "verbs": ["list"]} for kind in kinds]
+        resources = [
+            {"name": f"{kind.lower()}s", "kind": kind, "verbs": ["list"]} for kind in kinds
+        ]
         paths[f"/apis/{group}/v1" if group else "/api/v1"] = {"resources": resources}
-    items = [definition("plain.example.com", "None"), definition("converted.example.com", "Webhook")]
+    items = [
+        definition("plain.example.com", "None"),
+        definition("converted.example.com", "Webhook"),
+    ]
     return paths | {"/apis/apiextensions.k8s.io/v1/customresourcedefinitions": {"items": items}}
 
 
@@ -84,7 +93,9 @@ def snapshot(tmp_path, monkeypatch):
 
 
 @pytest.mark.parametrize("failure", ["closed", "truncated", 500, 503, 429, 401])
-@pytest.mark.parametrize("suffix", ["/version", "/policy/v1", "/pods", "/secrets", "/widgets", "budgets"])
+@pytest.mark.parametrize(
+    "suffix", ["/version", "/policy/v1", "/pods", "/secrets", "/widgets", "budgets"]
+)
 def test_a_failed_request_keeps_the_older_file(snapshot, tmp_path, suffix, failure):
     snapshot_file.save(SNAPSHOT, tmp_path / "prod.jsonl")
     done = snapshot(suffix, failure)
@@ -126,5 +137,7 @@ def test_a_file_beyond_a_limit_is_not_saved(tmp_path, monkeypatch, limit):
 
 
 def test_a_note_can_quote_any_name(tmp_path):
-    snapshot_file.save(replace(SNAPSHOT, notes=["differs: a\n\x1bb" + "c" * 5000]), tmp_path / "prod.jsonl")
+    snapshot_file.save(
+        replace(SNAPSHOT, notes=["differs: a\n\x1bb" + "c" * 5000]), tmp_path / "prod.jsonl"
+    )
     assert snapshot_file.load(tmp_path / "prod.jsonl").notes[0].startswith("differs: a b")

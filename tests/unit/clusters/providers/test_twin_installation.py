@@ -33,7 +33,11 @@ def mirror(tmp_path, monkeypatch):
         monkeypatch.setenv("K8SHA_MIRROR", server.url)
         for version in ("1.20.1", "1.32.5", "1.34.9"):
             for name in KUBERNETES.programs:
-                publish(server, download.release_of(name, version).url.removeprefix("https://"), program(version))
+                publish(
+                    server,
+                    download.release_of(name, version).url.removeprefix("https://"),
+                    program(version),
+                )
         yield
 
 

@@ -38,28 +38,80 @@ def custom(kind="Widget", **spec):
     [
         pod(env=ENV),
         pod(env=[{"name": "PIN", "value": "97531"}]),
-        pod(args=[SECRET, f"--x={SECRET}", f"-p{SECRET}", f"-Dkey={SECRET}", "--password", "97531", "--pin=97531"]),
+        pod(
+            args=[
+                SECRET,
+                f"--x={SECRET}",
+                f"-p{SECRET}",
+                f"-Dkey={SECRET}",
+                "--password",
+                "97531",
+                "--pin=97531",
+            ]
+        ),
         pod(args=["--password", f"--{SECRET}"]),
         pod(
-            command=[f"run {SECRET}"], lifecycle={"preStop": {"exec": {"command": ["sh", "-c", f"sleep 5; {SECRET}"]}}}
+            command=[f"run {SECRET}"],
+            lifecycle={"preStop": {"exec": {"command": ["sh", "-c", f"sleep 5; {SECRET}"]}}},
         ),
         pod(livenessProbe={"httpGet": {"path": f"/?t={SECRET}", "httpHeaders": ENV}}),
-        manifest("v1", "Pod", status={"containerStatuses": [{"state": {"terminated": {"message": SECRET}}}]}),
-        manifest("v1", "Pod", spec={"volumes": [{"gitRepo": {"repository": f"https://a:{SECRET}@example.com/a"}}]}),
+        manifest(
+            "v1",
+            "Pod",
+            status={"containerStatuses": [{"state": {"terminated": {"message": SECRET}}}]},
+        ),
+        manifest(
+            "v1",
+            "Pod",
+            spec={"volumes": [{"gitRepo": {"repository": f"https://a:{SECRET}@example.com/a"}}]},
+        ),
         manifest("v1", "Secret", stringData={"a": SECRET}, data={"b": SECRET}),
         manifest("v1", "ConfigMap", binaryData={"a": SECRET}),
-        manifest("v1", "Service", {"kapp.k14s.io/original": SECRET, "service.kubernetes.io/api-key": SECRET}),
-        manifest("v1", "Service", {"kubectl.kubernetes.io/last-applied-configuration": json.dumps(pod(env=ENV))}),
-        manifest("v1", "Service", metadata={"managedFields": [{"manager": "a", "fieldsV1": {f"v:{SECRET}": {}}}]}),
-        manifest("v1", "PersistentVolume", spec={"csi": {"volumeAttributes": {"a": SECRET}}, "mountOptions": [SECRET]}),
-        manifest("apps/v1", "ControllerRevision", data={"userData": SECRET, "spec": {"template": pod(env=ENV)}}),
         manifest(
-            ADMISSION, "MutatingWebhookConfiguration", webhooks=[{"clientConfig": {"url": f"https://a/{SECRET}"}}]
+            "v1",
+            "Service",
+            {"kapp.k14s.io/original": SECRET, "service.kubernetes.io/api-key": SECRET},
         ),
-        manifest(ADMISSION, "MutatingAdmissionPolicy", spec={"mutations": [{"expression": f"env: '{SECRET}'"}]}),
-        custom(values={"name": SECRET, "labels": {"a": SECRET}, "n": 97531}, encryptedData={"name": SECRET}),
-        custom(dsn=SECRET, password=97531, env={"A": SECRET, "name": SECRET}, extraEnv=[f"A={SECRET}"]),
-        custom(environmentVariables={"A": "97531"}, args=ENV, annotations={"server": {"a": SECRET}}),
+        manifest(
+            "v1",
+            "Service",
+            {"kubectl.kubernetes.io/last-applied-configuration": json.dumps(pod(env=ENV))},
+        ),
+        manifest(
+            "v1",
+            "Service",
+            metadata={"managedFields": [{"manager": "a", "fieldsV1": {f"v:{SECRET}": {}}}]},
+        ),
+        manifest(
+            "v1",
+            "PersistentVolume",
+            spec={"csi": {"volumeAttributes": {"a": SECRET}}, "mountOptions": [SECRET]},
+        ),
+        manifest(
+            "apps/v1",
+            "ControllerRevision",
+            data={"userData": SECRET, "spec": {"template": pod(env=ENV)}},
+        ),
+        manifest(
+            ADMISSION,
+            "MutatingWebhookConfiguration",
+            webhooks=[{"clientConfig": {"url": f"https://a/{SECRET}"}}],
+        ),
+        manifest(
+            ADMISSION,
+            "MutatingAdmissionPolicy",
+            spec={"mutations": [{"expression": f"env: '{SECRET}'"}]},
+        ),
+        custom(
+            values={"name": SECRET, "labels": {"a": SECRET}, "n": 97531},
+            encryptedData={"name": SECRET},
+        ),
+        custom(
+            dsn=SECRET, password=97531, env={"A": SECRET, "name": SECRET}, extraEnv=[f"A={SECRET}"]
+        ),
+        custom(
+            environmentVariables={"A": "97531"}, args=ENV, annotations={"server": {"a": SECRET}}
+        ),
         custom(template={"config": SECRET, "spec": {"containers": [], "config": SECRET}}),
         manifest("capsule.clastix.io/v1beta2", "Tenant", spec={"data": {"name": SECRET}}),
         custom("Tenant", connection=SECRET),
@@ -78,17 +130,54 @@ def test_a_secret_is_removed_once_and_the_input_is_unchanged(obj):
 @pytest.mark.parametrize(
     "obj",
     [
-        pod(env=[{"name": "PASSWORD", "valueFrom": {"secretKeyRef": {"name": "db", "key": "password"}}}]),
-        pod(command=["/manager"], args=["--leader-elect=true"], resources={"limits": {"example.com/token": "1"}}),
-        manifest("v1", "Pod", spec={"nodeSelector": {"env": "prod"}, "volumes": [{"secret": {"secretName": "a"}}]}),
-        manifest("v1", "Pod", spec={"volumes": [{"csi": {"volumeAttributes": {"secretProviderClass": "vault"}}}]}),
-        manifest(
-            "v1", "Pod", spec={"sources": [{"serviceAccountToken": {"path": "token", "expirationSeconds": 3607}}]}
+        pod(
+            env=[
+                {
+                    "name": "PASSWORD",
+                    "valueFrom": {"secretKeyRef": {"name": "db", "key": "password"}},
+                }
+            ]
         ),
-        manifest("v1", "Node", {"example.com/do-not-disrupt": "true"}, spec={"providerID": "aws:///eu-1a/i-1"}),
-        custom(replicas=3, selector={"matchLabels": {"env": "prod"}}, template=pod(image="a:1", workingDir="/a")),
+        pod(
+            command=["/manager"],
+            args=["--leader-elect=true"],
+            resources={"limits": {"example.com/token": "1"}},
+        ),
+        manifest(
+            "v1",
+            "Pod",
+            spec={"nodeSelector": {"env": "prod"}, "volumes": [{"secret": {"secretName": "a"}}]},
+        ),
+        manifest(
+            "v1",
+            "Pod",
+            spec={"volumes": [{"csi": {"volumeAttributes": {"secretProviderClass": "vault"}}}]},
+        ),
+        manifest(
+            "v1",
+            "Pod",
+            spec={
+                "sources": [{"serviceAccountToken": {"path": "token", "expirationSeconds": 3607}}]
+            },
+        ),
+        manifest(
+            "v1",
+            "Node",
+            {"example.com/do-not-disrupt": "true"},
+            spec={"providerID": "aws:///eu-1a/i-1"},
+        ),
+        custom(
+            replicas=3,
+            selector={"matchLabels": {"env": "prod"}},
+            template=pod(image="a:1", workingDir="/a"),
+        ),
         custom(args=[{"name": "a"}], annotations={"server": {}}),
-        custom(template={"$patch": "replace", "spec": {"containers": [], "imagePullSecrets": [{"name": "a"}]}}),
+        custom(
+            template={
+                "$patch": "replace",
+                "spec": {"containers": [], "imagePullSecrets": [{"name": "a"}]},
+            }
+        ),
         custom(requirements=[{"key": "zone", "operator": "In", "values": ["eu-1a"]}]),
     ],
 )
@@ -126,12 +215,16 @@ def test_a_policy_that_reads_missing_values_warns_and_is_named(expression, param
     objects = {
         policies.POLICIES: manifest(ADMISSION, "ValidatingAdmissionPolicy", spec=spec),
         policies.BINDINGS: manifest(ADMISSION, "ValidatingAdmissionPolicyBinding", spec=binding),
-        "pods": manifest("v1", "Pod", {"example.com/audited": "true", "example.com/contact": "a@example.com"}),
+        "pods": manifest(
+            "v1", "Pod", {"example.com/audited": "true", "example.com/contact": "a@example.com"}
+        ),
         "limits.example.com": custom("Limit", replicas=5),
         "widgets.example.com": custom(registry="example.com"),
     }
     redacted = {resource: [redact(obj)] for resource, obj in objects.items()}
-    snapshot = ClusterSnapshot("prod", "v1.34.0", "", redacted, {"forbiddens.example.com": "403 Forbidden"})
+    snapshot = ClusterSnapshot(
+        "prod", "v1.34.0", "", redacted, {"forbiddens.example.com": "403 Forbidden"}
+    )
     policies.relax(snapshot)
     assert snapshot[policies.BINDINGS][0]["spec"]["validationActions"] == [action]
     assert ("a" in policies.unenforced(snapshot)) == (action == "Warn")
@@ -140,7 +233,11 @@ def test_a_policy_that_reads_missing_values_warns_and_is_named(expression, param
 def definition(**properties):
     spec = {"type": "object", "properties": properties}
     schema = {"openAPIV3Schema": {"type": "object", "properties": {"spec": spec}}}
-    crd = {"group": "example.com", "names": {"kind": "Widget"}, "versions": [{"name": "v1", "schema": schema}]}
+    crd = {
+        "group": "example.com",
+        "names": {"kind": "Widget"},
+        "versions": [{"name": "v1", "schema": schema}],
+    }
     return manifest("apiextensions.k8s.io/v1", "CustomResourceDefinition", spec=crd)
 
 
@@ -153,7 +250,12 @@ def definition(**properties):
         {"sink": {"type": "string", "enum": [f"https://logs.example.com/?key={SECRET}"]}},
         {"login": {"type": "object", "default": {"phrase": SECRET}, "example": {"phrase": SECRET}}},
         {"env": {"type": "array", "default": ENV}},
-        {"credentials": {"type": "object", "additionalProperties": {"type": "string", "default": SECRET}}},
+        {
+            "credentials": {
+                "type": "object",
+                "additionalProperties": {"type": "string", "default": SECRET},
+            }
+        },
         {"description": {"type": "string", "default": SECRET}},
         {"pin": {"type": "integer", "default": 97531, "maximum": 97531}},
     ],
@@ -167,9 +269,16 @@ def test_a_crd_keeps_no_value_of_a_redacted_field(properties):
 
 
 def test_a_crd_keeps_the_defaults_that_belong_to_its_api():
-    match = {"type": {"type": "string", "enum": ["Exact", "PathPrefix"]}, "value": {"type": "string"}}
+    match = {
+        "type": {"type": "string", "enum": ["Exact", "PathPrefix"]},
+        "value": {"type": "string"},
+    }
     obj = definition(
-        match={"type": "object", "properties": match, "default": {"type": "PathPrefix", "value": "/"}},
+        match={
+            "type": "object",
+            "properties": match,
+            "default": {"type": "PathPrefix", "value": "/"},
+        },
         strategy={"type": "string", "enum": ["BlueGreen", "Rolling"], "default": "BlueGreen"},
         replicas={"type": "integer", "minimum": 1, "default": 1},
         secretName={"type": "string", "default": "widget-tls"},

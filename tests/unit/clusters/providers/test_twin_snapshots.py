@@ -28,7 +28,11 @@ PODS = [
     for name in ("first", "second")
 ]
 SNAPSHOT = ClusterSnapshot(
-    "prod", "v1.31.4-eks-1", "2026-01-01T00:00:00Z", {"nodes": [], "pods": PODS}, {"secrets": "403 Forbidden"}
+    "prod",
+    "v1.31.4-eks-1",
+    "2026-01-01T00:00:00Z",
+    {"nodes": [], "pods": PODS},
+    {"secrets": "403 Forbidden"},
 )
 
 
@@ -71,11 +75,15 @@ def test_an_invalid_file_is_rejected_with_its_line(file, old, new, line):
 
 
 def test_a_file_is_redacted_again(file):
-    file.write_text(file.read_text().replace('"containers":[]', '"containers":[{"args":["canary"]}]'))
+    file.write_text(
+        file.read_text().replace('"containers":[]', '"containers":[{"args":["canary"]}]')
+    )
     assert "canary" not in str(snapshot_file.load(file))
 
 
-@pytest.mark.parametrize("spec", ["twin:prod,snapshot={}", "twin,snapshot={}.absent", "twin,kubernetes=new"])
+@pytest.mark.parametrize(
+    "spec", ["twin:prod,snapshot={}", "twin,snapshot={}.absent", "twin,kubernetes=new"]
+)
 def test_an_invalid_source_is_rejected_with_the_options(file, spec):
     with pytest.raises(UsageError):
         from_options([f"copy={spec.format(file)}"], Registry())
@@ -84,7 +92,9 @@ def test_an_invalid_source_is_rejected_with_the_options(file, spec):
 def test_a_fleet_file_names_a_snapshot_relative_to_itself(file):
     fleet = file.with_name("fleet.yaml")
     fleet.write_text("clusters: {copy: {provider: twin, snapshot: prod.jsonl}}")
-    assert from_file(fleet, Registry()).clusters["copy"].provider_options(Registry()).snapshot == str(file)
+    assert from_file(fleet, Registry()).clusters["copy"].provider_options(
+        Registry()
+    ).snapshot == str(file)
 
 
 def test_the_provider_of_a_plugin_keeps_the_name_twin():
@@ -96,7 +106,9 @@ def test_the_provider_of_a_plugin_keeps_the_name_twin():
 def test_gaps_name_only_what_the_source_has():
     autoscaler = {"deployments.apps": [{"metadata": {"name": "cluster-autoscaler"}}]}
     text = " ".join(gaps(replace(SNAPSHOT, objects=SNAPSHOT.objects | autoscaler), "1.34.3"))
-    assert all(name in text for name in ("Database", "gang", "secrets", "v1.31.4", "cluster-autoscaler"))
+    assert all(
+        name in text for name in ("Database", "gang", "secrets", "v1.31.4", "cluster-autoscaler")
+    )
     assert len(gaps(replace(SNAPSHOT, objects={}, unread={}), "1.31.0")) == 1
 
 
@@ -111,7 +123,10 @@ def test_the_closest_installed_version_is_chosen(tmp_path, monkeypatch):
         for program in KUBERNETES.programs:
             (folder / program).write_text(f"#!/bin/sh\necho Kubernetes v{version}\n")
             (folder / program).chmod(0o755)
-    chosen = [versions.closest_installed(source) for source in ("v1.31.4-eks-1", "v1.34.9+k3s1", "v1.35.0", "v1.36.0")]
+    chosen = [
+        versions.closest_installed(source)
+        for source in ("v1.31.4-eks-1", "v1.34.9+k3s1", "v1.35.0", "v1.36.0")
+    ]
     assert chosen == ["1.34.3", "1.34.3", "1.36.1", "1.36.1"]
 
     requested = []
@@ -124,7 +139,10 @@ def test_the_closest_installed_version_is_chosen(tmp_path, monkeypatch):
     monkeypatch.setattr(installation.Finder, "all", lambda _: {})
     installation.install("v1.37.2-gke.1", lambda _: None)
     assert (requested, versions.closest_installed("v1.37.2-gke.1")) == (["1.37.2"], "1.36.1")
-    assert any("v1.36.1" in gap and "v1.37.2" in gap for gap in gaps(replace(SNAPSHOT, version="v1.37.2-gke.1")))
+    assert any(
+        "v1.36.1" in gap and "v1.37.2" in gap
+        for gap in gaps(replace(SNAPSHOT, version="v1.37.2-gke.1"))
+    )
 
 
 def test_the_order_of_keys_in_a_file_does_not_matter(file):
@@ -138,6 +156,8 @@ def test_the_order_of_keys_in_a_file_does_not_matter(file):
 
 def test_a_snapshot_keeps_its_edges_and_one_without_them_still_opens(file):
     assert snapshot_file.load(file).dependencies is None
-    dependencies = DependencyMap((Edge("Deployment a/b", "db.example.com", 5432, "environment", "DB_URL"),))
+    dependencies = DependencyMap(
+        (Edge("Deployment a/b", "db.example.com", 5432, "environment", "DB_URL"),)
+    )
     snapshot_file.save(replace(SNAPSHOT, dependencies=dependencies), file)
     assert snapshot_file.load(file).dependencies == dependencies

@@ -17,7 +17,9 @@ UNREACHABLE = 'failed to resolve reference "docker.io/library/shop:dev": dial tc
 T0, T1 = "2026-01-01T10:00:00Z", "2026-01-01T10:01:00Z"
 
 
-def pod(state: dict[str, Any], image: str = "shop:dev", policy: str = "IfNotPresent", **more: Any) -> dict[str, Any]:
+def pod(
+    state: dict[str, Any], image: str = "shop:dev", policy: str = "IfNotPresent", **more: Any
+) -> dict[str, Any]:
     """A pod with one container in this state; ``more`` is what its status has besides."""
     spec = {"containers": [{"name": "shop", "image": image, "imagePullPolicy": policy}]}
     container = {"name": "shop", "state": state, "restartCount": 0, **more}
@@ -34,8 +36,16 @@ def waiting(reason: str, message: str = "") -> dict[str, Any]:
 
 
 def ready(since: str) -> dict[str, Any]:
-    status = {"phase": "Running", "conditions": [{"type": "Ready", "status": "True", "lastTransitionTime": since}]}
-    return {"kind": "Pod", "metadata": {"name": "database", "creationTimestamp": T0}, "spec": {}, "status": status}
+    status = {
+        "phase": "Running",
+        "conditions": [{"type": "Ready", "status": "True", "lastTransitionTime": since}],
+    }
+    return {
+        "kind": "Pod",
+        "metadata": {"name": "database", "creationTimestamp": T0},
+        "spec": {},
+        "status": status,
+    }
 
 
 def only(found: Any) -> failures.Failure:
@@ -48,8 +58,19 @@ def only(found: Any) -> failures.Failure:
     ("state", "timeout"),
     [
         (waiting("ErrImagePull", REFUSED), 0.0),
-        (waiting("ImagePullBackOff", f'Back-off pulling image "shop:dev": ErrImagePull: {REFUSED}'), 0.0),
-        (waiting("ErrImageNeverPull", 'Container image "shop:dev" is not present with pull policy of Never'), 0.0),
+        (
+            waiting(
+                "ImagePullBackOff", f'Back-off pulling image "shop:dev": ErrImagePull: {REFUSED}'
+            ),
+            0.0,
+        ),
+        (
+            waiting(
+                "ErrImageNeverPull",
+                'Container image "shop:dev" is not present with pull policy of Never',
+            ),
+            0.0,
+        ),
         (waiting("ErrImagePull", UNREACHABLE), SOON),
         (waiting("CreateContainerConfigError", 'secret "shop" not found'), NEVER),
     ],
@@ -76,7 +97,9 @@ def test_the_cause_of_an_older_kubelet() -> None:
 @pytest.mark.parametrize("image", ["shop", "localhost:5000/shop", "shop:latest"])
 def test_latest_is_always_pulled(image: str) -> None:
     """The remedy says so, and what to set: the node may have the image all along."""
-    failure = only(failures.of_pods([pod(waiting("ErrImagePull", REFUSED), image, "Always")], [], []))
+    failure = only(
+        failures.of_pods([pod(waiting("ErrImagePull", REFUSED), image, "Always")], [], [])
+    )
     assert "the default of the tag latest" in failure.remedy
     assert "imagePullPolicy: IfNotPresent" in failure.remedy
 
@@ -94,7 +117,9 @@ def test_latest_is_always_pulled(image: str) -> None:
 def test_a_crash_loop(restarts: int, neighbours: list[dict[str, Any]], timeout: float) -> None:
     """It is certain after two crashes, the last of which began when everything else in the namespace was ready."""
     last = {"terminated": {"exitCode": 1, "reason": "Error", "startedAt": T1}}
-    crashed = pod(waiting("CrashLoopBackOff", "back-off 20s"), restartCount=restarts, lastState=last)
+    crashed = pod(
+        waiting("CrashLoopBackOff", "back-off 20s"), restartCount=restarts, lastState=last
+    )
     failure = only(failures.of_pods([crashed], neighbours, []))
     assert failure.timeout == timeout
     assert "exit code 1" in str(failure)
@@ -117,8 +142,12 @@ def test_a_crash_loop_that_the_kubelet_reports_as_terminated(
 ) -> None:
     """Kubelets of 1.36 leave it so for minutes. A kill, a restart of the node or a crash of long ago makes no loop."""
     crash = {"exitCode": 3, "reason": "Error", "startedAt": T1, "finishedAt": T1}
-    crashed = pod({"terminated": crash | end}, restartCount=2, lastState={"terminated": crash | earlier})
-    results = [(failure.reason, failure.timeout) for failure in failures.of_pods([crashed], [crashed], [])]
+    crashed = pod(
+        {"terminated": crash | end}, restartCount=2, lastState={"terminated": crash | earlier}
+    )
+    results = [
+        (failure.reason, failure.timeout) for failure in failures.of_pods([crashed], [crashed], [])
+    ]
     assert results == ([("CrashLoopBackOff", 0.0)] if loops else [])
 
 
@@ -131,7 +160,12 @@ def test_a_program_that_is_not_in_the_image() -> None:
 
 
 def unscheduled(message: str) -> dict[str, Any]:
-    condition = {"type": "PodScheduled", "status": "False", "reason": "Unschedulable", "message": message}
+    condition = {
+        "type": "PodScheduled",
+        "status": "False",
+        "reason": "Unschedulable",
+        "message": message,
+    }
     return {**pod({}), "status": {"phase": "Pending", "conditions": [condition]}}
 
 
@@ -139,33 +173,55 @@ def test_a_pod_that_no_node_takes() -> None:
     """It is certain soon, unless a node, a volume, or room on the nodes is on its way."""
     full = unscheduled("0/2 nodes are available: 2 Insufficient cpu.")
     assert only(failures.of_pods([full], [], [])).timeout == SOON
-    scaled = {"reason": "TriggeredScaleUp", "message": "pod triggered scale-up", "involvedObject": {"uid": "1"}}
+    scaled = {
+        "reason": "TriggeredScaleUp",
+        "message": "pod triggered scale-up",
+        "involvedObject": {"uid": "1"},
+    }
     assert only(failures.of_pods([full], [], [scaled])).timeout == NEVER
     leaving = ready(T0)
     leaving["metadata"]["deletionTimestamp"] = T1
     assert only(failures.of_pods([full], [leaving], [])).timeout == NEVER
-    unbound = unscheduled("0/2 nodes are available: pod has unbound immediate PersistentVolumeClaims.")
+    unbound = unscheduled(
+        "0/2 nodes are available: pod has unbound immediate PersistentVolumeClaims."
+    )
     assert only(failures.of_pods([unbound], [], [])).timeout == NEVER
 
 
 @pytest.mark.parametrize(
     ("message", "timeout"),
     [
-        ('pods "shop-1" is forbidden: exceeded quota: q, requested: pods=1, used: pods=1, limited: pods=1', SOON),
+        (
+            'pods "shop-1" is forbidden: exceeded quota: q, requested: pods=1, used: pods=1, limited: pods=1',
+            SOON,
+        ),
         ('admission webhook "policy.example.com" denied the request: no label', 0.0),
-        ('pods "shop-1" is forbidden: violates PodSecurity "restricted:latest": runAsNonRoot != true', 0.0),
+        (
+            'pods "shop-1" is forbidden: violates PodSecurity "restricted:latest": runAsNonRoot != true',
+            0.0,
+        ),
         ('Internal error occurred: failed calling webhook "x": connect: connection refused', NEVER),
     ],
 )
 def test_pods_that_are_not_created(message: str, timeout: float) -> None:
     """A refusal is certain at once, a quota soon, and a webhook's server may still be starting. A Deployment has the
     reason in a condition, a StatefulSet in an event."""
-    condition = {"type": "ReplicaFailure", "status": "True", "reason": "FailedCreate", "message": message}
+    condition = {
+        "type": "ReplicaFailure",
+        "status": "True",
+        "reason": "FailedCreate",
+        "message": message,
+    }
     owner: dict[str, Any] = {"kind": "Deployment", "metadata": {"name": "shop", "uid": "2"}}
     failure = failures.of_creation({**owner, "status": {"conditions": [condition]}}, [], [], [])
     assert failure
     assert (failure.timeout, failure.message) == (timeout, message)
-    event = {"reason": "FailedCreate", "message": message, "involvedObject": {"uid": "2"}, "lastTimestamp": T1}
+    event = {
+        "reason": "FailedCreate",
+        "message": message,
+        "involvedObject": {"uid": "2"},
+        "lastTimestamp": T1,
+    }
     assert failures.of_creation(owner, [], [], [event]) == failure
     made_since = {"metadata": {"creationTimestamp": "2026-01-01T10:05:00Z"}}
     assert failures.of_creation(owner, [made_since], [], [event]) is None
@@ -175,12 +231,21 @@ def test_pods_that_are_not_created(message: str, timeout: float) -> None:
     ("revision", "unavailable", "timeout"),
     [("2", 1, NEVER), ("2", "50%", NEVER), ("2", "25%", SOON), ("2", 0, SOON), ("1", 1, SOON)],
 )
-def test_a_full_quota_only_delays_an_update_that_deletes_old_pods(revision: str, unavailable, timeout: float) -> None:
+def test_a_full_quota_only_delays_an_update_that_deletes_old_pods(
+    revision: str, unavailable, timeout: float
+) -> None:
     """Of three replicas, 25 % round down to 0, so that update needs a surge pod."""
     owner = {
         "kind": "Deployment",
-        "metadata": {"name": "shop", "annotations": {"deployment.kubernetes.io/revision": revision}},
+        "metadata": {
+            "name": "shop",
+            "annotations": {"deployment.kubernetes.io/revision": revision},
+        },
         "spec": {"replicas": 3, "strategy": {"rollingUpdate": {"maxUnavailable": unavailable}}},
-        "status": {"conditions": [{"type": "ReplicaFailure", "status": "True", "message": "exceeded quota: q"}]},
+        "status": {
+            "conditions": [
+                {"type": "ReplicaFailure", "status": "True", "message": "exceeded quota: q"}
+            ]
+        },
     }
     assert failures.of_creation(owner, [], [], []).timeout == timeout

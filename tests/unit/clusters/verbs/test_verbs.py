@@ -20,7 +20,9 @@ DEPLOYMENT: dict[str, Any] = {
         "replicas": 2,
         "updatedReplicas": 2,
         "availableReplicas": 2,
-        "conditions": [{"type": "Available", "status": "True", "reason": "MinimumReplicasAvailable"}],
+        "conditions": [
+            {"type": "Available", "status": "True", "reason": "MinimumReplicasAvailable"}
+        ],
     },
 }
 
@@ -53,7 +55,11 @@ def deployment(**status: Any) -> dict[str, Any]:
         ("status.replicas=2", {}, True),
         (r".status.example\.com/key=a=b", {"example.com/key": "a=b"}, True),
         (".status.paused=false", {"paused": False}, True),
-        ("condition=example.com/gate", {"conditions": [{"type": "example.com/gate", "status": "True"}]}, True),
+        (
+            "condition=example.com/gate",
+            {"conditions": [{"type": "example.com/gate", "status": "True"}]},
+            True,
+        ),
         ("available", {"observedGeneration": "1"}, False),
         ("available", {"observedGeneration": "7d9f6c"}, True),
         (".status.absent", {}, False),
@@ -76,14 +82,22 @@ def test_an_object_that_is_not_there() -> None:
 
 def test_a_custom_resource_without_a_status_is_not_ready() -> None:
     """Its operator has not begun; a ConfigMap, which never has a status, is ready when it exists."""
-    certificate = {"apiVersion": "cert-manager.io/v1", "kind": "Certificate", "metadata": {"name": "web"}}
+    certificate = {
+        "apiVersion": "cert-manager.io/v1",
+        "kind": "Certificate",
+        "metadata": {"name": "web"},
+    }
     assert not conditions.readiness(certificate)[0]
     ready = {"status": {"conditions": [{"type": "Ready", "status": "True"}]}}
     assert conditions.readiness({**certificate, **ready})[0]
-    assert conditions.readiness({"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "web"}})[0]
+    assert conditions.readiness(
+        {"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "web"}}
+    )[0]
 
 
-@pytest.mark.parametrize("text", ["{range .items[*]}", "{..phase}", "{.a[0:2]}", "{.a[?(@.b>1)]}", "condition="])
+@pytest.mark.parametrize(
+    "text", ["{range .items[*]}", "{..phase}", "{.a[0:2]}", "{.a[?(@.b>1)]}", "condition="]
+)
 def test_a_condition_that_cannot_be_meant(text: str) -> None:
     """It is refused before any wait begins."""
     with pytest.raises(UsageError, match="unknown condition"):
@@ -106,9 +120,17 @@ def parent(**statuses: str) -> dict[str, Any]:
 
 
 GATEWAYS = "gateway.networking.k8s.io/v1"
-CANARY = {"replicas": 3, "updateStrategy": {"type": "RollingUpdate", "rollingUpdate": {"partition": 1}}}
+CANARY = {
+    "replicas": 3,
+    "updateStrategy": {"type": "RollingUpdate", "rollingUpdate": {"partition": 1}},
+}
 ON_DELETE = {"replicas": 3, "updateStrategy": {"type": "OnDelete"}}
-UPDATING = {"observedGeneration": 2, "readyReplicas": 3, "currentRevision": "a", "updateRevision": "b"}
+UPDATING = {
+    "observedGeneration": 2,
+    "readyReplicas": 3,
+    "currentRevision": "a",
+    "updateRevision": "b",
+}
 
 
 @pytest.mark.parametrize(
@@ -118,9 +140,27 @@ UPDATING = {"observedGeneration": 2, "readyReplicas": 3, "currentRevision": "a",
         ("apps/v1", "StatefulSet", CANARY, {**UPDATING, "updatedReplicas": 2}, True),
         ("apps/v1", "StatefulSet", ON_DELETE, {**UPDATING, "updatedReplicas": 2}, False),
         ("apps/v1", "StatefulSet", ON_DELETE, {**UPDATING, "updatedReplicas": 3}, True),
-        ("argoproj.io/v1alpha1", "Rollout", {}, {"observedGeneration": "2", "phase": "Healthy"}, True),
-        ("argoproj.io/v1alpha1", "Rollout", {}, {"observedGeneration": "1", "phase": "Healthy"}, False),
-        ("argoproj.io/v1alpha1", "Rollout", {}, {"phase": "Paused", **states(Available="True")}, False),
+        (
+            "argoproj.io/v1alpha1",
+            "Rollout",
+            {},
+            {"observedGeneration": "2", "phase": "Healthy"},
+            True,
+        ),
+        (
+            "argoproj.io/v1alpha1",
+            "Rollout",
+            {},
+            {"observedGeneration": "1", "phase": "Healthy"},
+            False,
+        ),
+        (
+            "argoproj.io/v1alpha1",
+            "Rollout",
+            {},
+            {"phase": "Paused", **states(Available="True")},
+            False,
+        ),
         ("argoproj.io/v1alpha1", "Application", {}, {"health": {"status": "Healthy"}}, False),
         ("rbac.authorization.k8s.io/v1", "Role", {}, {}, True),
         ("flowcontrol.apiserver.k8s.io/v1", "FlowSchema", {}, states(Dangling="False"), True),
@@ -136,21 +176,42 @@ UPDATING = {"observedGeneration": 2, "readyReplicas": 3, "currentRevision": "a",
         (GATEWAYS, "HTTPRoute", {"parentRefs": [{}, {}]}, parent(Accepted="True"), False),
     ],
 )
-def test_readiness_by_kind(api: str, kind: str, spec: dict[str, Any], status: dict[str, Any], ready: bool) -> None:
+def test_readiness_by_kind(
+    api: str, kind: str, spec: dict[str, Any], status: dict[str, Any], ready: bool
+) -> None:
     """Each kind is ready according to the status that its own controller writes."""
-    obj = {"apiVersion": api, "kind": kind, "metadata": {"name": "x", "generation": 2}, "spec": spec, "status": status}
+    obj = {
+        "apiVersion": api,
+        "kind": kind,
+        "metadata": {"name": "x", "generation": 2},
+        "spec": spec,
+        "status": status,
+    }
     assert conditions.readiness(obj)[0] is ready
 
 
 def pod(image: str, **container: Any) -> dict[str, Any]:
-    return {"kind": "Pod", "metadata": {"name": "p"}, "spec": {"containers": [{"image": image, **container}]}}
+    return {
+        "kind": "Pod",
+        "metadata": {"name": "p"},
+        "spec": {"containers": [{"image": image, **container}]},
+    }
 
 
 def test_images_are_found_and_replaced() -> None:
     """By their name with or without the tag, in a copy; a name that no container has is a mistake."""
-    job = {"kind": "CronJob", "metadata": {"name": "c"}, "spec": {"jobTemplate": {"spec": {"template": pod("a:1")}}}}
-    assert images.named_in([job, pod("localhost:5000/b"), pod("a:1")]) == ["a:1", "localhost:5000/b"]
-    changed = images.replaced([job, pod("localhost:5000/b:2")], {"a:1": "a:2", "localhost:5000/b": "b:dev"})
+    job = {
+        "kind": "CronJob",
+        "metadata": {"name": "c"},
+        "spec": {"jobTemplate": {"spec": {"template": pod("a:1")}}},
+    }
+    assert images.named_in([job, pod("localhost:5000/b"), pod("a:1")]) == [
+        "a:1",
+        "localhost:5000/b",
+    ]
+    changed = images.replaced(
+        [job, pod("localhost:5000/b:2")], {"a:1": "a:2", "localhost:5000/b": "b:dev"}
+    )
     assert images.named_in(changed) == ["a:2", "b:dev"]
     assert images.named_in([job]) == ["a:1"]
     with pytest.raises(UsageError, match="no container has this image"):
@@ -162,7 +223,9 @@ def test_dictionaries_keep_their_order(tmp_path: Path) -> None:
     service, claim = pod("a"), {"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "m"}}
 
     def read(*what: Any) -> list[str]:
-        return [o["kind"] for o in sources.read(what, folders=[tmp_path], namespace=lambda: "default")]
+        return [
+            o["kind"] for o in sources.read(what, folders=[tmp_path], namespace=lambda: "default")
+        ]
 
     assert read(service, claim) == ["Pod", "ConfigMap"]
     (tmp_path / "n.yaml").write_text("{apiVersion: v1, kind: Namespace, metadata: {name: n}}")

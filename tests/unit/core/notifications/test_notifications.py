@@ -29,7 +29,9 @@ from pytest_k8sha.core.safety.redact import Redactor
 from tests.webhook import webhook
 
 TOKEN = "T0ken4711abc"
-VERDICT = Notification("verdict", "演练 failed", "pod <!channel> & more", "https://ci.example/7", {"rto": 4.5})
+VERDICT = Notification(
+    "verdict", "演练 failed", "pod <!channel> & more", "https://ci.example/7", {"rto": 4.5}
+)
 PLAIN = "演练 failed\npod <!channel> & more\nhttps://ci.example/7"
 MAILBOXES = "?from=k8sha@example.com&to=ops+drills@example.com"
 
@@ -48,13 +50,20 @@ def test_each_service_gets_its_own_format() -> None:
     """Slack's markup is escaped, DingTalk's request is signed, and a webhook gets the data and the login."""
     with webhook() as hook:
         login = hook.url.replace("//", "//bot:p%40ss@")
-        for url in (f"slack+{hook.url}", f"dingtalk+{hook.url}/?access_token=1#SEC123", f"wecom+{hook.url}", login):
+        for url in (
+            f"slack+{hook.url}",
+            f"dingtalk+{hook.url}/?access_token=1#SEC123",
+            f"wecom+{hook.url}",
+            login,
+        ):
             assert deliver(url).error == ""
     slack, dingtalk, wecom, generic = hook.bodies
     assert "pod &lt;!channel&gt; &amp; more" in slack["text"]
     assert dingtalk == wecom == {"msgtype": "text", "text": {"content": PLAIN}}
     query = dict(parse_qsl(urlsplit(hook.paths[1]).query))
-    signature = hmac.new(b"SEC123", f"{query['timestamp']}\nSEC123".encode(), hashlib.sha256).digest()
+    signature = hmac.new(
+        b"SEC123", f"{query['timestamp']}\nSEC123".encode(), hashlib.sha256
+    ).digest()
     assert (query["access_token"], base64.b64decode(query["sign"])) == ("1", signature)
     assert (generic["event"], generic["data"]) == ("verdict", {"rto": 4.5})
     assert hook.headers[3]["Authorization"] == "Basic Ym90OnBAc3M="
@@ -63,7 +72,10 @@ def test_each_service_gets_its_own_format() -> None:
 def test_a_long_message_keeps_its_title_and_link() -> None:
     """WeCom's limit counts bytes."""
     with webhook() as hook:
-        deliver(f"wecom+{hook.url}", Notification("verdict", "title", "演" * 2000, "https://ci.example/7"))
+        deliver(
+            f"wecom+{hook.url}",
+            Notification("verdict", "title", "演" * 2000, "https://ci.example/7"),
+        )
     content = hook.bodies[0]["text"]["content"]
     assert 2040 < len(content.encode()) <= 2048
     assert content.startswith("title\n演")
@@ -72,7 +84,12 @@ def test_a_long_message_keeps_its_title_and_link() -> None:
 
 @pytest.mark.parametrize(
     ("prefix", "status", "answer"),
-    [("", 404, f"no hook {TOKEN}"), ("", 302, ""), ("wecom+", 200, '{"errcode": 93000}'), ("dingtalk+", 200, "<html>")],
+    [
+        ("", 404, f"no hook {TOKEN}"),
+        ("", 302, ""),
+        ("wecom+", 200, '{"errcode": 93000}'),
+        ("dingtalk+", 200, "<html>"),
+    ],
 )
 def test_a_refusal_is_reported_without_the_token(prefix: str, status: int, answer: str) -> None:
     """A redirect and an ``errcode`` are refusals too."""
@@ -86,7 +103,9 @@ def test_secrets_of_the_run_are_not_sent() -> None:
     """Neither in the text nor in the data."""
     with webhook() as hook:
         send(
-            resolve([hook.url]), Notification("abort", TOKEN, TOKEN, data={"log": [TOKEN]}), redactor=Redactor([TOKEN])
+            resolve([hook.url]),
+            Notification("abort", TOKEN, TOKEN, data={"log": [TOKEN]}),
+            redactor=Redactor([TOKEN]),
         )
     assert TOKEN not in str(hook.bodies[0])
 
@@ -95,7 +114,9 @@ def test_silent_servers_end_at_the_time_limit() -> None:
     """The server accepts connections and never answers."""
     with socket.create_server(("127.0.0.1", 0)) as server:
         address = f"127.0.0.1:{server.getsockname()[1]}"
-        deliveries = send(resolve([f"http://{address}", f"smtp://{address}{MAILBOXES}"]), VERDICT, timeout=0.2)
+        deliveries = send(
+            resolve([f"http://{address}", f"smtp://{address}{MAILBOXES}"]), VERDICT, timeout=0.2
+        )
     assert ["timed out" in delivery.error for delivery in deliveries] == [True, True]
 
 
@@ -108,9 +129,13 @@ def test_the_proxy_of_the_environment_is_used(monkeypatch: pytest.MonkeyPatch) -
     assert (proxy.paths, hook.paths) == ([f"{hook.url}/hook"], [])
 
 
-def test_receivers_come_from_variables_and_files(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
+def test_receivers_come_from_variables_and_files(
+    monkeypatch: pytest.MonkeyPatch, tmp_path: Path
+) -> None:
     """Each once, and without its token in ``repr``."""
-    (tmp_path / "urls").write_text(f"# chat\nslack+https://chat.example/{TOKEN}\nhttps://pager.example\n")
+    (tmp_path / "urls").write_text(
+        f"# chat\nslack+https://chat.example/{TOKEN}\nhttps://pager.example\n"
+    )
     monkeypatch.setenv("PAGER_URL", "https://pager.example")
     monkeypatch.setenv("K8SHA_NOTIFY", f"file:{tmp_path}/urls env:PAGER_URL")
     assert list(map(str, resolve())) == ["slack at chat.example", "webhook at pager.example"]
@@ -119,7 +144,14 @@ def test_receivers_come_from_variables_and_files(monkeypatch: pytest.MonkeyPatch
 
 @pytest.mark.parametrize(
     "reference",
-    [TOKEN, f"slack://{TOKEN}", f"https://a:{TOKEN}/", f"smtp://a:{TOKEN}@b", "env:K8SHA_UNSET", "file:missing"],
+    [
+        TOKEN,
+        f"slack://{TOKEN}",
+        f"https://a:{TOKEN}/",
+        f"smtp://a:{TOKEN}@b",
+        "env:K8SHA_UNSET",
+        "file:missing",
+    ],
 )
 def test_a_bad_receiver_is_refused_and_not_shown(reference: str) -> None:
     """Before anything is sent."""
@@ -135,7 +167,13 @@ class Mailbox(Controller):
         self.envelopes: list[Any] = []
         self.logins: list[bytes] = []
         super().__init__(
-            self, "127.0.0.1", 0, server_hostname="mx", ready_timeout=60, authenticator=self._login, **options
+            self,
+            "127.0.0.1",
+            0,
+            server_hostname="mx",
+            ready_timeout=60,
+            authenticator=self._login,
+            **options,
         )
 
     def _trigger_server(self) -> None:
@@ -165,7 +203,12 @@ def test_mail_arrives_and_no_password_travels_in_plain_text() -> None:
     """A line break in the title adds no header."""
     with mailbox(auth_require_tls=False) as server:
         address = f"127.0.0.1:{server.port}{MAILBOXES}"
-        assert deliver(f"smtp://{address}", Notification("start", "演练\nBcc: x@example.com", "正文")).error == ""
+        assert (
+            deliver(
+                f"smtp://{address}", Notification("start", "演练\nBcc: x@example.com", "正文")
+            ).error
+            == ""
+        )
         assert "offers no STARTTLS" in deliver(f"smtp://bot:{TOKEN}@{address}").error
     (envelope,) = server.envelopes
     message = email.message_from_bytes(envelope.content, policy=email.policy.default)

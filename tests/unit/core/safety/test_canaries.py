@@ -37,7 +37,9 @@ def lint(objects):
 
 
 def printed(result):
-    return "\n".join([*output.text(result), json.dumps(output.as_dict(result)), json.dumps(output.sarif(result))])
+    return "\n".join(
+        [*output.text(result), json.dumps(output.as_dict(result)), json.dumps(output.sarif(result))]
+    )
 
 
 class ListsOnly(SimpleNamespace):
@@ -50,24 +52,42 @@ def stand_in(objects):
 
     def resource(version, kind):
         def listed(namespace="", **_):
-            matches = [obj for obj in objects if (obj["apiVersion"], obj["kind"]) == (version, kind)]
+            matches = [
+                obj for obj in objects if (obj["apiVersion"], obj["kind"]) == (version, kind)
+            ]
             return [obj for obj in matches if namespace in {"", obj["metadata"].get("namespace")}]
 
         def find(name, namespace=""):
             return next((obj for obj in listed(namespace) if obj["metadata"]["name"] == name), None)
 
-        return SimpleNamespace(list=listed, find=find, get=lambda *name: find(*name) or {"metadata": {}})
+        return SimpleNamespace(
+            list=listed, find=find, get=lambda *name: find(*name) or {"metadata": {}}
+        )
 
     for obj in objects:
-        obj["metadata"] |= {"uid": obj["metadata"].get("name"), "creationTimestamp": "2026-01-01T00:00:00Z"}
-    served = dict.fromkeys((*obj["apiVersion"].rpartition("/")[::2], obj["kind"]) for obj in objects)
-    kinds = [Kind(group, v, kind, f"{kind.lower()}s", True, frozenset({"list"})) for group, v, kind in served]
+        obj["metadata"] |= {
+            "uid": obj["metadata"].get("name"),
+            "creationTimestamp": "2026-01-01T00:00:00Z",
+        }
+    served = dict.fromkeys(
+        (*obj["apiVersion"].rpartition("/")[::2], obj["kind"]) for obj in objects
+    )
+    kinds = [
+        Kind(group, v, kind, f"{kind.lower()}s", True, frozenset({"list"}))
+        for group, v, kind in served
+    ]
     discovery = SimpleNamespace(preferred=kinds, kinds=kinds, unavailable={})
     client = ListsOnly(resource=resource, retries=Retries(), discovery=discovery)
-    client.request = lambda *_, **__: {"metadata": {"creationTimestamp": TIMES["now"]}}  # asks for the server's time
+    # asks for the server's time.
+    client.request = lambda *_, **__: {"metadata": {"creationTimestamp": TIMES["now"]}}
     capabilities = SimpleNamespace(missing=lambda _: [])
     return ListsOnly(
-        name="test", resource=resource, kinds=kinds, client=client, snapshot=Snapshot(client), capabilities=capabilities
+        name="test",
+        resource=resource,
+        kinds=kinds,
+        client=client,
+        snapshot=Snapshot(client),
+        capabilities=capabilities,
     )
 
 
@@ -85,11 +105,15 @@ def judged(objects, checks):
             except K8shaError as caught:
                 error = caught
             findings += [finding.as_dict() for finding in judge.findings]
-            findings.append({"verdict": "", "reason": judge.conclude(error)[1], "tables": judge.tables})
+            findings.append(
+                {"verdict": "", "reason": judge.conclude(error)[1], "tables": judge.tables}
+            )
     return findings
 
 
-@pytest.mark.parametrize("step", [10, pytest.param(1, marks=pytest.mark.slow)], ids=["every-tenth", "all"])
+@pytest.mark.parametrize(
+    "step", [10, pytest.param(1, marks=pytest.mark.slow)], ids=["every-tenth", "all"]
+)
 @pytest.mark.parametrize("owner", OWNERS)
 def test_the_linter_prints_no_canary_and_its_findings_stay(owner, step):
     leaks, lost = {}, {}
@@ -97,7 +121,9 @@ def test_the_linter_prints_no_canary_and_its_findings_stay(owner, step):
         valid, invalid = Canaries(), Canaries(keep_valid=False)
         result = lint(valid.plant(objects))
         leaks |= valid.leaks(printed(result)) | invalid.leaks(printed(lint(invalid.plant(objects))))
-        before, after = (Counter((f.rule.id, f.code) for f in one.findings) for one in (lint(objects), result))
+        before, after = (
+            Counter((f.rule.id, f.code) for f in one.findings) for one in (lint(objects), result)
+        )
         if before - after:
             lost[name] = before - after
     assert leaks == {}
@@ -109,7 +135,9 @@ def test_the_checks_of_systems_print_no_canary(owner):
     leaks = {}
     for objects, checks in of(owner).values():
         for canaries in (Canaries(), Canaries(keep_valid=False)):
-            leaks |= canaries.leaks(json.dumps(judged(canaries.plant(objects), checks), default=str))
+            leaks |= canaries.leaks(
+                json.dumps(judged(canaries.plant(objects), checks), default=str)
+            )
     assert leaks == {}
 
 
@@ -127,13 +155,20 @@ def joined(value):
         return {key: joined(item) for key, item in value.items()}
     if not isinstance(value, list):
         return value
-    return " ".join(value) if all(isinstance(item, str) for item in value) else list(map(joined, value))
+    return (
+        " ".join(value)
+        if all(isinstance(item, str) for item in value)
+        else list(map(joined, value))
+    )
 
 
 def test_values_of_the_wrong_type_are_not_printed():
     """Each list of strings becomes one string, and each canary a number."""
     leaks = {}
-    for objects, _ in (set_ups()[name] for name in ("core/good", "core/serving", "redis/sentinel", "postgres/backup")):
+    for objects, _ in (
+        set_ups()[name]
+        for name in ("core/good", "core/serving", "redis/sentinel", "postgres/backup")
+    ):
         canaries = Canaries(keep_valid=False)
         planted = canaries.plant(objects)
         numbers = re.sub(r'"zq(\d+)jx"', r"777\g<1>777", json.dumps(planted))
@@ -149,7 +184,11 @@ def test_without_redaction_the_canaries_are_found(monkeypatch):
         monkeypatch.setattr(free_text, name, str)
     canaries = Canaries()
     objects = next(objects for objects, checks in set_ups().values() if checks == ["AVL-PRB-002"])
-    assert [field for field in canaries.leaks(printed(lint(canaries.plant(objects)))) if field.endswith("probe query")]
+    assert [
+        field
+        for field in canaries.leaks(printed(lint(canaries.plant(objects))))
+        if field.endswith("probe query")
+    ]
     canaries = Canaries(keep_valid=False)
     leaking = {
         name.partition("/")[0]

@@ -32,13 +32,25 @@ SECRET = "walrus"
         ("value", "512MB", "512MB"),
         ("value", SECRET, "[redacted]"),
         ("value", "12345678", "[redacted]"),
-        ("message", f"login failed with {SECRET} (status 401)", "login failed with [redacted] (status 401)"),
+        (
+            "message",
+            f"login failed with {SECRET} (status 401)",
+            "login failed with [redacted] (status 401)",
+        ),
         ("message", "check --password monitor failed", "check [redacted] failed"),
         ("message", "invalid token: monitor", "invalid token: [redacted]"),
         ("message", 'exec: "check the monitor": not found', "exec: [redacted]: not found"),
-        ("message", f'Get "http://10.0.0.1:80/h?k={SECRET}": EOF', "Get http://10.0.0.1:80/[redacted]: EOF"),
+        (
+            "message",
+            f'Get "http://10.0.0.1:80/h?k={SECRET}": EOF',
+            "Get http://10.0.0.1:80/[redacted]: EOF",
+        ),
         ("message", 'secret "orders-db" not found', 'secret "orders-db" not found'),
-        ("message", "exceeded quota: team-a, requested: pods=1", "exceeded quota: team-a, requested: pods=1"),
+        (
+            "message",
+            "exceeded quota: team-a, requested: pods=1",
+            "exceeded quota: team-a, requested: pods=1",
+        ),
         ("message", "the password is 97531, status 401", "the password is [redacted], status 401"),
         ("message", "password 97531 failed", "password [redacted] failed"),
         ("message", None, ""),
@@ -56,7 +68,10 @@ def probes(handler):
     ("fields", "rule"),
     [
         (probes(f"{{exec: {{command: [mariadb-admin, -p{SECRET}, ping]}}}}"), "AVL-PRB-002"),
-        (probes(f"{{exec: {{command: [sh, -c, 'curl -u app:{SECRET} localhost']}}}}"), "AVL-PRB-002"),
+        (
+            probes(f"{{exec: {{command: [sh, -c, 'curl -u app:{SECRET} localhost']}}}}"),
+            "AVL-PRB-002",
+        ),
         (probes(f"{{httpGet: {{port: 80, path: '/up?code={SECRET}'}}}}"), "AVL-PRB-002"),
         (f"args: --login {SECRET}", "LNT-002"),
         (f"env: [PASS={SECRET}]", "LNT-002"),
@@ -83,14 +98,22 @@ def test_the_failure_of_a_pod_does_not_repeat_its_command():
     web = workload(replicas=1)
     (pod,) = pods(web, "node-0", ready=False)
     pod["spec"]["containers"] = web.containers
-    waiting = {"reason": "CreateContainerError", "message": f'exec: "server --login {SECRET}": file not found'}
+    waiting = {
+        "reason": "CreateContainerError",
+        "message": f'exec: "server --login {SECRET}": file not found',
+    }
     pod["status"]["containerStatuses"] = [{"name": "web", "state": {"waiting": waiting}}]
     failure = failure_of(Inventory(workloads=[web], pods=[pod]), web)
     assert (failure.reason, SECRET in str(failure)) == ("CreateContainerError", False)
 
 
 def test_diagnostics_mask_the_arguments_that_events_and_logs_repeat():
-    probe = {"httpGet": {"path": "/up?code=Query123", "httpHeaders": [{"name": "X-Id", "value": "Header123"}]}}
+    probe = {
+        "httpGet": {
+            "path": "/up?code=Query123",
+            "httpHeaders": [{"name": "X-Id", "value": "Header123"}],
+        }
+    }
     hook = {"preStop": {"exec": {"command": ["sh", "-c", "drain -pHook12345"]}}}
     container = {"args": ["--login=Args12345"], "livenessProbe": probe, "lifecycle": hook}
     masks = Masks()

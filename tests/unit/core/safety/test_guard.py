@@ -18,21 +18,27 @@ RUN = Run(id="r1", owner="me", expires=1)
 METHODS = ["GET", "HEAD", "OPTIONS", "POST", "PUT", "PATCH", "DELETE"]
 
 names = st.from_regex(r"[a-z]([a-z0-9-]{0,8}[a-z0-9])?", fullmatch=True)
-plurals = st.sampled_from(["pods", "secrets", "nodes", "namespaces", "deployments", "clusterroles", "widgets"])
+plurals = st.sampled_from(
+    ["pods", "secrets", "nodes", "namespaces", "deployments", "clusterroles", "widgets"]
+)
 groups = st.sampled_from(["", "apps", "rbac.authorization.k8s.io", "example.com"])
 subresources = st.sampled_from(["", "status", "scale", "eviction", "finalize", *sorted(CONNECTING)])
 
 
 def guard(ceiling: Impact = Impact.DISRUPT, **more: Any) -> Guard:
     """A guard that knows the namespace ``mine`` as the run's own, and no other."""
-    return Guard(cluster="east", ceiling=ceiling, run=RUN, namespaces={"mine"}, look=lambda _: None, **more)
+    return Guard(
+        cluster="east", ceiling=ceiling, run=RUN, namespaces={"mine"}, look=lambda _: None, **more
+    )
 
 
 @st.composite
 def targets(draw: st.DrawFn) -> Target:
     """Targets that the API server could have, `namespaces` among the kinds only where it is the kind itself."""
     plural = draw(plurals)
-    namespace = draw(st.one_of(st.just(""), st.just("mine"), names)) if plural != "namespaces" else ""
+    namespace = (
+        draw(st.one_of(st.just(""), st.just("mine"), names)) if plural != "namespaces" else ""
+    )
     name = draw(st.one_of(st.just(""), names))
     sub = draw(subresources) if name else ""
     return Target(draw(groups), "v1", plural, namespace, name, sub)
@@ -53,15 +59,23 @@ def test_a_path_is_read_as_the_server_reads_it(target: Target) -> None:
 
 
 @given(targets(), st.sampled_from(METHODS), st.booleans(), st.booleans())
-def test_the_impact_of_every_verb_on_every_path(target: Target, method: str, dry: bool, body: bool) -> None:
+def test_the_impact_of_every_verb_on_every_path(
+    target: Target, method: str, dry: bool, body: bool
+) -> None:
     """Reading is observe unless it reaches through; a dry run is rehearse; a write to a foreign object is disrupt."""
     query = {"dryRun": "All"} if dry else None
     content = {"kind": "DeleteOptions", "apiVersion": "v1"} if body else None
     found = guard().impact(method, path_of(target), query, content)
     target = Target.of(path_of(target))
     connecting = target.subresource in CONNECTING
-    own = target.namespace == "mine" or (target.resource == "namespaces" and not target.group and target.name == "mine")
-    own = own or (method == "POST" and not target.name and (target.group, target.resource) == ("", "namespaces"))
+    own = target.namespace == "mine" or (
+        target.resource == "namespaces" and not target.group and target.name == "mine"
+    )
+    own = own or (
+        method == "POST"
+        and not target.name
+        and (target.group, target.resource) == ("", "namespaces")
+    )
     really_dry = dry and not (method == "DELETE" and body)
     if method in {"GET", "HEAD", "OPTIONS"} and not connecting:
         assert found is Impact.OBSERVE
@@ -72,7 +86,9 @@ def test_the_impact_of_every_verb_on_every_path(target: Target, method: str, dry
 
 
 @given(targets(), st.sampled_from(METHODS), st.sampled_from(list(Impact)), st.booleans())
-def test_nothing_above_the_ceiling_is_let_through(target: Target, method: str, ceiling: Impact, dry: bool) -> None:
+def test_nothing_above_the_ceiling_is_let_through(
+    target: Target, method: str, ceiling: Impact, dry: bool
+) -> None:
     """`admit` raises exactly when the impact is above the ceiling, whatever the request is."""
     made, query = guard(ceiling), {"dryRun": "All"} if dry else None
     if made.impact(method, path_of(target), query) > ceiling:
@@ -121,10 +137,16 @@ def test_the_method_is_judged_whatever_its_case() -> None:
     """``delete`` is a DELETE for the server, so it is one for the guard."""
     with pytest.raises(ImpactRefused):
         guard(Impact.OBSERVE).admit("delete", "/api/v1/nodes/n", None, None)
-    assert guard().admit("post", "/api/v1/namespaces", None, {"metadata": {"name": "x"}}).body["metadata"]["labels"]
+    assert (
+        guard()
+        .admit("post", "/api/v1/namespaces", None, {"metadata": {"name": "x"}})
+        .body["metadata"]["labels"]
+    )
 
 
-@pytest.mark.parametrize("kind", ["selfsubjectaccessreviews", "subjectaccessreviews", "selfsubjectrulesreviews"])
+@pytest.mark.parametrize(
+    "kind", ["selfsubjectaccessreviews", "subjectaccessreviews", "selfsubjectrulesreviews"]
+)
 def test_reviews_are_observing_only_as_post(kind: str) -> None:
     """An access review is a question; anything but its POST is none."""
     path = f"/apis/authorization.k8s.io/v1/{kind}"
@@ -166,6 +188,11 @@ def test_an_object_of_the_run_in_a_foreign_namespace_can_be_deleted_at_exercise(
     made = guard(Impact.EXERCISE)
     made.own.add(("", "configmaps", "default/a"))
     made.admit("DELETE", "/api/v1/namespaces/default/configmaps/a", None, None)
-    for path in ("default/configmaps/b", "default/configmaps", "other/configmaps/a", "default/secrets/a"):
+    for path in (
+        "default/configmaps/b",
+        "default/configmaps",
+        "other/configmaps/a",
+        "default/secrets/a",
+    ):
         with pytest.raises(ImpactRefused):
             made.admit("DELETE", f"/api/v1/namespaces/{path}", None, None)

@@ -116,7 +116,13 @@ def test_any_edit_of_any_byte_is_detected(data: st.DataObject) -> None:
         at = data.draw(st.integers(0, len(raw) - 1))
         byte = bytes([data.draw(st.integers(0, 255))])
         edited = data.draw(
-            st.sampled_from([raw[:at] + byte + raw[at + 1 :], raw[:at] + raw[at + 1 :], raw[:at] + byte + raw[at:]])
+            st.sampled_from(
+                [
+                    raw[:at] + byte + raw[at + 1 :],
+                    raw[:at] + raw[at + 1 :],
+                    raw[:at] + byte + raw[at:],
+                ]
+            )
         )
         if edited == raw:
             return
@@ -126,7 +132,9 @@ def test_any_edit_of_any_byte_is_detected(data: st.DataObject) -> None:
 
 @examples(18, 1000)
 @given(st.data())
-def test_any_deletion_reorder_repetition_or_truncation_of_lines_is_detected(data: st.DataObject) -> None:
+def test_any_deletion_reorder_repetition_or_truncation_of_lines_is_detected(
+    data: st.DataObject,
+) -> None:
     """Whatever is done with whole lines, the anchored head shows it; without anchors all but a cut end shows."""
     with TemporaryDirectory() as folder:
         path = Path(folder, "r")
@@ -187,7 +195,9 @@ def test_a_record_is_continued_where_it_ended(tmp_path: Path) -> None:
     assert not read(path).crashed
     with path.open("ab") as file:
         file.write(b'{"da')
-    with pytest.raises(UsageError, match=r"cannot be continued: line 15: cut short.*write to a new file"):
+    with pytest.raises(
+        UsageError, match=r"cannot be continued: line 15: cut short.*write to a new file"
+    ):
         Record(path)
 
 
@@ -226,7 +236,9 @@ def test_other_files_are_refused(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize(
-    "line", [b"[]", b"{}", b"\xff", b'{"seq":true}', b"1" * 5000, b"[" * 100_000], ids=lambda line: str(line[:5])
+    "line",
+    [b"[]", b"{}", b"\xff", b'{"seq":true}', b"1" * 5000, b"[" * 100_000],
+    ids=lambda line: str(line[:5]),
 )
 def test_a_foreign_line_inside_is_named(tmp_path: Path, line: bytes) -> None:
     """Lines that are no lines of a record are reported and skipped."""

@@ -23,7 +23,9 @@ OWNER = ProcessId(1, 2.0)
 texts = st.text(max_size=12)
 steps = st.lists(
     st.one_of(
-        st.tuples(st.just("intent"), st.sampled_from(["object", "cluster", "process", "fault"]), texts),
+        st.tuples(
+            st.just("intent"), st.sampled_from(["object", "cluster", "process", "fault"]), texts
+        ),
         st.tuples(st.just("made"), st.integers(1, 8), texts),
         st.tuples(st.just("gone"), st.integers(1, 8)),
     ),
@@ -103,7 +105,14 @@ def test_the_first_line_names_the_owner(tmp_path: Path) -> None:
 
 def test_damage_is_no_entry(tmp_path: Path) -> None:
     """Lines that are no JSON, no mapping or name unknown numbers are passed over."""
-    lines = [b"\0\0\0", b"12", b'"x"', b"{", json.dumps({"op": "made", "n": 7}).encode(), b'{"op":"nobody knows"}']
+    lines = [
+        b"\0\0\0",
+        b"12",
+        b'"x"',
+        b"{",
+        json.dumps({"op": "made", "n": 7}).encode(),
+        b'{"op":"nobody knows"}',
+    ]
     (tmp_path / "j").write_bytes(b"\n".join(lines))
     assert read(tmp_path / "j").entries == []
 
@@ -117,7 +126,10 @@ def test_a_missing_journal_is_empty(tmp_path: Path) -> None:
 def test_threads_get_numbers_of_their_own(tmp_path: Path) -> None:
     """Intents from several threads are all there, each with its own number."""
     made = Journal(tmp_path / "j", run="r", label="me")
-    threads = [threading.Thread(target=lambda: [made.intent("object", path="x") for _ in range(20)]) for _ in range(4)]
+    threads = [
+        threading.Thread(target=lambda: [made.intent("object", path="x") for _ in range(20)])
+        for _ in range(4)
+    ]
     for thread in threads:
         thread.start()
     for thread in threads:
@@ -131,7 +143,9 @@ def test_a_full_disk_stops_what_would_be_made(tmp_path: Path) -> None:
     made = Journal(tmp_path / "j", run="r", label="me")
     made.close(clean=False)
     made._lines.fd = os.open("/dev/full", os.O_WRONLY)
-    with pytest.raises(EnvironmentFailure, match=r"cannot be written.*nothing may be created.*remedy"):
+    with pytest.raises(
+        EnvironmentFailure, match=r"cannot be written.*nothing may be created.*remedy"
+    ):
         made.intent("object", path="x")
     os.close(made._lines.fd)
 

@@ -56,16 +56,34 @@ def test_subtler_changes_are_named() -> None:
     rehashed, _ = record_line.encode(json.loads(LINES[4]) | {"data": {}})
     assert "line 6: does not follow" in problems([*LINES[:4], rehashed, *LINES[5:]])[0]
     edited = LINES[4].replace(b'"hash":"', b'"hash":"0')
-    assert problems([*LINES[:4], edited, *LINES[5:]]) == ["line 5: its hash does not match its content; it was edited"]
+    assert problems([*LINES[:4], edited, *LINES[5:]]) == [
+        "line 5: its hash does not match its content; it was edited"
+    ]
     assert "lines were moved" in problems([*LINES[1:], LINES[0]])[0]
-    assert "converted the line ends" in problems([line.replace(b"\n", b"\r\n") for line in LINES])[0]
+    assert (
+        "converted the line ends" in problems([line.replace(b"\n", b"\r\n") for line in LINES])[0]
+    )
     assert "after line 5 were added later" in problems(LINES, json.loads(LINES[4])["hash"])[0]
 
 
 @pytest.mark.parametrize(
     "value",
     [
-        *["1", "1.0", "-0", "-0.0", "0.10", "0.1", "1e-07", "1e-7", "1e-05", "0.00001", "1e+16", "1e+21", "[2.0]"],
+        *[
+            "1",
+            "1.0",
+            "-0",
+            "-0.0",
+            "0.10",
+            "0.1",
+            "1e-07",
+            "1e-7",
+            "1e-05",
+            "0.00001",
+            "1e+16",
+            "1e+21",
+            "[2.0]",
+        ],
         *[
             "10000000000000000",
             "9007199254740993",
@@ -99,10 +117,15 @@ def test_a_resumed_drill_is_whole_and_a_killed_one_is_not(tmp_path: Path) -> Non
 
 def test_a_report_keeps_less_than_its_record_in_memory(tmp_path: Path) -> None:
     """Lines are read one by one, and findings share their equal texts."""
-    findings = [{"subject": f"pod-{n}", "verdict": "failed", "seen": "x", "remedy": "y" * 1000} for n in range(20)]
+    findings = [
+        {"subject": f"pod-{n}", "verdict": "failed", "seen": "x", "remedy": "y" * 1000}
+        for n in range(20)
+    ]
     with hash_chain.Record(tmp_path / "record.jsonl") as record:
         for number in range(50):
-            record.append("result", {"nodeid": f"test-{number}", "verdict": "failed", "findings": findings})
+            record.append(
+                "result", {"nodeid": f"test-{number}", "verdict": "failed", "findings": findings}
+            )
     reports.load([RECORD])  # imports
     tracemalloc.start()
     try:
@@ -111,7 +134,8 @@ def test_a_report_keeps_less_than_its_record_in_memory(tmp_path: Path) -> None:
     finally:
         tracemalloc.stop()
     assert sum(len(result.findings) for result in model.results) == 1000
-    assert peak < record.path.stat().st_size * 0.85  # a copy of each remedy would take more than the whole file
+    # A copy of each remedy would take more than the whole file.
+    assert peak < record.path.stat().st_size * 0.85
 
 
 def test_reading_only_the_first_line_leaves_no_file_open() -> None:
@@ -124,7 +148,9 @@ def test_reading_only_the_first_line_leaves_no_file_open() -> None:
         assert psutil.Process().num_fds() <= before
 
 
-def test_a_text_that_resembles_an_exponent_needs_no_slow_encoder(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_text_that_resembles_an_exponent_needs_no_slow_encoder(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
     pytest.importorskip("orjson", reason="orjson has no wheel for this Python")
     line: Any = json.loads(LINES[0]) | {"data": {"seen": "1 on node-1, 2 on node-2"}}
     expected = rfc8785.dumps(line)

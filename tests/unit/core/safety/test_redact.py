@@ -39,12 +39,19 @@ def test_no_registered_secret_ever_appears(data: st.DataObject) -> None:
     forms = [
         form
         for secret in secrets
-        for form in (secret, base64.b64encode(secret.encode()).decode(), json.dumps({"x": secret}), f"u:{secret}@h")
+        for form in (
+            secret,
+            base64.b64encode(secret.encode()).decode(),
+            json.dumps({"x": secret}),
+            f"u:{secret}@h",
+        )
     ]
     around = st.lists(st.sampled_from(forms) | st.text(max_size=8), max_size=5).map("".join)
     value = data.draw(
         st.recursive(
-            around, lambda inner: st.lists(inner, max_size=3) | st.dictionaries(around, inner, max_size=3), max_leaves=8
+            around,
+            lambda inner: st.lists(inner, max_size=3) | st.dictionaries(around, inner, max_size=3),
+            max_leaves=8,
         )
     )
     with TemporaryDirectory() as folder:
@@ -58,7 +65,9 @@ def test_no_registered_secret_ever_appears(data: st.DataObject) -> None:
 
 
 @given(st.binary(min_size=6, max_size=40), st.binary(max_size=7), st.binary(max_size=7))
-def test_a_secret_inside_something_base64_is_found(secret: bytes, before: bytes, after: bytes) -> None:
+def test_a_secret_inside_something_base64_is_found(
+    secret: bytes, before: bytes, after: bytes
+) -> None:
     """``user:password`` in base64 shares no text with the password alone; it is masked all the same."""
     redactor = Redactor()
     if not redactor.add(secret):
@@ -123,7 +132,8 @@ TYPED = "failed to create typed patch object (shop/db; /v1, Kind=Secret): "
     ("text", "left"),
     [
         (
-            TYPED + ".stringData.pin: expected string, got &value.valueUnstructured{Value:83017462}",
+            TYPED
+            + ".stringData.pin: expected string, got &value.valueUnstructured{Value:83017462}",
             TYPED + f".stringData.pin: expected string, got {MASK}",
         ),
         (
@@ -184,26 +194,42 @@ def test_findings_about_secrets_stay_readable(text: str) -> None:
 
 def test_secret_objects_keep_their_keys_only() -> None:
     """A Secret, the items of a SecretList, and the copy that kubectl leaves in an annotation."""
-    applied = json.dumps({"kind": "Secret", "stringData": {"pw": "hunter2"}, "metadata": {"name": "s"}})
+    applied = json.dumps(
+        {"kind": "Secret", "stringData": {"pw": "hunter2"}, "metadata": {"name": "s"}}
+    )
     secret = {
         "kind": "Secret",
-        "metadata": {"name": "s", "annotations": {"kubectl.kubernetes.io/last-applied-configuration": applied}},
+        "metadata": {
+            "name": "s",
+            "annotations": {"kubectl.kubernetes.io/last-applied-configuration": applied},
+        },
         "data": {"pw": "aHVudGVyMg=="},
     }
     item = {"metadata": {"name": "t"}, "data": {"k": "dg=="}}
-    clean = Redactor().redact({"a": secret, "b": {"kind": "SecretList", "items": [item]}, "c": {"data": {"k": "v"}}})
+    clean = Redactor().redact(
+        {"a": secret, "b": {"kind": "SecretList", "items": [item]}, "c": {"data": {"k": "v"}}}
+    )
     assert clean["a"]["data"] == {"pw": MASK}
     assert clean["b"]["items"] == [{"metadata": {"name": "t"}, "data": {"k": MASK}}]
     assert clean["c"] == {"data": {"k": "v"}}
     assert Redactor().redact({"stringData": {"k": "v"}}) == {"stringData": {"k": MASK}}
     assert "hunter2" not in json.dumps(clean)
-    assert '"name": "s"' in clean["a"]["metadata"]["annotations"]["kubectl.kubernetes.io/last-applied-configuration"]
+    assert (
+        '"name": "s"'
+        in clean["a"]["metadata"]["annotations"]["kubectl.kubernetes.io/last-applied-configuration"]
+    )
 
 
 def test_fields_named_like_credentials_are_masked() -> None:
     """kubeconfig, TokenRequest and log-in fields, whatever they hold."""
-    clean = Redactor().redact({"status": {"token": "abc"}, "user": {"client-key-data": "x", "Password": "y"}, "n": 1})
-    assert clean == {"status": {"token": MASK}, "user": {"client-key-data": MASK, "Password": MASK}, "n": 1}
+    clean = Redactor().redact(
+        {"status": {"token": "abc"}, "user": {"client-key-data": "x", "Password": "y"}, "n": 1}
+    )
+    assert clean == {
+        "status": {"token": MASK},
+        "user": {"client-key-data": MASK, "Password": MASK},
+        "n": 1,
+    }
 
 
 def test_options_and_variables_named_like_credentials_are_masked() -> None:
@@ -224,12 +250,19 @@ def test_many_lines_short_values_and_numbers() -> None:
     assert redactor.add("first line of the secret\nsecond line of the secret\n")
     assert not redactor.add("admin")
     assert redactor.add("12345678")
-    assert redactor.redact(["    second line of the secret", "admin", 12345678, 5]) == [f"    {MASK}", "admin", MASK, 5]
+    assert redactor.redact(["    second line of the secret", "admin", 12345678, 5]) == [
+        f"    {MASK}",
+        "admin",
+        MASK,
+        5,
+    ]
 
 
 def test_keys_that_become_the_same_both_stay() -> None:
     """Masking keys loses no value."""
-    assert list(Redactor(["secret-1", "secret-2"]).redact({"secret-1": 1, "secret-2": 2}).values()) == [1, 2]
+    assert list(
+        Redactor(["secret-1", "secret-2"]).redact({"secret-1": 1, "secret-2": 2}).values()
+    ) == [1, 2]
 
 
 @pytest.mark.parametrize(

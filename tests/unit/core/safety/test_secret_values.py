@@ -48,7 +48,8 @@ def test_a_name_is_masked_in_output_only(guard: Guard) -> None:
     """A Secret with the user name ``postgres`` does not rename the StatefulSet in findings."""
     guard.learn_secrets(PATH, {"stringData": {"username": "postgres"}})
     assert (
-        Redactor(guard.run.secrets).text("StatefulSet db/postgres cG9zdGdyZXM=") == "StatefulSet db/postgres [redacted]"
+        Redactor(guard.run.secrets).text("StatefulSet db/postgres cG9zdGdyZXM=")
+        == "StatefulSet db/postgres [redacted]"
     )
     assert "postgres" not in OutputMask(guard.run)("assert 'postgres' == ''")
 
@@ -68,10 +69,14 @@ def test_other_kinds_are_not_masked(guard: Guard) -> None:
         ("get pod secret-santa", []),
     ],
 )
-def test_the_secrets_of_a_kubectl_command_are_read(guard: Guard, line: str, paths: list[str]) -> None:
+def test_the_secrets_of_a_kubectl_command_are_read(
+    guard: Guard, line: str, paths: list[str]
+) -> None:
     """Its output can have any format, so the values come from the API."""
     requested: list[str] = []
-    read_secrets_of_command(SimpleNamespace(guard=guard, get=requested.append), line.split(), lambda: "shop")
+    read_secrets_of_command(
+        SimpleNamespace(guard=guard, get=requested.append), line.split(), lambda: "shop"
+    )
     assert requested == paths
 
 

@@ -94,13 +94,25 @@ def test_scalars_are_read_by_the_type_of_their_field(text: str, expected: dict[s
 
 
 @pytest.mark.parametrize(
-    "text", ["wait: no", "wait: true", "wait: 1:30", "wait: .nan", "wait: .inf", "wait: -5", "count: yes", "price: off"]
+    "text",
+    [
+        "wait: no",
+        "wait: true",
+        "wait: 1:30",
+        "wait: .nan",
+        "wait: .inf",
+        "wait: -5",
+        "count: yes",
+        "price: off",
+    ],
 )
 def test_other_values_are_not_numbers(text: str) -> None:
     """Each is an error in its field."""
     with pytest.raises(FileProblems) as caught:
         models.load_text(text, "f", Sample)
-    assert [(problem.line, problem.field) for problem in caught.value.problems] == [(1, text.partition(":")[0])]
+    assert [(problem.line, problem.field) for problem in caught.value.problems] == [
+        (1, text.partition(":")[0])
+    ]
 
 
 def test_an_overflowing_duration_is_invalid() -> None:
@@ -114,12 +126,21 @@ def test_each_file_format_keeps_scalars_as_written(tmp_path: Path) -> None:
     (service,) = bia.load(write(tmp_path, text)).services
     assert (service.name, service.impact) == ("no", "1.10")
     text = DRILL + "steps:\n- {name: Upgrade, command: [echo, 1.30, 0755, on]}\n"
-    assert drills.load(write(tmp_path, text), strict=False).spec.steps[0].command == ["echo", "1.30", "0755", "on"]
-    assert list(fleet.from_file(write(tmp_path, "clusters:\n  no: {nodes: 2}\n"), Registry()).clusters) == ["no"]
+    assert drills.load(write(tmp_path, text), strict=False).spec.steps[0].command == [
+        "echo",
+        "1.30",
+        "0755",
+        "on",
+    ]
+    assert list(
+        fleet.from_file(write(tmp_path, "clusters:\n  no: {nodes: 2}\n"), Registry()).clusters
+    ) == ["no"]
     with pytest.raises(FileProblems, match=r"clusters\.no\.nodes"):
         fleet.from_file(write(tmp_path, "clusters:\n  no: {nodes: yes}\n"), Registry())
     text = "tenants:\n- {name: on, namespaces: [no], personas: {workload: {serviceAccount: default}}}\n---\n"
-    assert [(t.name, t.namespaces) for t in mapping.read_file(write(tmp_path, text)).tenants] == [("on", ["no"])]
+    assert [(t.name, t.namespaces) for t in mapping.read_file(write(tmp_path, text)).tenants] == [
+        ("on", ["no"])
+    ]
 
 
 def test_a_boolean_is_not_an_objective(tmp_path: Path) -> None:
@@ -177,7 +198,10 @@ def test_a_no_break_space_that_leaves_valid_yaml_is_named() -> None:
 @pytest.mark.parametrize("spelling", ["Tabletop", "table-top"])
 def test_a_tabletop_exercise_is_recognised_in_any_spelling(spelling: str, tmp_path: Path) -> None:
     """Otherwise the evidence would call it a test."""
-    assert drills.load(write(tmp_path, DRILL.replace("tabletop", spelling) + STEPS)).spec.type == "tabletop"
+    assert (
+        drills.load(write(tmp_path, DRILL.replace("tabletop", spelling) + STEPS)).spec.type
+        == "tabletop"
+    )
 
 
 def test_a_corrected_metric_stays_a_number(tmp_path: Path) -> None:
@@ -189,17 +213,41 @@ def test_a_corrected_metric_stays_a_number(tmp_path: Path) -> None:
 
 
 BROKEN_VALUES = [
-    *("*hunter2", "!hunter2", "!hunter2!x y", "!!int hunter2", "!!bool hunter2", "!!binary hunter2", "@hunter2"),
-    *('"\\hunter2"', "'hunter2", "|hunter2", "hunter2: x", "[hunter2]", "{hunter2}", "73519024", "!<%ffhunter2> x"),
+    *(
+        "*hunter2",
+        "!hunter2",
+        "!hunter2!x y",
+        "!!int hunter2",
+        "!!bool hunter2",
+        "!!binary hunter2",
+        "@hunter2",
+    ),
+    *(
+        '"\\hunter2"',
+        "'hunter2",
+        "|hunter2",
+        "hunter2: x",
+        "[hunter2]",
+        "{hunter2}",
+        "73519024",
+        "!<%ffhunter2> x",
+    ),
 ]
 
 
 @pytest.mark.parametrize("value", BROKEN_VALUES)
 def test_an_error_does_not_quote_a_credential(value: str, tmp_path: Path) -> None:
     """Neither the message nor a chained exception has it, for a manifest, a backup and a kubeconfig."""
-    secret = write(tmp_path, f"apiVersion: v1\nkind: Secret\nmetadata: {{name: a}}\nstringData:\n  key: {value}\n")
+    secret = write(
+        tmp_path,
+        f"apiVersion: v1\nkind: Secret\nmetadata: {{name: a}}\nstringData:\n  key: {value}\n",
+    )
     config = write(tmp_path, f"users:\n- name: a\n  user:\n    token: {value}\n", "config")
-    for read in (lambda: manifests.load([secret]), lambda: backup.read(secret), lambda: kubeconfig.load(str(config))):
+    for read in (
+        lambda: manifests.load([secret]),
+        lambda: backup.read(secret),
+        lambda: kubeconfig.load(str(config)),
+    ):
         with pytest.raises(FileProblems) as caught:
             read()
         text = "".join(traceback.format_exception(caught.value)).replace(str(tmp_path), "")
@@ -210,14 +258,18 @@ def test_an_error_does_not_quote_a_credential(value: str, tmp_path: Path) -> Non
 def test_a_missing_space_in_a_secret_is_found_before_the_server_quotes_it(data: str) -> None:
     """The key and the value have become one string."""
     with pytest.raises(FileProblems, match=":4: stringData") as caught:
-        manifests.load_text(f"apiVersion: v1\nkind: Secret\nmetadata: {{name: a}}\nstringData: {data}\n", "f")
+        manifests.load_text(
+            f"apiVersion: v1\nkind: Secret\nmetadata: {{name: a}}\nstringData: {data}\n", "f"
+        )
     assert "hunter2" not in str(caught.value)
 
 
 def test_receivers_are_read_from_utf16(tmp_path: Path) -> None:
     """PowerShell writes this encoding by default."""
     (tmp_path / "urls").write_text("https://hooks.example/abc\r\n", encoding="utf-16")
-    assert [receiver.url.path for receiver in receivers.resolve([f"file:{tmp_path / 'urls'}"])] == ["/abc"]
+    assert [receiver.url.path for receiver in receivers.resolve([f"file:{tmp_path / 'urls'}"])] == [
+        "/abc"
+    ]
 
 
 @pytest.mark.parametrize(
@@ -229,11 +281,15 @@ def test_receivers_are_read_from_utf16(tmp_path: Path) -> None:
         (codecs.BOM_UTF16_BE, "utf-16-be"),
     ],
 )
-def test_adding_an_exception_keeps_the_file_format(mark: bytes, encoding: str, tmp_path: Path) -> None:
+def test_adding_an_exception_keeps_the_file_format(
+    mark: bytes, encoding: str, tmp_path: Path
+) -> None:
     """The encoding, the byte order mark, CRLF, the comment and a final document marker stay."""
     path, head = tmp_path / "exceptions.yaml", "# reviewed by Zoë\r\nexceptions:\r\n"
     path.write_bytes(mark + f"{head}---\r\n".encode(encoding))
-    rule = exceptions.Rule(check="A", cluster="no", subject="s", cause="c", reason="r", owner="o", until=date.max)
+    rule = exceptions.Rule(
+        check="A", cluster="no", subject="s", cause="c", reason="r", owner="o", until=date.max
+    )
     exceptions_file.add(path, [rule])
     assert exceptions.read(path) == [rule]
     assert path.read_bytes().startswith(mark + head.encode(encoding))
@@ -252,7 +308,11 @@ def test_commands_warn_about_a_damaged_record(tmp_path: Path) -> None:
     bad.write_text(f"{first}{second[:30]}\n{third}")
     services = write(tmp_path, "services:\n" + SERVICE)
     assert "damaged" not in k8sha("calendar", services, "--records", good).output
-    for arguments in (["report", bad], ["report", good, "--compare", bad], ["calendar", services, "--records", bad]):
+    for arguments in (
+        ["report", bad],
+        ["report", good, "--compare", bad],
+        ["calendar", services, "--records", bad],
+    ):
         (warning,) = (line for line in k8sha(*arguments).output.splitlines() if "damaged" in line)
         assert str(bad) in warning
         assert "line 2" in warning
@@ -262,10 +322,19 @@ def test_names_cannot_start_a_workflow_command_or_an_escape_sequence(tmp_path: P
     """Line breaks and control characters become spaces in the output, in iCalendar and in Markdown."""
     name = r'"one\n::error::two\r\e[31m\x9b"'
     write(
-        tmp_path, f"services:\n- {{name: {name}, criticality: high, rto: 1m, rpo: 1m, dependencies: [web]}}\n{SERVICE}"
+        tmp_path,
+        f"services:\n- {{name: {name}, criticality: high, rto: 1m, rpo: 1m, dependencies: [web]}}\n{SERVICE}",
     )
-    write(tmp_path, f"annual_drills:\n- drills: [{{name: {name}, date: 2026-02-01, objectives: [{name}]}}]\n", "b.yaml")
-    drill = write(tmp_path, (DRILL + STEPS).replace("A zone fails.", name).replace("Decide", name), "drill.txt")
+    write(
+        tmp_path,
+        f"annual_drills:\n- drills: [{{name: {name}, date: 2026-02-01, objectives: [{name}]}}]\n",
+        "b.yaml",
+    )
+    drill = write(
+        tmp_path,
+        (DRILL + STEPS).replace("A zone fails.", name).replace("Decide", name),
+        "drill.txt",
+    )
     out, options = tmp_path / "out", [tmp_path, "--on", "2026-03-01", "--records", tmp_path]
     k8sha("bcp", "render", *options, "--out", out)
     texts = [

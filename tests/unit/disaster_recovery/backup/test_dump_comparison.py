@@ -24,12 +24,16 @@ WRITES = st.lists(st.tuples(st.integers(0, 7), st.sampled_from(["a", "b", None])
 
 def table(*rows: str, **facts: Any) -> Table:
     hashes = [sha256(row.encode()).hexdigest()[:16] for row in rows]
-    return Table(len(rows), str(sum(int(h, 16) for h in hashes)), "", tuple(f"{h}:" for h in hashes), **facts)
+    return Table(
+        len(rows), str(sum(int(h, 16) for h in hashes)), "", tuple(f"{h}:" for h in hashes), **facts
+    )
 
 
 def dated(rows: Mapping[str, float]) -> Table:
     plain = table(*rows)
-    times = tuple((sample.rstrip(":"), time) for sample, time in zip(plain.sample, rows.values(), strict=True))
+    times = tuple(
+        (sample.rstrip(":"), time) for sample, time in zip(plain.sample, rows.values(), strict=True)
+    )
     return replace(plain, created=OLD, row_times=times, written=max(rows.values(), default=OLD))
 
 
@@ -45,16 +49,23 @@ def changed(writes: list[tuple[int, str | None]]) -> dict[str, float]:
 
 def verdict(source: Table, restored: Table | None, *, knows_past: bool = True) -> Verdict:
     other = {"other": table("x", created=OLD if knows_past else NEW)}
-    return compare({"t": source, **other}, {**other, **({"t": restored} if restored else {})}, CUTOFF)["t"].verdict
+    return compare(
+        {"t": source, **other}, {**other, **({"t": restored} if restored else {})}, CUTOFF
+    )["t"].verdict
 
 
 @given(WRITES)
 def test_later_writes_raise_no_alarm(writes: list[tuple[int, str | None]]) -> None:
-    assert verdict(dated(changed(writes)), table(*changed([]))) in {Verdict.PASSED, Verdict.NOT_EVALUATED}
+    assert verdict(dated(changed(writes)), table(*changed([]))) in {
+        Verdict.PASSED,
+        Verdict.NOT_EVALUATED,
+    }
 
 
 @given(WRITES, st.integers(0, 4), st.sampled_from([[], ["altered"]]))
-def test_an_old_row_that_the_dump_lacks_fails(writes: list[Any], key: int, instead: list[str]) -> None:
+def test_an_old_row_that_the_dump_lacks_fails(
+    writes: list[Any], key: int, instead: list[str]
+) -> None:
     assume(changed(writes).get(f"{key}a") == OLD)
     dump = table(*(changed([]).keys() - {f"{key}a"}), *instead)
     assert verdict(dated(changed(writes)), dump) is Verdict.FAILED
@@ -76,11 +87,21 @@ def test_an_old_row_that_the_dump_lacks_fails(writes: list[Any], key: int, inste
         (table("a", "b", written=OLD), table("a", "c"), Verdict.FAILED),
         (table("a", "b"), table("a"), Verdict.NOT_EVALUATED),
         (dated({"a": NEW}), table(), Verdict.NOT_EVALUATED),
-        (replace(dated({"a,1": OLD}), columns="x, y"), table("a", columns="x"), Verdict.NOT_EVALUATED),
-        (replace(dated({"a,1": OLD, "b,1": OLD}), columns="x, y"), table("a", columns="x"), Verdict.FAILED),
+        (
+            replace(dated({"a,1": OLD}), columns="x, y"),
+            table("a", columns="x"),
+            Verdict.NOT_EVALUATED,
+        ),
+        (
+            replace(dated({"a,1": OLD, "b,1": OLD}), columns="x, y"),
+            table("a", columns="x"),
+            Verdict.FAILED,
+        ),
     ],
 )
-def test_a_difference_fails_only_with_proof(source: Table, restored: Table | None, expected: Verdict) -> None:
+def test_a_difference_fails_only_with_proof(
+    source: Table, restored: Table | None, expected: Verdict
+) -> None:
     assert verdict(source, restored) is expected
 
 
@@ -91,8 +112,13 @@ def test_a_cloned_source_does_not_excuse_a_missing_or_empty_table(restored: Tabl
 
 
 def test_renamed_dropped_and_excluded_tables_are_named() -> None:
-    source = {"db.new": table("a", "b", "c", created=OLD), "db.public.cache": table("z", created=OLD)}
-    results = compare(source, {"db.old": table("a", "b"), "db.gone": table("y")}, CUTOFF, ["public.cache"])
+    source = {
+        "db.new": table("a", "b", "c", created=OLD),
+        "db.public.cache": table("z", created=OLD),
+    }
+    results = compare(
+        source, {"db.old": table("a", "b"), "db.gone": table("y")}, CUTOFF, ["public.cache"]
+    )
     assert {name: (result.verdict, result.description) for name, result in results.items()} == {
         "db.new": (Verdict.NOT_EVALUATED, "the dump has its rows under the name db.old"),
         "db.public.cache": (Verdict.NOT_EVALUATED, "the restore plan excludes it"),
@@ -102,12 +128,21 @@ def test_renamed_dropped_and_excluded_tables_are_named() -> None:
 
 @pytest.mark.parametrize(
     ("source", "restored"),
-    [({}, {}), ({"t": table()}, {"t": table()}), ({}, {"t": table("a")}), ({"t": table("a")}, {"t": table("b")})],
+    [
+        ({}, {}),
+        ({"t": table()}, {"t": table()}),
+        ({}, {"t": table("a")}),
+        ({"t": table("a")}, {"t": table("b")}),
+    ],
 )
-def test_a_dump_that_shares_no_row_does_not_pass(source: dict[str, Table], restored: dict[str, Table]) -> None:
+def test_a_dump_that_shares_no_row_does_not_pass(
+    source: dict[str, Table], restored: dict[str, Table]
+) -> None:
     judge = Judge()
     judge.passed("restore time")
-    report_tables(judge, ApplicationPlan(namespace="shop", cronjob="backup"), source, restored, CUTOFF)
+    report_tables(
+        judge, ApplicationPlan(namespace="shop", cronjob="backup"), source, restored, CUTOFF
+    )
     assert judge.conclude()[0] is Verdict.INCONCLUSIVE
 
 

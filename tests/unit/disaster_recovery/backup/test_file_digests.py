@@ -40,13 +40,23 @@ def volume(tmp_path: Path) -> Path:
 
 
 def read(volume: Path) -> file_digests.Tree:
-    return file_digests.parse(processes.run(["sh", "-c", file_digests.SCRIPT, "sh", volume], timeout=30).stdout)
+    return file_digests.parse(
+        processes.run(["sh", "-c", file_digests.SCRIPT, "sh", volume], timeout=30).stdout
+    )
 
 
 def test_everything_but_lost_and_found_counts(volume: Path) -> None:
     """Each with its mode; the hash is that of the file, whatever its name."""
     found = read(volume)
-    assert set(found) == {".", "./empty", "./a folder", "./a folder/back\\slash", "./a folder/plain", "./-n", "./link"}
+    assert set(found) == {
+        ".",
+        "./empty",
+        "./a folder",
+        "./a folder/back\\slash",
+        "./a folder/plain",
+        "./-n",
+        "./link",
+    }
     assert found["./link"].content == "a folder/plain"
     assert found["./-n"].content.startswith("2 bytes, ")
 
@@ -70,10 +80,15 @@ def test_what_is_written_to_meanwhile_is_neither_right_nor_wrong() -> None:
     """A file that was changed, and changed back, says nothing of a backup; where all were, nothing is passed."""
 
     def judged(found: file_digests.Tree, moved: int) -> Verdict:
-        before = {"a": Entry(0o100644, 0, 0, "one", changed=5), "b": Entry(0o100644, 0, 0, "two", changed=5)}
+        before = {
+            "a": Entry(0o100644, 0, 0, "one", changed=5),
+            "b": Entry(0o100644, 0, 0, "two", changed=5),
+        }
         after = {"a": before["a"], "b": Entry(0o100644, 0, 0, "two", changed=moved)}
         judge = Judge()
-        restore_volumes.compare(judge, "claim", VolumePlan(namespace="shop", claim="photos"), before, found, after)
+        restore_volumes.compare(
+            judge, "claim", VolumePlan(namespace="shop", claim="photos"), before, found, after
+        )
         return judge.conclude()[0]
 
     one, other = Entry(0o100644, 0, 0, "one"), Entry(0o100644, 0, 0, "other")
@@ -88,13 +103,24 @@ def test_what_is_written_to_meanwhile_is_neither_right_nor_wrong() -> None:
 def test_what_was_changed_since_the_backup_is_left_out() -> None:
     """A photo of noon is not in the backup of last night, and one that was deleted since is. What is older must be as
     it was; where nothing is, nothing is passed."""
-    old, new = Entry(0o100644, 0, 0, "one", changed=1000), Entry(0o100644, 0, 0, "two", changed=9000)
+    old, new = (
+        Entry(0o100644, 0, 0, "one", changed=1000),
+        Entry(0o100644, 0, 0, "two", changed=9000),
+    )
     folder = Entry(0o40755, 0, 0, changed=9000)
 
-    def judged(source: file_digests.Tree, found: file_digests.Tree, taken: float | None = 5000) -> Verdict:
+    def judged(
+        source: file_digests.Tree, found: file_digests.Tree, taken: float | None = 5000
+    ) -> Verdict:
         judge = Judge()
         restore_volumes.compare(
-            judge, "claim", VolumePlan(namespace="shop", claim="photos"), source, found, source, taken
+            judge,
+            "claim",
+            VolumePlan(namespace="shop", claim="photos"),
+            source,
+            found,
+            source,
+            taken,
         )
         return judge.conclude()[0]
 
@@ -120,11 +146,16 @@ def test_a_name_with_a_line_end_is_refused(tmp_path: Path) -> None:
     assert (done.code, "line break" in done.stderr) == (1, True)
 
 
-@pytest.mark.parametrize("phases", [["Succeeded", "Running"], ["Pending", "Running"], ["Running", "Pending"]])
+@pytest.mark.parametrize(
+    "phases", [["Succeeded", "Running"], ["Pending", "Running"], ["Running", "Pending"]]
+)
 def test_a_volume_is_read_where_it_is_used(phases: list[str]) -> None:
     """Not on the node of a job that has ended: many volumes can be on one node alone."""
     volumes = [{"name": "v", "persistentVolumeClaim": {"claimName": "photos"}}]
-    pods = [{"spec": {"nodeName": phase, "volumes": volumes}, "status": {"phase": phase}} for phase in phases]
+    pods = [
+        {"spec": {"nodeName": phase, "volumes": volumes}, "status": {"phase": phase}}
+        for phase in phases
+    ]
     pods.insert(0, {"spec": {"nodeName": "of another claim"}, "status": {"phase": "Running"}})
     cluster: Any = SimpleNamespace(resource=lambda *_: SimpleNamespace(list=lambda _: pods))
     assert helper_pod._user(cluster, "shop", "photos", "")["spec"]["nodeName"] == "Running"
@@ -143,18 +174,33 @@ def snapshotted(  # noqa: PLR0913, RUF100
     listed: dict[str, list[dict[str, Any]]] = {
         "VolumeSnapshot": [
             {
-                "metadata": {"namespace": "shop", "name": claim, "creationTimestamp": taken["creationTime"], **meta},
-                "spec": {"source": {"persistentVolumeClaimName": claim}, "volumeSnapshotClassName": "nightly"},
+                "metadata": {
+                    "namespace": "shop",
+                    "name": claim,
+                    "creationTimestamp": taken["creationTime"],
+                    **meta,
+                },
+                "spec": {
+                    "source": {"persistentVolumeClaimName": claim},
+                    "volumeSnapshotClassName": "nightly",
+                },
                 "status": taken,
             }
             for claim in ("photos", "videos")
         ],
         "VolumeSnapshotClass": [{"metadata": {"name": "nightly"}, "driver": "csi.example.com"}],
         "CSIDriver": [{"metadata": {"name": name}} for name in drivers],
-        "CSINode": [{"spec": {"drivers": None}}, {"spec": {"drivers": [{"name": name} for name in registered]}}],
-        "PersistentVolumeClaim": [{"metadata": {"namespace": "shop", "name": name}} for name in cluster_has],
+        "CSINode": [
+            {"spec": {"drivers": None}},
+            {"spec": {"drivers": [{"name": name} for name in registered]}},
+        ],
+        "PersistentVolumeClaim": [
+            {"metadata": {"namespace": "shop", "name": name}} for name in cluster_has
+        ],
     }
-    cluster: Any = SimpleNamespace(resource=lambda _, kind: SimpleNamespace(list=lambda: listed[kind]))
+    cluster: Any = SimpleNamespace(
+        resource=lambda _, kind: SimpleNamespace(list=lambda: listed[kind])
+    )
     judge = Judge()
     judge_snapshots(judge, cluster, named, seconds_of("2026-12-17T12:00:00Z"), rpo)
     return judge
@@ -174,7 +220,9 @@ def test_a_snapshot_that_no_plan_names_is_held_to_the_promise() -> None:
 def test_a_driver_need_not_have_an_object() -> None:
     """The kubelets register it (https://kubernetes-csi.github.io/docs/csi-driver-object.html)."""
     for registered, verdict in (["csi.example.com"], Verdict.PASSED), (["other"], Verdict.FAILED):
-        assert snapshotted(["photos"], [], drivers=(), registered=registered).conclude()[0] is verdict
+        assert (
+            snapshotted(["photos"], [], drivers=(), registered=registered).conclude()[0] is verdict
+        )
 
 
 def test_a_deleted_claim_is_judged_where_the_plan_names_it() -> None:
@@ -183,13 +231,17 @@ def test_a_deleted_claim_is_judged_where_the_plan_names_it() -> None:
     for named, verdict in ([], Verdict.NOT_EVALUATED), ([plan], Verdict.FAILED):
         judge = snapshotted(["photos"], named)
         assert [f.verdict for f in judge.findings] == [Verdict.PASSED, verdict]
-    assert snapshotted([], []).conclude()[0] is Verdict.NOT_EVALUATED, "nothing to look at is no pass"
+    assert snapshotted([], []).conclude()[0] is Verdict.NOT_EVALUATED, (
+        "nothing to look at is no pass"
+    )
 
 
 def test_a_snapshot_that_is_being_deleted_is_none() -> None:
     """It is ready to use until it is gone."""
     judge = snapshotted(
-        ["photos"], [VolumePlan(namespace="shop", claim="photos")], deletionTimestamp="2026-12-17T11:00:00Z"
+        ["photos"],
+        [VolumePlan(namespace="shop", claim="photos")],
+        deletionTimestamp="2026-12-17T11:00:00Z",
     )
     assert judge.conclude()[0] is Verdict.FAILED, judge.findings
 
@@ -201,7 +253,9 @@ def test_a_copy_of_the_claim_itself_is_no_restored_one(monkeypatch: pytest.Monke
     files = {"a": Entry(0o100644, 0, 0, "1 bytes, x")}
     monkeypatch.setattr(restore_volumes, "_read", lambda *_: (files, files, files))
     judge = Judge()
-    restore_volumes.restored(judge, cluster, [VolumePlan(namespace="shop", claim="photos", restored="photos-2")])
+    restore_volumes.restored(
+        judge, cluster, [VolumePlan(namespace="shop", claim="photos", restored="photos-2")]
+    )
     assert judge.conclude()[0] is Verdict.INCONCLUSIVE, judge.findings
 
 

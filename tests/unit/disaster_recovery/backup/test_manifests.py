@@ -29,7 +29,12 @@ from pytest_k8sha.rules.judge import Judge
 from pytest_k8sha.suites.restore import manifests
 from tests import closed
 
-CONFIG = {"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "a", "namespace": "n"}, "data": {"k": "v"}}
+CONFIG = {
+    "apiVersion": "v1",
+    "kind": "ConfigMap",
+    "metadata": {"name": "a", "namespace": "n"},
+    "data": {"k": "v"},
+}
 
 
 def tar_with(path: Path, member: tarfile.TarInfo, content: bytes = b"") -> Path:
@@ -60,7 +65,9 @@ def named(name: str, kind: bytes = tarfile.REGTYPE, target: str = "") -> tarfile
         (named("pipe.yaml", tarfile.FIFOTYPE), "is a link or a device"),
     ],
 )
-def test_a_tar_that_leads_elsewhere_is_refused(tmp_path: Path, member: tarfile.TarInfo, says: str) -> None:
+def test_a_tar_that_leads_elsewhere_is_refused(
+    tmp_path: Path, member: tarfile.TarInfo, says: str
+) -> None:
     """Names that lead out, links and devices: the whole backup is refused, and nothing is unpacked."""
     path = tar_with(tmp_path / "backup.tar.gz", member)
     with pytest.raises(FileProblems, match=says):
@@ -98,14 +105,20 @@ def test_an_empty_or_broken_backup_is_refused(tmp_path: Path) -> None:
     (tmp_path / "file").touch()
     whole = tar_with(tmp_path / "whole.tgz", named("b.yaml"), b"x" * 100_000).read_bytes()
     (tmp_path / "half.tgz").write_bytes(whole[: len(whole) // 2])
-    for name, says in (("folder", "empty backup"), ("file", "cannot be read"), ("half.tgz", "cannot be read")):
+    for name, says in (
+        ("folder", "empty backup"),
+        ("file", "cannot be read"),
+        ("half.tgz", "cannot be read"),
+    ):
         with pytest.raises(FileProblems, match=says):
             archive.files(tmp_path / name)
 
 
 @pytest.mark.parametrize("packed", [False, True])
 @pytest.mark.parametrize("piped", [False, True])
-def test_one_file_is_a_backup(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, *, packed: bool, piped: bool) -> None:
+def test_one_file_is_a_backup(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, *, packed: bool, piped: bool
+) -> None:
     """As `kubectl get -o yaml` writes it and most people keep it, also compressed, and from the standard input."""
     item = b"{apiVersion: v1, kind: Service, metadata: {name: till, namespace: shop}}"
     text = b"apiVersion: v1\nkind: List\nitems:\n- " + item
@@ -134,11 +147,15 @@ def test_a_locked_or_damaged_archive_is_refused(tmp_path: Path) -> None:
     content[len(content) // 2] ^= 0xFF
     damaged.write_bytes(content)
     for path, says in ((locked, "password"), (damaged, "orrupt")):
-        with pytest.raises(FileProblems, match=f"{path.name}: cannot be read as a folder, tar or zip.*{says}"):
+        with pytest.raises(
+            FileProblems, match=f"{path.name}: cannot be read as a folder, tar or zip.*{says}"
+        ):
             archive.files(path)
 
 
-def test_a_folder_of_which_a_part_cannot_be_read_is_refused(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_folder_of_which_a_part_cannot_be_read_is_refused(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     """What is in it would not be missed: a restore of the rest succeeds."""
     (tmp_path / "a.json").write_text(json.dumps(CONFIG))
     (tmp_path / "secrets").mkdir()
@@ -161,13 +178,18 @@ def test_a_tar_that_was_cut_is_refused(tmp_path: Path) -> None:
         archive.files(path)
 
 
-def test_an_archive_that_unpacks_without_end_is_refused(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_an_archive_that_unpacks_without_end_is_refused(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     """By the size that is declared, before a byte of what is too large is read; several files count together."""
     read: list[int] = []
     monkeypatch.setattr("pytest_k8sha.core.limits.BACKUP_SIZE", 1 << 20)
     monkeypatch.setattr(tarfile.ExFileObject, "read", lambda _, size=-1: read.append(size) or b"")
     monkeypatch.setattr(zipfile.ZipExtFile, "read", lambda _, size=-1: read.append(size) or b"")
-    with tarfile.open(tmp_path / "b.tgz", "w:gz") as tar, zipfile.ZipFile(tmp_path / "b.zip", "w", 8) as packed:
+    with (
+        tarfile.open(tmp_path / "b.tgz", "w:gz") as tar,
+        zipfile.ZipFile(tmp_path / "b.zip", "w", 8) as packed,
+    ):
         for name in ("a.yaml", "b.yaml"):
             info = named(name)
             info.size = 600_000
@@ -189,13 +211,19 @@ def about(files: dict[str, str], **counts: int) -> dict[str, Any]:
 
 def test_every_mistake_of_a_backup_is_reported(tmp_path: Path) -> None:
     """YAML and JSON, keys and objects that are there twice, objects without a name, files that changed: all at once."""
-    (tmp_path / "twice.yaml").write_text("apiVersion: v1\nkind: Secret\nmetadata: {name: s}\ntype: a\ntype: b\n")
+    (tmp_path / "twice.yaml").write_text(
+        "apiVersion: v1\nkind: Secret\nmetadata: {name: s}\ntype: a\ntype: b\n"
+    )
     (tmp_path / "twice.json").write_text(
         '{"apiVersion":"v1","kind":"Secret","metadata":{"name":"t"},"type":1,"type":2}'
     )
     (tmp_path / "broken.yaml").write_text("a: [\n")
-    (tmp_path / "several.yaml").write_text(f"{json.dumps(CONFIG)}\n---\n{json.dumps(CONFIG)}\n---\nkind: Pod\n")
-    (tmp_path / "metadata.json").write_text(json.dumps(about({"gone.json": "0", "twice.json": "1"}, Secret=3)))
+    (tmp_path / "several.yaml").write_text(
+        f"{json.dumps(CONFIG)}\n---\n{json.dumps(CONFIG)}\n---\nkind: Pod\n"
+    )
+    (tmp_path / "metadata.json").write_text(
+        json.dumps(about({"gone.json": "0", "twice.json": "1"}, Secret=3))
+    )
     with pytest.raises(FileProblems) as output:
         backup.read(tmp_path)
     text = str(output.value)
@@ -217,16 +245,27 @@ def test_every_mistake_of_a_backup_is_reported(tmp_path: Path) -> None:
     [
         ("{kind: List, items: 5}", "items: a list is expected, not int"),
         ("{apiVersion: v1, kind: Pod, metadata: x}", "metadata.name: is missing"),
-        ("{apiVersion: v1, kind: Pod, metadata: {name: a, namespace: 123}}", "metadata.namespace: a text is expected"),
-        ("{apiVersion: v1, kind: Pod, metadata: {name: a, labels: [x]}}", "metadata.labels: a mapping is expected"),
-        ("{apiVersion: v1, kind: Pod, metadata: {name: a}, spec: x}", "spec: a mapping is expected, not str"),
+        (
+            "{apiVersion: v1, kind: Pod, metadata: {name: a, namespace: 123}}",
+            "metadata.namespace: a text is expected",
+        ),
+        (
+            "{apiVersion: v1, kind: Pod, metadata: {name: a, labels: [x]}}",
+            "metadata.labels: a mapping is expected",
+        ),
+        (
+            "{apiVersion: v1, kind: Pod, metadata: {name: a}, spec: x}",
+            "spec: a mapping is expected, not str",
+        ),
         (
             "{apiVersion: v1, kind: Pod, metadata: {name: a}, spec: {volumes: [5]}}",
             "Pod a: is not a valid Pod",
         ),
     ],
 )
-def test_what_is_no_object_of_the_api_is_reported_with_its_file(text: str, output: str, tmp_path: Path) -> None:
+def test_what_is_no_object_of_the_api_is_reported_with_its_file(
+    text: str, output: str, tmp_path: Path
+) -> None:
     """Beside a good object, which it would be sorted among: it is a mistake in the backup, and none of this project."""
     (tmp_path / "a.yaml").write_text(f"{json.dumps(CONFIG)}\n---\n{text}\n")
     with pytest.raises(FileProblems) as refused:
@@ -236,7 +275,9 @@ def test_what_is_no_object_of_the_api_is_reported_with_its_file(text: str, outpu
 
 def test_keys_are_texts(tmp_path: Path) -> None:
     """As in JSON, which the API takes: what came back under ``8080`` is what was saved under 8080."""
-    (tmp_path / "a.yaml").write_text("{apiVersion: v1, kind: ConfigMap, metadata: {name: a}, data: {8080: x, b: y}}")
+    (tmp_path / "a.yaml").write_text(
+        "{apiVersion: v1, kind: ConfigMap, metadata: {name: a}, data: {8080: x, b: y}}"
+    )
     ((held,),) = [backup.read(tmp_path).objects.values()]
     assert held["data"] == {"8080": "x", "b": "y"}
 
@@ -246,7 +287,9 @@ def test_a_backup_without_an_object_is_refused(tmp_path: Path) -> None:
     for name, text in (("all.yaml", ""), ("metadata.json", '{"date": "yesterday"}')):
         (tmp_path / name).mkdir()
         (tmp_path / name / name).write_text(text)
-        with pytest.raises(FileProblems, match=f"{name}: is an empty backup: its files hold no object"):
+        with pytest.raises(
+            FileProblems, match=f"{name}: is an empty backup: its files hold no object"
+        ):
             backup.read(tmp_path / name)
 
 
@@ -257,7 +300,9 @@ def test_the_metadata_of_a_backup(tmp_path: Path) -> None:
     path = tmp_path / "metadata.json"
     path.write_text(json.dumps(about({}, ConfigMap=1)))
     assert backup.read(tmp_path).about["cluster"]["uid"] == "u"
-    path.write_text(json.dumps({**about({}), "started": "yesterday", "cluster": "prod", "files": 12}))
+    path.write_text(
+        json.dumps({**about({}), "started": "yesterday", "cluster": "prod", "files": 12})
+    )
     with pytest.raises(FileProblems) as output:
         backup.read(tmp_path)
     assert {p.field for p in output.value.problems} == {"started", "cluster", "files"}
@@ -281,13 +326,20 @@ def test_a_backup_may_be_packed_with_its_folder(tmp_path: Path) -> None:
         with tarfile.open(tmp_path / "backup.tgz", "w:gz") as tar:
             tar.add(folder, inside)
         found = backup.read(tmp_path / "backup.tgz")
-        assert (list(found.digests), found.about["counts"]) == (["a.json", "metadata.json"], {"ConfigMap": 1})
+        assert (list(found.digests), found.about["counts"]) == (
+            ["a.json", "metadata.json"],
+            {"ConfigMap": 1},
+        )
 
 
 def test_documents_and_lists_are_read(tmp_path: Path) -> None:
     """Several documents of a file, a List, and an empty document."""
     other = {**CONFIG, "metadata": {"name": "b", "namespace": "n"}}
-    third = {"apiVersion": "v1", "kind": "ConfigMapList", "items": [{**CONFIG, "metadata": {"name": "c"}}]}
+    third = {
+        "apiVersion": "v1",
+        "kind": "ConfigMapList",
+        "items": [{**CONFIG, "metadata": {"name": "c"}}],
+    }
     (tmp_path / "a.yml").write_text(f"---\n{json.dumps(CONFIG)}\n---\n---\n{json.dumps(other)}\n")
     (tmp_path / "b.json").write_text(json.dumps(third))
     assert [str(key) for key in sorted(backup.read(tmp_path).objects)] == [
@@ -301,7 +353,11 @@ SERVICE = {
     "apiVersion": "v1",
     "kind": "Service",
     "metadata": {"name": "s", "namespace": "n"},
-    "spec": {"clusterIP": "10.0.0.1", "clusterIPs": ["10.0.0.1"], "ports": [{"port": 80, "nodePort": 30001}]},
+    "spec": {
+        "clusterIP": "10.0.0.1",
+        "clusterIPs": ["10.0.0.1"],
+        "ports": [{"port": 80, "nodePort": 30001}],
+    },
 }
 
 
@@ -348,7 +404,9 @@ def test_what_a_cluster_sets_does_not_count(obj: Any, path: str, value: Any) -> 
 )
 def test_what_a_user_sets_counts(obj: Any, path: str, value: Any, output: str) -> None:
     """Finalizers, labels, annotations and data are never left out; the difference is told by its path."""
-    found = normalize.differences(normalize.normal(obj), normalize.normal(changed(obj, path, value)))
+    found = normalize.differences(
+        normalize.normal(obj), normalize.normal(changed(obj, path, value))
+    )
     assert found[:1] == [output]
 
 
@@ -366,14 +424,20 @@ def test_what_a_user_sets_counts(obj: Any, path: str, value: Any, output: str) -
 def test_an_empty_mapping_counts_where_it_says_something(spec: Any, other: Any, same: bool) -> None:
     """Every pod of the namespace is not every namespace, and a kind that lost its status is another one; where servers
     write an empty mapping or leave it out it makes no difference."""
-    one, two = (normalize.normal({**CONFIG, "kind": "Thing", "spec": given}) for given in (spec, other))
+    one, two = (
+        normalize.normal({**CONFIG, "kind": "Thing", "spec": given}) for given in (spec, other)
+    )
     assert (normalize.differences(one, two) == []) is same
 
 
 def test_an_explicit_node_port_counts() -> None:
     """Outside balancers know it: what kubectl applied with a node port must come back with it."""
     applied = json.dumps({"spec": {"ports": [{"port": 80, "nodePort": 30001}]}})
-    named = changed(SERVICE, "metadata.annotations", {"kubectl.kubernetes.io/last-applied-configuration": applied})
+    named = changed(
+        SERVICE,
+        "metadata.annotations",
+        {"kubectl.kubernetes.io/last-applied-configuration": applied},
+    )
     assert normalize.differences(
         normalize.normal(named), normalize.normal(changed(named, "spec.ports.0.nodePort", 31000))
     )
@@ -408,7 +472,9 @@ def test_every_object_is_classified_rightly(fates: list[str]) -> None:
         if fate != "extra":
             wanted[key] = obj
         if fate in {"equal", "different", "extra"}:
-            seen[key] = changed(obj, "data.k", "other") if fate == "different" else copy.deepcopy(obj)
+            seen[key] = (
+                changed(obj, "data.k", "other") if fate == "different" else copy.deepcopy(obj)
+            )
     found = completeness.compare(wanted, seen, {"Secret.": "forbidden"})
     assert {key: one for key, (one, _) in found.classes.items()} == expected
     assert found.complete == (not {"different", "missing", "unlisted"} & set(fates))
@@ -418,11 +484,17 @@ def test_every_object_is_classified_rightly(fates: list[str]) -> None:
     ("kind", "path", "value"),
     [
         ("ServiceAccount", "imagePullSecrets", [{"name": "registry"}]),
-        ("ServiceAccount", "metadata.annotations", {"eks.amazonaws.com/role-arn": "arn:aws:iam::1:role/shop"}),
+        (
+            "ServiceAccount",
+            "metadata.annotations",
+            {"eks.amazonaws.com/role-arn": "arn:aws:iam::1:role/shop"},
+        ),
         ("Namespace", "metadata.labels", {"pod-security.kubernetes.io/enforce": "restricted"}),
     ],
 )
-def test_what_a_user_gave_to_what_the_cluster_makes_counts(kind: str, path: str, value: Any) -> None:
+def test_what_a_user_gave_to_what_the_cluster_makes_counts(
+    kind: str, path: str, value: Any
+) -> None:
     """Each cluster makes the default ServiceAccount and namespace by itself, but not a pull secret, a role or a label:
     a restore that lost them is not complete."""
     own = {"apiVersion": "v1", "kind": kind, "metadata": {"name": "default", "uid": "u"}}
@@ -444,19 +516,32 @@ def test_lost_owners_are_reported() -> None:
 def test_a_kind_of_another_group_is_another_kind() -> None:
     """Knative has Services of its own, which do not stand for those of the cluster."""
     meta = {"name": "shop", "namespace": "n"}
-    own = {"apiVersion": "v1", "kind": "Service", "metadata": meta, "spec": {"type": "ExternalName"}}
+    own = {
+        "apiVersion": "v1",
+        "kind": "Service",
+        "metadata": meta,
+        "spec": {"type": "ExternalName"},
+    }
     other = {"apiVersion": "serving.knative.dev/v1", "kind": "Service", "metadata": meta}
     held = backup.Backup(Path("b"), {Key.of(other): other})
     live = {Key.of(one): one for one in (own, other)}
     judge = Judge()
     manifests.readable(
-        judge, manifests.BackupInspection(Path("b"), held, [], live, {}), ManifestsPlan(required=["Service"])
+        judge,
+        manifests.BackupInspection(Path("b"), held, [], live, {}),
+        ManifestsPlan(required=["Service"]),
     )
     assert judge.conclude()[0] is Verdict.FAILED, judge.findings
 
 
 def test_a_finding_of_a_comparison_has_its_object() -> None:
-    deployment = {"apiVersion": "apps/v1", "kind": "Deployment", "metadata": {"name": "web", "namespace": "shop"}}
+    deployment = {
+        "apiVersion": "apps/v1",
+        "kind": "Deployment",
+        "metadata": {"name": "web", "namespace": "shop"},
+    }
     comparison = completeness.compare({Key.of(deployment): deployment}, {})
     completeness.report(judge := Judge(), comparison, extra_allowed=True)
-    assert [(f.code, f.object) for f in judge.findings] == [("missing-object", ObjectRef.of(deployment))]
+    assert [(f.code, f.object) for f in judge.findings] == [
+        ("missing-object", ObjectRef.of(deployment))
+    ]

@@ -28,11 +28,15 @@ from pytest_k8sha.suites.restore import manifests
 from pytest_k8sha.systems.etcd import restore_checks as etcd
 
 
-def named(kind: str, name: str, namespace: str = "", *owners: str, api: str = "v1") -> dict[str, Any]:
+def named(
+    kind: str, name: str, namespace: str = "", *owners: str, api: str = "v1"
+) -> dict[str, Any]:
     """An object with ``owners``, kinds that are its controllers."""
     meta: dict[str, Any] = {"name": name, **({"namespace": namespace} if namespace else {})}
     if owners:
-        meta["ownerReferences"] = [{"kind": owner, "name": "o", "controller": True} for owner in owners]
+        meta["ownerReferences"] = [
+            {"kind": owner, "name": "o", "controller": True} for owner in owners
+        ]
     return {"apiVersion": api, "kind": kind, "metadata": meta}
 
 
@@ -94,7 +98,12 @@ def test_what_the_cluster_makes_again_is_left_out(obj: dict[str, Any]) -> None:
         (
             named("ClusterRoleBinding", "cluster-admin", api="rbac.authorization.k8s.io/v1"),
             {"labels": {"kubernetes.io/bootstrapping": "rbac-defaults"}},
-            {"subjects": [{"kind": "Group", "name": "system:masters"}, {"kind": "User", "name": "alice"}]},
+            {
+                "subjects": [
+                    {"kind": "Group", "name": "system:masters"},
+                    {"kind": "User", "name": "alice"},
+                ]
+            },
             {"subjects": [{"kind": "Group", "name": "system:masters"}]},
         ),
         (
@@ -106,7 +115,12 @@ def test_what_the_cluster_makes_again_is_left_out(obj: dict[str, Any]) -> None:
             {"rules": [{"apiGroups": [""], "resources": ["pods", "secrets"], "verbs": ["get"]}]},
             {"rules": [{"apiGroups": [""], "resources": ["pods"], "verbs": ["get"]}]},
         ),
-        (named("Namespace", "orders", "shop", api="servicebus.azure.com/v1"), {}, {"spec": {"sku": "Premium"}}, {}),
+        (
+            named("Namespace", "orders", "shop", api="servicebus.azure.com/v1"),
+            {},
+            {"spec": {"sku": "Premium"}},
+            {},
+        ),
         (
             named("ServiceAccount", "builder", "shop"),
             {},
@@ -133,8 +147,13 @@ def test_a_job_keeps_its_manual_selector() -> None:
     template = {"metadata": {"labels": {"controller-uid": "u"}}}
     spec = {"selector": {"matchLabels": {"controller-uid": "u"}}, "template": template}
     job = named("Job", "import", "shop", api="batch/v1")
-    assert restore.clean({**job, "spec": {**spec, "manualSelector": True}})["spec"] == {**spec, "manualSelector": True}
-    assert restore.clean({**job, "spec": spec})["spec"] == {"template": {"metadata": {"labels": {}}}}
+    assert restore.clean({**job, "spec": {**spec, "manualSelector": True}})["spec"] == {
+        **spec,
+        "manualSelector": True,
+    }
+    assert restore.clean({**job, "spec": spec})["spec"] == {
+        "template": {"metadata": {"labels": {}}}
+    }
 
 
 def test_endpoints_of_a_selector_are_the_clusters(tmp_path: Path) -> None:
@@ -143,7 +162,9 @@ def test_endpoints_of_a_selector_are_the_clusters(tmp_path: Path) -> None:
     selecting = {**named("Service", "orders", "shop"), "spec": {"selector": {"app": "orders"}}}
     plain = {**named("Service", "old-database", "shop"), "spec": {}}
     addresses = [named("Endpoints", name, "shop") for name in ("orders", "old-database", "nobodys")]
-    (tmp_path / "all.json").write_text(json.dumps({"kind": "List", "items": [selecting, plain, *addresses]}))
+    (tmp_path / "all.json").write_text(
+        json.dumps({"kind": "List", "items": [selecting, plain, *addresses]})
+    )
     found = [key.name for key in backup.read(tmp_path).objects if key.kind == "Endpoints"]
     assert found == ["old-database", "nobodys"]
 
@@ -162,18 +183,27 @@ def test_what_judges_others_is_restored_last() -> None:
     ]
     order = [key.kind for key, _ in restore.in_order({Key.of(one): one for one in given})]
     assert order[:4] == ["CustomResourceDefinition", "Namespace", "Deployment", "Ingress"]
-    assert order[4:] == ["APIService", "ValidatingAdmissionPolicy", "ValidatingWebhookConfiguration"]
+    assert order[4:] == [
+        "APIService",
+        "ValidatingAdmissionPolicy",
+        "ValidatingWebhookConfiguration",
+    ]
 
 
 def test_a_backup_of_what_each_cluster_has_restores_nothing(tmp_path: Path) -> None:
     """Rules leave out all that it holds: that is no restore that went well, neither by the command nor by the check."""
-    held = Backup(tmp_path, {Key.of(one): one for one in (named("Namespace", "default"), named("Node", "worker-1"))})
+    held = Backup(
+        tmp_path,
+        {Key.of(one): one for one in (named("Namespace", "default"), named("Node", "worker-1"))},
+    )
     cluster: Any = SimpleNamespace(state=SimpleNamespace(made=True), ceiling=Impact.DISRUPT)
     with pytest.raises(UsageError, match="contains no restorable objects"):
         restore.restore(held, cluster)
 
 
-def test_an_empty_cluster_has_nothing_to_back_up(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_an_empty_cluster_has_nothing_to_back_up(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     """An empty backup would restore, which proves nothing; no folder is made for it."""
     here = {Key.of(one): one for one in (named("Namespace", "default"), named("Node", "worker-1"))}
     monkeypatch.setattr(backup, "_time", lambda _: BEGAN)
@@ -191,22 +221,34 @@ def served(answer: Callable[[dict[str, Any]], Exception | None]) -> Any:
         if error := answer(body):
             raise error
 
-    discovery = SimpleNamespace(find=lambda *_: SimpleNamespace(path=lambda *words: "/".join(words)))
+    discovery = SimpleNamespace(
+        find=lambda *_: SimpleNamespace(path=lambda *words: "/".join(words))
+    )
     client = SimpleNamespace(discovery=discovery, request=request)
-    return SimpleNamespace(client=client, name="east", state=SimpleNamespace(made=True), ceiling=Impact.DISRUPT)
+    return SimpleNamespace(
+        client=client, name="east", state=SimpleNamespace(made=True), ceiling=Impact.DISRUPT
+    )
 
 
 def said(status: int, *causes: str) -> ApiError:
     """An answer of an API server; ``causes`` are as ``FIELD: MESSAGE``."""
     reported = [dict(zip(("field", "message"), cause.split(": "), strict=True)) for cause in causes]
-    return ApiError(status, method="PATCH", path="/", message=str(causes), details={"causes": reported})
+    return ApiError(
+        status, method="PATCH", path="/", message=str(causes), details={"causes": reported}
+    )
 
 
 def test_no_answer_is_no_refusal(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """What got none may be there all the same, and then it is restored; else that is unknown. What then lacks its
     namespace is as open; what the server refuses by its own rules is not."""
     broken = TransportError("timeout", method="PATCH", path="/", cause="30 s")
-    answers = {"forbidden": said(403), "lost": broken, "busy": said(503), "there": broken, "without": said(404)}
+    answers = {
+        "forbidden": said(403),
+        "lost": broken,
+        "busy": said(503),
+        "there": broken,
+        "without": said(404),
+    }
     objects = {Key.of(one): one for one in (named("Secret", name, "n") for name in answers)}
     there = {key: obj for key, obj in objects.items() if key.name == "there"}
     monkeypatch.setattr(restore, "_RETRY_TIMEOUT", 0.01)
@@ -214,8 +256,12 @@ def test_no_answer_is_no_refusal(tmp_path: Path, monkeypatch: pytest.MonkeyPatch
     monkeypatch.setattr(backup, "inventory", lambda _: (there, {}))
     judge = Judge()
     seen = manifests.BackupInspection(tmp_path, Backup(tmp_path, objects), [], {}, {})
-    manifests.restores(judge, seen, served(lambda body: answers[body["metadata"]["name"]]), Objectives())
-    verdicts = {finding.subject.rpartition("/")[2]: str(finding.verdict) for finding in judge.findings}
+    manifests.restores(
+        judge, seen, served(lambda body: answers[body["metadata"]["name"]]), Objectives()
+    )
+    verdicts = {
+        finding.subject.rpartition("/")[2]: str(finding.verdict) for finding in judge.findings
+    }
     del verdicts["time of the restore"]
     assert verdicts == {
         "forbidden": "failed",
@@ -227,7 +273,9 @@ def test_no_answer_is_no_refusal(tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 def test_a_pod_waits_for_its_namespace(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """It is forbidden as long as the controller manager has not made the namespace's ServiceAccount."""
     ready = set[str]()
-    objects = {Key.of(one): one for one in (named("Pod", "web", "shop"), named("Namespace", "shop"))}
+    objects = {
+        Key.of(one): one for one in (named("Pod", "web", "shop"), named("Namespace", "shop"))
+    }
     cluster = served(lambda body: said(403) if body["kind"] == "Pod" and not ready else None)
     cluster.await_namespace = ready.add
     monkeypatch.setattr(restore, "inventory", lambda _: ({}, {}))
@@ -239,8 +287,16 @@ def test_a_pod_waits_for_its_namespace(tmp_path: Path, monkeypatch: pytest.Monke
     ("own", "anew", "verdict"),
     [
         (["spec.selector: field is immutable"], [], Verdict.PASSED),
-        (["spec.selector: field is immutable", "spec.replicas: below 0"], ["spec.replicas: below 0"], Verdict.FAILED),
-        (["spec.scope: field is immutable"], ["metadata.name: is not PLURAL.GROUP"], Verdict.INCONCLUSIVE),
+        (
+            ["spec.selector: field is immutable", "spec.replicas: below 0"],
+            ["spec.replicas: below 0"],
+            Verdict.FAILED,
+        ),
+        (
+            ["spec.scope: field is immutable"],
+            ["metadata.name: is not PLURAL.GROUP"],
+            Verdict.INCONCLUSIVE,
+        ),
     ],
 )
 def test_what_cannot_be_changed_is_no_mistake_of_the_backup(
@@ -257,7 +313,9 @@ def test_what_cannot_be_changed_is_no_mistake_of_the_backup(
     for live, wanted in ((held, verdict), ({}, Verdict.FAILED)):
         judge = Judge()
         manifests.accepted(
-            judge, served(answer), manifests.BackupInspection(tmp_path, Backup(tmp_path, held), [], live, {})
+            judge,
+            served(answer),
+            manifests.BackupInspection(tmp_path, Backup(tmp_path, held), [], live, {}),
         )
         assert judge.conclude()[0] is wanted, judge.findings
 
@@ -274,7 +332,9 @@ def test_the_command_ends_with_1_when_something_did_not_come_back(
     monkeypatch.setattr(command, "_add_namespaces", lambda *_: [])  # theirs is there
     monkeypatch.setattr(restore, "inventory", lambda _: ({}, {}))
     monkeypatch.setattr(backup, "inventory", lambda _: (live, {}))
-    done = CliRunner().invoke(app, ["restore", "manifests", str(tmp_path), "--into", "east", "--json"])
+    done = CliRunner().invoke(
+        app, ["restore", "manifests", str(tmp_path), "--into", "east", "--json"]
+    )
     assert done.exit_code == code, done.output
     assert json.loads(done.stdout)["applied"] == 1
 
@@ -312,7 +372,10 @@ def test_an_old_object_must_be_in_the_backup_whenever_it_was_edited(tmp_path: Pa
     before = dated("edited", old)
     held = Backup(tmp_path, {Key.of(before): before}, about={"started": BEGAN})
     judge = Judge()
-    manifests.complete(judge, manifests.BackupInspection(tmp_path, held, [], {Key.of(one): one for one in live}, {}))
+    manifests.complete(
+        judge,
+        manifests.BackupInspection(tmp_path, held, [], {Key.of(one): one for one in live}, {}),
+    )
     found = {finding.subject.rpartition("/")[2]: finding for finding in judge.findings}
     assert {name: str(f.verdict) for name, f in found.items()} == {
         "missing": "failed",
@@ -355,6 +418,8 @@ def test_a_kind_that_came_after_the_backup_is_not_missing(tmp_path: Path) -> Non
         live = [note, dated("a", made, kind="Deed")]
         judge = Judge()
         manifests.readable(
-            judge, manifests.BackupInspection(tmp_path, held, [], {Key.of(o): o for o in live}, {}), ManifestsPlan()
+            judge,
+            manifests.BackupInspection(tmp_path, held, [], {Key.of(o): o for o in live}, {}),
+            ManifestsPlan(),
         )
         assert judge.conclude()[0] is verdict

@@ -49,24 +49,47 @@ def plan(**keys: Any) -> ApplicationPlan:
         ([], {}, None),
         ([("db-1.sql.gz", 900, 0), ("db-2.sql.gz", 0, 60)], {}, ("db-2.sql.gz", 0)),
         ([("mon.sql", 900, 0), ("tue.sql", 0, DAY)], {}, ("tue.sql", 0)),
-        ([("db.sql", 0, 0), ("db.sql.sha256", 80, 1), ("job.log", 500, 2), (".keep", 9, 3)], {}, ("db.sql", 0)),
+        (
+            [("db.sql", 0, 0), ("db.sql.sha256", 80, 1), ("job.log", 500, 2), (".keep", 9, 3)],
+            {},
+            ("db.sql", 0),
+        ),
         ([("db.dump", 900, 0), ("roles.sql", 50, 5)], {}, ("db.dump", 900)),
         ([("db.dump", 900, 0), ("roles.sql", 50, 5)], {"file": "*.sql"}, ("roles.sql", 50)),
         ([("a/1.dump", 9, 0), ("b/2.dump", 90, DAY)], {"prefix": "a/"}, ("a/1.dump", 9)),
-        ([("1/toc.dat", 5, 0), ("2/toc.dat", 5, DAY), ("2/7.dat.gz", 20, DAY), ("2/", 0, DAY)], {}, ("2", 25)),
-        ([("db-1/toc.dat", 5, 0), ("db-1/7.dat", 2, 0), ("x-2/toc.dat", 5, DAY)], {"file": "db-*"}, ("db-1", 7)),
+        (
+            [("1/toc.dat", 5, 0), ("2/toc.dat", 5, DAY), ("2/7.dat.gz", 20, DAY), ("2/", 0, DAY)],
+            {},
+            ("2", 25),
+        ),
+        (
+            [("db-1/toc.dat", 5, 0), ("db-1/7.dat", 2, 0), ("x-2/toc.dat", 5, DAY)],
+            {"file": "db-*"},
+            ("db-1", 7),
+        ),
         ([("toc.dat", 5, 0), ("7.dat", 2, 0)], {}, ("/", 7)),
-        ([("1/toc.dat", 5, 0), ("next.tmp/toc.dat", 9, DAY), (".part/toc.dat", 9, DAY)], {}, ("1", 5)),
+        (
+            [("1/toc.dat", 5, 0), ("next.tmp/toc.dat", 9, DAY), (".part/toc.dat", 9, DAY)],
+            {},
+            ("1", 5),
+        ),
     ],
 )
-def test_the_newest_dump_is_chosen(files: list[tuple[str, int, int]], keys: dict[str, str], expected: Any) -> None:
+def test_the_newest_dump_is_chosen(
+    files: list[tuple[str, int, int]], keys: dict[str, str], expected: Any
+) -> None:
     """Neither an earlier dump nor another file of the job hides an empty one."""
-    dump = dump_stores.newest(dump_stores.dumps([StoredFile(*file) for file in files], plan(**keys), DIRECTORY))
+    dump = dump_stores.newest(
+        dump_stores.dumps([StoredFile(*file) for file in files], plan(**keys), DIRECTORY)
+    )
     assert (dump and (str(dump), dump.size)) == expected
 
 
 def test_a_plan_without_a_database_means_all_of_them() -> None:
-    assert (aged(plan(), 60).only_database, aged(plan(database="postgres"), 60).only_database) == ("", "postgres")
+    assert (aged(plan(), 60).only_database, aged(plan(database="postgres"), 60).only_database) == (
+        "",
+        "postgres",
+    )
     assert plan(database="shop", all_databases=True).only_database == ""
     assert plan(database="").all_databases
 
@@ -75,7 +98,9 @@ def test_a_redis_database_may_be_a_number() -> None:
     assert plan(database=0).only_database == "0"
 
 
-def fetch(monkeypatch: pytest.MonkeyPatch, files: list[tuple[str, int, int]], runs: list[Run], now: float) -> Any:
+def fetch(
+    monkeypatch: pytest.MonkeyPatch, files: list[tuple[str, int, int]], runs: list[Run], now: float
+) -> Any:
     """Returns a trial that has selected one of the files."""
     monkeypatch.setattr(stored_dumps, "server_time", lambda _: now)
     monkeypatch.setattr(job_runs, "runs", lambda *_: runs)
@@ -88,22 +113,33 @@ def fetch(monkeypatch: pytest.MonkeyPatch, files: list[tuple[str, int, int]], ru
 
 
 @pytest.mark.parametrize(("age", "expected"), [(60, "1.sql"), (3600, "2.sql")])
-def test_a_job_that_never_ends_does_not_hide_its_dump(age: int, expected: str, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_job_that_never_ends_does_not_hide_its_dump(
+    age: int, expected: str, monkeypatch: pytest.MonkeyPatch
+) -> None:
     """A sidecar keeps a job active after its dump is stored."""
     files, runs = [("1.sql", 9, 50), ("2.sql", 9, 9 * DAY)], [Run(0, 60), Run(9 * DAY - 50, None)]
     assert fetch(monkeypatch, files, runs, 9 * DAY + age).dump.path == expected
 
 
 @pytest.mark.parametrize(("now", "is_bad"), [(3600, False), (2 * DAY, True)])
-def test_a_job_that_hangs_without_a_dump_fails(now: int, is_bad: bool, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_job_that_hangs_without_a_dump_fails(
+    now: int, is_bad: bool, monkeypatch: pytest.MonkeyPatch
+) -> None:
     with pytest.raises(Inconclusive, match="has no dump") as raised:
         fetch(monkeypatch, [], [Run(0, None)], now)
     assert isinstance(raised.value, BadDump) is is_bad
 
 
 @pytest.mark.parametrize("runs", [[], [Run(DAY - 9, DAY + 9)]])
-def test_the_other_dumps_of_a_run_are_named(runs: list[Run], monkeypatch: pytest.MonkeyPatch) -> None:
-    trial = fetch(monkeypatch, [("old.sql", 9, 0), ("shop.sql", 9, DAY), ("users.sql", 0, DAY)], runs, DAY + 60)
+def test_the_other_dumps_of_a_run_are_named(
+    runs: list[Run], monkeypatch: pytest.MonkeyPatch
+) -> None:
+    trial = fetch(
+        monkeypatch,
+        [("old.sql", 9, 0), ("shop.sql", 9, DAY), ("users.sql", 0, DAY)],
+        runs,
+        DAY + 60,
+    )
     [finding] = trial.judge.findings
     assert (finding.verdict, finding.seen.partition(";")[0]) == (
         Verdict.NOT_EVALUATED,
@@ -115,11 +151,19 @@ def test_a_file_belongs_to_the_run_that_wrote_it() -> None:
     """The run at 500 hangs. It hides neither the file before it nor that of a later run."""
     runs = [Run(100, 200), Run(500, None), Run(800, 900)]
     assert [job_runs.start_of(time, runs) for time in (50, 199, 600, 899)] == [None, 100, None, 800]
-    assert [job_runs.is_unfinished(time, runs) for time in (50, 199, 600, 899)] == [False, False, True, False]
+    assert [job_runs.is_unfinished(time, runs) for time in (50, 199, 600, 899)] == [
+        False,
+        False,
+        True,
+        False,
+    ]
 
 
 def test_runs_come_from_its_own_jobs_or_its_status() -> None:
-    status = {"lastScheduleTime": "1970-01-01T00:10:00Z", "lastSuccessfulTime": "1970-01-01T00:11:00Z"}
+    status = {
+        "lastScheduleTime": "1970-01-01T00:10:00Z",
+        "lastSuccessfulTime": "1970-01-01T00:11:00Z",
+    }
     cronjob = {"metadata": {"uid": "1"}, "status": status}
 
     def job(owner: str) -> dict[str, Any]:
@@ -155,7 +199,9 @@ def tar(**files: bytes) -> bytes:
 
 def unpacked(folder: Path, content: bytes) -> dict[str, bytes]:
     (folder / "dump").write_bytes(content)
-    done = processes.run(["sh", "-c", scratch_pod.UNPACK], cwd=folder, timeout=60, check=False, env=dict(os.environ))
+    done = processes.run(
+        ["sh", "-c", scratch_pod.UNPACK], cwd=folder, timeout=60, check=False, env=dict(os.environ)
+    )
     scratch_pod.raise_for_unpacking(Executed(done.code, done.stdout, done.stderr))
     files = [path for path in folder.rglob("*") if path.is_file() and path.name != "unpack.log"]
     return {path.relative_to(folder).as_posix(): path.read_bytes() for path in files}
@@ -168,7 +214,10 @@ def unpacked(folder: Path, content: bytes) -> dict[str, bytes]:
         (gzip.compress(gzip.compress(b"rows")), {"dump": b"rows"}),
         (tar(only=gzip.compress(b"rows")), {"dump": b"rows"}),
         (tar(tmp__only=b"rows"), {"dump": b"rows"}),
-        (gzip.compress(tar(top__db__a=b"1", top__db__b=b"")), {"dump/top/db/a": b"1", "dump/top/db/b": b""}),
+        (
+            gzip.compress(tar(top__db__a=b"1", top__db__b=b"")),
+            {"dump/top/db/a": b"1", "dump/top/db/b": b""},
+        ),
     ],
     ids=["plain", "gzip twice", "tar of gzip", "tar of one path", "tar of a directory"],
 )
@@ -186,7 +235,14 @@ def test_each_layer_is_unpacked(content: bytes, files: dict[str, bytes], tmp_pat
         (tar(a=b"1", b=b"2")[:1024], "dump-truncated"),
         (gzip.compress(tar(a=bytes(9000), b=b"2")[:4096]), "dump-truncated"),
     ],
-    ids=["empty gzip", "empty tar", "empty files", "cut gzip", "tar cut between files", "tar cut in a file"],
+    ids=[
+        "empty gzip",
+        "empty tar",
+        "empty files",
+        "cut gzip",
+        "tar cut between files",
+        "tar cut in a file",
+    ],
 )
 def test_an_empty_or_truncated_layer_fails(content: bytes, code: str, tmp_path: Path) -> None:
     with pytest.raises(BadDump) as raised:
@@ -197,7 +253,10 @@ def test_an_empty_or_truncated_layer_fails(content: bytes, code: str, tmp_path: 
 def test_restore_errors_are_reported_without_their_data() -> None:
     scripts = DumpScripts("", "", "", error=r"^(ERROR \d+)", harmless="owner")
     output = "ERROR 1 no owner\nnotice\n" + "ERROR 2 bad value 'secret'\n" * 5
-    assert scratch_pod.load_errors(Executed(0, output, ""), scripts) == ("ERROR 2; ERROR 2; ERROR 2; 2 more", 1)
+    assert scratch_pod.load_errors(Executed(0, output, ""), scripts) == (
+        "ERROR 2; ERROR 2; ERROR 2; 2 more",
+        1,
+    )
     assert scratch_pod.load_errors(Executed(3, "secret", ""), scripts) == ("exit code 3", 0)
     for unknown in ("ERROR 2 No space left on device", "x" * scratch_pod.MAX_OUTPUT):
         with pytest.raises(Inconclusive):
@@ -207,21 +266,39 @@ def test_restore_errors_are_reported_without_their_data() -> None:
 def test_an_evicted_pod_is_not_a_bad_dump() -> None:
     scratch_pod.raise_if_lost({"status": {"containerStatuses": [{"state": {"running": {}}}]}})
     with pytest.raises(Inconclusive, match="exceeds the limit") as raised:
-        scratch_pod.raise_if_lost({"status": {"message": "emptyDir exceeds the limit"}}, BadDump("is cut", "code"))
+        scratch_pod.raise_if_lost(
+            {"status": {"message": "emptyDir exceeds the limit"}}, BadDump("is cut", "code")
+        )
     assert not isinstance(raised.value, BadDump)
 
 
 def test_the_scratch_pod_gets_no_access_of_its_source() -> None:
     """Only the container with the job's image and user mounts the claim, read-only and on the claim's node."""
-    server = {"name": "db", "image": "db", "env": [{"name": "PASSWORD"}], "securityContext": {"privileged": True}}
+    server = {
+        "name": "db",
+        "image": "db",
+        "env": [{"name": "PASSWORD"}],
+        "securityContext": {"privileged": True},
+    }
     source = {"containers": [server], "securityContext": {"runAsUser": 0}, "hostNetwork": True}
     writer = {"name": "dump", "image": "tools", "volumeMounts": [{"name": "out"}]}
     volumes = [{"name": "out", "persistentVolumeClaim": {"claimName": "dumps"}}]
-    job = {"containers": [{"image": "proxy"}, writer], "volumes": volumes, "securityContext": {"runAsUser": 7}}
-    pod = scratch_manifest.pod("p", plan(), source, "db", user=(99, 98), job=job, claim="dumps", node="n1")
+    job = {
+        "containers": [{"image": "proxy"}, writer],
+        "volumes": volumes,
+        "securityContext": {"runAsUser": 7},
+    }
+    pod = scratch_manifest.pod(
+        "p", plan(), source, "db", user=(99, 98), job=job, claim="dumps", node="n1"
+    )
     spec = pod["spec"]
     assert [
-        (c["image"], c["securityContext"]["runAsUser"], c["securityContext"]["privileged"], len(c["volumeMounts"]))
+        (
+            c["image"],
+            c["securityContext"]["runAsUser"],
+            c["securityContext"]["privileged"],
+            len(c["volumeMounts"]),
+        )
         for c in spec["containers"]
     ] == [("db", 99, False, 1), ("tools", 7, False, 2)]
     assert spec["volumes"][1]["persistentVolumeClaim"] == {"claimName": "dumps", "readOnly": True}
@@ -229,16 +306,31 @@ def test_the_scratch_pod_gets_no_access_of_its_source() -> None:
     assert [word for word in ("PASSWORD", "hostNetwork") if word in str(pod)] == []
     policy = scratch_manifest.network_policy("p")["spec"]
     assert policy["podSelector"]["matchLabels"].items() <= pod["metadata"]["labels"].items()
-    assert (policy.keys(), policy["policyTypes"]) == ({"podSelector", "policyTypes"}, ["Ingress", "Egress"])
+    assert (policy.keys(), policy["policyTypes"]) == (
+        {"podSelector", "policyTypes"},
+        ["Ingress", "Egress"],
+    )
 
 
 def test_the_scratch_server_has_the_image_volumes_of_the_source() -> None:
     """CloudNativePG mounts extensions that way. No other volume is carried over."""
     image = {"reference": "example.test/pgvector:18", "pullPolicy": "IfNotPresent"}
-    volumes = [{"name": "home", "image": image}, {"name": "data", "persistentVolumeClaim": {"claimName": "data"}}]
-    mounts = [{"name": "home", "mountPath": "/extensions/pgvector"}, {"name": "data", "mountPath": "/data"}]
-    source = {"containers": [{"name": "db", "image": "db", "volumeMounts": mounts}], "volumes": volumes}
+    volumes = [
+        {"name": "home", "image": image},
+        {"name": "data", "persistentVolumeClaim": {"claimName": "data"}},
+    ]
+    mounts = [
+        {"name": "home", "mountPath": "/extensions/pgvector"},
+        {"name": "data", "mountPath": "/data"},
+    ]
+    source = {
+        "containers": [{"name": "db", "image": "db", "volumeMounts": mounts}],
+        "volumes": volumes,
+    }
     spec = scratch_manifest.pod("p", plan(), source, "db")["spec"]
     by_name = {volume["name"]: volume.get("image") for volume in spec["volumes"]}
-    mounted = [(mount["mountPath"], by_name[mount["name"]]) for mount in spec["containers"][0]["volumeMounts"]]
+    mounted = [
+        (mount["mountPath"], by_name[mount["name"]])
+        for mount in spec["containers"][0]["volumeMounts"]
+    ]
     assert (mounted[1:], len(by_name)) == ([("/extensions/pgvector", image)], 2)

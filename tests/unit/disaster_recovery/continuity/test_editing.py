@@ -104,10 +104,19 @@ def test_a_quoted_text_becomes_a_block(tmp_path: Path) -> None:
     """`kubectl get -o yaml` quotes a text with blanks at the end of a line, all in one line of the file."""
     quoted = json.dumps(PLAIN, ensure_ascii=False)
     path = tmp_path / "file.yaml"
-    with edited(write(path, f"kind: ConfigMap\ndata:\n  b.yaml: {quoted}  # ours\nmetadata: {{name: a}}\n")) as data:
+    with edited(
+        write(path, f"kind: ConfigMap\ndata:\n  b.yaml: {quoted}  # ours\nmetadata: {{name: a}}\n")
+    ) as data:
         data["improvements"][0]["status"] = "completed"
-    block = indent(PLAIN.replace("status: planned\n", "status: completed\n", 1), "    ", lambda line: line != "\n")
-    assert path.read_text() == f"kind: ConfigMap\ndata:\n  b.yaml: |  # ours\n{block}metadata: {{name: a}}\n"
+    block = indent(
+        PLAIN.replace("status: planned\n", "status: completed\n", 1),
+        "    ",
+        lambda line: line != "\n",
+    )
+    assert (
+        path.read_text()
+        == f"kind: ConfigMap\ndata:\n  b.yaml: |  # ours\n{block}metadata: {{name: a}}\n"
+    )
 
 
 def empty(document: Document, meanwhile: str) -> None:
@@ -120,7 +129,10 @@ def empty(document: Document, meanwhile: str) -> None:
 def test_a_file_that_cannot_take_the_change_is_left_alone(tmp_path: Path) -> None:
     """Where it has changed meanwhile, and where a ConfigMap stands between braces, which hold no block."""
     path, braces = tmp_path / "file.yaml", '{"data": {"a.yaml": "improvements: []"}}'
-    for before, after, message in ((PLAIN, f"{PLAIN}# more\n", "has changed since"), (braces, braces, "as a block")):
+    for before, after, message in (
+        (PLAIN, f"{PLAIN}# more\n", "has changed since"),
+        (braces, braces, "as a block"),
+    ):
         document = write(path, before)
         with pytest.raises(UsageError, match=message):
             empty(document, after)

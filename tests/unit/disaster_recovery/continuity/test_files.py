@@ -33,13 +33,23 @@ def problems(path: Path, text: str) -> list[tuple[int, str, str]]:
 def test_a_folder_is_read_by_what_its_files_hold() -> None:
     """The impact analysis in a ConfigMap and the plain files beside it, with the values that stand there."""
     opened = files.load([EXAMPLES])
-    (analysis,), (calendar,), (tracking,) = opened.impact_analyses, opened.schedules, opened.trackings
+    (analysis,), (calendar,), (tracking,) = (
+        opened.impact_analyses,
+        opened.schedules,
+        opened.trackings,
+    )
     shop = analysis.content.services[0]
     assert (shop.name, shop.rto, shop.rpo, shop.priority) == ("网上商店", 1800, 300, 2)
     assert shop.impact == {"financial": "high", "reputation": "high"}
     assert [scenario.estimated_rto for scenario in analysis.content.scenarios] == [120, 600]
-    assert [str(drill.date) for _, drill in calendar.content.drills()] == ["2026-02-10", "2026-09-08"]
-    assert [improvement.status for improvement in tracking.content.improvements] == ["completed", "planned"]
+    assert [str(drill.date) for _, drill in calendar.content.drills()] == [
+        "2026-02-10",
+        "2026-09-08",
+    ]
+    assert [improvement.status for improvement in tracking.content.improvements] == [
+        "completed",
+        "planned",
+    ]
 
 
 def test_the_examples_are_as_their_schemas_say() -> None:
@@ -87,10 +97,15 @@ def test_mistakes_have_the_line_of_the_file(tmp_path: Path) -> None:
     ) == [
         (7, "business_services.0.RTO", "is not known; did you mean 'rto'?"),
         (6, "business_services.0.rto", "Field required"),
-        (8, "business_services.0.rpo", "'soon' is not a duration; write it as 30s, 15m, 1h30m or 30d"),
+        (
+            8,
+            "business_services.0.rpo",
+            "'soon' is not a duration; write it as 30s, 15m, 1h30m or 30d",
+        ),
     ]
     ((line, field, message),) = problems(
-        tmp_path / "b.yaml", "annual_drills:\n- quarter: 1\n  drills:\n  - name: a\n    date: 01/02/2026\n"
+        tmp_path / "b.yaml",
+        "annual_drills:\n- quarter: 1\n  drills:\n  - name: a\n    date: 01/02/2026\n",
     )
     assert (line, field) == (5, "annual_drills.0.drills.0.date")
     assert "'01/02/2026' is not a date that begins with the year" in message
@@ -101,7 +116,9 @@ def test_keys_of_other_readers_are_left_alone(tmp_path: Path) -> None:
     path = tmp_path / "bia.yaml"
     path.write_text(f"services:\n- {{{SERVICE}, on_call: 王伟, wiki: null}}\n")
     assert bia.load(path).services[0].name == "商店"
-    ((_, field, message),) = problems(path, f"services:\n- {{{SERVICE}, priority: 1, recovery_priority: 2}}\n")
+    ((_, field, message),) = problems(
+        path, f"services:\n- {{{SERVICE}, priority: 1, recovery_priority: 2}}\n"
+    )
     assert field == "services.0.recovery_priority"
     assert "means the same as 'priority'" in message
 
@@ -155,10 +172,12 @@ def test_the_restore_suite_judges_such_a_file(tmp_path: Path) -> None:
     example, judge = bia.load(EXAMPLES / "bia.yaml"), Judge()
     restore_bia.fitting(judge, example)
     assert judge.conclude()[0] is Verdict.PASSED
-    skipped = [finding.subject for finding in judge.findings if finding.verdict is Verdict.NOT_EVALUATED]
-    assert skipped == [f"网上商店 depends on 短信平台: {objective}" for objective in ("RTO", "RPO")] + [
-        "月度报表 depends on 备份存储: RPO"
+    skipped = [
+        finding.subject for finding in judge.findings if finding.verdict is Verdict.NOT_EVALUATED
     ]
+    assert skipped == [
+        f"网上商店 depends on 短信平台: {objective}" for objective in ("RTO", "RPO")
+    ] + ["月度报表 depends on 备份存储: RPO"]
     judge = Judge()
     restore_bia.feasible(judge, example)
     assert judge.conclude()[0] is Verdict.PASSED

@@ -44,7 +44,9 @@ def _in_a_repository(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
 
 
 def drill(day: int, **options: Any) -> drill_record.DrillResult:
-    path = write_drill(Path(f"k8sha-out/drills/{day}"), started=datetime(2025, 3, day, 9, tzinfo=UTC), **options)
+    path = write_drill(
+        Path(f"k8sha-out/drills/{day}"), started=datetime(2025, 3, day, 9, tzinfo=UTC), **options
+    )
     return drill_record.load(path)[-1]
 
 
@@ -62,7 +64,9 @@ def test_a_finding_is_opened_once_closed_by_a_pass_and_opened_again() -> None:
     assert "opened IMP-2025-008" in follow_up.after_drill(FILE, drill(10, rto=SLOW))[0]
     assert "IMP-2025-008 stays open" in follow_up.after_drill(FILE, drill(11, rto=SLOW))[0]
     passed = drill(12)
-    assert follow_up.after_drill(FILE, passed) == ["closed IMP-2025-008: the drill lost-quorum passed on 2025-03-12"]
+    assert follow_up.after_drill(FILE, passed) == [
+        "closed IMP-2025-008: the drill lost-quorum passed on 2025-03-12"
+    ]
     assert files.load([FILE]).improvements[1].record_heads == [passed.records[0].head]
     follow_up.after_drill(FILE, drill(13, rto=SLOW))
     assert statuses() == ["in-progress", "completed", "open"]
@@ -84,7 +88,9 @@ def test_a_finding_is_opened_once_closed_by_a_pass_and_opened_again() -> None:
         (11, {}, ("Stop two", "Stop three"), "without the step 'Stop three members'"),
     ],
 )
-def test_a_weaker_drill_closes_nothing(day: int, options: dict[str, Any], edit: tuple[str, str], reason: str) -> None:
+def test_a_weaker_drill_closes_nothing(
+    day: int, options: dict[str, Any], edit: tuple[str, str], reason: str
+) -> None:
     """An older run, one that did not pass, another cluster, a looser limit, another fault."""
     follow_up.after_drill(FILE, drill(10, rto=SLOW))
     FILE.write_text(FILE.read_text().replace(*edit))
@@ -122,7 +128,11 @@ def test_a_word_closes_nothing() -> None:
     failed = drill(10, rto=SLOW)
     follow_up.after_drill(FILE, failed)
     text = FILE.read_text().replace('"open"', "completed") + "  completed_at: 2025-03-11\n"
-    for head, reason in {"": "without a record", "ab": "not among", failed.records[0].head: "has not passed"}.items():
+    for head, reason in {
+        "": "without a record",
+        "ab": "not among",
+        failed.records[0].head: "has not passed",
+    }.items():
         FILE.write_text(f"{text}  verification: {{result: passed, record_heads: [{head}]}}\n")
         result = bcp("check", "--records", "k8sha-out")
         assert (result.exit_code, reason in result.output) == (1, True), result.output
@@ -149,7 +159,10 @@ def test_a_check_closes_when_it_has_passed_on_each_cluster() -> None:
         ({"eu": "passed", "us": "not evaluated"}, "has no result for us"),
         ({"eu": "failed", "us": "passed"}, "has not passed on eu"),
         ({"eu": "passed"}, "has not passed on eu"),
-        ({"eu": "passed"}, "closed IMP-2025-007: the check AVL-SPR-001 on eu, us passed on 2025-03-09"),
+        (
+            {"eu": "passed"},
+            "closed IMP-2025-007: the check AVL-SPR-001 on eu, us passed on 2025-03-09",
+        ),
     ]
     for day, (verdicts, expected) in enumerate(nights, 5):
         with patch.object(clock, "wall", return_value=datetime(2025, 3, day, 2, tzinfo=UTC)):
@@ -157,7 +170,9 @@ def test_a_check_closes_when_it_has_passed_on_each_cluster() -> None:
                 record.append("run.start")
                 for cluster, verdict in verdicts.items():
                     record.append("cluster", {"name": cluster, "uid": cluster, "made": day == 8})
-                    record.append("result", {"check": "AVL-SPR-001", "cluster": cluster, "verdict": verdict})
+                    record.append(
+                        "result", {"check": "AVL-SPR-001", "cluster": cluster, "verdict": verdict}
+                    )
                 record.append("run.end")
         assert expected in bcp("update").output
     assert bcp("check", "--records", "k8sha-out").exit_code == 0

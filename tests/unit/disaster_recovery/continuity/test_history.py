@@ -33,7 +33,9 @@ def _in_a_repository(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
 
 def drill(day: str, **options: Any) -> Path:
     options = {"scheduled": FAILOVER, "service": SHOP, **options}
-    return write_drill(Path("k8sha-out/drills", day), started=datetime.fromisoformat(f"{day}T09:00Z"), **options)
+    return write_drill(
+        Path("k8sha-out/drills", day), started=datetime.fromisoformat(f"{day}T09:00Z"), **options
+    )
 
 
 def k8sha(*arguments: str, on: str = "2026-03-01") -> Result:
@@ -47,7 +49,10 @@ def edit(path: str | Path, old: str, new: str) -> None:
 
 
 def statuses(on: str = "2026-03-01") -> list[tuple[str, str | None]]:
-    return [(row["status"], row["verdict"]) for row in json.loads(k8sha("calendar", "--json", on=on).stdout)["drills"]]
+    return [
+        (row["status"], row["verdict"])
+        for row in json.loads(k8sha("calendar", "--json", on=on).stdout)["drills"]
+    ]
 
 
 def test_a_drill_is_planned_due_overdue_and_done() -> None:
@@ -62,7 +67,13 @@ def test_a_drill_is_planned_due_overdue_and_done() -> None:
 
 @pytest.mark.parametrize(
     "options",
-    [{"status": "crashed"}, {"status": "aborted"}, {"type": "tabletop"}, {"service": "x"}, {"day": "2026-01-05"}],
+    [
+        {"status": "crashed"},
+        {"status": "aborted"},
+        {"type": "tabletop"},
+        {"service": "x"},
+        {"day": "2026-01-05"},
+    ],
 )
 def test_another_or_an_unfinished_run_leaves_a_drill_overdue(options: dict[str, str]) -> None:
     """The exit code says so."""
@@ -73,7 +84,10 @@ def test_another_or_an_unfinished_run_leaves_a_drill_overdue(options: dict[str, 
 
 def test_a_run_counts_for_one_date_and_an_overdue_drill_outlives_new_year() -> None:
     """A year without a drill is no success."""
-    entries = [{"name": "Quorum", "drill_name": "lost-quorum", "date": day} for day in ("2025-12-10", "2025-12-17")]
+    entries = [
+        {"name": "Quorum", "drill_name": "lost-quorum", "date": day}
+        for day in ("2025-12-10", "2025-12-17")
+    ]
     Path("schedule.yaml").write_text(json.dumps({"annual_drills": [{"drills": entries}]}))
     drill("2025-12-16", scheduled="")
     assert statuses("2025-12-31") == [("overdue", None), ("done", "passed")]
@@ -93,7 +107,10 @@ def test_an_event_keeps_its_uid_when_the_drill_moves() -> None:
     k8sha("calendar", "--ics", "before.ics")
     edit("schedule.yaml", "2026-02-10", "2026-03-10")
     k8sha("calendar", "--ics", "after.ics")
-    before, after = (icalendar.Calendar.from_ical(Path(f"{n}.ics").read_bytes()).events for n in ("before", "after"))
+    before, after = (
+        icalendar.Calendar.from_ical(Path(f"{n}.ics").read_bytes()).events
+        for n in ("before", "after")
+    )
     assert before[0]["uid"] == after[0]["uid"] != after[1]["uid"]
     assert (after[0].start, after[0]["summary"]) == (date(2026, 3, 10), f"{FAILOVER} (due)")
 
@@ -125,7 +142,9 @@ def verdict_of_shop(today: date = date(2026, 3, 1)) -> str:
     return readiness.of(files.load([Path()]), history.load([], today).drills, today)[1].verdict
 
 
-@pytest.mark.parametrize(("rto", "verdict"), [("30m", "passed"), ("31.4s", "inconclusive"), ("20s", "failed")])
+@pytest.mark.parametrize(
+    ("rto", "verdict"), [("30m", "passed"), ("31.4s", "inconclusive"), ("20s", "failed")]
+)
 def test_measurements_are_judged_by_the_bia_of_today(rto: str, verdict: str) -> None:
     """The drill passed its own limit of 60 s with [31.2, 31.6]. After a year it says nothing."""
     drill("2026-02-10")
@@ -140,7 +159,8 @@ def test_a_pass_elsewhere_or_an_edit_hides_no_failure() -> None:
     drill("2026-02-11", clusters=("laptop",))
     drill("2026-02-12", name="lost-pod")
     assert verdict_of_shop() == "failed"
-    failed.write_text("".join(failed.read_text().splitlines(keepends=True)[:-2]))  # killed before its verdict
+    # killed before its verdict.
+    failed.write_text("".join(failed.read_text().splitlines(keepends=True)[:-2]))
     assert verdict_of_shop() == "inconclusive"
     edit(failed, '"failed"', '"passed"')
     assert verdict_of_shop() == "inconclusive"
@@ -149,8 +169,14 @@ def test_a_pass_elsewhere_or_an_edit_hides_no_failure() -> None:
 def test_the_pages_have_measurements_steps_and_incidents() -> None:
     """The fault is no step of a runbook, and a verification without a record is marked."""
     drill("2026-02-10")
-    assert "1 of 3 services met RTO and RPO in drills, 2 not measured" in k8sha("bcp", "render", "--out", "bcp").output
-    runbook, page = Path(f"bcp/runbook-{SHOP}.md").read_text(), Path("bcp/improvements.md").read_text()
+    assert (
+        "1 of 3 services met RTO and RPO in drills, 2 not measured"
+        in k8sha("bcp", "render", "--out", "bcp").output
+    )
+    runbook, page = (
+        Path(f"bcp/runbook-{SHOP}.md").read_text(),
+        Path("bcp/improvements.md").read_text(),
+    )
     assert "<td>[31.2, 31.6] s</td>" in Path("bcp/plan.html").read_text()
     assert "| 1 | Decide: Restore from the snapshot? |" in runbook
     assert "Stop two members" not in runbook
@@ -163,7 +189,9 @@ def test_a_runbook_has_the_commands_that_the_drill_ran() -> None:
     """Without their secrets, and not from a copy that was changed."""
     folder = drill("2026-02-10").parent
     (run,) = history.load([folder], date(2026, 3, 1)).drills
-    source = b"steps: [{name: Fault, during: [{name: Restore, command: restore --password hunter22}]}]"
+    source = (
+        b"steps: [{name: Fault, during: [{name: Restore, command: restore --password hunter22}]}]"
+    )
     (folder / "drill.yaml").write_bytes(source)
     assert readiness.commands(run) == {}
     attachment = run.end.attachments[0].model_copy(update={"sha256": sha256(source).hexdigest()})
@@ -190,12 +218,22 @@ def test_a_withheld_copy_yields_to_its_original() -> None:
 def test_users_text_stays_text() -> None:
     """A name is no markup and no path, two names share no file, and a password is masked."""
     name = "../<b>a</b> | ![x](y) *z*"
-    service = {"criticality": "low", "rto": "1h", "rpo": "1h", "contacts": ["Ada"], "db": {"password": "hunter22"}}
-    Path("bia.yaml").write_text(json.dumps({"services": [{"name": text, **service} for text in (name, name.upper())]}))
+    service = {
+        "criticality": "low",
+        "rto": "1h",
+        "rpo": "1h",
+        "contacts": ["Ada"],
+        "db": {"password": "hunter22"},
+    }
+    Path("bia.yaml").write_text(
+        json.dumps({"services": [{"name": text, **service} for text in (name, name.upper())]})
+    )
     k8sha("bcp", "render", "--out", "bcp")
     assert f">{escape(name)}</a></td>" in Path("bcp/plan.html").read_text()
     runbooks = [path.read_text() for path in Path("bcp").glob("runbook-*.html")]
-    assert [("<li>Ada</li>" in text, "hunter22" in text) for text in runbooks] == [(True, False)] * 2
+    assert [("<li>Ada</li>" in text, "hunter22" in text) for text in runbooks] == [
+        (True, False)
+    ] * 2
 
 
 def test_the_times_of_an_incident_hold_across_zones() -> None:

@@ -27,20 +27,35 @@ metrics:
 
 @pytest.mark.parametrize(
     ("value", "corrected"),
-    [("5.7 days", "4.3 days"), ("4 days", "4 days"), ("4.4", "4.4"), ("104 hours", "104 hours"), (6, 4), (5.0, 4.3)],
+    [
+        ("5.7 days", "4.3 days"),
+        ("4 days", "4 days"),
+        ("4.4", "4.4"),
+        ("104 hours", "104 hours"),
+        (6, 4),
+        (5.0, 4.3),
+    ],
 )
 def test_a_rounded_figure_is_right(value: object, corrected: object) -> None:
     """4.33 days may be 4 or 5, and 4.3 or 4.4; a figure in another unit is left alone."""
     tracking = Tracking.model_validate(
         {
             "improvements": [
-                {"id": day, "title": "a", "status": "completed", "created_at": "2026-01-01", "completed_at": day}
+                {
+                    "id": day,
+                    "title": "a",
+                    "status": "completed",
+                    "created_at": "2026-01-01",
+                    "completed_at": day,
+                }
                 for day in ("2026-01-06", "2026-01-08", "2026-01-02")
             ],
             "metrics": {"average_completion_time": value},
         }
     )
-    assert [figure for _, _, figure in outdated(tracking)] == ([corrected] if corrected != value else [])
+    assert [figure for _, _, figure in outdated(tracking)] == (
+        [corrected] if corrected != value else []
+    )
 
 
 def test_figures_are_corrected_in_their_own_form(tmp_path: Path) -> None:

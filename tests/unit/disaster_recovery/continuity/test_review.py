@@ -31,7 +31,10 @@ def findings(folder: Path, **texts: str) -> list[tuple[str, str]]:
     """Field and message of all that does not add up in files of these texts."""
     for name, text in texts.items():
         (folder / f"{name}.yaml").write_text(text)
-    return [(problem.field, problem.message) for problem in review.contradictions(files.load([folder]), TODAY)]
+    return [
+        (problem.field, problem.message)
+        for problem in review.contradictions(files.load([folder]), TODAY)
+    ]
 
 
 def test_the_examples_add_up() -> None:
@@ -65,7 +68,9 @@ def test_the_examples_add_up() -> None:
         ),
     ],
 )
-def test_objectives_fit_what_they_rest_on(change: dict[str, str], field: str, message: str, tmp_path: Path) -> None:
+def test_objectives_fit_what_they_rest_on(
+    change: dict[str, str], field: str, message: str, tmp_path: Path
+) -> None:
     """Dependencies, the order of recovery, backups and strategies; equal times fit."""
     values = {"rto": "1h", "priority": "2", "backups": "5m", "estimate": "30m"} | change
     result = findings(tmp_path, bia=BIA.format(**values))
@@ -80,7 +85,9 @@ def test_a_critical_service_has_a_drill_each_year(tmp_path: Path) -> None:
         for name, level in (("shop", "critical"), ("web shop", "low"))
     )
     bia = f"services:\n{bia}"
-    schedule = "annual_drills: [{{quarter: Q1, drills: [{{name: {}, date: {}, services: [{}]}}]}}]\n"
+    schedule = (
+        "annual_drills: [{{quarter: Q1, drills: [{{name: {}, date: {}, services: [{}]}}]}}]\n"
+    )
     assert findings(tmp_path, bia=bia) == []  # without a calendar nothing is known
     for name, day, services, message in (
         ("failover", "2026-02-01", "shop", ""),
@@ -91,7 +98,10 @@ def test_a_critical_service_has_a_drill_each_year(tmp_path: Path) -> None:
         ("failover", "2026-02-01", "", "no drill of 2026 names it"),
     ):
         result = findings(tmp_path, bia=bia, schedule=schedule.format(name, day, services))
-        assert [field for field, _ in result] == (["services.0.name"] if message else []), (name, day)
+        assert [field for field, _ in result] == (["services.0.name"] if message else []), (
+            name,
+            day,
+        )
         assert all(message in text for _, text in result)
     result = findings(tmp_path, bia=bia, schedule=schedule.format("shop", "2026-02-01", "shoe"))
     assert result == [("annual_drills.0.drills.0.services.0", "no BIA file has a service 'shoe'")]
@@ -101,7 +111,9 @@ def test_a_drill_lies_in_its_quarter(tmp_path: Path) -> None:
     """Unless the year of the team begins in another month, so that most drills do not."""
     text = "annual_drills:\n- quarter: Q1\n  drills:\n" + 3 * "  - {{name: a, date: {}}}\n"
     stray = ("annual_drills.0.drills.2.date", "2026-04-03 is in Q2, and the drill is listed in Q1")
-    assert findings(tmp_path, schedule=text.format("2026-01-03", "2026-03-31", "2026-04-03")) == [stray]
+    assert findings(tmp_path, schedule=text.format("2026-01-03", "2026-03-31", "2026-04-03")) == [
+        stray
+    ]
     assert findings(tmp_path, schedule=text.format("2026-04-03", "2026-05-31", "2026-06-30")) == []
 
 
@@ -110,24 +122,54 @@ def test_a_drill_lies_in_its_quarter(tmp_path: Path) -> None:
     [
         (DONE, "", ""),
         ("title: a, status: In Progress, due: 2026-03-01", "", ""),
-        ("title: a, status: planned, due: 2026-02-28", "due", "was due on 2026-02-28 and is planned"),
-        ("title: a, status: planned, estimated_start: 2026-02-01", "estimated_start", "was to begin on 2026-02-01"),
-        (DONE.replace("passed", "failed"), "verification.result", "the result of its verification is 'failed'"),
+        (
+            "title: a, status: planned, due: 2026-02-28",
+            "due",
+            "was due on 2026-02-28 and is planned",
+        ),
+        (
+            "title: a, status: planned, estimated_start: 2026-02-01",
+            "estimated_start",
+            "was to begin on 2026-02-01",
+        ),
+        (
+            DONE.replace("passed", "failed"),
+            "verification.result",
+            "the result of its verification is 'failed'",
+        ),
         ("title: a, status: completed, completed_at: 2026-02-02", "status", "has no verification"),
         (f"{DONE}, created_at: 2026-02-03", "completed_at", "before it was created"),
-        (f"{DONE}, dependencies: [IMP-2]", "dependencies.0", "is completed, and waits for IMP-2, which is planned"),
-        (f"{DONE}, dependencies: [IMP-3]", "dependencies.0", "waits for IMP-3, which is in no file"),
+        (
+            f"{DONE}, dependencies: [IMP-2]",
+            "dependencies.0",
+            "is completed, and waits for IMP-2, which is planned",
+        ),
+        (
+            f"{DONE}, dependencies: [IMP-3]",
+            "dependencies.0",
+            "waits for IMP-3, which is in no file",
+        ),
         (
             "title: a, status: planned, estimated_start: 2026-04-01, depends_on: [IMP-2]",
             "depends_on.0",
             "IMP-1 begins on 2026-04-01 and waits for IMP-2, which is planned for 2026-05-01",
         ),
         ("title: a, status: planned, estimated_start: 2026-05-01, depends_on: [IMP-2]", "", ""),
-        ("title: a, status: open, depends_on: [IMP-4]", "depends_on.0", "waits for IMP-4, which is cancelled"),
-        ("title: a, status: open, due: 2026-04-01, depends_on: [IMP-2]", "depends_on.0", "is due on 2026-04-01"),
+        (
+            "title: a, status: open, depends_on: [IMP-4]",
+            "depends_on.0",
+            "waits for IMP-4, which is cancelled",
+        ),
+        (
+            "title: a, status: open, due: 2026-04-01, depends_on: [IMP-2]",
+            "depends_on.0",
+            "is due on 2026-04-01",
+        ),
     ],
 )
-def test_improvements_keep_their_order(entry: str, field: str, message: str, tmp_path: Path) -> None:
+def test_improvements_keep_their_order(
+    entry: str, field: str, message: str, tmp_path: Path
+) -> None:
     """One that waits for a later one, is overdue, or is closed without a proof is named; the others are not. The files
     of a folder know each other."""
     later = (
@@ -149,7 +191,10 @@ def test_the_command_prints_what_does_not_add_up(tmp_path: Path) -> None:
     assert check(EXAMPLES, "--on", TODAY)[0] == 0
     code, output = check(EXAMPLES, "--on", "2027-01-01")
     assert code == 1
-    assert f"{EXAMPLES / 'bia.yaml'}:11: business_services.0.name: 网上商店 is critical, and no drill" in output
+    assert (
+        f"{EXAMPLES / 'bia.yaml'}:11: business_services.0.name: 网上商店 is critical, and no drill"
+        in output
+    )
     assert "3 findings as of 2027-01-01 in 3 services, 2 drills and 2 improvements" in output
     code, output = check(EXAMPLES, "--on", "2027-01-01", "--json")
     assert (code, len(json.loads(output)["findings"])) == (1, 3)

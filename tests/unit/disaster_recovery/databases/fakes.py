@@ -27,7 +27,9 @@ class World:
     def __init__(self, monkeypatch):
         self.objects, self.servers, self.processes, self.logins = {}, {}, {}, []
         self.replication = Replication("asynchronous replication", "sync=off", synchronous=False)
-        self.engine = Engine("Toy", frozenset({"toyd"}), "toy", "toy", 7000, self._connect, managers="promoter")
+        self.engine = Engine(
+            "Toy", frozenset({"toyd"}), "toy", "toy", 7000, self._connect, managers="promoter"
+        )
         self.cluster = SimpleNamespace(
             name="east", resource=self._resource, guard=SimpleNamespace(journal=None), journal=None
         )
@@ -36,17 +38,37 @@ class World:
         monkeypatch.setattr(discovery, "_processes", lambda server: self.processes[server.pod])
 
     def add(self, kind, name, **fields):
-        item = {**fields, "metadata": {"name": name, "namespace": "shop", **fields.get("metadata", {})}}
+        item = {
+            **fields,
+            "metadata": {"name": name, "namespace": "shop", **fields.get("metadata", {})},
+        }
         self.objects.setdefault(kind, []).append(item)
         return item
 
-    def pod(self, name, member=None, *, owner="StatefulSet", image="toy:1", processes=("toyd",), labels=None):
-        reference = {"apiVersion": "apps/v1", "kind": owner, "name": name.rpartition("-")[0], "controller": True}
+    def pod(
+        self,
+        name,
+        member=None,
+        *,
+        owner="StatefulSet",
+        image="toy:1",
+        processes=("toyd",),
+        labels=None,
+    ):
+        reference = {
+            "apiVersion": "apps/v1",
+            "kind": owner,
+            "name": name.rpartition("-")[0],
+            "controller": True,
+        }
         self.servers[name], self.processes[name] = member, frozenset(processes)
         return self.add(
             "Pod",
             name,
-            metadata={"ownerReferences": [reference], "labels": {"app": reference["name"], **(labels or {})}},
+            metadata={
+                "ownerReferences": [reference],
+                "labels": {"app": reference["name"], **(labels or {})},
+            },
             spec={"containers": [{"name": "main", "image": image}]},
             status={
                 "phase": "Running",
@@ -60,9 +82,14 @@ class World:
 
     def _resource(self, _, kind):
         def find(name, _namespace=""):
-            return next((item for item in self.objects.get(kind, []) if item["metadata"]["name"] == name), None)
+            return next(
+                (item for item in self.objects.get(kind, []) if item["metadata"]["name"] == name),
+                None,
+            )
 
-        return SimpleNamespace(list=lambda *_, **__: self.objects.get(kind, []), find=find, get=find)
+        return SimpleNamespace(
+            list=lambda *_, **__: self.objects.get(kind, []), find=find, get=find
+        )
 
     def _connect(self, server, _timeout):
         self.logins.append(server.login)

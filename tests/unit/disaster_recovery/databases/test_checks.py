@@ -9,14 +9,23 @@ from types import SimpleNamespace
 import pytest
 
 from pytest_k8sha.core.model import Verdict
-from pytest_k8sha.disaster_recovery.databases import failover_trial, failover_verdict, faults, pod_database
+from pytest_k8sha.disaster_recovery.databases import (
+    failover_trial,
+    failover_verdict,
+    faults,
+    pod_database,
+)
 from pytest_k8sha.disaster_recovery.databases.concurrent_writes import ConcurrentWrites
 from pytest_k8sha.disaster_recovery.databases.failover_trial import Case
 from pytest_k8sha.disaster_recovery.databases.named import NamedDatabase
 from pytest_k8sha.faults.probes.interval import Interval
 from pytest_k8sha.faults.probes.traffic_thresholds import DEFAULTS
 from pytest_k8sha.rules.judge import Judge
-from pytest_k8sha.suites.availability import database_leader_loss, database_replicas, database_replication
+from pytest_k8sha.suites.availability import (
+    database_leader_loss,
+    database_replicas,
+    database_replication,
+)
 from tests.unit.disaster_recovery.databases import fakes
 from tests.unit.disaster_recovery.databases.fakes import World, primary, replica
 
@@ -43,13 +52,19 @@ def run(check, world):
 def test_a_replica_must_receive_a_new_write(world):
     assert run(database_replication.check_replication, world) == (Verdict.PASSED, [])
     world.servers["orders-1"].replicates = False
-    assert run(database_replication.check_replication, world) == (Verdict.FAILED, ["replication-lag"])
+    assert run(database_replication.check_replication, world) == (
+        Verdict.FAILED,
+        ["replication-lag"],
+    )
 
 
 def test_a_delayed_replica_is_judged_by_what_it_reports(world, monkeypatch):
     world.pod("orders-2", replica(delayed=True))
     world.servers["orders-2"].replicates = False
-    assert run(database_replication.check_replication, world) == (Verdict.FAILED, ["replication-lag"])
+    assert run(database_replication.check_replication, world) == (
+        Verdict.FAILED,
+        ["replication-lag"],
+    )
     monkeypatch.setattr(fakes._Session, "replication_problem", lambda _: "")
     assert run(database_replication.check_replication, world) == (Verdict.PASSED, [])
 
@@ -64,10 +79,16 @@ def restart(world, monkeypatch, effect=lambda: None):
     """Returns the verdict of the restart of a replica, and the pods that were deleted."""
     judge, deleted = Judge(), []
     monkeypatch.setattr(database_replicas, "CATCH_UP_TIMEOUT", 0.1)
-    monkeypatch.setattr(database_replicas, "pod_fault_spec", lambda *arguments, **_: deleted.extend(arguments[3]))
+    monkeypatch.setattr(
+        database_replicas, "pod_fault_spec", lambda *arguments, **_: deleted.extend(arguments[3])
+    )
     monkeypatch.setattr(database_replicas, "PodsEngine", lambda _: None)
-    monkeypatch.setattr(database_replicas, "Experiment", lambda *_, **__: SimpleNamespace(run=effect))
-    entry = NamedDatabase.model_construct(engine="Toy", namespace="shop", name="orders", selector={"app": "orders"})
+    monkeypatch.setattr(
+        database_replicas, "Experiment", lambda *_, **__: SimpleNamespace(run=effect)
+    )
+    entry = NamedDatabase.model_construct(
+        engine="Toy", namespace="shop", name="orders", selector={"app": "orders"}
+    )
     database_replicas._restart_replica(world.cluster, world.discover(entry)[0], judge, None)
     return judge.conclude()[0], deleted
 
@@ -87,14 +108,27 @@ def test_a_restarted_replica_that_is_no_member_any_more_does_not_pass(world, mon
     assert restart(world, monkeypatch, rename) == (Verdict.INCONCLUSIVE, ["orders-1"])
 
 
-@pytest.mark.parametrize(("attached_after", "verdict"), [(2, Verdict.PASSED), (1000, Verdict.FAILED)])
-def test_a_replica_that_restarts_as_a_primary_must_be_attached_again(attached_after, verdict, world, monkeypatch):
+@pytest.mark.parametrize(
+    ("attached_after", "verdict"), [(2, Verdict.PASSED), (1000, Verdict.FAILED)]
+)
+def test_a_replica_that_restarts_as_a_primary_must_be_attached_again(
+    attached_after, verdict, world, monkeypatch
+):
     """OpsTree's operator does so every 30 s. Replication that was started by hand never resumes."""
     answers, primaries = [], pod_database.PodDatabase.primaries
-    monkeypatch.setattr(pod_database.PodDatabase, "primaries", lambda db: answers.pop() if answers else primaries(db))
-    monkeypatch.setattr(database_replicas, "ATTACH_TIMEOUT", 30 if verdict is Verdict.PASSED else 0.1)
+    monkeypatch.setattr(
+        pod_database.PodDatabase,
+        "primaries",
+        lambda db: answers.pop() if answers else primaries(db),
+    )
+    monkeypatch.setattr(
+        database_replicas, "ATTACH_TIMEOUT", 30 if verdict is Verdict.PASSED else 0.1
+    )
     two_primaries = [["orders-0", "orders-1"]] * attached_after
-    assert restart(world, monkeypatch, lambda: answers.extend(two_primaries)) == (verdict, ["orders-1"])
+    assert restart(world, monkeypatch, lambda: answers.extend(two_primaries)) == (
+        verdict,
+        ["orders-1"],
+    )
 
 
 def test_a_database_without_members_is_not_one_of_primaries_only(world):
@@ -113,7 +147,10 @@ def test_a_ready_replica_that_cannot_be_asked_is_inconclusive(world):
 def test_a_replica_must_refuse_a_write(world):
     assert run(database_replicas.check_read_only_replicas, world) == (Verdict.PASSED, [])
     world.servers["orders-1"].accepts_writes = True
-    assert run(database_replicas.check_read_only_replicas, world) == (Verdict.FAILED, ["replica-writable"])
+    assert run(database_replicas.check_read_only_replicas, world) == (
+        Verdict.FAILED,
+        ["replica-writable"],
+    )
 
 
 def test_a_delayed_replica_is_skipped(world):
@@ -141,8 +178,12 @@ def test_a_missing_table_is_not_a_refusal(world):
         ("cart-rw", {"app": "cart"}, [], Verdict.NOT_EVALUATED),
     ],
 )
-def test_services_must_lead_to_the_members_with_their_role(world, name, selector, endpoints, verdict):
-    world.add("Service", name, spec={"selector": {"app": "orders", **selector}, "ports": [{"port": 7000}]})
+def test_services_must_lead_to_the_members_with_their_role(
+    world, name, selector, endpoints, verdict
+):
+    world.add(
+        "Service", name, spec={"selector": {"app": "orders", **selector}, "ports": [{"port": 7000}]}
+    )
     ready = [{"addresses": [f"10.244.0.{number}"]} for number in endpoints]
     not_ready = {"addresses": ["10.244.0.9"], "conditions": {"ready": False}}
     labels = {"labels": {"kubernetes.io/service-name": name}}
@@ -198,7 +239,9 @@ def test_a_trial_ends_only_when_the_database_can_fail_over_again(world):
 
 
 @pytest.mark.parametrize("problem", ["lags", "has not started", "is a primary", "has no primary"])
-def test_no_fault_is_injected_without_a_primary_and_its_replicas(world, monkeypatch, tmp_path, problem):
+def test_no_fault_is_injected_without_a_primary_and_its_replicas(
+    world, monkeypatch, tmp_path, problem
+):
     world.replication = replace(world.replication, failover=True)
     pod = world.pod("orders-2", primary() if problem == "is a primary" else replica())
     world.servers["orders-2"].replicates = False
@@ -208,11 +251,17 @@ def test_no_fault_is_injected_without_a_primary_and_its_replicas(world, monkeypa
         world.servers["orders-0"] = replica()
     judge, injected = Judge(), []
     monkeypatch.setattr(database_leader_loss, "RESPONSE_TIMEOUT", 0.1)
-    monkeypatch.setattr(failover_trial, "run", lambda _cluster, cases, _threshold: injected.extend(cases))
+    monkeypatch.setattr(
+        failover_trial, "run", lambda _cluster, cases, _threshold: injected.extend(cases)
+    )
     database_leader_loss.lose(
         world.cluster, judge, world.discover(), DEFAULTS["leader"], tmp_path, action=faults.FREEZE
     )
-    assert (judge.conclude()[0], injected, list(tmp_path.iterdir())) == (Verdict.INCONCLUSIVE, [], [])
+    assert (judge.conclude()[0], injected, list(tmp_path.iterdir())) == (
+        Verdict.INCONCLUSIVE,
+        [],
+        [],
+    )
 
 
 @pytest.mark.parametrize(
@@ -225,7 +274,9 @@ def test_no_fault_is_injected_without_a_primary_and_its_replicas(world, monkeypa
         (faults.FROM_API, "Running", True, Verdict.PASSED),
     ],
 )
-def test_a_partition_does_not_pass_because_no_failover_was_possible(world, fault, manager, replaced, verdict):
+def test_a_partition_does_not_pass_because_no_failover_was_possible(
+    world, fault, manager, replaced, verdict
+):
     """The primary keeps accepting writes, and no other member takes over."""
     pod = world.pod("watcher-0", image="promoter:1", processes=["watch"])
     if manager != "Running":
@@ -233,8 +284,15 @@ def test_a_partition_does_not_pass_because_no_failover_was_possible(world, fault
     writes = ConcurrentWrites(world.discover()[0], Path(), "orders-0")
     writes.lost = lambda _: {}
     replication = replace(world.replication, replaced_if_partitioned=replaced)
-    case, judge = Case(world.discover()[0], writes, fault, guarded=False, replication=replication), Judge()
+    case, judge = (
+        Case(world.discover()[0], writes, fault, guarded=False, replication=replication),
+        Judge(),
+    )
     case.await_replicas()
-    case.inject, case.effective, case.resumed = Interval(0, 1), Interval(1, 30), SimpleNamespace(member="orders-0")
+    case.inject, case.effective, case.resumed = (
+        Interval(0, 1),
+        Interval(1, 30),
+        SimpleNamespace(member="orders-0"),
+    )
     failover_verdict.judge_case(judge, case, DEFAULTS["leader"])
     assert judge.conclude()[0] is verdict

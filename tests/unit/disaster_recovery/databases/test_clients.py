@@ -12,7 +12,11 @@ from pytest_k8sha.core.errors import Inconclusive
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.disaster_recovery.databases import faults
 from pytest_k8sha.disaster_recovery.databases.client_verdict import judge_endpoints, judge_reads
-from pytest_k8sha.disaster_recovery.databases.clients import EndpointClient, PrimaryReader, client_pod
+from pytest_k8sha.disaster_recovery.databases.clients import (
+    EndpointClient,
+    PrimaryReader,
+    client_pod,
+)
 from pytest_k8sha.disaster_recovery.databases.concurrent_writes import ConcurrentWrites
 from pytest_k8sha.disaster_recovery.databases.endpoints import endpoints_of
 from pytest_k8sha.disaster_recovery.databases.engine import Endpoint
@@ -39,7 +43,10 @@ def world(monkeypatch):
 
 @pytest.fixture
 def database(world):
-    return replace(world.discover()[0], engine=replace(world.engine, proxies="pooler", proxy_ports=frozenset({7001})))
+    return replace(
+        world.discover()[0],
+        engine=replace(world.engine, proxies="pooler", proxy_ports=frozenset({7001})),
+    )
 
 
 def add_pool(world, name, target, ports):
@@ -49,32 +56,52 @@ def add_pool(world, name, target, ports):
     world.add("Service", name, spec={"selector": {"app": name}, "ports": ports})
 
 
-def test_the_password_goes_only_to_the_write_ports_of_this_databases_services_and_pools(world, database):
+def test_the_password_goes_only_to_the_write_ports_of_this_databases_services_and_pools(
+    world, database
+):
     selector, port = {"app": "orders", "role": "primary"}, [{"port": 7000}]
-    world.add("Service", "orders-rw", spec={"selector": selector, "ports": [{"port": 80, "targetPort": 7000}]})
+    world.add(
+        "Service",
+        "orders-rw",
+        spec={"selector": selector, "ports": [{"port": 80, "targetPort": 7000}]},
+    )
     world.add("Service", "orders-ro", spec={"selector": {"app": "orders"}, "ports": port})
-    add_pool(world, "pool", "orders-rw.shop", [{"port": 7001}, {"port": 8404}, {"name": "read", "port": 7000}])
+    add_pool(
+        world,
+        "pool",
+        "orders-rw.shop",
+        [{"port": 7001}, {"port": 8404}, {"name": "read", "port": 7000}],
+    )
     add_pool(world, "pool-ro", "orders-ro", port)
-    for number, stranger in enumerate(["orders-archive", "orders-2", "orders.billing.svc", "orders.shop.example.com"]):
+    for number, stranger in enumerate(
+        ["orders-archive", "orders-2", "orders.billing.svc", "orders.shop.example.com"]
+    ):
         add_pool(world, f"stranger{number}", stranger, port)
     addresses = [(one.host, one.port, one.is_proxy) for one in endpoints_of(database)]
     assert addresses == [("orders-rw.shop.svc", 80, False), ("pool.shop.svc", 7001, True)]
     assert endpoints_of(replace(database, engine=world.engine)) == []
-    assert [one.host for one in endpoints_of(replace(database, named_endpoints=["gate.infra:1"]))] == ["gate.infra.svc"]
+    assert [
+        one.host for one in endpoints_of(replace(database, named_endpoints=["gate.infra:1"]))
+    ] == ["gate.infra.svc"]
 
 
-@pytest.mark.parametrize(("setting", "count"), [("elsewhere user=toy", 0), ("toy:7000", 1), ("toy.shop.svc", 1)])
+@pytest.mark.parametrize(
+    ("setting", "count"), [("elsewhere user=toy", 0), ("toy:7000", 1), ("toy.shop.svc", 1)]
+)
 def test_the_name_of_the_product_counts_only_as_an_address(world, database, setting, count):
     add_pool(world, "pool", setting, [{"port": 7000}])
     assert len(endpoints_of(replace(database, name="toy"))) == count
 
 
 @pytest.mark.parametrize(
-    ("engine", "endpoint"), [("PostgreSQL", "db.example.com:5432"), ("PostgreSQL", "pool"), ("MongoDB", "pool:27017")]
+    ("engine", "endpoint"),
+    [("PostgreSQL", "db.example.com:5432"), ("PostgreSQL", "pool"), ("MongoDB", "pool:27017")],
 )
 def test_the_plan_names_only_services_that_a_client_can_use(engine, endpoint):
     entry = {"namespace": "shop", "name": "orders", "selector": {"app": "orders"}}
-    assert NamedDatabase.model_validate({**entry, "engine": "PostgreSQL", "endpoints": ["pool.infra:6432"]})
+    assert NamedDatabase.model_validate(
+        {**entry, "engine": "PostgreSQL", "endpoints": ["pool.infra:6432"]}
+    )
     with pytest.raises(ValidationError, match="endpoints"):
         NamedDatabase.model_validate({**entry, "engine": engine, "endpoints": [endpoint]})
 
@@ -98,7 +125,9 @@ def test_nothing_is_written_through_an_endpoint_of_another_database(world, datab
 
 
 @pytest.mark.parametrize("reconnects", [False, True])
-def test_a_client_stays_on_a_demoted_primary_unless_the_plan_says_otherwise(world, database, tmp_path, reconnects):
+def test_a_client_stays_on_a_demoted_primary_unless_the_plan_says_otherwise(
+    world, database, tmp_path, reconnects
+):
     world.servers["orders-0"].tables["t"], world.servers["orders-1"].tables["t"] = [], []
     session, closed = database.session("orders-0"), []
     session.close, database.client_sessions = lambda: closed.append(True), lambda *_: [session]
@@ -127,9 +156,13 @@ def test_reads_of_a_member_that_has_stepped_down_are_not_recorded(world, databas
 
 def trial(database, attempts, *, endpoint=SERVICE, reads=(), restarted=False, **fields):
     """A kill at 10 s after which orders-1 took over. An attempt is its start and its outcome."""
-    made = {n: Attempt(n, "", "", at, outcome, at + 0.1) for n, (at, outcome) in enumerate(attempts, 1)}
+    made = {
+        n: Attempt(n, "", "", at, outcome, at + 0.1) for n, (at, outcome) in enumerate(attempts, 1)
+    }
     ledger = SimpleNamespace(attempts=made)
-    client = SimpleNamespace(endpoint=endpoint, table="t", ledger=ledger, pod="orders-1", error="refused")
+    client = SimpleNamespace(
+        endpoint=endpoint, table="t", ledger=ledger, pod="orders-1", error="refused"
+    )
     client.reads = [Read(endpoint.name, at, at + 0.1, as_bits(values)) for at, values in reads]
     client.was_restarted, client.stays_on_replica = lambda: restarted, False
     writes = ConcurrentWrites(database, None, "orders-0")
@@ -139,7 +172,9 @@ def trial(database, attempts, *, endpoint=SERVICE, reads=(), restarted=False, **
 
 
 def outcome(judge):
-    return judge.conclude()[0], {finding.code for finding in judge.findings if finding.verdict is Verdict.FAILED}
+    return judge.conclude()[0], {
+        finding.code for finding in judge.findings if finding.verdict is Verdict.FAILED
+    }
 
 
 QUICK, SLOW = [(9, OK), (11, FAIL), (15, OK)], [(9, OK), (11, FAIL), (50, FAIL), (51, OK)]
@@ -156,13 +191,17 @@ PARTITIONED = {"action": faults.FROM_REPLICAS, "resumed": SimpleNamespace(member
         (SLOW, PARTITIONED, Verdict.NOT_EVALUATED, set()),
     ],
 )
-def test_the_outage_of_an_endpoint_has_the_objective_of_the_database(database, attempts, fields, verdict, codes):
+def test_the_outage_of_an_endpoint_has_the_objective_of_the_database(
+    database, attempts, fields, verdict, codes
+):
     judge = Judge()
     judge_endpoints(judge, trial(database, attempts, **fields), "orders", Interval(10, 10.5), 30)
     assert outcome(judge) == (verdict, codes)
 
 
-@pytest.mark.parametrize(("is_named", "verdict"), [(True, Verdict.INCONCLUSIVE), (False, Verdict.PASSED)])
+@pytest.mark.parametrize(
+    ("is_named", "verdict"), [(True, Verdict.INCONCLUSIVE), (False, Verdict.PASSED)]
+)
 def test_an_endpoint_that_cannot_be_used_is_named(database, is_named, verdict):
     case, judge = trial(database, QUICK), Judge()
     case.writing.unusable["Service pool:1"] = "no login", is_named
@@ -173,7 +212,12 @@ def test_an_endpoint_that_cannot_be_used_is_named(database, is_named, verdict):
 
 @pytest.mark.parametrize(
     ("promised", "required", "is_proxy", "fails"),
-    [(False, False, False, False), (True, False, False, True), (True, False, True, False), (False, True, True, True)],
+    [
+        (False, False, False, False),
+        (True, False, False, True),
+        (True, False, True, False),
+        (False, True, True, True),
+    ],
 )
 def test_an_anomaly_is_reported_and_fails_only_if_it_was_ruled_out(
     world, database, promised, required, is_proxy, fails
@@ -183,7 +227,9 @@ def test_an_anomaly_is_reported_and_fails_only_if_it_was_ruled_out(
     replication = replace(world.replication, prevents=anomaly if promised else frozenset())
     endpoint, reads, judge = replace(SERVICE, is_proxy=is_proxy), [(16, [1]), (17, [1, 3])], Judge()
     counts = judge_reads(
-        judge, trial(database, QUICK, endpoint=endpoint, reads=reads, replication=replication), "orders"
+        judge,
+        trial(database, QUICK, endpoint=endpoint, reads=reads, replication=replication),
+        "orders",
     )
     assert counts == "1 own-write-missing"
     assert outcome(judge) == ((Verdict.FAILED, anomaly) if fails else (Verdict.PASSED, set()))

@@ -14,7 +14,10 @@ import pytest
 from pytest_k8sha._compat.system_constants import FAMILIES
 from pytest_k8sha.core.errors import Inconclusive, TransportError
 from pytest_k8sha.disaster_recovery.databases import client_session
-from pytest_k8sha.disaster_recovery.databases.concurrent_writes import ConcurrentWrites, MemberWrites
+from pytest_k8sha.disaster_recovery.databases.concurrent_writes import (
+    ConcurrentWrites,
+    MemberWrites,
+)
 from pytest_k8sha.faults.probes.interval import Interval
 from pytest_k8sha.faults.probes.stores import SqlRefused
 from pytest_k8sha.faults.probes.writes import Attempt, Outcome
@@ -26,7 +29,9 @@ OK, FAIL, INFO = Outcome.OK, Outcome.FAIL, Outcome.INFO
 
 def member(name: str, *attempts: tuple[Outcome, float, float]) -> MemberWrites:
     """A member with its attempts: outcome, begun, ended."""
-    made = {n: Attempt(n, "", "", start, how, end) for n, (how, start, end) in enumerate(attempts, 1)}
+    made = {
+        n: Attempt(n, "", "", start, how, end) for n, (how, start, end) in enumerate(attempts, 1)
+    }
     terms = {"a": "00000001", "b": "00000002"}
     seat = SimpleNamespace(term=lambda _: terms[name])
     return MemberWrites(name, name, cast(Any, seat), cast(Any, SimpleNamespace(attempts=made)))
@@ -47,7 +52,14 @@ def test_the_halt_has_an_error_bar() -> None:
 def test_a_halt_that_did_not_end_is_one() -> None:
     """A new leader that takes a write and then none any more has not ended the halt, however soon it took that one."""
     a = member("a", (OK, 1.0, 1.1), (INFO, 2.0, 2.1), (FAIL, 3.0, 3.1))
-    b = member("b", (FAIL, 2.0, 2.1), (OK, 4.0, 4.1), (INFO, 5.0, 10.0), (INFO, 10.0, 15.0), (INFO, 15.0, 20.0))
+    b = member(
+        "b",
+        (FAIL, 2.0, 2.1),
+        (OK, 4.0, 4.1),
+        (INFO, 5.0, 10.0),
+        (INFO, 10.0, 15.0),
+        (INFO, 15.0, 20.0),
+    )
     assert writing(a, b).halt(1.5) == Interval(5.0, inf)
 
 
@@ -94,7 +106,9 @@ def test_a_conversation_may_take_long_to_begin(monkeypatch: pytest.MonkeyPatch) 
             sql("SELECT 1")
 
 
-@pytest.mark.parametrize(("end", "error"), [(b" out of memory", Inconclusive), (b"25006 read-only", SqlRefused)])
+@pytest.mark.parametrize(
+    ("end", "error"), [(b" out of memory", Inconclusive), (b"25006 read-only", SqlRefused)]
+)
 def test_only_an_error_of_the_server_is_a_refusal(
     end: bytes, error: type[Exception], monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -125,9 +139,12 @@ class Member:
 
 @pytest.mark.usefixtures("leaps")
 @pytest.mark.parametrize(
-    ("refusals", "message"), [(8, ""), (10**6, "its pod is not ready: the database system is starting up")]
+    ("refusals", "message"),
+    [(8, ""), (10**6, "its pod is not ready: the database system is starting up")],
 )
-def test_a_replica_has_its_time_to_start(refusals: int, message: str, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_replica_has_its_time_to_start(
+    refusals: int, message: str, monkeypatch: pytest.MonkeyPatch
+) -> None:
     """It follows when it has a write in time, whatever it said before; one that never answers does not."""
     cluster: Any = SimpleNamespace(resource=lambda *_: SimpleNamespace(find=lambda *_: None))
     system = Postgres(cluster, FAMILIES[0], "shop", "orders", "postgres")
@@ -153,7 +170,11 @@ def test_each_group_of_a_citus_cluster_is_a_system(monkeypatch: pytest.MonkeyPat
         return [pod for pod in pods if selector.items() <= pod["metadata"]["labels"].items()]
 
     cluster: Any = SimpleNamespace(resource=lambda *_: SimpleNamespace(list=listed))
-    monkeypatch.setattr(Postgres, "sql", lambda _, member, **__: Member(0, primary=member.endswith("-0")))
+    monkeypatch.setattr(
+        Postgres, "sql", lambda _, member, **__: Member(0, primary=member.endswith("-0"))
+    )
     systems = PostgresPlug().find(cluster)
-    assert [str(system) for system in systems] == [f"PostgreSQL db/demo, citus-group {group}" for group in "01"]
+    assert [str(system) for system in systems] == [
+        f"PostgreSQL db/demo, citus-group {group}" for group in "01"
+    ]
     assert [system.leader() for system in systems] == ["demo-0-0", "demo-1-0"]

@@ -81,23 +81,35 @@ def test_a_server_that_does_not_respond_is_found_and_cannot_pass(world, processe
 def test_the_plan_names_a_database_that_discovery_misses(world):
     world.pod("store-0", primary(), image="internal/store:1")
     assert world.discover() == []
-    [database] = world.discover(named(selector={"app": "store"}, user="admin", password_env="SECRET", rpo=5.0))
-    assert (str(database), database.members(), database.rpo) == ("Toy shop/orders", ["store-0"], 5.0)
+    [database] = world.discover(
+        named(selector={"app": "store"}, user="admin", password_env="SECRET", rpo=5.0)
+    )
+    assert (str(database), database.members(), database.rpo) == (
+        "Toy shop/orders",
+        ["store-0"],
+        5.0,
+    )
     assert world.logins[-1] == Login("admin", "SECRET")
 
 
 def test_a_named_database_is_not_found_twice(world):
     world.pod("store-0", primary())
-    assert members(world.discover(named(selector={"app": "store"}))) == {"Toy shop/orders": ["store-0"]}
+    assert members(world.discover(named(selector={"app": "store"}))) == {
+        "Toy shop/orders": ["store-0"]
+    }
 
 
 def test_a_named_database_without_pods_is_still_reported(world):
     assert members(world.discover(named(selector={"app": "misspelt"}))) == {"Toy shop/orders": []}
 
 
-@pytest.mark.parametrize("field", [{"engine": "Oracle"}, {"password_env": "A; reboot"}, {"selector": {}}])
+@pytest.mark.parametrize(
+    "field", [{"engine": "Oracle"}, {"password_env": "A; reboot"}, {"selector": {}}]
+)
 def test_an_invalid_entry_is_refused(field, world, monkeypatch):
-    monkeypatch.setattr("pytest_k8sha.disaster_recovery.databases.named.DATABASE_ENGINES", [world.engine])
+    monkeypatch.setattr(
+        "pytest_k8sha.disaster_recovery.databases.named.DATABASE_ENGINES", [world.engine]
+    )
     valid = {"engine": "toy", "namespace": "shop", "name": "orders", "selector": {"app": "orders"}}
     assert NamedDatabase(**valid).engine == "Toy"
     with pytest.raises(ValidationError):
@@ -106,9 +118,15 @@ def test_an_invalid_entry_is_refused(field, world, monkeypatch):
 
 def test_the_login_script_reads_variables_and_files_as_text(tmp_path):
     (tmp_path / "password").write_text("from a file $(false)\n")
-    environment = {"PATH": "/usr/bin:/bin", "B_FILE": str(tmp_path / "password"), "OWN": "it's `mine`"}
+    environment = {
+        "PATH": "/usr/bin:/bin",
+        "B_FILE": str(tmp_path / "password"),
+        "OWN": "it's `mine`",
+    }
     script = 'printf "%s|" "$login_user" "$login_password" "$(first_of A B OWN)" "$1"'
-    printed = processes.run(Login("a; b", "OWN").shell(script, "x y"), env=environment, timeout=10).stdout
+    printed = processes.run(
+        Login("a; b", "OWN").shell(script, "x y"), env=environment, timeout=10
+    ).stdout
     assert printed == "a; b|it's `mine`|from a file $(false)|x y|"
 
 
@@ -126,24 +144,36 @@ def test_a_shard_member_that_does_not_respond_does_not_join_the_shards(world):
 
 
 def test_waiting_for_replicas_is_refused_for_a_product_that_would_ignore_it(world, monkeypatch):
-    monkeypatch.setattr("pytest_k8sha.disaster_recovery.databases.named.DATABASE_ENGINES", [world.engine])
+    monkeypatch.setattr(
+        "pytest_k8sha.disaster_recovery.databases.named.DATABASE_ENGINES", [world.engine]
+    )
     with pytest.raises(ValidationError, match="wait_for_replicas does not apply to Toy"):
-        NamedDatabase(engine="toy", namespace="shop", name="a", selector={"app": "a"}, wait_for_replicas=1)
+        NamedDatabase(
+            engine="toy", namespace="shop", name="a", selector={"app": "a"}, wait_for_replicas=1
+        )
 
 
 def test_the_processes_of_a_container_are_listed_once_for_all_engines(world, monkeypatch):
     listed = []
     fork = replace(world.engine, name="Fork", programs=frozenset({"forkd"}))
     monkeypatch.setattr(discovery, "DATABASE_ENGINES", [fork, world.engine])
-    monkeypatch.setattr(discovery, "_processes", lambda server: listed.append(server.pod) or frozenset({"toyd"}))
+    monkeypatch.setattr(
+        discovery, "_processes", lambda server: listed.append(server.pod) or frozenset({"toyd"})
+    )
     world.pod("orders-0", primary())
     assert (members(world.discover()), listed) == ({"Toy shop/orders": ["orders-0"]}, ["orders-0"])
 
 
 @pytest.mark.parametrize("witness", [primary("its own"), Member(None)], ids=["running", "silent"])
 def test_a_witness_of_repmgr_is_a_voter(world, monkeypatch, witness):
-    monkeypatch.setattr(discovery, "DATABASE_ENGINES", [replace(world.engine, is_voter=ENGINE.is_voter)])
-    pods = [world.pod("pg-0", primary("a")), world.pod("pg-1", replica("a")), world.pod("pg-witness-0", witness)]
+    monkeypatch.setattr(
+        discovery, "DATABASE_ENGINES", [replace(world.engine, is_voter=ENGINE.is_voter)]
+    )
+    pods = [
+        world.pod("pg-0", primary("a")),
+        world.pod("pg-1", replica("a")),
+        world.pod("pg-witness-0", witness),
+    ]
     for pod, node_type in zip(pods, ["data", "data", "witness"], strict=True):
         pod["spec"]["containers"][0]["env"] = [{"name": "REPMGR_NODE_TYPE", "value": node_type}]
     [database] = world.discover()
@@ -153,5 +183,7 @@ def test_a_witness_of_repmgr_is_a_voter(world, monkeypatch, witness):
 def test_a_database_in_the_plan_keeps_the_voters_that_its_selector_leaves_out(world):
     world.pod("orders-0", primary())
     world.pod("watchers-0", replica(holds_data=False))
-    entry = NamedDatabase.model_construct(engine="Toy", namespace="shop", name="orders", selector={"app": "orders"})
+    entry = NamedDatabase.model_construct(
+        engine="Toy", namespace="shop", name="orders", selector={"app": "orders"}
+    )
     assert [database.managers() for database in world.discover(entry)] == [["watchers-0"]]

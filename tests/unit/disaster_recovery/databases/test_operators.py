@@ -29,7 +29,9 @@ if TYPE_CHECKING:
 
 Discover = Callable[["Cart"], operators.Database]
 
-NO_PODS: Any = SimpleNamespace(name="east", resource=lambda *_: SimpleNamespace(list=lambda *_, **__: []))
+NO_PODS: Any = SimpleNamespace(
+    name="east", resource=lambda *_: SimpleNamespace(list=lambda *_, **__: [])
+)
 
 
 @dataclass
@@ -78,7 +80,10 @@ class Cart:
 
         self.connections.append(member)
         return SimpleNamespace(
-            write=write, read=lambda: self.tables[table], term=str, close=lambda: self.connections.remove(member)
+            write=write,
+            read=lambda: self.tables[table],
+            term=str,
+            close=lambda: self.connections.remove(member),
         )
 
 
@@ -88,7 +93,11 @@ class EarlierCart:
     def __init__(self, cart: Cart) -> None:
         self._cart, self._tables = cart, ExitStack()
         self.name, self.namespace = cart.name, cart.namespace
-        self.members, self.container, self.guarded = cart.members, cart.container, cart.is_synchronous
+        self.members, self.container, self.guarded = (
+            cart.members,
+            cart.container,
+            cart.is_synchronous,
+        )
         self.clear = self._tables.close
 
     def __str__(self) -> str:
@@ -108,7 +117,9 @@ class EarlierCart:
         return self._cart.tables[place]
 
     def verify(self, within: float) -> dict[str, str]:
-        return {"cart-0": ""} | {member: reason or "it lags" for member, reason in self._cart.lagging(within).items()}
+        return {"cart-0": ""} | {
+            member: reason or "it lags" for member, reason in self._cart.lagging(within).items()
+        }
 
 
 @pytest.fixture(params=["operator", "member-map", "plug"])
@@ -116,14 +127,29 @@ def discovered(request: pytest.FixtureRequest) -> Discover:
     """Returns a database as the checks get it from a hook, by either protocol."""
 
     def discover(cart: Cart) -> operators.Database:
-        shared = ("name", "namespace", "primaries", "is_synchronous", "lagging", "temporary_tables", "connect")
+        shared = (
+            "name",
+            "namespace",
+            "primaries",
+            "is_synchronous",
+            "lagging",
+            "temporary_tables",
+            "connect",
+        )
         mapped = SimpleNamespace(
-            members=lambda: dict.fromkeys(cart.members(), "redis"), **{name: getattr(cart, name) for name in shared}
+            members=lambda: dict.fromkeys(cart.members(), "redis"),
+            **{name: getattr(cart, name) for name in shared},
         )
         finders = {
-            "member-map": SimpleNamespace(engine="Redis", selector="app=redis", discover=lambda *_: [mapped]),
-            "operator": SimpleNamespace(engine="Redis", selector="app=redis", discover=lambda *_: [cart]),
-            "plug": SimpleNamespace(sort="Redis", marks="app=redis", find=lambda *_: [EarlierCart(cart)]),
+            "member-map": SimpleNamespace(
+                engine="Redis", selector="app=redis", discover=lambda *_: [mapped]
+            ),
+            "operator": SimpleNamespace(
+                engine="Redis", selector="app=redis", discover=lambda *_: [cart]
+            ),
+            "plug": SimpleNamespace(
+                sort="Redis", marks="app=redis", find=lambda *_: [EarlierCart(cart)]
+            ),
         }
         [database] = database_replication.found(NO_PODS, ["shop"], [finders[request.param]])
         assert (database is cart) == (request.param == "operator")
@@ -173,15 +199,24 @@ def test_the_tables_outlive_the_concurrent_writes(discovered: Discover, tmp_path
     cart = Cart()
     with ConcurrentWrites(discovered(cart), tmp_path) as writes:
         eventually(writes.taken, what="a write is acknowledged", timeout=30)
-    assert [member for member, loss in writes.lost(Interval(0.0, 0.0)).items() if loss.clean] == ["cart-1"]
+    assert [member for member, loss in writes.lost(Interval(0.0, 0.0)).items() if loss.clean] == [
+        "cart-1"
+    ]
     writes.drop_tables()
     assert (cart.tables, cart.connections) == ({}, [])
 
 
 @pytest.mark.parametrize(
-    ("lag", "verdict"), [({}, Verdict.PASSED), ({"cart-0": "paused"}, Verdict.FAILED), ({"cart-0": ""}, Verdict.FAILED)]
+    ("lag", "verdict"),
+    [
+        ({}, Verdict.PASSED),
+        ({"cart-0": "paused"}, Verdict.FAILED),
+        ({"cart-0": ""}, Verdict.FAILED),
+    ],
 )
-def test_a_lagging_replica_fails_the_check(lag: dict[str, str], verdict: Verdict, discovered: Discover) -> None:
+def test_a_lagging_replica_fails_the_check(
+    lag: dict[str, str], verdict: Verdict, discovered: Discover
+) -> None:
     judge = Judge(rule="", remedy="")
     database_replication.follow(judge, [discovered(Cart(lag=lag))])
     assert [finding.verdict for finding in judge.findings] == [verdict]

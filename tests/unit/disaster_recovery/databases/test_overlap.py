@@ -9,7 +9,10 @@ import pytest
 
 from pytest_k8sha.core import clock
 from pytest_k8sha.disaster_recovery.databases import faults
-from pytest_k8sha.disaster_recovery.databases.concurrent_writes import ConcurrentWrites, MemberWrites
+from pytest_k8sha.disaster_recovery.databases.concurrent_writes import (
+    ConcurrentWrites,
+    MemberWrites,
+)
 from pytest_k8sha.disaster_recovery.databases.database import SplitBrain
 from pytest_k8sha.disaster_recovery.databases.failover_trial import Case, partition_is_over
 from pytest_k8sha.faults.probes.interval import Interval
@@ -22,10 +25,16 @@ def writes(a, b, terms=("", "")):
     """Each character is the write of one second: acknowledged (+), refused (-) or without a result (?)."""
 
     def member(name, history, term):
-        attempts = {n: Attempt(n, "", "", n, OUTCOMES[sign], n + 0.5) for n, sign in enumerate(history)}
-        return MemberWrites(name, name, SimpleNamespace(term=lambda _: term), SimpleNamespace(attempts=attempts))
+        attempts = {
+            n: Attempt(n, "", "", n, OUTCOMES[sign], n + 0.5) for n, sign in enumerate(history)
+        }
+        return MemberWrites(
+            name, name, SimpleNamespace(term=lambda _: term), SimpleNamespace(attempts=attempts)
+        )
 
-    return ConcurrentWrites(None, Path(), leader="a", members=[member("a", a, terms[0]), member("b", b, terms[1])])
+    return ConcurrentWrites(
+        None, Path(), leader="a", members=[member("a", a, terms[0]), member("b", b, terms[1])]
+    )
 
 
 @pytest.mark.parametrize(
@@ -61,7 +70,12 @@ def test_the_trial_stops_waiting_only_for_a_lasting_split_brain_that_it_reports(
     def split():
         raise SplitBrain("a and b")
 
-    case = Case(SimpleNamespace(is_synchronous=split), writes(a, "--++++"), faults.FROM_REPLICAS, guarded=True)
+    case = Case(
+        SimpleNamespace(is_synchronous=split),
+        writes(a, "--++++"),
+        faults.FROM_REPLICAS,
+        guarded=True,
+    )
     case.effective = Interval(clock.now() - 200, clock.now() + ended)
     assert case.steady().holds is steady
 
@@ -75,7 +89,13 @@ def test_the_trial_stops_waiting_only_for_a_lasting_split_brain_that_it_reports(
         ("++++", "----", False, 40),
         ("+???", "----", False, 60),
     ],
-    ids=["old primary steps down", "old primary hangs", "multi-primary", "primary keeps writing", "no primary"],
+    ids=[
+        "old primary steps down",
+        "old primary hangs",
+        "multi-primary",
+        "primary keeps writing",
+        "no primary",
+    ],
 )
 def test_a_partition_lasts_until_its_result_is_known(a, b, multi_primary, ends):
     """The database detects a failure after 20 s, and writes must resume within 60 s."""
@@ -83,7 +103,13 @@ def test_a_partition_lasts_until_its_result_is_known(a, b, multi_primary, ends):
     def is_over(now):
         history = writes(*(signs.ljust(now, signs[-1])[:now] for signs in (a, b)))
         history.multi_primary = multi_primary
-        case = Case(None, history, faults.FROM_BOTH, guarded=False, replication=SimpleNamespace(detection=20))
+        case = Case(
+            None,
+            history,
+            faults.FROM_BOTH,
+            guarded=False,
+            replication=SimpleNamespace(detection=20),
+        )
         return partition_is_over(case, SimpleNamespace(within=60), 0, now)
 
     assert next(filter(is_over, range(1, 100))) == ends

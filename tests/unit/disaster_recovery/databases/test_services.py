@@ -22,9 +22,16 @@ def world(monkeypatch):
 
 
 def service(world, name, addresses, labels=None, annotations=None, **spec):
-    world.add("Service", name, metadata={"labels": labels or {}}, spec={"ports": [{"port": 7000}], **spec})
+    world.add(
+        "Service", name, metadata={"labels": labels or {}}, spec={"ports": [{"port": 7000}], **spec}
+    )
     metadata = {"labels": {"kubernetes.io/service-name": name}, "annotations": annotations or {}}
-    world.add("EndpointSlice", name, metadata=metadata, endpoints=[{"addresses": [one]} for one in addresses])
+    world.add(
+        "EndpointSlice",
+        name,
+        metadata=metadata,
+        endpoints=[{"addresses": [one]} for one in addresses],
+    )
 
 
 def pair(world, labels):
@@ -48,7 +55,13 @@ def crunchy(world, addresses):
     scope = {**own, f"{CRUNCHY}/patroni": "orders-ha"}
     pair(world, scope)
     service(world, "orders-ha", addresses, scope, clusterIP="10.96.0.7")
-    service(world, "orders-primary", ["10.96.0.7"], {**own, f"{CRUNCHY}/role": "primary"}, clusterIP="None")
+    service(
+        world,
+        "orders-primary",
+        ["10.96.0.7"],
+        {**own, f"{CRUNCHY}/role": "primary"},
+        clusterIP="None",
+    )
     return ["orders-ha", "orders-primary"]
 
 
@@ -57,7 +70,13 @@ def zalando(world, addresses):
     pair(world, labels)
     service(world, "orders", addresses, {**labels, "spilo-role": "master"})
     service(world, "paused", [], {**labels, "cluster-name": "paused", "spilo-role": "master"})
-    service(world, "orders-pooler", ["10.244.0.9"], {**labels, "spilo-role": "master"}, selector={"pooler": "orders"})
+    service(
+        world,
+        "orders-pooler",
+        ["10.244.0.9"],
+        {**labels, "spilo-role": "master"},
+        selector={"pooler": "orders"},
+    )
     return ["orders"]
 
 
@@ -95,7 +114,8 @@ SETUPS = {
 
 @pytest.mark.parametrize("setup", SETUPS)
 @pytest.mark.parametrize(
-    ("addresses", "verdict"), [([PRIMARY], PASSED), ([REPLICA], FAILED), ([PRIMARY, REPLICA], FAILED), ([], FAILED)]
+    ("addresses", "verdict"),
+    [([PRIMARY], PASSED), ([REPLICA], FAILED), ([PRIMARY, REPLICA], FAILED), ([], FAILED)],
 )
 def test_a_write_service_must_lead_only_to_the_primary(world, setup, addresses, verdict):
     names = SETUPS[setup](world, addresses)
@@ -103,11 +123,15 @@ def test_a_write_service_must_lead_only_to_the_primary(world, setup, addresses, 
 
 
 @pytest.mark.parametrize("setup", SETUPS)
-@pytest.mark.parametrize(("addresses", "follows"), [([REPLICA], True), ([PRIMARY], False), ([], False)])
+@pytest.mark.parametrize(
+    ("addresses", "follows"), [([REPLICA], True), ([PRIMARY], False), ([], False)]
+)
 def test_a_write_service_must_follow_a_failover(world, setup, addresses, follows):
     names = SETUPS[setup](world, addresses)
     problems = services.await_write_services(world.discover()[0], lambda: ["orders-1"])
-    assert {name: not problem for name, problem in problems.items()} == dict.fromkeys(names, follows)
+    assert {name: not problem for name, problem in problems.items()} == dict.fromkeys(
+        names, follows
+    )
 
 
 def test_endpoints_that_hold_a_leader_lock_are_for_writes(world):
@@ -131,15 +155,29 @@ def test_an_alias_and_services_that_lead_to_each_other_are_not_judged(world):
 
 @pytest.mark.parametrize(
     ("labelled", "expected"),
-    [([1, 2, 6], [PASSED] * 3), ([1, 2, 3], [PASSED, PASSED, FAILED]), ([1, 2], [PASSED, PASSED, FAILED])],
+    [
+        ([1, 2, 6], [PASSED] * 3),
+        ([1, 2, 3], [PASSED, PASSED, FAILED]),
+        ([1, 2], [PASSED, PASSED, FAILED]),
+    ],
     ids=["healthy", "a replica", "a shard is missing"],
 )
 def test_the_services_of_a_sharded_database_lead_to_all_shards(world, labelled, expected):
     """As OpsTree's operator creates them. The third shard has failed over, so its pod "leader" is a replica."""
-    for group, members in {"leader": [primary, primary, replica], "follower": [replica, replica, primary]}.items():
+    for group, members in {
+        "leader": [primary, primary, replica],
+        "follower": [replica, replica, primary],
+    }.items():
         for number, member in enumerate(members):
-            world.pod(f"cart-{group}-{number}", member("c", shard=str(number)), labels={"role": group, "cluster": "c"})
-    leaders, selector = [f"10.244.0.{number}" for number in (1, 2, 3)], {"app": "cart-leader", "role": "leader"}
+            world.pod(
+                f"cart-{group}-{number}",
+                member("c", shard=str(number)),
+                labels={"role": group, "cluster": "c"},
+            )
+    leaders, selector = (
+        [f"10.244.0.{number}" for number in (1, 2, 3)],
+        {"app": "cart-leader", "role": "leader"},
+    )
     static = ["cart-leader", "cart-leader-headless", "cart-leader-additional"]
     for name in static:
         service(world, name, leaders, selector, selector=selector)

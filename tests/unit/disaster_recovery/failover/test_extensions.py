@@ -39,8 +39,14 @@ class Balancer(Pointed):
         self._active = to
 
 
-def unknown_member(settings: BalancerSettings, plan: plans.Plan, _: Path) -> list[tuple[tuple[str, ...], str]]:
-    return [] if settings.active in plan.members else [(("mechanism", "balancer", "active"), "unknown member")]
+def unknown_member(
+    settings: BalancerSettings, plan: plans.Plan, _: Path
+) -> list[tuple[tuple[str, ...], str]]:
+    return (
+        []
+        if settings.active in plan.members
+        else [(("mechanism", "balancer", "active"), "unknown member")]
+    )
 
 
 BALANCER = plans.MechanismKind("balancer", BalancerSettings, Balancer, validate=unknown_member)
@@ -49,7 +55,11 @@ BALANCER = plans.MechanismKind("balancer", BalancerSettings, Balancer, validate=
 @pytest.fixture
 def provide(monkeypatch: pytest.MonkeyPatch) -> Provide:
     """Adds items to an extension point, as an installed system would."""
-    load, system, added = registry._load, registry.System("Balancer", "k8sha_balancer"), dict[str, Any]()
+    load, system, added = (
+        registry._load,
+        registry.System("Balancer", "k8sha_balancer"),
+        dict[str, Any](),
+    )
     monkeypatch.setattr(registry, "_load", lambda point: [*load(point), *added.get(point.name, ())])
     return lambda point, *items: added.update({POINTS[point]: [(system, item) for item in items]})
 
@@ -58,7 +68,9 @@ def write_plan(folder: Path, **mechanism: Any) -> Path:
     members = {"east": {"priority": 1}, "west": {"priority": 2}}
     path = folder / "plan.yaml"
     path.write_text(
-        yaml.safe_dump({"service": {"url": "http://127.0.0.1/"}, "members": members, "mechanism": mechanism})
+        yaml.safe_dump(
+            {"service": {"url": "http://127.0.0.1/"}, "members": members, "mechanism": mechanism}
+        )
     )
     return path
 
@@ -76,11 +88,16 @@ def test_the_commands_use_an_added_mechanism(provide: Provide, tmp_path: Path) -
     [
         ({"balancer": {}}, "mechanism.balancer.active"),
         ({"balancer": {"active": "north"}}, "mechanism.balancer.active: unknown member"),
-        ({"balancer": {"active": "east"}, "gate": {"listen": "h:1", "control": "h:2"}}, "balancer is expected, not 2"),
+        (
+            {"balancer": {"active": "east"}, "gate": {"listen": "h:1", "control": "h:2"}},
+            "balancer is expected, not 2",
+        ),
         ({"other": {}}, "mechanism.other"),
     ],
 )
-def test_its_settings_are_validated(provide: Provide, tmp_path: Path, mechanism: dict[str, Any], message: str) -> None:
+def test_its_settings_are_validated(
+    provide: Provide, tmp_path: Path, mechanism: dict[str, Any], message: str
+) -> None:
     provide("failover_mechanisms", BALANCER)
     with pytest.raises(UsageError, match=message):
         plans.load(write_plan(tmp_path, **mechanism))
@@ -101,4 +118,7 @@ def test_a_subcommand_is_added_to_its_group_and_replaces_none(provide: Provide) 
     added = [("fleet", "cost"), ("fleet", "status"), ("chaos", "replay")]
     provide("subcommands", *(Subcommand(parent, command(name, "added")) for parent, name in added))
     assert group.list_commands(click.Context(group)) == ["cost", "status"]
-    assert [CliRunner().invoke(group, [name]).output for name in ("cost", "status")] == ["added\n", "own\n"]
+    assert [CliRunner().invoke(group, [name]).output for name in ("cost", "status")] == [
+        "added\n",
+        "own\n",
+    ]

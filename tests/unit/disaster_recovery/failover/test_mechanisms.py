@@ -38,13 +38,23 @@ NAMES = ["east", "west"]
 
 
 def ordered(folder: Path, **orders: Any) -> Ordered:
-    given = {"status": ["cat", "active"], "switch": ["true"], "drain": ["true"], "failback": ["true"], **orders}
+    given = {
+        "status": ["cat", "active"],
+        "switch": ["true"],
+        "drain": ["true"],
+        "failback": ["true"],
+        **orders,
+    }
     return Ordered(Orders.model_validate(given), NAMES, folder)
 
 
 def test_programs_receive_the_member(tmp_path: Path) -> None:
     """In the folder of the plan; the status is a name, or JSON."""
-    how = ordered(tmp_path, switch=["sh", "-c", "echo ${to} > active"], drain=["sh", "-c", "echo not-${member} > said"])
+    how = ordered(
+        tmp_path,
+        switch=["sh", "-c", "echo ${to} > active"],
+        drain=["sh", "-c", "echo not-${member} > said"],
+    )
     how.switch("west")
     assert how.status() == Status("west")
     how.drain("west")
@@ -74,7 +84,11 @@ def test_a_program_that_says_no_is_not_one_that_fails(tmp_path: Path) -> None:
 
 def test_what_a_plan_gives_its_programs_is_not_reported(tmp_path: Path) -> None:
     """A password among the arguments, or a token in the query, would be in the record, and look like neither."""
-    answers = {"/busy": Response(503, "later"), "/sick": Response(409, "no"), "/status": Response(200, "nobody")}
+    answers = {
+        "/busy": Response(503, "later"),
+        "/sick": Response(409, "no"),
+        "/status": Response(200, "nobody"),
+    }
     with served(Server("127.0.0.1:0", lambda asked: answers[asked.path])) as server:
         url = f"http://127.0.0.1:{server.server_port}"
         for action in (
@@ -118,7 +132,9 @@ def balancer() -> Iterator[tuple[str, list[str]]]:
 def test_calls(tmp_path: Path, balancer: tuple[str, list[str]]) -> None:
     """The status is asked by GET, orders are POSTed; 4xx is a refusal, 5xx and silence are failures."""
     url, heard = balancer
-    how = ordered(tmp_path, status=f"{url}/who", switch=f"{url}/switch?to=${{to}}", failback=f"{url}/back")
+    how = ordered(
+        tmp_path, status=f"{url}/who", switch=f"{url}/switch?to=${{to}}", failback=f"{url}/back"
+    )
     assert how.status() == Status("east")
     how.failback()
     with pytest.raises(SwitchRefused, match="409: east"):
@@ -133,11 +149,16 @@ def test_calls(tmp_path: Path, balancer: tuple[str, list[str]]) -> None:
 def test_no_order_above_the_ceiling(tmp_path: Path) -> None:
     """A switch moves users: below *disrupt* nothing is ordered. The active member may be asked."""
     how = ordered(tmp_path, status=["echo", "east"], switch=["touch", "ordered"])
-    clusters: Any = {"east": SimpleNamespace(ceiling=Impact.DISRUPT), "west": SimpleNamespace(ceiling=Impact.EXERCISE)}
+    clusters: Any = {
+        "east": SimpleNamespace(ceiling=Impact.DISRUPT),
+        "west": SimpleNamespace(ceiling=Impact.EXERCISE),
+    }
     guarded = Guarded(how, clusters)
     assert guarded.status() == Status("east")
     for order in (lambda: guarded.switch("west"), lambda: guarded.drain("east"), guarded.failback):
-        with pytest.raises(ImpactRefused, match="above the ceiling of west; the command was not sent"):
+        with pytest.raises(
+            ImpactRefused, match="above the ceiling of west; the command was not sent"
+        ):
             order()
     assert not (tmp_path / "ordered").exists()
 
@@ -190,13 +211,20 @@ def test_dns(tmp_path: Path) -> None:
                 answer = dns.message.make_response(asked)
                 if isinstance(asked, dns.update.UpdateMessage):
                     if asked.had_tsig:
-                        [new] = [item for change in asked.update for item in change if change.rdclass == 1]
+                        [new] = [
+                            item
+                            for change in asked.update
+                            for item in change
+                            if change.rdclass == 1
+                        ]
                         record["shop.example."] = str(new)
                     else:
                         answer.set_rcode(dns.rcode.REFUSED)
                 else:
                     address = record["shop.example."]
-                    answer.answer.append(dns.rrset.from_text("shop.example.", 30, "IN", "A", address))
+                    answer.answer.append(
+                        dns.rrset.from_text("shop.example.", 30, "IN", "A", address)
+                    )
                 data = answer.to_wire()
                 link.sendall(len(data).to_bytes(2, "big") + data)
 

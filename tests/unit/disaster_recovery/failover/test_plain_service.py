@@ -24,7 +24,9 @@ from tests.unit.disaster_recovery.failover.test_scenarios import Losing, Square,
 @pytest.fixture
 def shop(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Shop]:
     monkeypatch.setattr("pytest_k8sha.faults.probes.outage.STEADY_SECONDS", 0.125)
-    monkeypatch.setattr("pytest_k8sha.disaster_recovery.failover.scenarios.read_traffic.STATUS_PERIOD", 0.02)
+    monkeypatch.setattr(
+        "pytest_k8sha.disaster_recovery.failover.scenarios.read_traffic.STATUS_PERIOD", 0.02
+    )
     with plain_shop(tmp_path) as running:
         yield running
 
@@ -32,12 +34,19 @@ def shop(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Shop]:
 @pytest.fixture
 def environment(shop: Shop) -> Iterator[Any]:
     journal = Journal(shop.folder / "journal.jsonl", run="r1", label="me")
-    cluster: Any = SimpleNamespace(name="east", guard=SimpleNamespace(journal=journal, uid="u"), journal=journal)
+    cluster: Any = SimpleNamespace(
+        name="east", guard=SimpleNamespace(journal=journal, uid="u"), journal=journal
+    )
 
     def create(objectives: dict[str, str] | None = None, **service: Any) -> Square:
         path = shop.plan(objectives, rate=100, **service)
-        plan, loss = load(path), Losing(lambda: setattr(shop, "lost", True), lambda: setattr(shop, "lost", False))
-        return Square({"east": cluster}, plan, mechanism(plan, shop.folder), path, shop.folder, {"east": loss})
+        plan, loss = (
+            load(path),
+            Losing(lambda: setattr(shop, "lost", True), lambda: setattr(shop, "lost", False)),
+        )
+        return Square(
+            {"east": cluster}, plan, mechanism(plan, shop.folder), path, shop.folder, {"east": loss}
+        )
 
     yield create
     journal.close(clean=True)
@@ -62,7 +71,9 @@ def test_one_put_shows_that_there_is_no_ledger(shop: Shop, environment: Any, sta
         ({"page": "", "header": "X-Member", "routes": ("east", "west")}, "west"),
     ],
 )
-def test_reads_prove_a_recovery(shop: Shop, environment: Any, behaviour: dict[str, Any], member: str) -> None:
+def test_reads_prove_a_recovery(
+    shop: Shop, environment: Any, behaviour: dict[str, Any], member: str
+) -> None:
     """A word of the page is not taken for a member, and members may share the reads."""
     vars(shop).update(behaviour)
     drill, judge = environment(), Judge()
@@ -71,15 +82,21 @@ def test_reads_prove_a_recovery(shop: Shop, environment: Any, behaviour: dict[st
     service_failover.few_errors(judge, trial, drill.plan.objectives)
     assert judge.conclude()[0] is Verdict.PASSED, judge.findings
     assert "data loss was not measured" in judge.conclude()[1]
-    assert next(f.seen for f in judge.findings if f.subject == "who answered afterwards").endswith(member)
+    assert next(f.seen for f in judge.findings if f.subject == "who answered afterwards").endswith(
+        member
+    )
 
 
-def test_a_share_of_failed_reads_is_no_recovery(shop: Shop, environment: Any, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_share_of_failed_reads_is_no_recovery(
+    shop: Shop, environment: Any, monkeypatch: pytest.MonkeyPatch
+) -> None:
     """The proxy keeps sending every other read to the lost member."""
     monkeypatch.setattr(scenarios, "_MARGIN", -8.5)
     shop.routes, shop.tolerated = ("east", "west"), -1
     drill, judge = environment({"rto": "50ms"}, body=r"by (\w+)"), Judge()
-    service_failover.served_again(judge, scenarios.lose(drill, cluster_faults.WORKLOAD), drill.plan.objectives)
+    service_failover.served_again(
+        judge, scenarios.lose(drill, cluster_faults.WORKLOAD), drill.plan.objectives
+    )
     assert [f.verdict for f in judge.findings if f.subject == "RTO"] == [Verdict.FAILED]
 
 
@@ -91,8 +108,12 @@ def test_the_status_alone_proves_no_loss(shop: Shop, environment: Any) -> None:
         scenarios.lose(drill, cluster_faults.WORKLOAD)
 
 
-@pytest.mark.parametrize(("page", "verdict"), [("served by {}", Verdict.FAILED), ("Shop", Verdict.INCONCLUSIVE)])
-def test_a_switch_that_moves_no_user_does_not_pass(shop: Shop, environment: Any, page: str, verdict: Verdict) -> None:
+@pytest.mark.parametrize(
+    ("page", "verdict"), [("served by {}", Verdict.FAILED), ("Shop", Verdict.INCONCLUSIVE)]
+)
+def test_a_switch_that_moves_no_user_does_not_pass(
+    shop: Shop, environment: Any, page: str, verdict: Verdict
+) -> None:
     """Only the status of the mechanism changes."""
     shop.page, shop.routes = page, ("east",)
     drill, judge = environment({"pause": "50ms"}), Judge()

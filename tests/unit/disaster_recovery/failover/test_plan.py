@@ -63,14 +63,22 @@ def test_every_mistake_is_reported_with_its_line(tmp_path: Path) -> None:
 
 def test_members_must_fit(tmp_path: Path) -> None:
     """A failover of one, two of one priority, and weights for some alone."""
-    assert "two members or more, not 1" in problems(tmp_path, GOOD.replace("  west: {priority: 2}\n", ""))
-    assert "two members have the same priority" in problems(tmp_path, GOOD.replace("priority: 2", "priority: 1"))
-    assert "add up to 100" in problems(tmp_path, GOOD.replace("priority: 2", "priority: 2, weight: 100"))
+    assert "two members or more, not 1" in problems(
+        tmp_path, GOOD.replace("  west: {priority: 2}\n", "")
+    )
+    assert "two members have the same priority" in problems(
+        tmp_path, GOOD.replace("priority: 2", "priority: 1")
+    )
+    assert "add up to 100" in problems(
+        tmp_path, GOOD.replace("priority: 2", "priority: 2, weight: 100")
+    )
 
 
 def test_what_the_schema_cannot_say(tmp_path: Path) -> None:
     """Clusters that the fleet does not have, programs that are not there, placeholders that mean nothing."""
-    text = GOOD.replace('"exit 0"', '"echo ${who}"').replace("http://lb/drain", "[no-such-program, now]")
+    text = GOOD.replace('"exit 0"', '"echo ${who}"').replace(
+        "http://lb/drain", "[no-such-program, now]"
+    )
     caught = problems(tmp_path, text, ["east", "north"])
     assert ":4: members.west: the fleet has no such cluster; it has east, north" in caught
     assert ":6: mechanism.orders.drain: there is no program no-such-program" in caught
@@ -91,8 +99,13 @@ def test_the_gate_wants_to_know_more(tmp_path: Path) -> None:
 def test_a_file_for_a_token_holds_one(tmp_path: Path) -> None:
     """Whatever else it holds could not be sent, or would be no secret. What that is stays untold."""
     gate = "  gate: {listen: '127.0.0.1:80', control: '127.0.0.1:81', token: word}\n"
-    members = [f"  {n}: {{priority: {p}, address: '{n}:1', health: 'http://{n}/'}}\n" for n, p in (("a", 1), ("b", 2))]
-    text = "".join(["service: {url: http://shop.example/books}\nmembers:\n", *members, "mechanism:\n", gate])
+    members = [
+        f"  {n}: {{priority: {p}, address: '{n}:1', health: 'http://{n}/'}}\n"
+        for n, p in (("a", 1), ("b", 2))
+    ]
+    text = "".join(
+        ["service: {url: http://shop.example/books}\nmembers:\n", *members, "mechanism:\n", gate]
+    )
     for content, said in (
         (b"", "exactly one word"),
         (b"two words\n", "exactly one word"),

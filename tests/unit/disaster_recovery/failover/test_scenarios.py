@@ -19,12 +19,23 @@ import pytest
 
 from pytest_k8sha.clusters.undo_names import BOOK, HOME
 from pytest_k8sha.core import clock
-from pytest_k8sha.core.errors import EnvironmentFailure, ImpactRefused, Inconclusive, NotEvaluated, WaitTimeout
+from pytest_k8sha.core.errors import (
+    EnvironmentFailure,
+    ImpactRefused,
+    Inconclusive,
+    NotEvaluated,
+    WaitTimeout,
+)
 from pytest_k8sha.core.model import Impact, Verdict
 from pytest_k8sha.core.safety.journal import Journal, read
 from pytest_k8sha.disaster_recovery.backup.reliability import PARTS
 from pytest_k8sha.disaster_recovery.failover.http_server import Request, Response, Server
-from pytest_k8sha.disaster_recovery.failover.mechanisms.base import MechanismFailed, Pointed, Status, SwitchRefused
+from pytest_k8sha.disaster_recovery.failover.mechanisms.base import (
+    MechanismFailed,
+    Pointed,
+    Status,
+    SwitchRefused,
+)
 from pytest_k8sha.disaster_recovery.failover.plan import Plan
 from pytest_k8sha.disaster_recovery.failover.scenarios import cluster_faults, scenarios
 from pytest_k8sha.disaster_recovery.failover.scenarios.environment import DrillEnvironment
@@ -35,7 +46,8 @@ from pytest_k8sha.suites.failover import service_failover, switchover
 from pytest_k8sha.suites.undo_handlers import WAYS
 from tests.beside import served
 
-pytestmark = pytest.mark.slow  # a trial starts a process that sends requests, and waits in real time
+# A trial starts a process that sends requests, and waits in real time.
+pytestmark = pytest.mark.slow
 
 
 @dataclass
@@ -87,7 +99,9 @@ class Losing:
 
     lose: Callable[[], object]
     restore: Callable[[], object]
-    report: Any = field(default_factory=lambda: SimpleNamespace(title="a loss", effect="it is lost"))
+    report: Any = field(
+        default_factory=lambda: SimpleNamespace(title="a loss", effect="it is lost")
+    )
     fault: Fault = field(default_factory=lambda: Fault("a loss", 0.0))
 
     @contextmanager
@@ -119,7 +133,9 @@ class Square(DrillEnvironment):
 def _quick(monkeypatch: pytest.MonkeyPatch) -> None:
     """Users come eight times as often as in earnest, and who waits for them is done in a fraction of the time."""
     monkeypatch.setattr("pytest_k8sha.disaster_recovery.failover.scenarios.traffic.RATE", 80.0)
-    monkeypatch.setattr("pytest_k8sha.disaster_recovery.failover.scenarios.traffic.DIRECT_RATE", 40.0)
+    monkeypatch.setattr(
+        "pytest_k8sha.disaster_recovery.failover.scenarios.traffic.DIRECT_RATE", 40.0
+    )
     monkeypatch.setattr("pytest_k8sha.faults.probes.outage.STEADY_SECONDS", 0.125)
 
 
@@ -142,19 +158,29 @@ def square(tmp_path: Path) -> Iterator[Square]:
     town, journal = Town(), Journal(tmp_path / "journal.jsonl", run="r1", label="me")
     with served(Server("127.0.0.1:0", town.answer, threads=40)) as server:
         url = f"http://127.0.0.1:{server.server_port}"
-        members = {name: {"priority": n, "url": f"{url}/{name}"} for n, name in enumerate(("east", "west"), 1)}
+        members = {
+            name: {"priority": n, "url": f"{url}/{name}"}
+            for n, name in enumerate(("east", "west"), 1)
+        }
         plan = Plan.model_validate(
             {
                 "service": {"url": f"{url}/books"},
                 "members": members,
                 "objectives": {"rto": "3s", "pause": "3s", "calm": "1m"},
-                "mechanism": {"orders": dict.fromkeys(("status", "switch", "drain", "failback"), "true")},
+                "mechanism": {
+                    "orders": dict.fromkeys(("status", "switch", "drain", "failback"), "true")
+                },
             }
         )
         guard = SimpleNamespace(journal=journal, uid="u")
         cluster: Any = SimpleNamespace(name="east", guard=guard, journal=journal)
         yield Square(
-            {"east": cluster, "west": cluster}, plan, town, tmp_path / "failover.yaml", tmp_path, server=server
+            {"east": cluster, "west": cluster},
+            plan,
+            town,
+            tmp_path / "failover.yaml",
+            tmp_path,
+            server=server,
         )
         assert town.books == {}
     journal.close(clean=True)
@@ -162,10 +188,16 @@ def square(tmp_path: Path) -> Iterator[Square]:
 
 def left(square: Square) -> list[str]:
     """What `k8sha recover` would have to take back now."""
-    return [entry.data["way"]["of"] for entry in read(square.folder / "journal.jsonl").open if entry.what == "fault"]
+    return [
+        entry.data["way"]["of"]
+        for entry in read(square.folder / "journal.jsonl").open
+        if entry.what == "fault"
+    ]
 
 
-def test_a_loss_with_a_late_effect_is_measured(square: Square, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_loss_with_a_late_effect_is_measured(
+    square: Square, monkeypatch: pytest.MonkeyPatch
+) -> None:
     """The service goes on for a while without its API servers, until its lease runs out: they stay lost, and no member
     takes over."""
     hasty(square)
@@ -188,7 +220,9 @@ def test_a_loss_with_a_late_effect_is_measured(square: Square, monkeypatch: pyte
     assert left(square) == []
 
 
-def test_a_failover_is_recorded_by_its_parts(square: Square, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_failover_is_recorded_by_its_parts(
+    square: Square, monkeypatch: pytest.MonkeyPatch
+) -> None:
     """No user is served from the loss on, the mechanism moves the users 0.4 s later, and they are served again 0.3 s
     after that: each part tells its own share, also where the mechanism once gives no answer."""
     town: Any = square.mechanism
@@ -212,10 +246,16 @@ def test_a_failover_is_recorded_by_its_parts(square: Square, monkeypatch: pytest
     square.losses["east"] = Losing(lose, lambda: None)
     seen, judge = scenarios.lose(square, cluster_faults.PATH), Judge()
     service_failover.served_again(judge, seen, square.plan.objectives)
-    found = {one.name.removeprefix("RTA "): one for one in judge.measures if one.name.startswith("RTA ")}
+    found = {
+        one.name.removeprefix("RTA "): one for one in judge.measures if one.name.startswith("RTA ")
+    }
     assert list(found) == list(PARTS)
     whole = parts(seen)
-    assert (whole.detect + whole.decide).lo <= moments[0] - seen.fault.start <= (whole.detect + whole.decide).hi
+    assert (
+        (whole.detect + whole.decide).lo
+        <= moments[0] - seen.fault.start
+        <= (whole.detect + whole.decide).hi
+    )
     assert whole.detect.hi < 0.3
     assert whole.recover.hi >= 0.3
     rto = seen.recovery()
@@ -224,7 +264,9 @@ def test_a_failover_is_recorded_by_its_parts(square: Square, monkeypatch: pytest
     assert whole.verify.hi > 0
 
 
-def test_the_mechanism_is_not_polled_during_a_failback(square: Square, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_the_mechanism_is_not_polled_during_a_failback(
+    square: Square, monkeypatch: pytest.MonkeyPatch
+) -> None:
     """Its programs may take a lock, and an order would fail by a poll whose answer is not needed."""
     town: Any = square.mechanism
     failback, asking = town.failback, []
@@ -257,11 +299,18 @@ def test_what_a_trial_moved_and_wrote_is_in_the_journal(square: Square) -> None:
     assert left(square) == [HOME]
 
 
-def test_what_cannot_be_tried_moves_and_writes_nothing(square: Square, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_what_cannot_be_tried_moves_and_writes_nothing(
+    square: Square, monkeypatch: pytest.MonkeyPatch
+) -> None:
     """The plan does not say how the network is lost: that is told before the first write."""
-    monkeypatch.setattr(square, "experiment", lambda name, part: DrillEnvironment.experiment(square, name, part))
+    monkeypatch.setattr(
+        square, "experiment", lambda name, part: DrillEnvironment.experiment(square, name, part)
+    )
     monkeypatch.setattr(square, "traffic", lambda: pytest.fail("users are at work"))
-    for trial in (lambda: scenarios.lose(square, cluster_faults.PATH), lambda: scenarios.flap(square)):
+    for trial in (
+        lambda: scenarios.lose(square, cluster_faults.PATH),
+        lambda: scenarios.flap(square),
+    ):
         with pytest.raises(NotEvaluated, match="does not define the path fault for east"):
             trial()
 
@@ -269,9 +318,16 @@ def test_what_cannot_be_tried_moves_and_writes_nothing(square: Square, monkeypat
 def test_users_come_home_by_the_plan(tmp_path: Path) -> None:
     """As `k8sha recover` does it, twice: the failback is ordered when another member serves, and else nothing is."""
     url, path, active = "http://127.0.0.1:9", tmp_path / "failover.yaml", tmp_path / "active"
-    orders = {"status": ["cat", "active"], "failback": ["cp", "first", "active"], "switch": "false", "drain": "false"}
+    orders = {
+        "status": ["cat", "active"],
+        "failback": ["cp", "first", "active"],
+        "switch": "false",
+        "drain": "false",
+    }
     members = {"east": {"priority": 1}, "west": {"priority": 2}}
-    path.write_text(json.dumps({"service": {"url": url}, "members": members, "mechanism": {"orders": orders}}))
+    path.write_text(
+        json.dumps({"service": {"url": url}, "members": members, "mechanism": {"orders": orders}})
+    )
     (tmp_path / "first").write_text("east")
     active.write_text("west")
     way: Any = WAYS[HOME]
@@ -284,25 +340,36 @@ def test_users_come_home_by_the_plan(tmp_path: Path) -> None:
 def test_a_run_orders_nothing_above_a_ceiling(tmp_path: Path) -> None:
     """One cluster may only be looked at: its users are not moved, whatever the mechanism would do."""
     url, path, moved = "http://127.0.0.1:9", tmp_path / "failover.yaml", tmp_path / "moved"
-    orders = {word: ["touch", "moved"] for word in ("switch", "drain", "failback")} | {"status": ["echo", "east"]}
+    orders = {word: ["touch", "moved"] for word in ("switch", "drain", "failback")} | {
+        "status": ["echo", "east"]
+    }
     members = {"east": {"priority": 1}, "west": {"priority": 2}}
-    path.write_text(json.dumps({"service": {"url": url}, "members": members, "mechanism": {"orders": orders}}))
+    path.write_text(
+        json.dumps({"service": {"url": url}, "members": members, "mechanism": {"orders": orders}})
+    )
 
     def fleet(west: Impact) -> Any:
         ceilings = {"east": Impact.DISRUPT, "west": west}
-        return {n: SimpleNamespace(ceiling=c, capabilities=SimpleNamespace(uid=n)) for n, c in ceilings.items()}
+        return {
+            n: SimpleNamespace(ceiling=c, capabilities=SimpleNamespace(uid=n))
+            for n, c in ceilings.items()
+        }
 
     how = DrillEnvironment.open(fleet(Impact.EXERCISE), path, tmp_path).mechanism
     assert how.status().active == "east"
     for order in (partial(how.switch, "west"), partial(how.drain, "east"), how.failback):
-        with pytest.raises(ImpactRefused, match="above the ceiling of west; the command was not sent"):
+        with pytest.raises(
+            ImpactRefused, match="above the ceiling of west; the command was not sent"
+        ):
             order()
     assert not moved.exists()
     DrillEnvironment.open(fleet(Impact.DISRUPT), path, tmp_path).mechanism.switch("west")
     assert moved.exists()
 
 
-def test_a_partitioned_member_must_answer_during_the_partition(square: Square, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_partitioned_member_must_answer_during_the_partition(
+    square: Square, monkeypatch: pytest.MonkeyPatch
+) -> None:
     """East is asked past the mechanism by way of the network that is lost. What it says when that is back, until the
     failback is taken, is no proof that it wrote nothing."""
     town: Any = square.mechanism
@@ -341,7 +408,9 @@ def test_what_is_kept_is_read_where_it_is_written(
 ) -> None:
     """Reads are shared, and the first one after the failback is answered by west, which has everything. East has thrown
     away what was written meanwhile; which users miss, unless none of their reads ever goes there."""
-    monkeypatch.setattr("pytest_k8sha.disaster_recovery.failover.scenarios.traffic._RETRY_TIMEOUT", 1.0)
+    monkeypatch.setattr(
+        "pytest_k8sha.disaster_recovery.failover.scenarios.traffic._RETRY_TIMEOUT", 1.0
+    )
     town: Any = square.mechanism
     answer, own, shared = town.answer, defaultdict[str, dict[str, str]](dict), [True] * share
 
@@ -365,10 +434,14 @@ def test_what_is_kept_is_read_where_it_is_written(
     service_failover.data_kept(judge, scenarios.lose(square, cluster_faults.PATH))
     verdict, reason = judge.conclude()
     assert verdict is wanted, reason
-    assert "what was written meanwhile" in {f.subject for f in judge.findings if f.verdict is wanted}
+    assert "what was written meanwhile" in {
+        f.subject for f in judge.findings if f.verdict is wanted
+    }
 
 
-def test_a_member_without_a_successor_proves_no_calm(square: Square, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_member_without_a_successor_proves_no_calm(
+    square: Square, monkeypatch: pytest.MonkeyPatch
+) -> None:
     """Where east is not fit again after the first failover no user could go back there, and the second fault is left
     out."""
     town: Any = square.mechanism
@@ -381,7 +454,10 @@ def test_a_member_without_a_successor_proves_no_calm(square: Square, monkeypatch
         raise AssertionError("west was cut off as well")
 
     monkeypatch.setattr(square, "fit", fit)
-    square.losses = {"east": Losing(lambda: town.switch("west"), lambda: None), "west": Losing(never, never)}
+    square.losses = {
+        "east": Losing(lambda: town.switch("west"), lambda: None),
+        "west": Losing(never, never),
+    }
     judge = Judge()
     switchover.calm(judge, scenarios.flap(square), square.plan.objectives)
     verdict, reason = judge.conclude()
@@ -389,7 +465,9 @@ def test_a_member_without_a_successor_proves_no_calm(square: Square, monkeypatch
     assert reason.startswith("a second failover")
 
 
-def test_a_loss_that_no_user_feels_proves_no_failover(square: Square, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_loss_that_no_user_feels_proves_no_failover(
+    square: Square, monkeypatch: pytest.MonkeyPatch
+) -> None:
     """What the plan breaks is not what serves: the first cluster goes on, and it is unknown what a failover would take.
     Without its API servers that may be as it should."""
     unhurried(square, monkeypatch)
@@ -399,7 +477,9 @@ def test_a_loss_that_no_user_feels_proves_no_failover(square: Square, monkeypatc
     assert not scenarios.lose(square, cluster_faults.SERVERS).moved
 
 
-def test_a_request_that_fails_by_chance_is_no_failover(square: Square, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_request_that_fails_by_chance_is_no_failover(
+    square: Square, monkeypatch: pytest.MonkeyPatch
+) -> None:
     """Users are refused for a moment, and then go on with the cluster that is said to be lost: they were not served
     again by another cluster."""
     unhurried(square, monkeypatch)
@@ -427,8 +507,12 @@ def test_an_error_refuses_nothing(square: Square, monkeypatch: pytest.MonkeyPatc
     assert (seen.refused, seen.failed) == ("", "the switch to west did not end")
 
 
-@pytest.mark.parametrize(("word", "left", "wanted"), [("switch", 0, Verdict.PASSED), ("drain", 7, Verdict.FAILED)])
-def test_users_that_did_not_move_are_found(square: Square, word: str, left: int, wanted: Verdict) -> None:
+@pytest.mark.parametrize(
+    ("word", "left", "wanted"), [("switch", 0, Verdict.PASSED), ("drain", 7, Verdict.FAILED)]
+)
+def test_users_that_did_not_move_are_found(
+    square: Square, word: str, left: int, wanted: Verdict
+) -> None:
     """Three of ten users have moved, and the others go on at east: neither the first of them nor a failback that comes
     before the pause is over may hide that."""
     town: Any = square.mechanism
@@ -439,7 +523,10 @@ def test_users_that_did_not_move_are_found(square: Square, word: str, left: int,
     switchover.moved(judge, scenarios.planned_switch(square, word), square.plan.objectives)
     verdict, reason = judge.conclude()
     assert verdict is wanted, reason
-    assert {f.subject for f in judge.findings if f.verdict is verdict} >= {"who writes", "who reads"}
+    assert {f.subject for f in judge.findings if f.verdict is verdict} >= {
+        "who writes",
+        "who reads",
+    }
 
 
 @pytest.mark.parametrize("refuses", [True, False])

@@ -46,7 +46,13 @@ def trial(*turns: tuple[str, float, float], until: float = 120.0, **more: Any) -
             acks.append(AcknowledgedWrite(member, at, at + 0.01, k))
     faults = [Fault("the loss", LOST, LOST)]
     seen = Outage(samples, faults)
-    fields = {"acks": {"users": acks}, "losses": {"users": loss()}, "unread": "", "timeline": {}, **more}
+    fields = {
+        "acks": {"users": acks},
+        "losses": {"users": loss()},
+        "unread": "",
+        "timeline": {},
+        **more,
+    }
     return Trial("a loss", "east", "west", faults, seen, seen, **fields)
 
 
@@ -70,8 +76,12 @@ def verdict(judged: Any, seen: Trial, **objectives: Any) -> tuple[Verdict, str]:
 def test_errors_are_counted_in_their_window(until: float) -> None:
     """Eight seconds without an answer are 40 per cent of twenty seconds, however long the trial went on."""
     seen = trial(("east", 0, LOST), ("west", 18, until), until=until)
-    assert verdict(service_failover.few_errors, seen, errors="39%", window="20s")[0] is Verdict.FAILED
-    assert verdict(service_failover.few_errors, seen, errors="40%", window="20s")[0] is Verdict.PASSED
+    assert (
+        verdict(service_failover.few_errors, seen, errors="39%", window="20s")[0] is Verdict.FAILED
+    )
+    assert (
+        verdict(service_failover.few_errors, seen, errors="40%", window="20s")[0] is Verdict.PASSED
+    )
 
 
 def test_a_member_that_never_took_over_is_named() -> None:
@@ -82,9 +92,14 @@ def test_a_member_that_never_took_over_is_named() -> None:
     seen = trial(("east", 0, LOST), ("east", 30, 120), given=back, away=loss())
     seen.faults.append(back)
     service_failover.served_again(judge, seen, Objectives(rto=10.0))
-    assert detection.failures(judge) == [("RTO", "objective-exceeded"), ("mechanism", "no-failover")]
+    assert detection.failures(judge) == [
+        ("RTO", "objective-exceeded"),
+        ("mechanism", "no-failover"),
+    ]
     judge = Judge()
-    service_failover.served_again(judge, trial(("east", 0, LOST), ("west", 30, 120)), Objectives(rto=10.0))
+    service_failover.served_again(
+        judge, trial(("east", 0, LOST), ("west", 30, 120)), Objectives(rto=10.0)
+    )
     assert detection.failures(judge) == [("RTO", "objective-exceeded")]
 
 
@@ -104,7 +119,9 @@ def test_what_the_next_order_broke_is_not_the_fault_before() -> None:
     seen = trial(("east", 0, LOST), ("west", 12, 120))
     back = Fault("failback", 50.0, 50.1)
     seen.faults.append(back)
-    seen.writes.samples = [s._replace(outcome=Sent.ERROR, done=50.05) if s.k == 499 else s for s in seen.writes.samples]
+    seen.writes.samples = [
+        s._replace(outcome=Sent.ERROR, done=50.05) if s.k == 499 else s for s in seen.writes.samples
+    ]
     assert seen.recovery().hi == pytest.approx(2.01)
 
 
@@ -121,7 +138,10 @@ def test_a_short_second_fault_proves_no_calm() -> None:
     """It passes only when the second fault was longer than a failover takes; one that followed is a failure."""
     once = ("east", 0, LOST), ("west", 15, 120)
     assert verdict(switchover.calm, trial(*once, held=SECOND_FAULT_RATIO))[0] is Verdict.PASSED
-    assert verdict(switchover.calm, trial(*once, held=SECOND_FAULT_RATIO / 2))[0] is Verdict.INCONCLUSIVE
+    assert (
+        verdict(switchover.calm, trial(*once, held=SECOND_FAULT_RATIO / 2))[0]
+        is Verdict.INCONCLUSIVE
+    )
     again = trial(("east", 0, LOST), ("west", 15, 30), ("east", 35, 120), held=SECOND_FAULT_RATIO)
     judge = judge_of(switchover.calm, again)
     assert detection.failures(judge) == [("mechanism", "failover-flapping")]
@@ -132,7 +152,9 @@ def test_a_short_second_fault_proves_no_calm() -> None:
 def test_the_loss_of_a_member_that_did_not_serve_proves_nothing() -> None:
     """Whatever the mechanism says: where the second member serves all the time no user has to move, and nothing is
     proved by it."""
-    with pytest.raises(Inconclusive, match="west acknowledged user writes before the fault instead of east"):
+    with pytest.raises(
+        Inconclusive, match="west acknowledged user writes before the fault instead of east"
+    ):
         trial(("west", 0, 120))
     with pytest.raises(Inconclusive, match="no member acknowledged"):
         trial(("west", 15, 120))
@@ -154,17 +176,25 @@ def test_what_comes_back_with_the_lost_member_was_missed() -> None:
     """At the end everything is there; as long as the first member was lost users had to do without the last second."""
     back = Fault("east is given back", 40.0, 41.0)
     once = ("east", 0, LOST), ("west", 12, 120)
-    result = verdict(service_failover.little_lost, trial(*once, given=back, away=loss(*range(90, 100))))
+    result = verdict(
+        service_failover.little_lost, trial(*once, given=back, away=loss(*range(90, 100)))
+    )
     assert result[0] is Verdict.FAILED
     assert result[1].startswith("RPO of users, while east was lost")
-    assert verdict(service_failover.little_lost, trial(*once, given=back))[0] is Verdict.INCONCLUSIVE
+    assert (
+        verdict(service_failover.little_lost, trial(*once, given=back))[0] is Verdict.INCONCLUSIVE
+    )
 
 
 def test_fencing_is_proved_by_answers_alone(tmp_path: Path) -> None:
     """Writes to a member that is frozen or cut off get none, and a refusal is one."""
     replies = {"/book/1": 200, "/book/2": 503}
-    server = Server("127.0.0.1:0", lambda asked: Response(replies[asked.path], headers={"X-Member": "east"}))
-    threading.Thread(target=server.serve_forever, kwargs={"poll_interval": 0.05}, daemon=True).start()
+    server = Server(
+        "127.0.0.1:0", lambda asked: Response(replies[asked.path], headers={"X-Member": "east"})
+    )
+    threading.Thread(
+        target=server.serve_forever, kwargs={"poll_interval": 0.05}, daemon=True
+    ).start()
     url = f"http://127.0.0.1:{server.server_port}/book"
     ledger, store = Ledger.open(tmp_path / "ledger"), Store(url, "X-Member")
     writes = Writes(ledger, store, url, LedgerWriter(ledger, store))
@@ -195,7 +225,11 @@ def test_an_unprobed_member_may_be_a_second_writer() -> None:
         return judge.conclude()
 
     assert message({"east": 9, "west": 9})[0] is Verdict.PASSED
-    for late, name in (({"east": 9, "west": 0}, "west"), ({"east": 0, "west": 9}, "east"), ({}, "east")):
+    for late, name in (
+        ({"east": 9, "west": 0}, "west"),
+        ({"east": 0, "west": 9}, "east"),
+        ({}, "east"),
+    ):
         verdict_, reason = message(late)
         assert verdict_ is Verdict.INCONCLUSIVE
         assert f"members.{name}.url" in reason
@@ -206,9 +240,13 @@ def test_an_unprobed_member_may_be_a_second_writer() -> None:
 
 def test_two_writers_are_reported_whatever_else_can_be_tried() -> None:
     """The plan does not say how the network is lost, and one trial broke off: the third has found them all the same."""
-    suite = runpy.run_path(str(Path(__file__).parents[4] / "suites" / "failover" / "test_failover.py"))
+    suite = runpy.run_path(
+        str(Path(__file__).parents[4] / "suites" / "failover" / "test_failover.py")
+    )
 
-    def message(workload: Trial, path: Trial | Exception, answers: Exception) -> tuple[Verdict, str]:
+    def message(
+        workload: Trial, path: Trial | Exception, answers: Exception
+    ) -> tuple[Verdict, str]:
         def find(name: str) -> Trial:
             one = {"workload_lost": workload, "path_lost": path, "answers_lost": answers}[name]
             if isinstance(one, Exception):
@@ -225,11 +263,16 @@ def test_two_writers_are_reported_whatever_else_can_be_tried() -> None:
         trial(("east", 0, LOST), ("west", 12, 120), late={"east": 9}),
         NotEvaluated("the plan does not say how"),
     )
-    assert message(trial(*both, late={"east": 9}), unsaid, Inconclusive("it broke off"))[0] is Verdict.FAILED
+    assert (
+        message(trial(*both, late={"east": 9}), unsaid, Inconclusive("it broke off"))[0]
+        is Verdict.FAILED
+    )
     assert message(one, one, Inconclusive("it broke off"))[1].endswith("it broke off")
     assert message(one, one, unsaid)[0] is Verdict.PASSED
     verdict_, reason = message(one, unsaid, unsaid)
-    assert (verdict_, reason.endswith("does not say how")) == (Verdict.INCONCLUSIVE, True), "a cut network is the test"
+    assert (verdict_, reason.endswith("does not say how")) == (Verdict.INCONCLUSIVE, True), (
+        "a cut network is the test"
+    )
 
 
 def test_a_return_by_itself_is_no_second_writer() -> None:
@@ -256,10 +299,14 @@ def test_a_return_by_itself_is_no_second_writer() -> None:
     # The mechanism said that west serves, and was ordered home, when east had written for a moment.
     order = Return(Fault("failback", 60.0, 60.1))
     assert (
-        message(service_failover.one_writer, AcknowledgedWrite("east", 59.93, 59.97), back=order)[0] is Verdict.FAILED
+        message(service_failover.one_writer, AcknowledgedWrite("east", 59.93, 59.97), back=order)[0]
+        is Verdict.FAILED
     )
     # A write that was on its way when the order came may have waited for it.
-    assert message(service_failover.one_writer, AcknowledgedWrite("east", 59.0, 60.2), back=order)[0] is Verdict.PASSED
+    assert (
+        message(service_failover.one_writer, AcknowledgedWrite("east", 59.0, 60.2), back=order)[0]
+        is Verdict.PASSED
+    )
 
 
 def test_a_moment_that_was_not_seen_is_said() -> None:
@@ -268,7 +315,9 @@ def test_a_moment_that_was_not_seen_is_said() -> None:
 
     def watch(*looks: tuple[float, str]) -> Any:
         asked = Watch(SimpleNamespace())  # type: ignore[arg-type]
-        asked._polls = [Look(at, at + 0.1, active, "" if active else "no answer") for at, active in looks]
+        asked._polls = [
+            Look(at, at + 0.1, active, "" if active else "no answer") for at, active in looks
+        ]
         return asked
 
     def message(*turns: tuple[str, float, float], **more: Any) -> tuple[list[str], str]:
@@ -276,18 +325,40 @@ def test_a_moment_that_was_not_seen_is_said() -> None:
         seen.faults.append(given)
         service_failover.served_again(judge, seen, Objectives())
         unseen = next((f.seen for f in judge.findings if f.verdict is Verdict.NOT_EVALUATED), "")
-        return [f"{m.name} {m.lo:.1f}-{m.hi:.1f}" for m in judge.measures if m.name.startswith("RTA")], unseen
+        return [
+            f"{m.name} {m.lo:.1f}-{m.hi:.1f}" for m in judge.measures if m.name.startswith("RTA")
+        ], unseen
 
     known = watch((9.0, "east"), (11.0, "east"), (12.0, ""), (13.0, "west"), (42.0, "east"))
-    figures = ["RTA detect 0.0-0.0", "RTA decide 1.0-3.1", "RTA recover 0.8-3.0", "RTA verify 6.0-6.1"]
+    figures = [
+        "RTA detect 0.0-0.0",
+        "RTA decide 1.0-3.1",
+        "RTA recover 0.8-3.0",
+        "RTA verify 6.0-6.1",
+    ]
     assert message(*turns_, watch=known, read=20.0) == (figures, "")
     for watched, read, turns, reason in (
         (known, 0.0, turns_, "data could not be read"),
         (known, 20.0, [("east", 0, 120)], "no user request failed"),
-        (known, 20.0, [("east", 0, LOST), ("east", 41, 120)], "did not recover while east was down"),
-        (watch((9.0, "east"), (11.0, "east"), (42.0, "west")), 20.0, turns_, "did not report another active member"),
+        (
+            known,
+            20.0,
+            [("east", 0, LOST), ("east", 41, 120)],
+            "did not recover while east was down",
+        ),
+        (
+            watch((9.0, "east"), (11.0, "east"), (42.0, "west")),
+            20.0,
+            turns_,
+            "did not report another active member",
+        ),
         (watch((11.0, "east"), (13.0, "")), 20.0, turns_, "while east was down: no answer"),
-        (watch((11.0, "east"), (15.0, "east"), (16.0, "west")), 20.0, turns_, "still reported east"),
+        (
+            watch((11.0, "east"), (15.0, "east"), (16.0, "west")),
+            20.0,
+            turns_,
+            "still reported east",
+        ),
     ):
         measured, unseen = message(*turns, watch=watched, read=read)
         assert (measured, reason in unseen) == ([], True), (reason, unseen)
@@ -295,7 +366,10 @@ def test_a_moment_that_was_not_seen_is_said() -> None:
 
 def test_only_a_refusal_keeps_users_from_a_sick_cluster() -> None:
     """That no user moved counts when the mechanism said no, and when the same order moves users to a healthy one."""
-    stays, well = trial(("east", 0, 120), refused="west is sick"), trial(("east", 0, LOST), ("west", LOST, 120))
+    stays, well = (
+        trial(("east", 0, 120), refused="west is sick"),
+        trial(("east", 0, LOST), ("west", LOST, 120)),
+    )
 
     def message(seen: Trial, control: Trial) -> tuple[Verdict, str]:
         judge = Judge()
@@ -309,7 +383,10 @@ def test_only_a_refusal_keeps_users_from_a_sick_cluster() -> None:
     verdict_, reason = message(stays, trial(("east", 0, 120), refused="401"))
     assert verdict_ is Verdict.INCONCLUSIVE
     assert reason.startswith("positive control")
-    assert message(trial(("east", 0, LOST), ("west", LOST, 120), failed="no answer"), well)[0] is Verdict.FAILED
+    assert (
+        message(trial(("east", 0, LOST), ("west", LOST, 120), failed="no answer"), well)[0]
+        is Verdict.FAILED
+    )
 
 
 def test_moved_users_are_counted_after_the_pause() -> None:

@@ -46,7 +46,11 @@ def judged(record: LossRecord) -> Judge:
 def test_the_times_have_the_error_of_the_polls() -> None:
     judge = judged(GOOD)
     assert judge.conclude()[0] is Verdict.PASSED
-    assert [(measure.lo, measure.hi) for measure in judge.measures] == [(9, 20.5), (4, 10.5), (4, 10.5)]
+    assert [(measure.lo, measure.hi) for measure in judge.measures] == [
+        (9, 20.5),
+        (4, 10.5),
+        (4, 10.5),
+    ]
 
 
 @pytest.mark.parametrize(
@@ -55,7 +59,11 @@ def test_the_times_have_the_error_of_the_polls() -> None:
         (replace(GOOD, during=[poll(170)]), "no-alert", "queries succeed without its data"),
         (replace(GOOD, during=[poll(170, GENERAL)]), "no-alert", "SidecarDown"),
         (replace(GOOD, before=poll(99, LOST), during=[poll(170, LOST)]), "no-alert", "ClusterLost"),
-        (replace(GOOD, during=[replace(poll(170), rule_errors=["A: aborted"])]), "no-alert", "A: aborted"),
+        (
+            replace(GOOD, during=[replace(poll(170), rule_errors=["A: aborted"])]),
+            "no-alert",
+            "A: aborted",
+        ),
         (replace(GOOD, during=[poll(170), poll(180, LOST)]), "alert-late", "60 s"),
         (replace(GOOD, during=[poll(120, LOST), poll(150)]), "alert-resolves-early", "ClusterLost"),
         (replace(GOOD, after=[poll(270, LOST, age=1)]), "alert-stays", "60 s"),
@@ -75,11 +83,16 @@ def test_a_failure_has_its_cause(record: LossRecord, code: str, text: str) -> No
         ([poll(120, LOST), unread(150)], "could not be read at the end"),
     ],
 )
-def test_a_fault_without_effect_or_a_silent_server_proves_nothing(during: list[Poll], reason: str) -> None:
+def test_a_fault_without_effect_or_a_silent_server_proves_nothing(
+    during: list[Poll], reason: str
+) -> None:
     verdict, text = judged(replace(GOOD, during=during)).conclude()
     assert (verdict, reason in text) == (Verdict.INCONCLUSIVE, True), text
 
 
 def test_the_plan_can_name_an_alert_that_does_not_name_the_cluster() -> None:
     cluster = MonitoredCluster(value="east", alert="SidecarDown")
-    assert judged(replace(GOOD, cluster=cluster, during=[poll(120, GENERAL)])).conclude()[0] is Verdict.PASSED
+    assert (
+        judged(replace(GOOD, cluster=cluster, during=[poll(120, GENERAL)])).conclude()[0]
+        is Verdict.PASSED
+    )

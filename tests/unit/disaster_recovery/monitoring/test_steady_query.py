@@ -38,7 +38,10 @@ class Metrics:
     def __call__(self, request: Request) -> Response:
         self.requests.append(request)
         values = self.ages if "timestamp(" in request.query["query"] else self.values
-        result = [{"metric": {"pod": str(number)}, "value": [0, value]} for number, value in enumerate(values)]
+        result = [
+            {"metric": {"pod": str(number)}, "value": [0, value]}
+            for number, value in enumerate(values)
+        ]
         body = {"status": "success", "data": {"resultType": "vector", "result": result}}
         return Response(self.status, body | self.body)
 
@@ -65,18 +68,30 @@ def metrics() -> Iterator[Metrics]:
         ({"values": ["+Inf"]}, None, "is inf"),
         ({"ages": ["121"]}, None, "stale data"),
         ({"ages": []}, None, "no series that has a current sample"),
-        ({"body": {"warnings": ["a store did not answer"]}}, None, "may be incomplete: a store did not answer"),
-        ({"status": 422, "body": {"status": "error", "error": "duplicate series"}}, None, "422: duplicate series"),
+        (
+            {"body": {"warnings": ["a store did not answer"]}},
+            None,
+            "may be incomplete: a store did not answer",
+        ),
+        (
+            {"status": 422, "body": {"status": "error", "error": "duplicate series"}},
+            None,
+            "422: duplicate series",
+        ),
         ({"body": {"data": "a login page"}}, None, "not that of the Prometheus API"),
     ],
 )
-def test_what_a_response_proves(metrics: Metrics, change: dict[str, Any], holds: bool | None, text: str) -> None:
+def test_what_a_response_proves(
+    metrics: Metrics, change: dict[str, Any], holds: bool | None, text: str
+) -> None:
     vars(metrics).update(change)
     result, state = SteadyQuery(**metrics.query()).observe()
     assert (result, text in state) == (holds, True), state
 
 
-def test_a_missing_series_and_a_sample_from_before_the_fault_prove_nothing(metrics: Metrics) -> None:
+def test_a_missing_series_and_a_sample_from_before_the_fault_prove_nothing(
+    metrics: Metrics,
+) -> None:
     metrics.ages = ["30"]
     query = SteadyQuery(**metrics.query())
     assert [query.observe(clock.now() - seconds)[0] for seconds in (5, 60)] == [None, True]
@@ -87,9 +102,14 @@ def test_thanos_is_asked_for_a_complete_result_with_the_token(
     metrics: Metrics, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setenv("METRICS_TOKEN", "secret\n")
-    query = SteadyQuery(**metrics.query(system="thanos", token="env:METRICS_TOKEN", query='up{a="\\"}"}'))
+    query = SteadyQuery(
+        **metrics.query(system="thanos", token="env:METRICS_TOKEN", query='up{a="\\"}"}')
+    )
     assert query.observe()[0] is True
-    sent = {(request.query["partial_response"], request.headers["Authorization"]) for request in metrics.requests}
+    sent = {
+        (request.query["partial_response"], request.headers["Authorization"])
+        for request in metrics.requests
+    }
     assert sent == {("false", "Bearer secret")}
     assert 'timestamp({__name__="up",a="\\"}"})' in metrics.requests[1].query["query"]
 
@@ -116,13 +136,18 @@ def test_an_experiment_needs_the_query_before_and_after_the_fault(
 ) -> None:
     monkeypatch.setattr("pytest_k8sha.faults.chaos.experiment.SETTLE", 0.3)
     engine, live = experiment()
-    spec = {"members": {"component": "etcd"}, "recoverWithin": "300ms", "steadyState": [metrics.query()]}
+    spec = {
+        "members": {"component": "etcd"},
+        "recoverWithin": "300ms",
+        "steadyState": [metrics.query()],
+    }
     live.order = order("stop", "stop", **spec)
     metrics.values = ["0"]
     with pytest.raises(Inconclusive, match="not >= 1"):
         live.run()
     assert engine.calls == []
-    metrics.values, metrics.ages = ["1"], ["100"]  # fresh enough at first, but older than the recovery
+    # fresh enough at first, but older than the recovery.
+    metrics.values, metrics.ages = ["1"], ["100"]
     with pytest.raises(NotRecovered, match="stale data"):
         live.run()
     metrics.ages = ["0"]
@@ -130,13 +155,20 @@ def test_an_experiment_needs_the_query_before_and_after_the_fault(
 
 
 @pytest.mark.parametrize(
-    ("values", "verdict"), [(["1"], Verdict.PASSED), (["0"], Verdict.FAILED), ([], Verdict.INCONCLUSIVE)]
+    ("values", "verdict"),
+    [(["1"], Verdict.PASSED), (["0"], Verdict.FAILED), ([], Verdict.INCONCLUSIVE)],
 )
 def test_a_drill_step_waits_for_a_query(
-    metrics: Metrics, values: list[str], verdict: Verdict, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+    metrics: Metrics,
+    values: list[str],
+    verdict: Verdict,
+    tmp_path: Path,
+    monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     monkeypatch.setenv("K8SHA_STATE", str(tmp_path / "state"))
     monkeypatch.delenv("K8SHA_NOTIFY", raising=False)
     metrics.values = values
-    path = drill_file(tmp_path, f"steps: [{{name: Healthy, timeout: 200ms, query: {metrics.query()}}}]")
+    path = drill_file(
+        tmp_path, f"steps: [{{name: Healthy, timeout: 200ms, query: {metrics.query()}}}]"
+    )
     assert Runner(files.load(path), tmp_path, print).run().verdict is verdict

@@ -26,19 +26,33 @@ def asked(folder: Path, answers: dict[str, tuple[int, Any]]) -> Iterator[Cluster
     """A cluster that answers so by path, and forbids the rest."""
 
     def answer(request: Request) -> Response:
-        status, body = answers.get(request.path, (403, {"kind": "Status", "reason": "Forbidden", "message": "no"}))
-        return Response(status, body, {"Content-Type": "text/plain" if isinstance(body, str) else "application/json"})
+        status, body = answers.get(
+            request.path, (403, {"kind": "Status", "reason": "Forbidden", "message": "no"})
+        )
+        return Response(
+            status,
+            body,
+            {"Content-Type": "text/plain" if isinstance(body, str) else "application/json"},
+        )
 
     with served(Server("127.0.0.1:0", answer)) as server:
         config = {
-            "clusters": [{"name": "c", "cluster": {"server": f"http://127.0.0.1:{server.server_port}"}}],
+            "clusters": [
+                {"name": "c", "cluster": {"server": f"http://127.0.0.1:{server.server_port}"}}
+            ],
             "contexts": [{"name": "c", "context": {"cluster": "c", "user": "u"}}],
             "users": [{"name": "u", "user": {"token": "t"}}],
         }
         file = folder / "config"
         file.write_text(json.dumps(config))
         state = ClusterState("east", "context", "", str(file), "c")
-        yield Cluster(state, Registry().get("context"), run=Run("r", "me", 0), private=folder, ceiling=Impact.OBSERVE)
+        yield Cluster(
+            state,
+            Registry().get("context"),
+            run=Run("r", "me", 0),
+            private=folder,
+            ceiling=Impact.OBSERVE,
+        )
 
 
 def seen(folder: Path, answers: dict[str, tuple[int, Any]]) -> ClusterStatus:
@@ -57,7 +71,9 @@ def test_a_login_that_may_not_read_kube_system_gets_a_status(tmp_path: Path) -> 
 @pytest.mark.parametrize("status", [401, 500])
 def test_a_refused_login_gets_no_status(tmp_path: Path, status: int) -> None:
     """A login that has ended and a server that is ill are no answer."""
-    found = seen(tmp_path, {"/api/v1/namespaces/kube-system": (status, {"kind": "Status", "message": "no"})})
+    found = seen(
+        tmp_path, {"/api/v1/namespaces/kube-system": (status, {"kind": "Status", "message": "no"})}
+    )
     assert str(status) in found.failure
 
 
@@ -73,12 +89,21 @@ def test_pods_that_a_read_only_run_has_listed_are_not_listed_again(tmp_path: Pat
     """The share of the nodes' CPUs comes from the run's list, without the pods that have ended."""
     containers = [{"resources": {"requests": {"cpu": "500m"}}}]
     phases = ("Running", "Pending", "Succeeded")
-    pods = [{"metadata": {"name": p}, "spec": {"containers": containers}, "status": {"phase": p}} for p in phases]
+    pods = [
+        {"metadata": {"name": p}, "spec": {"containers": containers}, "status": {"phase": p}}
+        for p in phases
+    ]
     answers = {
         "/api": (200, {"versions": ["v1"]}),
         "/apis": (200, {"groups": []}),
-        "/api/v1": (200, {"resources": [{"name": "pods", "kind": "Pod", "namespaced": True, "verbs": ["list"]}]}),
-        "/api/v1/nodes": (200, {"items": [{"metadata": {"name": "n"}, "status": {"allocatable": {"cpu": "4"}}}]}),
+        "/api/v1": (
+            200,
+            {"resources": [{"name": "pods", "kind": "Pod", "namespaced": True, "verbs": ["list"]}]},
+        ),
+        "/api/v1/nodes": (
+            200,
+            {"items": [{"metadata": {"name": "n"}, "status": {"allocatable": {"cpu": "4"}}}]},
+        ),
         "/api/v1/pods": (200, {"items": pods}),
     }
     with asked(tmp_path, answers) as cluster:
@@ -90,7 +115,11 @@ def test_pods_that_a_read_only_run_has_listed_are_not_listed_again(tmp_path: Pat
 def test_each_look_reads_the_nodes_again(tmp_path: Path) -> None:
     """A user's test gets the overview long after a check has listed the nodes."""
     node = {"metadata": {"name": "n"}, "status": {"allocatable": {"cpu": "4"}}}
-    pod = {"metadata": {"name": "p"}, "spec": {"containers": [{"resources": {"requests": {"cpu": "1"}}}]}, "status": {}}
+    pod = {
+        "metadata": {"name": "p"},
+        "spec": {"containers": [{"resources": {"requests": {"cpu": "1"}}}]},
+        "status": {},
+    }
     answers = {
         "/api": (200, {"versions": ["v1"]}),
         "/apis": (200, {"groups": []}),

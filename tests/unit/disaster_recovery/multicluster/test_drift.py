@@ -36,8 +36,17 @@ def web() -> dict[str, Any]:
                 "spec": {
                     "initContainers": [{"name": "one"}, {"name": "two"}],
                     "containers": [
-                        {"name": "web", "env": [{"name": "A", "value": "1"}, {"name": "B", "value": "2"}]},
-                        {"name": "log", "ports": [{"containerPort": 80, "protocol": "TCP"}, {"containerPort": 81}]},
+                        {
+                            "name": "web",
+                            "env": [{"name": "A", "value": "1"}, {"name": "B", "value": "2"}],
+                        },
+                        {
+                            "name": "log",
+                            "ports": [
+                                {"containerPort": 80, "protocol": "TCP"},
+                                {"containerPort": 81},
+                            ],
+                        },
                     ],
                 }
             },
@@ -54,7 +63,9 @@ def turned() -> dict[str, Any]:
     return made
 
 
-def drift_of(east: list[dict[str, Any]], west: list[dict[str, Any]], *overrides: str) -> list[tuple[str, str]]:
+def drift_of(
+    east: list[dict[str, Any]], west: list[dict[str, Any]], *overrides: str
+) -> list[tuple[str, str]]:
     found = compare({"east": east, "west": west}, [Override.parse(text) for text in overrides])
     return [(one.how, one.path) for one in found]
 
@@ -62,7 +73,12 @@ def drift_of(east: list[dict[str, Any]], west: list[dict[str, Any]], *overrides:
 def test_order_and_what_a_server_sets_are_no_drift() -> None:
     """Lists that are merged by a key may stand in any order; uids, versions, times and status belong to a cluster."""
     other = turned()
-    other["metadata"] |= {"uid": "u", "resourceVersion": "7", "creationTimestamp": "t", "managedFields": [{}]}
+    other["metadata"] |= {
+        "uid": "u",
+        "resourceVersion": "7",
+        "creationTimestamp": "t",
+        "managedFields": [{}],
+    }
     other["status"] = {"replicas": 2}
     assert drift_of([web()], [other]) == []
 
@@ -72,11 +88,17 @@ def test_order_and_what_a_server_sets_are_no_drift() -> None:
     [
         ("metadata.finalizers", ["a.example/x", "b.example/y"]),
         ("spec.loadBalancerSourceRanges", ["10.0.0.0/8", "192.0.2.0/24"]),
-        ("spec.template.spec.tolerations", [{"operator": "Exists"}, {"key": "a", "effect": "NoSchedule"}]),
+        (
+            "spec.template.spec.tolerations",
+            [{"operator": "Exists"}, {"key": "a", "effect": "NoSchedule"}],
+        ),
         ("spec.template.spec.hostAliases", [{"ip": "10.0.0.1"}, {"ip": "10.0.0.2"}]),
         (
             "spec.template.spec.topologySpreadConstraints",
-            [{"topologyKey": "zone", "whenUnsatisfiable": "DoNotSchedule"}, {"topologyKey": "host"}],
+            [
+                {"topologyKey": "zone", "whenUnsatisfiable": "DoNotSchedule"},
+                {"topologyKey": "host"},
+            ],
         ),
     ],
 )
@@ -125,11 +147,18 @@ def test_a_group_that_does_not_answer_is_not_absent() -> None:
             version, kind = kinds[group]
             one = {"resource": kind.lower(), "responseKind": {"kind": kind}, "scope": "Namespaced"}
             found = [{"version": version, "resources": [one], **(deeds if group else {})}]
-            return {"kind": "APIGroupDiscoveryList", "items": [{"metadata": {"name": group}, "versions": found}]}
+            return {
+                "kind": "APIGroupDiscoveryList",
+                "items": [{"metadata": {"name": group}, "versions": found}],
+            }
 
         client: Any = SimpleNamespace(request=request, get=lambda _: {"metadata": {"uid": name}})
         client.discovery = Discovery(client)
-        note = {"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "note", "namespace": "shop"}}
+        note = {
+            "apiVersion": "v1",
+            "kind": "ConfigMap",
+            "metadata": {"name": "note", "namespace": "shop"},
+        }
 
         def resource(version: str, kind: str) -> Any:
             client.discovery.find(version, kind)
@@ -138,7 +167,9 @@ def test_a_group_that_does_not_answer_is_not_absent() -> None:
         return SimpleNamespace(name=name, client=client, resource=resource)
 
     kinds = [("v1", "ConfigMap"), ("example.com/v1", "Deed")]
-    down = gather({"east": cluster("east"), "west": cluster("west", resources=[], freshness="Stale")}, kinds)
+    down = gather(
+        {"east": cluster("east"), "west": cluster("west", resources=[], freshness="Stale")}, kinds
+    )
     assert list(down.objects) == ["east"]
     assert "cannot determine whether west serves example.com/v1 Deed" in str(down.problems["west"])
     without = gather({"east": cluster("east"), "west": cluster("west", resources=[])}, kinds)
@@ -154,13 +185,18 @@ def test_only_the_systems_own_namespaces_are_left_out() -> None:
         found = [{**web(), "metadata": {"name": "web", "namespace": space}} for space in spaces]
         found = [{**one, "spec": {"replicas": replicas}} for one in found]
         uid = {"metadata": {"uid": name}}
-        client, listed = SimpleNamespace(get=lambda _: uid), SimpleNamespace(list=lambda *_, **__: found)
+        client, listed = (
+            SimpleNamespace(get=lambda _: uid),
+            SimpleNamespace(list=lambda *_, **__: found),
+        )
         return SimpleNamespace(client=client, resource=lambda *_: listed)
 
     plan = Plan.model_validate({"sets": [{"name": "all", "kinds": ["apps/v1/Deployment"]}]})
     for replicas, verdict in ((2, Verdict.PASSED), (3, Verdict.FAILED)):
         judge, clusters = Judge(), {"east": cluster("east", 2), "west": cluster("west", replicas)}
-        without_drift(judge, Overview([ClusterStatus("east"), ClusterStatus("west")], clusters=clusters), plan)
+        without_drift(
+            judge, Overview([ClusterStatus("east"), ClusterStatus("west")], clusters=clusters), plan
+        )
         assert judge.conclude()[0] is verdict, judge.findings
         assert judge.findings[0].seen == "1 objects"
 
@@ -171,9 +207,20 @@ def test_an_explicit_node_port_is_drift() -> None:
 
     def service(port: int, *, named: bool) -> list[dict[str, Any]]:
         fields = {"f:port": {}, **({"f:nodePort": {}} if named else {})}
-        managed = {"fieldsV1": {"f:spec": {"f:ports": {".": {}, 'k:{"port":80,"protocol":"TCP"}': fields}}}}
-        meta = {"name": "web", "namespace": "shop", "managedFields": [managed, {"subresource": "status"}]}
-        spec = {"ports": [{"port": 79, "nodePort": port + 1}, {"port": 80, "protocol": "TCP", "nodePort": port}]}
+        managed = {
+            "fieldsV1": {"f:spec": {"f:ports": {".": {}, 'k:{"port":80,"protocol":"TCP"}': fields}}}
+        }
+        meta = {
+            "name": "web",
+            "namespace": "shop",
+            "managedFields": [managed, {"subresource": "status"}],
+        }
+        spec = {
+            "ports": [
+                {"port": 79, "nodePort": port + 1},
+                {"port": 80, "protocol": "TCP", "nodePort": port},
+            ]
+        }
         return [{"apiVersion": "v1", "kind": "Service", "metadata": meta, "spec": spec}]
 
     drift = [("different", "spec.ports[80,TCP].nodePort")]
@@ -211,7 +258,9 @@ def test_overrides_cover_their_path_and_no_other() -> None:
     """What is declared is not told; a sibling with a longer name is."""
     other = web()
     other["spec"] |= {"replicas": 3, "replicasMore": 1}
-    assert drift_of([web()], [other], "Deployment.apps/shop/web:spec.replicas") == [("different", "spec.replicasMore")]
+    assert drift_of([web()], [other], "Deployment.apps/shop/web:spec.replicas") == [
+        ("different", "spec.replicasMore")
+    ]
     assert len(drift_of([web()], [other], "Deployment.apps/shop/other:spec.replicas")) == 2
     assert drift_of([web()], [other], "Deployment.apps:spec") == []
 
@@ -239,10 +288,20 @@ def test_an_override_that_cannot_be_meant_is_refused(text: str) -> None:
 
 
 @examples(18, 600)
-@given(st.dictionaries(st.text("abc.", min_size=1, max_size=4), st.text(max_size=5), min_size=1, max_size=5), st.data())
+@given(
+    st.dictionaries(
+        st.text("abc.", min_size=1, max_size=4), st.text(max_size=5), min_size=1, max_size=5
+    ),
+    st.data(),
+)
 def test_every_changed_value_is_reported(data: dict[str, str], draw: st.DataObject) -> None:
     """Whatever key of a ConfigMap is changed, exactly that one is told; an unchanged copy is told of nothing."""
-    here = {"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "c", "namespace": "n"}, "data": data}
+    here = {
+        "apiVersion": "v1",
+        "kind": "ConfigMap",
+        "metadata": {"name": "c", "namespace": "n"},
+        "data": data,
+    }
     there = copy.deepcopy(here)
     assert drift_of([here], [there]) == []
     key = draw.draw(st.sampled_from(sorted(data)))

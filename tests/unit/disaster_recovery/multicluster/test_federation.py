@@ -13,7 +13,14 @@ from typing import Any
 import pytest
 
 from pytest_k8sha.clusters.fleet import Fleet
-from pytest_k8sha.core.errors import ApiError, FileProblems, Inconclusive, NotEvaluated, TransportError, UsageError
+from pytest_k8sha.core.errors import (
+    ApiError,
+    FileProblems,
+    Inconclusive,
+    NotEvaluated,
+    TransportError,
+    UsageError,
+)
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.disaster_recovery.backup.manifests.backup import Key
 from pytest_k8sha.disaster_recovery.multicluster import propagation
@@ -86,7 +93,12 @@ def test_what_cannot_be_meant_is_refused(tmp_path: Path, text: str) -> None:
 
 def web(replicas: int | None, **more: Any) -> dict[str, Any]:
     meta = {"name": "web", "namespace": "shop"}
-    return {"apiVersion": "apps/v1", "kind": "Deployment", "metadata": meta, "spec": {"replicas": replicas, **more}}
+    return {
+        "apiVersion": "apps/v1",
+        "kind": "Deployment",
+        "metadata": meta,
+        "spec": {"replicas": replicas, **more},
+    }
 
 
 @pytest.mark.parametrize(
@@ -104,7 +116,10 @@ def test_a_declared_value_is_exact(values: dict[str, int], wrong: list[str]) -> 
     override = Override.parse("Deployment.apps/shop/web:spec.replicas", values)
     found = compare({"east": [web(2)], "west": [web(5)]}, [override])
     assert [(one.cluster, one.how) for one in found] == [(name, "undeclared") for name in wrong]
-    assert compare({"east": [web(2)], "west": [web(5, paused=True)]}, [override])[0].path == "spec.paused"
+    assert (
+        compare({"east": [web(2)], "west": [web(5, paused=True)]}, [override])[0].path
+        == "spec.paused"
+    )
     assert idle({"east": [web(2)]}, [override]) == []
     assert idle({"east": []}, [override]) == [override]
 
@@ -122,7 +137,10 @@ def test_what_was_ordered_is_looked_for_and_nothing_else() -> None:
     wanted = customize_for_cluster(
         web(1),
         "west",
-        [ClusterOverride("west", DEPLOYMENT, ("spec", "replicas"), 3), ClusterOverride("east", DEPLOYMENT, ("x",), 1)],
+        [
+            ClusterOverride("west", DEPLOYMENT, ("spec", "replicas"), 3),
+            ClusterOverride("east", DEPLOYMENT, ("x",), 1),
+        ],
     )
     assert wanted["spec"]["replicas"] == 3
     assert missing(wanted, web(3, strategy={"type": "Recreate"})) == ""
@@ -139,16 +157,24 @@ def test_what_was_ordered_is_looked_for_and_nothing_else() -> None:
         (10.0, math.inf, "", Verdict.INCONCLUSIVE),
     ],
 )
-def test_an_arrival_is_judged_by_its_interval(lo: float, hi: float, problem: str, verdict: Verdict) -> None:
+def test_an_arrival_is_judged_by_its_interval(
+    lo: float, hi: float, problem: str, verdict: Verdict
+) -> None:
     """It fails only when it was seen not to be there after the limit."""
     assert Arrival(Interval(lo, hi), problem=problem).verdict(300.0) is verdict
 
 
 def test_what_never_arrived_was_not_removed() -> None:
     """West has nothing of the trial, before its removal and after it: that is no removal."""
-    there, away = Arrival(Interval(0.0, 0.5)), Arrival(Interval(301.0, math.inf), "ConfigMap is not there")
+    there, away = (
+        Arrival(Interval(0.0, 0.5)),
+        Arrival(Interval(301.0, math.inf), "ConfigMap is not there"),
+    )
     course = propagation.PropagationResult(["east", "west"], 300.0, "none")
-    course.rounds = {"creation": {"east": there, "west": away}, "removal": {"east": there, "west": there}}
+    course.rounds = {
+        "creation": {"east": there, "west": away},
+        "removal": {"east": there, "west": there},
+    }
     judge = Judge()
     propagation.judge_arrival(judge, course, ["removal"])
     assert [one.verdict for one in judge.findings] == [Verdict.PASSED, Verdict.INCONCLUSIVE]
@@ -162,7 +188,11 @@ def test_engines_have_names_of_their_own() -> None:
 
 
 def export(**conditions: str) -> dict[str, Any]:
-    return {"status": {"conditions": [{"type": kind, "status": said} for kind, said in conditions.items()]}}
+    return {
+        "status": {
+            "conditions": [{"type": kind, "status": said} for kind, said in conditions.items()]
+        }
+    }
 
 
 def imported(*clusters: str) -> dict[str, Any]:
@@ -181,7 +211,9 @@ def imported(*clusters: str) -> dict[str, Any]:
         ({}, Verdict.INCONCLUSIVE),
     ],
 )
-def test_an_export_is_judged_by_its_conditions(conditions: dict[str, str], verdict: Verdict) -> None:
+def test_an_export_is_judged_by_its_conditions(
+    conditions: dict[str, str], verdict: Verdict
+) -> None:
     """What no controller has spoken of is open."""
     judge = Judge()
     multicluster_services.judge_exports(
@@ -213,7 +245,9 @@ def test_an_import_names_the_exporting_clusters(listed: list[str], message: str)
             FleetServices(members, {"lost": "did not answer"}), Plan(ids={"lost": "gone"})
         )
     )
-    assert message in {str(key): text for key, text in wrong.items()}.get("ServiceImport a/b in east", "")
+    assert message in {str(key): text for key, text in wrong.items()}.get(
+        "ServiceImport a/b in east", ""
+    )
     assert bool(wrong) == bool(message)
 
 
@@ -240,7 +274,9 @@ def test_an_unreadable_cluster_is_not_lost(
     clusters: Any = {name: SimpleNamespace(name=name) for name in ("east", "west", "north")}
     judge = Judge()
     seen = Overview([ClusterStatus(name) for name in clusters], clusters=clusters)
-    multicluster_services.judge_imports(judge, seen, Plan.model_validate({"propagation": {"within": 0}}))
+    multicluster_services.judge_imports(
+        judge, seen, Plan.model_validate({"propagation": {"within": 0}})
+    )
     (message,) = [one for one in judge.findings if one.subject == "ServiceImport a/b in east"]
     assert (message.verdict, message.code, named in message.seen) == (verdict, code, True), message
     assert ("refused" in message.seen) is (named == "north")
@@ -255,12 +291,16 @@ def test_an_import_without_an_export_is_no_pass(monkeypatch: pytest.MonkeyPatch)
     assert judge.conclude()[0] is Verdict.INCONCLUSIVE
 
 
-def test_a_name_that_two_clusters_have_in_their_set_tells_nothing(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_name_that_two_clusters_have_in_their_set_tells_nothing(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
     """West was made as a copy of east, with its ClusterProperty: whether its export is imported too, nobody sees."""
     good = {"a/b": export(Valid="True")}
     for other, verdict in (("east", Verdict.INCONCLUSIVE), ("west", Verdict.PASSED)):
         shop = {"a/b": imported(*{"east", other})}
-        found = FleetServices({"east": Member("east", True, good, shop), "west": Member(other, True, good, shop)})
+        found = FleetServices(
+            {"east": Member("east", True, good, shop), "west": Member(other, True, good, shop)}
+        )
         monkeypatch.setattr(multicluster_services, "look", lambda *_, found=found: found)
         judge = Judge()
         multicluster_services.judge_imports(judge, Overview([]), Plan())
@@ -270,7 +310,9 @@ def test_a_name_that_two_clusters_have_in_their_set_tells_nothing(monkeypatch: p
 def judged_imports(monkeypatch: pytest.MonkeyPatch, **members: Member) -> Judge:
     monkeypatch.setattr(multicluster_services, "look", lambda *_: FleetServices(members))
     judge = Judge()
-    multicluster_services.judge_imports(judge, Overview([]), Plan.model_validate({"propagation": {"within": 0}}))
+    multicluster_services.judge_imports(
+        judge, Overview([]), Plan.model_validate({"propagation": {"within": 0}})
+    )
     return judge
 
 
@@ -286,15 +328,20 @@ def test_submariner_keeps_unused_imports(monkeypatch: pytest.MonkeyPatch) -> Non
         "shop/web": imported("east"),
         "submariner-operator/web-shop-east": imported("east"),
         "submariner-k8s-broker/web-shop": imported("east"),
-        "submariner-operator/api-old-east": kept(source, "east"),  # its export has just been deleted
+        # Its export has just been deleted.
+        "submariner-operator/api-old-east": kept(source, "east"),
     }
     east = Member("east", True, {"shop/web": export(Valid="True")}, imports)
-    judge = judged_imports(monkeypatch, east=east, west=Member("west", True, {}, {"shop/web": imported("east")}))
+    judge = judged_imports(
+        monkeypatch, east=east, west=Member("west", True, {}, {"shop/web": imported("east")})
+    )
     assert judge.conclude()[0] is Verdict.PASSED, judge.findings
     assert len(judge.findings) == 2
 
 
-def test_a_cluster_whose_name_in_the_set_is_not_known_may_be_named(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_cluster_whose_name_in_the_set_is_not_known_may_be_named(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
     """Without a ClusterProperty (KEP-2149) nobody can tell whether c1 is east: inconclusive, with the remedy."""
     east = Member("east", True, {"shop/web": export(Valid="True")}, {"shop/web": imported("c1")})
     verdict, reason = judged_imports(monkeypatch, east=east).conclude()
@@ -306,8 +353,15 @@ def test_an_export_without_an_import_is_reported() -> None:
     """A valid export without any import serves nobody."""
     found = FleetServices({"east": Member("east", True, {"a/b": export(Valid="True")})})
     [(subject, message)] = multicluster_services._import_problems(found, Plan())
-    assert (str(subject), message) == ("ServiceImport a/b", "exists in no cluster, although east exports it")
-    assert (subject.ref.kind, subject.ref.namespace, subject.ref.name) == ("ServiceImport", "a", "b")
+    assert (str(subject), message) == (
+        "ServiceImport a/b",
+        "exists in no cluster, although east exports it",
+    )
+    assert (subject.ref.kind, subject.ref.namespace, subject.ref.name) == (
+        "ServiceImport",
+        "a",
+        "b",
+    )
 
 
 @pytest.mark.parametrize(
@@ -323,7 +377,9 @@ def test_a_name_leads_to_its_addresses_alone(lead: dict[str, Any], verdict: Verd
     """A name server that gives no answer says nothing of the name."""
     judge = Judge()
     service = ServicePlan(url="https://a.example/", addresses=["10.0.0.1"])
-    service_dns.judge_leads(judge, Overview([]), [service_dns.ResolvedName(service, "a.example", "east", **lead)])
+    service_dns.judge_leads(
+        judge, Overview([]), [service_dns.ResolvedName(service, "a.example", "east", **lead)]
+    )
     assert judge.conclude()[0] is verdict
 
 
@@ -348,13 +404,20 @@ def test_every_address_of_a_name_counts(v4: list[str], code: str, verdict: Verdi
             query, sock = self.request
             found = v4 if query.endswith(b"\0\1\0\1") else []  # type A, class IN
             head = query[:2] + bytes.fromhex("8180" if found and code == "8182" else code) + b"\0\1"
-            records = b"".join(b"\xc0\x0c\0\1\0\1\0\0\0\x1e\0\4" + ip_address(one).packed for one in found)
-            sock.sendto(head + len(found).to_bytes(2, "big") + bytes(4) + query[12:] + records, self.client_address)
+            records = b"".join(
+                b"\xc0\x0c\0\1\0\1\0\0\0\x1e\0\4" + ip_address(one).packed for one in found
+            )
+            sock.sendto(
+                head + len(found).to_bytes(2, "big") + bytes(4) + query[12:] + records,
+                self.client_address,
+            )
 
     with served(UDPServer(("127.0.0.1", 0), Zone)) as server:
         resolvers = {"east": f"127.0.0.1:{server.server_address[1]}"}
         service = {"url": "http://a.example/", "addresses": ASKED}
-        leads = service_dns.resolve_services(Plan.model_validate({"resolvers": resolvers, "services": [service]}))
+        leads = service_dns.resolve_services(
+            Plan.model_validate({"resolvers": resolvers, "services": [service]})
+        )
     judge = Judge()
     service_dns.judge_leads(judge, Overview([]), leads)
     assert judge.conclude()[0] is verdict, judge.findings
@@ -374,19 +437,26 @@ def test_what_is_wanted_of_an_address_is_asked_for() -> None:
 
 
 @pytest.mark.parametrize(
-    ("clusters", "verdict"), [([], Verdict.PASSED), (["east"], Verdict.INCONCLUSIVE), (["north"], Verdict.FAILED)]
+    ("clusters", "verdict"),
+    [([], Verdict.PASSED), (["east"], Verdict.INCONCLUSIVE), (["north"], Verdict.FAILED)],
 )
 def test_an_address_that_two_clusters_have_tells_nothing(
     monkeypatch: pytest.MonkeyPatch, clusters: list[str], verdict: Verdict
 ) -> None:
     """Their load balancers take their addresses from the same private range, so that nobody knows whose is meant,
     whichever of them was looked at last."""
-    monkeypatch.setattr(service_dns, "addresses", lambda cluster, _: {"10.0.0.9" if cluster == "north" else "10.0.0.1"})
+    monkeypatch.setattr(
+        service_dns,
+        "addresses",
+        lambda cluster, _: {"10.0.0.9" if cluster == "north" else "10.0.0.1"},
+    )
     service = ServicePlan(url="https://a.example/", object="Service/shop/web", clusters=clusters)
     lead = service_dns.ResolvedName(service, "a.example", "here", addresses=("10.0.0.1",))
     for order in (["east", "west", "north"], ["west", "east", "north"]):
         judge = Judge()
-        seen = Overview([ClusterStatus(name) for name in order], clusters={name: name for name in order})  # type: ignore[misc]
+        seen = Overview(
+            [ClusterStatus(name) for name in order], clusters={name: name for name in order}
+        )  # type: ignore[misc]
         service_dns.judge_leads(judge, seen, [lead])
         assert judge.conclude()[0] is verdict, judge.findings
 
@@ -395,7 +465,9 @@ def test_an_address_that_is_nobodys_is_open() -> None:
     """Where the plan does not say whose address it should be, that there is one proves nothing."""
     judge, service = Judge(), ServicePlan(url="https://a.example/")
     service_dns.judge_leads(
-        judge, Overview([]), [service_dns.ResolvedName(service, "a.example", "east", addresses=("10.0.0.1",))]
+        judge,
+        Overview([]),
+        [service_dns.ResolvedName(service, "a.example", "east", addresses=("10.0.0.1",))],
     )
     assert judge.conclude()[0] is Verdict.INCONCLUSIVE
 

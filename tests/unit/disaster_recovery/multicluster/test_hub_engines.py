@@ -29,7 +29,11 @@ from pytest_k8sha.suites.failover.federation_sample import outage
 from pytest_k8sha.systems.karmada.failover import TAINT_POLICY
 from tests.third_party import program
 
-MANUAL = (Path(__file__).parents[4] / "docs" / "multi-cluster.md").read_text().partition("## Federation engines")[2]
+MANUAL = (
+    (Path(__file__).parents[4] / "docs" / "multi-cluster.md")
+    .read_text()
+    .partition("## Federation engines")[2]
+)
 EXAMPLES = re.findall(r"```yaml\n(.*?)```", MANUAL, re.DOTALL)
 OBJECTS = Order("trial", "first", {}).objects
 WEST_ONLY = ClusterOverride("west", Key.of(OBJECTS[0]), ("data", "a/b"), "only-in-west")
@@ -40,11 +44,16 @@ def engine_of(name: str, hubs: tuple[str, ...] = ("hub",), **plan: Any) -> HubEn
     engine_type: Any = known()[name]
     served = {f"kind:{engine_type.hub_resource}": "served"}
     clusters = {
-        cluster: SimpleNamespace(name=cluster, capabilities=Capabilities(known=served if cluster in hubs else {}))
+        cluster: SimpleNamespace(
+            name=cluster, capabilities=Capabilities(known=served if cluster in hubs else {})
+        )
         for cluster in ("hub", "east", "west")
     }
     engine: HubEngine = engine_type(clusters)
-    engine.plan, engine.namespace = Plan.model_validate({"source": {"repository": "r", "path": "p"}, **plan}), "trial"
+    engine.plan, engine.namespace = (
+        Plan.model_validate({"source": {"repository": "r", "path": "p"}, **plan}),
+        "trial",
+    )
     return engine
 
 
@@ -61,17 +70,23 @@ def test_a_plan_must_choose_between_two_hubs() -> None:
 
 @pytest.mark.parametrize("name", ENGINES)
 def test_only_the_chosen_cluster_is_named_and_by_its_id(name: str) -> None:
-    text = json.dumps(engine_of(name, ids={"west": "member2"}).render(OBJECTS, Placement(["west"], [WEST_ONLY])))
+    text = json.dumps(
+        engine_of(name, ids={"west": "member2"}).render(OBJECTS, Placement(["west"], [WEST_ONLY]))
+    )
     assert ("member2" in text, "only-in-west" in text, "east" in text) == (True, True, False)
 
 
 @pytest.mark.parametrize("name", ENGINES)
 def test_an_override_of_another_cluster_is_not_rendered(name: str) -> None:
-    assert "only-in-west" not in json.dumps(engine_of(name).render(OBJECTS, Placement(["east"], [WEST_ONLY])))
+    assert "only-in-west" not in json.dumps(
+        engine_of(name).render(OBJECTS, Placement(["east"], [WEST_ONLY]))
+    )
 
 
 def test_a_key_with_a_slash_is_escaped_in_a_json_pointer() -> None:
-    assert Placement(["west"], [WEST_ONLY]).patch(OBJECTS[0], "west") == [("/data/a~1b", "only-in-west")]
+    assert Placement(["west"], [WEST_ONLY]).patch(OBJECTS[0], "west") == [
+        ("/data/a~1b", "only-in-west")
+    ]
 
 
 @pytest.mark.parametrize("name", ["ocm", "argo-cd", "flux"])
@@ -91,17 +106,25 @@ def test_without_a_hub_no_trial_is_evaluated() -> None:
 
 
 def test_an_existing_cluster_without_commands_is_not_stopped() -> None:
-    cluster: Any = SimpleNamespace(name="east", state=None, provider=SimpleNamespace(faults=lambda _: None))
+    cluster: Any = SimpleNamespace(
+        name="east", state=None, provider=SimpleNamespace(faults=lambda _: None)
+    )
     with pytest.raises(NotEvaluated, match="cannot stop cluster east"):
         outage(cluster, Plan())
 
 
 def test_the_patches_turn_the_documented_folder_into_the_objects(tmp_path: Path) -> None:
-    (tmp_path / "objects.yaml").write_text(next(text for text in EXAMPLES if "k8sha-trial/objects.yaml" in text))
+    (tmp_path / "objects.yaml").write_text(
+        next(text for text in EXAMPLES if "k8sha-trial/objects.yaml" in text)
+    )
     patches = GitEngine.patches(OBJECTS, Placement(["west"], [WEST_ONLY]), "west")
     kustomization = {"resources": ["objects.yaml"], "namespace": "trial", "patches": patches}
     (tmp_path / "kustomization.yaml").write_text(json.dumps(kustomization))
-    rendered = list(yaml.safe_load_all(processes.run([program("kubectl"), "kustomize", tmp_path], timeout=120).stdout))
+    rendered = list(
+        yaml.safe_load_all(
+            processes.run([program("kubectl"), "kustomize", tmp_path], timeout=120).stdout
+        )
+    )
     assert (missing(OBJECTS, rendered), rendered[0]["data"]["a/b"]) == ("", "only-in-west")
 
 
@@ -129,9 +152,13 @@ def test_a_plan_cannot_name_a_hub_or_an_outage_outside_the_fleet(tmp_path: Path)
 )
 def test_the_recovery_time_is_compared_as_an_interval(moved: Arrival, verdict: Verdict) -> None:
     judge = Judge()
-    federation_trials.check_member_loss(federation_trials.MemberLoss("east", 60, 300, "enable it", moved, {}), judge)
+    federation_trials.check_member_loss(
+        federation_trials.MemberLoss("east", 60, 300, "enable it", moved, {}), judge
+    )
     assert judge.conclude()[0] is verdict
-    assert [finding.remedy for finding in judge.findings] == ["enable it" if verdict is Verdict.FAILED else ""]
+    assert [finding.remedy for finding in judge.findings] == [
+        "enable it" if verdict is Verdict.FAILED else ""
+    ]
 
 
 def test_a_return_is_not_judged_if_nothing_moved() -> None:

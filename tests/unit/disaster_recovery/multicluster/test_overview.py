@@ -56,9 +56,21 @@ def test_nothing_to_look_at_is_no_pass() -> None:
         ({"kubelets": {"v1.37.0": 1}}, True, "1 kubelets of v1.37.0"),
         ({"unread": {"health": "403"}}, False, "could not be read (health): 403"),
         ({"failure": "no answer within 10 s"}, True, "does not answer: no answer within 10 s"),
-        ({"version": "v1.34.0", "kubelets": {"v1.34.0": 1}}, False, "more than one minor version behind east"),
-        ({"rights": {"list pods": False}}, False, "lacks permissions that other clusters grant: list pods"),
-        ({"share": {"cpu": 0.9, "memory": 0.4}}, False, "has 90% of its cpu requested, and east 40%"),
+        (
+            {"version": "v1.34.0", "kubelets": {"v1.34.0": 1}},
+            False,
+            "more than one minor version behind east",
+        ),
+        (
+            {"rights": {"list pods": False}},
+            False,
+            "lacks permissions that other clusters grant: list pods",
+        ),
+        (
+            {"share": {"cpu": 0.9, "memory": 0.4}},
+            False,
+            "has 90% of its cpu requested, and east 40%",
+        ),
         ({"uid": "uid-east"}, True, "is the same cluster as east"),
     ],
 )
@@ -71,10 +83,14 @@ def test_each_remark(values: dict[str, Any], grave: bool, words: str) -> None:
     assert words in found["west", grave]
     unseen = "unread" in values or not sights[1].nodes
     verdict = Overview(sights, remarks=[overview.Remark("west", words, grave)]).verdict
-    assert verdict is (Verdict.FAILED if grave else Verdict.INCONCLUSIVE if unseen else Verdict.PASSED)
+    assert verdict is (
+        Verdict.FAILED if grave else Verdict.INCONCLUSIVE if unseen else Verdict.PASSED
+    )
 
 
 def test_rights_that_could_not_be_read_are_not_missing() -> None:
     """A cluster whose rights are unknown is not said to lack them."""
-    found = remarks_of(sight("east"), sight("west", rights={"list pods": False}, unread={"rights": "timeout"}))
+    found = remarks_of(
+        sight("east"), sight("west", rights={"list pods": False}, unread={"rights": "timeout"})
+    )
     assert found == {("west", False): "could not be read (rights): timeout"}

@@ -66,7 +66,9 @@ def test_http_passes_unchanged_and_each_request_is_one_call(web):
     assert post(body) == (200, body)
     assert post(b"fail")[0] == 500
     proxied.expect("answered", "answered", "error")
-    assert {(call.protocol, call.host) for call in proxied.caller.calls} == {("http", "api.example.test")}
+    assert {(call.protocol, call.host) for call in proxied.caller.calls} == {
+        ("http", "api.example.test")
+    }
 
 
 def test_http_gets_the_status_until_the_fault_is_undone(web):
@@ -152,11 +154,17 @@ def test_tls_is_named_by_its_server_name_and_gets_no_status(serve):
     proxied.inject("status", status=503)
     hello = ssl.MemoryBIO()
     with suppress(ssl.SSLWantReadError):
-        ssl.create_default_context().wrap_bio(ssl.MemoryBIO(), hello, server_hostname="pay.example.test").do_handshake()
+        ssl.create_default_context().wrap_bio(
+            ssl.MemoryBIO(), hello, server_hostname="pay.example.test"
+        ).do_handshake()
     with socket.create_connection(proxied.address, timeout=10) as client:
         client.sendall(hello.read())
         assert client.recv(100) == b"welcome"
-        eventually(lambda: ("tls", "pay.example.test") in {(c.protocol, c.host) for c in proxied.caller.calls})
+        eventually(
+            lambda: (
+                ("tls", "pay.example.test") in {(c.protocol, c.host) for c in proxied.caller.calls}
+            )
+        )
     assert not any(call.fault for call in proxied.caller.calls)
 
 
@@ -164,7 +172,10 @@ def test_a_server_that_is_down_resets_the_client(proxy):
     with socket.socket() as unused:
         unused.bind(("127.0.0.1", 0))
         proxied = proxy(unused.getsockname()[1])
-        with pytest.raises(ConnectionResetError), socket.create_connection(proxied.address, timeout=10) as client:
+        with (
+            pytest.raises(ConnectionResetError),
+            socket.create_connection(proxied.address, timeout=10) as client,
+        ):
             client.recv(1)
     proxied.expect("refused")
 
@@ -172,12 +183,16 @@ def test_a_server_that_is_down_resets_the_client(proxy):
 @pytest.fixture
 def rpc(proxy):
     handled = []
-    echo = grpc.unary_unary_rpc_method_handler(lambda request, _: handled.append(request) or request)
+    echo = grpc.unary_unary_rpc_method_handler(
+        lambda request, _: handled.append(request) or request
+    )
     with ThreadPoolExecutor(2) as pool:
         server = grpc.server(pool, [grpc.method_handlers_generic_handler("test", {"Echo": echo})])
         proxied = proxy(server.add_insecure_port("127.0.0.1:0"))
         server.start()
-        with grpc.insecure_channel("{}:{}".format(*proxied.address), [("grpc.enable_http_proxy", 0)]) as channel:
+        with grpc.insecure_channel(
+            "{}:{}".format(*proxied.address), [("grpc.enable_http_proxy", 0)]
+        ) as channel:
             call = channel.unary_unary("/test/Echo")
             assert call(b"first", timeout=10) == b"first"
             yield proxied, call, handled
@@ -185,7 +200,8 @@ def rpc(proxy):
 
 
 @pytest.mark.parametrize(
-    ("status", "grpc_status", "code"), [(503, 14, grpc.StatusCode.UNAVAILABLE), (200, 5, grpc.StatusCode.NOT_FOUND)]
+    ("status", "grpc_status", "code"),
+    [(503, 14, grpc.StatusCode.UNAVAILABLE), (200, 5, grpc.StatusCode.NOT_FOUND)],
 )
 def test_grpc_gets_the_status_and_its_connection_stays_usable(rpc, status, grpc_status, code):
     """The dropped messages exceed the connection's window, and their headers change the compression table."""
@@ -207,7 +223,9 @@ def test_thousands_of_faulted_grpc_calls_share_one_connection(rpc):
     proxied.inject("status", status=200, grpc_status=7)
     for _ in range(21):
         futures = [call.future(b"lost", timeout=20) for _ in range(100)]
-        assert {future.exception(20).code() for future in futures} == {grpc.StatusCode.PERMISSION_DENIED}
+        assert {future.exception(20).code() for future in futures} == {
+            grpc.StatusCode.PERMISSION_DENIED
+        }
 
     proxied.undo()
     assert call(b"next", timeout=10) == b"next"
@@ -234,10 +252,14 @@ def send_messages_and_status(request, context):
 def test_the_outcome_of_a_grpc_call_follows_its_status(proxy, messages, code, outcome):
     handler = grpc.unary_stream_rpc_method_handler(send_messages_and_status)
     with ThreadPoolExecutor(1) as pool:
-        server = grpc.server(pool, [grpc.method_handlers_generic_handler("test", {"List": handler})])
+        server = grpc.server(
+            pool, [grpc.method_handlers_generic_handler("test", {"List": handler})]
+        )
         proxied = proxy(server.add_insecure_port("127.0.0.1:0"))
         server.start()
-        with grpc.insecure_channel("{}:{}".format(*proxied.address), [("grpc.enable_http_proxy", 0)]) as channel:
+        with grpc.insecure_channel(
+            "{}:{}".format(*proxied.address), [("grpc.enable_http_proxy", 0)]
+        ) as channel:
             response = channel.unary_stream("/test/List")(f"{messages} {code}".encode(), timeout=10)
             with suppress(grpc.RpcError):
                 list(response)
@@ -282,7 +304,9 @@ def test_each_of_many_hanging_grpc_calls_is_seen_to_give_up(rpc):
     proxied, call, _ = rpc
     proxied.inject("hang")
     futures = [call.future(b"lost", timeout=1) for _ in range(50)]
-    assert {future.exception(10).code() for future in futures} == {grpc.StatusCode.DEADLINE_EXCEEDED}
+    assert {future.exception(10).code() for future in futures} == {
+        grpc.StatusCode.DEADLINE_EXCEEDED
+    }
     proxied.expect("answered", *["hang cancelled"] * 50)
 
 

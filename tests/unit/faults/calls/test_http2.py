@@ -26,7 +26,9 @@ class Peers:
     def ask(self, command, **options):
         self._process.stdin.write(json.dumps({"command": command, **options}) + "\n")
         self._process.stdin.flush()
-        assert select.select([self._process.stdout], [], [], 30)[0], f"node does not answer {command}"
+        assert select.select([self._process.stdout], [], [], 30)[0], (
+            f"node does not answer {command}"
+        )
         return json.loads(self._process.stdout.readline())
 
     def listen(self, **options):
@@ -55,7 +57,9 @@ def peers(proxy):
         pytest.skip("node is not installed")
 
     command = [node, str(Path(__file__).with_name("http2_peers.js"))]
-    with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) as process:
+    with subprocess.Popen(
+        command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True
+    ) as process:
         yield Peers(process, proxy)
         process.kill()
 
@@ -125,7 +129,13 @@ def test_a_status_is_valid_right_after_the_client_has_shrunk_its_table(peers):
 def test_large_headers_bodies_trailers_and_pushes_work_during_and_after_a_fault(peers):
     """The token needs CONTINUATION frames, and the body exceeds the windows of the stream and the connection."""
     proxied = peers.connect()
-    request = {"method": "POST", "path": "/push", "token": "~" * 40_000, "size": 500_000, "trailer": "checksum"}
+    request = {
+        "method": "POST",
+        "path": "/push",
+        "token": "~" * 40_000,
+        "size": 500_000,
+        "trailer": "checksum",
+    }
     answer = {"status": 200, "token": request["token"], "size": 500_000}
     assert peers.send(**request) == answer
 
@@ -199,8 +209,15 @@ def frame(frame_type, stream, payload, flags=0):
 
 
 def request(stream, path, flags=http2.END_STREAM, extra=()):
-    fields = [(b":method", b"POST"), (b":scheme", b"http"), (b":authority", b"api"), (b":path", path)]
-    return frame(http2.HEADERS, stream, headers.encode([*fields, *extra]), flags | http2.END_HEADERS)
+    fields = [
+        (b":method", b"POST"),
+        (b":scheme", b"http"),
+        (b":authority", b"api"),
+        (b":path", path),
+    ]
+    return frame(
+        http2.HEADERS, stream, headers.encode([*fields, *extra]), flags | http2.END_HEADERS
+    )
 
 
 GREETING = http2.PREFACE + frame(0x4, 0, b"")  # with empty SETTINGS
@@ -214,7 +231,9 @@ def test_a_fault_applies_to_the_requests_that_start_during_it_with_all_their_fra
         proxied.expect("")
 
         proxied.inject("status", status=503)
-        client.sendall(request(3, b"/during", flags=0) + frame(http2.DATA, 1, b"body", http2.END_STREAM))
+        client.sendall(
+            request(3, b"/during", flags=0) + frame(http2.DATA, 1, b"body", http2.END_STREAM)
+        )
         proxied.expect("answered", "status error")
 
         proxied.undo()
@@ -229,7 +248,10 @@ def test_only_an_upload_of_a_known_size_is_read_before_it_gets_the_status(peers)
     proxied.inject("status", status=503)
     length = (b"content-length", b"4")
 
-    with socket.create_connection(proxied.address, timeout=10) as client, client.makefile("rb") as replies:
+    with (
+        socket.create_connection(proxied.address, timeout=10) as client,
+        client.makefile("rb") as replies,
+    ):
 
         def next_answered_stream():
             while True:
@@ -239,7 +261,9 @@ def test_only_an_upload_of_a_known_size_is_read_before_it_gets_the_status(peers)
                     return reply.stream
 
         client.sendall(GREETING + request(1, b"/upload", flags=0, extra=[length]))
-        client.sendall(request(3, b"/asks-first", flags=0, extra=[length, (b"expect", b"100-continue")]))
+        client.sendall(
+            request(3, b"/asks-first", flags=0, extra=[length, (b"expect", b"100-continue")])
+        )
         client.sendall(request(5, b"/streams", flags=0))
         assert [next_answered_stream(), next_answered_stream()] == [3, 5]
 
@@ -248,7 +272,9 @@ def test_only_an_upload_of_a_known_size_is_read_before_it_gets_the_status(peers)
 
 
 @pytest.mark.parametrize(
-    ("payload", "flags"), [(b"\xff\x7f", 0), (b"\x09\x82", http2.PADDED)], ids=["unknown index", "padding"]
+    ("payload", "flags"),
+    [(b"\xff\x7f", 0), (b"\x09\x82", http2.PADDED)],
+    ids=["unknown index", "padding"],
 )
 def test_malformed_headers_reset_the_connection(peers, payload, flags):
     proxied = peers.listen()

@@ -19,7 +19,8 @@ pytestmark = linux_scripts
 def test_the_mounted_source_is_all_that_the_proxy_imports(tmp_path):
     for package in agents.MOUNTED_PACKAGES.values():
         files = agents.source_files(package)
-        assert sum(len(text.encode()) for text in files.values()) < 2**20  # the limit of a ConfigMap
+        # The limit of a ConfigMap.
+        assert sum(len(text.encode()) for text in files.values()) < 2**20
 
         folder = tmp_path.joinpath(*package.split("."))
         folder.mkdir(parents=True)
@@ -27,7 +28,9 @@ def test_the_mounted_source_is_all_that_the_proxy_imports(tmp_path):
             (folder / name).write_text(text, encoding="utf-8")
 
     code = "import pytest_k8sha.faults.calls.agent.__main__, hpack; print(hpack.__file__)"
-    output = subprocess.check_output([sys.executable, "-E", "-B", "-S", "-c", code], cwd=tmp_path, timeout=60)
+    output = subprocess.check_output(
+        [sys.executable, "-E", "-B", "-S", "-c", code], cwd=tmp_path, timeout=60
+    )
     assert (tmp_path / "hpack" / "__init__.py").samefile(os.fsdecode(output.strip()))
 
 

@@ -25,7 +25,11 @@ class Application:
 
     def run(self, faults):
         self.runs, self._pod = self.runs + 1, str(self._random.randrange(self.replicas))
-        self._faults, self._calls, self._now = {fault.dependency: fault for fault in faults}, [], 0.0
+        self._faults, self._calls, self._now = (
+            {fault.dependency: fault for fault in faults},
+            [],
+            0.0,
+        )
         error = None if self._serve("front") else AssertionError("no page")
         blocked = any(call.outcome == "limit" for call in self._calls)
         return Run(faults, sorted(self._calls, key=lambda call: call.start), error, blocked)
@@ -41,18 +45,28 @@ class Application:
         def call(target, timeout=1.0, attempts=1):
             return any(self._call(Dependency(name, target), timeout) for _ in range(attempts))
 
-        return self.services[name](call, self.state.setdefault(self._pod, {})) if name in self.services else True
+        return (
+            self.services[name](call, self.state.setdefault(self._pod, {}))
+            if name in self.services
+            else True
+        )
 
     def _call(self, dependency, timeout):
         start, fault = self._now, self._faults.get(dependency)
         action = fault.action if fault else ""
-        self._now += 0.001 + (min(timeout + 1, LIMIT) if action == "hang" else fault.seconds if fault else 0)
+        self._now += 0.001 + (
+            min(timeout + 1, LIMIT) if action == "hang" else fault.seconds if fault else 0
+        )
         in_time = self._now - start < timeout
-        succeeded = in_time and action not in {"refuse", "status"} and self._serve(dependency.target)
+        succeeded = (
+            in_time and action not in {"refuse", "status"} and self._serve(dependency.target)
+        )
         outcome = "limit" if action == "hang" and in_time else "answered" if succeeded else "error"
         if self._now - start >= timeout:
             self._now, outcome, succeeded = start + timeout, "cancelled", False
-        self._calls.append(Call(dependency, "http", start, self._now, outcome, str(fault or ""), pod=self._pod))
+        self._calls.append(
+            Call(dependency, "http", start, self._now, outcome, str(fault or ""), pod=self._pod)
+        )
         return succeeded
 
 
@@ -62,7 +76,9 @@ def _quick_recovery(monkeypatch):
 
 
 def searched(application, budget=100, required=None, replay=(), recover_within=0.05, background=()):
-    search = Search(application, budget, recover_within, tuple(map(CallFault.parse, replay)), background)
+    search = Search(
+        application, budget, recover_within, tuple(map(CallFault.parse, replay)), background
+    )
     search.run(application.run(()))
     findings = Findings(search, lambda target: {target}, LIMIT, required)
     findings.confirm()
@@ -74,7 +90,9 @@ def needs(findings):
 
 
 def problems(findings):
-    return {(problem.kind, problem.run.faults[-1].dependency.target) for problem in findings.problems()}
+    return {
+        (problem.kind, problem.run.faults[-1].dependency.target) for problem in findings.problems()
+    }
 
 
 def shop(call, _):
@@ -90,7 +108,9 @@ def test_each_dependency_is_classified_and_only_fallbacks_are_combined():
         "front -> db refuse",
         "front -> personal refuse and front -> regional refuse and front -> global refuse",
     ]
-    assert {faults[0].dependency.target for faults in findings.search.results if len(faults) > 1} == {"personal"}
+    assert {
+        faults[0].dependency.target for faults in findings.search.results if len(faults) > 1
+    } == {"personal"}
     assert not problems(findings)
 
 
@@ -109,18 +129,27 @@ def test_a_dependency_that_the_test_does_not_list_is_a_problem():
 
 def test_an_optional_call_without_a_timeout_is_required():
     findings = searched(Application(front=lambda call, _: call("stats", timeout=math.inf) or True))
-    assert (needs(findings), problems(findings)) == ({"stats": "required"}, {("no-timeout", "stats")})
+    assert (needs(findings), problems(findings)) == (
+        {"stats": "required"},
+        {("no-timeout", "stats")},
+    )
 
 
-@pytest.mark.parametrize(("inner", "attempts", "found"), [(5, 1, True), (0.9, 3, True), (0.5, 3, False), (2, 1, False)])
+@pytest.mark.parametrize(
+    ("inner", "attempts", "found"), [(5, 1, True), (0.9, 3, True), (0.5, 3, False), (2, 1, False)]
+)
 def test_an_outer_timeout_must_cover_all_inner_attempts(inner, attempts, found):
-    application = Application(front=lambda call, _: call("api", 2), api=lambda call, _: call("db", inner, attempts))
+    application = Application(
+        front=lambda call, _: call("api", 2), api=lambda call, _: call("db", inner, attempts)
+    )
     assert problems(searched(application)) == ({("timeout-order", "db")} if found else set())
 
 
 @pytest.mark.parametrize(("outer", "inner"), list(itertools.product([1, 2], [1, 3])))
 def test_retries_are_a_problem_only_if_two_services_multiply_them(outer, inner):
-    application = Application(front=lambda call, _: call("api", 9, outer), api=lambda call, _: call("db", 1, inner))
+    application = Application(
+        front=lambda call, _: call("api", 9, outer), api=lambda call, _: call("db", 1, inner)
+    )
     findings = searched(application)
     assert problems(findings) == ({("retries", "db")} if outer > 1 and inner > 1 else set())
     assert [row["attempts"] for row in summary.rows(findings)] == [str(outer), str(inner)]
@@ -128,9 +157,14 @@ def test_retries_are_a_problem_only_if_two_services_multiply_them(outer, inner):
 
 def test_slow_calls_that_add_up_fail_a_test_that_survives_a_hang():
     application = Application(
-        front=lambda call, _: call("api", 2), api=lambda call, _: all(call("cache") for _ in range(5)) or True
+        front=lambda call, _: call("api", 2),
+        api=lambda call, _: all(call("cache") for _ in range(5)) or True,
     )
-    failing = [run.faults[0].action for run in searched(application).runs_of(Dependency("api", "cache")) if run.failed]
+    failing = [
+        run.faults[0].action
+        for run in searched(application).runs_of(Dependency("api", "cache"))
+        if run.failed
+    ]
     assert failing == ["delay"]
 
 
@@ -214,7 +248,16 @@ def test_a_fault_is_printed_as_it_is_written(line):
 
 @pytest.mark.parametrize(
     "line",
-    ["a b hang", "a -> b", "a -> b delay", "a -> b delay 2", "a -> b status 200", "a -> b hang 2s", "a -> -j hang", 7],
+    [
+        "a b hang",
+        "a -> b",
+        "a -> b delay",
+        "a -> b delay 2",
+        "a -> b status 200",
+        "a -> b hang 2s",
+        "a -> -j hang",
+        7,
+    ],
 )
 def test_a_wrong_fault_is_rejected(line):
     with pytest.raises(UsageError):
@@ -244,7 +287,9 @@ def test_a_replay_of_several_faults_finds_the_retries_of_the_fallback():
         front=lambda call, _: call("a") or call("b", 9, 2), b=lambda call, _: call("c", attempts=2)
     )
     assert problems(searched(application)) == {("retries", "c")}
-    assert problems(searched(application, replay=["front -> a refuse", "b -> c refuse"])) == {("retries", "c")}
+    assert problems(searched(application, replay=["front -> a refuse", "b -> c refuse"])) == {
+        ("retries", "c")
+    }
 
 
 OUTER, INNER = Dependency("front", "api"), Dependency("api", "db")
@@ -253,23 +298,37 @@ HANG = CallFault(INNER, "hang")
 
 def judged(outer, *held, protocol="http", **details):
     """Returns the findings of one hang. A call is its start, its end and its outcome."""
-    calls = [Call(OUTER, "http", *outer), *(Call(INNER, protocol, *call, str(HANG)) for call in held)]
-    search = Search(None, 1, 1, baseline=Run((), [Call(d, protocol, 0, 0.1, "answered") for d in (OUTER, INNER)]))
+    calls = [
+        Call(OUTER, "http", *outer),
+        *(Call(INNER, protocol, *call, str(HANG)) for call in held),
+    ]
+    search = Search(
+        None,
+        1,
+        1,
+        baseline=Run((), [Call(d, protocol, 0, 0.1, "answered") for d in (OUTER, INNER)]),
+    )
     search.results[HANG,] = Run((HANG,), calls, **details)
     return Findings(search, lambda target: {target}, LIMIT)
 
 
 def test_a_tcp_client_that_gives_up_but_keeps_its_connection_has_a_timeout():
     assert not problems(judged((0, 1, "answered"), (0.1, 30, "limit"), protocol="tcp"))
-    assert problems(judged((0, 2, "cancelled"), (0.1, 30, "limit"), protocol="tcp")) == {("no-timeout", "db")}
+    assert problems(judged((0, 2, "cancelled"), (0.1, 30, "limit"), protocol="tcp")) == {
+        ("no-timeout", "db")
+    }
 
 
 def test_a_propagated_deadline_beside_a_probe_is_in_order():
-    assert not problems(judged((0, 2, "cancelled"), (0.01, 2.01, "cancelled"), (1.5, 2.9, "cancelled")))
+    assert not problems(
+        judged((0, 2, "cancelled"), (0.01, 2.01, "cancelled"), (1.5, 2.9, "cancelled"))
+    )
 
 
 def test_a_service_that_gives_up_with_the_test_has_no_known_timeout():
-    findings = judged((0, 5, "cancelled"), (0.01, 5, "cancelled"), error=TimeoutError(), seconds=5.0)
+    findings = judged(
+        (0, 5, "cancelled"), (0.01, 5, "cancelled"), error=TimeoutError(), seconds=5.0
+    )
     assert summary.rows(findings)[1]["timeout"].startswith("unknown")
 
 

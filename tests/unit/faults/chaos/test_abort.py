@@ -104,7 +104,11 @@ def test_time_outs_count_when_they_end() -> None:
     found = []
     for k in range(60):
         at = 100 + k * 0.05
-        found.append(Sample(k, at, at, at + 1, Outcome.TIMEOUT) if k % 2 else Sample(k, at, at, at, Outcome.OK))
+        found.append(
+            Sample(k, at, at, at + 1, Outcome.TIMEOUT)
+            if k % 2
+            else Sample(k, at, at, at, Outcome.OK)
+        )
     (clause,) = Abort.parse("error_rate > 20% over 1s").clauses
     assert clause.look([s for s in found if s.done <= 102.5]).holds is True
 
@@ -162,7 +166,9 @@ def test_the_sparkline_shows_the_last_minute() -> None:
         (None, ""),
     ],
 )
-def test_what_is_left_of_the_budget_is_shown(tmp_path: Path, objective: str | None, left: str) -> None:
+def test_what_is_left_of_the_budget_is_shown(
+    tmp_path: Path, objective: str | None, left: str
+) -> None:
     """By the worse end of what was seen: two seconds and a little, and a fifth of all requests."""
     assert budget_left(seen(tmp_path / "samples", objective)) == left
 

@@ -83,7 +83,12 @@ def looked(effect: Effect, *after: Answer, by: float = 0.0) -> bool | None:
 def test_what_differs_by_itself_cannot_show_a_change() -> None:
     """A page with the time on it would be another one without any fault."""
     with pytest.raises(Inconclusive, match="even without a fault"):
-        Canned("answers otherwise", good(text="1 o'clock"), good(text="2 o'clock"), good(text="3 o'clock")).before()
+        Canned(
+            "answers otherwise",
+            good(text="1 o'clock"),
+            good(text="2 o'clock"),
+            good(text="3 o'clock"),
+        ).before()
     assert looked("answers otherwise", good(text="bye")) is True
     assert looked("answers otherwise", good()) is False
 

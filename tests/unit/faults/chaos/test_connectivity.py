@@ -15,7 +15,9 @@ from pytest_k8sha.faults.chaos.effects.connectivity import Paths, between
 def pod(name: str, *ports: int) -> dict[str, Any]:
     return {
         "metadata": {"namespace": "shop", "name": name},
-        "spec": {"containers": [{"name": "main", "ports": [{"containerPort": port} for port in ports]}]},
+        "spec": {
+            "containers": [{"name": "main", "ports": [{"containerPort": port} for port in ports]}]
+        },
         "status": {"podIP": f"10.0.0.{name[-1]}"},
     }
 
@@ -23,10 +25,18 @@ def pod(name: str, *ports: int) -> dict[str, Any]:
 def test_each_pod_is_tried_in_the_direction_of_a_port() -> None:
     """Every pod of both sides is on a path, which leads to a declared port; never from a pod to itself."""
     near, far = [pod("one-1"), pod("one-2")], [pod("web-3", 80), pod("web-4", 80)]
-    forth = ["shop/one-1 to shop/web-3:80", "shop/one-2 to shop/web-3:80", "shop/one-1 to shop/web-4:80"]
+    forth = [
+        "shop/one-1 to shop/web-3:80",
+        "shop/one-2 to shop/web-3:80",
+        "shop/one-1 to shop/web-4:80",
+    ]
     assert list(map(str, between(near, far))) == forth
     assert sorted(map(str, between(far, near))) == sorted(
-        ["shop/one-1 to shop/web-3:80", "shop/one-1 to shop/web-4:80", "shop/one-2 to shop/web-3:80"]
+        [
+            "shop/one-1 to shop/web-3:80",
+            "shop/one-1 to shop/web-4:80",
+            "shop/one-2 to shop/web-3:80",
+        ]
     )
     same = [pod("web-3", 80), pod("web-4", 80)]
     assert {str(path) for path in between(same, same)} == {

@@ -22,10 +22,14 @@ from pytest_k8sha.faults.chaos.spec import order
         ("kill", False, (0,), False),
     ],
 )
-def test_a_program_without_a_known_address(action: str, halted: bool, running: tuple[int, ...], holds: bool) -> None:
+def test_a_program_without_a_known_address(
+    action: str, halted: bool, running: tuple[int, ...], holds: bool
+) -> None:
     """As on kind. A frozen one is still there, so that it is asked whether it is stopped; a killed one is gone."""
     faults = SimpleNamespace(halted=lambda *_: halted, running=lambda _: running)
-    cluster: Any = SimpleNamespace(faults=faults, provider=SimpleNamespace(listeners=lambda _: ()), state=None)
+    cluster: Any = SimpleNamespace(
+        faults=faults, provider=SimpleNamespace(listeners=lambda _: ()), state=None
+    )
     wanted = order("one", action, members={"component": "kube-apiserver"})
     plan = Plan(wanted, (Target("kube-apiserver", "member-0", member=0),))
     assert MembersEngine(cluster).observe(plan).holds is holds
@@ -40,7 +44,9 @@ def test_members_that_are_restarted_are_gone_at_the_same_time() -> None:
         start=lambda _, member: done.append(("start", member)),
     )
     wanted = order("two", "restart", members={"component": "etcd", "count": 2}, accept=["quorum"])
-    plan = Plan(wanted, tuple(Target("etcd", f"member-{number}", member=number) for number in (0, 2)))
+    plan = Plan(
+        wanted, tuple(Target("etcd", f"member-{number}", member=number) for number in (0, 2))
+    )
     cluster: Any = SimpleNamespace(faults=faults)
     MembersEngine(cluster).inject(plan)
     assert done == [("kill", 0), ("kill", 2), ("start", 0), ("start", 2)]

@@ -32,7 +32,10 @@ LATE = 0.15
 
 REFUSALS = {
     "unreached": (503, "error trying to reach service: dial tcp 10.0.0.7:80: i/o timeout"),
-    "refused": (503, "error trying to reach service: dial tcp 10.0.0.7:80: connect: connection refused"),
+    "refused": (
+        503,
+        "error trying to reach service: dial tcp 10.0.0.7:80: connect: connection refused",
+    ),
     "forbidden": (403, 'pods "web-0" is forbidden: User "x" cannot get resource "pods/proxy"'),
 }
 """What the API server itself says where it could not ask the pod."""
@@ -64,7 +67,9 @@ class Handler(BaseHTTPRequestHandler):
         elif does in REFUSALS:
             code, message = REFUSALS[does]
             reason = "Forbidden" if code == 403 else "ServiceUnavailable"
-            self.answer(code, {"kind": "Status", "reason": reason, "message": message, "code": code})
+            self.answer(
+                code, {"kind": "Status", "reason": reason, "message": message, "code": code}
+            )
         else:
             self.server.over.wait(LATE if does == "late" else 0)
             self.answer(404 if does == "no page" else 200, "hello")
@@ -72,7 +77,9 @@ class Handler(BaseHTTPRequestHandler):
     def answer(self, code: int, body: Any) -> None:
         text = (body if isinstance(body, str) else json.dumps(body)).encode()
         self.send_response(code)
-        self.send_header("Content-Type", "text/plain" if isinstance(body, str) else "application/json")
+        self.send_header(
+            "Content-Type", "text/plain" if isinstance(body, str) else "application/json"
+        )
         self.send_header("Content-Length", str(len(text)))
         self.end_headers()
         self.wfile.write(text)
@@ -92,7 +99,13 @@ def cluster(server: Server, tmp_path: Path) -> Any:
 
 
 PRESENT: dict[Effect, dict[str, bool | None]] = {
-    "falls silent": {"silent": True, "unreached": True, "refused": False, "late": False, "gone": None},
+    "falls silent": {
+        "silent": True,
+        "unreached": True,
+        "refused": False,
+        "late": False,
+        "gone": None,
+    },
     "fails": {"silent": True, "refused": True, "no page": False, "forbidden": None, "well": False},
     "slower": {"late": True, "well": False, "silent": None},
     "answers otherwise": {"no page": True, "well": False, "refused": None},
@@ -101,22 +114,39 @@ PRESENT: dict[Effect, dict[str, bool | None]] = {
 
 @pytest.mark.parametrize(
     ("effect", "does", "is_present"),
-    [(effect, does, is_present) for effect, seen in PRESENT.items() for does, is_present in seen.items()],
+    [
+        (effect, does, is_present)
+        for effect, seen in PRESENT.items()
+        for does, is_present in seen.items()
+    ],
 )
 def test_a_pod_is_asked_through_the_api_server(
-    server: Server, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, effect: Effect, does: str, is_present: bool | None
+    server: Server,
+    tmp_path: Path,
+    monkeypatch: pytest.MonkeyPatch,
+    effect: Effect,
+    does: str,
+    is_present: bool | None,
 ) -> None:
     """Silence, a refusal and a late answer are each felt as what they are; where the API server itself is silent, or
     did not ask, nothing is known of the pod."""
-    monkeypatch.setattr(before_after, "RESPONSE_TIMEOUT", SHORT if does in {"silent", "gone"} else 30.0)
-    meter = Proxied(cluster(server, tmp_path), [POD], effect, by=LATE / 2 if effect == "slower" else 0)
+    monkeypatch.setattr(
+        before_after, "RESPONSE_TIMEOUT", SHORT if does in {"silent", "gone"} else 30.0
+    )
+    meter = Proxied(
+        cluster(server, tmp_path), [POD], effect, by=LATE / 2 if effect == "slower" else 0
+    )
     meter.before()
     server.does = does
     assert meter.look().holds is is_present, meter.look().seen
 
 
-@pytest.mark.parametrize(("more", "is_present"), [(200_000_000, True), (100_000_000, False), (None, None)])
-def test_memory_in_use_is_detected(server: Server, tmp_path: Path, more: int | None, is_present: bool | None) -> None:
+@pytest.mark.parametrize(
+    ("more", "is_present"), [(200_000_000, True), (100_000_000, False), (None, None)]
+)
+def test_memory_in_use_is_detected(
+    server: Server, tmp_path: Path, more: int | None, is_present: bool | None
+) -> None:
     """A stress of 256 MB counts when half of it at least is seen by the kubelet."""
     spec = {"stressors": {"memory": {"workers": 1, "size": "256MB"}}}
     meter = effects.meter(cluster(server, tmp_path), Part("StressChaos", spec), [POD])

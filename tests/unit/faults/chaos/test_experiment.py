@@ -49,13 +49,17 @@ class Noted:
 def experiment(**more: Any) -> tuple[Noted, Experiment]:
     """One whose cluster is asked for nothing, and whose lock is held by another run."""
     engine, none = Noted(), Any
-    cluster: Any = SimpleNamespace(name="c", ceiling=Impact.DISRUPT, state=SimpleNamespace(made=True))
+    cluster: Any = SimpleNamespace(
+        name="c", ceiling=Impact.DISRUPT, state=SimpleNamespace(made=True)
+    )
     return engine, Experiment(cluster, STOP, engine, within=none, **more)  # type: ignore[arg-type]
 
 
 @pytest.mark.usefixtures("leaps")
 @pytest.mark.parametrize("holds", [True, None], ids=["ill", "no data"])
-def test_what_would_be_ended_at_once_is_not_begun(monkeypatch: pytest.MonkeyPatch, holds: bool | None) -> None:
+def test_what_would_be_ended_at_once_is_not_begun(
+    monkeypatch: pytest.MonkeyPatch, holds: bool | None
+) -> None:
     """A service at 90 % errors gets no fault on top of them, and one without a request yet is waited for."""
     looks = [Observation(holds, "error_rate 90 %"), Observation(holds=False, seen="error_rate 0 %")]
     engine, live = experiment(abort=lambda: looks[0] if len(looks) == 1 else looks.pop(0))
@@ -63,7 +67,9 @@ def test_what_would_be_ended_at_once_is_not_begun(monkeypatch: pytest.MonkeyPatc
     assert engine.calls == ["inject", "recover"]
     monkeypatch.setattr("pytest_k8sha.faults.chaos.experiment.SETTLE", 0.2)
     engine, live = experiment(abort=lambda: Observation(holds, "error_rate 90 %"))
-    with pytest.raises(Inconclusive, match=r"steady state before the fault was not measured.*error_rate 90 %"):
+    with pytest.raises(
+        Inconclusive, match=r"steady state before the fault was not measured.*error_rate 90 %"
+    ):
         live.run()
     assert engine.calls == []
 
@@ -72,10 +78,14 @@ def test_a_hand_ends_it_at_any_time() -> None:
     """Before the fault nothing is made, and nothing is waited for; later the fault is taken back."""
     pressed = Observation(holds=True, seen="it was asked for by hand")
     engine, live = experiment(hand=lambda: pressed)
-    with pytest.raises(Aborted, match="stop was aborted before its injection: it was asked for by hand"):
+    with pytest.raises(
+        Aborted, match="stop was aborted before its injection: it was asked for by hand"
+    ):
         live.run()
     assert engine.calls == []
-    engine, later = experiment(hand=lambda: pressed if engine.calls else Observation(holds=False, seen=""))
+    engine, later = experiment(
+        hand=lambda: pressed if engine.calls else Observation(holds=False, seen="")
+    )
     with pytest.raises(Aborted, match="s after its injection began: it was asked for by hand"):
         later.run()
     assert engine.calls == ["inject", "recover"]

@@ -42,7 +42,12 @@ def test_a_file_means_what_it_says(tmp_path: Path) -> None:
     path = tmp_path / "one.yaml"
     path.write_text(GOOD)
     [made] = files.load([path])
-    assert (made.name, made.title, made.spec.hold, made.spec.limit) == ("one", "stop etcd", 90.0, 34.0)
+    assert (made.name, made.title, made.spec.hold, made.spec.limit) == (
+        "one",
+        "stop etcd",
+        90.0,
+        34.0,
+    )
     assert made.spec.members is not None
     assert made.spec.members.which == "leader"
     assert (made.spec.seed, made.spec.accept, made.spec.prove_within) == (0, (), 30.0)
@@ -52,7 +57,10 @@ def test_a_file_means_what_it_says(tmp_path: Path) -> None:
     ("change", "said"),
     [
         (("hold: 1m30s", "hold: 20"), "one.yaml:8: spec.hold: 20 has no unit; write 20s or 20m"),
-        (("hold: 1m30s", 'hold: "20"'), "one.yaml:8: spec.hold: '20' has no unit; write 20s or 20m"),
+        (
+            ("hold: 1m30s", 'hold: "20"'),
+            "one.yaml:8: spec.hold: '20' has no unit; write 20s or 20m",
+        ),
         (("hold: 1m30s", "hold: soon"), "one.yaml:8: spec.hold: 'soon' is not a duration"),
         (("hold: 1m30s", "hold: -5s"), "one.yaml:8: spec.hold: '-5s' is negative"),
         (
@@ -65,7 +73,10 @@ def test_a_file_means_what_it_says(tmp_path: Path) -> None:
         (("which: leader", "witch: leader"), "one.yaml:6: spec.members.witch: unknown field"),
         (("component: etcd", "component: kube-apiserver"), "kube-apiserver has no leader"),
         (("action: stop", "action: delay"), "`latency` is required for the action delay"),
-        (("kind: K8shaExperiment", "kind: NetworkChaos"), "one.yaml:2: kind: K8shaExperiment of k8sha.dev/v1 or"),
+        (
+            ("kind: K8shaExperiment", "kind: NetworkChaos"),
+            "one.yaml:2: kind: K8shaExperiment of k8sha.dev/v1 or",
+        ),
         (("name: one", "name: One"), "one.yaml:3: metadata.name: "),
         (
             ("  members:", "  nodes: {}\n  members:"),
@@ -89,7 +100,9 @@ def test_all_mistakes_of_all_documents_at_once(tmp_path: Path) -> None:
 
 def test_two_of_one_name_and_an_empty_file(tmp_path: Path) -> None:
     """A name stands for one experiment, and a file without any is a mistake."""
-    assert problems(tmp_path, f"{GOOD}---\n{GOOD}") == [": metadata.name: two experiments are named 'one'"]
+    assert problems(tmp_path, f"{GOOD}---\n{GOOD}") == [
+        ": metadata.name: two experiments are named 'one'"
+    ]
     assert problems(tmp_path, "# nothing\n") == ["one.yaml: is empty"]
 
 
@@ -109,7 +122,9 @@ def test_the_examples_are_good_and_fit_the_schema() -> None:
     seed=st.integers(0, 2**31),
     accept=st.sets(st.sampled_from(["budget", "quorum", "outage", "system", "foreign"])),
 )
-def test_an_order_survives_its_own_text(seconds: float, share: int, seed: int, accept: set[str]) -> None:
+def test_an_order_survives_its_own_text(
+    seconds: float, share: int, seed: int, accept: set[str]
+) -> None:
     """An order written out and read again is the same order."""
     made = order(
         "x", "kill", pods={"namespaces": ["a"], "percent": f"{share}%"}, hold=text_of(seconds), seed=seed,

@@ -19,7 +19,9 @@ from pytest_k8sha.faults.chaos.engine import Observation
 )
 def test_one_that_does_not_hold_spoils_all(each: list[bool | None], all_: bool | None) -> None:
     """All targets must feel a fault; what was not measured, and no target at all, is never a yes."""
-    found = Observation.all_of([Observation(one, f"{index} is {one}") for index, one in enumerate(each)])
+    found = Observation.all_of(
+        [Observation(one, f"{index} is {one}") for index, one in enumerate(each)]
+    )
     assert found.holds is all_
     if all_ is not True and each:
         assert found.seen == f"{each.index(all_)} is {all_}"

@@ -22,7 +22,9 @@ if TYPE_CHECKING:
 
     from pytest_k8sha.core.yaml_io.tree import Node
 
-NO_DURATION = Rule("EXA-001", "error", "A fault without a duration", "It never ends.", "set spec.duration")
+NO_DURATION = Rule(
+    "EXA-001", "error", "A fault without a duration", "It never ends.", "set spec.duration"
+)
 MANIFEST = "apiVersion: example.com/v1\nkind: Fault\nmetadata: {name: cut}\n"
 ENGINE: Any = object()
 CLUSTER: Any = object()

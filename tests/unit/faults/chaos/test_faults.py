@@ -14,20 +14,38 @@ UNUSED: Any = None
 
 
 def test_a_pod_fault_targets_all_named_pods() -> None:
-    experiment = pod_fault(UNUSED, "lost", "kill", ["b", "a", "b"], ["y", "x"], hold=10, recover_within=0.5)
+    experiment = pod_fault(
+        UNUSED, "lost", "kill", ["b", "a", "b"], ["y", "x"], hold=10, recover_within=0.5
+    )
     pods, accept = {"namespaces": ["a", "b"], "names": ["x", "y"]}, ["outage", "budget", "foreign"]
-    expected = order("lost", "kill", pods=pods, blastRadius="100%", accept=accept, hold="10s", recoverWithin="500ms")
+    expected = order(
+        "lost",
+        "kill",
+        pods=pods,
+        blastRadius="100%",
+        accept=accept,
+        hold="10s",
+        recoverWithin="500ms",
+    )
     assert experiment.order.model_dump() == expected.model_dump()
 
 
 def test_a_node_fault_accepts_only_the_given_risks() -> None:
-    experiment = node_fault(UNUSED, "cordon", "cordon", ["n"], recover_within=60.0, accept=["foreign"])
+    experiment = node_fault(
+        UNUSED, "cordon", "cordon", ["n"], recover_within=60.0, accept=["foreign"]
+    )
     nodes = {"names": ["n"]}
-    expected = order("cordon", "cordon", nodes=nodes, blastRadius="100%", accept=["foreign"], recoverWithin="60s")
+    expected = order(
+        "cordon", "cordon", nodes=nodes, blastRadius="100%", accept=["foreign"], recoverWithin="60s"
+    )
     assert experiment.order.model_dump() == expected.model_dump()
 
 
-@pytest.mark.parametrize(("database", "specific"), [("PostgreSQL shop/db", True), ("MySQL shop/db", False)])
+@pytest.mark.parametrize(
+    ("database", "specific"), [("PostgreSQL shop/db", True), ("MySQL shop/db", False)]
+)
 def test_only_postgres_gets_the_remedies_of_postgres(database: Any, specific: bool) -> None:
     remedies = Case(database, UNUSED, "freeze", guarded=False).remedies
-    assert ("Patroni" in remedies.outage) == ("synchronous_commit" in remedies.data_loss) == specific
+    assert (
+        ("Patroni" in remedies.outage) == ("synchronous_commit" in remedies.data_loss) == specific
+    )

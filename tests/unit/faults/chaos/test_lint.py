@@ -40,7 +40,9 @@ def test_each_wrong_manifest_is_caught_for_its_own_reason(path: Path) -> None:
     placed, anywhere = expected(path.read_text())
     assert placed or anywhere
     found = lint([path]).findings
-    assert {(f.line, f.rule.id) for f in found if f.rule.id not in anywhere} == placed, "\n".join(map(str, found))
+    assert {(f.line, f.rule.id) for f in found if f.rule.id not in anywhere} == placed, "\n".join(
+        map(str, found)
+    )
     assert {f.rule.id for f in found} >= anywhere
 
 
@@ -81,7 +83,9 @@ def test_the_fixed_form_of_the_handbook_lints_clean(path: Path) -> None:
     assert result.objects == 1
 
 
-@pytest.mark.parametrize("path", sorted((FIXTURES / "handbook-1.x").glob("*.yaml")), ids=lambda p: p.stem)
+@pytest.mark.parametrize(
+    "path", sorted((FIXTURES / "handbook-1.x").glob("*.yaml")), ids=lambda p: p.stem
+)
 def test_the_1x_form_of_the_handbook_is_refused(path: Path) -> None:
     """Each of the eight is told that it would run once instead of by the clock, and there is a fixed form of it."""
     result = lint([path])
@@ -240,7 +244,12 @@ def test_a_folder_without_crds_is_refused(tmp_path: Path) -> None:
 @pytest.mark.parametrize(
     "spec",
     [
-        {"names": 5, "versions": [{"name": "v1alpha1", "schema": {"openAPIV3Schema": {"properties": {"spec": {}}}}}]},
+        {
+            "names": 5,
+            "versions": [
+                {"name": "v1alpha1", "schema": {"openAPIV3Schema": {"properties": {"spec": {}}}}}
+            ],
+        },
         {"versions": [5]},
         {"versions": 5},
     ],
@@ -249,7 +258,9 @@ def test_a_crd_without_structure_is_refused(tmp_path: Path, spec: dict[str, Any]
     """With the name of its file, and before anything is judged by it."""
     crd = {"kind": "CustomResourceDefinition", "spec": {"group": "chaos-mesh.org", **spec}}
     (tmp_path / "crd.yaml").write_text(yaml.safe_dump(crd))
-    with pytest.raises(FileProblems, match=r"crd\.yaml: contains a malformed CustomResourceDefinition"):
+    with pytest.raises(
+        FileProblems, match=r"crd\.yaml: contains a malformed CustomResourceDefinition"
+    ):
         schemas.from_folder(tmp_path)
 
 
@@ -274,15 +285,25 @@ def test_a_comment_allows_one_rule_on_one_line() -> None:
         text = path.read_text().replace("# CHL-406", f"# k8sha: allow {comment}")
         assert len(linter.text(text, "x.yaml")) == 1 - allowed
         assert len(linter.result.allowed) == allowed
-    above = path.read_text().replace("  action:", "  # on purpose; k8sha: allow\n  # k8sha: allow CHL-406\n  action:")
+    above = path.read_text().replace(
+        "  action:", "  # on purpose; k8sha: allow\n  # k8sha: allow CHL-406\n  action:"
+    )
     assert Linter().text(above, "x.yaml") == []
     assert Linter().text("# k8sha: allow CHL-001\n{", "x.yaml")
 
 
 def test_a_manifest_that_is_no_file_is_judged() -> None:
     """As a library: a mapping is linted, and the field says where the mistake is."""
-    manifest = {"apiVersion": "chaos-mesh.org/v1alpha1", "kind": "PodChaos", "metadata": {"name": "x"}, "spec": {}}
-    assert {f.message for f in Linter().manifest(manifest)} >= {"'action' is missing", "'mode' is missing"}
+    manifest = {
+        "apiVersion": "chaos-mesh.org/v1alpha1",
+        "kind": "PodChaos",
+        "metadata": {"name": "x"},
+        "spec": {},
+    }
+    assert {f.message for f in Linter().manifest(manifest)} >= {
+        "'action' is missing",
+        "'mode' is missing",
+    }
 
 
 def test_a_kind_without_rules_inside_a_schedule_is_said() -> None:
@@ -296,7 +317,11 @@ def test_a_kind_without_rules_inside_a_schedule_is_said() -> None:
 
 def test_files_may_be_alternatives(tmp_path: Path) -> None:
     """One name in two files is a warning; in one file it is an error."""
-    text = (Path(__file__).parents[2] / "data" / "chaos" / "same-twice.yaml").read_text().split("---\n")[1]
+    text = (
+        (Path(__file__).parents[2] / "data" / "chaos" / "same-twice.yaml")
+        .read_text()
+        .split("---\n")[1]
+    )
     (tmp_path / "a.yaml").write_text(text)
     (tmp_path / "b.yaml").write_text(text)
     assert [(f.rule.id, f.severity) for f in lint([tmp_path]).findings] == [("CHL-020", "warning")]

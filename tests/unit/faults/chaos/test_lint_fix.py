@@ -18,7 +18,14 @@ from tests.thorough import examples
 
 FIXTURES = Path(__file__).parents[4] / "fixtures" / "chaos"
 WRONG = sorted((Path(__file__).parents[2] / "data" / "chaos").glob("*.yaml"))
-MECHANICAL = ("pod-failure", "network-delay", "network-loss", "io-latency", "stress-cpu-memory", "time-offset")
+MECHANICAL = (
+    "pod-failure",
+    "network-delay",
+    "network-loss",
+    "io-latency",
+    "stress-cpu-memory",
+    "time-offset",
+)
 
 
 def rules(text: str) -> list[str]:
@@ -162,16 +169,23 @@ def test_fixing_twice_is_fixing_once(path: Path) -> None:
     text = path.read_text()
     done = fix(text)
     assert fix(done.text).text == done.text
-    assert errors(done.text) <= errors(text) - len({f.rule.id for f in done.applied if f.severity == "error"})
+    assert errors(done.text) <= errors(text) - len(
+        {f.rule.id for f in done.applied if f.severity == "error"}
+    )
     for finding in done.applied:
-        assert finding.rule.fix, f"{finding.rule.id} edits the text, and its documentation does not say so"
+        assert finding.rule.fix, (
+            f"{finding.rule.id} edits the text, and its documentation does not say so"
+        )
 
 
 SMALL = {
     "quotes": ("  action: loss\n  loss: {loss: 25}\n", '  action: loss\n  loss: {loss: "25"}\n'),
     "capitals": ("  action: Loss\n  loss: {loss: '5'}\n", "  action: loss\n  loss: {loss: '5'}\n"),
     "rate": ("  action: rate\n  rate: {rate: 1mbps}\n", "  action: netem\n  rate: {rate: 1mbps}\n"),
-    "one unit": ("  action: delay\n  delay: {latency: 1m30s}\n", '  action: delay\n  delay: {latency: "90s"}\n'),
+    "one unit": (
+        "  action: delay\n  delay: {latency: 1m30s}\n",
+        '  action: delay\n  delay: {latency: "90s"}\n',
+    ),
 }
 
 
@@ -190,7 +204,9 @@ def test_small_fixes_change_their_own_value_only(before: str, after: str) -> Non
 def test_a_duration_in_a_workflow_becomes_the_deadline() -> None:
     """The template gets the deadline that the experiment's duration was meant to be."""
     text = (Path(__file__).parents[2] / "data" / "chaos" / "workflow-duration.yaml").read_text()
-    without = text.replace("    deadline: 30s\n", "").replace("duration: 30s", "duration: 45s # long")
+    without = text.replace("    deadline: 30s\n", "").replace(
+        "duration: 30s", "duration: 45s # long"
+    )
     done = fix(without)
     (template,) = yaml.safe_load(done.text)["spec"]["templates"]
     assert template["deadline"] == "45s"
@@ -212,7 +228,13 @@ def test_only_the_document_with_the_mistake_changes() -> None:
 SPECS: dict[str, dict[str, Any]] = {
     "PodChaos": {"action": "pod-failure", "duration": "30s"},
     "StressChaos": {"stressors": {"cpu": {"workers": 1, "load": 20}}, "duration": "30s"},
-    "IOChaos": {"action": "latency", "delay": "10ms", "volumePath": "/data", "percent": 50, "duration": "30s"},
+    "IOChaos": {
+        "action": "latency",
+        "delay": "10ms",
+        "volumePath": "/data",
+        "percent": 50,
+        "duration": "30s",
+    },
     "TimeChaos": {"timeOffset": "-10m", "duration": "30s"},
     "DNSChaos": {"action": "error", "patterns": ["a.example", "b.*"], "duration": "30s"},
 }
@@ -222,7 +244,10 @@ SPECS: dict[str, dict[str, Any]] = {
 def old(draw: st.DrawFn) -> tuple[str, dict[str, Any]]:
     """A 1.x manifest in a random layout, and what it must mean after the fix."""
     kind = draw(st.sampled_from(sorted(SPECS)))
-    selector = {"namespaces": ["shop"], "labelSelectors": {"app": draw(st.sampled_from(["web", "a-b", "x.y"]))}}
+    selector = {
+        "namespaces": ["shop"],
+        "labelSelectors": {"app": draw(st.sampled_from(["web", "a-b", "x.y"]))},
+    }
     spec = {**copy.deepcopy(SPECS[kind]), "mode": "one", "selector": selector}
     new = copy.deepcopy(spec)
     cron = draw(st.sampled_from(["@every 10m", "*/15 * * * *", "@hourly"]))
@@ -256,7 +281,9 @@ def old(draw: st.DrawFn) -> tuple[str, dict[str, Any]]:
 
 @examples(12, 500)
 @given(old())
-def test_any_layout_of_a_1x_manifest_gets_the_same_meaning(case: tuple[str, dict[str, Any]]) -> None:
+def test_any_layout_of_a_1x_manifest_gets_the_same_meaning(
+    case: tuple[str, dict[str, Any]],
+) -> None:
     """Whatever the order of the fields, the indentation and the comments: the fix means what the 1.x file meant, keeps
     every comment, and leaves no error."""
     text, wanted = case

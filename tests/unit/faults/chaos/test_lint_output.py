@@ -52,7 +52,9 @@ SARIF_SCHEMA: dict[str, Any] = {
                                     "items": {
                                         "type": "object",
                                         "required": ["message"],
-                                        "properties": {"level": {"enum": ["none", "note", "warning", "error"]}},
+                                        "properties": {
+                                            "level": {"enum": ["none", "note", "warning", "error"]}
+                                        },
                                     },
                                 },
                             },
@@ -134,7 +136,9 @@ SARIF_SCHEMA: dict[str, Any] = {
                                     "artifactLocation": {
                                         "type": "object",
                                         "additionalProperties": False,
-                                        "properties": {"uri": {"type": "string", "pattern": "^[^ \\\\]*$"}},
+                                        "properties": {
+                                            "uri": {"type": "string", "pattern": "^[^ \\\\]*$"}
+                                        },
                                     },
                                     "region": {
                                         "type": "object",
@@ -177,7 +181,9 @@ def test_sarif_has_the_structure_of_2_1_0(tmp_path: Path) -> None:
     odd.write_text("kind: [\n")
     allowed = tmp_path / "allowed.yaml"
     text = (DATA / "partition-from-everybody.yaml").read_text()
-    allowed.write_text(text.replace("# CHL", "# k8sha: allow CHL").replace("name: x", "name: other"))
+    allowed.write_text(
+        text.replace("# CHL", "# k8sha: allow CHL").replace("name: x", "name: other")
+    )
     log = sarif(lint([DATA, odd, allowed, tmp_path / "none.yaml"]))
     jsonschema.Draft202012Validator(SARIF_SCHEMA).validate(log)
     (run,) = log["runs"]
@@ -186,7 +192,9 @@ def test_sarif_has_the_structure_of_2_1_0(tmp_path: Path) -> None:
     assert len(run["results"]) > 170
     for result in run["results"]:
         assert rules[result["ruleIndex"]]["id"] == result["ruleId"]
-    uris = {r["locations"][0]["physicalLocation"]["artifactLocation"]["uri"] for r in run["results"]}
+    uris = {
+        r["locations"][0]["physicalLocation"]["artifactLocation"]["uri"] for r in run["results"]
+    }
     assert str(odd) in {unquote(uri) for uri in uris}
     assert run["invocations"][0] == {"executionSuccessful": True, "exitCode": 2}
     json.dumps(log)
@@ -194,7 +202,13 @@ def test_sarif_has_the_structure_of_2_1_0(tmp_path: Path) -> None:
 
 @pytest.mark.parametrize(
     ("name", "code"),
-    [("unknown-field", 1), ("no-namespaces", 0), ("other-object", 5), ("not-yaml", 2), ("kind-unchecked", 0)],
+    [
+        ("unknown-field", 1),
+        ("no-namespaces", 0),
+        ("other-object", 5),
+        ("not-yaml", 2),
+        ("kind-unchecked", 0),
+    ],
 )
 def test_exit_codes(name: str, code: int) -> None:
     """1 with errors, 2 for what cannot be read, 0 with warnings and notes only."""
@@ -237,7 +251,10 @@ def test_text_names_place_rule_and_remedy() -> None:
     """The text for a person has path, line, column, severity, id, field, message and remedy."""
     path = DATA / "loss-is-a-number.yaml"
     output = k8sha("lint", path).output.splitlines()
-    assert output[0] == f"{path}:8:11: error: CHL-015 spec.loss.loss: expected a string, got the number 25"
+    assert (
+        output[0]
+        == f"{path}:8:11: error: CHL-015 spec.loss.loss: expected a string, got the number 25"
+    )
     assert output[1] == '    remedy: write "25" (--fix writes it)'
     assert output[-1] == "1 error, 0 warnings, 0 notes in 1 experiment in 1 file"
 
@@ -253,7 +270,9 @@ def test_fix_writes_the_file_and_judges_what_is_left(tmp_path: Path) -> None:
         assert "kind: Schedule" in path.read_text()
 
 
-def test_a_file_that_cannot_be_written_is_reported(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_file_that_cannot_be_written_is_reported(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     """Such as a third party's: it is no mistake of the linter."""
 
     def refuse(*_: object) -> None:
@@ -263,7 +282,10 @@ def test_a_file_that_cannot_be_written_is_reported(tmp_path: Path, monkeypatch: 
     path.write_text((FIXTURES / "handbook-1.x" / "pod-failure.yaml").read_text())
     monkeypatch.setattr(Path, "write_bytes", refuse)
     result = k8sha("lint", "--fix", path)
-    assert (result.exit_code, result.output) == (3, f"k8sha: the file cannot be written: Permission denied: '{path}'\n")
+    assert (result.exit_code, result.output) == (
+        3,
+        f"k8sha: the file cannot be written: Permission denied: '{path}'\n",
+    )
 
 
 def test_schemas_on_the_command_line(tmp_path: Path) -> None:
@@ -277,7 +299,9 @@ def test_rules_are_listed() -> None:
     """`k8sha chaos rules` knows every rule, as a table, as JSON and as the documentation."""
     known = catalogue.rules()
     assert f"{len(known)} rules" in k8sha("rules").output
-    assert [rule["id"] for rule in json.loads(k8sha("rules", "--json").output)] == [rule.id for rule in known]
+    assert [rule["id"] for rule in json.loads(k8sha("rules", "--json").output)] == [
+        rule.id for rule in known
+    ]
     assert k8sha("rules", "--markdown").output.startswith("# Rules of")
 
 

@@ -29,7 +29,9 @@ CUT: dict[str, Any] = {
 }
 
 
-def own(held: dict[str, Any], spec: dict[str, Any] | None = None, **manifest: Any) -> dict[str, Any]:
+def own(
+    held: dict[str, Any], spec: dict[str, Any] | None = None, **manifest: Any
+) -> dict[str, Any]:
     return {
         "apiVersion": "k8sha.dev/v1",
         "kind": "K8shaExperiment",
@@ -45,7 +47,14 @@ def written(folder: Path, document: dict[str, Any]) -> Path:
 
 
 def shop(**spec: Any) -> dict[str, Any]:
-    return {**CUT, "spec": {**CUT["spec"], "selector": {"namespaces": ["shop"], "labelSelectors": {"a": "b"}}, **spec}}
+    return {
+        **CUT,
+        "spec": {
+            **CUT["spec"],
+            "selector": {"namespaces": ["shop"], "labelSelectors": {"a": "b"}},
+            **spec,
+        },
+    }
 
 
 def test_the_examples_are_looked_at() -> None:
@@ -56,7 +65,9 @@ def test_the_examples_are_looked_at() -> None:
 
 def test_what_is_in_an_experiment_is_linted_like_a_file_of_its_own(tmp_path: Path) -> None:
     """A stray block in the object of Chaos Mesh is told with its place in the file; both for the command and a test."""
-    path = written(tmp_path, own(shop(action="delay", delay={"latency": "200ms"}, loss={"loss": "100"})))
+    path = written(
+        tmp_path, own(shop(action="delay", delay={"latency": "200ms"}, loss={"loss": "100"}))
+    )
     (finding,) = lint([path]).findings
     assert (finding.rule.id, finding.field) == ("CHL-402", "spec.manifest.object.spec.loss")
     assert path.read_text().splitlines()[finding.line - 1].strip() == "loss:"
@@ -75,7 +86,10 @@ def test_an_object_says_itself_how_many_it_hits(tmp_path: Path, share: dict[str,
 
 def test_an_accepted_fault_in_a_system_namespace_is_not_refused(tmp_path: Path) -> None:
     """By an annotation, in a K8shaExperiment, by an option, and in Python; without it all four refuse."""
-    accepted = {**CUT, "metadata": {**CUT["metadata"], "annotations": {"k8sha.dev/accept": "[foreign, system]"}}}
+    accepted = {
+        **CUT,
+        "metadata": {**CUT["metadata"], "annotations": {"k8sha.dev/accept": "[foreign, system]"}},
+    }
     for document in (accepted, own(CUT, {"accept": ["system"]})):
         path = written(tmp_path, document)
         assert lint([path]).exit_code == 0

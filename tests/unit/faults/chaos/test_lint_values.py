@@ -23,7 +23,15 @@ from pytest_k8sha.systems.chaos_mesh.lint import path_patterns
 from pytest_k8sha.systems.chaos_mesh.lint.schemas import bundled
 from tests.thorough import THOROUGH, examples
 
-UNITS = {"ns": 1, "us": 1000, "µs": 1000, "ms": 10**6, "s": 10**9, "m": 60 * 10**9, "h": 3600 * 10**9}
+UNITS = {
+    "ns": 1,
+    "us": 1000,
+    "µs": 1000,
+    "ms": 10**6,
+    "s": 10**9,
+    "m": 60 * 10**9,
+    "h": 3600 * 10**9,
+}
 
 
 def brute(text: str) -> int | None:
@@ -61,12 +69,17 @@ def test_durations_against_a_brute_force_definition(text: str) -> None:
 
 @examples(18, 1000)
 @given(
-    st.lists(st.tuples(st.integers(0, 10**4), st.sampled_from(sorted(UNITS))), min_size=1, max_size=5), st.booleans()
+    st.lists(
+        st.tuples(st.integers(0, 10**4), st.sampled_from(sorted(UNITS))), min_size=1, max_size=5
+    ),
+    st.booleans(),
 )
 def test_durations_add_up(parts: list[tuple[int, str]], minus: bool) -> None:
     """The parts of a duration add up to its nanoseconds."""
     text = ("-" if minus else "") + "".join(f"{number}{unit}" for number, unit in parts)
-    assert units.duration(text) == (-1 if minus else 1) * sum(number * UNITS[unit] for number, unit in parts)
+    assert units.duration(text) == (-1 if minus else 1) * sum(
+        number * UNITS[unit] for number, unit in parts
+    )
 
 
 @pytest.mark.parametrize(
@@ -208,7 +221,17 @@ def test_scalars_as_kubectl_reads_them(raw: str, value: object) -> None:
 
 def names() -> list[str]:
     """Every field name that the linter knows."""
-    found: set[str] = {"scheduler", "cron", "containerName", "scope", "layer", "flags", "percent", "vm", "sec"}
+    found: set[str] = {
+        "scheduler",
+        "cron",
+        "containerName",
+        "scope",
+        "layer",
+        "flags",
+        "percent",
+        "vm",
+        "sec",
+    }
     seen: set[int] = set()
     todo = list(bundled().kinds.values())
     while todo:
@@ -248,12 +271,31 @@ WORDS += [
     "Running",
     "/data",
 ]
-WORDS += ["fault", "latency", "Request", "50%", "*", "http://x:99999/", "http://[", "200-100", "JSON", "stress", "-1h"]
+WORDS += [
+    "fault",
+    "latency",
+    "Request",
+    "50%",
+    "*",
+    "http://x:99999/",
+    "http://[",
+    "200-100",
+    "JSON",
+    "stress",
+    "-1h",
+]
 SCALARS = st.one_of(
-    st.none(), st.booleans(), st.integers(-(2**70), 2**70), st.floats(), st.text(max_size=6), st.sampled_from(WORDS)
+    st.none(),
+    st.booleans(),
+    st.integers(-(2**70), 2**70),
+    st.floats(),
+    st.text(max_size=6),
+    st.sampled_from(WORDS),
 )
 KEYS = st.sampled_from([*names(), "shop", "metadata.name", "status.phase", "strange"])
-VALUES = st.recursive(SCALARS, lambda s: st.lists(s, max_size=3) | st.dictionaries(KEYS, s, max_size=5), max_leaves=25)
+VALUES = st.recursive(
+    SCALARS, lambda s: st.lists(s, max_size=3) | st.dictionaries(KEYS, s, max_size=5), max_leaves=25
+)
 KINDS = st.sampled_from([*bundled().names, "IoChaos", "PodChoas"])
 
 
@@ -274,9 +316,16 @@ def test_the_linter_never_crashes_on_any_value(kind: str, meta: Any, spec: Any, 
 @given(VALUES, KEYS, KEYS)
 def test_the_linter_never_crashes_deep_inside(value: Any, one: str, two: str) -> None:
     """Any value under any two fields of a Workflow's experiment."""
-    template = {"name": "a", "templateType": "NetworkChaos", "networkChaos": {one: {two: value}, two: value}}
+    template = {
+        "name": "a",
+        "templateType": "NetworkChaos",
+        "networkChaos": {one: {two: value}, two: value},
+    }
     data = {"apiVersion": "chaos-mesh.org/v1alpha1", "kind": "Workflow", "metadata": {"name": "x"}}
-    Linter().text(json.dumps({**data, "spec": {"entry": "a", "templates": [template, {one: value}, value]}}), "x.json")
+    Linter().text(
+        json.dumps({**data, "spec": {"entry": "a", "templates": [template, {one: value}, value]}}),
+        "x.json",
+    )
 
 
 @examples(30, 1000)
@@ -300,7 +349,9 @@ def test_the_linter_never_crashes_on_any_text(text: str) -> None:
         "!!binary x",
         "\x00",
         "a: &a [1,1,1,1,1,1,1,1,1]\n"
-        + "".join(f"{c}: &{c} [{','.join([f'*{p}'] * 9)}]\n" for p, c in itertools.pairwise("abcdefgh")),
+        + "".join(
+            f"{c}: &{c} [{','.join([f'*{p}'] * 9)}]\n" for p, c in itertools.pairwise("abcdefgh")
+        ),
     ],
     ids=[
         "recursive list",
@@ -324,8 +375,12 @@ def test_without_libyaml_the_places_are_the_same(monkeypatch: pytest.MonkeyPatch
     """The parser in Python gives the same findings at the same places."""
     text = "apiVersion: chaos-mesh.org/v1alpha1\nkind: PodChaos\nmetadata: {name: é}\nspec:\n  action: [a,\n   b: c]\n"
     fast = [str(f) for f in Linter().text(text, "x.yaml")]
-    monkeypatch.setattr(tree, "unchecked_events", lambda text: yaml_io.events(text, yaml.BaseLoader))
-    monkeypatch.setattr(tree, "parse_with", lambda build, text: build(yaml_io.events(text, yaml.BaseLoader)))
+    monkeypatch.setattr(
+        tree, "unchecked_events", lambda text: yaml_io.events(text, yaml.BaseLoader)
+    )
+    monkeypatch.setattr(
+        tree, "parse_with", lambda build, text: build(yaml_io.events(text, yaml.BaseLoader))
+    )
     assert [str(f) for f in Linter().text(text, "x.yaml")] == fast
     assert re.search(r":3:18: .*CHL-004", "\n".join(fast))
 
@@ -338,15 +393,23 @@ def whole(shape: Any, depth: int = 0) -> Any:
     if shape.type in {"object", "map"}:
         if shape.type == "map":
             return {"app": whole(shape.items, depth + 1)}
-        return {name: whole(below, depth + 1) for name, below in shape.fields.items()} if depth < 7 else {}
+        return (
+            {name: whole(below, depth + 1) for name, below in shape.fields.items()}
+            if depth < 7
+            else {}
+        )
     if shape.type == "list":
         return [whole(shape.items, depth + 1)]
-    return {"int": 1, "bool": True, "bytes": "eA==", "any": {}}.get(shape.type, (shape.allowed or ("10s",))[0])
+    return {"int": 1, "bool": True, "bytes": "eA==", "any": {}}.get(
+        shape.type, (shape.allowed or ("10s",))[0]
+    )
 
 
 def places(value: Any) -> list[tuple[Any, Any]]:
     """Every mapping or list in a value with each of its keys."""
-    keys: Any = value if isinstance(value, dict) else range(len(value)) if isinstance(value, list) else ()
+    keys: Any = (
+        value if isinstance(value, dict) else range(len(value)) if isinstance(value, list) else ()
+    )
     found = [(value, key) for key in keys]
     return found + [place for key in keys for place in places(value[key])]
 
@@ -363,8 +426,18 @@ def test_no_field_of_any_kind_crashes_the_linter(kind: str) -> None:
             del holder[name]
         holder.pop("workflow", None)
         if kind == "Workflow":
-            holder["schedule"] = {"schedule": "@hourly", "type": "PodChaos", "podChaos": {"action": "pod-kill"}}
-    spec |= {"scheduler": {"cron": "@hourly"}, "containerName": "a", "scope": "all", "flags": {}, "layer": "fs"}
+            holder["schedule"] = {
+                "schedule": "@hourly",
+                "type": "PodChaos",
+                "podChaos": {"action": "pod-kill"},
+            }
+    spec |= {
+        "scheduler": {"cron": "@hourly"},
+        "containerName": "a",
+        "scope": "all",
+        "flags": {},
+        "layer": "fs",
+    }
     meta = {
         "name": "x",
         "namespace": "shop",
@@ -411,7 +484,9 @@ def test_a_path_is_a_pattern_for_whole_names(pattern: str, hits: bool) -> None:
     assert path_patterns.reaches_below(pattern, "/var/lib/mysql/") is hits
 
 
-@pytest.mark.parametrize("pattern", ["/data/**.ibd", "/data/a**", "/data/***", "/data/[ab", "/data/[]"])
+@pytest.mark.parametrize(
+    "pattern", ["/data/**.ibd", "/data/a**", "/data/***", "/data/[ab", "/data/[]"]
+)
 def test_what_is_no_pattern(pattern: str) -> None:
     """The injector drops it, and every file is hit."""
     assert not path_patterns.is_valid(pattern)

@@ -21,7 +21,9 @@ def test_a_node_that_is_dedicated_for_good_can_be_taken() -> None:
         "spec": {},
         "status": {"conditions": [{"type": "Ready", "status": "True"}]},
     }
-    cluster: Any = SimpleNamespace(name="east", resource=lambda *_: SimpleNamespace(list=lambda: [node]))
+    cluster: Any = SimpleNamespace(
+        name="east", resource=lambda *_: SimpleNamespace(list=lambda: [node])
+    )
 
     def tainted(*keys: str) -> None:
         node["spec"]["taints"] = [{"key": key, "effect": "NoSchedule"} for key in keys]
@@ -48,8 +50,13 @@ def test_every_node_is_given_back_though_one_fails(action: str) -> None:
 
     faults = {"stop": "resume_heartbeat", "stop-kubelet": "start_kubelet"}
     others = dict.fromkeys(faults.values())
-    cluster: Any = SimpleNamespace(name="east", faults=SimpleNamespace(**{**others, faults[action]: give_back}))
-    plan = Plan(order("lost", action, nodes={"names": ["a", "b"]}), (Target("Node", "a"), Target("Node", "b")))
+    cluster: Any = SimpleNamespace(
+        name="east", faults=SimpleNamespace(**{**others, faults[action]: give_back})
+    )
+    plan = Plan(
+        order("lost", action, nodes={"names": ["a", "b"]}),
+        (Target("Node", "a"), Target("Node", "b")),
+    )
     with pytest.raises(EnvironmentFailure, match=r"^Node a: its container is gone$"):
         NodesEngine(cluster).recover(plan)
     assert returned == ["a", "b"]

@@ -16,8 +16,15 @@ from pytest_k8sha.faults.chaos.engines.pods import PodsEngine
 from pytest_k8sha.faults.chaos.spec import Choice, ExperimentSpec, Pods, order
 
 
-def pod(name: str, *, space: str = "shop", owner: str = "web", ready: bool = True, **more: Any) -> dict[str, Any]:
-    meta: dict[str, Any] = {"name": name, "namespace": space, "uid": f"uid-{space}-{name}", "labels": {"app": owner}}
+def pod(
+    name: str, *, space: str = "shop", owner: str = "web", ready: bool = True, **more: Any
+) -> dict[str, Any]:
+    meta: dict[str, Any] = {
+        "name": name,
+        "namespace": space,
+        "uid": f"uid-{space}-{name}",
+        "labels": {"app": owner},
+    }
     if owner:
         meta["ownerReferences"] = [{"kind": "ReplicaSet", "name": owner, "controller": True}]
     conditions = [{"type": "Ready", "status": "True" if ready else "False"}]
@@ -55,22 +62,35 @@ def test_unready_pods_do_not_count_as_staying() -> None:
 
 def test_a_name_is_meant_in_its_namespace() -> None:
     """Two namespaces with the same names: a pod that is named with its namespace is that one alone."""
-    pods = [pod(name, space=space) for space in ("staging", "prod") for name in ("cart-0", "cart-1")]
+    pods = [
+        pod(name, space=space) for space in ("staging", "prod") for name in ("cart-0", "cart-1")
+    ]
     spaces = ("staging", "prod")
-    for names, count in ((("staging/cart-0", "prod/cart-1"), 2), (("cart-0",), 2), (("cart-0", "prod/cart-1"), 3)):
+    for names, count in (
+        (("staging/cart-0", "prod/cart-1"), 2),
+        (("cart-0",), 2),
+        (("cart-0", "prod/cart-1"), 3),
+    ):
         wanted = Pods(namespaces=spaces, names=names)
         assert len(preflight.fitting_pods(pods, wanted)) == count
     lost = Pods(namespaces=spaces, names=("prod/cart-2",))
-    assert preflight.explain_no_match(lost, spaces, [], pods).startswith("no such pod prod/cart-2; there are")
+    assert preflight.explain_no_match(lost, spaces, [], pods).startswith(
+        "no such pod prod/cart-2; there are"
+    )
 
 
 def test_a_pod_that_is_named_and_not_there_is_missed() -> None:
     """An experiment that names two pods and hits one would make a service look better than it is."""
     there: Any = {"Pod": THREE, "PodDisruptionBudget": []}
-    cluster: Any = SimpleNamespace(resource=lambda _, kind: SimpleNamespace(list=lambda _: there[kind]))
+    cluster: Any = SimpleNamespace(
+        resource=lambda _, kind: SimpleNamespace(list=lambda _: there[kind])
+    )
 
     def unmatched(*names: str) -> list[str]:
-        wanted, engine = an_order(pods={"namespaces": ["shop"], "names": names}), PodsEngine(cluster)
+        wanted, engine = (
+            an_order(pods={"namespaces": ["shop"], "names": names}),
+            PodsEngine(cluster),
+        )
         return engine.risks(wanted, engine.resolve(wanted).targets)["empty"]
 
     assert unmatched("a", "shop/b") == unmatched() == []
@@ -80,7 +100,9 @@ def test_a_pod_that_is_named_and_not_there_is_missed() -> None:
 def test_a_budget_of_others_does_not_count() -> None:
     """A budget whose pods are not hit is not broken by the experiment, whatever its state."""
     pods = [*THREE, pod("d", owner="db", ready=False)]
-    assert preflight.pod_risks(pods, [budget(1, app="db", expected=1)], ["uid-shop-a"])["budget"] == []
+    assert (
+        preflight.pod_risks(pods, [budget(1, app="db", expected=1)], ["uid-shop-a"])["budget"] == []
+    )
 
 
 def test_the_last_ready_replica_is_an_outage() -> None:
@@ -106,7 +128,9 @@ def test_the_quorum_of_an_etcd_in_pods_is_predicted() -> None:
     assert preflight.pod_risks([*members, *THREE], [], ["uid-shop-a"])["quorum"] == []
 
 
-@pytest.mark.parametrize("space", ["kube-system", "kube-flannel", "calico-system", "chaos-mesh", "openshift-dns"])
+@pytest.mark.parametrize(
+    "space", ["kube-system", "kube-flannel", "calico-system", "chaos-mesh", "openshift-dns"]
+)
 def test_a_system_namespace_is_reported(space: str) -> None:
     """Pods that the cluster stands on are a risk of their own, in every namespace that the linter calls one."""
     pods = [pod("dns", space=space, owner="coredns"), pod("dns2", space=space, owner="coredns")]
@@ -119,17 +143,24 @@ def test_finished_and_leaving_pods_are_no_targets() -> None:
     """Pods that have succeeded, failed or are being deleted do not fit a selection."""
     gone = pod("gone", deletionTimestamp="2026-01-01T00:00:00Z")
     done = {**pod("done"), "status": {"phase": "Succeeded"}}
-    found = preflight.fitting_pods([*THREE, gone, done, pod("x", space="other")], Pods(namespaces=("shop",)))
+    found = preflight.fitting_pods(
+        [*THREE, gone, done, pod("x", space="other")], Pods(namespaces=("shop",))
+    )
     assert [p["metadata"]["name"] for p in found] == ["a", "b", "c"]
 
 
 @pytest.mark.parametrize(
-    ("members", "hit", "lost"), [(1, 1, True), (2, 1, True), (3, 1, False), (3, 2, True), (5, 2, False), (5, 3, True)]
+    ("members", "hit", "lost"),
+    [(1, 1, True), (2, 1, True), (3, 1, False), (3, 2, True), (5, 2, False), (5, 3, True)],
 )
 def test_the_quorum_is_predicted(members: int, hit: int, lost: bool) -> None:
     """More than half of the members must stay; two members are worth no more than one."""
-    assert bool(preflight.member_risks("etcd", members, range(members), range(hit))["quorum"]) is lost
-    assert not preflight.member_risks("kube-apiserver", members, range(members), range(hit))["quorum"]
+    assert (
+        bool(preflight.member_risks("etcd", members, range(members), range(hit))["quorum"]) is lost
+    )
+    assert not preflight.member_risks("kube-apiserver", members, range(members), range(hit))[
+        "quorum"
+    ]
 
 
 def test_a_member_that_is_down_already_counts() -> None:
@@ -145,27 +176,51 @@ def test_a_pod_that_is_not_replaced_is_missed() -> None:
     alone, old = pod("alone", owner=""), {"labels": {"pod-template-hash": "1"}}
     done = pod("job-a", owner="job", ready=False)
     done["status"]["phase"] = "Succeeded"
-    was = [alone, pod("a", owner="web-1", **old), pod("b", owner="web-1", **old), pod("c", owner="db"), done]
+    was = [
+        alone,
+        pod("a", owner="web-1", **old),
+        pod("b", owner="web-1", **old),
+        pod("c", owner="db"),
+        done,
+    ]
     new = {"labels": {"pod-template-hash": "2"}}
-    now = [alone, pod("d", owner="web-2", **new), pod("e", owner="web-2", **new), pod("f", owner="db"), done]
+    now = [
+        alone,
+        pod("d", owner="web-2", **new),
+        pod("e", owner="web-2", **new),
+        pod("f", owner="db"),
+        done,
+    ]
     assert preflight.lost_replicas(preflight.serving(was), preflight.serving(now)) == ""
-    now = [pod("d", owner="web-2", **new), pod("e", owner="web-2", ready=False, **new), pod("f", owner="db"), done]
+    now = [
+        pod("d", owner="web-2", **new),
+        pod("e", owner="web-2", ready=False, **new),
+        pod("f", owner="db"),
+        done,
+    ]
     assert preflight.lost_replicas(preflight.serving(was), preflight.serving(now)) == (
         "Pod shop/alone has 0 ready, down from 1; ReplicaSet shop/web has 1 ready, down from 2"
     )
 
 
 @pytest.mark.parametrize(
-    ("metadata", "policy"), [({"deletionTimestamp": "2026-05-01T10:00:00Z"}, "Never"), ({}, "Always")]
+    ("metadata", "policy"),
+    [({"deletionTimestamp": "2026-05-01T10:00:00Z"}, "Never"), ({}, "Always")],
 )
 def test_a_server_that_exited_cleanly_is_not_its_own_replacement(metadata, policy):
-    stopped = {**pod("a", **metadata), "spec": {"restartPolicy": policy}, "status": {"phase": "Succeeded"}}
+    stopped = {
+        **pod("a", **metadata),
+        "spec": {"restartPolicy": policy},
+        "status": {"phase": "Succeeded"},
+    }
     assert preflight.serving([stopped, pod("b")]) == {"ReplicaSet shop/web": 1}
 
 
 def test_zero_targets_are_refused() -> None:
     """An experiment that hits nothing proves nothing."""
-    with pytest.raises(preflight.Refused, match=r"zero targets: the selection matches none of 7 pods"):
+    with pytest.raises(
+        preflight.Refused, match=r"zero targets: the selection matches none of 7 pods"
+    ):
         preflight.plan(an_order(), Candidates((), 7, "pods"), {}, ())
 
 
@@ -181,7 +236,9 @@ def test_every_reason_is_reported_at_once_and_accepted_by_name() -> None:
         "nothing stays",
     ]
     assert "accept: [outage]" in str(caught.value)
-    made = preflight.plan(an_order(accept=["budget", "outage"], blastRadius="67%"), found, risks, hit)
+    made = preflight.plan(
+        an_order(accept=["budget", "outage"], blastRadius="67%"), found, risks, hit
+    )
     assert made.targets == hit
     assert made.notes["budget"] == "one is broken"
 
@@ -210,7 +267,9 @@ def test_a_thousand_pods_are_judged_in_a_second() -> None:
     budgets = [budget(1, app=f"app{n}", expected=10) for n in range(100)]
     began = os.times().user
     wanted = Pods(namespaces=("shop",), count=30)
-    chosen = preflight.choose(map(preflight.pod_target, preflight.fitting_pods(pods, wanted)), wanted, seed=1)
+    chosen = preflight.choose(
+        map(preflight.pod_target, preflight.fitting_pods(pods, wanted)), wanted, seed=1
+    )
     risks = preflight.pod_risks(pods, budgets, [target.uid for target in chosen])
     assert len(chosen) == 30
     assert risks == {"budget": [], "quorum": [], "outage": [], "system": []}

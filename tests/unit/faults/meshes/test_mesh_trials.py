@@ -24,7 +24,12 @@ from pytest_k8sha.faults.probes.interval import Interval
 from pytest_k8sha.rules.catalogue import spec_of
 from pytest_k8sha.rules.judge import Judge
 from pytest_k8sha.rules.system_checks import api_groups, lacks_system
-from pytest_k8sha.suites.availability.mesh_traffic import judge_outage, judge_share, kept_busy, share_interval
+from pytest_k8sha.suites.availability.mesh_traffic import (
+    judge_outage,
+    judge_share,
+    kept_busy,
+    share_interval,
+)
 from pytest_k8sha.suites.failover.mesh_failover import judge_move
 from pytest_k8sha.suites.tenancy.mesh_access import Forbidden, check_mtls, judge_policy
 from tests import detection
@@ -46,7 +51,9 @@ def script(*replies: Reply) -> Callable[..., list[Reply]]:
 
 
 def test_the_output_of_curl_gives_one_reply_for_each_request() -> None:
-    output = "server-a<k8sha 200 0  k8sha>no\nway\n<k8sha 403 0  k8sha><k8sha 000 56 Recv failure k8sha>"
+    output = (
+        "server-a<k8sha 200 0  k8sha>no\nway\n<k8sha 403 0  k8sha><k8sha 000 56 Recv failure k8sha>"
+    )
     assert parse(output) == [A, Reply(403, "no way"), Reply(0, "Recv failure", 56)]
 
 
@@ -73,7 +80,9 @@ def test_only_a_refusal_by_the_policy_passes(
     allowed: Reply, before: Reply, after: Reply, may_close: bool, verdict: Verdict
 ) -> None:
     applied: list[object] = []
-    testbed: Any = SimpleNamespace(mesh=SimpleNamespace(name="Mesh"), limit=0, configure=applied.append)
+    testbed: Any = SimpleNamespace(
+        mesh=SimpleNamespace(name="Mesh"), limit=0, configure=applied.append
+    )
     forbidden = Forbidden("path", "a request", lambda: [after if applied else before], may_close)
     judge_policy(testbed, judge := Judge(), [], lambda: [allowed if applied else A], [forbidden])
     assert judge.conclude()[0] is verdict
@@ -106,8 +115,12 @@ def test_one_failed_request_without_the_control_plane_fails() -> None:
     assert all(value in judge.findings[0].seen for value in ("1 of 3", "60 s", f"1 {BROKEN}"))
 
 
-@pytest.mark.parametrize(("reply", "verdict"), [(A, Verdict.PASSED), (BROKEN, Verdict.NOT_EVALUATED)])
-def test_a_failure_that_no_setting_prevents_is_named_as_skipped(reply: Reply, verdict: Verdict) -> None:
+@pytest.mark.parametrize(
+    ("reply", "verdict"), [(A, Verdict.PASSED), (BROKEN, Verdict.NOT_EVALUATED)]
+)
+def test_a_failure_that_no_setting_prevents_is_named_as_skipped(
+    reply: Reply, verdict: Verdict
+) -> None:
     judge_outage(judge := Judge(), "Mesh", "a caller", [reply], 60, by_design=True)
     assert judge.conclude()[0] is verdict
 
@@ -120,9 +133,12 @@ def test_a_caller_keeps_sending_while_the_control_plane_stops() -> None:
 
 
 @pytest.mark.parametrize(
-    ("replies", "limit", "verdict"), [((BROKEN, A, B), 60, Verdict.PASSED), ((BROKEN,), 0, Verdict.FAILED)]
+    ("replies", "limit", "verdict"),
+    [((BROKEN, A, B), 60, Verdict.PASSED), ((BROKEN,), 0, Verdict.FAILED)],
 )
-def test_traffic_must_move_to_the_other_server(replies: Iterable[Reply], limit: float, verdict: Verdict) -> None:
+def test_traffic_must_move_to_the_other_server(
+    replies: Iterable[Reply], limit: float, verdict: Verdict
+) -> None:
     caller: Any = SimpleNamespace(send=script(*replies))
     judge_move(judge := Judge(), "Mesh", caller, "server-b", Interval.exactly(clock.now()), limit)
     assert judge.conclude()[0] is verdict
@@ -133,8 +149,13 @@ def test_the_key_set_verifies_the_token() -> None:
         return base64.urlsafe_b64decode(text + "==")
 
     issuer = TokenIssuer()
-    (key,), (text, _, signature) = json.loads(issuer.jwks)["keys"], issuer.token(-60).rpartition(".")
-    public = rsa.RSAPublicNumbers(*(int.from_bytes(decode(key[part])) for part in "en")).public_key()
+    (key,), (text, _, signature) = (
+        json.loads(issuer.jwks)["keys"],
+        issuer.token(-60).rpartition("."),
+    )
+    public = rsa.RSAPublicNumbers(
+        *(int.from_bytes(decode(key[part])) for part in "en")
+    ).public_key()
     public.verify(decode(signature), text.encode(), padding.PKCS1v15(), hashes.SHA256())
     assert json.loads(decode(text.split(".")[1]))["exp"] < clock.epoch()
 
@@ -142,7 +163,10 @@ def test_the_key_set_verifies_the_token() -> None:
 def test_the_trials_need_any_mesh() -> None:
     spec, need = spec_of(check_mtls), ["any:service_meshes"]
     assert spec
-    with_mesh, without = Capabilities(known={"api:security.istio.io": "served"}), Capabilities(known={"api:apps": ""})
+    with_mesh, without = (
+        Capabilities(known={"api:security.istio.io": "served"}),
+        Capabilities(known={"api:apps": ""}),
+    )
     assert (with_mesh.missing(need), lacks_system(with_mesh, api_groups(spec))) == ([], False)
     assert (len(without.missing(need)), lacks_system(without, api_groups(spec))) == (1, True)
     assert Capabilities(unread={"api:security.istio.io": "503"}).undecided(need) == need

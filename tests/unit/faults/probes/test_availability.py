@@ -28,7 +28,9 @@ def chaos(objective: str | None = None, abort: str | None = None) -> Chaos:
     return Chaos(none, wanted, Judge(), {}, compare=False)
 
 
-@pytest.mark.parametrize("terms", [{"objective": "downtime <= 5s"}, {"abort": "error_rate > 20%"}], ids=str)
+@pytest.mark.parametrize(
+    "terms", [{"objective": "downtime <= 5s"}, {"abort": "error_rate > 20%"}], ids=str
+)
 @pytest.mark.parametrize("how", ["run", "running"])
 def test_a_marker_that_needs_a_probe_gets_one(how: str, terms: dict[str, str]) -> None:
     """An objective that no probe would judge, and an abort condition that no probe would evaluate, are mistakes of the
@@ -57,7 +59,9 @@ def seen(path: Path, objective: str | None) -> Probe:
     probe._file = SampleFile(path)
     for k in range(200):
         at = 100 + k / 20
-        probe._file.samples.append(Sample(k, at, at, at + 0.01, Outcome.REFUSED if 60 <= k < 100 else Outcome.OK))
+        probe._file.samples.append(
+            Sample(k, at, at, at + 0.01, Outcome.REFUSED if 60 <= k < 100 else Outcome.OK)
+        )
     probe.began = 100.0
     return probe
 
@@ -79,7 +83,10 @@ def test_what_was_seen_of_a_stopped_trial_is_kept(
     none: Any = None
     probe, judge = seen(tmp_path / "samples", objective), Judge()
     probe.faults += [Fault("stop", 103.0, 103.1, 105.0)] * made
-    with pytest.raises(Aborted, match="enough") as stopped, Trial(none, [STOP]).judging(probe, judge):
+    with (
+        pytest.raises(Aborted, match="enough") as stopped,
+        Trial(none, [STOP]).judging(probe, judge),
+    ):
         raise Aborted("enough")
     assert [len(line["faults"]) for line in judge.timelines] == [int(made)]
     assert judge.conclude(stopped.value)[0] is verdict

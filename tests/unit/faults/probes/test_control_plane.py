@@ -27,12 +27,16 @@ def said(ready: Any = READY, live: Any = LIVE) -> dict[tuple[str, str], Any]:
     answers: dict[tuple[str, str], Any] = {}
     for path, good, other in (("/readyz", READY, ready), ("/livez", LIVE, live)):
         answers["10.0.0.1", path] = parse_health(good, ok=True)
-        answers["10.0.0.2", path] = parse_health(other, ok="[-]" not in other) if isinstance(other, str) else other
+        answers["10.0.0.2", path] = (
+            parse_health(other, ok="[-]" not in other) if isinstance(other, str) else other
+        )
     return answers
 
 
 def breaches(answers: dict[tuple[str, str], Any]) -> list[tuple[str, str]]:
-    return [(s.subject, s.code) for s in control_plane.judge_health([ONE, TWO], answers) if not s.ok]
+    return [
+        (s.subject, s.code) for s in control_plane.judge_health([ONE, TWO], answers) if not s.ok
+    ]
 
 
 def test_all_is_well() -> None:
@@ -43,18 +47,28 @@ def test_all_is_well() -> None:
 def test_a_failed_check_is_named() -> None:
     """[-] is a breach, with the server, the path and the check."""
     text = READY.replace("[+]etcd ok", "[-]etcd failed: reason withheld")
-    assert breaches(said(text)) == [("API server 10.0.0.2:6443 /readyz", "health-check-failed:etcd")]
+    assert breaches(said(text)) == [
+        ("API server 10.0.0.2:6443 /readyz", "health-check-failed:etcd")
+    ]
 
 
 def test_an_excluded_check_is_no_pass() -> None:
     """The server answers 200 and says that it left a check out: that is a breach."""
-    assert breaches(said(READY.replace("[+]etcd ok", "[+]etcd excluded: ok")))[0][1] == "health-check-failed:etcd"
+    assert (
+        breaches(said(READY.replace("[+]etcd ok", "[+]etcd excluded: ok")))[0][1]
+        == "health-check-failed:etcd"
+    )
 
 
 def test_a_check_that_is_not_asked_is_noticed() -> None:
     """A server that asks less than its neighbour, or less than is essential, is a breach."""
-    assert breaches(said(READY.replace("[+]shutdown ok\n", "")))[0][1] == "health-check-failed:shutdown"
-    everywhere = dict.fromkeys((("10.0.0.1", "/readyz"), ("10.0.0.2", "/readyz")), parse_health("[+]ping ok", ok=True))
+    assert (
+        breaches(said(READY.replace("[+]shutdown ok\n", "")))[0][1]
+        == "health-check-failed:shutdown"
+    )
+    everywhere = dict.fromkeys(
+        (("10.0.0.1", "/readyz"), ("10.0.0.2", "/readyz")), parse_health("[+]ping ok", ok=True)
+    )
     assert len(breaches({**said(), **everywhere})) == 2
 
 
@@ -82,19 +96,27 @@ def test_any_text_is_parsed(text: str) -> None:
     assert not set(found.failed) & set(found.excluded)
 
 
-def lease(name: str, seconds: float | None, address: str = "", duration: int = 3600) -> dict[str, Any]:
+def lease(
+    name: str, seconds: float | None, address: str = "", duration: int = 3600
+) -> dict[str, Any]:
     from datetime import UTC, datetime
 
     stamp = datetime.fromtimestamp(NOW - seconds, UTC).isoformat() if seconds is not None else None
     notes = {control_plane.PEER: f"{address}:6443"} if address else {}
     return {
         "metadata": {"name": name, "annotations": notes, "labels": {"kubernetes.io/hostname": "h"}},
-        "spec": {"renewTime": stamp, "leaseDurationSeconds": duration, "holderIdentity": f"{name}_1"},
+        "spec": {
+            "renewTime": stamp,
+            "leaseDurationSeconds": duration,
+            "holderIdentity": f"{name}_1",
+        },
     }
 
 
 def identities(*leases: dict[str, Any]) -> list[tuple[str, bool | None]]:
-    return [(s.subject, s.ok) for s in control_plane.judge_identities([ONE, TWO], list(leases), NOW)]
+    return [
+        (s.subject, s.ok) for s in control_plane.judge_identities([ONE, TWO], list(leases), NOW)
+    ]
 
 
 def test_leases_are_fresh_or_stale_by_their_renewals() -> None:
@@ -111,7 +133,9 @@ def test_a_lease_from_the_future_is_fresh() -> None:
 
 def test_a_clock_that_is_ahead_tells_of_no_life() -> None:
     """A holder that renewed an hour from now may have died half an hour ago."""
-    found = list(control_plane.judge_identities([ONE, TWO], [lease("a", -3600), lease("b", -2)], NOW))
+    found = list(
+        control_plane.judge_identities([ONE, TWO], [lease("a", -3600), lease("b", -2)], NOW)
+    )
     assert [(s.ok, s.open) for s in found] == [(None, True), (True, False)]
     (seen,) = judge_leaders({"kube-scheduler": lease("x", -3600, duration=15)}, NOW)
     assert (seen.ok, seen.open) == (None, True)
@@ -169,7 +193,9 @@ def node(*labels: str) -> dict[str, Any]:
         ("v1.33.2", (), None),
     ],
 )
-def test_a_managed_control_plane_is_recognised(version: str, labels: tuple[str, ...], name: str | None) -> None:
+def test_a_managed_control_plane_is_recognised(
+    version: str, labels: tuple[str, ...], name: str | None
+) -> None:
     """A service is known by its version or its nodes; a control plane on nodes of the cluster is its users' own."""
     service = managed_control_plane.managed_by(version, [node(), node(*labels)])
     assert (service and service.name) == name
@@ -180,7 +206,13 @@ def test_eks_has_the_two_api_servers_that_it_promises() -> None:
     (https://docs.aws.amazon.com/eks/latest/userguide/disaster-recovery-resiliency.html). GKE and AKS promise no number,
     and the one address that is listed says nothing of it."""
     eks, gke, aks = managed_control_plane.SERVICES
-    for service, count, ok in ((eks, 2, True), (eks, 1, False), (eks, 3, True), (gke, 1, None), (aks, 3, True)):
+    for service, count, ok in (
+        (eks, 2, True),
+        (eks, 1, False),
+        (eks, 3, True),
+        (gke, 1, None),
+        (aks, 3, True),
+    ):
         (seen,) = managed_control_plane.judge_number(service, [ONE] * count)
         assert seen.ok is ok, (service.name, count)
 
@@ -190,7 +222,9 @@ def test_a_service_replaces_its_api_servers() -> None:
     leases = [lease("a", 5), lease("b", 9), lease("gone", 1800)]
     found = managed_control_plane.judge_identities(managed_control_plane.SERVICES[0], leases, NOW)
     assert [(s.subject, s.ok) for s in found] == [("Lease a", True), ("Lease b", True)]
-    (seen,) = managed_control_plane.judge_identities(managed_control_plane.SERVICES[1], leases[2:], NOW)
+    (seen,) = managed_control_plane.judge_identities(
+        managed_control_plane.SERVICES[1], leases[2:], NOW
+    )
     assert (seen.ok, seen.open) == (None, True)
 
 
@@ -202,7 +236,9 @@ def test_leaders_that_users_cannot_configure() -> None:
     long["metadata"]["namespace"] = control_plane.OPENSHIFT
     objects = {("kube-controller-manager", "kube-system"): lease("y", 1, duration=15)}
     objects["kube-scheduler", control_plane.OPENSHIFT] = long
-    cluster: Any = SimpleNamespace(resource=lambda *_: SimpleNamespace(find=lambda *key: objects.get(key)))
+    cluster: Any = SimpleNamespace(
+        resource=lambda *_: SimpleNamespace(find=lambda *key: objects.get(key))
+    )
     leases = control_plane.leader_leases(cluster)
     assert {s.subject: s.ok for s in judge_leaders(leases, NOW)} == {
         "kube-scheduler": None,

@@ -113,7 +113,10 @@ def test_a_service_is_killed_and_restored_from_a_copy(tmp_path: Path) -> None:
     ("body", "found"),
     [
         ({"1": "YQ=="}, [Record(1, b"a")]),
-        ([[1, "YQ=="], ["1", "YQ=="], ["x", "YQ=="]], [Record(1, b"a"), Record(1, b"a"), Record(None, b"a")]),
+        (
+            [[1, "YQ=="], ["1", "YQ=="], ["x", "YQ=="]],
+            [Record(1, b"a"), Record(1, b"a"), Record(None, b"a")],
+        ),
         ([], []),
         ([1], None),
         ([[1, 2, 3]], None),
@@ -166,7 +169,11 @@ def test_what_is_asked_is_as_it_was_meant() -> None:
     with socket.create_server(("127.0.0.1", 0)) as listener, meanwhile(answer):
         place = f"127.0.0.1:{listener.getsockname()[1]}"
         reply = http_request.ask(
-            "PUT", f"http://me:word@{place}/book?to=1", b"payload", timeout=10, headers={"X-Term": "7"}
+            "PUT",
+            f"http://me:word@{place}/book?to=1",
+            b"payload",
+            timeout=10,
+            headers={"X-Term": "7"},
         )
     assert (reply.status, reply.headers["x-member"], reply.text) == (404, "east", "no such record")
     head = heard.decode().splitlines()

@@ -61,18 +61,32 @@ def history(plan: list[Fate], lag: list[float]) -> tuple[Ledger, list[float]]:
     for number, (fate, seconds) in enumerate(zip(plan, lag, strict=True), 1):
         payload = str(number).encode()
         attempts.append(
-            Attempt(number, sha256(payload).hexdigest(), "", float(number), fate.outcome, number + seconds, payload)
+            Attempt(
+                number,
+                sha256(payload).hexdigest(),
+                "",
+                float(number),
+                fate.outcome,
+                number + seconds,
+                payload,
+            )
         )
         moments.append(number + seconds * fate.done)
     return Ledger(Path("generated"), "w", attempts, boot=""), moments
 
 
-@given(st.lists(fates, min_size=1, max_size=12), st.lists(st.integers(100, 110), max_size=3), st.integers(0, 2))
+@given(
+    st.lists(fates, min_size=1, max_size=12),
+    st.lists(st.integers(100, 110), max_size=3),
+    st.integers(0, 2),
+)
 def test_every_write_is_sorted_rightly(plan: list[Fate], odd: list[int], strangers: int) -> None:
     """Lost, recovered, unexpected, contradicted, duplicate and corrupt are what was done to the store, whatever it
     was; and a store that lost or altered anything is not clean."""
     ledger, _ = history(plan, [0.5] * len(plan))
-    there: list[Record] = [Record(number, b"?") for number in odd] + [Record(None, b"?")] * strangers
+    there: list[Record] = [Record(number, b"?") for number in odd] + [
+        Record(None, b"?")
+    ] * strangers
     kept: dict[int, Fate] = {}
     for number, fate in enumerate(plan, 1):
         has = (fate.outcome is Outcome.OK or fate.taken) and not fate.dropped
@@ -89,7 +103,9 @@ def test_every_write_is_sorted_rightly(plan: list[Fate], odd: list[int], strange
     assert loss.acknowledged == len(acknowledged)
     assert set(loss.lost) == acknowledged - set(kept)
     assert set(loss.corrupt) == {n for n, f in kept.items() if f.changed}
-    assert set(loss.recovered) == {n for n, f in kept.items() if f.outcome is Outcome.INFO and not f.changed}
+    assert set(loss.recovered) == {
+        n for n, f in kept.items() if f.outcome is Outcome.INFO and not f.changed
+    }
     assert set(loss.contradicted) == {n for n, f in kept.items() if f.outcome is Outcome.FAIL}
     assert set(loss.duplicate) == {n for n, f in kept.items() if f.twice} | {
         n for n, t in Counter(odd).items() if t > 1
@@ -149,7 +165,9 @@ def test_what_was_written_after_the_fault_makes_no_hole() -> None:
     there = [Record(n, str(n).encode()) for n in (1, 2, 5, 6)]
     assert ledger.compare(there, inject=Interval(4.8, 4.9)).holes == []
     assert ledger.compare(there).holes == [3, 4]
-    assert ledger.compare(there, inject=Interval(4.8, 4.9)).rpo(Interval(4.8, 4.9)) == Interval(4.8 - 3.5, 4.9 - 2)
+    assert ledger.compare(there, inject=Interval(4.8, 4.9)).rpo(Interval(4.8, 4.9)) == Interval(
+        4.8 - 3.5, 4.9 - 2
+    )
 
 
 def test_a_loss_after_the_fault_moves_the_end_of_the_window() -> None:
@@ -166,7 +184,9 @@ def test_a_write_that_shows_late_is_stale() -> None:
     plan = [Fate(Outcome.OK, True, 1.0, False, False, False)] * 3
     ledger, _ = history(plan, [0.5] * 3)
     everything = [Record(n, str(n).encode()) for n in (1, 2, 3)]
-    loss = ledger.compare(everything, [Reading(2.6, (everything[0],)), Reading(3.2, tuple(everything[:2]))])
+    loss = ledger.compare(
+        everything, [Reading(2.6, (everything[0],)), Reading(3.2, tuple(everything[:2]))]
+    )
     assert (loss.stale, loss.clean) == ([2], False)
 
 
@@ -215,12 +235,16 @@ def test_the_invoke_is_on_the_disk_before_the_write_is_sent(tmp_path: Path) -> N
     for seq, lines in enumerate(store.lines, 1):
         assert lines[-1]["op"] == "invoke"
         assert (lines[-1]["seq"], lines[-1]["hash"]) == (seq, sha256(store.there[seq]).hexdigest())
-    assert all(json.loads(b)["prev"] == sha256(a).hexdigest() for a, b in pairwise(store.there.values()))
+    assert all(
+        json.loads(b)["prev"] == sha256(a).hexdigest() for a, b in pairwise(store.there.values())
+    )
     assert ledger.compare(store.read()).clean
     ledger.close()
 
 
-def test_the_invoke_is_synced_before_the_write_is_sent(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_the_invoke_is_synced_before_the_write_is_sent(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     """What is only in the system's memory goes with the power, and the attempt with it."""
     path, sync, synced = tmp_path / "ledger.jsonl", os.fsync, list[str]()
 
@@ -232,7 +256,10 @@ def test_the_invoke_is_synced_before_the_write_is_sent(tmp_path: Path, monkeypat
     ledger = Ledger.open(path)
     for number in (1, 2):
         with ledger.write():
-            assert json.loads(synced[-1].splitlines()[-1]).items() >= {"op": "invoke", "seq": number}.items()
+            assert (
+                json.loads(synced[-1].splitlines()[-1]).items()
+                >= {"op": "invoke", "seq": number}.items()
+            )
     ledger.close()
 
 
@@ -281,7 +308,9 @@ def test_an_error_in_the_block_is_info_and_goes_on(tmp_path: Path) -> None:
         ("hello\n", "names no writer"),
     ],
 )
-def test_a_file_that_is_no_ledger_of_this_writer_is_refused(tmp_path: Path, text: str, says: str) -> None:
+def test_a_file_that_is_no_ledger_of_this_writer_is_refused(
+    tmp_path: Path, text: str, says: str
+) -> None:
     """Nothing is written to it."""
     path = tmp_path / "ledger.jsonl"
     path.write_text(text)
@@ -345,7 +374,9 @@ def test_a_broken_off_writer_is_reported(tmp_path: Path) -> None:
 def test_a_table_of_a_real_database(tmp_path: Path) -> None:
     """Rows come back as they were written; what the database refuses is *fail*, what it cannot say is *info*."""
     place = tmp_path / "base.sqlite"
-    sql = DbApi(lambda: sqlite3.connect(place), error=sqlite3.Error, refused=[sqlite3.IntegrityError])
+    sql = DbApi(
+        lambda: sqlite3.connect(place), error=sqlite3.Error, refused=[sqlite3.IntegrityError]
+    )
     store = SqlStore(sql, "ledger")
     store.prepare()
     ledger = Ledger.open(tmp_path / "ledger.jsonl")
@@ -367,7 +398,9 @@ def test_a_table_of_a_real_database(tmp_path: Path) -> None:
     with pytest.raises(Inconclusive):
         store.read()
     with pytest.raises(SqlRefused):
-        DbApi(lambda: sqlite3.connect(place), error=sqlite3.Error, refused=[sqlite3.Error])("SELECT nothing")
+        DbApi(lambda: sqlite3.connect(place), error=sqlite3.Error, refused=[sqlite3.Error])(
+            "SELECT nothing"
+        )
     with pytest.raises(UsageError):
         SqlStore(sql, "ledger; DROP TABLE users")
 

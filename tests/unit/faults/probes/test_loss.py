@@ -87,7 +87,11 @@ def test_the_verdict_is_right_whatever_was_lost(
             pairs = [
                 a
                 for a in kept
-                if any((ledger.attempts[a].settled or 0) <= ledger.attempts[b].invoked for b in kept if b != a)
+                if any(
+                    (ledger.attempts[a].settled or 0) <= ledger.attempts[b].invoked
+                    for b in kept
+                    if b != a
+                )
             ]
             there = [record for record in there if not pairs or record.seq != pairs[0]]
             altered = bool(pairs)
@@ -120,7 +124,10 @@ def test_the_verdict_is_right_whatever_was_lost(
 def test_the_bound_of_nothing_lost_is_one(count: int) -> None:
     """With 0 lost of n writes the exact bound at 95 % is 1 - 0.05^(1/n): 3/n is never below it, and from 30 writes on
     within a twentieth and a bit of it. The report has it."""
-    attempts = [Attempt(n, sha256(b"").hexdigest(), "", n, Outcome.OK, n + 0.5) for n in range(1, min(count, 200) + 1)]
+    attempts = [
+        Attempt(n, sha256(b"").hexdigest(), "", n, Outcome.OK, n + 0.5)
+        for n in range(1, min(count, 200) + 1)
+    ]
     ledger = Ledger(Path("generated"), "w", attempts, boot="")
     found = ledger.compare([Record(a.seq, b"") for a in attempts])
     found.acknowledged = count

@@ -28,7 +28,12 @@ def test_the_whole_error_bar_counts(lo: float, hi: float, verdict: Verdict) -> N
     """Passed when all of it meets the goal, failed when none of it does; what was not seen to end is no pass."""
     judge = Judge()
     spell = MeasuredDuration(
-        "kube-scheduler", "its leader is killed", Interval(lo, hi), "takeover", 25.0, "replaced after"
+        "kube-scheduler",
+        "its leader is killed",
+        Interval(lo, hi),
+        "takeover",
+        25.0,
+        "replaced after",
     )
     assert spell.judge(judge, seen="b led", rule="another leads") is verdict
     assert judge.conclude()[0] is verdict
@@ -43,9 +48,9 @@ def test_the_whole_error_bar_counts(lo: float, hi: float, verdict: Verdict) -> N
 def test_what_cannot_end_in_time_has_failed() -> None:
     """A cause that rules the goal out needs no waiting: failed, with a row that has no end."""
     judge = Judge()
-    MeasuredDuration("web", "node a is lost", Interval(20.0, math.inf), "replaced", 420.0, "replaced after").missed(
-        judge, seen="it tolerates that for ever", rule="replaced in time"
-    )
+    MeasuredDuration(
+        "web", "node a is lost", Interval(20.0, math.inf), "replaced", 420.0, "replaced after"
+    ).missed(judge, seen="it tolerates that for ever", rule="replaced in time")
     assert judge.conclude()[0] is Verdict.FAILED
     assert [(d.text, d.verdict) for d in Timeline.read(judge.timelines[0]).objective] == [
         ("replaced <= 420s", Verdict.FAILED)

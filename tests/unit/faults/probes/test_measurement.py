@@ -25,7 +25,9 @@ if TYPE_CHECKING:
 
 
 class FakeProbe:
-    def __init__(self, name: str, log: list[str], *, starts: bool = True, recovers: bool = True) -> None:
+    def __init__(
+        self, name: str, log: list[str], *, starts: bool = True, recovers: bool = True
+    ) -> None:
         self.name, self.log, self.starts, self.recovers = name, log, starts, recovers
         self.faults: list[Fault] = []
 
@@ -106,7 +108,9 @@ def test_a_probe_that_stays_down_does_not_end_the_wait_for_the_others() -> None:
 def test_the_result_has_the_lost_writes(tmp_path: Path) -> None:
     store = MemoryStore()
     with Measurement() as measurement:
-        writer = measurement.add_ledger(Ledger.open(tmp_path / "ledger"), store, rate=200, threads=1)
+        writer = measurement.add_ledger(
+            Ledger.open(tmp_path / "ledger"), store, rate=200, threads=1
+        )
         eventually(lambda: len(writer.ledger.acknowledged()) >= 3, interval=0.01)
         fault = measurement.mark(Fault("restore", clock.now(), clock.now()))
     last = max(store.records)
@@ -127,7 +131,9 @@ def test_a_store_that_acknowledged_nothing_is_inconclusive(tmp_path: Path) -> No
 def test_the_recovery_is_that_of_the_slowest_client() -> None:
     def outage(failing: int) -> Outage:
         outcomes = [SampleOutcome.ERROR] * failing + [SampleOutcome.OK] * 9
-        return Outage([Sample(k, k, k, k + 0.5, o) for k, o in enumerate(outcomes)], [Fault("kill", 0.0, 0.0)])
+        return Outage(
+            [Sample(k, k, k, k + 0.5, o) for k, o in enumerate(outcomes)], [Fault("kill", 0.0, 0.0)]
+        )
 
     assert MeasurementResult([outage(2)], [outage(5)], []).recovery == Interval(4.0, 5.5)
     assert MeasurementResult([Outage([])], [], []).recovery is None
@@ -135,7 +141,10 @@ def test_the_recovery_is_that_of_the_slowest_client() -> None:
 
 
 def test_a_ledger_as_samples_and_as_known_before_a_read(tmp_path: Path) -> None:
-    attempts = [Attempt(1, "", "", 1.0, Outcome.OK, 1.5), Attempt(2, "", "", 2.0, Outcome.FAIL, 2.5)]
+    attempts = [
+        Attempt(1, "", "", 1.0, Outcome.OK, 1.5),
+        Attempt(2, "", "", 2.0, Outcome.FAIL, 2.5),
+    ]
     ledger = Ledger(tmp_path, "writer", [*attempts, Attempt(3, "", "", 3.0)], boot="")
     assert [(sample.k, sample.ok) for sample in ledger.samples()] == [(1, True), (2, False)]
     outcomes = [attempt.outcome for attempt in ledger.with_outcomes_of({2}).attempts.values()]

@@ -16,7 +16,9 @@ from pytest_k8sha.faults.probes.objective import SECONDS, Objective, pace
 
 def test_every_figure_of_the_language() -> None:
     """Each figure is read with its unit; times come out in seconds, rates as shares of 1."""
-    found = Objective.parse("downtime <= 5s, longest<2min,recovery <= 1h,error_rate < 0.1%,p99 < 300ms,p99.9 <= 1s")
+    found = Objective.parse(
+        "downtime <= 5s, longest<2min,recovery <= 1h,error_rate < 0.1%,p99 < 300ms,p99.9 <= 1s"
+    )
     assert [(c.figure, c.relation, round(c.limit, 9)) for c in found.clauses] == [
         ("downtime", "<=", 5.0),
         ("longest", "<", 120.0),
@@ -69,7 +71,9 @@ def test_what_cannot_be_meant_is_refused(text: str, said: str) -> None:
     st.sampled_from(sorted(SECONDS)),
     st.text(" ", max_size=3),
 )
-def test_what_is_well_formed_is_read(figure: str, relation: str, number: object, unit: str, space: str) -> None:
+def test_what_is_well_formed_is_read(
+    figure: str, relation: str, number: object, unit: str, space: str
+) -> None:
     """Every well-formed time clause is read as written, whatever spaces it has, and its own text is read alike."""
     text = f"{space}{figure}{space}{relation}{space}{number}{space}{unit}{space}"
     found = Objective.parse(text)
@@ -88,12 +92,16 @@ def test_any_text_is_read_or_refused(text: str) -> None:
 
 
 @given(
-    st.sampled_from(["downtime <= 2s", "downtime < 2s", "availability >= 50%", "availability > 50%"]),
+    st.sampled_from(
+        ["downtime <= 2s", "downtime < 2s", "availability >= 50%", "availability > 50%"]
+    ),
     st.floats(0, 4),
     st.floats(0, 4),
     st.floats(0, 1),
 )
-def test_a_verdict_holds_for_every_value_in_the_interval(text: str, one: float, other: float, place: float) -> None:
+def test_a_verdict_holds_for_every_value_in_the_interval(
+    text: str, one: float, other: float, place: float
+) -> None:
     """Passed means that each value in the interval meets the clause, failed that none does."""
     clause = Objective.parse(text).clauses[0]
     value = Interval(min(one, other), max(one, other))
@@ -127,7 +135,9 @@ def test_the_pace_for_a_time_resolves_it(milliseconds: int) -> None:
         ("p99 < 300ms, error_rate <= 0%", 1, 0.3, ""),
     ],
 )
-def test_what_the_probe_cannot_resolve_is_refused(text: str, rate: float, timeout: float, said: str) -> None:
+def test_what_the_probe_cannot_resolve_is_refused(
+    text: str, rate: float, timeout: float, said: str
+) -> None:
     """The refusal names the rate or the time-out that would do."""
     objective = Objective.parse(text)
     if not said:

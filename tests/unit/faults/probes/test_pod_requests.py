@@ -25,7 +25,9 @@ POD = {"pod": "p", "namespace": "n", "agent": 8080, "rate": 10, "timeout": 1.0}
 
 def cluster(tmp_path: Path, ceiling: Impact = Impact.EXERCISE) -> Cluster:
     """One that gets no requests."""
-    state = ClusterState(name="east", provider="local", place=str(tmp_path), kubeconfig=str(tmp_path / "kubeconfig"))
+    state = ClusterState(
+        name="east", provider="local", place=str(tmp_path), kubeconfig=str(tmp_path / "kubeconfig")
+    )
     return Cluster(state, Registry().get("local"), run=RUN, private=tmp_path, ceiling=ceiling)
 
 
@@ -56,14 +58,19 @@ def _answer(body: str, status: str = "200 OK") -> bytes:
         (_answer(json.dumps({"responses": ["welcome"]})), Outcome.OK),
         (_answer(json.dumps({"responses": ["sorry"]})), Outcome.WRONG),
         (_answer(json.dumps({"errors": ["dial tcp 10.0.0.1:80: i/o timeout"]})), Outcome.TIMEOUT),
-        (_answer(json.dumps({"errors": ["dial tcp 10.0.0.1:80: connect: connection refused"]})), Outcome.REFUSED),
+        (
+            _answer(json.dumps({"errors": ["dial tcp 10.0.0.1:80: connect: connection refused"]})),
+            Outcome.REFUSED,
+        ),
         (_answer(json.dumps({"errors": ["read tcp: connection reset by peer"]})), Outcome.RESET),
         (_answer("{}"), Outcome.WRONG),
         (_answer("lookup web: no such host", "400 Bad Request"), Outcome.ERROR),
         (_answer("no JSON"), Outcome.MISSED),
     ],
 )
-def test_the_agents_words(answer: bytes, outcome: Outcome, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_the_agents_words(
+    answer: bytes, outcome: Outcome, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     """What the service did, what its name did, and what was not observed."""
     monkeypatch.setattr("pytest_k8sha.faults.probes.pod_client.client_of", lambda *_, **__: None)
     order: dict[str, Any] = inside(cluster(tmp_path), "http://web/", expect="welcome").describe()

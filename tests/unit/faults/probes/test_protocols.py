@@ -37,7 +37,8 @@ class Agent(BaseHTTPRequestHandler):
         asked = {name: values[0] for name, values in parse_qs(query).items()}
         request = unquote_to_bytes(query.partition("&request=")[2])
         by = {"http": self._http, "udp": self._udp}[asked["protocol"]]
-        if asked["host"].endswith(".invalid"):  # nobody has such a name (RFC 6761), so no name server is asked
+        # nobody has such a name (RFC 6761), so no name server is asked.
+        if asked["host"].endswith(".invalid"):
             words = f"host and/or port param are invalid. lookup {asked['host']} on 10.96.0.10:53: no such host\n"
             return self._answer(400, words)
         return self._answer(200, json.dumps(by((asked["host"], int(asked["port"])), request)))
@@ -64,12 +65,18 @@ class Agent(BaseHTTPRequestHandler):
         except ConnectionRefusedError:
             return {"errors": [f"{get}dial tcp {there}: connect: connection refused"]}
         except ConnectionResetError:
-            return {"errors": [f"{get}read tcp 10.244.1.5:4711->{there}: read: connection reset by peer"]}
+            return {
+                "errors": [
+                    f"{get}read tcp 10.244.1.5:4711->{there}: read: connection reset by peer"
+                ]
+            }
         if not said:
             return {"errors": [f"{get}EOF"]}
         if b" 301 " in said:  # it goes where it is sent, and nobody is there
             return {
-                "errors": [f'Get "https://{there}/{request.decode()}": dial tcp {there}: connect: no route to host']
+                "errors": [
+                    f'Get "https://{there}/{request.decode()}": dial tcp {there}: connect: no route to host'
+                ]
             }
         if not said.startswith(b"HTTP/1.1 200"):
             broken = "net/http: HTTP/1.x transport connection broken: malformed HTTP response"
@@ -85,8 +92,14 @@ class Agent(BaseHTTPRequestHandler):
                 far.send(request)
                 said = far.recv(2048)
             except OSError as error:
-                why = "i/o timeout" if isinstance(error, TimeoutError) else "read: connection refused"
-                return {"errors": [f"reading from udp connection failed. err:'read udp 10.244.1.5:4711->x: {why}'"]}
+                why = (
+                    "i/o timeout" if isinstance(error, TimeoutError) else "read: connection refused"
+                )
+                return {
+                    "errors": [
+                        f"reading from udp connection failed. err:'read udp 10.244.1.5:4711->x: {why}'"
+                    ]
+                }
         return {"responses": [_as_json(said)]}
 
 
@@ -116,7 +129,10 @@ def ask(agent: int, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Ask:
 
     def asked(url: str) -> Result:
         errands = PodProbeClient({**inside(cluster(tmp_path), url).describe(), **POD})
-        with socket.create_connection(("127.0.0.1", agent), 10) as line, line.makefile("rb") as answer:
+        with (
+            socket.create_connection(("127.0.0.1", agent), 10) as line,
+            line.makefile("rb") as answer,
+        ):
             line.sendall(_get(errands._target.errand("ab12cd34ef56")))
             return errands._parse_report("ab12cd34ef56", answer.read())
 
@@ -167,9 +183,19 @@ def _serving(behave: Callable[[socket.socket], object]) -> Iterator[str]:
         _greets,
         _resets,
     ],
-    ids=["answers", "answers nothing", "sends elsewhere", "speaks no HTTP", "closes", "greets", "resets"],
+    ids=[
+        "answers",
+        "answers nothing",
+        "sends elsewhere",
+        "speaks no HTTP",
+        "closes",
+        "greets",
+        "resets",
+    ],
 )
-def test_a_connection_counts_whatever_is_said_on_it(behave: Callable[[socket.socket], object], ask: Ask) -> None:
+def test_a_connection_counts_whatever_is_said_on_it(
+    behave: Callable[[socket.socket], object], ask: Ask
+) -> None:
     """It was there, and nothing else was asked for."""
     with _serving(behave) as place:
         assert ask(f"tcp://{place}") == Result(Outcome.OK)
@@ -203,7 +229,9 @@ def test_what_is_no_word_of_a_connection_is_none(
 ) -> None:
     """Ends of a dialling that no far side here can bring about; the pod's own trouble says nothing of the target."""
     monkeypatch.setattr("pytest_k8sha.faults.probes.pod_client.client_of", lambda *_, **__: None)
-    target = PodProbeClient({**inside(cluster(tmp_path), "tcp://db:5432").describe(), **POD})._target
+    target = PodProbeClient(
+        {**inside(cluster(tmp_path), "tcp://db:5432").describe(), **POD}
+    )._target
     assert target.heard("ab12", [], [f'Get "http://10.0.0.1:80/ab12": {words}']).outcome is outcome
 
 
@@ -238,7 +266,13 @@ def _reply(question: bytes, flags: bytes, *records: bytes) -> bytes:
 
 def _record(kind: int, value: bytes) -> bytes:
     """Of the name that was asked for; it lives for 200 s."""
-    return b"\xc0\x0c" + kind.to_bytes(2, "big") + b"\0\1\0\0\0\xc8" + len(value).to_bytes(2, "big") + value
+    return (
+        b"\xc0\x0c"
+        + kind.to_bytes(2, "big")
+        + b"\0\1\0\0\0\xc8"
+        + len(value).to_bytes(2, "big")
+        + value
+    )
 
 
 ADDRESS = _record(1, bytes([10, 244, 1, 200]))
@@ -257,7 +291,16 @@ ALIAS = _record(5, b"\3web\4shop\0")
         (b"\x81\x80", [_record(28, bytes(16))], Outcome.WRONG),
         (b"\x81\x80", [_record(5, bytes([63, *b"a" * 63] * 3 + [0])), ADDRESS], Outcome.MISSED),
     ],
-    ids=["found", "recursive", "alias", "NXDOMAIN", "recursive NXDOMAIN", "alias of nobody", "AAAA", "hidden length"],
+    ids=[
+        "found",
+        "recursive",
+        "alias",
+        "NXDOMAIN",
+        "recursive NXDOMAIN",
+        "alias of nobody",
+        "AAAA",
+        "hidden length",
+    ],
 )
 def test_a_name_resolves_where_an_answer_holds_its_address(
     flags: bytes, records: list[bytes], outcome: Outcome, ask: Ask
@@ -305,21 +348,36 @@ GET = 'Get "https://shop.example/": '
         (500, f"{GET}dial tcp: lookup shop.example on 10.96.0.10:53: no such host", Outcome.ERROR),
         (500, f"{GET}dial tcp 10.0.0.1:443: i/o timeout", Outcome.TIMEOUT),
         (500, f"{GET}dial tcp 10.0.0.1:443: connect: connection refused", Outcome.REFUSED),
-        (500, f"{GET}dial tcp 10.0.0.1:443: connect: cannot assign requested address", Outcome.MISSED),
+        (
+            500,
+            f"{GET}dial tcp 10.0.0.1:443: connect: cannot assign requested address",
+            Outcome.MISSED,
+        ),
         (500, f"{GET}EOF", Outcome.RESET),
-        (500, f"{GET}tls: failed to verify certificate: x509: certificate is valid for a, not b", Outcome.ERROR),
+        (
+            500,
+            f"{GET}tls: failed to verify certificate: x509: certificate is valid for a, not b",
+            Outcome.ERROR,
+        ),
         (500, f"{GET}http: server gave HTTP response to HTTPS client", Outcome.ERROR),
         (500, 'Get "https://login.example/": stopped after 10 redirects', Outcome.ERROR),
     ],
 )
-def test_what_is_relayed_is_judged_with_its_status(status: int, body: str, outcome: Outcome) -> None:
+def test_what_is_relayed_is_judged_with_its_status(
+    status: int, body: str, outcome: Outcome
+) -> None:
     """Also where the program that asks says by a status of its own that there was no answer (agnhost 2.63)."""
     if body.startswith("Get "):
         body = f'error querying "http://127.0.0.1:8080/redirect?location=x#/checknosnat?ips=", err: {body}'
-    assert _relayed("https://shop.example/", expect="welcome").heard("", status, body).outcome is outcome
+    assert (
+        _relayed("https://shop.example/", expect="welcome").heard("", status, body).outcome
+        is outcome
+    )
 
 
-def test_whom_the_image_does_not_know_is_a_stranger_only_to_declared_authorities(tmp_path: Path) -> None:
+def test_whom_the_image_does_not_know_is_a_stranger_only_to_declared_authorities(
+    tmp_path: Path,
+) -> None:
     """Those of the probe image are not the user's choice: that they do not fit says nothing of the certificate."""
     words = 'error querying "http://x", err: Get "https://x/": x509: certificate signed by unknown authority'
     result = _relayed("https://shop.example/").heard("", 500, words)

@@ -8,7 +8,13 @@ from random import Random
 
 import pytest
 
-from pytest_k8sha.faults.probes.read_anomalies import Anomaly, History, Read, as_bits, find_anomalies
+from pytest_k8sha.faults.probes.read_anomalies import (
+    Anomaly,
+    History,
+    Read,
+    as_bits,
+    find_anomalies,
+)
 from pytest_k8sha.faults.probes.writes import Attempt, Outcome
 from tests import porcupine
 
@@ -17,8 +23,12 @@ OK, FAIL, INFO = Outcome.OK, Outcome.FAIL, Outcome.INFO
 
 def history(outcomes, *reads):
     """The write number n lasts from 10 n to 10 n + 1. A read is its client, its start and its values."""
-    writes = [Attempt(n, "", "", 10 * n, outcome, 10 * n + 1) for n, outcome in enumerate(outcomes, 1)]
-    return History("app", writes, [Read(client, at, at + 1, as_bits(values)) for client, at, values in reads])
+    writes = [
+        Attempt(n, "", "", 10 * n, outcome, 10 * n + 1) for n, outcome in enumerate(outcomes, 1)
+    ]
+    return History(
+        "app", writes, [Read(client, at, at + 1, as_bits(values)) for client, at, values in reads]
+    )
 
 
 @pytest.mark.parametrize(
@@ -45,7 +55,9 @@ def generated(seed):
     for seq in range(1, random.randint(2, 12)):
         start = now + random.randint(0, 3)
         now = start + random.randint(0, 4)
-        writes.append(Attempt(seq, "", "", start, random.choice([OK, OK, OK, INFO, INFO, FAIL]), now))
+        writes.append(
+            Attempt(seq, "", "", start, random.choice([OK, OK, OK, INFO, INFO, FAIL]), now)
+        )
         if writes[-1].outcome is OK or (writes[-1].outcome is INFO and random.random() < 0.7):
             effects[seq] = random.uniform(start, now + 15 * (writes[-1].outcome is INFO))
     reads = []
@@ -53,10 +65,19 @@ def generated(seed):
         start = random.randint(0, now + 5)
         end = start + random.choice([0, 1, 3, 12, 30])
         moment = random.uniform(start, end)
-        reads.append(Read(random.choice(["app", "b"]), start, end, as_bits(n for n in effects if effects[n] <= moment)))
+        reads.append(
+            Read(
+                random.choice(["app", "b"]),
+                start,
+                end,
+                as_bits(n for n in effects if effects[n] <= moment),
+            )
+        )
     for _ in range(random.randint(0, 2)):
         number = random.randrange(len(reads))
-        reads[number] = replace(reads[number], values=reads[number].values ^ 1 << random.randint(1, len(writes)))
+        reads[number] = replace(
+            reads[number], values=reads[number].values ^ 1 << random.randint(1, len(writes))
+        )
     return History("app", writes, reads)
 
 
@@ -77,5 +98,12 @@ def test_porcupine_decides_on_writes_that_hang_during_a_partition():
     """With synchronous replication, they time out and become visible when the partition ends."""
     during = [("old", 10 * n + 5, []) for n in range(1, 31)]
     whole, partial = range(1, 31), range(2, 31)
-    histories = [history([INFO] * 30, *during, ("old", 400, whole), ("old", 410, last)) for last in (whole, partial)]
-    assert porcupine.linearizable(histories) == [not find_anomalies(one) for one in histories] == [True, False]
+    histories = [
+        history([INFO] * 30, *during, ("old", 400, whole), ("old", 410, last))
+        for last in (whole, partial)
+    ]
+    assert (
+        porcupine.linearizable(histories)
+        == [not find_anomalies(one) for one in histories]
+        == [True, False]
+    )

@@ -44,16 +44,24 @@ def test_one_fresh_lease_passes_with_any_last_writer(last_writer: str) -> None:
         (MEMBERS, [lease("shared", 90)], "lease-expired"),
         ([*MEMBERS, GHOST], [lease("shared", 3)], "lease-count-mismatch"),
         ([*MEMBERS, GHOST], [lease("shared", 3, "10.0.0.2")], "endpoint-without-lease"),
-        (MEMBERS, [lease("shared", 3, "10.0.0.2"), lease("other", 3, "10.0.0.9")], "lease-without-endpoint"),
+        (
+            MEMBERS,
+            [lease("shared", 3, "10.0.0.2"), lease("other", 3, "10.0.0.9")],
+            "lease-without-endpoint",
+        ),
     ],
 )
-def test_other_faults_still_fail(servers: list[Endpoint], leases: list[dict[str, Any]], code: str) -> None:
+def test_other_faults_still_fail(
+    servers: list[Endpoint], leases: list[dict[str, Any]], code: str
+) -> None:
     findings = judged(servers, *leases).findings
 
     assert code in {finding.code for finding in findings if finding.is_failed}
 
 
-def test_a_host_name_that_is_no_label_value_explains_a_missing_lease(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_host_name_that_is_no_label_value_explains_a_missing_lease(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
     monkeypatch.setattr(socket, "gethostname", lambda: "m" * 64)
 
     assert judged(MEMBERS).conclude()[0] is Verdict.NOT_EVALUATED
@@ -61,6 +69,8 @@ def test_a_host_name_that_is_no_label_value_explains_a_missing_lease(monkeypatch
 
 def test_the_servers_of_a_real_cluster_never_count_as_one() -> None:
     """Two real API servers with one host name are a fault, also if k8sha runs on that host."""
-    cluster: Any = SimpleNamespace(capabilities=SimpleNamespace(known={}), provider=SimpleNamespace(name="context"))
+    cluster: Any = SimpleNamespace(
+        capabilities=SimpleNamespace(known={}), provider=SimpleNamespace(name="context")
+    )
 
     assert shared_hostname.servers_sharing(cluster, MEMBERS, [lease("shared", 3)]) == []

@@ -9,7 +9,9 @@ from hypothesis import strategies as st
 
 from pytest_k8sha.faults.probes.split_brain import AcknowledgedWrite, find_split_brain, writer_terms
 
-SPANS = st.lists(st.tuples(st.sampled_from(["east", "west", "north"]), st.floats(0.5, 5)), min_size=1, max_size=6)
+SPANS = st.lists(
+    st.tuples(st.sampled_from(["east", "west", "north"]), st.floats(0.5, 5)), min_size=1, max_size=6
+)
 
 
 def history(spans: list[tuple[str, float]], seed: int) -> list[AcknowledgedWrite]:
@@ -19,14 +21,18 @@ def history(spans: list[tuple[str, float]], seed: int) -> list[AcknowledgedWrite
     for member, seconds in spans:
         for _ in range(5):
             effect = begin + chance.random() * seconds
-            acks.append(AcknowledgedWrite(member, effect - chance.random(), effect + chance.random()))
+            acks.append(
+                AcknowledgedWrite(member, effect - chance.random(), effect + chance.random())
+            )
         begin += seconds
     chance.shuffle(acks)
     return acks
 
 
 @given(SPANS, st.integers())
-def test_a_history_in_turns_is_never_reported_as_more(spans: list[tuple[str, float]], seed: int) -> None:
+def test_a_history_in_turns_is_never_reported_as_more(
+    spans: list[tuple[str, float]], seed: int
+) -> None:
     """However long requests were on their way: the turns that were suffice, and so no more are found; and every write
     lies in a turn of its member."""
     merged = [m for n, (m, _) in enumerate(spans) if n == 0 or spans[n - 1][0] != m]
@@ -59,7 +65,9 @@ def test_a_late_answer_is_no_second_turn() -> None:
 
 
 def write(member: str, term: int, start: float, end: float | None = None) -> AcknowledgedWrite:
-    return AcknowledgedWrite(member, start, start + 0.01 if end is None else end, term=f"{term:08X}")
+    return AcknowledgedWrite(
+        member, start, start + 0.01 if end is None else end, term=f"{term:08X}"
+    )
 
 
 def test_a_takeover_is_no_rivalry() -> None:
@@ -71,7 +79,9 @@ def test_a_takeover_is_no_rivalry() -> None:
 def test_an_old_leader_that_acknowledges_a_write_is_a_rival() -> None:
     """The old leader took a write that was begun after the new one had acknowledged its first."""
     late = write("a", 1, 25.0, 31.0)
-    assert find_split_brain([write("a", 1, 1.0), write("b", 2, 20.0), write("b", 2, 30.0), late]) == (
+    assert find_split_brain(
+        [write("a", 1, 1.0), write("b", 2, 20.0), write("b", 2, 30.0), late]
+    ) == (
         write("b", 2, 20.0),
         late,
     )
@@ -98,4 +108,9 @@ def test_any_line_of_leaders_is_one_at_a_time(line: list[tuple[int, int]]) -> No
     assert find_split_brain(writes) is None
     others = [w for w in writes if w.member != writes[-1].member and w.term < writes[-1].term]
     if others:
-        assert find_split_brain([*writes, write(others[0].member, int(others[0].term, 16), clock + 1.0)]) is not None
+        assert (
+            find_split_brain(
+                [*writes, write(others[0].member, int(others[0].term, 16), clock + 1.0)]
+            )
+            is not None
+        )

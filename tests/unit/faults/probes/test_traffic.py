@@ -21,7 +21,13 @@ from pytest_k8sha.faults.probes.node_ports import TOPOLOGY_MODE as NEARBY
 from pytest_k8sha.faults.probes.node_ports import entrance, node_port_service
 from pytest_k8sha.faults.probes.outage import Fault, Outage
 from pytest_k8sha.faults.probes.sample import Outcome, Sample
-from pytest_k8sha.faults.probes.state_recorder import ClusterState, PodState, StateRecorder, serving, trouble
+from pytest_k8sha.faults.probes.state_recorder import (
+    ClusterState,
+    PodState,
+    StateRecorder,
+    serving,
+    trouble,
+)
 from pytest_k8sha.faults.probes.traffic import Traffic, fitting, leads_to_all, target
 from pytest_k8sha.faults.probes.traffic_thresholds import TrialThreshold
 from pytest_k8sha.rules.judge import Judge
@@ -49,7 +55,11 @@ def deployment(probe: dict[str, Any] | None = None) -> Workload:
 def service(notes: dict[str, str] | None = None, **spec: Any) -> dict[str, Any]:
     return {
         "metadata": {"name": "web", "namespace": "shop", "annotations": notes or {}},
-        "spec": {"clusterIP": "10.96.0.7", "selector": {"app": "web"}, "ports": [{"port": 80, "targetPort": "http"}]}
+        "spec": {
+            "clusterIP": "10.96.0.7",
+            "selector": {"app": "web"},
+            "ports": [{"port": 80, "targetPort": "http"}],
+        }
         | spec,
     }
 
@@ -72,10 +82,16 @@ def test_a_front_is_asked_as_its_pods_ask_to_be_asked() -> None:
 
 def test_annotations_say_otherwise() -> None:
     """A path makes it HTTP; what cannot be meant counts as not given."""
-    notes = {service_frontends.PATH: "/cart", service_frontends.RATE: "5", service_frontends.TIMEOUT: "10"}
+    notes = {
+        service_frontends.PATH: "/cart",
+        service_frontends.RATE: "5",
+        service_frontends.TIMEOUT: "10",
+    }
     (one,) = front(deployment(), service(notes))
     assert (one.url, one.rate, one.timeout) == ("http://10.96.0.7:80/cart", 5.0, 10.0)
-    (one,) = front(deployment(), service({service_frontends.RATE: "often", service_frontends.TIMEOUT: "-1"}))
+    (one,) = front(
+        deployment(), service({service_frontends.RATE: "often", service_frontends.TIMEOUT: "-1"})
+    )
     assert (one.rate, one.timeout) == (DEFAULT_RATE, service_frontends.DEFAULT_TIMEOUT)
 
 
@@ -98,7 +114,10 @@ def test_thresholds_are_read_strictly() -> None:
 
 def test_what_is_said_of_one_trial_adds_up() -> None:
     """Its objective and its time, in either order."""
-    for overrides in (["drain within 5min", "drain: longest <= 1s"], ["drain: longest <= 1s", "drain within 5min"]):
+    for overrides in (
+        ["drain within 5min", "drain: longest <= 1s"],
+        ["drain: longest <= 1s", "drain within 5min"],
+    ):
         found = traffic_thresholds.read(overrides)["drain"]
         assert (found.objective_text, found.within) == ("longest <= 1s", 300.0)
 
@@ -108,7 +127,9 @@ def test_every_default_can_be_read() -> None:
     for threshold in traffic_thresholds.DEFAULTS.values():
         assert threshold.source
         if threshold.objective_text:
-            assert fitting(threshold.objective_text, DEFAULT_RATE, service_frontends.DEFAULT_TIMEOUT) == (
+            assert fitting(
+                threshold.objective_text, DEFAULT_RATE, service_frontends.DEFAULT_TIMEOUT
+            ) == (
                 threshold.objective_text,
                 [],
             )
@@ -125,7 +146,11 @@ def test_what_a_coarse_probe_cannot_judge_is_reported() -> None:
     ):
         judge = Judge()
         judge.passed(one, "the rest was met")
-        Traffic(Cluster.__new__(Cluster), [one], TrialThreshold(objective_text, 60.0, "given by the user")).judge(judge)
+        Traffic(
+            Cluster.__new__(Cluster),
+            [one],
+            TrialThreshold(objective_text, 60.0, "given by the user"),
+        ).judge(judge)
         verdict, why = judge.conclude()
         assert verdict is Verdict.INCONCLUSIVE
         assert remedy in why
@@ -134,7 +159,10 @@ def test_what_a_coarse_probe_cannot_judge_is_reported() -> None:
 def test_connections_do_not_show_that_no_request_was_lost() -> None:
     """A Service whose pods are not asked by HTTP: that all connections came about passes no share of errors, and one
     that did not is still an error."""
-    (plain,), (asked,) = front(deployment(), service()), front(deployment(), service({service_frontends.PATH: "/"}))
+    (plain,), (asked,) = (
+        front(deployment(), service()),
+        front(deployment(), service({service_frontends.PATH: "/"})),
+    )
     good = [Sample(k, k / 20, k / 20, k / 20 + 0.01, Outcome.OK) for k in range(100)]
     bad = [*good, Sample(100, 5.0, 5.0, 5.01, Outcome.REFUSED)]
     for one, samples, verdict in (
@@ -154,7 +182,13 @@ def test_each_second_request_that_fails_is_detected(name: str) -> None:
 
     def seen(until: float) -> Outage:
         samples = [
-            Sample(k, k / 20, k / 20, k / 20 + 0.01, Outcome.REFUSED if k % 2 and 5 < k / 20 < until else Outcome.OK)
+            Sample(
+                k,
+                k / 20,
+                k / 20,
+                k / 20 + 0.01,
+                Outcome.REFUSED if k % 2 and 5 < k / 20 < until else Outcome.OK,
+            )
             for k in range(1200)
         ]
         return Outage(samples, [Fault("a container is killed", 5.0, 5.1)])
@@ -208,7 +242,10 @@ class Down:
 @pytest.mark.usefixtures("leaps")
 def test_fronts_that_are_down_are_waited_for_together() -> None:
     """While the first is waited for, the others have the same time to come back, and each is looked at for a while."""
-    traffic, probes = Traffic(Cluster.__new__(Cluster), [], TrialThreshold("", 1.0, "")), [Down(), Down()]
+    traffic, probes = (
+        Traffic(Cluster.__new__(Cluster), [], TrialThreshold("", 1.0, "")),
+        [Down(), Down()],
+    )
     for probe in probes:
         one: Any = (None, probe)
         traffic.probes.append(one)
@@ -231,22 +268,27 @@ def test_services_that_cannot_be_probed_are_listed(
     """Beside others who were, they are none of the subjects; where nobody was, what they felt is open, unless nothing
     is demanded for them."""
     web, worker = (
-        Workload({"kind": "Deployment", "metadata": {"name": name, "namespace": "shop"}}) for name in ("web", "worker")
+        Workload({"kind": "Deployment", "metadata": {"name": name, "namespace": "shop"}})
+        for name in ("web", "worker")
     )
     fronts_ = [
-        ServiceFrontend(one, service(), "10.96.0.7", 80, "http", "/") for one in (web, worker) if one.name in served
+        ServiceFrontend(one, service(), "10.96.0.7", 80, "http", "/")
+        for one in (web, worker)
+        if one.name in served
     ]
     judge = Judge()
-    Traffic(Cluster.__new__(Cluster), fronts_, TrialThreshold(objective_text, 60.0, "")).judge_unasked(
-        judge, [web, worker]
-    )
+    Traffic(
+        Cluster.__new__(Cluster), fronts_, TrialThreshold(objective_text, 60.0, "")
+    ).judge_unasked(judge, [web, worker])
     assert [finding.verdict for finding in judge.findings] == verdicts
 
 
 def test_the_twin_of_a_service_leads_where_it_does() -> None:
     """To the same pods and port, and keeps a client as the Service does; the rest is its own."""
     sticky = {"clientIP": {"timeoutSeconds": 60}}
-    spec = service(sessionAffinity="ClientIP", sessionAffinityConfig=sticky, type="ClusterIP")["spec"]
+    spec = service(sessionAffinity="ClientIP", sessionAffinityConfig=sticky, type="ClusterIP")[
+        "spec"
+    ]
     port = {"name": "http", "port": 80, "targetPort": "http", "appProtocol": "http"}
     assert node_port_service(spec, port) == {
         "type": "NodePort",
@@ -264,7 +306,8 @@ def pod(uid: str, *, ready: bool = True, leaving: bool = False, node: str = "a")
 def recorded(looks: list[tuple[float, float, list[PodState]]]) -> StateRecorder:
     made = StateRecorder.__new__(StateRecorder)
     made._states = [
-        ClusterState(asked, answered, {p.uid: p for p in pods}, {}, {}, {}) for asked, answered, pods in looks
+        ClusterState(asked, answered, {p.uid: p for p in pods}, {}, {}, {})
+        for asked, answered, pods in looks
     ]
     return made
 
@@ -295,7 +338,10 @@ def test_a_wait_in_vain_is_covered_by_looks() -> None:
         assert seen.moment(lambda frame: bool(frame.pods), since=begun).lo > 0.05
 
 
-@given(st.floats(0.05, 5), st.lists(st.tuples(st.floats(0.01, 1), st.floats(0, 0.5)), min_size=3, max_size=20))
+@given(
+    st.floats(0.05, 5),
+    st.lists(st.tuples(st.floats(0.01, 1), st.floats(0, 0.5)), min_size=3, max_size=20),
+)
 def test_the_bounds_hold_the_truth(truth: float, looks: list[tuple[float, float]]) -> None:
     """Whenever looks are made and however long they take: what was so from a moment on is found around that moment.
     A look sees what is so at some time between its question and its answer."""
@@ -313,7 +359,12 @@ def test_the_bounds_hold_the_truth(truth: float, looks: list[tuple[float, float]
 def test_ready_means_ready_and_staying() -> None:
     """A pod on its way out does not count, nor does one of another workload."""
     frame = ClusterState(
-        0, 0, {p.uid: p for p in (pod("1"), pod("2", leaving=True), pod("3", ready=False))}, {}, {}, {}
+        0,
+        0,
+        {p.uid: p for p in (pod("1"), pod("2", leaving=True), pod("3", ready=False))},
+        {},
+        {},
+        {},
     )
     assert [p.uid for p in frame.ready(deployment())] == ["1"]
 
@@ -326,7 +377,9 @@ def test_endpoints_that_say_nothing_are_ready() -> None:
         {"conditions": {"ready": True}},
     ]
     meta = {"namespace": "shop", "labels": {"kubernetes.io/service-name": "web"}}
-    assert serving([{"metadata": meta, "endpoints": endpoints}]) == {("shop", "web"): frozenset({"1"})}
+    assert serving([{"metadata": meta, "endpoints": endpoints}]) == {
+        ("shop", "web"): frozenset({"1"})
+    }
 
 
 PREPARED = {"state": {"waiting": {"reason": "PodInitializing"}}}
@@ -334,13 +387,29 @@ PREPARED = {"state": {"waiting": {"reason": "PodInitializing"}}}
 
 def test_why_a_pod_does_not_run() -> None:
     """The kubelet's word, else the scheduler's; a container that is being made is no trouble."""
-    pulling = {"status": {"containerStatuses": [{"state": {"waiting": {"reason": "ErrImagePull", "message": "no"}}}]}}
+    pulling = {
+        "status": {
+            "containerStatuses": [
+                {"state": {"waiting": {"reason": "ErrImagePull", "message": "no"}}}
+            ]
+        }
+    }
     assert trouble(pulling) == "ErrImagePull: no"
-    initial = {"initContainerStatuses": pulling["status"]["containerStatuses"], "containerStatuses": [PREPARED]}
+    initial = {
+        "initContainerStatuses": pulling["status"]["containerStatuses"],
+        "containerStatuses": [PREPARED],
+    }
     assert trouble({"status": initial}) == "ErrImagePull: no"
-    making = {"status": {"containerStatuses": [{"state": {"waiting": {"reason": "ContainerCreating"}}}]}}
+    making = {
+        "status": {"containerStatuses": [{"state": {"waiting": {"reason": "ContainerCreating"}}}]}
+    }
     assert trouble(making) == ""
-    condition = {"type": "PodScheduled", "status": "False", "reason": "Unschedulable", "message": "no room"}
+    condition = {
+        "type": "PodScheduled",
+        "status": "False",
+        "reason": "Unschedulable",
+        "message": "no room",
+    }
     assert trouble({"status": {"conditions": [condition]}}) == "Unschedulable: no room"
 
 
@@ -363,11 +432,19 @@ def test_users_come_in_where_load_balancers_lead_them() -> None:
     def node(name: str, labels: dict[str, str], ready: str = "True") -> dict[str, Any]:
         status = {
             "conditions": [{"type": "Ready", "status": ready}],
-            "addresses": [{"type": "Hostname", "address": name}, {"type": "InternalIP", "address": f"ip-{name}"}],
+            "addresses": [
+                {"type": "Hostname", "address": name},
+                {"type": "InternalIP", "address": f"ip-{name}"},
+            ],
         }
         return {"metadata": {"name": name, "labels": labels}, "status": status}
 
-    nodes = [node("master", {NO_ENTRANCE: ""}), node("lost", {}, "Unknown"), node("one", {}), node("two", {})]
+    nodes = [
+        node("master", {NO_ENTRANCE: ""}),
+        node("lost", {}, "Unknown"),
+        node("one", {}),
+        node("two", {}),
+    ]
     assert entrance(nodes) == "ip-one"
     assert entrance(nodes, ["one"]) == "ip-two"
     assert entrance(nodes, ["one", "two"]) == "ip-master"
@@ -376,16 +453,35 @@ def test_users_come_in_where_load_balancers_lead_them() -> None:
 
 def rolled(**status: int) -> dict[str, Any]:
     """A Deployment of two replicas whose third template the controller has seen."""
-    spec = {"replicas": 2, "selector": {"matchLabels": {"app": "web"}}, "template": {"spec": {"containers": []}}}
+    spec = {
+        "replicas": 2,
+        "selector": {"matchLabels": {"app": "web"}},
+        "template": {"spec": {"containers": []}},
+    }
     meta = {"name": "web", "namespace": "shop", "generation": 3}
-    seen = {"observedGeneration": 3, "replicas": 2, "updatedReplicas": 2, "readyReplicas": 2, **status}
+    seen = {
+        "observedGeneration": 3,
+        "replicas": 2,
+        "updatedReplicas": 2,
+        "readyReplicas": 2,
+        **status,
+    }
     return {"kind": "Deployment", "metadata": meta, "spec": spec, "status": seen}
 
 
 def test_an_update_is_over_when_nothing_old_is_left() -> None:
     """An old template, an old replica, one that is not ready and one that still stops: each keeps it going."""
     pod = PodState(
-        "old", "shop", "web-1", "n1", {"app": "web"}, ready=True, leaving=True, restarts=0, address="", trouble=""
+        "old",
+        "shop",
+        "web-1",
+        "n1",
+        {"app": "web"},
+        ready=True,
+        leaving=True,
+        restarts=0,
+        address="",
+        trouble="",
     )
     gone = ClusterState(5.0, 5.1, {}, {}, {}, {})
     stops = ClusterState(5.0, 5.1, {"old": pod}, {}, {}, {})
@@ -394,7 +490,9 @@ def test_an_update_is_over_when_nothing_old_is_left() -> None:
     assert left(rolled(), one, gone) == ""
     assert left(rolled(), one, stops) == "old pods are still stopping"
     early = ClusterState(3.9, 4.2, {}, {}, {}, {})
-    assert left(rolled(), one, early) == "old pods are still stopping", "a look from before the update proves nothing"
+    assert left(rolled(), one, early) == "old pods are still stopping", (
+        "a look from before the update proves nothing"
+    )
     assert "not seen" in left(rolled(observedGeneration=2), one, gone)
     for status in ({"updatedReplicas": 1}, {"readyReplicas": 1}, {"replicas": 3}):
         assert "replicas updated" in left(rolled(**status), one, gone)
@@ -405,7 +503,9 @@ def test_what_no_update_reaches_is_left_out() -> None:
     paused, waiting, automatic = rolled(), rolled(), rolled()
     paused["spec"]["paused"] = True
     waiting["kind"], waiting["spec"]["updateStrategy"] = "StatefulSet", {"type": "OnDelete"}
-    assert [bool(rolling_update.update_obstacle(Workload(o))) for o in (paused, waiting, automatic)] == [
+    assert [
+        bool(rolling_update.update_obstacle(Workload(o))) for o in (paused, waiting, automatic)
+    ] == [
         True,
         True,
         False,

@@ -23,12 +23,18 @@ TICK = 0.01
 """Times in these tests are whole numbers of ticks, so that the brute force can walk over all of them."""
 
 
-def sample(k: int, sent: float, took: float, outcome: Outcome = Outcome.OK, scheduled: float | None = None) -> Sample:
+def sample(
+    k: int, sent: float, took: float, outcome: Outcome = Outcome.OK, scheduled: float | None = None
+) -> Sample:
     return Sample(k, sent if scheduled is None else scheduled, sent, sent + took, outcome)
 
 
 def probed(
-    down: list[tuple[int, int]], ticks: int, every: int, took: list[int], skipped: frozenset[int] = frozenset()
+    down: list[tuple[int, int]],
+    ticks: int,
+    every: int,
+    took: list[int],
+    skipped: frozenset[int] = frozenset(),
 ) -> list[Sample]:
     """What a probe sees of a service that is down in the half-open spans ``down`` (ticks): a request is judged at one
     moment between its sending and its end, and fails when the service is down then."""
@@ -40,7 +46,9 @@ def probed(
         lasts = took[k % len(took)]
         moment = sent + lasts // 2
         fails = any(begin <= moment < end for begin, end in down)
-        samples.append(sample(k, sent * TICK, lasts * TICK, Outcome.REFUSED if fails else Outcome.OK))
+        samples.append(
+            sample(k, sent * TICK, lasts * TICK, Outcome.REFUSED if fails else Outcome.OK)
+        )
     return samples
 
 
@@ -103,7 +111,10 @@ moments = st.tuples(st.integers(0, 60), st.integers(0, 30), st.booleans())
 def test_longest_is_what_no_success_contradicts(drawn: list[tuple[int, int, bool]]) -> None:
     """The upper end of `longest` is the longest outage that begins after a success was sent and contains none whole:
     compared with a walk over all pairs of moments."""
-    samples = [sample(k, sent, took, Outcome.OK if ok else Outcome.TIMEOUT) for k, (sent, took, ok) in enumerate(drawn)]
+    samples = [
+        sample(k, sent, took, Outcome.OK if ok else Outcome.TIMEOUT)
+        for k, (sent, took, ok) in enumerate(drawn)
+    ]
     found = course(samples).longest
     good = [s for s in samples if s.ok]
     if not good:
@@ -149,13 +160,23 @@ def test_no_end_is_no_bound() -> None:
     """An outage that began before the first sample or did not end has no upper bound; no success is no bound either."""
     ok, bad = sample(1, 0.1, 0.01), sample(0, 0.0, 0.01, Outcome.RESET)
     late = sample(2, 0.2, 0.01, Outcome.TIMEOUT)
-    assert course([bad, ok]).total.hi == course([ok, late]).longest.hi == course([bad, late]).longest.hi == math.inf
+    assert (
+        course([bad, ok]).total.hi
+        == course([ok, late]).longest.hi
+        == course([bad, late]).longest.hi
+        == math.inf
+    )
     assert course([]).longest == Interval(0, math.inf)
     assert course([sample(0, 0, 0.01), ok]).longest.hi == pytest.approx(0.11)
 
 
-def steady(n: int, every: float = 0.1, start: float = 0.0, outcome: Outcome = Outcome.OK) -> list[Sample]:
-    return [sample(round((start + i * every) / every), start + i * every, 0.01, outcome) for i in range(n)]
+def steady(
+    n: int, every: float = 0.1, start: float = 0.0, outcome: Outcome = Outcome.OK
+) -> list[Sample]:
+    return [
+        sample(round((start + i * every) / every), start + i * every, 0.01, outcome)
+        for i in range(n)
+    ]
 
 
 def test_recovery_counts_from_the_fault_to_the_last_failure_and_beyond() -> None:
@@ -170,15 +191,25 @@ def test_recovery_counts_from_the_fault_to_the_last_failure_and_beyond() -> None
 
 def test_recovery_that_is_not_for_good_has_no_bound() -> None:
     """Two successes after the last failure are no recovery yet."""
-    outage = Outage([*steady(10), *steady(5, start=1.0, outcome=Outcome.REFUSED), *steady(2, start=1.5)])
+    outage = Outage(
+        [*steady(10), *steady(5, start=1.0, outcome=Outcome.REFUSED), *steady(2, start=1.5)]
+    )
     assert outage.recovery_of(Fault("kill", 0.95, 1.05)).hi == math.inf
     calm = Outage([*steady(30)], [Fault("nothing", 1.0, 1.1)])
     assert calm.recovery is not None
-    assert (calm.recovery.lo, calm.recovery.hi) == pytest.approx((0.0, 0.11)), "between the fault and the next answer"
+    assert (calm.recovery.lo, calm.recovery.hi) == pytest.approx((0.0, 0.11)), (
+        "between the fault and the next answer"
+    )
 
 
 @examples(30, 1000)
-@given(st.integers(30, 900), st.integers(1, 300), st.integers(2, 10), st.integers(0, 500), st.integers(100, 400))
+@given(
+    st.integers(30, 900),
+    st.integers(1, 300),
+    st.integers(2, 10),
+    st.integers(0, 500),
+    st.integers(100, 400),
+)
 def test_an_unobserved_recovery_is_no_quick_one(
     begin: int, length: int, every: int, blind_from: int, blind_for: int
 ) -> None:
@@ -202,7 +233,9 @@ def test_missed_samples_hide_a_recovery() -> None:
     assert outage.recovery is not None
     assert (outage.recovery.lo, outage.recovery.hi) == pytest.approx((0.0, 30.01))
     assert outage.verdict("recovery <= 10s") is Verdict.INCONCLUSIVE
-    assert Outage([*steady(50), *gap], [Fault("freeze", 5.0, 5.1)]).recovery == Interval(0, math.inf)
+    assert Outage([*steady(50), *gap], [Fault("freeze", 5.0, 5.1)]).recovery == Interval(
+        0, math.inf
+    )
     few = [Sample(k, k * 0.1, 0, 0, Outcome.MISSED) for k in (60, 61, 300)]
     calm = [s for s in steady(400) if s.k not in {60, 61, 300}]
     recovery = Outage([*calm, *few], [Fault("freeze", 5.0, 5.1)]).recovery
@@ -210,7 +243,9 @@ def test_missed_samples_hide_a_recovery() -> None:
     late = [s for s in steady(400) if not 50 <= s.k < 59]
     hidden = [Sample(k, k * 0.1, 0, 0, Outcome.MISSED) for k in range(50, 59)]
     blink = Outage([*late, *hidden], [Fault("kill", 5.0, 5.1)])
-    assert blink.verdict("recovery <= 500ms") is Verdict.INCONCLUSIVE, "an outage of 0.9 s may have been there"
+    assert blink.verdict("recovery <= 500ms") is Verdict.INCONCLUSIVE, (
+        "an outage of 0.9 s may have been there"
+    )
     assert blink.verdict("recovery <= 1s") is Verdict.PASSED
 
 
@@ -227,7 +262,10 @@ def test_a_probe_that_died_passes_nothing() -> None:
     calm = Outage(steady(500), broken="the probe's process died")
     assert calm.verdict("downtime <= 5s") is Verdict.INCONCLUSIVE
     assert calm.verdict("error_rate < 1%") is Verdict.INCONCLUSIVE
-    bad = Outage([*steady(5), *steady(50, start=0.5, outcome=Outcome.REFUSED), *steady(5, start=5.5)], broken="died")
+    bad = Outage(
+        [*steady(5), *steady(50, start=0.5, outcome=Outcome.REFUSED), *steady(5, start=5.5)],
+        broken="died",
+    )
     assert bad.verdict("downtime <= 1s") is Verdict.FAILED
 
 
@@ -240,7 +278,9 @@ def test_rates_need_enough_requests() -> None:
     assert outage.verdict("error_rate <= 1%, p99 < 1s, availability >= 99%") is Verdict.PASSED
     assert outage.verdict("error_rate <= 0%") is Verdict.PASSED
     assert Outage(steady(4)).verdict("error_rate <= 0%") is Verdict.INCONCLUSIVE
-    assert Outage(steady(5)).verdict("error_rate <= 0%") is Verdict.PASSED, "a front that is seldom asked has no more"
+    assert Outage(steady(5)).verdict("error_rate <= 0%") is Verdict.PASSED, (
+        "a front that is seldom asked has no more"
+    )
 
 
 def test_missed_samples_are_said_and_count_for_neither_side() -> None:
@@ -256,7 +296,8 @@ def test_missed_samples_are_said_and_count_for_neither_side() -> None:
 
 def missed(begin: float, seconds: float, every: float = 0.1) -> list[Sample]:
     return [
-        Sample(round(begin / every) + i, begin + i * every, 0, 0, Outcome.MISSED) for i in range(round(seconds / every))
+        Sample(round(begin / every) + i, begin + i * every, 0, 0, Outcome.MISSED)
+        for i in range(round(seconds / every))
     ]
 
 
@@ -265,11 +306,16 @@ def test_no_data_at_the_end_pass_nothing() -> None:
     sample or two that the end of the probe cut off say no such thing."""
     blind = Outage([*steady(100), *missed(10.0, 60)])
     assert blind.longest == blind.total == Interval(0, math.inf)
-    assert blind.verdict("downtime <= 5s") is blind.verdict("longest <= 2min") is Verdict.INCONCLUSIVE
+    assert (
+        blind.verdict("downtime <= 5s") is blind.verdict("longest <= 2min") is Verdict.INCONCLUSIVE
+    )
     cut = Outage([*steady(100), *missed(10.0, 0.2)])
     assert cut.longest.hi == pytest.approx(0.2)
     assert cut.verdict("downtime <= 5s, longest <= 500ms") is Verdict.PASSED
-    assert Outage([*steady(100), *missed(10.0, 0.9)]).verdict("longest <= 500ms") is Verdict.INCONCLUSIVE
+    assert (
+        Outage([*steady(100), *missed(10.0, 0.9)]).verdict("longest <= 500ms")
+        is Verdict.INCONCLUSIVE
+    )
     assert Outage([*missed(0.0, 60), *steady(100, start=60.0)]).longest.hi == math.inf
 
 
@@ -280,7 +326,9 @@ def test_a_fault_without_a_request_after_it_is_not_survived() -> None:
         for text in ("downtime <= 5s", "longest <= 5s", "error_rate <= 10%"):
             assert outage.verdict(text) is Verdict.INCONCLUSIVE
         assert "after the fault kill" in outage.judgements("downtime <= 5s")[0].reason
-    assert Outage(steady(102), [Fault("kill", 10.0, 10.1)]).verdict("downtime <= 5s") is Verdict.PASSED
+    assert (
+        Outage(steady(102), [Fault("kill", 10.0, 10.1)]).verdict("downtime <= 5s") is Verdict.PASSED
+    )
 
 
 def test_gaps_of_missed_samples_add_up() -> None:
@@ -291,13 +339,18 @@ def test_gaps_of_missed_samples_add_up() -> None:
     assert outage.longest.hi == pytest.approx(4.11)
     assert outage.total.hi == pytest.approx(41.1)
     assert outage.verdict("downtime <= 10s") is Verdict.INCONCLUSIVE
-    kept = {s.k: s for s in steady(600)} | {k: Sample(k, k * 0.1, 0, 0, Outcome.MISSED) for k in range(5, 600, 12)}
+    kept = {s.k: s for s in steady(600)} | {
+        k: Sample(k, k * 0.1, 0, 0, Outcome.MISSED) for k in range(5, 600, 12)
+    }
     assert Outage(list(kept.values())).total.hi == pytest.approx(0.21)
 
 
 def test_quiet_time_before_the_fault_thins_nothing_out() -> None:
     """Half of the requests fail from the fault on: that is the rate, however long all was well before."""
-    hurt = [sample(600 + i, 60 + i * 0.1, 0.01, Outcome.REFUSED if i % 2 else Outcome.OK) for i in range(100)]
+    hurt = [
+        sample(600 + i, 60 + i * 0.1, 0.01, Outcome.REFUSED if i % 2 else Outcome.OK)
+        for i in range(100)
+    ]
     outage = Outage([*steady(600), *hurt], [Fault("one of two is lost", 60.0, 60.1)])
     assert outage.error_rate == outage.availability == Interval.exactly(0.5)
     assert outage.latency(0.9).lo == math.inf
@@ -343,7 +396,9 @@ def test_the_error_budget() -> None:
     assert used is not None
     assert used.lo == pytest.approx(2.0)
     assert Outage(samples, objective=Objective.parse("downtime <= 5s")).budget_used is None
-    assert Outage(samples, objective=Objective.parse("error_rate <= 0%")).budget_used == Interval(1, math.inf)
+    assert Outage(samples, objective=Objective.parse("error_rate <= 0%")).budget_used == Interval(
+        1, math.inf
+    )
 
 
 def test_recovery_without_a_fault_is_refused() -> None:
@@ -370,13 +425,19 @@ def test_the_quantile_is_the_nearest_rank(values: list[float], share: float) -> 
     assert sum(1 for v in values if v <= found) >= share * len(values) - 1e-6
 
 
-bounds = st.tuples(st.integers(-50, 50), st.integers(0, 50)).map(lambda t: Interval(t[0], t[0] + t[1]))
+bounds = st.tuples(st.integers(-50, 50), st.integers(0, 50)).map(
+    lambda t: Interval(t[0], t[0] + t[1])
+)
 
 
 @given(bounds, bounds, st.integers(1, 9), st.integers(-20, 20))
-def test_interval_arithmetic_holds_every_pair(a: Interval, b: Interval, divisor: int, floor: int) -> None:
+def test_interval_arithmetic_holds_every_pair(
+    a: Interval, b: Interval, divisor: int, floor: int
+) -> None:
     """Sum and difference are exactly the hull of what all pairs of values give."""
-    pairs = [(x, y) for x in range(int(a.lo), int(a.hi) + 1) for y in range(int(b.lo), int(b.hi) + 1)]
+    pairs = [
+        (x, y) for x in range(int(a.lo), int(a.hi) + 1) for y in range(int(b.lo), int(b.hi) + 1)
+    ]
     assert (a + b).lo == min(x + y for x, y in pairs)
     assert (a + b).hi == max(x + y for x, y in pairs)
     assert (a - b).lo == min(x - y for x, y in pairs)

@@ -13,7 +13,10 @@ from pytest_k8sha.faults.service_tests.users import MeasuredUsers
 def outage(course: str, broken: str = "") -> Outage:
     """Twenty samples a second: ``.`` succeeded, ``x`` was refused, ``?`` was not sent."""
     outcomes = {".": Outcome.OK, "x": Outcome.REFUSED, "?": Outcome.MISSED}
-    samples = [Sample(k, 1 + k / 20, 1 + k / 20, 1.01 + k / 20, outcomes[sign]) for k, sign in enumerate(course)]
+    samples = [
+        Sample(k, 1 + k / 20, 1 + k / 20, 1.01 + k / 20, outcomes[sign])
+        for k, sign in enumerate(course)
+    ]
     return Outage(samples, [Fault("a lost zone", 1.5, 1.5)], broken=broken, began=1.0)
 
 

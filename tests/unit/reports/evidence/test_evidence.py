@@ -12,7 +12,12 @@ from typing import Any
 import pytest
 from click.testing import CliRunner
 from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
-from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption, PrivateFormat, PublicFormat
+from cryptography.hazmat.primitives.serialization import (
+    Encoding,
+    NoEncryption,
+    PrivateFormat,
+    PublicFormat,
+)
 
 from pytest_k8sha.cli.app import app
 from pytest_k8sha.core.safety import hash_chain
@@ -38,8 +43,12 @@ def _keys(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.chdir(tmp_path)
     for name in ("signer", "other"):
         key = Ed25519PrivateKey.generate()
-        Path(f"{name}.key").write_bytes(key.private_bytes(Encoding.PEM, PrivateFormat.PKCS8, NoEncryption()))
-        Path(f"{name}.pub").write_bytes(key.public_key().public_bytes(Encoding.PEM, PublicFormat.SubjectPublicKeyInfo))
+        Path(f"{name}.key").write_bytes(
+            key.private_bytes(Encoding.PEM, PrivateFormat.PKCS8, NoEncryption())
+        )
+        Path(f"{name}.pub").write_bytes(
+            key.public_key().public_bytes(Encoding.PEM, PublicFormat.SubjectPublicKeyInfo)
+        )
 
 
 def packed(options: str = "", **drill: Any) -> dict[str, bytes]:
@@ -50,14 +59,20 @@ def packed(options: str = "", **drill: Any) -> dict[str, bytes]:
 
 def attach(monkeypatch: pytest.MonkeyPatch, content: bytes) -> None:
     monkeypatch.setattr(drill_sample, "SOURCE", content)
-    monkeypatch.setattr(drill_sample, "PLAN", drill_sample.PLAN.model_copy(update=archive.digests({"digest": content})))
+    monkeypatch.setattr(
+        drill_sample,
+        "PLAN",
+        drill_sample.PLAN.model_copy(update=archive.digests({"digest": content})),
+    )
 
 
 def test_a_pack_verifies_with_the_signer_s_key_only() -> None:
     """Neither its own key, nor another one, nor a record without a signature is enough."""
     packed(rto=(70, 71))
     record = hash_chain.read(DRILL / "record.jsonl")
-    assert "Failed: 1 of 2" in k8sha(f"{VERIFY} --head {record.head} --length {record.length} --original drill")
+    assert "Failed: 1 of 2" in k8sha(
+        f"{VERIFY} --head {record.head} --length {record.length} --original drill"
+    )
     assert "no record of the pack matches" in k8sha(f"{VERIFY} --head {'0' * 64}", 1)
     assert "the signer is unknown" in k8sha("verify pack.tar.gz", 1)
     assert "did not sign" in k8sha("verify pack.tar.gz --key other.pub", 1)
@@ -87,7 +102,9 @@ def test_each_changed_missing_or_added_file_is_named() -> None:
         ("a/y", tarfile.SYMTYPE, "not a regular"),
     ],
 )
-def test_an_archive_that_unpacks_to_other_files_is_refused(name: str, kind: bytes, problem: str) -> None:
+def test_an_archive_that_unpacks_to_other_files_is_refused(
+    name: str, kind: bytes, problem: str
+) -> None:
     """What is verified is what tar extracts."""
     member = tarfile.TarInfo(name)
     member.type = kind
@@ -114,7 +131,9 @@ def test_a_drill_that_a_crash_split_into_two_records_is_one_pack(options: str) -
     (drill,) = drill_record.load(path)
     with hash_chain.Record(DRILL / "record-2.jsonl") as record:
         record.append("run.start")
-        drill_record.append(record, drill.id, drill_record.CRASHED.model_copy(update={"status": "recovered"}))
+        drill_record.append(
+            record, drill.id, drill_record.CRASHED.model_copy(update={"status": "recovered"})
+        )
         record.append("run.end")
     k8sha(f"{PACK} {options}")
     output = k8sha(f"{VERIFY} --original drill")
@@ -134,7 +153,9 @@ def test_bad_input_has_a_remedy(monkeypatch: pytest.MonkeyPatch) -> None:
 
 
 @pytest.mark.parametrize("novelty", ["version", "kind"])
-def test_a_newer_record_is_verified_but_not_packed(novelty: str, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_newer_record_is_verified_but_not_packed(
+    novelty: str, monkeypatch: pytest.MonkeyPatch
+) -> None:
     """It is not called changed, and no report of a part of it is signed."""
     path = write_drill(DRILL, version=99 if novelty == "version" else 1)
     if novelty == "kind":
@@ -146,7 +167,9 @@ def test_a_newer_record_is_verified_but_not_packed(novelty: str, monkeypatch: py
 
 
 @pytest.mark.parametrize("content", [b"password: hunter2hunter2\n", b"\x00hunter2hunter2"])
-def test_an_attachment_that_may_hold_a_secret_stays_out(content: bytes, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_an_attachment_that_may_hold_a_secret_stays_out(
+    content: bytes, monkeypatch: pytest.MonkeyPatch
+) -> None:
     """The report and the verification say that it is missing."""
     attach(monkeypatch, content)
     files = packed()
@@ -155,14 +178,23 @@ def test_an_attachment_that_may_hold_a_secret_stays_out(content: bytes, monkeypa
     assert "drill.yaml is not in the pack" in k8sha(VERIFY)
 
 
-def test_withheld_names_are_in_no_file_and_the_chain_verifies(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_withheld_names_are_in_no_file_and_the_chain_verifies(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
     """Nor is a digest that would confirm a guess. The figures stay, and only the true original matches."""
-    attach(monkeypatch, "operator: Ada\n  Okafor # 由李伟见证\nurl: https://db.corp.example/\n".encode())
+    attach(
+        monkeypatch,
+        "operator: Ada\n  Okafor # 由李伟见证\nurl: https://db.corp.example/\n".encode(),
+    )
     texts = "--withhold-text 'Acme Bank' --withhold-text failed"
-    files = packed(texts, rto=(70, 71), resumed=True, scenario="CARLA RUIZ stops db.corp.example of Acme Bank")
+    files = packed(
+        texts, rto=(70, 71), resumed=True, scenario="CARLA RUIZ stops db.corp.example of Acme Bank"
+    )
     (original,) = drill_record.load(DRILL)
     lines = original.records[0].lines
-    content = (b"".join(files.values()) + b64decode(json.loads(files[archive.ENVELOPE])["payload"])).lower()
+    content = (
+        b"".join(files.values()) + b64decode(json.loads(files[archive.ENVELOPE])["payload"])
+    ).lower()
     for text in (
         "okafor",
         "李伟",
@@ -173,7 +205,9 @@ def test_withheld_names_are_in_no_file_and_the_chain_verifies(monkeypatch: pytes
         lines[1]["data"]["salt"],
     ):
         assert text.encode() not in content
-    assert [line["hash"] for line in lines[1:] if line["hash"].encode() in content] == [lines[-1]["hash"]]
+    assert [line["hash"] for line in lines[1:] if line["hash"].encode() in content] == [
+        lines[-1]["hash"]
+    ]
     Path("copy.jsonl").write_bytes(files["record.jsonl"])
     k8sha("verify copy.jsonl")
     (copy,) = drill_record.load(Path("copy.jsonl"))
@@ -195,7 +229,9 @@ def test_withheld_names_are_in_no_file_and_the_chain_verifies(monkeypatch: pytes
         ("v1.34.3 at 09:00:02 in a.py::test_a, 2026-03-10T09:00:00+00:00", None),
     ],
 )
-def test_addresses_are_distinguished_from_times_and_versions(text: str, expected: str | None) -> None:
+def test_addresses_are_distinguished_from_times_and_versions(
+    text: str, expected: str | None
+) -> None:
     """The same address has the same pseudonym."""
     assert Pseudonyms([]).text(text) == (expected or text)
 
@@ -208,21 +244,37 @@ def test_addresses_are_distinguished_from_times_and_versions(text: str, expected
         ({"status": "crashed"}, []),
     ],
 )
-def test_oscal_has_findings_only_for_what_was_judged(drill: dict[str, Any], states: list[str]) -> None:
+def test_oscal_has_findings_only_for_what_was_judged(
+    drill: dict[str, Any], states: list[str]
+) -> None:
     """The drill, its RTO and its RPO are always observations."""
     (result,) = json.loads(packed(**drill)[oscal.RESULTS])["assessment-results"]["results"]
     assert len(result["observations"]) == 3
-    assert [finding["target"]["status"]["state"] for finding in result.get("findings", [])] == states
+    assert [
+        finding["target"]["status"]["state"] for finding in result.get("findings", [])
+    ] == states
 
 
 def test_the_oscal_integrity_pass_finds_each_inconsistency() -> None:
     """Dangling references, an unknown method or version, a wrong digest, and a finding against its verdict."""
     files = packed(rto=(70, 71))
     plan, results = json.loads(files[oscal.PLAN]), files[oscal.RESULTS].decode()
-    keys = ("observation-uuid", "task-uuid", "target-id", "role-id", "control-id", "oscal-version", "href")
+    keys = (
+        "observation-uuid",
+        "task-uuid",
+        "target-id",
+        "role-id",
+        "control-id",
+        "oscal-version",
+        "href",
+    )
     digests = archive.digests(files)
     edits = {f'"{key}": "': f'"{key}": "0' for key in keys} | {'"#': '"#0', '"TEST"': '"GUESS"'}
-    edits |= {"not-satisfied": "satisfied", '"passed"': '"inconclusive"', digests["report.html"]: "0"}
+    edits |= {
+        "not-satisfied": "satisfied",
+        '"passed"': '"inconclusive"',
+        digests["report.html"]: "0",
+    }
     assert not oscal.problems(plan, json.loads(results), digests)
     for old, new in edits.items():
         assert oscal.problems(plan, json.loads(results.replace(old, new)), digests), old

@@ -20,7 +20,10 @@ ANY = "--fail-on=any"
 
 def checked(inconclusive=(), failed=(), **more):
     verdicts = {**dict.fromkeys(inconclusive, "inconclusive"), **dict.fromkeys(failed, "failed")}
-    findings = [{"subject": name, "verdict": verdict, "seen": "a script"} for name, verdict in verdicts.items()]
+    findings = [
+        {"subject": name, "verdict": verdict, "seen": "a script"}
+        for name, verdict in verdicts.items()
+    ]
     subjects = {"passed": 3, "inconclusive": len(inconclusive), "failed": len(failed)}
     data = {"findings": findings, "subjects": subjects, "unfinished": "", **more}
     return result("failed" if failed else "inconclusive", CHECK, **data)
@@ -33,7 +36,14 @@ def acceptable():
 
 def accept(subject):
     done = CliRunner().invoke(
-        app, ["accept", acceptable()[subject], f"--record={OUT}", "--until=2999-01-01", "--reason=reviewed"]
+        app,
+        [
+            "accept",
+            acceptable()[subject],
+            f"--record={OUT}",
+            "--until=2999-01-01",
+            "--reason=reviewed",
+        ],
     )
     assert done.exit_code == 0, done.output
 
@@ -61,7 +71,14 @@ def test_an_accepted_subject_does_not_fail_the_night(accepted):
         checked([QUEUE], subjects={"inconclusive": 3000}),
         checked([QUEUE, CONTROL]),
     ],
-    ids=["another subject", "a failure", "it fails", "an error", "subjects beyond the record", "positive control"],
+    ids=[
+        "another subject",
+        "a failure",
+        "it fails",
+        "an error",
+        "subjects beyond the record",
+        "positive control",
+    ],
 )
 def test_nothing_else_is_accepted(accepted, later):
     assert not accepted.alarm(checked([QUEUE]))

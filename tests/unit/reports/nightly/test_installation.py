@@ -36,14 +36,19 @@ def printed(line: str) -> str:
 
 
 def by_kind(text: str) -> dict[str, Any]:
-    return {obj["kind"]: obj for obj in yaml.safe_load_all(text) if obj and obj["kind"] != "Namespace"}
+    return {
+        obj["kind"]: obj for obj in yaml.safe_load_all(text) if obj and obj["kind"] != "Namespace"
+    }
 
 
 def test_the_job_impersonates_only_the_personas_of_a_mapping() -> None:
     """Without one it impersonates no user, and with a fleet it has no role at all."""
     assert "impersonate" not in printed("install")
     rules = by_kind(printed("install --tenants tenants.yaml"))["ClusterRole"]["rules"]
-    assert [r["resourceNames"] for r in rules if "impersonate" in r["verbs"]] == [["ann"], ["system:authenticated"]]
+    assert [r["resourceNames"] for r in rules if "impersonate" in r["verbs"]] == [
+        ["ann"],
+        ["system:authenticated"],
+    ]
     assert "ClusterRole" not in printed("install --fleet mapped.yaml --file tenants.yaml")
 
 
@@ -70,7 +75,9 @@ def test_mistakes_show_before_the_first_night(options: list[str], message: str) 
     assert message in done.output
 
 
-@pytest.mark.skipif(not shutil.which("helm"), reason="there is no helm on PATH; `ci/tools` gets it from conda-forge")
+@pytest.mark.skipif(
+    not shutil.which("helm"), reason="there is no helm on PATH; `ci/tools` gets it from conda-forge"
+)
 @pytest.mark.parametrize(
     ("options", "values"),
     [
@@ -80,7 +87,10 @@ def test_mistakes_show_before_the_first_night(options: list[str], message: str) 
             "-- --team-label=squad --team-pages --notify-team=data=env:DATA_URL --team-link=https://example.com/x",
             "--set teamLabels={squad},teamPages=true,teamReceivers.data=DATA_URL,teamLink=https://example.com/x",
         ),
-        ("--tenants tenants.yaml", r"--set-file files.tenants\.yaml=tenants.yaml --values role.yaml"),
+        (
+            "--tenants tenants.yaml",
+            r"--set-file files.tenants\.yaml=tenants.yaml --values role.yaml",
+        ),
         (
             "--fleet fleet.yaml --shards 4 --bucket s3://b/p --metrics-port 9464 -- --keep=7",
             r"--set-file files.fleet\.yaml=fleet.yaml --set shards=4,bucket=s3://b/p,metricsPort=9464,args={--keep=7}",
@@ -90,13 +100,29 @@ def test_mistakes_show_before_the_first_night(options: list[str], message: str) 
 def test_the_chart_renders_the_same_objects(options: str, values: str) -> None:
     """Field by field."""
     Path("role.yaml").write_text(printed("rbac --tenants tenants.yaml"))
-    command = ["helm", "template", "k8sha", CHART, "--namespace=k8sha", "--kube-version=1.34.0", *values.split()]
-    assert by_kind(processes.run(command, timeout=120).stdout) == by_kind(printed(f"install {options}"))
+    command = [
+        "helm",
+        "template",
+        "k8sha",
+        CHART,
+        "--namespace=k8sha",
+        "--kube-version=1.34.0",
+        *values.split(),
+    ]
+    assert by_kind(processes.run(command, timeout=120).stdout) == by_kind(
+        printed(f"install {options}")
+    )
 
 
-@pytest.mark.parametrize(("options", "ids"), [("", {"runAsUser", "runAsGroup", "fsGroup"}), ("--openshift", set())])
+@pytest.mark.parametrize(
+    ("options", "ids"), [("", {"runAsUser", "runAsGroup", "fsGroup"}), ("--openshift", set())]
+)
 def test_openshift_assigns_the_ids(options: str, ids: set[str]) -> None:
     """Its default SecurityContextConstraints refuse ids outside the namespace's range."""
     job = by_kind(printed(f"install {options}"))["CronJob"]["spec"]["jobTemplate"]["spec"]
 
-    assert job["template"]["spec"]["securityContext"].keys() == {"runAsNonRoot", "seccompProfile", *ids}
+    assert job["template"]["spec"]["securityContext"].keys() == {
+        "runAsNonRoot",
+        "seccompProfile",
+        *ids,
+    }

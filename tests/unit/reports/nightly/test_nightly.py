@@ -52,15 +52,26 @@ class Site:
                 raise ProgramFailed("no answer")
             with Record(path, f"run-{self.nights}-{name}") as record:
                 record.append("run.start", {"clusters": [name]})
-                record.append("cluster", {"name": name, "uid": self.uid, "made": False, **self.facts})
-                for item in (result("passed", "AVL-API-001"), *(data if isinstance(data, list) else [data])):
+                record.append(
+                    "cluster", {"name": name, "uid": self.uid, "made": False, **self.facts}
+                )
+                for item in (
+                    result("passed", "AVL-API-001"),
+                    *(data if isinstance(data, list) else [data]),
+                ):
                     record.append("result", {**item, "cluster": name})
                 record.append("run.end", {"other_failures": 0})
 
         self.nights += 1
         self.hook.bodies.clear()
         self.patch.setattr(nightly, "_observer", lambda *_: (list(self.clusters), observe))
-        arguments = ["nightly", "--debug", f"--night=n{self.nights}", f"--notify={self.hook.url}", *options]
+        arguments = [
+            "nightly",
+            "--debug",
+            f"--night=n{self.nights}",
+            f"--notify={self.hook.url}",
+            *options,
+        ]
         return CliRunner().invoke(app, arguments)
 
     def alarm(self, data: dict[str, Any] | None, *options: str) -> str:
@@ -83,7 +94,10 @@ def test_only_a_new_finding_notifies(site: Site) -> None:
     assert not site.alarm(failed(WEB))
     text = site.alarm(failed(WEB, NEW, remedy="add a budget", why="a drain stops it"))
     assert text.startswith("k8sha on east: 1 new problem (1 high)")
-    assert all(part in text for part in (NEW, NO_BUDGET, "add a budget", "a drain stops it", "since 2026-03-02"))
+    assert all(
+        part in text
+        for part in (NEW, NO_BUDGET, "add a budget", "a drain stops it", "since 2026-03-02")
+    )
     assert WEB not in text
     assert not site.alarm(failed(NEW))
     assert WEB in site.alarm(failed(WEB, NEW))
@@ -109,8 +123,13 @@ def test_each_team_gets_only_its_own_problems(site: Site) -> None:
         assert site.night(data, "--notify-team=payments=env:NOT_SET", *options).exit_code == 3
         assert site.night(data, f"--notify-team=payments={pay.url}", *options).exit_code == 1
         assert site.night(data, f"--notify-team=payments={pay.url}", *options).exit_code == 0
-        assert "unknown team: 'nobody'" in site.night(data, f"--notify-team=nobody={pay.url}").output
-    for hook, team, own, other in ((shop, "storefront", WEB, "pay/"), (pay, "payments", PAYMENTS, "shop/")):
+        assert (
+            "unknown team: 'nobody'" in site.night(data, f"--notify-team=nobody={pay.url}").output
+        )
+    for hook, team, own, other in (
+        (shop, "storefront", WEB, "pay/"),
+        (pay, "payments", PAYMENTS, "shop/"),
+    ):
         (body,) = hook.bodies
         assert body["title"] == f"k8sha for team {team} on east: 1 new problem (1 high)"
         for text in (json.dumps(body), (NIGHTS / "n4" / "teams" / team / "index.html").read_text()):
@@ -136,10 +155,18 @@ def test_a_filtered_night_resolves_nothing_of_other_teams(site: Site) -> None:
 def test_only_the_record_has_patches(site: Site) -> None:
     """The notification gives the command that prints them."""
     data = failed(WEB)
-    change = {"action": "patch", "api_version": "apps/v1", "kind": "Deployment", "name": "web", "body": {"marker": 1}}
+    change = {
+        "action": "patch",
+        "api_version": "apps/v1",
+        "kind": "Deployment",
+        "name": "web",
+        "body": {"marker": 1},
+    }
     data["findings"][0]["fix"] = {"summary": "Patch it.", "changes": [change]}
     assert "Patch: k8sha fix " in site.alarm(data)
-    assert "marker" not in json.dumps(site.hook.bodies) + (NIGHTS.parent / "baseline.json").read_text()
+    assert (
+        "marker" not in json.dumps(site.hook.bodies) + (NIGHTS.parent / "baseline.json").read_text()
+    )
     assert not site.alarm(data)
 
 
@@ -155,7 +182,9 @@ def test_an_outage_notifies_and_makes_nothing_new(site: Site) -> None:
     assert not site.alarm(failed(WEB))
 
 
-def test_github_accepts_the_sarif_of_a_usual_night(site: Site, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_github_accepts_the_sarif_of_a_usual_night(
+    site: Site, monkeypatch: pytest.MonkeyPatch
+) -> None:
     """GitHub rejects an unsuccessful invocation and too many results. Only a lost cluster makes it unsuccessful."""
 
     def run(data: dict[str, Any] | None) -> tuple[bool, list[str], int]:
@@ -197,10 +226,15 @@ def test_a_finding_is_accepted_by_the_id_in_the_notification(site: Site) -> None
     """SARIF and JUnit show it as accepted. The end of its exception notifies once, and fails each night."""
     site.alarm(failed(WEB))
     id_ = site.hook.bodies[0]["data"]["findings"][0]["id"]
-    CliRunner().invoke(app, ["accept", id_, f"--record={OUT}", "--until=2999-01-01", "--reason=by design"])
+    CliRunner().invoke(
+        app, ["accept", id_, f"--record={OUT}", "--until=2999-01-01", "--reason=by design"]
+    )
     assert not site.alarm(failed(WEB), "--fail-on=any")
     (finding,) = json.loads((OUT / "findings.sarif").read_text())["runs"][0]["results"]
-    assert finding["partialFingerprints"] == {"k8shaFinding/v1": id_, "primaryLocationLineHash": id_}
+    assert finding["partialFingerprints"] == {
+        "k8shaFinding/v1": id_,
+        "primaryLocationLineHash": id_,
+    }
     assert "by design" in finding["suppressions"][0]["justification"]
     assert junit.headline(junit.read(OUT / "junit.xml")) == "1 test passed"
     path = Path("exceptions.yaml")
@@ -217,10 +251,17 @@ def test_each_output_names_a_dead_shard(site: Site) -> None:
     (NIGHTS / "n" / "record-c6.jsonl").unlink()
     (NIGHTS / "n" / "shard-2.json").write_text('{"time": "02:01", "done": false}')
     text = site.alarm(None, "--night=n", "--shard=4/4", "--silence=0.05")
-    for output in (text, *((OUT / name).read_text() for name in ("index.html", "junit.xml", "findings.sarif"))):
+    for output in (
+        text,
+        *((OUT / name).read_text() for name in ("index.html", "junit.xml", "findings.sarif")),
+    ):
         assert "cluster c6 was not checked: shard 2 of 4 died" in output
         assert "cluster c7 was not checked: shard 3 of 4 never started" in output
-    assert sorted(cluster.name for cluster in reports.load(files(NIGHTS / "n")).missing) == ["c3", "c6", "c7"]
+    assert sorted(cluster.name for cluster in reports.load(files(NIGHTS / "n")).missing) == [
+        "c3",
+        "c6",
+        "c7",
+    ]
     assert junit.headline(junit.read(OUT / "junit.xml")) == "6 of 11 tests failed"
 
 
@@ -233,7 +274,9 @@ def test_a_damaged_baseline_notifies(site: Site, baseline: str) -> None:
     assert "baseline.json is damaged" in site.hook.bodies[0]["text"]
 
 
-@pytest.mark.parametrize("option", ["--shard=5/4", "--night=../x", "--records=gs://b", "--listen=80", "--push=host"])
+@pytest.mark.parametrize(
+    "option", ["--shard=5/4", "--night=../x", "--records=gs://b", "--listen=80", "--push=host"]
+)
 def test_a_mistake_changes_nothing(site: Site, option: str) -> None:
     """The message has the value."""
     done = site.night(failed(WEB), option)
@@ -245,7 +288,9 @@ def test_a_cluster_that_hangs_ends_at_its_time_limit(site: Site) -> None:
     """A program that never ends stands in for pytest."""
     hanging = [sys.executable, "-c", "import signal; signal.pause()"]
     site.patch.setattr(nightly.run, "quiet_pytest", lambda *_: (hanging, {}))
-    done = CliRunner().invoke(app, ["nightly", "--cluster=a=context", "--timeout=0.1", f"--notify={site.hook.url}"])
+    done = CliRunner().invoke(
+        app, ["nightly", "--cluster=a=context", "--timeout=0.1", f"--notify={site.hook.url}"]
+    )
     assert done.exit_code == 1
     assert "did not end within 0.1 s" in site.hook.bodies[0]["text"]
 
@@ -263,12 +308,18 @@ def test_metrics_are_pushed_and_served(site: Site) -> None:
         with pytest.raises(EnvironmentFailure, match=r"^the Pushgateway 127.0.0.1 answered 401: $"):
             metrics.push(f"http://user:secret@127.0.0.1:{server.server_port}", "")
     text = (OUT / "k8sha.prom").read_text()
-    assert (requests[0].method, requests[0].path, requests[0].body.decode()) == ("PUT", "/metrics/job/k8sha", text)
+    assert (requests[0].method, requests[0].path, requests[0].body.decode()) == (
+        "PUT",
+        "/metrics/job/k8sha",
+        text,
+    )
     with metrics.serving("127.0.0.1:0", text) as port:
         assert http_request.ask("GET", f"http://127.0.0.1:{port}/metrics", timeout=30).text == text
 
 
-@pytest.mark.skipif(not shutil.which("promtool"), reason="there is no promtool on PATH; `ci/tools` gets it")
+@pytest.mark.skipif(
+    not shutil.which("promtool"), reason="there is no promtool on PATH; `ci/tools` gets it"
+)
 def test_alerts_and_dashboard_follow_the_newest_night(site: Site) -> None:
     """The metrics of three nights, each scraped once from another pod; then no more. Each panel has data."""
     series = []
@@ -278,7 +329,9 @@ def test_alerts_and_dashboard_follow_the_newest_night(site: Site) -> None:
             site.night(*night)
             text = (OUT / "k8sha.prom").read_text()
             processes.run(["promtool", "check", "metrics"], stdin=text.encode(), timeout=60)
-            for name, value in (line.rsplit("} ", 1) for line in text.splitlines() if not line.startswith("#")):
+            for name, value in (
+                line.rsplit("} ", 1) for line in text.splitlines() if not line.startswith("#")
+            ):
                 values = "_ " * 24 * day + (str(day * 86400) if "timestamp" in name else value)
                 series.append({"series": f'{name},instance="pod-{day}"}}', "values": values})
     firing = {
@@ -288,15 +341,28 @@ def test_alerts_and_dashboard_follow_the_newest_night(site: Site) -> None:
         "80h": ["RunOverdue", "MetricsAbsent"],
     }
     alerts = 'count by (alertname) (ALERTS{alertstate="firing"})'
-    expected = [(alerts, time, [f'{{alertname="K8sha{name}"}}' for name in names]) for time, names in firing.items()]
-    panels = json.loads((MONITORING / "dashboard.json").read_text().replace("$cluster", "east"))["panels"]
+    expected = [
+        (alerts, time, [f'{{alertname="K8sha{name}"}}' for name in names])
+        for time, names in firing.items()
+    ]
+    panels = json.loads((MONITORING / "dashboard.json").read_text().replace("$cluster", "east"))[
+        "panels"
+    ]
     expected += [(f"group({panel['targets'][0]['expr']})", "5h", ["{}"]) for panel in panels]
     queries = [
-        {"expr": query, "eval_time": time, "exp_samples": [{"labels": labels, "value": 1} for labels in samples]}
+        {
+            "expr": query,
+            "eval_time": time,
+            "exp_samples": [{"labels": labels, "value": 1} for labels in samples],
+        }
         for query, time, samples in expected
     ]
     test = {"interval": "1h", "input_series": series, "promql_expr_test": queries}
-    suite = {"rule_files": [str(MONITORING / "alerts.yaml")], "evaluation_interval": "1h", "tests": [test]}
+    suite = {
+        "rule_files": [str(MONITORING / "alerts.yaml")],
+        "evaluation_interval": "1h",
+        "tests": [test],
+    }
     Path("test.yaml").write_text(yaml.safe_dump(suite))
     done = processes.run(["promtool", "test", "rules", "test.yaml"], timeout=120, check=False)
     assert done.code == 0, done.stdout + done.stderr
@@ -316,10 +382,14 @@ def test_each_night_updates_the_history_page(site: Site) -> None:
 
 def test_a_team_is_notified_once_that_another_can_read_its_secrets(site: Site) -> None:
     site.facts = {"teams": OWNERS}
-    data = result("failed", "TEN-ACC-001", findings=owned_by_lab(lab_may()), suite="tenancy", unfinished="")
+    data = result(
+        "failed", "TEN-ACC-001", findings=owned_by_lab(lab_may()), suite="tenancy", unfinished=""
+    )
     with webhook() as shop:
         for code in (1, 0):
-            assert site.night(data, "--team-pages", f"--notify-team=shop={shop.url}").exit_code == code
+            assert (
+                site.night(data, "--team-pages", f"--notify-team=shop={shop.url}").exit_code == code
+            )
     (body,) = shop.bodies
     for text in (json.dumps(body), (NIGHTS / "n2" / "teams" / "shop" / "index.html").read_text()):
         assert ("secrets-exposed" in text, "ann-of-lab" in text) == (True, False)

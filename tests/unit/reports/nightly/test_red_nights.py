@@ -16,7 +16,13 @@ from pytest_k8sha.cli import nightly
 from pytest_k8sha.cli.app import app
 from pytest_k8sha.core import processes, temporary
 from pytest_k8sha.core.wait import eventually
-from tests.unit.reports.nightly.test_inconclusive_subjects import ANY, QUEUE, accept, acceptable, checked
+from tests.unit.reports.nightly.test_inconclusive_subjects import (
+    ANY,
+    QUEUE,
+    accept,
+    acceptable,
+    checked,
+)
 from tests.unit.reports.nightly.test_nightly import CHECK, NIGHTS, OUT
 from tests.unit.reports.test_findings import NEW, WEB, failed
 from tests.unit.reports.test_model import result
@@ -39,7 +45,9 @@ def sent(site):
     return "\n".join(f"{body['title']}\n{body['text']}" for body in site.hook.bodies)
 
 
-@pytest.mark.parametrize("file", ["record-east.jsonl", "index.html", "findings.sarif", "k8sha.prom", "*"])
+@pytest.mark.parametrize(
+    "file", ["record-east.jsonl", "index.html", "findings.sarif", "k8sha.prom", "*"]
+)
 def test_a_full_output_folder_loses_no_finding(site, file):
     fill(site, f"{OUT}/{file}")
     done = site.night(failed(WEB))
@@ -52,7 +60,9 @@ def test_a_full_output_folder_loses_no_finding(site, file):
     assert (NIGHTS / "n1" / "index.html").exists()
 
 
-@pytest.mark.parametrize("file", ["n2/shard-0.json", "n2/record-east.jsonl", "n2/junit.xml", "baseline.json"])
+@pytest.mark.parametrize(
+    "file", ["n2/shard-0.json", "n2/record-east.jsonl", "n2/junit.xml", "baseline.json"]
+)
 def test_a_full_store_is_notified_and_the_next_night_has_the_finding(site, file):
     site.alarm(failed(WEB))
     with pytest.MonkeyPatch.context() as site.patch:
@@ -70,7 +80,9 @@ def test_a_shard_that_fails_gives_its_reason_to_the_last_one(site):
     assert "No space left" in site.alarm(None, "--night=n", "--shard=1/1")
 
 
-@pytest.mark.parametrize("option", ["--shard=5/4", "--night=../x", "--team=nobody", "NO-SUCH-CHECK"])
+@pytest.mark.parametrize(
+    "option", ["--shard=5/4", "--night=../x", "--team=nobody", "NO-SUCH-CHECK"]
+)
 def test_an_invalid_option_is_notified(site, option):
     assert site.night(failed(WEB), option).exit_code == 2
     assert option.rpartition("=")[2] in sent(site)
@@ -101,7 +113,11 @@ def test_sigterm_is_notified(site):
 
 @pytest.mark.parametrize(
     ("data", "cause"),
-    [(failed(WEB), WEB), (checked([QUEUE]), QUEUE), (result("inconclusive", CHECK, reason="timed out"), "timed out")],
+    [
+        (failed(WEB), WEB),
+        (checked([QUEUE]), QUEUE),
+        (result("inconclusive", CHECK, reason="timed out"), "timed out"),
+    ],
 )
 def test_a_known_cause_is_named_every_night(site, data, cause):
     site.night(data, ANY)
@@ -121,7 +137,9 @@ def test_an_expired_exception_is_named_in_later_notifications(site):
     assert (WEB in text, "2020-01-01" in text) == (True, True)
 
 
-@pytest.mark.parametrize("night", [None, result("inconclusive", CHECK)], ids=["lost cluster", "inconclusive check"])
+@pytest.mark.parametrize(
+    "night", [None, result("inconclusive", CHECK)], ids=["lost cluster", "inconclusive check"]
+)
 def test_findings_that_were_not_checked_again_are_still_open(site, night):
     site.alarm(failed(WEB, NEW))
     assert "0 resolved, 2 still open (2 not checked again)" in site.alarm(night)
@@ -138,7 +156,9 @@ def test_a_lost_cluster_without_findings_claims_nothing(site):
     assert "still open" not in site.alarm(None)
 
 
-@pytest.mark.parametrize("error", [OSError(errno.EIO, "I/O error"), PermissionError(errno.EACCES, "denied", "a-file")])
+@pytest.mark.parametrize(
+    "error", [OSError(errno.EIO, "I/O error"), PermissionError(errno.EACCES, "denied", "a-file")]
+)
 def test_an_error_of_the_system_is_not_a_bug(monkeypatch, error):
     def fail(*_, **__):
         raise error

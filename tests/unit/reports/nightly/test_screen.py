@@ -19,7 +19,9 @@ NAMES = [f"Deployment shop/service-with-a-long-name-{number:02}" for number in r
 
 def many(names):
     """A cause for each name, and as many inconclusive checks."""
-    unjudged = [result("inconclusive", f"APP-INC-0{name[-2:]}", reason=f"{name} " * 9) for name in names]
+    unjudged = [
+        result("inconclusive", f"APP-INC-0{name[-2:]}", reason=f"{name} " * 9) for name in names
+    ]
     return [*(failure(f"APP-OWN-0{name[-2:]}", "down", name) for name in names), *unjudged]
 
 
@@ -62,14 +64,19 @@ def test_earlier_problems_are_counted_and_not_their_findings(site):
 def test_a_night_that_is_red_for_one_inconclusive_subject_names_it_with_its_id(site, level):
     done = site.night(checked([QUEUE]), level)
     assert done.exit_code == 1
-    assert any(all(p in line for p in (CHECK, QUEUE, acceptable()[QUEUE])) for line in done.stdout.splitlines())
+    assert any(
+        all(p in line for p in (CHECK, QUEUE, acceptable()[QUEUE]))
+        for line in done.stdout.splitlines()
+    )
 
 
 @pytest.mark.parametrize("verdict", ["not evaluated", "inconclusive"])
 def test_a_night_without_a_copy_resolves_nothing_that_the_rehearsal_found(site, verdict):
     found = [failure("AVL-WIF-001", "volume-topology", WEB)]
     site.alarm(found)
-    text = site.night([result(verdict, "AVL-WIF-001", reason="etcd is not installed"), *single(NAMES[0])]).stdout
+    text = site.night(
+        [result(verdict, "AVL-WIF-001", reason="etcd is not installed"), *single(NAMES[0])]
+    ).stdout
     assert "0 resolved, 1 still open (1 not checked again)" in text
     assert "single-replica" in text
     assert verdict == "not evaluated" or "etcd is not installed" in text

@@ -23,14 +23,20 @@ SCRIPT_FORMS: dict[str, tuple[str, Any]] = {
     "function": (_CALL, lambda m: f"{m[1]}step{m.start()}() {{ {m[2]}; }}; step{m.start()}"),
     "wrappers": (_CALL, r"\1nice -n 10 env LC_ALL=C \2"),
     "absolute path": (_CALL, r"\1/usr/bin/\2"),
-    "program in a variable": (rf"(?m)^( *)({_CLIENT}) ", lambda m: f'{m[1]}p{m.start()}={m[2]}; "$p{m.start()}" '),
+    "program in a variable": (
+        rf"(?m)^( *)({_CLIENT}) ",
+        lambda m: f'{m[1]}p{m.start()}={m[2]}; "$p{m.start()}" ',
+    ),
     "line continuation": (rf"(?m)^( *{_CLIENT}) ", "\\1 \\\\\n  "),
     "backticks": (r"\$\(([a-z][^()`\n\"]* [^()`\n\"]*)\)", r"`\1`"),
     "test": (r"(?<=\s)\[ ([^\]\n]*) \]", r"test \1"),
     "double brackets": (r"(?<=\s)\[ ([^\]\n]*) \]", r"[[ \1 ]]"),
     "until": (r"\b(while|until) (?=\[)", lambda m: "until ! " if m[1] == "while" else "while ! "),
     "long shell options": (r"\bset -e(o?)\b", lambda m: "set -o errexit" + " -o" * len(m[1])),
-    "long options": (r"(kubectl .*) -l |(curl) -f ", lambda m: f"{m[1]} --selector " if m[1] else "curl --fail "),
+    "long options": (
+        r"(kubectl .*) -l |(curl) -f ",
+        lambda m: f"{m[1]} --selector " if m[1] else "curl --fail ",
+    ),
     "braces around variables": (r"(?<![$\\'])\$([A-Z_]+)\b", r"${\1}"),
     "text of several bytes": (r"\A(?!#!)", "# größer ✓\n"),
 }
@@ -39,7 +45,9 @@ SCRIPT_FORMS: dict[str, tuple[str, Any]] = {
 def mappings(node: Any) -> Iterator[dict[str, Any]]:
     if isinstance(node, dict):
         yield node
-    for child in list(node.values()) if isinstance(node, dict) else node if isinstance(node, list) else ():
+    for child in (
+        list(node.values()) if isinstance(node, dict) else node if isinstance(node, list) else ()
+    ):
         yield from mappings(child)
 
 
@@ -67,7 +75,9 @@ def _scripts(change: Callable[[str], str]) -> Rewrite:
                 arguments = node.get("args") or node["command"]
                 arguments[-1] = change(arguments[-1])
             for key in node:
-                if isinstance(node[key], str) and (str(key).endswith(".sh") or (key == "source" and "image" in node)):
+                if isinstance(node[key], str) and (
+                    str(key).endswith(".sh") or (key == "source" and "image" in node)
+                ):
                     node[key] = change(node[key])
 
     return rewrite
@@ -76,7 +86,9 @@ def _scripts(change: Callable[[str], str]) -> Rewrite:
 def _inner_shell(form: Callable[[list[str]], str]) -> Rewrite:
     def rewrite(objects: list[Any], _: Random) -> None:
         for *_, container in _containers(objects):
-            if _has_script(container) and "$(" not in re.sub(r"\$\([a-z]", "", _argv(container)[-1]):
+            if _has_script(container) and "$(" not in re.sub(
+                r"\$\([a-z]", "", _argv(container)[-1]
+            ):
                 container.update(command=[_argv(container)[0], "-c"], args=[form(_argv(container))])
 
     return rewrite
@@ -85,15 +97,31 @@ def _inner_shell(form: Callable[[list[str]], str]) -> Rewrite:
 def _script_in_config_map(objects: list[Any], _: Random) -> None:
     """Only for Jobs: a file may be shared, so the linter does not look for undefined variables in it."""
     for number, (obj, pod, container) in enumerate(list(_containers(objects))):
-        if _has_script(container) and obj["kind"].endswith("Job") and "--context" not in str(container):
+        if (
+            _has_script(container)
+            and obj["kind"].endswith("Job")
+            and "--context" not in str(container)
+        ):
             *start, option, text = _argv(container)
-            if {*re.findall(r"\$\{?([A-Z]{4,})\b", text)} - {variable["name"] for variable in container.get("env", ())}:
+            if {*re.findall(r"\$\{?([A-Z]{4,})\b", text)} - {
+                variable["name"] for variable in container.get("env", ())
+            }:
                 continue
             name = f"script-{number}"
             metadata = {"name": name, "namespace": obj["metadata"].get("namespace", "default")}
-            objects.append({"apiVersion": "v1", "kind": "ConfigMap", "metadata": metadata, "data": {"run": text}})
+            objects.append(
+                {
+                    "apiVersion": "v1",
+                    "kind": "ConfigMap",
+                    "metadata": metadata,
+                    "data": {"run": text},
+                }
+            )
             container.update(command=start + [option[:-1]] * (option != "-c"), args=["/job/run"])
-            container["volumeMounts"] = [*container.get("volumeMounts", ()), {"name": name, "mountPath": "/job"}]
+            container["volumeMounts"] = [
+                *container.get("volumeMounts", ()),
+                {"name": name, "mountPath": "/job"},
+            ]
             pod["volumes"] = [*pod.get("volumes", ()), {"name": name, "configMap": {"name": name}}]
 
 
@@ -114,17 +142,27 @@ def _server_in_shell(objects: list[Any], _: Random) -> None:
 
 def _flag_values(objects: list[Any], _: Random) -> None:
     for *_, container in _containers(objects):
-        if _SERVERS.match(container.get("image", "")) and "args" in container and not _has_script(container):
-            split = (a.split("=", 1) if re.match(r"--[\w.-]+=[^-]", a) else [a] for a in container["args"])
+        if (
+            _SERVERS.match(container.get("image", ""))
+            and "args" in container
+            and not _has_script(container)
+        ):
+            split = (
+                a.split("=", 1) if re.match(r"--[\w.-]+=[^-]", a) else [a]
+                for a in container["args"]
+            )
             container["args"] = [part for parts in split for part in parts]
 
 
 def _match_expressions(objects: list[Any], _: Random) -> None:
     """Istio's selectors have only matchLabels."""
-    for node in mappings([obj for obj in objects if not re.search("istio.io", obj.get("apiVersion", ""))]):
+    for node in mappings(
+        [obj for obj in objects if not re.search("istio.io", obj.get("apiVersion", ""))]
+    ):
         if (labels := node.get("matchLabels")) and isinstance(labels, dict):
             terms = [
-                {"key": key, "operator": "In", "values": [value]} for key, value in node.pop("matchLabels").items()
+                {"key": key, "operator": "In", "values": [value]}
+                for key, value in node.pop("matchLabels").items()
             ]
             node["matchExpressions"] = [*node.get("matchExpressions", ()), *terms]
 
@@ -138,21 +176,34 @@ def _key_order(objects: list[Any], random: Random) -> None:
 def _renamed(objects: list[Any], _: Random) -> None:
     """Nothing refers to these kinds by name."""
     for obj in objects:
-        if obj.get("kind") in {"CronJob", "Job", "RoleBinding", "PrometheusRule", "VirtualService", "DestinationRule"}:
+        if obj.get("kind") in {
+            "CronJob",
+            "Job",
+            "RoleBinding",
+            "PrometheusRule",
+            "VirtualService",
+            "DestinationRule",
+        }:
             obj["metadata"]["name"] += "-b"
 
 
 def _durations(objects: list[Any], _: Random) -> None:
     for node in mappings(objects):
         for key, value in node.items():
-            if re.search(r"(?i)interval|timeout|^for$", str(key)) and re.fullmatch(r"\d+[mh]", str(value)):
+            if re.search(r"(?i)interval|timeout|^for$", str(key)) and re.fullmatch(
+                r"\d+[mh]", str(value)
+            ):
                 node[key] = f"{int(value[:-1]) * 60}{'s' if value[-1] == 'm' else 'm'}"
 
 
 def _expressions(change: Callable[[str], str]) -> Rewrite:
     def rewrite(objects: list[Any], _: Random) -> None:
         for rule in mappings(objects):
-            if rule.keys() & {"alert", "record"} and isinstance(rule.get("expr"), str) and len(rule["expr"]) < 400:
+            if (
+                rule.keys() & {"alert", "record"}
+                and isinstance(rule.get("expr"), str)
+                and len(rule["expr"]) < 400
+            ):
                 try:
                     promql_parser.parse(rule["expr"])
                 except ValueError:
@@ -170,9 +221,15 @@ _MIRRORED = {"<": ">", ">": "<", "==": "=="}
 PROMQL_FORMS = {
     "parentheses": (r"(?s)\A(.*)\Z", r"(\1)"),
     "spaces": (r"\b(sum|rate|count|by|on|max|min) ?\(", "\\1\n  ( "),
-    "by at the end": (r"\b(sum|min|max|count) (by \([^()]*\)) (\((?:[^()]|\([^()]*\))*\))", r"\1\3 \2"),
+    "by at the end": (
+        r"\b(sum|min|max|count) (by \([^()]*\)) (\((?:[^()]|\([^()]*\))*\))",
+        r"\1\3 \2",
+    ),
     "seconds": (r"\[(\d+)m\]", lambda m: f"[{int(m[1]) * 60}s]"),
-    "threshold first": (r"\A(\w+(?:\{[^{}]*\})?) (<|>|==) (\d+)\Z", lambda m: f"{m[3]} {_MIRRORED[m[2]]} ({m[1]})"),
+    "threshold first": (
+        r"\A(\w+(?:\{[^{}]*\})?) (<|>|==) (\d+)\Z",
+        lambda m: f"{m[3]} {_MIRRORED[m[2]]} ({m[1]})",
+    ),
     "name as a label": (r"\A([a-z_]+)\{(?=\w)", r'{__name__="\1", '),
 }
 REWRITES: dict[str, Rewrite] = {

@@ -24,14 +24,21 @@ KINDS = {
 
 
 def obj(kind, **spec):
-    return {"apiVersion": KINDS[kind], "kind": kind, "metadata": {"name": "web", "namespace": "shop"}, "spec": spec}
+    return {
+        "apiVersion": KINDS[kind],
+        "kind": kind,
+        "metadata": {"name": "web", "namespace": "shop"},
+        "spec": spec,
+    }
 
 
 def workload(image="web:1", replicas=1, **container):
     pod = {"containers": [{"name": "main", "image": image, **container}]}
     template = {"metadata": {"labels": {"app": "web"}}, "spec": pod}
     selector = {"matchLabels": {"app": "web"}}
-    return obj("StatefulSet", serviceName="web", replicas=replicas, selector=selector, template=template)
+    return obj(
+        "StatefulSet", serviceName="web", replicas=replicas, selector=selector, template=template
+    )
 
 
 @pytest.fixture
@@ -57,7 +64,10 @@ def codes(tmp_path):
         (obj("RecurringJob", cron="0 24 * * *"), True),
         (obj("RecurringJob", cron="0 0/6 * * ?"), False),
         (obj("CronWorkflow", schedules=["0 3 * * *", "0 3 * *"]), True),
-        (obj("ScaledObject", triggers=[{"type": "cron", "metadata": {"start": "0 6 * * 1-7"}}]), True),
+        (
+            obj("ScaledObject", triggers=[{"type": "cron", "metadata": {"start": "0 6 * * 1-7"}}]),
+            True,
+        ),
     ],
 )
 def test_a_schedule_is_read_as_its_controller_reads_it(codes, resource, is_wrong):
@@ -95,12 +105,18 @@ def test_a_project_must_permit_its_application(codes, change, field):
 
 
 @pytest.mark.parametrize(
-    ("app", "has_pods", "is_wrong"), [("edge", True, True), ("web", True, False), ("edge", False, False)]
+    ("app", "has_pods", "is_wrong"),
+    [("edge", True, True), ("web", True, False), ("edge", False, False)],
 )
 def test_a_separate_pod_selector_must_match_in_its_own_namespace(codes, app, has_pods, is_wrong):
-    peers = [{"namespaceSelector": {"matchLabels": {"team": "edge"}}}, {"podSelector": {"matchLabels": {"app": app}}}]
+    peers = [
+        {"namespaceSelector": {"matchLabels": {"team": "edge"}}},
+        {"podSelector": {"matchLabels": {"app": app}}},
+    ]
     policy = obj("NetworkPolicy", podSelector={}, ingress=[{"from": peers}])
-    assert codes("LNT-081", policy, *[workload()] * has_pods) == ["selectors-not-combined"] * is_wrong
+    assert (
+        codes("LNT-081", policy, *[workload()] * has_pods) == ["selectors-not-combined"] * is_wrong
+    )
 
 
 @pytest.mark.parametrize(
@@ -120,10 +136,20 @@ def test_plain_workloads_that_vote_need_an_odd_number(codes, image, line, votes)
     assert codes("LNT-118", workload(image, 3, args=line.split())) == []
 
 
-@pytest.mark.parametrize(("raw", "hourly", "is_wrong"), [("36h", "1y", True), ("3d", "1y", False), ("1d", "1d", False)])
+@pytest.mark.parametrize(
+    ("raw", "hourly", "is_wrong"), [("36h", "1y", True), ("3d", "1y", False), ("1d", "1d", False)]
+)
 def test_an_old_compactor_must_keep_what_it_should_downsample(codes, raw, hourly, is_wrong):
-    args = ["compact", "--wait", f"--retention.resolution-raw={raw}", f"--retention.resolution-1h={hourly}"]
-    assert codes("LNT-075", workload("thanosio/thanos:v0.20.0", args=args)) == ["retention-too-short"] * is_wrong
+    args = [
+        "compact",
+        "--wait",
+        f"--retention.resolution-raw={raw}",
+        f"--retention.resolution-1h={hourly}",
+    ]
+    assert (
+        codes("LNT-075", workload("thanosio/thanos:v0.20.0", args=args))
+        == ["retention-too-short"] * is_wrong
+    )
 
 
 @pytest.mark.parametrize(
@@ -137,7 +163,10 @@ def test_an_old_compactor_must_keep_what_it_should_downsample(codes, raw, hourly
     ],
 )
 def test_a_low_uptime_must_last_as_long_as_for(codes, expr, wait, is_wrong):
-    rules = obj("PrometheusRule", groups=[{"name": "a", "rules": [{"alert": "Restarted", "expr": expr, "for": wait}]}])
+    rules = obj(
+        "PrometheusRule",
+        groups=[{"name": "a", "rules": [{"alert": "Restarted", "expr": expr, "for": wait}]}],
+    )
     assert codes("LNT-068", rules) == ["for-outlasts-age"] * is_wrong
 
 
@@ -152,13 +181,19 @@ def test_a_low_uptime_must_last_as_long_as_for(codes, expr, wait, is_wrong):
         ("DAY=monday\necho ${DAY}", "no postBuild", False),
     ],
 )
-def test_flux_must_not_substitute_the_variables_of_a_script(codes, tmp_path, script, setting, is_wrong):
+def test_flux_must_not_substitute_the_variables_of_a_script(
+    codes, tmp_path, script, setting, is_wrong
+):
     if not shutil.which("kustomize"):
         program("kubectl")
     server = workload(command=["sh", "-c", script])
     server["metadata"]["annotations"] = {"kustomize.toolkit.fluxcd.io/substitute": setting}
     (tmp_path / "apps").mkdir()
     (tmp_path / "apps/web.yaml").write_text(yaml.safe_dump(server))
-    release = obj("Kustomization", path="./apps", sourceRef={"kind": "GitRepository", "name": "flux-system"})
-    release["spec"] |= {} if setting == "no postBuild" else {"postBuild": {"substitute": {"REGION": "east"}}}
+    release = obj(
+        "Kustomization", path="./apps", sourceRef={"kind": "GitRepository", "name": "flux-system"}
+    )
+    release["spec"] |= (
+        {} if setting == "no postBuild" else {"postBuild": {"substitute": {"REGION": "east"}}}
+    )
     assert codes("LNT-008", release) == ["replaced-by-flux"] * is_wrong

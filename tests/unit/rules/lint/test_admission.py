@@ -9,20 +9,31 @@ import pytest
 
 from pytest_k8sha.rules.lint import files, linter
 
-VERSIONS = {"Deployment": "apps/v1", "NetworkPolicy": "networking.k8s.io/v1", "PodDisruptionBudget": "policy/v1"}
+VERSIONS = {
+    "Deployment": "apps/v1",
+    "NetworkPolicy": "networking.k8s.io/v1",
+    "PodDisruptionBudget": "policy/v1",
+}
 APP = {"app": "web"}
 
 
 def obj(kind, namespace="shop", **spec):
     metadata = {"name": "web"} | ({"namespace": namespace} if namespace else {})
-    return {"apiVersion": VERSIONS.get(kind, "v1"), "kind": kind, "metadata": metadata, "spec": spec}
+    return {
+        "apiVersion": VERSIONS.get(kind, "v1"),
+        "kind": kind,
+        "metadata": metadata,
+        "spec": spec,
+    }
 
 
 def web(namespace="shop", replicas=2, **container):
     ports = [{"name": "http", "containerPort": 8080}]
     pod = {"containers": [{"name": "web", "image": "web:1", "ports": ports, **container}]}
     template = {"metadata": {"labels": APP}, "spec": pod}
-    return obj("Deployment", namespace, replicas=replicas, selector={"matchLabels": APP}, template=template)
+    return obj(
+        "Deployment", namespace, replicas=replicas, selector={"matchLabels": APP}, template=template
+    )
 
 
 def requesting(memory):
@@ -30,7 +41,10 @@ def requesting(memory):
 
 
 def limits(**item):
-    return obj("LimitRange", limits=[{"type": "Container"} | {key: {"memory": value} for key, value in item.items()}])
+    return obj(
+        "LimitRange",
+        limits=[{"type": "Container"} | {key: {"memory": value} for key, value in item.items()}],
+    )
 
 
 def enforcing(level):
@@ -43,8 +57,15 @@ def service(namespace="shop", target="http"):
 
 
 def found(prefix, *folders):
-    texts = [files.Text(f"{i}/a.yaml", "\n---\n".join(map(json.dumps, each))) for i, each in enumerate(folders)]
-    return [f"{f.severity} {f.code}" for f in linter.lint(files.Texts(texts)).findings if f.code.startswith(prefix)]
+    texts = [
+        files.Text(f"{i}/a.yaml", "\n---\n".join(map(json.dumps, each)))
+        for i, each in enumerate(folders)
+    ]
+    return [
+        f"{f.severity} {f.code}"
+        for f in linter.lint(files.Texts(texts)).findings
+        if f.code.startswith(prefix)
+    ]
 
 
 QUOTA = obj("ResourceQuota", hard={"limits.memory": "1Gi"})
@@ -89,7 +110,9 @@ def ingress(*ports, **more):
 
 
 def egress(namespace, *peers):
-    return obj("NetworkPolicy", namespace, podSelector={}, egress=[{"to": peers, "ports": [{"port": 80}]}])
+    return obj(
+        "NetworkPolicy", namespace, podSelector={}, egress=[{"to": peers, "ports": [{"port": 80}]}]
+    )
 
 
 PEER = {"podSelector": {"matchLabels": APP}}
@@ -100,7 +123,13 @@ PEER = {"podSelector": {"matchLabels": APP}}
     [
         (True, ingress(80)),
         (True, egress("shop", PEER)),
-        (True, egress("bank", {"namespaceSelector": {"matchLabels": {"kubernetes.io/metadata.name": "shop"}}})),
+        (
+            True,
+            egress(
+                "bank",
+                {"namespaceSelector": {"matchLabels": {"kubernetes.io/metadata.name": "shop"}}},
+            ),
+        ),
         (True, egress("bank", PEER | {"namespaceSelector": {"matchLabels": {"team": "shop"}}})),
         (False, ingress(8080)),
         (False, ingress(80, "http")),
@@ -126,7 +155,13 @@ def test_a_port_that_the_pods_have_too():
     ("is_wrong", "objects"),
     [
         (True, [web(), service("bank")]),
-        (True, [web(), obj("PodDisruptionBudget", "bank", maxUnavailable=1, selector={"matchLabels": APP})]),
+        (
+            True,
+            [
+                web(),
+                obj("PodDisruptionBudget", "bank", maxUnavailable=1, selector={"matchLabels": APP}),
+            ],
+        ),
         (False, [web(), service(), service("bank")]),
         (False, [web(""), service("bank")]),
     ],
@@ -136,14 +171,25 @@ def test_a_selector_for_the_pods_of_another_namespace(is_wrong, objects):
 
 
 def test_replicas_in_a_variable_are_not_checked():
-    assert found(("not-rendered", "rejected-by"), [QUOTA, web(replicas="${REPLICAS}")]) == ["error not-rendered"]
+    assert found(("not-rendered", "rejected-by"), [QUOTA, web(replicas="${REPLICAS}")]) == [
+        "error not-rendered"
+    ]
 
 
 @pytest.mark.parametrize("version", ["extensions/v1beta1", "networking.k8s.io/v1beta1"])
-@pytest.mark.parametrize(("name", "port", "is_wrong"), [("web", 80, False), ("wbe", 80, True), ("web", "tls", True)])
+@pytest.mark.parametrize(
+    ("name", "port", "is_wrong"), [("web", 80, False), ("wbe", 80, True), ("web", "tls", True)]
+)
 def test_an_ingress_of_a_removed_version_is_still_checked(version, name, port, is_wrong):
     paths = [{"path": "/", "backend": {"serviceName": name, "servicePort": port}}]
-    old = obj("Ingress", backend={"serviceName": "web", "servicePort": 80}, rules=[{"http": {"paths": paths}}])
+    old = obj(
+        "Ingress",
+        backend={"serviceName": "web", "servicePort": 80},
+        rules=[{"http": {"paths": paths}}],
+    )
     text = "\n---\n".join(map(json.dumps, [old | {"apiVersion": version}, service()]))
-    rules = {finding.rule.id for finding in linter.lint(files.Texts([files.Text("a.yaml", text)])).findings}
+    rules = {
+        finding.rule.id
+        for finding in linter.lint(files.Texts([files.Text("a.yaml", text)])).findings
+    }
     assert rules == {"LNT-004", *["AVL-SEL-002"] * is_wrong}

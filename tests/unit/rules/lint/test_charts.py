@@ -28,7 +28,9 @@ FINDINGS = {
     "istiod": {"istiod": "AVL-HPA-001 AVL-PDB-002 AVL-PRB-001 AVL-WRK-001 AVL-WRK-003 AVL-WRK-004"},
     "kafka": {"events-ui": "AVL-WRK-002"},
     "keda-worker": {"mailer": "AVL-PDB-001 AVL-SPR-001 AVL-WRK-002"},
-    "metrics-server": {"metrics-server": "AVL-PDB-001 AVL-SPR-001 AVL-WRK-002 AVL-WRK-003 AVL-WRK-004"},
+    "metrics-server": {
+        "metrics-server": "AVL-PDB-001 AVL-SPR-001 AVL-WRK-002 AVL-WRK-003 AVL-WRK-004"
+    },
     "prometheus-stack": {
         "mon-node-exporter": "AVL-WRK-004",
         "mon-operator": "AVL-PRB-002 AVL-WRK-001 AVL-WRK-003 AVL-WRK-004",

@@ -34,10 +34,25 @@ def edited(kind: str, path: edits.Path, value: Any) -> list[str]:
 @pytest.mark.parametrize(
     ("kind", "path", "value", "expected"),
     [
-        ("Deployment", ("spec", "template", "metadata", "labels", "tier"), "back", "LNT-002 selector-mismatch"),
-        ("StatefulSet", ("spec", "selector", "matchLabels", "app"), "bd", "LNT-002 selector-mismatch"),
+        (
+            "Deployment",
+            ("spec", "template", "metadata", "labels", "tier"),
+            "back",
+            "LNT-002 selector-mismatch",
+        ),
+        (
+            "StatefulSet",
+            ("spec", "selector", "matchLabels", "app"),
+            "bd",
+            "LNT-002 selector-mismatch",
+        ),
         ("StatefulSet", ("spec", "volumeClaimTemplates"), None, "LNT-002 invalid-reference"),
-        ("Deployment", (*WEB, "resources", "requests", "memory"), "1G", "LNT-002 contradicting-fields"),
+        (
+            "Deployment",
+            (*WEB, "resources", "requests", "memory"),
+            "1G",
+            "LNT-002 contradicting-fields",
+        ),
         ("Deployment", (*WEB, "ports", 1, "name"), "http", "LNT-002 duplicate"),
         ("Deployment", (*WEB, "startupProbe", "exec"), None, "LNT-002 one-of"),
         ("CronJob", ("spec", "schedule"), "0 24 * * *", "LNT-002 invalid-value"),
@@ -65,7 +80,12 @@ def test_the_table_names_only_classes_that_exist_and_compiles() -> None:
 
 
 def test_an_invalid_key_of_a_secret_is_not_shown() -> None:
-    secret = {"apiVersion": "v1", "kind": "Secret", "metadata": {"name": "a"}, "stringData": {"pin=hunter2": "x"}}
+    secret = {
+        "apiVersion": "v1",
+        "kind": "Secret",
+        "metadata": {"name": "a"},
+        "stringData": {"pin=hunter2": "x"},
+    }
     (finding,) = findings(secret)
     assert (finding.code, "hunter2" in json.dumps(finding.as_dict())) == ("invalid-key", False)
 
@@ -73,7 +93,10 @@ def test_an_invalid_key_of_a_secret_is_not_shown() -> None:
 def test_containers_of_pods_and_jobs_are_checked_at_their_own_fields() -> None:
     """Only the Pod behind a Service needs probes."""
     spec = {"containers": [{"name": "a", "image": "example.com/a"}]}
-    metadata, job = {"name": "a", "labels": {"app": "a"}}, {"template": {"spec": {**spec, "restartPolicy": "Never"}}}
+    metadata, job = (
+        {"name": "a", "labels": {"app": "a"}},
+        {"template": {"spec": {**spec, "restartPolicy": "Never"}}},
+    )
     service = {"selector": {"app": "a"}, "ports": [{"port": 80}]}
     found = findings(
         {"apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": spec},
@@ -112,11 +135,20 @@ def test_both_forms_of_a_selector_give_the_same_findings_for_each_mutant() -> No
     random, rules = Random(0), set()  # noqa: S311
     for name, objects in set_ups():
         rewritten = [
-            with_expressions(obj, random) if object_types.class_of(obj["apiVersion"], obj["kind"]) else obj
+            with_expressions(obj, random)
+            if object_types.class_of(obj["apiVersion"], obj["kind"])
+            else obj
             for obj in objects
         ]
         if rewritten != objects:
             expected = summary(objects)
             assert summary(rewritten) == expected, name
             rules |= {rule for rule, *_ in expected}
-    assert {"AVL-SEL-001", "AVL-SEL-003", "AVL-PDB-001", "AVL-PDB-002", "AVL-SPR-001", "AVL-SPR-002"} <= rules
+    assert {
+        "AVL-SEL-001",
+        "AVL-SEL-003",
+        "AVL-PDB-001",
+        "AVL-PDB-002",
+        "AVL-SPR-001",
+        "AVL-SPR-002",
+    } <= rules

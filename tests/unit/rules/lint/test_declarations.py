@@ -22,7 +22,13 @@ from tests import third_party
 ROOT = Path(__file__).parents[4]
 CACHE = "apiVersion: cache.example.com/v1\nkind: Cache\nmetadata: {name: web, namespace: shop}\nspec:\n  size: 1\n"
 KIND = ("cache.example.com", "Cache")
-SMALL = Rule("EXA-001", "warning", "A cache with one member", "Its loss empties the cache.", "set spec.size: 3")
+SMALL = Rule(
+    "EXA-001",
+    "warning",
+    "A cache with one member",
+    "Its loss empties the cache.",
+    "set spec.size: 3",
+)
 
 
 @lint_rule(SMALL, kinds=[KIND])
@@ -39,10 +45,18 @@ def test_a_declared_function_runs_and_its_finding_has_the_object_and_the_line(mo
     monkeypatch.setattr(linter, "rules_for", lambda _: [LintRules.of(__name__)])
     result = lint(CACHE)
     (finding,) = result.findings
-    assert (finding.rule, finding.line, finding.field, finding.remedy) == (SMALL, 5, "spec.size", SMALL.remedy)
+    assert (finding.rule, finding.line, finding.field, finding.remedy) == (
+        SMALL,
+        5,
+        "spec.size",
+        SMALL.remedy,
+    )
     assert finding.object == ObjectRef("Cache", "web", "shop", "cache.example.com/v1")
     assert output.as_dict(result)["findings"][0]["object"] == finding.object.as_dict()
-    assert output.sarif(result)["runs"][0]["results"][0]["properties"]["object"] == finding.object.as_dict()
+    assert (
+        output.sarif(result)["runs"][0]["results"][0]["properties"]["object"]
+        == finding.object.as_dict()
+    )
 
 
 def test_a_rule_of_an_earlier_release_gives_the_same_finding(monkeypatch):
@@ -64,15 +78,23 @@ def test_a_finding_has_the_members_of_an_earlier_mistake():
     (finding,) = size(cache, None)
     assert isinstance(finding, import_module("pytest_k8sha.lint.stateful.mistakes").Mistake)
     assert finding.rule is SMALL
-    assert (finding.message, finding.severity, finding.effective_severity) == ("it has one member", None, "warning")
+    assert (finding.message, finding.severity, finding.effective_severity) == (
+        "it has one member",
+        None,
+        "warning",
+    )
     assert (finding.location.obj, finding.location.path) == (cache, ("spec", "size"))
 
 
 def test_a_result_is_placed_by_its_object_and_not_by_its_subject(monkeypatch):
     (finding,) = size(read(files.Text("cache.yaml", CACHE)).manifests[0].data, None)
-    reworded = finding.failed("other words", "it is small", about=finding.object, field="spec.size", code="small")
+    reworded = finding.failed(
+        "other words", "it is small", about=finding.object, field="spec.size", code="small"
+    )
     monkeypatch.setattr(rules, "judge", lambda _: [("AVL-WRK-001", reworded)])
-    assert [(placed.line, placed.object) for placed in lint(CACHE).findings] == [(5, finding.object)]
+    assert [(placed.line, placed.object) for placed in lint(CACHE).findings] == [
+        (5, finding.object)
+    ]
 
 
 @pytest.mark.parametrize("inputs", [{}, {"kinds": [KIND], "images": ["cache"]}])
@@ -102,11 +124,18 @@ def test_functions_report_only_the_rules_that_they_declare():
             for obj in (obj for kind in declaration.kinds for obj in scope.objects(*kind)):
                 ids = {finding.rule for finding in declaration.function(obj, scope)}
                 reported |= ids
-                undeclared |= {(declaration.function, rule) for rule in ids - {*declaration.rules} if "LNT" in rule}
+                undeclared |= {
+                    (declaration.function, rule)
+                    for rule in ids - {*declaration.rules}
+                    if "LNT" in rule
+                }
     assert len(reported) > 10
     assert undeclared == set()
 
 
 def test_the_reference_has_the_section_that_each_rule_links_to():
-    sections = {f"docs/lint-rules.md#{name.lower()}" for name in re.findall(r"(?m)^## (.+)", reference.markdown())}
+    sections = {
+        f"docs/lint-rules.md#{name.lower()}"
+        for name in re.findall(r"(?m)^## (.+)", reference.markdown())
+    }
     assert sections == {rule.anchor for rule in reference.rules()}

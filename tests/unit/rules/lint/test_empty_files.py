@@ -47,16 +47,27 @@ def test_an_empty_file_is_named_beside_a_good_one(tmp_path):
 
 
 def test_an_empty_key_of_a_config_map_is_not_checked(tmp_path):
-    manifest = {"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "proxy"}, "data": {"haproxy.cfg": "\n"}}
+    manifest = {
+        "apiVersion": "v1",
+        "kind": "ConfigMap",
+        "metadata": {"name": "proxy"},
+        "data": {"haproxy.cfg": "\n"},
+    }
     (tmp_path / "proxy.json").write_text(json.dumps(manifest))
     assert lint(tmp_path) == (5, ["haproxy.cfg in ConfigMap proxy", "ConfigMap default/proxy"], [])
 
 
-@pytest.mark.parametrize("content", [b"", b"# later\n", b"\xef\xbb\xbf", b"apiVersion: v1\nkind: List\nitems: []\n"])
-@pytest.mark.parametrize(("command", "code"), [("lint", 5), ("chaos lint", 5), ("bcp check", 2), ("drill check", 2)])
+@pytest.mark.parametrize(
+    "content", [b"", b"# later\n", b"\xef\xbb\xbf", b"apiVersion: v1\nkind: List\nitems: []\n"]
+)
+@pytest.mark.parametrize(
+    ("command", "code"), [("lint", 5), ("chaos lint", 5), ("bcp check", 2), ("drill check", 2)]
+)
 def test_no_command_accepts_an_empty_yaml_file(tmp_path, command, code, content):
     (tmp_path / "input.yaml").write_bytes(content)
-    assert CliRunner().invoke(app, [*command.split(), str(tmp_path / "input.yaml")]).exit_code == code
+    assert (
+        CliRunner().invoke(app, [*command.split(), str(tmp_path / "input.yaml")]).exit_code == code
+    )
 
 
 @pytest.mark.parametrize(
@@ -68,10 +79,16 @@ def test_no_command_accepts_an_empty_yaml_file(tmp_path, command, code, content)
     ],
 )
 def test_the_check_of_a_cluster_does_not_pass_an_empty_file(data, verdict):
-    config_map = {"kind": "ConfigMap", "metadata": {"name": "proxy", "namespace": "lb"}, "data": data}
+    config_map = {
+        "kind": "ConfigMap",
+        "metadata": {"name": "proxy", "namespace": "lb"},
+        "data": data,
+    }
     pod = {"containers": [{"image": "haproxy:3"}], "volumes": [{"configMap": {"name": "proxy"}}]}
     cluster, judge = Mock(), Judge()
-    cluster.snapshot.list.return_value = [{"metadata": config_map["metadata"], "spec": {"template": {"spec": pod}}}]
+    cluster.snapshot.list.return_value = [
+        {"metadata": config_map["metadata"], "spec": {"template": {"spec": pod}}}
+    ]
     cluster.resource().find.return_value = config_map
     judge_files(cluster, [], judge, FORMAT, warnings=())
     assert [finding.verdict for finding in judge.findings] == [verdict]

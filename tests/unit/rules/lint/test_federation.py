@@ -137,7 +137,12 @@ MISTAKES = [
         "50: [.*spot.*]",
         "scaleDown: {}",
     ),
-    ("LNT-020 error annotations-dropped", "kubefed", "{labels: {app: web}}", "{annotations: {a: b}}"),
+    (
+        "LNT-020 error annotations-dropped",
+        "kubefed",
+        "{labels: {app: web}}",
+        "{annotations: {a: b}}",
+    ),
     ("LNT-020 warning no-cluster", "kubefed", "clusterSelector: {}", "clusters: []"),
     (
         "LNT-020 warning selector-ignored",
@@ -164,13 +169,36 @@ MISTAKES = [
     ("LNT-021 note missing-path", "kubefed", _IMAGE, "/spec/template/spec/containers/0/env"),
     ("LNT-021 error invalid-overrides", "kubefed", _IMAGE, "/metadata/name"),
     ("LNT-021 warning replicas-overwritten", "kubefed", _IMAGE, "/spec/replicas"),
-    ("LNT-021 warning cluster-not-placed", "kubefed", "clusterName: west", "clusterName: wset", *_UNSCHEDULED),
-    ("LNT-021 warning cluster-not-placed", "karmada", "[west]}\n    overriders", "[wset]}\n    overriders"),
-    ("LNT-022 error total-not-reached", "kubefed", "{weight: 2}", "{maxReplicas: 9}", "weight: 1, ", ""),
+    (
+        "LNT-021 warning cluster-not-placed",
+        "kubefed",
+        "clusterName: west",
+        "clusterName: wset",
+        *_UNSCHEDULED,
+    ),
+    (
+        "LNT-021 warning cluster-not-placed",
+        "karmada",
+        "[west]}\n    overriders",
+        "[wset]}\n    overriders",
+    ),
+    (
+        "LNT-022 error total-not-reached",
+        "kubefed",
+        "{weight: 2}",
+        "{maxReplicas: 9}",
+        "weight: 1, ",
+        "",
+    ),
     ("LNT-022 error minimum-above-total", "kubefed", "minReplicas: 1", "minReplicas: 7"),
     ("LNT-022 warning no-target", "kubefed", _PREFERENCE, _PREFERENCE + "-replicas"),
     ("LNT-022 warning weights-ignored", "karmada", "Type: Divided", "Type: Duplicated"),
-    ("LNT-022 warning weights-ignored", "karmada", "staticWeightList:", "dynamicWeight: a\n        staticWeightList:"),
+    (
+        "LNT-022 warning weights-ignored",
+        "karmada",
+        "staticWeightList:",
+        "dynamicWeight: a\n        staticWeightList:",
+    ),
     ("LNT-022 warning weight-not-placed", "karmada", "[east]}, weight", "[eats]}, weight"),
     ("LNT-023 error empty-intersection", "kubefed", "rebalance:", "intersectWithClusterSelector:"),
     ("LNT-023 warning no-room-after-loss", "kubefed", "minReplicas: 1", "maxReplicas: 5"),
@@ -186,32 +214,90 @@ MISTAKES = [
     ("LNT-023 warning taint-stays", "karmada", "  removeOnConditions", "  # removeOnConditions"),
     ("LNT-023 warning tolerates-loss", "ocm", ", tolerationSeconds: 60", ""),
     ("LNT-024 error wrong-target-kind", "kubefed", "targetKind: Federated", "targetKind: "),
-    ("LNT-024 error no-dependencies", "karmada", "{cluster: {purgeMode", "{application: {purgeMode"),
-    ("LNT-024 error no-cluster-constraint", "karmada", _AFFINITY, _SPREAD % "spreadByField: region"),
+    (
+        "LNT-024 error no-dependencies",
+        "karmada",
+        "{cluster: {purgeMode",
+        "{application: {purgeMode",
+    ),
+    (
+        "LNT-024 error no-cluster-constraint",
+        "karmada",
+        _AFFINITY,
+        _SPREAD % "spreadByField: region",
+    ),
     (
         "LNT-024 error two-override-forms",
         "karmada",
         "  overrideRules:",
         "  targetCluster: {exclude: [a]}\n  overrideRules:",
     ),
-    ("LNT-024 error binding-name", "ocm", "{name: production", "{name: bound", "  clusterSets: [production]\n", ""),
+    (
+        "LNT-024 error binding-name",
+        "ocm",
+        "{name: production",
+        "{name: bound",
+        "  clusterSets: [production]\n",
+        "",
+    ),
     ("LNT-024 error invalid-manifests", "ocm", "{name: settings, ", "{"),
-    ("LNT-024 error invalid-manifests", "ocm", "{name: settings, ", "{name: settings, generateName: a, "),
-    ("LNT-024 error invalid-manifests", "ocm", "- {apiVersion", "- &a {apiVersion", "shop}}", "shop}}\n    - *a"),
+    (
+        "LNT-024 error invalid-manifests",
+        "ocm",
+        "{name: settings, ",
+        "{name: settings, generateName: a, ",
+    ),
+    (
+        "LNT-024 error invalid-manifests",
+        "ocm",
+        "- {apiVersion",
+        "- &a {apiVersion",
+        "shop}}",
+        "shop}}\n    - *a",
+    ),
     ("LNT-024 error invalid-toleration", "ocm", "operator: Exists", "operator: Exists, value: a"),
-    ("LNT-024 error invalid-toleration", "ocm", "key: cluster.open", "value: cluster.open", "Exists", "Equal"),
+    (
+        "LNT-024 error invalid-toleration",
+        "ocm",
+        "key: cluster.open",
+        "value: cluster.open",
+        "Exists",
+        "Equal",
+    ),
     ("LNT-024 warning config-unmatched", "ocm", "name: settings}", "name: setings}"),
     ("LNT-024 warning config-unmatched", "ocm", "namespace: shop, name", "name"),
     ("LNT-024 warning config-unmatched", "ocm", "v1, kind: ConfigMap", "apps/v1, kind: Deployment"),
     ("LNT-024 error two-destinations", "argo_cd", "namespace: shop}", "server: x}"),
-    ("LNT-024 error matrix-size", "argo_cd", "  - list:", "  - matrix: {generators: [{git: {}}]}\n  - list:"),
+    (
+        "LNT-024 error matrix-size",
+        "argo_cd",
+        "  - list:",
+        "  - matrix: {generators: [{git: {}}]}\n  - list:",
+    ),
     ("LNT-024 error invalid-kubeconfig", "flux", _EAST, "  kubeConfig: {}\n"),
     ("LNT-025 error status-always-zero", "script", "|| exit 1", "|| echo down"),
-    ("LNT-025 error matches-unhealthy-response", "script", "-sf", "-s", "readyz ||", "readyz | grep -q ok ||"),
+    (
+        "LNT-025 error matches-unhealthy-response",
+        "script",
+        "-sf",
+        "-s",
+        "readyz ||",
+        "readyz | grep -q ok ||",
+    ),
     ("LNT-026 warning only-spot", "spot", ", on-demand", ""),
-    ("LNT-026 warning only-spot", "spot", "nodeSelector: {}", 'nodeSelector: {cloud.google.com/gke-spot: "true"}'),
+    (
+        "LNT-026 warning only-spot",
+        "spot",
+        "nodeSelector: {}",
+        'nodeSelector: {cloud.google.com/gke-spot: "true"}',
+    ),
     ("LNT-025 warning alertmanager-api-v1", "script", "api/v2", "api/v1"),
-    ("LNT-025 error no-kubeconfig", "script", "curl -sf", "apk add kubectl; kubectl --context=$cluster get --raw"),
+    (
+        "LNT-025 error no-kubeconfig",
+        "script",
+        "curl -sf",
+        "apk add kubectl; kubectl --context=$cluster get --raw",
+    ),
 ]
 
 
@@ -236,13 +322,41 @@ NO_MISTAKE = {
         "west: {weight: 1, minReplicas: 1",
         '"*": {weight: 1, maxReplicas: 1',
     ),
-    "a placement by labels": ("karmada", _AFFINITY, "clusterAffinity: {labelSelector: {matchLabels: {a: b}}}\n"),
-    "a Placement of all clusters": ("ocm", ", tolerationSeconds: 60", "", "  numberOfClusters: 1\n", ""),
+    "a placement by labels": (
+        "karmada",
+        _AFFINITY,
+        "clusterAffinity: {labelSelector: {matchLabels: {a: b}}}\n",
+    ),
+    "a Placement of all clusters": (
+        "ocm",
+        ", tolerationSeconds: 60",
+        "",
+        "  numberOfClusters: 1\n",
+        "",
+    ),
     "a toleration of another value": ("ocm", "operator: Exists, tolerationSeconds: 60", "value: a"),
-    "an identifier of a cluster-scoped kind": ("ocm", "ConfigMap", "PersistentVolume", "namespace: shop, name", "name"),
+    "an identifier of a cluster-scoped kind": (
+        "ocm",
+        "ConfigMap",
+        "PersistentVolume",
+        "namespace: shop, name",
+        "name",
+    ),
     "a wildcard in an identifier": ("ocm", "name: settings}", 'name: "set*"}'),
-    "parameters from Git": ("argo_cd", "{{.cluster}}", "{{.a}}", "list:\n      elements", "git:\n      files"),
-    "an escape for another shell": ("script", "in $clusters", "in \\$clusters", "clusters=", "eval $a; clusters="),
+    "parameters from Git": (
+        "argo_cd",
+        "{{.cluster}}",
+        "{{.a}}",
+        "list:\n      elements",
+        "git:\n      files",
+    ),
+    "an escape for another shell": (
+        "script",
+        "in $clusters",
+        "in \\$clusters",
+        "clusters=",
+        "eval $a; clusters=",
+    ),
     "an exact match": ("script", "-sf", "-s", "readyz ||", "readyz | grep -qx ok ||"),
 }
 
@@ -264,7 +378,9 @@ def test_a_secret_that_is_not_encoded_is_not_quoted() -> None:
 
 
 def test_a_release_with_rules_is_still_listed_as_not_rendered() -> None:
-    assert [entry.kind for entry in linted("flux").skipped if entry.type == "release"] == ["Kustomization"] * 2
+    assert [entry.kind for entry in linted("flux").skipped if entry.type == "release"] == [
+        "Kustomization"
+    ] * 2
 
 
 def test_an_object_inside_notes_is_linted() -> None:
@@ -292,11 +408,16 @@ def test_the_field_names_are_those_of_the_real_crds(name: str) -> None:
     file = third_party.data(f"crds/{name.replace('_', '-')}.yaml")
     for spec in (crd["spec"] for crd in third_party.documents(file)):
         for version in spec["versions"]:
-            schemas[spec["names"]["kind"], f"{spec['group']}/{version['name']}"] = version["schema"]["openAPIV3Schema"]
+            schemas[spec["names"]["kind"], f"{spec['group']}/{version['name']}"] = version[
+                "schema"
+            ]["openAPIV3Schema"]
     real = {
-        kind: from_openapi(schemas[kind, version]["properties"]["spec"]) for kind, version in fields.versions.items()
+        kind: from_openapi(schemas[kind, version]["properties"]["spec"])
+        for kind, version in fields.versions.items()
     }
-    assert [path for kind in real for path in _differences(fields.specs[kind], real[kind], kind)] == []
+    assert [
+        path for kind in real for path in _differences(fields.specs[kind], real[kind], kind)
+    ] == []
 
 
 HANDBOOK = {
@@ -324,6 +445,8 @@ def test_the_mistakes_of_the_handbook_are_found(name: str) -> None:
     """Rules of other families, which have higher numbers, are left out."""
     findings = lint(files.read([third_party.data(f"../handbook/{name}.yaml")])).findings
     actual = [
-        f"{f.line} {f.rule.id} {f.code.partition(':')[0]}".strip() for f in findings if "LNT" < f.rule.id < "LNT-030"
+        f"{f.line} {f.rule.id} {f.code.partition(':')[0]}".strip()
+        for f in findings
+        if "LNT" < f.rule.id < "LNT-030"
     ]
     assert actual == [item.strip() for item in HANDBOOK[name].split(";")]

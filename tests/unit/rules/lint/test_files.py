@@ -34,7 +34,10 @@ def test_the_result_for_people() -> None:
     """Findings have path, line, check, field and remedy; what needs a cluster is named once."""
     result = run(DATA / "charts" / "kafka.yaml")
     assert result.exit_code == 0
-    assert "kafka.yaml:33:3: note: AVL-WRK-002 spec.replicas: Deployment default/events-ui: 2 replicas" in result.output
+    assert (
+        "kafka.yaml:33:3: note: AVL-WRK-002 spec.replicas: Deployment default/events-ui: 2 replicas"
+        in result.output
+    )
     assert "remedy: set spec.replicas: 3" in result.output
     assert "0 errors, 0 warnings, 1 note in 5 objects in 1 file" in result.output
     assert result.output.count("need a cluster") == 1
@@ -46,12 +49,16 @@ def test_json_and_sarif() -> None:
     path = DATA / "charts" / "istiod.yaml"
     report = json.loads(run(path, "--format", "json").output)
     assert report["totals"]["error"] == 2
-    assert {"rule": "AVL-PDB-002", "line": 10, "field": "spec.minAvailable"}.items() <= report["findings"][0].items()
+    assert {"rule": "AVL-PDB-002", "line": 10, "field": "spec.minAvailable"}.items() <= report[
+        "findings"
+    ][0].items()
     log = json.loads(run(path, "--format", "sarif").output)
     jsonschema.validate(log, SARIF_SCHEMA)
     driver = log["runs"][0]["tool"]["driver"]
     assert driver["name"] == "k8sha lint"
-    assert {rule["id"] for rule in driver["rules"]} == {result["ruleId"] for result in log["runs"][0]["results"]}
+    assert {rule["id"] for rule in driver["rules"]} == {
+        result["ruleId"] for result in log["runs"][0]["results"]
+    }
 
 
 def test_rendered_charts_come_through_a_pipe() -> None:
@@ -66,10 +73,15 @@ def test_an_empty_pipe_is_no_pass() -> None:
     """The command before the pipe has failed."""
     result = run("-", stdin="")
     assert result.exit_code == 2
-    assert "stdin: error: LNT-001 is empty: check whether the command before the pipe failed" in result.output
+    assert (
+        "stdin: error: LNT-001 is empty: check whether the command before the pipe failed"
+        in result.output
+    )
 
 
-def test_a_chart_is_named_with_the_command_that_renders_it(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_chart_is_named_with_the_command_that_renders_it(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     """Without helm: once, whatever it holds, for the chart, for its folder of templates and for one template."""
     monkeypatch.setenv("PATH", "")
     folder = written(
@@ -145,8 +157,15 @@ def test_templates_may_leave_the_namespace_out(tmp_path: Path) -> None:
     text = (GOOD / "web.yaml").read_text()
     text = text.replace("{name: web, namespace: shop}", "{name: web}")
     assert run(written(tmp_path, web_yaml=text)).exit_code == 0
-    text = text.replace("namespace: shop", "").replace("replicas: 3\n", "replicas: 1\n").replace("minReplicas: 3", "")
-    assert "Deployment store/web: 1 replica" in run(written(tmp_path, web_yaml=text), "-n", "store").output
+    text = (
+        text.replace("namespace: shop", "")
+        .replace("replicas: 3\n", "replicas: 1\n")
+        .replace("minReplicas: 3", "")
+    )
+    assert (
+        "Deployment store/web: 1 replica"
+        in run(written(tmp_path, web_yaml=text), "-n", "store").output
+    )
 
 
 def test_a_comment_allows_a_finding(tmp_path: Path) -> None:

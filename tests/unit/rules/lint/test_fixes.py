@@ -16,16 +16,27 @@ from pytest_k8sha.rules.lint.linter import lint
 from pytest_k8sha.rules.lint.objects import read
 
 LABELS = {"matchLabels": {"app": "web"}}
-SPREAD = {"labelSelector": LABELS, "topologyKey": "zone", "maxSkew": 1, "whenUnsatisfiable": "DoNotSchedule"}
+SPREAD = {
+    "labelSelector": LABELS,
+    "topologyKey": "zone",
+    "maxSkew": 1,
+    "whenUnsatisfiable": "DoNotSchedule",
+}
 HONOR = {**SPREAD, "nodeTaintsPolicy": "Honor"}
 ANTI_AFFINITY = {
     "affinity": {
         "podAntiAffinity": {
-            "requiredDuringSchedulingIgnoredDuringExecution": [{"topologyKey": "zone", "labelSelector": LABELS}]
+            "requiredDuringSchedulingIgnoredDuringExecution": [
+                {"topologyKey": "zone", "labelSelector": LABELS}
+            ]
         }
     }
 }
-HOST_PORT = {"containers": [{"name": "web", "image": "web:1", "ports": [{"containerPort": 80, "hostPort": 80}]}]}
+HOST_PORT = {
+    "containers": [
+        {"name": "web", "image": "web:1", "ports": [{"containerPort": 80, "hostPort": 80}]}
+    ]
+}
 VOLUME = {"volumes": [{"name": "data", "persistentVolumeClaim": {"claimName": "data"}}]}
 
 
@@ -36,12 +47,21 @@ def obj(version: str, kind: str, name: str = "web", **fields: Any) -> dict[str, 
 def deployment(pod: dict[str, Any], replicas: Any = 3, **rolling: Any) -> dict[str, Any]:
     container = {"name": "web", "image": "web:1", "ports": [{"containerPort": 80}]}
     template = {"metadata": {"labels": {"app": "web"}}, "spec": {"containers": [container], **pod}}
-    spec = {"replicas": replicas, "selector": LABELS, "strategy": {"rollingUpdate": rolling}, "template": template}
+    spec = {
+        "replicas": replicas,
+        "selector": LABELS,
+        "strategy": {"rollingUpdate": rolling},
+        "template": template,
+    }
     return obj("apps/v1", "Deployment", spec=spec)
 
 
 def budget(**bound: Any) -> dict[str, Any]:
-    return obj("policy/v1", "PodDisruptionBudget", spec={"selector": LABELS, **(bound or {"maxUnavailable": 1})})
+    return obj(
+        "policy/v1",
+        "PodDisruptionBudget",
+        spec={"selector": LABELS, **(bound or {"maxUnavailable": 1})},
+    )
 
 
 def claim(mode: str) -> dict[str, Any]:
@@ -76,7 +96,9 @@ def fixed(tmp_path: Path, content: str | bytes) -> bytes:
         ([deployment(VOLUME, maxUnavailable=2), budget(), claim("ReadWriteMany")], 1),
     ],
 )
-def test_max_unavailable_is_lowered_to_the_budget(tmp_path: Path, objects: list[Any], value: int) -> None:
+def test_max_unavailable_is_lowered_to_the_budget(
+    tmp_path: Path, objects: list[Any], value: int
+) -> None:
     """The rollout still needs no surge pod."""
     result = next(yaml.safe_load_all(fixed(tmp_path, as_yaml(*objects))))
     assert result["spec"]["strategy"]["rollingUpdate"]["maxUnavailable"] == value
@@ -85,19 +107,42 @@ def test_max_unavailable_is_lowered_to_the_budget(tmp_path: Path, objects: list[
 UNSAFE = {
     "anti-affinity": ("AVL-WRK-006", [deployment(ANTI_AFFINITY, maxUnavailable=2), budget()]),
     "host port": ("AVL-WRK-006", [deployment(HOST_PORT, maxUnavailable=2), budget()]),
-    "host network": ("AVL-WRK-006", [deployment({"hostNetwork": True}, maxUnavailable=2), budget()]),
-    "ReadWriteOnce": ("AVL-WRK-006", [deployment(VOLUME, maxUnavailable=3), claim("ReadWriteOnce")]),
+    "host network": (
+        "AVL-WRK-006",
+        [deployment({"hostNetwork": True}, maxUnavailable=2), budget()],
+    ),
+    "ReadWriteOnce": (
+        "AVL-WRK-006",
+        [deployment(VOLUME, maxUnavailable=3), claim("ReadWriteOnce")],
+    ),
     "unknown claim": ("AVL-WRK-006", [deployment(VOLUME, maxUnavailable=3)]),
     "strict budget": ("AVL-WRK-006", [deployment({}, maxUnavailable=2), budget(minAvailable=3)]),
     "two constraints": (
         "AVL-WRK-006",
-        [deployment({"topologySpreadConstraints": [HONOR, {**HONOR, "topologyKey": "rack"}]}, maxUnavailable=3)],
+        [
+            deployment(
+                {"topologySpreadConstraints": [HONOR, {**HONOR, "topologyKey": "rack"}]},
+                maxUnavailable=3,
+            )
+        ],
     ),
     "variable": ("AVL-WRK-006", [deployment({}, "${replicas:=3}", maxUnavailable=2), budget()]),
-    "minDomains": ("AVL-SPR-002", [deployment({"topologySpreadConstraints": [{**SPREAD, "minDomains": 3}]})]),
-    "surge and anti-affinity": ("AVL-SPR-002", [deployment({"topologySpreadConstraints": [SPREAD], **ANTI_AFFINITY})]),
-    "surge and quota": ("AVL-SPR-002", [deployment({"topologySpreadConstraints": [SPREAD]}), QUOTA]),
-    "rollout and claim": ("AVL-SPR-002", [deployment({"topologySpreadConstraints": [SPREAD], **VOLUME})]),
+    "minDomains": (
+        "AVL-SPR-002",
+        [deployment({"topologySpreadConstraints": [{**SPREAD, "minDomains": 3}]})],
+    ),
+    "surge and anti-affinity": (
+        "AVL-SPR-002",
+        [deployment({"topologySpreadConstraints": [SPREAD], **ANTI_AFFINITY})],
+    ),
+    "surge and quota": (
+        "AVL-SPR-002",
+        [deployment({"topologySpreadConstraints": [SPREAD]}), QUOTA],
+    ),
+    "rollout and claim": (
+        "AVL-SPR-002",
+        [deployment({"topologySpreadConstraints": [SPREAD], **VOLUME})],
+    ),
 }
 
 
@@ -108,19 +153,35 @@ def test_an_unsafe_fix_is_not_applied(tmp_path: Path, case: str) -> None:
     text = as_yaml(*objects)
     assert fixed(tmp_path, text).decode() == text
     remedies = [f.remedy for f in lint(files.read([tmp_path])).findings if f.rule.id == rule]
-    assert any("(no automatic fix: " in remedy or "(not 0, as " in remedy for remedy in remedies), remedies
+    assert any("(no automatic fix: " in remedy or "(not 0, as " in remedy for remedy in remedies), (
+        remedies
+    )
 
 
 @pytest.mark.parametrize(
     "text",
     [
         as_yaml(deployment({}, 1, maxUnavailable=1)),
-        as_yaml(deployment({}, maxUnavailable=2), budget()).replace("maxUnavailable: 2", "maxUnavailable: &n 2"),
+        as_yaml(deployment({}, maxUnavailable=2), budget()).replace(
+            "maxUnavailable: 2", "maxUnavailable: &n 2"
+        ),
         as_yaml(obj("v1", "Secret", data={"pin": 1234})),
         as_yaml(obj("v1", "ConfigMap", binaryData={"pin": 1234})),
         as_yaml(obj("v1", "ConfigMap", data={"port": 80}, sops={"mac": "ENC[…]"})),
-        as_yaml(deployment({"volumes": [{"name": "key", "secret": {"secretName": "key", "defaultMode": "400"}}]})),
-        as_yaml(deployment({"containers": [{"name": "web", "image": "web:1", "command": "serve --all"}]})),
+        as_yaml(
+            deployment(
+                {
+                    "volumes": [
+                        {"name": "key", "secret": {"secretName": "key", "defaultMode": "400"}}
+                    ]
+                }
+            )
+        ),
+        as_yaml(
+            deployment(
+                {"containers": [{"name": "web", "image": "web:1", "command": "serve --all"}]}
+            )
+        ),
     ],
     ids=["one replica", "anchor", "base64", "binaryData", "SOPS", "octal mode", "two words"],
 )
@@ -133,8 +194,12 @@ def test_a_fix_does_not_change_the_meaning(tmp_path: Path, text: str) -> None:
 @pytest.mark.parametrize("encoding", ["utf-8", "utf-16-le", "utf-16-be"])
 def test_the_encoding_and_line_endings_stay(tmp_path: Path, encoding: str, newline: str) -> None:
     """Also in an added line, and after characters outside of ASCII."""
-    before = "\ufeff# größer 🙂\n" + as_yaml(deployment({"topologySpreadConstraints": [SPREAD]}, "3"))
-    after = before.replace("'3'", "3").replace("- labelS", "- nodeTaintsPolicy: Honor\n        labelS")
+    before = "\ufeff# größer 🙂\n" + as_yaml(
+        deployment({"topologySpreadConstraints": [SPREAD]}, "3")
+    )
+    after = before.replace("'3'", "3").replace(
+        "- labelS", "- nodeTaintsPolicy: Honor\n        labelS"
+    )
     result = fixed(tmp_path, before.replace("\n", newline).encode(encoding))
     assert result == after.replace("\n", newline).encode(encoding)
 
@@ -144,7 +209,10 @@ def test_json_stays_json(tmp_path: Path, indent: int | None) -> None:
     """kubectl reads a file that begins with a brace as JSON."""
 
     def listed(*constraints: dict[str, Any]) -> dict[str, Any]:
-        return {"kind": "List", "items": [deployment({"topologySpreadConstraints": list(constraints)})]}
+        return {
+            "kind": "List",
+            "items": [deployment({"topologySpreadConstraints": list(constraints)})],
+        }
 
     before = listed(SPREAD, {**SPREAD, "topologyKey": "rack", "nodeTaintsPolicy": "Ignore"})
     after = listed(HONOR, {**HONOR, "topologyKey": "rack"})
@@ -155,7 +223,9 @@ def test_the_edits_for_one_result_are_safe_too() -> None:
     """`edits_for` sees one manifest."""
     result = Finding.failed("Deployment default/web", "", field=fixes.MAX_UNAVAILABLE)
     for pod, texts in (({}, ["1"]), (ANTI_AFFINITY, [])):
-        (manifest,) = read(files.Text("a.yaml", as_yaml(deployment(pod, maxUnavailable=3)))).manifests
+        (manifest,) = read(
+            files.Text("a.yaml", as_yaml(deployment(pod, maxUnavailable=3)))
+        ).manifests
         assert [edit.text for edit in fixes.edits_for(manifest, "AVL-WRK-006", result)] == texts
 
 

@@ -38,18 +38,36 @@ def test_releases_kinds_and_files_are_named_in_each_format(tmp_path: Path) -> No
         token_yaml="apiVersion: v1\nkind: Secret\nmetadata: {name: token}\nsops: {mac: 'ENC[x]'}\n",
         alerts_yaml="text: {{ template }}\n",
         values_yaml="kind: DaemonSet\nimage: a\nimage: b\n",
-        **{".vscode__settings.json": '{\n  // tabs\n  "a": 2, // two\n}', "job_yaml.j2": "{% if job %}"},
+        **{
+            ".vscode__settings.json": '{\n  // tabs\n  "a": 2, // two\n}',
+            "job_yaml.j2": "{% if job %}",
+        },
     )
     result = run(folder)
     assert result.exit_code == 0, result.output
     sarif = json.loads(run(folder, "--format", "sarif").output)["runs"][0]["invocations"]
     listed = json.loads(run(folder, "--format", "json").output)["skipped"]
-    for name in ("HelmRelease shop/db", "Bucket", "Secret token", "values.yaml", "settings.json", "job.yaml.j2"):
-        assert (name in result.output, name in str(sarif), name in str(listed)) == (True, True, True), name
-    assert [entry["name"] for entry in listed if entry["type"] == "release"] == ["HelmRelease shop/db"]
+    for name in (
+        "HelmRelease shop/db",
+        "Bucket",
+        "Secret token",
+        "values.yaml",
+        "settings.json",
+        "job.yaml.j2",
+    ):
+        assert (name in result.output, name in str(sarif), name in str(listed)) == (
+            True,
+            True,
+            True,
+        ), name
+    assert [entry["name"] for entry in listed if entry["type"] == "release"] == [
+        "HelmRelease shop/db"
+    ]
 
 
-def test_a_file_that_no_kustomization_includes_is_judged(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_file_that_no_kustomization_includes_is_judged(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     """Flux applies such a folder by a Kustomization object. A patch is not judged as a manifest."""
     monkeypatch.setenv("PATH", "")
     folder = written(
@@ -87,7 +105,11 @@ def test_kustomizations_that_only_list_resources_need_no_rendering(tmp_path: Pat
     ("name", "text", "command"),
     [
         ("kustomization.yaml", "namespace: a\n", ["kubectl", "kustomize"]),
-        ("kustomization.yaml", "helmCharts: [{name: db}]\n", ["kubectl", "kustomize", "--enable-helm"]),
+        (
+            "kustomization.yaml",
+            "helmCharts: [{name: db}]\n",
+            ["kubectl", "kustomize", "--enable-helm"],
+        ),
         (
             "kustomization.yaml",
             "namespace: a\nresources: [../db.yaml]\n",
@@ -113,12 +135,24 @@ def test_the_command_that_renders_is_complete(
         ("apiVersion: apps/v1\nkind: deployment", "LNT-004", "kind: Deployment"),
         ("apiVersion: apps/v1\nkind: DEPLOYMENT", "LNT-004", "kind: Deployment"),
         ("apiVersion: apps/v1\nkind: Deploymnet", "LNT-004", "kind: Deployment"),
-        ("apiVersion: v1\nkind: pdb", "LNT-004", "kind: PodDisruptionBudget and apiVersion: policy/v1"),
-        ("apiVersion: networking.k8s.io/v1\nkind: NetworkPolicies", "LNT-004", "kind: NetworkPolicy"),
+        (
+            "apiVersion: v1\nkind: pdb",
+            "LNT-004",
+            "kind: PodDisruptionBudget and apiVersion: policy/v1",
+        ),
+        (
+            "apiVersion: networking.k8s.io/v1\nkind: NetworkPolicies",
+            "LNT-004",
+            "kind: NetworkPolicy",
+        ),
         ("apiVersion: v1\nkind: Certificate", "LNT-004", "its own API group"),
         ("apiVersion: app/v1\nkind: Deployment", "LNT-004", "apiVersion: apps/v1"),
         ("apiVersion: V1\nkind: ConfigMap", "LNT-004", "apiVersion: v1"),
-        ("apiVersion: rbac.authorisation.k8s.io/v1\nkind: Role", "LNT-004", "rbac.authorization.k8s.io/v1"),
+        (
+            "apiVersion: rbac.authorisation.k8s.io/v1\nkind: Role",
+            "LNT-004",
+            "rbac.authorization.k8s.io/v1",
+        ),
         ("apiVersion: networking.k8.io/v1\nkind: Ingress", "LNT-004", "networking.k8s.io/v1"),
         ("kind: Deployment", "LNT-002", "apiVersion: apps/v1"),
         ("apiversion: apps/v1\nKind: Deployment", "LNT-002", "apiVersion, kind"),
@@ -126,7 +160,9 @@ def test_the_command_that_renders_is_complete(
 )
 def test_a_misspelt_kind_or_version_is_an_error(head: str, rule: str, remedy: str) -> None:
     """Also in a file that was found in a folder."""
-    result = lint(files.Texts([files.Text("a.yaml", f"{head}\nmetadata: {{name: a}}\n", explicit=False)]))
+    result = lint(
+        files.Texts([files.Text("a.yaml", f"{head}\nmetadata: {{name: a}}\n", explicit=False)])
+    )
     assert result.exit_code == 1
     assert any(finding.rule.id == rule and remedy in finding.remedy for finding in result.findings)
 
@@ -169,7 +205,9 @@ def test_a_variable_is_judged_by_its_default(value: str, rules: set[str], says: 
 def test_valid_yaml_and_json_are_read() -> None:
     """An alias means the latest anchor; JSON escapes an emoji in two halves; a typed list gives its items the kind."""
     text = SINGLE.replace("name: web\n  namespace", "name: &n web\n  generation: &n 1\n  namespace")
-    assert "AVL-WRK-001" in {f.rule.id for f in linted(text.replace("replicas: 1", "replicas: *n")).findings}
+    assert "AVL-WRK-001" in {
+        f.rule.id for f in linted(text.replace("replicas: 1", "replicas: *n")).findings
+    }
     item = {"metadata": {"name": "a"}, "data": {"greeting": "🙂"}}
     result = linted(json.dumps({"apiVersion": "v1", "kind": "ConfigMapList", "items": [item]}))
     assert (result.findings, not_judged(result)) == ([], {("object", "ConfigMap default/a")})
@@ -207,18 +245,31 @@ def test_no_finding_has_the_value_of_a_secret(body: str) -> None:
     result = linted(f"apiVersion: v1\nkind: Secret\nmetadata: {{name: a}}\n{body}\n")
     assert result.findings
     assert all(finding.line >= 3 for finding in result.findings)
-    assert "31415926" not in str([*output.text(result), output.as_dict(result), output.sarif(result)])
+    assert "31415926" not in str(
+        [*output.text(result), output.as_dict(result), output.sarif(result)]
+    )
 
 
 def test_users_text_cannot_start_a_command_or_an_escape_sequence() -> None:
     """In a message, in the name of a skipped object, and in a path."""
-    text = RELEASE.replace("db", '"a\\n::error::x\\e[31m ##[error]y"') + "---\n" + SINGLE + '"\\n::error::x": 1\n'
+    text = (
+        RELEASE.replace("db", '"a\\n::error::x\\e[31m ##[error]y"')
+        + "---\n"
+        + SINGLE
+        + '"\\n::error::x": 1\n'
+    )
     lines = list(output.text(lint(files.Texts([files.Text("::error::x\n.yaml", text)]))))
     assert sum(":error::x" in line for line in lines) > 2
-    assert [line for line in lines if line.lstrip().startswith("::") or not line.isprintable() or "##[" in line] == []
+    assert [
+        line
+        for line in lines
+        if line.lstrip().startswith("::") or not line.isprintable() or "##[" in line
+    ] == []
 
 
-def test_input_beyond_the_limits_is_rejected(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_input_beyond_the_limits_is_rejected(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     """From a file and from the standard input, with the limit in the message."""
     monkeypatch.setattr(limits, "FILE_SIZE", 1000)
     monkeypatch.setattr(limits, "ALIASED_VALUES", 10)
@@ -240,8 +291,12 @@ def test_the_work_grows_linearly_in_one_namespace() -> None:
     """Counts the lines of Python that run: the third ten workloads cost no more than the second ten."""
 
     def lines_run(count: int) -> int:
-        workload = "# Source: shop/templates/web.yaml\n" + WEB.replace("maxUnavailable: 0", "maxUnavailable: 2")
-        text = "---\n".join(workload.replace("web", f"w{n}").replace("shop.ex", f"w{n}.ex") for n in range(count))
+        workload = "# Source: shop/templates/web.yaml\n" + WEB.replace(
+            "maxUnavailable: 0", "maxUnavailable: 2"
+        )
+        text = "---\n".join(
+            workload.replace("web", f"w{n}").replace("shop.ex", f"w{n}.ex") for n in range(count)
+        )
         lines = 0
 
         def trace(*_: Any) -> Any:

@@ -78,7 +78,13 @@ CASES = {
     "AVL-HPA-001": ("web.yaml", "Deployment, name: web}", "Deployment, name: wbe}", 61, set()),
     "AVL-HPA-003": ("web.yaml", "WindowSeconds: 300", "WindowSeconds: 0", 65, set()),
     "AVL-ING-002": ("web.yaml", '-tries: "3"', '-tries: "1"', 72, set()),
-    "TEN-ACC-008": ("tenant.yaml", "ServiceAccount, name: web", "ServiceAccount, name: default", 58, set()),
+    "TEN-ACC-008": (
+        "tenant.yaml",
+        "ServiceAccount, name: web",
+        "ServiceAccount, name: default",
+        58,
+        set(),
+    ),
     "TEN-ACC-011": (
         "tenant.yaml",
         "ServiceAccount, name: web, namespace: shop",
@@ -112,21 +118,31 @@ def test_each_rule_catches_its_mistake(rule: str, tmp_path: Path) -> None:
 
 
 def _fields(value: Any, path: tuple[Any, ...] = ()) -> Iterator[tuple[Any, ...]]:
-    below = value.items() if isinstance(value, dict) else enumerate(value) if isinstance(value, list) else ()
+    below = (
+        value.items()
+        if isinstance(value, dict)
+        else enumerate(value)
+        if isinstance(value, list)
+        else ()
+    )
     for key, member in below:
         yield (*path, key)
         yield from _fields(member, (*path, key))
 
 
 OBJECTS = [
-    document.root.plain() for file in sorted((DATA / "good").iterdir()) for document in tree.parse(file.read_text())[0]
+    document.root.plain()
+    for file in sorted((DATA / "good").iterdir())
+    for document in tree.parse(file.read_text())[0]
 ]
 FIELDS = [(index, *path) for index, obj in enumerate(OBJECTS) for path in _fields(obj)]
 
 
 @given(
     st.sampled_from(FIELDS),
-    st.sampled_from([None, [], {}, "x", "", 0, -1, True, 1.5, [None], ["x"], [{}], {"x": "y"}, "50%", "${NAME}"]),
+    st.sampled_from(
+        [None, [], {}, "x", "", 0, -1, True, 1.5, [None], ["x"], [{}], {"x": "y"}, "50%", "${NAME}"]
+    ),
 )
 @example((0, "spec"), "${NAME}")
 def test_no_value_in_any_field_is_too_much(path: tuple[Any, ...], value: Any) -> None:
@@ -146,7 +162,11 @@ def test_every_rule_has_its_case() -> None:
     judged = {spec.id for spec in bundled_checks().values() if spec.on_manifests}
     assert {*CASES} - judged == {rule.id for rule in RULES}
     for check in judged - {*CASES}:
-        texts = ["\n---\n".join(map(json.dumps, objects)) for objects, checks in set_ups().values() if check in checks]
+        texts = [
+            "\n---\n".join(map(json.dumps, objects))
+            for objects, checks in set_ups().values()
+            if check in checks
+        ]
         results = (lint(files.Texts([files.Text("mutant.yaml", text)])) for text in texts)
         assert check in {finding.rule.id for result in results for finding in result.findings}
     manual = (SUITES.parent / "docs" / "lint.md").read_text()
@@ -154,8 +174,13 @@ def test_every_rule_has_its_case() -> None:
 
 
 def test_a_check_of_workloads_that_cannot_run_on_manifests_is_named() -> None:
-    specs = [spec for spec in bundled_checks().values() if "inventory" in spec.fixtures and not spec.on_manifests]
-    reading = {spec.id for spec in specs if spec.impact <= Impact.REHEARSE} - {"AVL-CFG-001"}  # it runs the LNT rules
+    specs = [
+        spec
+        for spec in bundled_checks().values()
+        if "inventory" in spec.fixtures and not spec.on_manifests
+    ]
+    # It runs the LNT rules.
+    reading = {spec.id for spec in specs if spec.impact <= Impact.REHEARSE} - {"AVL-CFG-001"}
     assert reading <= {*rules.NEED_A_CLUSTER}
     assert not {*CASES} & {*rules.NEED_A_CLUSTER}
 
@@ -171,41 +196,82 @@ def test_a_mistake_in_one_folder_does_not_change_the_findings_of_another(tmp_pat
     (tmp_path / "broken" / "budget.yaml").write_text("a: [")
     assert "AVL-PDB-001" in [check for check, _, _ in linted(tmp_path / "broken").unknown]
     (tmp_path / "broken" / "copy.yaml").write_text(documents[0])
-    findings = {(Path(finding.path).parent.name, finding.rule.id) for finding in linted(tmp_path).findings}
+    findings = {
+        (Path(finding.path).parent.name, finding.rule.id) for finding in linted(tmp_path).findings
+    }
     assert {finding for finding in findings if finding[0] != "broken"} == {("bare", "AVL-PDB-001")}
 
 
 @pytest.mark.parametrize(
     ("version", "kind", "spec", "rule", "advice"),
     [
-        ("apiextensions.k8s.io/v1beta1", "CustomResourceDefinition", {}, "LNT-004", "apiextensions.k8s.io/v1"),
+        (
+            "apiextensions.k8s.io/v1beta1",
+            "CustomResourceDefinition",
+            {},
+            "LNT-004",
+            "apiextensions.k8s.io/v1",
+        ),
         ("policy/v1beta1", "PodSecurityPolicy", {}, "LNT-004", "Pod Security Admission"),
         ("apps/v1", "Service", {}, "LNT-004", "write apiVersion: v1"),
-        ("v1", "Service", {"ports": [{"port": "${HTTP}"}, {"port": "$GRPC"}]}, "LNT-001", "envsubst"),
+        (
+            "v1",
+            "Service",
+            {"ports": [{"port": "${HTTP}"}, {"port": "$GRPC"}]},
+            "LNT-001",
+            "envsubst",
+        ),
     ],
 )
-def test_what_cannot_be_applied_is_one_finding(version: str, kind: str, spec: Any, rule: str, advice: str) -> None:
+def test_what_cannot_be_applied_is_one_finding(
+    version: str, kind: str, spec: Any, rule: str, advice: str
+) -> None:
     """A removed version, a removed kind, a wrong group, variables of a template."""
-    text = json.dumps({"apiVersion": version, "kind": kind, "metadata": {"name": "a"}, "spec": spec})
+    text = json.dumps(
+        {"apiVersion": version, "kind": kind, "metadata": {"name": "a"}, "spec": spec}
+    )
     (finding,) = lint(files.Texts([files.Text("a.json", text)])).findings
     assert (finding.rule.id, advice in finding.message + finding.remedy) == (rule, True)
 
 
 def test_the_linter_knows_each_field_of_the_client() -> None:
     """After an upgrade of the client, run ``python -m ci.object_types``."""
-    for name in ("V1PodSpec", "V1Container", "V1Volume", "V1ServiceSpec", "V1JobSpec", "V1StatefulSetSpec"):
+    for name in (
+        "V1PodSpec",
+        "V1Container",
+        "V1Volume",
+        "V1ServiceSpec",
+        "V1JobSpec",
+        "V1StatefulSetSpec",
+    ):
         assert {*getattr(models, name).attribute_map.values()} <= object_types.fields(name).keys()
     assert object_types.fields("V1ServicePort")["port"] == object_types.Field("int", required=True)
 
 
 @pytest.mark.parametrize(
     ("verb", "selector", "reported"),
-    [("create", "role: worker", False), ("get", "role: worker", True), ("create", "app: wbe", True)],
+    [
+        ("create", "role: worker", False),
+        ("get", "role: worker", True),
+        ("create", "app: wbe", True),
+    ],
 )
-def test_a_service_may_select_pods_that_a_program_creates(verb: str, selector: str, reported: bool) -> None:
+def test_a_service_may_select_pods_that_a_program_creates(
+    verb: str, selector: str, reported: bool
+) -> None:
     """A wrong value of a label that the templates have is still a finding."""
-    text = (DATA / "good" / "web.yaml").read_text().replace("selector: {app: web}", f"selector: {{{selector}}}")
-    role = {"apiVersion": "rbac.authorization.k8s.io/v1", "kind": "Role", "metadata": {"name": "web"}}
-    role_text = json.dumps({**role, "rules": [{"apiGroups": [""], "resources": ["pods"], "verbs": [verb]}]})
+    text = (
+        (DATA / "good" / "web.yaml")
+        .read_text()
+        .replace("selector: {app: web}", f"selector: {{{selector}}}")
+    )
+    role = {
+        "apiVersion": "rbac.authorization.k8s.io/v1",
+        "kind": "Role",
+        "metadata": {"name": "web"},
+    }
+    role_text = json.dumps(
+        {**role, "rules": [{"apiGroups": [""], "resources": ["pods"], "verbs": [verb]}]}
+    )
     result = lint(files.Texts([files.Text("web.yaml", text), files.Text("role.json", role_text)]))
     assert ("AVL-SEL-001" in {finding.rule.id for finding in result.findings}) == reported

@@ -19,7 +19,12 @@ def codes(*objects: Any) -> list[str]:
 
 def job(script: str, **variables: str) -> dict[str, Any]:
     env = [{"name": name, "value": value} for name, value in variables.items()]
-    container = {"name": "a", "image": "example.com/tools:1", "command": ["bash", "-c", script], "env": env}
+    container = {
+        "name": "a",
+        "image": "example.com/tools:1",
+        "command": ["bash", "-c", script],
+        "env": env,
+    }
     spec = {"template": {"spec": {"restartPolicy": "Never", "containers": [container]}}}
     return {"apiVersion": "batch/v1", "kind": "Job", "metadata": {"name": "a"}, "spec": spec}
 
@@ -30,7 +35,10 @@ def job(script: str, **variables: str) -> dict[str, Any]:
         ('until test "`stamp a`" -gt "$( stamp  a )"; do sleep 1; done', "compares-with-itself"),
         ('while [ ! "$(stamp)" != "$(stamp)" ]; do sleep 1; done', "compares-with-itself"),
         ('while :; do [[ $(stamp) != "$(stamp)" ]] && break; done', "compares-with-itself"),
-        ('while :; do if [ "$(stamp)" -ne "$(stamp)" ]; then break; fi; done', "compares-with-itself"),
+        (
+            'while :; do if [ "$(stamp)" -ne "$(stamp)" ]; then break; fi; done',
+            "compares-with-itself",
+        ),
         ('while :; do [ "$(stamp)" = "$(stamp)" ] || break; done', "compares-with-itself"),
         ('until [ "$(stamp)" = "$(stamp)" ]; do sleep 1; done', ""),
         ('while [ "$(stamp a)" = "$(stamp b)" ]; do sleep 1; done', ""),
@@ -68,7 +76,9 @@ def test_a_missing_program_in_a_function_may_have_an_alternative() -> None:
         assert codes(obj) == expected
 
 
-def server(image: str, args: list[str], claim: str, texts: dict[str, str], replicas: int = 1) -> list[Any]:
+def server(
+    image: str, args: list[str], claim: str, texts: dict[str, str], replicas: int = 1
+) -> list[Any]:
     """``texts`` are the mounted files by their path."""
     keys = {path: path.rpartition("/")[2] for path in texts}
     mounts = [{"name": "files", "mountPath": path, "subPath": key} for path, key in keys.items()]
@@ -82,8 +92,16 @@ def server(image: str, args: list[str], claim: str, texts: dict[str, str], repli
         {"name": "files", "configMap": {"name": "a"}},
         {"name": "a", "persistentVolumeClaim": {"claimName": "a"}},
     ]
-    template = {"metadata": {"labels": {"app": "a"}}, "spec": {"containers": [container], "volumes": volumes}}
-    spec = {"replicas": replicas, "serviceName": "a", "selector": {"matchLabels": {"app": "a"}}, "template": template}
+    template = {
+        "metadata": {"labels": {"app": "a"}},
+        "spec": {"containers": [container], "volumes": volumes},
+    }
+    spec = {
+        "replicas": replicas,
+        "serviceName": "a",
+        "selector": {"matchLabels": {"app": "a"}},
+        "template": template,
+    }
     data = {keys[path]: text for path, text in texts.items()}
     return [
         {"apiVersion": "apps/v1", "kind": "StatefulSet", "metadata": {"name": "a"}, "spec": spec},
@@ -102,12 +120,17 @@ def server(image: str, args: list[str], claim: str, texts: dict[str, str], repli
         (["--skip-slave-start=OFF"], "skip_slave_start = ON", False),
     ],
 )
-def test_replication_that_only_an_init_script_starts(args: list[str], line: str, *, is_skipped: bool) -> None:
+def test_replication_that_only_an_init_script_starts(
+    args: list[str], line: str, *, is_skipped: bool
+) -> None:
     texts = {
         "/docker-entrypoint-initdb.d/follow.sql": "CHANGE MASTER TO MASTER_HOST='primary';\nSTART SLAVE;",
         "/etc/mysql/conf.d/extra.cnf": f"[mysqld]\n{line}\n",
     }
-    assert codes(*server("mariadb:11.4", args, "/var/lib/mysql", texts)) == ["not-resumed"] * is_skipped
+    assert (
+        codes(*server("mariadb:11.4", args, "/var/lib/mysql", texts))
+        == ["not-resumed"] * is_skipped
+    )
 
 
 @pytest.mark.parametrize(
@@ -117,15 +140,23 @@ def test_replication_that_only_an_init_script_starts(args: list[str], line: str,
         ("mysql:8.4", [], {"/etc/mysql/conf.d/a.cnf": "[mysqld]\ndatadir = /srv/data"}),
         ("postgres:17", ["-D", "/srv/data"], {}),
         ("postgres:17", ["-c", "data_directory=/srv/data"], {}),
-        ("postgres:17", ["--config-file=/a/a.conf"], {"/a/a.conf": "data_directory = '/srv/data' # moved"}),
+        (
+            "postgres:17",
+            ["--config-file=/a/a.conf"],
+            {"/a/a.conf": "data_directory = '/srv/data' # moved"},
+        ),
         ("redis:7", ["--dir", "/srv/data"], {}),
         ("redis:7", ["redis-server", "/a/a.conf"], {"/a/a.conf": "dir /srv/data"}),
         ("mongo:8", ["--dbpath=/srv/data"], {}),
         ("mongo:8", ["-f", "/a/a.conf"], {"/a/a.conf": "storage:\n  dbPath: /srv/data"}),
     ],
 )
-@pytest.mark.parametrize(("claim", "expected"), [("/srv/data", []), ("/mnt/data", ["data-not-on-claim"])])
-def test_a_data_directory(image: str, args: list[str], texts: dict[str, str], claim: str, expected: list[str]) -> None:
+@pytest.mark.parametrize(
+    ("claim", "expected"), [("/srv/data", []), ("/mnt/data", ["data-not-on-claim"])]
+)
+def test_a_data_directory(
+    image: str, args: list[str], texts: dict[str, str], claim: str, expected: list[str]
+) -> None:
     assert codes(*server(image, args, claim, texts)) == expected
 
 
@@ -147,9 +178,14 @@ def test_a_configuration_that_is_not_in_the_manifests_may_move_the_data_director
     assert codes(*(obj for obj in objects if obj["kind"] != "ConfigMap")) == []
 
 
-@pytest.mark.parametrize(("line", "expected"), [("appendonly yes", ["no-replication"]), ("replicaof a 6379", [])])
+@pytest.mark.parametrize(
+    ("line", "expected"), [("appendonly yes", ["no-replication"]), ("replicaof a 6379", [])]
+)
 def test_replication_in_a_configuration_file(line: str, expected: list[str]) -> None:
-    assert codes(*server("redis:7", ["redis-server", "/a/a.conf"], "/data", {"/a/a.conf": line}, 3)) == expected
+    assert (
+        codes(*server("redis:7", ["redis-server", "/a/a.conf"], "/data", {"/a/a.conf": line}, 3))
+        == expected
+    )
 
 
 @pytest.mark.parametrize(
@@ -163,14 +199,20 @@ def test_replication_in_a_configuration_file(line: str, expected: list[str]) -> 
         ("errors / on (shard) group_left max(limit) > 1", "vectors-never-match"),
         ("errors > 0 and on (shard) sum without (shard) (limit) > 0", "vectors-never-match"),
         ("sum by (shard, tier) (errors) / sum by (tier) (limit) > 1", "vectors-never-match"),
-        ("sum by (shard, tier) (errors) / ignoring (shard) group_left sum by (tier) (limit) > 1", ""),
+        (
+            "sum by (shard, tier) (errors) / ignoring (shard) group_left sum by (tier) (limit) > 1",
+            "",
+        ),
         ("sum(errors) / on (shard) sum(limit) > 1", ""),
         ("errors / on () group_left sum(limit) > 1", ""),
         ('errors / on (shard) label_replace(sum(limit), "shard", "a", "", "") > 1', ""),
     ],
 )
 def test_expressions(expression: str, expected: str) -> None:
-    assert codes({"groups": [{"name": "a", "rules": [{"alert": "A", "expr": expression}]}]}) == expected.split()
+    assert (
+        codes({"groups": [{"name": "a", "rules": [{"alert": "A", "expr": expression}]}]})
+        == expected.split()
+    )
 
 
 def workflow(kind: str, name: str, template: dict[str, Any], **spec: Any) -> dict[str, Any]:
@@ -181,9 +223,14 @@ def workflow(kind: str, name: str, template: dict[str, Any], **spec: Any) -> dic
 
 def test_a_template_gets_the_settings_of_all_its_callers() -> None:
     def calling(name: str) -> dict[str, Any]:
-        return {"dag": {"tasks": [{"name": "a", "templateRef": {"name": name, "template": "main"}}]}}
+        return {
+            "dag": {"tasks": [{"name": "a", "templateRef": {"name": name, "template": "main"}}]}
+        }
 
-    container = {"image": "example.com/tools:1", "command": ["kubectl", "rollout", "restart", "deploy/web"]}
+    container = {
+        "image": "example.com/tools:1",
+        "command": ["kubectl", "rollout", "restart", "deploy/web"],
+    }
     inner = workflow("WorkflowTemplate", "inner", {"container": container})
     middle = workflow("WorkflowTemplate", "middle", calling("inner"))
     settings = {"onExit": "main", "activeDeadlineSeconds": 60, "serviceAccountName": "responder"}
@@ -191,4 +238,7 @@ def test_a_template_gets_the_settings_of_all_its_callers() -> None:
     missing = ["default-service-account", "no-deadline", "no-exit-handler"]
     assert codes(inner, middle, outer) == []
     assert sorted(codes(inner, middle)) == missing
-    assert sorted(codes(inner, middle, outer, workflow("Workflow", "other", calling("inner")))) == missing
+    assert (
+        sorted(codes(inner, middle, outer, workflow("Workflow", "other", calling("inner"))))
+        == missing
+    )

@@ -9,7 +9,10 @@ from pytest_k8sha.rules.lint.linter import lint
 
 
 def codes(text: str, name: str = "input.yaml") -> list[str]:
-    return [finding.code or finding.rule.id for finding in lint(files.Texts([files.Text(name, text)])).findings]
+    return [
+        finding.code or finding.rule.id
+        for finding in lint(files.Texts([files.Text(name, text)])).findings
+    ]
 
 
 @pytest.mark.parametrize(
@@ -38,7 +41,10 @@ spec:
 @pytest.mark.parametrize(
     ("text", "expected"),
     [
-        ("apiVersion: install.istio.io/v1alpha1\nkind: IstioOperator\nspec: {profile: minimal}\n", []),
+        (
+            "apiVersion: install.istio.io/v1alpha1\nkind: IstioOperator\nspec: {profile: minimal}\n",
+            [],
+        ),
         ("apiVersion: kind.x-k8s.io/v1alpha4\nkind: Cluster\n", []),
         ("apiVersion: cluster.x-k8s.io/v1beta1\nkind: Cluster\n", ["LNT-002"]),
         ("virtual_server 10.0.0.1 443 {\n  protocol TCP\n}\n", []),
@@ -60,7 +66,9 @@ def test_yaml_configuration_may_have_any_line_ending(newline: str) -> None:
 def test_a_string_does_not_hide_a_value() -> None:
     """Helm renders a quoted number as a number. A no-break space turns a key and its value into one string."""
     assert codes("hubble: {}\noperator: {replicas: '1'}\n") == ["one-replica"]
-    assert codes("sync:\n  toHost:\n    pods:\n      enabled:\xa0true\n") == ["wrong-type:sync.toHost.pods"]
+    assert codes("sync:\n  toHost:\n    pods:\n      enabled:\xa0true\n") == [
+        "wrong-type:sync.toHost.pods"
+    ]
 
 
 @pytest.mark.parametrize(

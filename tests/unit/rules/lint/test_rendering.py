@@ -56,16 +56,28 @@ def linted(folder: Path) -> Result:
 
 
 def places(result: Result, folder: Path, rule: str) -> list[str]:
-    return sorted(f"{Path(f.path).relative_to(folder)}:{f.line}" for f in result.findings if f.rule.id == rule)
+    return sorted(
+        f"{Path(f.path).relative_to(folder)}:{f.line}" for f in result.findings if f.rule.id == rule
+    )
 
 
 def unrendered(result: Result) -> list[str]:
-    return [Path(entry.name).name for entry in result.skipped if entry.type in {"chart", "kustomization"}]
+    return [
+        Path(entry.name).name
+        for entry in result.skipped
+        if entry.type in {"chart", "kustomization"}
+    ]
 
 
 def flux(name: str, kind: str = "Kustomization", **spec: Any) -> str:
-    version = "kustomize.toolkit.fluxcd.io/v1" if kind == "Kustomization" else "helm.toolkit.fluxcd.io/v2"
-    spec = {"interval": "5m", **({"sourceRef": SOURCE, "prune": True} if kind == "Kustomization" else {}), **spec}
+    version = (
+        "kustomize.toolkit.fluxcd.io/v1" if kind == "Kustomization" else "helm.toolkit.fluxcd.io/v2"
+    )
+    spec = {
+        "interval": "5m",
+        **({"sourceRef": SOURCE, "prune": True} if kind == "Kustomization" else {}),
+        **spec,
+    }
     metadata = f"{{name: {name}, namespace: flux-system}}"
     return f"---\napiVersion: {version}\nkind: {kind}\nmetadata: {metadata}\nspec: {json.dumps(spec)}\n"
 
@@ -88,7 +100,9 @@ def test_overlays_are_linted_apart_and_a_finding_is_where_its_value_is_set(tmp_p
     assert places(result, folder, "AVL-WRK-002") == ["eu/kustomization.yaml:2", "prod/more.yaml:5"]
     assert places(result, folder, "AVL-WRK-004") == ["base/web.yaml:12"]
     assert (result.objects, places(result, folder, "LNT-002")) == (4, [])
-    written(folder, base__web_yaml=WEB.replace("replicas: 1", "replicas: 1  # k8sha: allow AVL-WRK-001"))
+    written(
+        folder, base__web_yaml=WEB.replace("replicas: 1", "replicas: 1  # k8sha: allow AVL-WRK-001")
+    )
     assert places(linted(folder), folder, "AVL-WRK-001") == []
 
 
@@ -144,7 +158,8 @@ def test_nothing_is_rendered_that_could_fetch_or_run_a_plugin(tmp_path: Path, fi
     )
     if "patch.yaml" in fields:
         written(
-            folder, base__patch_yaml="apiVersion: builtin\nkind: PatchTransformer\npath: https://git.example.com/a\n"
+            folder,
+            base__patch_yaml="apiVersion: builtin\nkind: PatchTransformer\npath: https://git.example.com/a\n",
         )
     if "plugin.yaml" in fields:
         written(folder, base__plugin_yaml="apiVersion: example.com/v1\nkind: Decrypt\n")
@@ -154,7 +169,9 @@ def test_nothing_is_rendered_that_could_fetch_or_run_a_plugin(tmp_path: Path, fi
 
 @pytest.mark.usefixtures("no_program_runs")
 def test_a_missing_resource_is_an_error_unless_git_ignores_it(tmp_path: Path) -> None:
-    folder = written(tmp_path, kustomization_yaml="resources:\n- web.yaml\n- secret.yaml\n", web_yaml=WEB)
+    folder = written(
+        tmp_path, kustomization_yaml="resources:\n- web.yaml\n- secret.yaml\n", web_yaml=WEB
+    )
     assert places(linted(folder), folder, "LNT-001") == ["kustomization.yaml:3"]
     (folder / ".gitignore").write_text("secret*\n")
     assert places(linted(folder), folder, "LNT-001") == []
@@ -177,7 +194,10 @@ def test_a_chart_is_rendered_once_and_a_finding_is_in_its_template(tmp_path: Pat
         **{"web__values.schema.json": '{"$ref": "file:///no/such/schema.json"}'},
     )
     result = linted(folder)
-    assert places(result, folder, "AVL-WRK-001") == ["web/charts/db/templates/db.yaml:6", "web/templates/web.yaml:7"]
+    assert places(result, folder, "AVL-WRK-001") == [
+        "web/charts/db/templates/db.yaml:6",
+        "web/templates/web.yaml:7",
+    ]
     assert (sorted(unrendered(result)), result.unreadable, "hunter2" in str(result)) == (
         ["common", "needy"],
         False,
@@ -187,17 +207,27 @@ def test_a_chart_is_rendered_once_and_a_finding_is_in_its_template(tmp_path: Pat
 
 @pytest.mark.parametrize(("name", "value"), [("OUTPUT_SIZE", 10), ("TIMEOUT", 0.0001)])
 @pytest.mark.usefixtures("kustomize")
-def test_a_program_has_limits(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, name: str, value: float) -> None:
+def test_a_program_has_limits(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, name: str, value: float
+) -> None:
     monkeypatch.setattr(renderers, name, value)
-    result = linted(written(tmp_path, kustomization_yaml="namePrefix: a\nresources: [web.yaml]\n", web_yaml=WEB))
+    result = linted(
+        written(tmp_path, kustomization_yaml="namePrefix: a\nresources: [web.yaml]\n", web_yaml=WEB)
+    )
     assert (unrendered(result), result.findings) == ([tmp_path.name], [])
 
 
 @pytest.mark.usefixtures("kustomize")
 def test_what_a_flux_cluster_deploys_belongs_together(tmp_path: Path) -> None:
     """With its namespace and variables. What is not known makes nothing missing, and is no error."""
-    apps = flux("apps", path="./apps", targetNamespace="shop", postBuild={"substitute": {"count": "2"}})
-    cluster = flux("flux-system", path="./cluster") + apps + flux("edge", path="./edge", targetNamespace="shop")
+    apps = flux(
+        "apps", path="./apps", targetNamespace="shop", postBuild={"substitute": {"count": "2"}}
+    )
+    cluster = (
+        flux("flux-system", path="./cluster")
+        + apps
+        + flux("edge", path="./edge", targetNamespace="shop")
+    )
     folder = written(
         tmp_path,
         **{"cluster__flux-system__kustomization_yaml": "resources: [sync.yaml]\n"},
@@ -207,11 +237,21 @@ def test_what_a_flux_cluster_deploys_belongs_together(tmp_path: Path) -> None:
         edge__services_yaml=SERVICE % ("web", "web") + "---\n" + SERVICE % ("typo", "wbe"),
     )
     result = linted(folder)
-    assert [str(f.object) for f in result.findings if f.rule.id == "AVL-SEL-001"] == ["Service shop/typo"]
+    assert [str(f.object) for f in result.findings if f.rule.id == "AVL-SEL-001"] == [
+        "Service shop/typo"
+    ]
     assert places(result, folder, "AVL-WRK-002") == ["apps/web.yaml:6"]
-    assert (result.objects, [entry for entry in result.skipped if entry.type == "release"]) == (6, [])
+    assert (result.objects, [entry for entry in result.skipped if entry.type == "release"]) == (
+        6,
+        [],
+    )
 
-    written(folder, cluster__other_yaml=flux("other", path=".", sourceRef={"kind": "OCIRepository", "name": "a"}))
+    written(
+        folder,
+        cluster__other_yaml=flux(
+            "other", path=".", sourceRef={"kind": "OCIRepository", "name": "a"}
+        ),
+    )
     assert places(linted(folder), folder, "AVL-SEL-001") == []
     written(folder, apps__web_yaml=WEB.replace("replicas: 1", "replicas: ${unknown}"))
     assert [f for f in linted(folder).findings if f.severity == "error"] == []
@@ -221,10 +261,18 @@ def test_what_a_flux_cluster_deploys_belongs_together(tmp_path: Path) -> None:
 def test_a_release_renders_its_local_chart_with_its_values(tmp_path: Path, tool: str) -> None:
     program("helm")
     chart = {"spec": {"chart": "./charts/web", "sourceRef": SOURCE}}
-    release = flux("web", "HelmRelease", chart=chart, targetNamespace="shop", values={"replicas": 2})
+    release = flux(
+        "web", "HelmRelease", chart=chart, targetNamespace="shop", values={"replicas": 2}
+    )
     if tool == "Argo CD":
-        source = {"repoURL": "https://git.example.com/a", "path": "charts/web", "helm": {"values": "replicas: 2"}}
-        spec = json.dumps({"project": "default", "source": source, "destination": {"namespace": "shop"}})
+        source = {
+            "repoURL": "https://git.example.com/a",
+            "path": "charts/web",
+            "helm": {"values": "replicas: 2"},
+        }
+        spec = json.dumps(
+            {"project": "default", "source": source, "destination": {"namespace": "shop"}}
+        )
         release = f"apiVersion: argoproj.io/v1alpha1\nkind: Application\nmetadata: {{name: web}}\nspec: {spec}\n"
     folder = written(
         tmp_path,
@@ -233,7 +281,9 @@ def test_a_release_renders_its_local_chart_with_its_values(tmp_path: Path, tool:
         charts__web__values_yaml="replicas: 1\n",
         charts__web__templates__web_yaml=TEMPLATE,
     )
-    found = {(f.rule.id, str(f.object)) for f in linted(folder).findings if f.field == "spec.replicas"}
+    found = {
+        (f.rule.id, str(f.object)) for f in linted(folder).findings if f.field == "spec.replicas"
+    }
     assert found == {("AVL-WRK-002", "Deployment shop/web")}
 
 
@@ -269,10 +319,14 @@ def test_a_local_file_is_linted_without_rendering_unless_it_may_change(
 
 
 @pytest.mark.parametrize(("value", "is_refused"), [('""', False), ("Not_Valid", True)])
-def test_an_empty_default_value_proves_no_fault(tmp_path: Path, value: str, is_refused: bool) -> None:
+def test_an_empty_default_value_proves_no_fault(
+    tmp_path: Path, value: str, is_refused: bool
+) -> None:
     program("helm")
     template = WEB.replace("- name: web", "- name: {{ .Values.name | quote }}")
-    folder = written(tmp_path, Chart_yaml=CHART, values_yaml=f"name: {value}\n", templates__web_yaml=template)
+    folder = written(
+        tmp_path, Chart_yaml=CHART, values_yaml=f"name: {value}\n", templates__web_yaml=template
+    )
     result = linted(folder)
     assert bool(places(result, folder, "LNT-002")) == is_refused
     assert any(entry.reason == NEEDS_VALUE for entry in result.skipped) != is_refused
@@ -287,7 +341,9 @@ def test_a_chart_that_needs_a_value_gets_those_of_its_first_test(tmp_path: Path)
     assert places(linted(folder), folder, "AVL-WRK-001") == ["templates/web.yaml:7"]
 
 
-def test_a_base_of_many_overlays_is_parsed_once(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_base_of_many_overlays_is_parsed_once(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     base, texts = "resources: [web.yaml]\n", list[str]()
     overlays = {f"{name}/kustomization.yaml": "resources: [../base]\n" for name in "abc"}
     for name, text in {"base/kustomization.yaml": base, "base/web.yaml": WEB, **overlays}.items():

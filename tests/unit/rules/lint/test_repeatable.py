@@ -27,15 +27,25 @@ def set_ups():
     """Yields the objects of each mutant that has any, on top of its base where that is a file of manifests."""
     fixtures, loaded = bundled("fixtures"), {}
     groups = [(fixtures / "workloads", mutants.load([fixtures / "mutants"]))]
-    groups += [(system.fixtures, mutants.of_system(system)) for system in systems() if system.built_in]
+    groups += [
+        (system.fixtures, mutants.of_system(system)) for system in systems() if system.built_in
+    ]
     for folder, listed in groups:
         for name, mutant in listed.items():
             template = fixtures / "tenants" / mutant.base
-            files = sorted(template.glob("*.yaml")) if mutant.suite == "tenancy" else [folder / f"{mutant.base}.yaml"]
+            files = (
+                sorted(template.glob("*.yaml"))
+                if mutant.suite == "tenancy"
+                else [folder / f"{mutant.base}.yaml"]
+            )
             key = tuple(file for file in files if file.exists() and file.name != "tenant.yaml")
             if key not in loaded:
-                names = {name for file in key for name in re.findall(r"\$\{(\w+)\}", file.read_text())}
-                loaded[key] = manifests.load(key, dict.fromkeys(names, "shop") | VALUES) if key else []
+                names = {
+                    name for file in key for name in re.findall(r"\$\{(\w+)\}", file.read_text())
+                }
+                loaded[key] = (
+                    manifests.load(key, dict.fromkeys(names, "shop") | VALUES) if key else []
+                )
             if mutant.patch or mutant.overlay:
                 with suppress(ValueError):  # a test builds its base
                     objects = manifests.substitute(mutant.changed(loaded[key]), VALUES)
@@ -43,7 +53,13 @@ def set_ups():
                         name,
                         list(
                             {
-                                json.dumps([o["kind"], o["metadata"].get("namespace"), o["metadata"].get("name")]): o
+                                json.dumps(
+                                    [
+                                        o["kind"],
+                                        o["metadata"].get("namespace"),
+                                        o["metadata"].get("name"),
+                                    ]
+                                ): o
                                 for o in objects
                             }.values()
                         ),
@@ -53,11 +69,17 @@ def set_ups():
 def findings(objects, rng):
     documents = [json.dumps(obj, default=str) for obj in rng.sample(objects, len(objects))]
     result = lint(Texts([Text("all.yaml", "\n---\n".join(documents))]), namespace="shop")
-    first_lines = [sum(len(d.splitlines()) + 1 for d in documents[:number]) + 1 for number in range(len(documents))]
-    owners = {line: json.loads(document) for line, document in zip(first_lines, documents, strict=True)}
+    first_lines = [
+        sum(len(d.splitlines()) + 1 for d in documents[:number]) + 1
+        for number in range(len(documents))
+    ]
+    owners = {
+        line: json.loads(document) for line, document in zip(first_lines, documents, strict=True)
+    }
 
     def name(finding):
-        if not finding.line or finding.code == "unbounded-resources":  # shown at the first quota of the namespace
+        # shown at the first quota of the namespace.
+        if not finding.line or finding.code == "unbounded-resources":
             return ""
         return f"{owners[finding.line]['kind']} {owners[finding.line]['metadata'].get('name')}"
 
@@ -72,10 +94,16 @@ def test_findings_of_all_mutants_repeat(tmp_path):
     root = Path(__file__).parents[4]
     command = [sys.executable, "-m", "tests.unit.rules.lint.test_repeatable", inputs]
     first, second = (
-        json.loads(processes.run(command, timeout=300, cwd=root, env={**os.environ, "PYTHONHASHSEED": seed}).stdout)
+        json.loads(
+            processes.run(
+                command, timeout=300, cwd=root, env={**os.environ, "PYTHONHASHSEED": seed}
+            ).stdout
+        )
         for seed in ("1", "2")
     )
-    assert {name: (first[name], second[name]) for name in first if first[name] != second[name]} == {}
+    assert {
+        name: (first[name], second[name]) for name in first if first[name] != second[name]
+    } == {}
     rules = {finding[0] for listed in first.values() for finding in listed}
     print(len(first), "mutants,", sum(map(len, first.values())), "findings,", len(rules), "rules")  # noqa: T201
     assert len(first) >= 200

@@ -27,8 +27,12 @@ def service(place: str) -> str:
 
 
 def gateway(name: str, namespaces: str) -> str:
-    listener = f"{{name: web, port: 80, protocol: HTTP, allowedRoutes: {{namespaces: {namespaces}}}}}"
-    return document(API, "Gateway", f"infra/{name}", f"{{gatewayClassName: envoy, listeners: [{listener}]}}")
+    listener = (
+        f"{{name: web, port: 80, protocol: HTTP, allowedRoutes: {{namespaces: {namespaces}}}}}"
+    )
+    return document(
+        API, "Gateway", f"infra/{name}", f"{{gatewayClassName: envoy, listeners: [{listener}]}}"
+    )
 
 
 @pytest.mark.parametrize(
@@ -39,14 +43,22 @@ def gateway(name: str, namespaces: str) -> str:
         (route() + service("shop/shop"), ["missing-service:shop/web"]),
         (route(api_version="policy.linkerd.io/v1beta3") + service("shop/shop"), []),
         (route("name: web, namespace: bank") + service("shop/web"), []),
-        (route("name: web, namespace: bank") + service("bank/web"), ["missing-reference-grant:bank/web"]),
+        (
+            route("name: web, namespace: bank") + service("bank/web"),
+            ["missing-reference-grant:bank/web"],
+        ),
         (route() + gateway("egde", "{from: All}"), ["missing-parent:infra/edge"]),
         (route() + gateway("edge", "{from: Same}"), ["route-not-allowed:infra/edge"]),
         (route(place="web") + gateway("edge", "{from: Same}"), []),
-        (route() + gateway("edge", "{from: Selector, selector: {matchLabels: {public: 'yes'}}}"), []),
+        (
+            route() + gateway("edge", "{from: Selector, selector: {matchLabels: {public: 'yes'}}}"),
+            [],
+        ),
     ],
 )
 def test_only_what_the_manifests_show_fails(text: str, codes: list[str]) -> None:
     """The Gateway, the Service, the grant and the labels of the namespace may all be in other manifests."""
     applied = ManifestSet(objects.read(Text("routes.yaml", text)).manifests, "default")
-    assert [result.code for result in route_rules.references(applied) if result.ok is False] == codes
+    assert [
+        result.code for result in route_rules.references(applied) if result.ok is False
+    ] == codes

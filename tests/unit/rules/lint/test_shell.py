@@ -38,27 +38,42 @@ pytestmark = linux_scripts
         ('exec 3<>/dev/a; [ -n "$X" 2>/dev/null ]', "[", "X"),
         ("f() { a; }; B=1 f $X", "a", "X"),
         ("a <<EOF\n  $X\nEOF", "a", "X"),
-        ("f() { a; }; b; f; P=/bin/c; $P; sh -ec 'd $X'; command -v e", "b a c sh d command", "P X"),
+        (
+            "f() { a; }; b; f; P=/bin/c; $P; sh -ec 'd $X'; command -v e",
+            "b a c sh d command",
+            "P X",
+        ),
     ],
 )
 def test_commands_and_expanded_variables(text: str, programs: str, variables: str) -> None:
     commands = shell.parse(text)
     assert commands is not None
-    assert [command.program for command in commands if command.program] == re.findall(r"\{\{.*?\}\}|\S+", programs)
-    assert [name for c in commands for name in (*c.variables, *c.input_variables)] == variables.split()
+    assert [command.program for command in commands if command.program] == re.findall(
+        r"\{\{.*?\}\}|\S+", programs
+    )
+    assert [
+        name for c in commands for name in (*c.variables, *c.input_variables)
+    ] == variables.split()
 
 
-@pytest.mark.parametrize("text", ["a 'b", 'a "$(b"', "if a; then b", "a; fi", "a <<EOF\nb", "$(" * 50, '"${' * 50])
+@pytest.mark.parametrize(
+    "text", ["a 'b", 'a "$(b"', "if a; then b", "a; fi", "a <<EOF\nb", "$(" * 50, '"${' * 50]
+)
 def test_broken_syntax_gives_no_commands(text: str) -> None:
     assert shell.parse(text) is None
 
 
 def test_lines_count_from_characters_not_bytes() -> None:
     commands = shell.parse("a '✓✓✓'\nb ü \\\n c\nsh -c '\nd'") or ()
-    assert [(c.line, c.arguments) for c in commands if c.program in {"b", "d"}] == [(1, ["b", "ü", "c"]), (4, ["d"])]
+    assert [(c.line, c.arguments) for c in commands if c.program in {"b", "d"}] == [
+        (1, ["b", "ü", "c"]),
+        (4, ["d"]),
+    ]
 
 
-@pytest.mark.parametrize("text", ["a|" * 90_000, ("x=(" + "a" * 40) * 3900, "a) " * 3900, "a <<E " * 500], ids=len)
+@pytest.mark.parametrize(
+    "text", ["a|" * 90_000, ("x=(" + "a" * 40) * 3900, "a) " * 3900, "a <<E " * 500], ids=len
+)
 def test_a_text_that_is_slow_to_parse_is_refused(text: str) -> None:
     assert shell.parse(text) is None
 
@@ -140,12 +155,18 @@ SCRIPTS = [
 
 
 @pytest.mark.parametrize("text", SCRIPTS)
-def test_a_hidden_failure_is_reported_exactly_if_bash_exits_with_0(text: str, tmp_path: Path) -> None:
+def test_a_hidden_failure_is_reported_exactly_if_bash_exits_with_0(
+    text: str, tmp_path: Path
+) -> None:
     """The script really runs, with a ``pg_dump`` that fails."""
     if not (bash := shutil.which("bash")):
         pytest.skip("not run: bash is not installed")
     (tmp_path / "pg_dump").symlink_to(shutil.which("false") or "")
     environment = {"PATH": f"{tmp_path}{os.pathsep}{os.defpath}"}
-    code = processes.run([bash, "-c", text], timeout=30, env=environment, cwd=tmp_path, check=False).code
-    mistakes = list(backups.script_mistakes(script_of(["bash", "-c", text], [FieldPath({})] * 3, "command")))
+    code = processes.run(
+        [bash, "-c", text], timeout=30, env=environment, cwd=tmp_path, check=False
+    ).code
+    mistakes = list(
+        backups.script_mistakes(script_of(["bash", "-c", text], [FieldPath({})] * 3, "command"))
+    )
     assert bool(mistakes) == (code == 0)

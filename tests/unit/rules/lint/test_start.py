@@ -46,21 +46,41 @@ print(*sys.modules, file=sys.stderr)
 
 
 def test_plain_manifests_import_no_parser_and_no_rules_of_other_kinds() -> None:
-    output = subprocess.run([sys.executable, "-c", PROGRAM], input=PLAIN, text=True, capture_output=True, check=True)
-    optional = {f"{system.package}.lint_rules" for system, _ in LINT_RULES.items() if terms_of(system)}
+    output = subprocess.run(
+        [sys.executable, "-c", PROGRAM], input=PLAIN, text=True, capture_output=True, check=True
+    )
+    optional = {
+        f"{system.package}.lint_rules" for system, _ in LINT_RULES.items() if terms_of(system)
+    }
     assert "pytest_k8sha.systems.istio.lint_rules" in optional
-    assert {*output.stdout.split()} & {"promql_parser", "tree_sitter", "pydantic", *optional} == set()
+    assert {*output.stdout.split()} & {
+        "promql_parser",
+        "tree_sitter",
+        "pydantic",
+        *optional,
+    } == set()
 
 
-def test_a_folder_of_plain_manifests_imports_nothing_for_threads_programs_or_hashes(tmp_path: Path) -> None:
+def test_a_folder_of_plain_manifests_imports_nothing_for_threads_programs_or_hashes(
+    tmp_path: Path,
+) -> None:
     (tmp_path / "web.yaml").write_text(PLAIN)
     command = [sys.executable, "-c", COMMAND, "lint", str(tmp_path)]
-    modules = {*subprocess.run(command, text=True, capture_output=True, check=False, cwd=tmp_path).stderr.split()}
+    modules = {
+        *subprocess.run(
+            command, text=True, capture_output=True, check=False, cwd=tmp_path
+        ).stderr.split()
+    }
     assert "pytest_k8sha.rules.lint.output" in modules
-    assert modules & {"concurrent.futures", "logging", "subprocess", "ctypes", "hashlib", "zoneinfo"} == set()
+    assert (
+        modules & {"concurrent.futures", "logging", "subprocess", "ctypes", "hashlib", "zoneinfo"}
+        == set()
+    )
 
 
-def test_a_script_with_the_signs_of_an_anchor_and_an_alias_is_parsed_once(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_script_with_the_signs_of_an_anchor_and_an_alias_is_parsed_once(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
     parsers = Mock(wraps=parser._FAST_PARSER)
     monkeypatch.setattr(parser, "_FAST_PARSER", parsers)
     documents, mistakes = tree.parse("command: cd /data && rm *.tmp")
@@ -77,15 +97,28 @@ def test_a_custom_resource_imports_only_the_checks_of_its_own_system(tmp_path: P
     assert systems == {"thanos", "prometheus"}  # the first uses the second
     assert "pydantic" not in modules
     assert any(
-        finding.get("object", {}).get("kind") == "ThanosRuler" for finding in json.loads(output.stdout)["findings"]
+        finding.get("object", {}).get("kind") == "ThanosRuler"
+        for finding in json.loads(output.stdout)["findings"]
     )
 
 
 def test_the_terms_of_a_system_cover_its_own_kinds() -> None:
     """The other groups are those whose objects a rule judges only if they name the system."""
-    others = {"cert-manager.io", "types.kubefed.io", "helm.toolkit.fluxcd.io", "argoproj.io", "monitoring.coreos.com"}
+    others = {
+        "cert-manager.io",
+        "types.kubefed.io",
+        "helm.toolkit.fluxcd.io",
+        "argoproj.io",
+        "monitoring.coreos.com",
+    }
     for system, rules in LINT_RULES.items():
         if terms := terms_of(system):
             assert rules == LintRules(objects=rules.objects), system.name
-            groups = {group for group, _ in rules.objects if "." in group and not group.endswith(".k8s.io")} - others
-            assert [group for group in groups if not any(term in group for term in terms)] == [], system.name
+            groups = {
+                group
+                for group, _ in rules.objects
+                if "." in group and not group.endswith(".k8s.io")
+            } - others
+            assert [group for group in groups if not any(term in group for term in terms)] == [], (
+                system.name
+            )

@@ -22,7 +22,10 @@ from tests.unit.rules.lint.test_lint import _fields
 
 RULES = [rule for rule in reference.rules() if "LNT-005" <= rule.id <= "LNT-019"]
 
-GOOD = {path.stem: path.read_text() for path in (Path(__file__).parents[2] / "data/lint/stateful").iterdir()}
+GOOD = {
+    path.stem: path.read_text()
+    for path in (Path(__file__).parents[2] / "data/lint/stateful").iterdir()
+}
 
 
 def findings(texts: dict[str, str]) -> list[LintFinding]:
@@ -55,36 +58,154 @@ _ADDRESS = "http://objects-{0...3}.objects.shop.svc.cluster.local:9000"
 # The rule, severity and cause code; a text in the line of the finding; the file; pairs of old and new text.
 MISTAKES = [
     ("LNT-005 error no-pipefail", "pg_dump orders", "postgres", "set -eo pipefail", "set -e"),
-    ("LNT-005 error failure-ignored", "pg_dump orders", "postgres", "set -eo pipefail", "set -o pipefail"),
+    (
+        "LNT-005 error failure-ignored",
+        "pg_dump orders",
+        "postgres",
+        "set -eo pipefail",
+        "set -o pipefail",
+    ),
     ("LNT-005 error no-pipefail", "pg_dumpall", "storage", "-o, pipefail, ", ""),
     ("LNT-006 error missing-program:aws", "aws s3", "postgres", 'echo "wrote', 'aws s3 cp "'),
-    ("LNT-006 warning missing-program:mc", "mc cp", "postgres", 'echo "wrote $target"', "if true; then mc cp; fi"),
-    ("LNT-006 error missing-program:hostname", "readinessProbe", "mysql", '"$HOSTNAME"', "`hostname`"),
-    ("LNT-006 error missing-program:mysqldump", "mysqldump", "mysql", "[mariadb-dump", "[mysqldump"),
+    (
+        "LNT-006 warning missing-program:mc",
+        "mc cp",
+        "postgres",
+        'echo "wrote $target"',
+        "if true; then mc cp; fi",
+    ),
+    (
+        "LNT-006 error missing-program:hostname",
+        "readinessProbe",
+        "mysql",
+        '"$HOSTNAME"',
+        "`hostname`",
+    ),
+    (
+        "LNT-006 error missing-program:mysqldump",
+        "mysqldump",
+        "mysql",
+        "[mariadb-dump",
+        "[mysqldump",
+    ),
     ("LNT-006 error missing-program:bash", "livenessProbe", "redis", "[sh, -c", "[bash, -c"),
-    ("LNT-006 error missing-program:mongo", "readinessProbe", "mongodb", "mongo:5.0", "mongo", "cvallance", "other"),
-    ("LNT-007 error defined-later:POSTGRES_PASSWORD", "URL", "postgres", _URL, "", _PASSWORD, _URL + _PASSWORD),
-    ("LNT-007 error no-shell:MYSQL_ROOT_PASSWORD", "readiness", "mysql", _PROBE, '[mysql, "-p${MYSQL_ROOT_PASSWORD}"]'),
-    ("LNT-007 error empty-in-probe:MYSQL_ROOT_PASSWORD", "readi", "mysql", _PROBE, "[mysql, -p$(MYSQL_ROOT_PASSWORD)]"),
-    ("LNT-008 warning undefined-variable:SEVRER", "bgsave", "redis", '"$SERVER" bgsave', '"$SEVRER" bgsave'),
-    ("LNT-008 warning undefined-variable:MYSQL_ROOT_PASSWORD", "127", "mysql", _FOLLOWER_ENV, _FOLLOWER_ENV + "2"),
+    (
+        "LNT-006 error missing-program:mongo",
+        "readinessProbe",
+        "mongodb",
+        "mongo:5.0",
+        "mongo",
+        "cvallance",
+        "other",
+    ),
+    (
+        "LNT-007 error defined-later:POSTGRES_PASSWORD",
+        "URL",
+        "postgres",
+        _URL,
+        "",
+        _PASSWORD,
+        _URL + _PASSWORD,
+    ),
+    (
+        "LNT-007 error no-shell:MYSQL_ROOT_PASSWORD",
+        "readiness",
+        "mysql",
+        _PROBE,
+        '[mysql, "-p${MYSQL_ROOT_PASSWORD}"]',
+    ),
+    (
+        "LNT-007 error empty-in-probe:MYSQL_ROOT_PASSWORD",
+        "readi",
+        "mysql",
+        _PROBE,
+        "[mysql, -p$(MYSQL_ROOT_PASSWORD)]",
+    ),
+    (
+        "LNT-008 warning undefined-variable:SEVRER",
+        "bgsave",
+        "redis",
+        '"$SERVER" bgsave',
+        '"$SEVRER" bgsave',
+    ),
+    (
+        "LNT-008 warning undefined-variable:MYSQL_ROOT_PASSWORD",
+        "127",
+        "mysql",
+        _FOLLOWER_ENV,
+        _FOLLOWER_ENV + "2",
+    ),
     ("LNT-009 warning traced-secret:STREAM_PASSWORD", "pg_basebackup", "postgres", "-eu,", "-eux,"),
-    ("LNT-010 warning compares-with-itself", "until", "redis", '"$before"', '"$(redis-cli -h $SERVER lastsave)"'),
-    ("LNT-010 note no-deadline", "jobTemplate", "postgres", "      activeDeadlineSeconds: 3600\n", ""),
+    (
+        "LNT-010 warning compares-with-itself",
+        "until",
+        "redis",
+        '"$before"',
+        '"$(redis-cli -h $SERVER lastsave)"',
+    ),
+    (
+        "LNT-010 note no-deadline",
+        "jobTemplate",
+        "postgres",
+        "      activeDeadlineSeconds: 3600\n",
+        "",
+    ),
     ("LNT-011 error dump-not-kept", "pg_dump orders", "postgres", '"/dumps/', '"/tmp/'),
-    ("LNT-011 error dump-not-kept", "--rdb", "redis", "persistentVolumeClaim: {claimName: dumps}", "emptyDir: {}"),
-    ("LNT-011 warning dump-from-any-member", "pg_dump orders", "postgres", "value: orders-0.", "value: "),
+    (
+        "LNT-011 error dump-not-kept",
+        "--rdb",
+        "redis",
+        "persistentVolumeClaim: {claimName: dumps}",
+        "emptyDir: {}",
+    ),
+    (
+        "LNT-011 warning dump-from-any-member",
+        "pg_dump orders",
+        "postgres",
+        "value: orders-0.",
+        "value: ",
+    ),
     ("LNT-011 note no-routines", "mariadb-dump", "mysql", " --routines, --events,", ""),
     ("LNT-011 note no-single-transaction", "mariadb-dump", "mysql", " --single-transaction,", ""),
     ("LNT-011 warning no-backup-target", "task:", "storage", "s3://volumes@eu-west-1/", ""),
-    ("LNT-011 warning selects-no-data", "backup: nightly", "storage", "backup: daily", "backup: nightly"),
-    ("LNT-011 warning unknown-container", "container: db", "storage", "container: postgres", "container: db"),
+    (
+        "LNT-011 warning selects-no-data",
+        "backup: nightly",
+        "storage",
+        "backup: daily",
+        "backup: nightly",
+    ),
+    (
+        "LNT-011 warning unknown-container",
+        "container: db",
+        "storage",
+        "container: postgres",
+        "container: db",
+    ),
     ("LNT-012 note missing-permission:watch,volumesnapshots", " wait ", "mongodb", " watch,", ""),
-    ("LNT-012 warning missing-permission:list,volumesnapshots", " get ", "mongodb", "create, list,", "create, get,"),
-    ("LNT-012 warning missing-permission:list,pods", "members", "mongodb", "verbs: [list]", "verbs: [get]"),
+    (
+        "LNT-012 warning missing-permission:list,volumesnapshots",
+        " get ",
+        "mongodb",
+        "create, list,",
+        "create, get,",
+    ),
+    (
+        "LNT-012 warning missing-permission:list,pods",
+        "members",
+        "mongodb",
+        "verbs: [list]",
+        "verbs: [get]",
+    ),
     ("LNT-013 warning prunes-all-snapshots", "xargs", "mongodb", " -l app=carts", ""),
     ("LNT-013 warning snapshots-retained", "xargs", "mongodb", "Policy: Delete", "Policy: Retain"),
-    ("LNT-014 error entrypoint-bypassed", "--replSet", "mongodb", "args: [mongod", "command: [mongod"),
+    (
+        "LNT-014 error entrypoint-bypassed",
+        "--replSet",
+        "mongodb",
+        "args: [mongod",
+        "command: [mongod",
+    ),
     (
         "LNT-014 error file-not-read:postgresql.conf",
         "/settings}",
@@ -92,12 +213,48 @@ MISTAKES = [
         "config_file=/settings/postgresql.conf",
         "a=b",
     ),
-    ("LNT-014 error file-not-read:custom.cnf", "/etc/conf.d", "mysql", "/etc/mysql/conf.d", "/etc/conf.d"),
-    ("LNT-014 error settings-not-read", "data:", "storage", "default-setting.yaml:", "settings.yaml:"),
-    ("LNT-014 error unknown-setting:nodeDrainPolicy", "nodeDrain", "storage", "node-drain-policy", "nodeDrainPolicy"),
-    ("LNT-014 warning removed-setting:backup-target", "block-if", "storage", "node-drain-policy", "backup-target"),
-    ("LNT-014 warning unknown-parameter:numberOfReplica", "xfs", "storage", "numberOfReplicas", "numberOfReplica"),
-    ("LNT-014 warning class-replaced", "name: longhorn}", "storage", "name: replicated", "name: longhorn"),
+    (
+        "LNT-014 error file-not-read:custom.cnf",
+        "/etc/conf.d",
+        "mysql",
+        "/etc/mysql/conf.d",
+        "/etc/conf.d",
+    ),
+    (
+        "LNT-014 error settings-not-read",
+        "data:",
+        "storage",
+        "default-setting.yaml:",
+        "settings.yaml:",
+    ),
+    (
+        "LNT-014 error unknown-setting:nodeDrainPolicy",
+        "nodeDrain",
+        "storage",
+        "node-drain-policy",
+        "nodeDrainPolicy",
+    ),
+    (
+        "LNT-014 warning removed-setting:backup-target",
+        "block-if",
+        "storage",
+        "node-drain-policy",
+        "backup-target",
+    ),
+    (
+        "LNT-014 warning unknown-parameter:numberOfReplica",
+        "xfs",
+        "storage",
+        "numberOfReplicas",
+        "numberOfReplica",
+    ),
+    (
+        "LNT-014 warning class-replaced",
+        "name: longhorn}",
+        "storage",
+        "name: replicated",
+        "name: longhorn",
+    ),
     (
         "LNT-014 note removed-setting:pgHealthCheckTimeout",
         "pgH",
@@ -105,12 +262,36 @@ MISTAKES = [
         "managePodBudgets: true",
         "pgHealthCheckTimeout: 0",
     ),
-    ("LNT-015 error clone-not-used", "pg_basebackup", "postgres", "-D /volume/cluster", "-D /volume"),
-    ("LNT-015 error data-not-on-claim", "/var/lib/redis", "redis", "mountPath: /data", "mountPath: /var/lib/redis"),
+    (
+        "LNT-015 error clone-not-used",
+        "pg_basebackup",
+        "postgres",
+        "-D /volume/cluster",
+        "-D /volume",
+    ),
+    (
+        "LNT-015 error data-not-on-claim",
+        "/var/lib/redis",
+        "redis",
+        "mountPath: /data",
+        "mountPath: /var/lib/redis",
+    ),
     ("LNT-015 warning data-not-on-claim", "mountPath: /data}", "mongodb", "/data/db", "/data"),
     ("LNT-015 error data-not-on-claim", "args:", "minio", "mountPath: /drive", "mountPath: /data"),
-    ("LNT-016 warning two-passwords", "pg_basebackup", "postgres", 'PGPASSWORD="$STREAM', 'PGPASSWORD="$ADMIN'),
-    ("LNT-016 warning user-not-created:streamer", "pg_basebackup", "postgres", "CREATE ROLE", "ALTER ROLE"),
+    (
+        "LNT-016 warning two-passwords",
+        "pg_basebackup",
+        "postgres",
+        'PGPASSWORD="$STREAM',
+        'PGPASSWORD="$ADMIN',
+    ),
+    (
+        "LNT-016 warning user-not-created:streamer",
+        "pg_basebackup",
+        "postgres",
+        "CREATE ROLE",
+        "ALTER ROLE",
+    ),
     (
         "LNT-016 warning replication-not-allowed",
         "pg_baseb",
@@ -136,15 +317,41 @@ MISTAKES = [
     ("LNT-017 error two-dots", "args:", "minio", "{0...3}", "{0..3}"),
     ("LNT-017 warning other-namespace", "args:", "minio", ".shop.svc", ".default.svc"),
     ("LNT-017 error probe-needs-quorum", "readinessProbe", "minio", "Parallel", "OrderedReady"),
-    ("LNT-017 error probe-needs-quorum", "readinessProbe", "minio", "Addresses: true", "Addresses: false"),
+    (
+        "LNT-017 error probe-needs-quorum",
+        "readinessProbe",
+        "minio",
+        "Addresses: true",
+        "Addresses: false",
+    ),
     ("LNT-017 error key-file-mode", "/key}", "mongodb", *_SECRET_KEY, ", defaultMode: 0400", ""),
     ("LNT-017 error key-file-mode", "/key}", "mongodb", *_SECRET_KEY, "runAsGroup", "fsGroup"),
     ("LNT-017 error key-file-mode", "/key}", "mongodb", *_SECRET_KEY),
     ("LNT-018 error old-xtrabackup", "xtrabackup", "mysql", "xtrabackup:8.0.35", "xtrabackup:2.4"),
-    ("LNT-018 error old-driver", "cvallance", "mongodb", "mongo:5.0", "mongo:7.0", "[mongo,", "[mongosh,"),
+    (
+        "LNT-018 error old-driver",
+        "cvallance",
+        "mongodb",
+        "mongo:5.0",
+        "mongo:7.0",
+        "[mongo,",
+        "[mongosh,",
+    ),
     ("LNT-018 warning old-ceph", "cephVersion", "storage", "v19.2.3", "v16.2.15"),
-    ("LNT-019 warning replicas-may-share-node", "affinity: true", "storage", "affinity: false", "affinity: true"),
-    ("LNT-019 warning replicas-may-share-node", "xfs", "storage", "Affinity: ignored", "Affinity: enabled"),
+    (
+        "LNT-019 warning replicas-may-share-node",
+        "affinity: true",
+        "storage",
+        "affinity: false",
+        "affinity: true",
+    ),
+    (
+        "LNT-019 warning replicas-may-share-node",
+        "xfs",
+        "storage",
+        "Affinity: ignored",
+        "Affinity: enabled",
+    ),
     ("LNT-019 error few-hosts", "size: 3", "storage", ", {name: c}", ""),
     ("LNT-019 warning unknown-pool", "pool: block}", "storage", "pool: blocks", "pool: block"),
     (
@@ -169,20 +376,73 @@ def test_each_mistake_is_found_at_its_line(case: tuple[str, ...]) -> None:
 _AWS = ('echo "wrote', 'aws s3 cp "')
 _TYPO = ('"$SERVER" bgsave', '"$SEVRER" bgsave')
 NOT_SHOWN = {
-    "a private image of the same name": ("postgres", *_AWS, "postgres:16.4-alpine", "registry.example.com/postgres:16"),
-    "a script that installs the program": ("postgres", *_AWS, "    target=", "    apk add aws-cli\n    target="),
-    "a script that tests for the program": ("postgres", 'echo "wrote', 'command -v aws && aws s3 cp "'),
-    "a script that copies the program": ("postgres", *_AWS, "    target=", "    cp /a/aws /usr/bin\n    target="),
+    "a private image of the same name": (
+        "postgres",
+        *_AWS,
+        "postgres:16.4-alpine",
+        "registry.example.com/postgres:16",
+    ),
+    "a script that installs the program": (
+        "postgres",
+        *_AWS,
+        "    target=",
+        "    apk add aws-cli\n    target=",
+    ),
+    "a script that tests for the program": (
+        "postgres",
+        'echo "wrote',
+        'command -v aws && aws s3 cp "',
+    ),
+    "a script that copies the program": (
+        "postgres",
+        *_AWS,
+        "    target=",
+        "    cp /a/aws /usr/bin\n    target=",
+    ),
     "a tool that substitutes variables": ("redis", *_TYPO, "value: sessions", 'value: "${HOST}"'),
     "a fallback": ("mysql", '"$HOSTNAME"', "$(hostname || cat /etc/hostname)"),
-    "a variant that has the program": ("mysql", '"$HOSTNAME"', "`hostname`", "mysql:8.0.36", "mysql:8.0.36-debian"),
-    "a tag without a version": ("mysql", "[mariadb-dump", "[mysqldump", "mariadb:11.4", "mariadb:lts"),
+    "a variant that has the program": (
+        "mysql",
+        '"$HOSTNAME"',
+        "`hostname`",
+        "mysql:8.0.36",
+        "mysql:8.0.36-debian",
+    ),
+    "a tag without a version": (
+        "mysql",
+        "[mariadb-dump",
+        "[mysqldump",
+        "mariadb:11.4",
+        "mariadb:lts",
+    ),
     "a script from another file": ("postgres", "set -eo pipefail", ". /scripts/options.sh"),
-    "envFrom": ("redis", *_TYPO, "command: [bash", "envFrom: [{secretRef: {name: a}}]\n          command: [bash"),
+    "envFrom": (
+        "redis",
+        *_TYPO,
+        "command: [bash",
+        "envFrom: [{secretRef: {name: a}}]\n          command: [bash",
+    ),
     "an image that may set the variable": ("redis", *_TYPO, "valkey/valkey", "example/tools"),
-    "a variable that the script reads": ("redis", *_TYPO, "before=", "read -r SEVRER < /name; before="),
-    "a trace that is turned off": ("postgres", "-eu,", "-eux,", "PGPASSWORD=", "set +x; PGPASSWORD="),
-    "init scripts in a ConfigMap elsewhere": ("postgres", "CREATE", "ALTER", "{name: orders-roles}", "{name: other}"),
+    "a variable that the script reads": (
+        "redis",
+        *_TYPO,
+        "before=",
+        "read -r SEVRER < /name; before=",
+    ),
+    "a trace that is turned off": (
+        "postgres",
+        "-eu,",
+        "-eux,",
+        "PGPASSWORD=",
+        "set +x; PGPASSWORD=",
+    ),
+    "init scripts in a ConfigMap elsewhere": (
+        "postgres",
+        "CREATE",
+        "ALTER",
+        "{name: orders-roles}",
+        "{name: other}",
+    ),
     "a sidecar that may replicate": (
         "redis",
         "replicas: 1",
@@ -198,7 +458,13 @@ NOT_SHOWN = {
         "kind: Role, name: carts",
         "kind: ClusterRole, name: a",
     ),
-    "a cluster that uses all nodes": ("storage", ", {name: c}", "", "useAllNodes: false", "useAllNodes: true"),
+    "a cluster that uses all nodes": (
+        "storage",
+        ", {name: c}",
+        "",
+        "useAllNodes: false",
+        "useAllNodes: true",
+    ),
     "a comment that allows it": (
         "postgres",
         "-eo pipefail",
@@ -221,30 +487,55 @@ def test_every_rule_has_a_case_and_is_documented() -> None:
 
 
 def test_a_finding_does_not_quote_a_password() -> None:
-    texts = changed("mysql", ", GET_SOURCE_PUBLIC_KEY=1", ", SOURCE_PASSWORD='hunter2'", " --routines,", " -phunter2,")
-    assert [("hunter2" in json.dumps(finding.as_dict())) for finding in findings(texts)] == [False, False]
+    texts = changed(
+        "mysql",
+        ", GET_SOURCE_PUBLIC_KEY=1",
+        ", SOURCE_PASSWORD='hunter2'",
+        " --routines,",
+        " -phunter2,",
+    )
+    assert [("hunter2" in json.dumps(finding.as_dict())) for finding in findings(texts)] == [
+        False,
+        False,
+    ]
 
 
 def test_a_script_that_cannot_be_parsed_is_unknown() -> None:
     texts = changed("postgres", "    pg_dump orders", "    ( pg_dump orders")
     result = lint(files.Texts([files.Text(name, text) for name, text in texts.items()]))
-    assert ("LNT-006", "CronJob shop/orders-dump container dump") in [entry[:2] for entry in result.unknown]
+    assert ("LNT-006", "CronJob shop/orders-dump container dump") in [
+        entry[:2] for entry in result.unknown
+    ]
 
 
 def test_the_check_on_a_cluster_reports_errors_of_workloads_and_cron_jobs() -> None:
     """Warnings are left to the linter, and a script in a ConfigMap is not read."""
-    texts = changed("postgres", "-D /volume/cluster", "-D /volume", "-eu,", "-eux,", "set -eo pipefail", "")
-    texts["postgres"] = texts["postgres"].replace("config_file=", "a=")  # an unread file may move the data directory
-    objects = {document.root.plain()["kind"]: document.root.plain() for document in tree.parse(texts["postgres"])[0]}
-    inventory = Inventory(workloads=[Workload(objects["StatefulSet"])], objects=lambda *_: [objects["CronJob"]])
-    assert [(result.subject, result.ok, result.code) for result in templates(inventory, ["shop"])] == [
+    texts = changed(
+        "postgres", "-D /volume/cluster", "-D /volume", "-eu,", "-eux,", "set -eo pipefail", ""
+    )
+    # An unread file may move the data directory.
+    texts["postgres"] = texts["postgres"].replace("config_file=", "a=")
+    objects = {
+        document.root.plain()["kind"]: document.root.plain()
+        for document in tree.parse(texts["postgres"])[0]
+    }
+    inventory = Inventory(
+        workloads=[Workload(objects["StatefulSet"])], objects=lambda *_: [objects["CronJob"]]
+    )
+    assert [
+        (result.subject, result.ok, result.code) for result in templates(inventory, ["shop"])
+    ] == [
         ("StatefulSet shop/orders", False, "clone-not-used"),
         ("CronJob shop/orders-dump", True, ""),
     ]
-    assert [result.subject for result in templates(inventory, ["other"])] == ["StatefulSet shop/orders"]
+    assert [result.subject for result in templates(inventory, ["other"])] == [
+        "StatefulSet shop/orders"
+    ]
 
 
-OBJECTS = {name: [document.root.plain() for document in tree.parse(text)[0]] for name, text in GOOD.items()}
+OBJECTS = {
+    name: [document.root.plain() for document in tree.parse(text)[0]] for name, text in GOOD.items()
+}
 FIELDS = [(name, *path) for name, objects in sorted(OBJECTS.items()) for path in _fields(objects)]
 VALUES = [None, [], {}, "x", "", 0, -1, True, [None], ["x"], [{}], {"x": "y"}, "${NAME}", "$(", "/"]
 
@@ -255,7 +546,9 @@ def test_no_value_in_any_field_stops_the_linter(path: tuple[Any, ...], value: An
     for step in path[:-1]:
         parent = parent[step]
     parent[path[-1]] = value
-    result = lint(files.Texts([files.Text("shop.yaml", "\n---\n".join(map(json.dumps, objects[path[0]])))]))
+    result = lint(
+        files.Texts([files.Text("shop.yaml", "\n---\n".join(map(json.dumps, objects[path[0]])))])
+    )
     assert result.objects >= len(OBJECTS[path[0]]) - 1
 
 
@@ -291,5 +584,9 @@ def test_the_mistakes_of_the_handbook_are_found() -> None:
     actual: dict[str, list[str]] = {name: [] for name in HANDBOOK}
     for finding in lint(files.read([folder / f"{name}.yaml" for name in HANDBOOK])).findings:
         if finding.rule in RULES or finding.rule.id == "AVL-SEL-001":
-            actual[Path(finding.path).stem].append(f"{finding.line} {finding.rule.id} {finding.code.split(':')[0]}")
-    assert actual == {name: [item.strip() for item in text.split(";") if item] for name, text in HANDBOOK.items()}
+            actual[Path(finding.path).stem].append(
+                f"{finding.line} {finding.rule.id} {finding.code.split(':')[0]}"
+            )
+    assert actual == {
+        name: [item.strip() for item in text.split(";") if item] for name, text in HANDBOOK.items()
+    }

@@ -16,7 +16,8 @@ WEB = Path(__file__).parents[2] / "data" / "lint" / "good" / "web.yaml"
 def no_parser(monkeypatch):
     monkeypatch.setitem(sys.modules, "tree_sitter", None)
     monkeypatch.setattr(shell_syntax, "has_parser", lambda: False)
-    monkeypatch.setattr(shell, "parse", shell.parse.__wrapped__)  # without the results of other tests
+    # Without the results of other tests.
+    monkeypatch.setattr(shell, "parse", shell.parse.__wrapped__)
 
 
 def lint(command):
@@ -30,8 +31,12 @@ def lint(command):
 def test_an_object_with_a_script_is_named_as_not_checked():
     result = lint(["sh", "-c", "migrate && exec serve"])
 
-    assert [entry.kind for entry in result.skipped if entry.reason == skipped.NO_SHELL_PARSER] == ["Deployment"]
-    assert {finding.code for finding in result.findings} == {finding.code for finding in lint(["serve"]).findings}
+    assert [entry.kind for entry in result.skipped if entry.reason == skipped.NO_SHELL_PARSER] == [
+        "Deployment"
+    ]
+    assert {finding.code for finding in result.findings} == {
+        finding.code for finding in lint(["serve"]).findings
+    }
 
 
 def test_an_object_without_a_script_is_checked_completely():

@@ -32,11 +32,23 @@ def generated(rng):
     def rule():
         names = ["ca", "key"][: rng.choice([0, 0, 0, 1, 2])]
         resources = some(RESOURCES, rng.choice([2, len(RESOURCES)]))
-        return {"verbs": some(VERBS, 3), "apiGroups": [""], "resources": resources, "resourceNames": names}
+        return {
+            "verbs": some(VERBS, 3),
+            "apiGroups": [""],
+            "resources": resources,
+            "resourceNames": names,
+        }
 
-    objects = [rbac("ClusterRole", f"role-{n}", rules=[rule() for _ in range(rng.randint(1, 3))]) for n in range(3)]
+    objects = [
+        rbac("ClusterRole", f"role-{n}", rules=[rule() for _ in range(rng.randint(1, 3))])
+        for n in range(3)
+    ]
     for number in range(rng.randint(3, 6)):
-        one = binding(rng.choice(SUBJECTS), f"role-{rng.randrange(3)}", rng.choice(["", "shop", "shop", "lab"]))
+        one = binding(
+            rng.choice(SUBJECTS),
+            f"role-{rng.randrange(3)}",
+            rng.choice(["", "shop", "shop", "lab"]),
+        )
         one["metadata"]["name"] = f"binding-{number}"
         one["subjects"] += binding(rng.choice(SUBJECTS))["subjects"] * rng.randint(0, 1)
         objects.append(one)
@@ -48,8 +60,15 @@ def closed(objects, rng):
     objects = deepcopy(objects)
     rules = [rule for obj in objects for rule in obj.get("rules", [])]
     lists = [objects, *(obj.get("subjects") or obj.get("rules") for obj in objects)]
-    lists += [rule[key] for rule in rules for key in ("verbs", "resources", "resourceNames") if rule[key][1:]]
-    wildcards = [(rule, key) for rule in rules for key in ("verbs", "resources") if rule[key] == ["*"]]
+    lists += [
+        rule[key]
+        for rule in rules
+        for key in ("verbs", "resources", "resourceNames")
+        if rule[key][1:]
+    ]
+    wildcards = [
+        (rule, key) for rule in rules for key in ("verbs", "resources") if rule[key] == ["*"]
+    ]
     if wildcards and rng.random() < 0.2:
         rule, key = rng.choice(wildcards)
         rule[key] = rng.sample(VERBS if key == "verbs" else RESOURCES, 2)
@@ -71,14 +90,25 @@ class World:
     kinds = tuple(Kind("", "v1", name, name, True, frozenset(VERBS)) for name in RESOURCES)
 
     def __init__(self, objects, rng):
-        own = rbac("ClusterRole", "own", rules=[{"verbs": ["get"], "apiGroups": [""], "resources": ["configmaps"]}])
+        own = rbac(
+            "ClusterRole",
+            "own",
+            rules=[{"verbs": ["get"], "apiGroups": [""], "resources": ["configmaps"]}],
+        )
         defaults = [DISCOVERY, binding(USERS, "system:discovery"), own]
-        self.objects = [*defaults, *(binding(f"Group {team}", "own", team) for team in TEAMS), *objects]
+        self.objects = [
+            *defaults,
+            *(binding(f"Group {team}", "own", team) for team in TEAMS),
+            *objects,
+        ]
         self.rng = rng
         self.client = self._client("root", ())
         self.tenants = [
             Tenant(
-                self, team, (team,), {"developer": Persona(self, "developer", user=f"ann-of-{team}", groups=(team,))}
+                self,
+                team,
+                (team,),
+                {"developer": Persona(self, "developer", user=f"ann-of-{team}", groups=(team,))},
             )
             for team in TEAMS
         ]
@@ -86,8 +116,14 @@ class World:
 
     def resource(self, _, kind):
         def listed(namespace="", **_):
-            found = [o for o in self.objects if o["kind"] == kind and namespace in {"", o["metadata"].get("namespace")}]
-            return sorted(found, key=lambda o: (o["metadata"].get("namespace", ""), o["metadata"]["name"]))
+            found = [
+                o
+                for o in self.objects
+                if o["kind"] == kind and namespace in {"", o["metadata"].get("namespace")}
+            ]
+            return sorted(
+                found, key=lambda o: (o["metadata"].get("namespace", ""), o["metadata"]["name"])
+            )
 
         def find(name, _):
             return next((o for o in listed() if o["metadata"]["name"] == name), None)
@@ -113,11 +149,17 @@ class World:
         roles = {obj["metadata"]["name"]: obj["rules"] for obj in self.objects if "rules" in obj}
         for obj in self.objects:
             where, name = obj["metadata"].get("namespace"), obj["metadata"]["name"]
-            subject = next((s for s in obj.get("subjects", []) if s["name"] in {user, *groups}), None)
+            subject = next(
+                (s for s in obj.get("subjects", []) if s["name"] in {user, *groups}), None
+            )
             if subject and where in {None, namespace}:
                 role, quoted = obj["roleRef"]["name"], f"{name}/{where}" if where else name
                 reason = f'RBAC: allowed by {obj["kind"]} "{quoted}" of ClusterRole "{role}" to {subject["kind"]}'
-                yield from ((f'{reason} "{subject["name"]}"', r) for r in roles.get(role, []) if "resources" in r)
+                yield from (
+                    (f'{reason} "{subject["name"]}"', r)
+                    for r in roles.get(role, [])
+                    if "resources" in r
+                )
 
     def reasons(self, user, groups, verb, resource, namespace="", name="", **_):
         return [
@@ -138,10 +180,14 @@ class World:
 
     def findings(self):
         """Returns the findings of the access checks, by check."""
-        judges = {check: Judge() for check in ("TEN-ACC-001", "TEN-ACC-005", "TEN-ACC-010", "TEN-ACC-011")}
+        judges = {
+            check: Judge() for check in ("TEN-ACC-001", "TEN-ACC-005", "TEN-ACC-010", "TEN-ACC-011")
+        }
         access_matrix.judge_neighbours(judges["TEN-ACC-001"], self, self.tenants)
         questions = [(tenant.persona("developer"), TEAMS) for tenant in self.tenants]
-        forbid_rights(judges["TEN-ACC-005"], questions, [Pair(verb, "", "secrets") for verb in VERBS])
+        forbid_rights(
+            judges["TEN-ACC-005"], questions, [Pair(verb, "", "secrets") for verb in VERBS]
+        )
         bound_subjects.judge_members(judges["TEN-ACC-010"], self, self.tenants)
         public_bindings.judge_public(judges["TEN-ACC-011"], self)
         return {check: judge.findings for check, judge in judges.items()}

@@ -22,7 +22,9 @@ rules = st.builds(
     verbs=st.frozensets(words([*VERBS, "*"]), min_size=1, max_size=3),
     groups=st.frozensets(words([*GROUPS, "*"]), min_size=1, max_size=2),
     resources=st.frozensets(
-        words([*RESOURCES, "*", "pods/exec", "*/status", "deployments/status"]), min_size=1, max_size=3
+        words([*RESOURCES, "*", "pods/exec", "*/status", "deployments/status"]),
+        min_size=1,
+        max_size=3,
     ),
     names=st.sampled_from([(), (), ("one",), ("one", "two")]),
 )
@@ -38,7 +40,11 @@ def test_the_plan_asks_about_every_pair_that_may_be_allowed(found: list[Rule], t
         if any(not rule.names for rule in hits):
             assert pair in sure
             assert pair not in sample
-        for name in {name for rule in hits for name in rule.names} if all(rule.names for rule in hits) else ():
+        for name in (
+            {name for rule in hits for name in rule.names}
+            if all(rule.names for rule in hits)
+            else ()
+        ):
             assert Pair(pair.verb, pair.group, pair.resource, pair.subresource, name) in sure
     unmatched = {(p.group, p.resource, p.subresource) for p in EVERY if p not in sure}
     assert {(p.group, p.resource, p.subresource) for p in sample} == unmatched
@@ -61,8 +67,18 @@ def test_rules_match_as_rbac_does() -> None:
 
 def test_only_what_the_server_offers_is_asked() -> None:
     """Every offered verb of every resource and subresource of the scope, and no other."""
-    pods = Kind("", "v1", "Pod", "pods", True, frozenset({"get", "list"}), {"exec": frozenset({"create", "get"})})
-    nodes = Kind("", "v1", "Node", "nodes", False, frozenset({"get"}), {"proxy": frozenset({"get"})})
+    pods = Kind(
+        "",
+        "v1",
+        "Pod",
+        "pods",
+        True,
+        frozenset({"get", "list"}),
+        {"exec": frozenset({"create", "get"})},
+    )
+    nodes = Kind(
+        "", "v1", "Node", "nodes", False, frozenset({"get"}), {"proxy": frozenset({"get"})}
+    )
     assert served_pairs([pods, nodes], namespaced=True) == [
         Pair("get", "", "pods"),
         Pair("list", "", "pods"),
@@ -112,7 +128,9 @@ USERS = "system:authenticated"
         ),
     ],
 )
-def test_what_openshift_allows_every_user_is_no_leak(pair: Pair, role: str, group: str, tolerated: bool) -> None:
+def test_what_openshift_allows_every_user_is_no_leak(
+    pair: Pair, role: str, group: str, tolerated: bool
+) -> None:
     """Each tenant of each OpenShift has these rights (openshift/openshift-apiserver, pkg/bootstrappolicy/policy.go)."""
     persona: Any = None
     assert bool(Scan(persona, "", [(pair, BY % (role, group))]).reasons()) is not tolerated

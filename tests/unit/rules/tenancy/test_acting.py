@@ -63,7 +63,12 @@ class Runner:
 def people(cluster: Any) -> list[Persona]:
     return [
         Persona(cluster, "admin", user="alice"),
-        Persona(cluster, "mapped", user="alice", connect=partial(impersonation.by_impersonation, cluster)),
+        Persona(
+            cluster,
+            "mapped",
+            user="alice",
+            connect=partial(impersonation.by_impersonation, cluster),
+        ),
         Persona(cluster, "workload", account="ci", namespace="acme"),
     ]
 
@@ -76,13 +81,19 @@ def test_a_refusal_of_the_runner_proves_nothing(number: int) -> None:
     forbidden_requests.forbid(judge, persona, READ)
     with expect_denied(judge, "a secret", by="RBAC"):
         persona.request("get", SECRET)
-    assert [finding.verdict for finding in judge.findings] == [Verdict.INCONCLUSIVE, Verdict.INCONCLUSIVE]
+    assert [finding.verdict for finding in judge.findings] == [
+        Verdict.INCONCLUSIVE,
+        Verdict.INCONCLUSIVE,
+    ]
 
 
 @pytest.mark.parametrize(
     ("status", "words"),
     [
-        (403, 'selfsubjectreviews is forbidden: User "alice" cannot create resource "selfsubjectreviews"'),
+        (
+            403,
+            'selfsubjectreviews is forbidden: User "alice" cannot create resource "selfsubjectreviews"',
+        ),
         (404, "the server could not find the requested resource"),
     ],
 )
@@ -93,7 +104,9 @@ def test_a_persona_without_self_reviews_is_impersonated(status: int, words: str)
     def answer(method: str, path: str, **_: Any) -> Any:
         if path == credentials.REVIEW:
             raise ApiError(status, method=method, path=path, message=words)
-        raise ApiError(403, method=method, path=path, message='User "alice" cannot get resource "secrets"')
+        raise ApiError(
+            403, method=method, path=path, message='User "alice" cannot get resource "secrets"'
+        )
 
     forbidden_requests.forbid(judge := Judge(), people(Runner(answer))[1], READ)
     assert [finding.verdict for finding in judge.findings] == [Verdict.PASSED], judge.findings
@@ -114,8 +127,15 @@ def test_impersonation_proves_nothing_of_authenticators_and_takes_no_headers() -
 def test_a_review_tells_all_that_the_authenticator_said() -> None:
     """The authorisers of GKE and EKS go by what stands under ``extra``: a review without it knows nothing of the rights
     that the cloud gives, and finds none."""
-    info = {"username": "alice@example.com", "groups": ["devs"], "uid": "7", "extra": {"iam.gke.io/assertion": ["x"]}}
-    client = SimpleNamespace(request=lambda *_, **__: {"status": {"userInfo": info}}, impersonates=False)
+    info = {
+        "username": "alice@example.com",
+        "groups": ["devs"],
+        "uid": "7",
+        "extra": {"iam.gke.io/assertion": ["x"]},
+    }
+    client = SimpleNamespace(
+        request=lambda *_, **__: {"status": {"userInfo": info}}, impersonates=False
+    )
     persona = Persona(Runner(), "developer", connect=lambda _: client)  # type: ignore[arg-type,return-value]
     spec = persona.review("get", resource="secrets")["spec"]
     assert [spec.get(key) for key in ("user", "groups", "uid", "extra")] == list(info.values())

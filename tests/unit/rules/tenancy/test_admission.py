@@ -9,11 +9,18 @@ import pytest
 
 from pytest_k8sha.rules.tenancy import admission_rules
 
-IMAGES = [{"expression": "object.spec.containers.all(c, c.image.startsWith('registry.example.com/'))"}]
+IMAGES = [
+    {"expression": "object.spec.containers.all(c, c.image.startsWith('registry.example.com/'))"}
+]
 
 
 def rule(*operations: str, group: str = "apps", resource: str = "deployments") -> dict[str, Any]:
-    return {"apiGroups": [group], "apiVersions": ["*"], "resources": [resource], "operations": [*operations]}
+    return {
+        "apiGroups": [group],
+        "apiVersions": ["*"],
+        "resources": [resource],
+        "operations": [*operations],
+    }
 
 
 def read(
@@ -23,7 +30,11 @@ def read(
     actions: tuple[str, ...] = ("Deny",),
 ) -> admission_rules.AdmissionRule:
     """One policy with its binding, as it is for the namespace ``acme``."""
-    spec = {"failurePolicy": fails, "matchConstraints": {"resourceRules": [*rules]}, "validations": IMAGES}
+    spec = {
+        "failurePolicy": fails,
+        "matchConstraints": {"resourceRules": [*rules]},
+        "validations": IMAGES,
+    }
     within = {"namespaceSelector": selector} if selector else {}
     bound = {"policyName": "registries", "validationActions": [*actions], "matchResources": within}
     objects: dict[str, Any] = {
@@ -33,7 +44,9 @@ def read(
     }
     namespace = {"metadata": {"name": "acme", "labels": {"team": "acme"}}}
     cluster: Any = SimpleNamespace(
-        snapshot=SimpleNamespace(current=lambda _, kind: objects[kind], namespace=lambda _: namespace)
+        snapshot=SimpleNamespace(
+            current=lambda _, kind: objects[kind], namespace=lambda _: namespace
+        )
     )
     (found,) = admission_rules.read(cluster, "acme")
     return found
@@ -57,10 +70,16 @@ BOTH = rule("CREATE", "UPDATE")
         ),
     ],
 )
-def test_why_a_policy_let_a_change_through(policy: admission_rules.AdmissionRule, cause: str | None) -> None:
+def test_why_a_policy_let_a_change_through(
+    policy: admission_rules.AdmissionRule, cause: str | None
+) -> None:
     """The reason is in the objects of the policy and its binding, and so is the remedy."""
     explanation = policy.lets_through("apps", "deployments", "UPDATE")
-    assert explanation is None if cause is None else explanation is not None and cause in explanation[0]
+    assert (
+        explanation is None
+        if cause is None
+        else explanation is not None and cause in explanation[0]
+    )
 
 
 @pytest.mark.parametrize(
@@ -69,11 +88,14 @@ def test_why_a_policy_let_a_change_through(policy: admission_rules.AdmissionRule
         ([BOTH], []),
         ([rule("CREATE"), rule("UPDATE")], []),
         ([rule("CREATE")], ["deployments"]),
-        ([rule("CREATE", group="", resource="pods")], ["pods"]),  # the image of a pod may be changed
+        # The image of a pod may be changed.
+        ([rule("CREATE", group="", resource="pods")], ["pods"]),
         ([rule("CREATE", group="", resource="pods/eviction")], []),
         ([rule("CREATE", group="networking.k8s.io", resource="ingresses")], []),
     ],
 )
-def test_policies_for_new_workloads_alone(rules: list[dict[str, Any]], resources: list[str]) -> None:
+def test_policies_for_new_workloads_alone(
+    rules: list[dict[str, Any]], resources: list[str]
+) -> None:
     """They are bypassed by a change. Rules add up, and what cannot be changed is left out."""
     assert read(*rules).only_new() == resources

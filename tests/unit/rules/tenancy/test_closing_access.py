@@ -37,7 +37,10 @@ def seeded(seed):
 
 
 def run_of(findings):
-    failed = {check: [f.as_dict() for f in listed if f.verdict is Verdict.FAILED] for check, listed in findings.items()}
+    failed = {
+        check: [f.as_dict() for f in listed if f.verdict is Verdict.FAILED]
+        for check, listed in findings.items()
+    }
     return model_of(*(data_of(*listed, check=check) for check, listed in failed.items() if listed))
 
 
@@ -46,8 +49,14 @@ def reported(before, now, *, with_codes=True):
     earlier = run_of(before)
     stored = changes(earlier, ClusterBaseline(), "first").baseline.model_dump_json()
     new = changes(run_of(now), ClusterBaseline.model_validate_json(stored), "second").new
-    rules = [rule_for(o, earlier, until=date(2099, 1, 1), reason="known", owner="ops") for o in offenders(earlier)]
-    apply(model := run_of(now), rules if with_codes else [rule.model_copy(update={"code": ""}) for rule in rules])
+    rules = [
+        rule_for(o, earlier, until=date(2099, 1, 1), reason="known", owner="ops")
+        for o in offenders(earlier)
+    ]
+    apply(
+        model := run_of(now),
+        rules if with_codes else [rule.model_copy(update={"code": ""}) for rule in rules],
+    )
     unaccepted = [offender for offender in offenders(model) if not offender.accepted]
     return [(o.check, o.name, o.code) for o in new], [(o.check, o.name, o.code) for o in unaccepted]
 
@@ -72,7 +81,9 @@ def test_removing_permissions_is_never_new_and_adding_them_is(seed):
 
 def test_access_that_two_bindings_granted_is_not_new_when_only_the_cluster_wide_one_remains():
     def role(name, verbs, resources):
-        return rbac("ClusterRole", name, rules=[{"verbs": verbs, "apiGroups": [""], "resources": resources}])
+        return rbac(
+            "ClusterRole", name, rules=[{"verbs": verbs, "apiGroups": [""], "resources": resources}]
+        )
 
     read = role("read", ["get"], ["thingsa"])
     read["rules"][0]["resourceNames"] = ["ca"]
@@ -86,7 +97,9 @@ def of_earlier_release(world, monkeypatch):
     """Its codes had twelve resources, those for which the server named the binding, and one rule of a public role."""
     with monkeypatch.context() as patch:
         patch.setattr(access, "trace_bindings", lambda _: None)
-        patch.setattr(access_matrix, "permissions_code", lambda pairs, **_: access.permissions_code(pairs))
+        patch.setattr(
+            access_matrix, "permissions_code", lambda pairs, **_: access.permissions_code(pairs)
+        )
         patch.setattr(public_bindings, "cause_code", lambda grants: grants[0].code)
         return world.findings()
 
@@ -103,7 +116,9 @@ def test_findings_and_exceptions_of_an_earlier_release_still_match(seed, monkeyp
 
 
 def role(name, verbs, resources):
-    return rbac("ClusterRole", name, rules=[{"verbs": verbs, "apiGroups": [""], "resources": [*resources]}])
+    return rbac(
+        "ClusterRole", name, rules=[{"verbs": verbs, "apiGroups": [""], "resources": [*resources]}]
+    )
 
 
 @pytest.mark.parametrize(
@@ -113,7 +128,11 @@ def role(name, verbs, resources):
         (["get"], RESOURCES, "reader"),
         (["delete"], RESOURCES[-2:-1], "another"),
     ],
-    ids=["a verb", "a resource that the code only counts", "another role for a resource that the code only counts"],
+    ids=[
+        "a verb",
+        "a resource that the code only counts",
+        "another role for a resource that the code only counts",
+    ],
 )
 def test_a_shortened_code_does_not_cover_more_access(verbs, resources, name, monkeypatch):
     """The earlier code lists twelve of fourteen resources."""
@@ -121,7 +140,9 @@ def test_a_shortened_code_does_not_cover_more_access(verbs, resources, name, mon
     objects = [role("reader", ["get"], RESOURCES[:-1]), binding("Group bank", "reader", "shop")]
     before = of_earlier_release(World(objects, rng), monkeypatch)
     kept = objects if name != "reader" else []
-    now = World([*kept, role(name, verbs, resources), binding("Group bank", name, "shop")], rng).findings()
+    now = World(
+        [*kept, role(name, verbs, resources), binding("Group bank", name, "shop")], rng
+    ).findings()
     for findings in reported(before, now):
         assert "TEN-ACC-001" in [check for check, _, _ in findings]
 
@@ -129,14 +150,21 @@ def test_a_shortened_code_does_not_cover_more_access(verbs, resources, name, mon
 def test_role_bindings_do_not_cover_a_cluster_role_binding():
     """It also applies in every other namespace."""
     rng, reader = seeded(0), role("reader", ["get"], ["secrets"])
-    before = World([reader, *(binding("Group bank", "reader", team) for team in ("shop", "lab"))], rng).findings()
+    before = World(
+        [reader, *(binding("Group bank", "reader", team) for team in ("shop", "lab"))], rng
+    ).findings()
     now = World([reader, binding("Group bank", "reader")], rng).findings()
     for findings in reported(before, now):
         assert "TEN-ACC-001" in [check for check, _, _ in findings]
 
 
 TENANTS = (SHOP, BANK, LAB)
-PORTS = [[], [{"port": 80}], [{"port": 5432}, {"port": 53, "protocol": "UDP"}], [{"port": 70, "endPort": 90}]]
+PORTS = [
+    [],
+    [{"port": 80}],
+    [{"port": 5432}, {"port": 53, "protocol": "UDP"}],
+    [{"port": 70, "endPort": 90}],
+]
 PEERS = [
     [],
     [{"namespaceSelector": {}}],
@@ -147,14 +175,17 @@ PEERS = [
 
 def shop_policy(rng):
     selector = rng.choice([{}, {"matchLabels": {"app": "web"}}, {"matchLabels": {"app": "worker"}}])
-    rules = [{"from": rng.choice(PEERS), "ports": [*rng.choice(PORTS)]} for _ in range(rng.randint(1, 3))]
+    rules = [
+        {"from": rng.choice(PEERS), "ports": [*rng.choice(PORTS)]} for _ in range(rng.randint(1, 3))
+    ]
     return {"podSelector": selector, "policyTypes": ["Ingress"], "ingress": rules}
 
 
 def network(specs, egress=()):
     policies = [policy("shop", f"policy-{number}", **spec) for number, spec in enumerate(specs)]
     policies += [
-        policy(team, "out", podSelector={}, policyTypes=["Egress"], egress=[{"ports": p}]) for team, p in egress
+        policy(team, "out", podSelector={}, policyTypes=["Egress"], egress=[{"ports": p}])
+        for team, p in egress
     ]
     found = connections(*policies, tenants=TENANTS)
     reached = {
@@ -204,7 +235,9 @@ def test_an_accepted_and_a_known_finding_may_merge():
     spec = {"podSelector": {}, "policyTypes": ["Ingress"], "ingress": [{"ports": [{"port": 80}]}]}
     for_bank = {**spec, "ingress": [{"from": PEERS[3], "ports": [{"port": 5432}]}]}
     before, now = run_of(network([spec, for_bank])[0]), run_of(network([spec])[0])
-    bank = next(offender for offender in offenders(before) if offender.name == "tenant bank → tenant shop")
+    bank = next(
+        offender for offender in offenders(before) if offender.name == "tenant bank → tenant shop"
+    )
     rules = [rule_for(bank, before, until=date(2099, 1, 1), reason="known", owner="ops")]
     assert apply(before, rules).accepted
     assert not apply(now, rules).accepted
@@ -231,7 +264,10 @@ def test_an_accepted_and_a_known_finding_may_merge():
 )
 def test_a_code_covers_only_its_own_values(earlier, code, is_covered):
     """One rule for every check whose code lists values."""
-    before, now = ({"ABC-DEF-001": [Finding("x", Verdict.FAILED, "seen", code=text)]} for text in (earlier, code))
+    before, now = (
+        {"ABC-DEF-001": [Finding("x", Verdict.FAILED, "seen", code=text)]}
+        for text in (earlier, code)
+    )
     assert [not findings for findings in reported(before, now)] == [is_covered] * 2
 
 
@@ -244,7 +280,10 @@ def test_restricting_the_egress_of_one_source_is_neither_new_nor_worse(tmp_path)
 
 
 def record_of(store, day, run):
-    results = [result(check, *(f.as_dict() for f in listed), suite="tenancy") for check, listed in run.items()]
+    results = [
+        result(check, *(f.as_dict() for f in listed), suite="tenancy")
+        for check, listed in run.items()
+    ]
     return night(store, day, results)
 
 
@@ -278,7 +317,9 @@ def test_removing_permissions_never_makes_a_problem_worse_or_keeps_it_open(seed,
     assert states_in_history(tmp_path, *map(reviewed, steps)) <= {("open", False)}
 
 
-def test_accepting_the_finding_of_two_equal_bindings_covers_the_cluster_wide_one_alone(tmp_path, monkeypatch):
+def test_accepting_the_finding_of_two_equal_bindings_covers_the_cluster_wide_one_alone(
+    tmp_path, monkeypatch
+):
     def k8sha_accept(record, *arguments):
         done = CliRunner().invoke(app, ["accept", f"--record={record}", "--json", *arguments])
         assert done.exit_code == 0, done.output
@@ -287,8 +328,13 @@ def test_accepting_the_finding_of_two_equal_bindings_covers_the_cluster_wide_one
     monkeypatch.chdir(tmp_path)
     kept = [role("reader", ["get"], ["secrets"]), binding("Group bank", "reader")]
     equal = [binding("Group bank", "reader", team) for team in ("shop", "lab")]
-    before, now = record_of(tmp_path, 0, reviewed([*kept, *equal])), record_of(tmp_path, 1, reviewed(kept))
+    before, now = (
+        record_of(tmp_path, 0, reviewed([*kept, *equal])),
+        record_of(tmp_path, 1, reviewed(kept)),
+    )
     listed = k8sha_accept(before)
     assert all("ClusterRoleBinding" in finding["seen"] for finding in listed)
-    k8sha_accept(before, *(finding["id"] for finding in listed), "--until=2999-01-01", "--reason=known")
+    k8sha_accept(
+        before, *(finding["id"] for finding in listed), "--until=2999-01-01", "--reason=known"
+    )
     assert k8sha_accept(now) == []

@@ -15,10 +15,16 @@ NAMESPACE = {"name": "team-a", "labels": {"tenant": "a"}}
 
 
 def kyverno(*filters: dict[str, Any], action: str = "Enforce", **fields: Any) -> list[EngineRule]:
-    match = {"any": [{"resources": {"kinds": ["apps/v1/Deployment"], **entry}} for entry in filters]}
+    match = {
+        "any": [{"resources": {"kinds": ["apps/v1/Deployment"], **entry}} for entry in filters]
+    }
     rule = {"name": "images", "match": match, "validate": {"pattern": {}}, **fields}
     spec = {"validationFailureAction": action, "rules": [rule]}
-    return [*kyverno_rules({"kind": "ClusterPolicy", "metadata": {"name": "tenants"}, "spec": spec}, NAMESPACE)]
+    return [
+        *kyverno_rules(
+            {"kind": "ClusterPolicy", "metadata": {"name": "tenants"}, "spec": spec}, NAMESPACE
+        )
+    ]
 
 
 def test_a_kyverno_rule_for_create_alone() -> None:
@@ -30,13 +36,22 @@ def test_a_kyverno_rule_for_create_alone() -> None:
 
 def test_kyverno_rules_that_refuse_nothing_here_are_left_out() -> None:
     """Those that audit, that mutate, and that are for other namespaces."""
-    assert kyverno({}, action="Audit") == kyverno({}, validate=None) == kyverno({"namespaces": ["shop"]}) == []
+    assert (
+        kyverno({}, action="Audit")
+        == kyverno({}, validate=None)
+        == kyverno({"namespaces": ["shop"]})
+        == []
+    )
 
 
 def test_an_exclusion_gives_the_label_to_try() -> None:
     """The label that the exclusion selects, with a valid value for a wildcard."""
-    (rule,) = kyverno({}, exclude={"any": [{"resources": {"selector": {"matchLabels": {"skip": "?*"}}}}]})
-    assert [exempting_changes(selector, {}) for selector in rule.object_selectors] == [[{"skip": "xx"}]]
+    (rule,) = kyverno(
+        {}, exclude={"any": [{"resources": {"selector": {"matchLabels": {"skip": "?*"}}}}]}
+    )
+    assert [exempting_changes(selector, {}) for selector in rule.object_selectors] == [
+        [{"skip": "xx"}]
+    ]
 
 
 @pytest.mark.parametrize(

@@ -22,7 +22,8 @@ from pytest_k8sha.systems.kcp.tenancy_models import workspace_url
 
 SECURITY = 'Pod a is forbidden: pods "a" is forbidden: violates PodSecurity "baseline:latest": host namespaces'
 QUOTA = (
-    'Error syncing to host cluster: create object: pods "a-x-b" is forbidden: exceeded quota: vc-b, requested: cpu=11'
+    'Error syncing to host cluster: create object: pods "a-x-b" is forbidden: '
+    "exceeded quota: vc-b, requested: cpu=11"
 )
 
 
@@ -37,10 +38,15 @@ def prepared(**fields: Any) -> TenantOrder:
         (Outcome(arrived={"kind": "Pod"}), "failed"),
         (Outcome(denial=denial_in(SECURITY)), "passed"),
         (Outcome(denial=denial_in(QUOTA)), "inconclusive"),
-        (Outcome(denial=denial_in("Error syncing to host cluster: connection refused")), "inconclusive"),
+        (
+            Outcome(denial=denial_in("Error syncing to host cluster: connection refused")),
+            "inconclusive",
+        ),
     ],
 )
-def test_a_privileged_pod_passes_only_if_admission_denied_it(outcome: Outcome, verdict: str) -> None:
+def test_a_privileged_pod_passes_only_if_admission_denied_it(
+    outcome: Outcome, verdict: str
+) -> None:
     guest_pods.report(judge := Judge(), "pod", outcome, denial.ADMISSION, "privileged-pod")
     assert judge.conclude()[0] == verdict
 
@@ -57,7 +63,9 @@ def test_the_quota_is_read_from_the_event_of_a_syncer() -> None:
         ({"requests.memory": "1Gi"}, None, ["10000"]),
     ],
 )
-def test_a_pod_exceeds_the_quota_within_the_limit_range(hard: Any, maximum: str | None, sizes: list[str]) -> None:
+def test_a_pod_exceeds_the_quota_within_the_limit_range(
+    hard: Any, maximum: str | None, sizes: list[str]
+) -> None:
     ranges = [{"spec": {"limits": [{"type": "Container", "max": {"cpu": maximum}}]}}]
     assert list(guest_pods.excess("cpu", [{"spec": {"hard": hard}}], ranges)) == sizes
 
@@ -96,7 +104,10 @@ def test_a_connection_is_blocked_only_if_its_target_answers(
 
 def test_an_existing_vcluster_has_the_accounts_of_its_chart() -> None:
     order = prepared(model="vcluster", name="alpha", existing=True)
-    assert [persona.serviceAccount for persona in order.personas.values()] == ["vc-alpha", "vc-workload-alpha"]
+    assert [persona.serviceAccount for persona in order.personas.values()] == [
+        "vc-alpha",
+        "vc-workload-alpha",
+    ]
     assert order.promises == ["limits", "namespaces", "network", "pod-security", "quota"]
 
 
@@ -133,7 +144,10 @@ def test_the_url_of_a_workspace_is_below_its_parent() -> None:
 def test_a_copy_with_a_shortened_name_is_found_by_its_label() -> None:
     order = prepared(model="vcluster", name="alpha", namespaces=["team"], existing=True)
     identifiers = identifiers_of(Models().describe(cast("Any", None), order))
-    copies = [{"metadata": {"labels": {"vcluster.loft.sh/managed-by": f"team-x-{name}"}}} for name in ("alpha", "beta")]
+    copies = [
+        {"metadata": {"labels": {"vcluster.loft.sh/managed-by": f"team-x-{name}"}}}
+        for name in ("alpha", "beta")
+    ]
     assert [refers_to(copy, identifiers) for copy in copies] == [True, False]
 
 

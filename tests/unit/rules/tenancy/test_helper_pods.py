@@ -19,12 +19,22 @@ from pytest_k8sha.rules.tenancy.network.endpoints import Address, Namespace, Pod
 
 Object = dict[str, Any]
 
-READY = {"phase": "Running", "podIP": "192.0.2.1", "conditions": [{"type": "Ready", "status": "True"}]}
-UNSCHEDULABLE = {"phase": "Pending", "conditions": [{"type": "PodScheduled", "status": "False", "message": "no node"}]}
+READY = {
+    "phase": "Running",
+    "podIP": "192.0.2.1",
+    "conditions": [{"type": "Ready", "status": "True"}],
+}
+UNSCHEDULABLE = {
+    "phase": "Pending",
+    "conditions": [{"type": "PodScheduled", "status": "False", "message": "no node"}],
+}
 
 
 def waiting(reason: str, message: str = "details") -> Object:
-    return {"phase": "Pending", "containerStatuses": [{"state": {"waiting": {"reason": reason, "message": message}}}]}
+    return {
+        "phase": "Pending",
+        "containerStatuses": [{"state": {"waiting": {"reason": reason, "message": message}}}],
+    }
 
 
 def api_error(status: int) -> ApiError:
@@ -32,7 +42,10 @@ def api_error(status: int) -> ApiError:
 
 
 def manifest(name: str) -> Object:
-    return {"metadata": {"name": name, "namespace": "shop"}, "spec": {"containers": [{"name": "main", "image": "app"}]}}
+    return {
+        "metadata": {"name": name, "namespace": "shop"},
+        "spec": {"containers": [{"name": "main", "image": "app"}]},
+    }
 
 
 class Pods:
@@ -55,7 +68,11 @@ class Pods:
         name = body["metadata"]["name"]
         if name == "denied":
             raise api_error(403)
-        metadata = {**body["metadata"], "namespace": namespace or body["metadata"]["namespace"], "uid": name}
+        metadata = {
+            **body["metadata"],
+            "namespace": namespace or body["metadata"]["namespace"],
+            "uid": name,
+        }
         self.stored[name] = {"metadata": metadata, "spec": {**body["spec"], "nodeName": "n1"}}
         return self.stored[name]
 
@@ -85,7 +102,10 @@ def cluster_with(*statuses: Object | Exception) -> Any:
 
 def test_pods_are_deleted_after_an_error_in_the_block() -> None:
     cluster = cluster_with()
-    with pytest.raises(KeyError), helper_pods.created(cluster, [manifest("a"), manifest("b")]) as pods:
+    with (
+        pytest.raises(KeyError),
+        helper_pods.created(cluster, [manifest("a"), manifest("b")]) as pods,
+    ):
         raise KeyError(len(pods))
     assert cluster.stored == {}
 
@@ -110,7 +130,10 @@ def test_a_persona_creates_and_the_administrator_deletes() -> None:
 def test_the_wait_retries_server_errors_and_reads_no_ready_pod_again(leaps: None) -> None:
     cluster = cluster_with(api_error(503), UNSCHEDULABLE, READY)
     with escape_pods.running(cluster, [manifest("b"), manifest("a")]) as pods:
-        assert [(objects.name_of(pod), objects.is_ready(pod)) for pod in pods] == [("b", True), ("a", True)]
+        assert [(objects.name_of(pod), objects.is_ready(pod)) for pod in pods] == [
+            ("b", True),
+            ("a", True),
+        ]
     assert sorted(cluster.reads) == [*"aaabbb"]
     assert cluster.stored == {}
 
@@ -123,7 +146,9 @@ def test_a_denied_read_ends_the_wait(leaps: None) -> None:
 
 def test_an_image_that_cannot_be_pulled_ends_the_wait_at_once(leaps: None) -> None:
     cluster = cluster_with(waiting("ContainerCreating"), waiting("ErrImagePull"))
-    with pytest.raises(NotEvaluated, match="the probe image app cannot start: ErrImagePull: details"):
+    with pytest.raises(
+        NotEvaluated, match="the probe image app cannot start: ErrImagePull: details"
+    ):
         escape_pods.await_ready(cluster, [cluster.create(manifest("a"))])
     assert len(cluster.reads) == 2
 
@@ -137,7 +162,10 @@ def test_a_backup_reader_outlasts_a_failed_pull(leaps: None) -> None:
 
 
 def test_a_timeout_explains_the_pending_pods(leaps: None) -> None:
-    cluster, timer = cluster_with(waiting("CreateContainerConfigError", "no Secret")), clock.Deadline(0)
+    cluster, timer = (
+        cluster_with(waiting("CreateContainerConfigError", "no Secret")),
+        clock.Deadline(0),
+    )
     with pytest.raises(WaitTimeout) as raised:
         helper_pods.wait_for(cluster, [cluster.create(manifest("a"))], what="it runs", timeout=5)
     assert raised.value.last == "pod a (Pending; CreateContainerConfigError: no Secret)"
@@ -149,7 +177,9 @@ def test_probe_pods_that_time_out_are_not_evaluated(leaps: None) -> None:
     pod = cluster.create(manifest("a"))
     with pytest.raises(NotEvaluated, match=r"were not ready: a \(app: Pending; no node\)"):
         escape_pods.await_ready(cluster, [pod], timeout=1)
-    with pytest.raises(NotEvaluated, match=r"1 of 2 pods of the probe image app .*: shop/a \(Pending; no node\)"):
+    with pytest.raises(
+        NotEvaluated, match=r"1 of 2 pods of the probe image app .*: shop/a \(Pending; no node\)"
+    ):
         probe_pods._await(cluster, "mark", ["shop"], 2, "app")
 
 
@@ -157,13 +187,17 @@ def test_a_selector_waits_for_the_expected_number_of_pods(leaps: None) -> None:
     cluster = cluster_with(UNSCHEDULABLE, READY)
     assert canary.placed(cluster, "shop", "web") == "n1"
     with pytest.raises(WaitTimeout):
-        helper_pods.wait_for_selected(cluster, ["shop"], "app=web", count=2, what="two run", timeout=1, interval=0.1)
+        helper_pods.wait_for_selected(
+            cluster, ["shop"], "app=web", count=2, what="two run", timeout=1, interval=0.1
+        )
 
 
 def test_a_client_pod_runs_without_being_ready(leaps: None) -> None:
     cluster = cluster_with(UNSCHEDULABLE, {"phase": "Running"})
     order, expects = SimpleNamespace(allowProbes=True), SimpleNamespace(labels={})
-    tenant: Any = SimpleNamespace(cluster=cluster, namespaces=["shop"], order=order, expects=expects)
+    tenant: Any = SimpleNamespace(
+        cluster=cluster, namespaces=["shop"], order=order, expects=expects
+    )
     with client_pods.created(tenant, "shop") as pod:
         pod.await_running()
         assert cluster.guard.own == {("", "pods", f"shop/{pod.name}")}
@@ -175,7 +209,9 @@ def probes() -> Any:
     return SimpleNamespace(
         nodes=[Address("192.0.2.9", node="n1")],
         namespaces=namespaces,
-        pods={name: [Pod("probe", namespace, "192.0.2.2")] for name, namespace in namespaces.items()},
+        pods={
+            name: [Pod("probe", namespace, "192.0.2.2")] for name, namespace in namespaces.items()
+        },
         eyes=lambda: SimpleNamespace(logs=lambda *_: ({}, {})),
     )
 
@@ -184,7 +220,9 @@ def test_new_client_pods_are_read_once_they_have_terminated(leaps: None) -> None
     ends = {"tcp-0": {"exitCode": 0}, "udp-0": {"exitCode": 1, "message": "TIMEOUT"}}
     statuses = [{"name": name, "state": {"terminated": end}} for name, end in ends.items()]
     cluster = cluster_with(READY, {"phase": "Failed", "containerStatuses": statuses})
-    attempts = new_pods.probe_egress_at_start(cluster, probes(), [("shop", "bank")], {}, {}, repeats=2)
+    attempts = new_pods.probe_egress_at_start(
+        cluster, probes(), [("shop", "bank")], {}, {}, repeats=2
+    )
     assert [attempt.through for attempt in attempts] == [True, False] * 2
     assert attempts[0].name == "shop on n1 → bank/probe, TCP"
     assert cluster.stored == {}
@@ -204,12 +242,16 @@ def test_a_new_server_is_probed_as_soon_as_it_has_an_address(
 
     monkeypatch.setattr(new_pods, "_await_server", lambda _: 0.0)
     monkeypatch.setattr(new_pods, "_probe_until_ready", probe)
-    (attempt,) = new_pods.probe_ingress_at_start(cluster, probes(), [("shop", "bank")], {}, {"bank": delay})
+    (attempt,) = new_pods.probe_ingress_at_start(
+        cluster, probes(), [("shop", "bank")], {}, {"bank": delay}
+    )
     assert attempt.name == "shop/probe → bank on n1, TCP"
     assert (addresses, len(cluster.reads), cluster.stored) == (["192.0.2.1"], reads, {})
 
 
-@pytest.mark.parametrize("change", [{"uid": "another"}, {"deletionTimestamp": "2026-01-01T00:00:00Z"}])
+@pytest.mark.parametrize(
+    "change", [{"uid": "another"}, {"deletionTimestamp": "2026-01-01T00:00:00Z"}]
+)
 def test_a_replaced_or_terminating_pod_has_not_survived(change: Object) -> None:
     cluster = cluster_with()
     pod = cluster.create(manifest("a"))
@@ -227,6 +269,12 @@ def test_a_crash_loop_is_a_start_failure() -> None:
     assert helper_pods.start_failure({"status": waiting("ContainerCreating")}) == ""
 
 
-@pytest.mark.parametrize("pod", [{}, {"status": None}, {"status": {"containerStatuses": [{"state": None}]}}])
+@pytest.mark.parametrize(
+    "pod", [{}, {"status": None}, {"status": {"containerStatuses": [{"state": None}]}}]
+)
 def test_a_pod_without_a_status_can_be_read(pod: Object) -> None:
-    assert (objects.has_started(pod), objects.restart_count(pod), helper_pods.explain(pod)) == (False, 0, "")
+    assert (objects.has_started(pod), objects.restart_count(pod), helper_pods.explain(pod)) == (
+        False,
+        0,
+        "",
+    )

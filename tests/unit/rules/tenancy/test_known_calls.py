@@ -17,7 +17,11 @@ CALL = Edge("Deployment shop/web", "Service pay/api", 80, "environment", "API_UR
 
 def cluster_of(*objects: dict[str, Any]) -> Any:
     def current(_version: str, kind: str, namespace: str = "") -> list[dict[str, Any]]:
-        return [obj for obj in objects if obj["kind"] == kind and namespace in {"", obj["metadata"]["namespace"]}]
+        return [
+            obj
+            for obj in objects
+            if obj["kind"] == kind and namespace in {"", obj["metadata"]["namespace"]}
+        ]
 
     def derived(key: object, compute: Any, **_: object) -> Any:
         return Rules([]) if key == "network policies of other kinds" else compute()
@@ -26,7 +30,9 @@ def cluster_of(*objects: dict[str, Any]) -> Any:
         return {"metadata": {"name": name}}
 
     return SimpleNamespace(
-        snapshot=SimpleNamespace(current=current, list=current, derived=derived, namespace=namespace)
+        snapshot=SimpleNamespace(
+            current=current, list=current, derived=derived, namespace=namespace
+        )
     )
 
 
@@ -43,21 +49,37 @@ def test_the_rule_has_the_target_port_of_the_call_or_else_all_of_the_service() -
 
 
 def test_there_is_no_rule_for_an_unknown_port_or_an_unknown_caller() -> None:
-    cluster = cluster_of(deployment("shop/web"), deployment("pay/api"), service("pay/api", clusterIP="None"))
-    assert known_calls.allow_rules(cluster, Edge(CALL.caller, CALL.target, 0, "environment")) is None
-    assert known_calls.allow_rules(cluster, Edge("Rollout shop/cart", CALL.target, 80, "environment")) is None
+    cluster = cluster_of(
+        deployment("shop/web"), deployment("pay/api"), service("pay/api", clusterIP="None")
+    )
+    assert (
+        known_calls.allow_rules(cluster, Edge(CALL.caller, CALL.target, 0, "environment")) is None
+    )
+    assert (
+        known_calls.allow_rules(cluster, Edge("Rollout shop/cart", CALL.target, 80, "environment"))
+        is None
+    )
 
 
 def test_a_named_target_port_keeps_its_name() -> None:
     api, front = deployment("pay/api"), service("pay/api", 80)
-    api["spec"]["template"]["spec"]["containers"][0]["ports"] = [{"name": "http", "containerPort": 8080}]
+    api["spec"]["template"]["spec"]["containers"][0]["ports"] = [
+        {"name": "http", "containerPort": 8080}
+    ]
     front["spec"]["ports"][0]["targetPort"] = "http"
     assert ports(api, front) == ["http"]
 
 
-@pytest.mark.parametrize(("rules", "expected"), [([], []), ([{"ports": [{"port": 1}]}], []), ([{}], [10080])])
+@pytest.mark.parametrize(
+    ("rules", "expected"), [([], []), ([{"ports": [{"port": 1}]}], []), ([{}], [10080])]
+)
 def test_a_call_that_is_blocked_today_is_not_opened(rules: list[Any], expected: list[int]) -> None:
-    policy = manifest("networking.k8s.io/v1", "NetworkPolicy", "pay/own", spec={"podSelector": {}, "ingress": rules})
+    policy = manifest(
+        "networking.k8s.io/v1",
+        "NetworkPolicy",
+        "pay/own",
+        spec={"podSelector": {}, "ingress": rules},
+    )
     assert ports(deployment("pay/api"), service("pay/api", 80), policy) == expected
 
 

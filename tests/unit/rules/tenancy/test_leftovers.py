@@ -58,7 +58,12 @@ def test_objects_of_any_kind_name_the_tenant(obj: dict[str, Any]) -> None:
 @pytest.mark.parametrize(
     "obj",
     [
-        {"subjects": [{"kind": "Group", "name": "staff"}, {"kind": "Group", "name": "system:authenticated"}]},
+        {
+            "subjects": [
+                {"kind": "Group", "name": "staff"},
+                {"kind": "Group", "name": "system:authenticated"},
+            ]
+        },
         {"subjects": [{"kind": "Group", "name": "acme:admins:former"}]},
         {"metadata": {"annotations": {"note": "acme"}, "managedFields": [{"manager": "acme"}]}},
         {"status": {"message": "acme"}},
@@ -72,7 +77,12 @@ def test_others_do_not(obj: dict[str, Any]) -> None:
 
 def test_every_part_of_a_rule_is_asked_for() -> None:
     """Each verb on each resource; a star by something that exists; a name only where the rule has one."""
-    rule = {"verbs": ["get", "*"], "apiGroups": ["", "*"], "resources": ["pods/log", "*"], "resourceNames": ["one"]}
+    rule = {
+        "verbs": ["get", "*"],
+        "apiGroups": ["", "*"],
+        "resources": ["pods/log", "*"],
+        "resourceNames": ["one"],
+    }
     asked = {(p.verb, p.group, p.resource, p.subresource, p.name) for p in _pairs(rule)}
     assert asked == {("get", "", "pods", "log", "one"), ("get", "", "pods", "", "one")}
 
@@ -81,7 +91,9 @@ def test_every_part_of_a_rule_is_asked_for() -> None:
 @pytest.mark.parametrize("held", [False, True])
 def test_a_condition_that_is_old_holds_nothing(held: bool, monkeypatch: pytest.MonkeyPatch) -> None:
     """The namespace tells of finalizers until its controller looks again: what counts is whether anything waits."""
-    conditions = [{"type": "NamespaceFinalizersRemaining", "status": "True", "message": "finalizers remain"}]
+    conditions = [
+        {"type": "NamespaceFinalizersRemaining", "status": "True", "message": "finalizers remain"}
+    ]
     old = {"metadata": {"deletionTimestamp": "now"}, "status": {"conditions": conditions}}
     looks = count()
     patched: list[str] = []
@@ -89,7 +101,12 @@ def test_a_condition_that_is_old_holds_nothing(held: bool, monkeypatch: pytest.M
         find=lambda _: old if next(looks) < 60 and not patched else None,
         patch=lambda name, *_: patched.append(name),
     )
-    waits = [({"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "held"}}, ["example.com/stuck"])]
+    waits = [
+        (
+            {"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "held"}},
+            ["example.com/stuck"],
+        )
+    ]
     monkeypatch.setattr(lifecycle, "_holders", lambda *_: waits if held else [])
     judge, cluster = Judge(), SimpleNamespace(resource=lambda *_: found)
     lifecycle._await_end(judge, cluster, ACME, "acme", clock.Deadline(lifecycle.DEADLINE))  # type: ignore[arg-type]
@@ -102,8 +119,14 @@ def test_a_condition_that_is_old_holds_nothing(held: bool, monkeypatch: pytest.M
     [
         ({"podSelector": {}, "ingress": [{"from": [{"podSelector": {}}]}]}, ""),
         ({"podSelector": {}, "ingress": [{}]}, "allows everything to all pods"),
-        ({"podSelector": {"matchLabels": {"app": "web"}}}, "no NetworkPolicy selects all pods for Ingress"),
-        ({"podSelector": {}, "policyTypes": ["Egress"]}, "no NetworkPolicy selects all pods for Ingress"),
+        (
+            {"podSelector": {"matchLabels": {"app": "web"}}},
+            "no NetworkPolicy selects all pods for Ingress",
+        ),
+        (
+            {"podSelector": {}, "policyTypes": ["Egress"]},
+            "no NetworkPolicy selects all pods for Ingress",
+        ),
     ],
 )
 def test_a_policy_isolates_whatever_its_rules_allow(spec: dict[str, Any], problem: str) -> None:

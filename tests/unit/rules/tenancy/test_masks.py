@@ -28,8 +28,16 @@ def _pod(**more: Any) -> dict[str, Any]:
     [
         {"secrets": [{"metadata": {}, "data": {"any": base64.b64encode(VALUE.encode()).decode()}}]},
         {"maps": [{"metadata": {}, "data": {"DB_PASSWORD": VALUE}}]},
-        {"pods": [_pod(containers=[{"name": "c", "env": [{"name": "API_TOKEN", "value": VALUE}]}])]},
-        {"pods": [_pod(initContainers=[{"name": "c", "env": [{"name": "secretKey", "value": VALUE}]}])]},
+        {
+            "pods": [
+                _pod(containers=[{"name": "c", "env": [{"name": "API_TOKEN", "value": VALUE}]}])
+            ]
+        },
+        {
+            "pods": [
+                _pod(initContainers=[{"name": "c", "env": [{"name": "secretKey", "value": VALUE}]}])
+            ]
+        },
         {"pods": [_pod(metadata={"annotations": {"example.com/credentials": VALUE}})]},
     ],
 )
@@ -37,7 +45,9 @@ def test_what_is_learnt_is_masked(sources: dict[str, Any]) -> None:
     """A value is masked in every line, as it is and in base64, wherever it was found."""
     masks = _learnt(**sources)
     assert VALUE not in masks.text(f"connecting with {VALUE}!")
-    assert base64.b64encode(VALUE.encode()).decode()[:-2] not in masks.text(base64.b64encode(VALUE.encode()).decode())
+    assert base64.b64encode(VALUE.encode()).decode()[:-2] not in masks.text(
+        base64.b64encode(VALUE.encode()).decode()
+    )
     assert masks.text("nothing to hide") == "nothing to hide"
 
 
@@ -59,8 +69,15 @@ def test_half_a_line_is_left_out() -> None:
 def test_messages_can_be_left_out() -> None:
     """Where secrets are not known, what a container said at its end is not shown."""
     state = {"terminated": {"reason": "Error", "message": VALUE}}
-    pod = {**_pod(), "status": {"phase": "Failed", "containerStatuses": [{"name": "c", "state": state}]}}
+    pod = {
+        **_pod(),
+        "status": {"phase": "Failed", "containerStatuses": [{"name": "c", "state": state}]},
+    }
     assert VALUE in object_summary.pod(pod)[0]
     assert VALUE not in object_summary.pod(object_summary.without_messages(pod))[0]
-    event = {"metadata": {"name": "e"}, "involvedObject": {"kind": "Pod", "name": "p"}, "message": VALUE}
+    event = {
+        "metadata": {"name": "e"},
+        "involvedObject": {"kind": "Pod", "name": "p"},
+        "message": VALUE,
+    }
     assert VALUE not in object_summary.event(object_summary.without_messages(event))[0]

@@ -32,7 +32,11 @@ def judged(*subjects: dict[str, Any], members: tuple[str, ...] = ()) -> Judge:
     def listed(namespace: str) -> list[dict[str, Any]]:
         metadata = {"name": "guests", "namespace": namespace}
         role = {"kind": "ClusterRole", "name": "view"}
-        return [{"metadata": metadata, "roleRef": role, "subjects": bindings[namespace]}] if namespace else []
+        return (
+            [{"metadata": metadata, "roleRef": role, "subjects": bindings[namespace]}]
+            if namespace
+            else []
+        )
 
     cluster: Any = SimpleNamespace(resource=lambda *_: SimpleNamespace(list=listed))
     judge = Judge()
@@ -67,17 +71,27 @@ def test_which_subjects_may_be_bound(subject: dict[str, Any], verdict: Verdict) 
 
 def test_a_tenant_names_its_further_members() -> None:
     """A description has a few personas, and a team has more people."""
-    assert judged({"kind": "User", "name": "contractor"}, members=("contractor",)).conclude()[0] is Verdict.PASSED
+    assert (
+        judged({"kind": "User", "name": "contractor"}, members=("contractor",)).conclude()[0]
+        is Verdict.PASSED
+    )
 
 
 DEFAULTS = {"kubernetes.io/bootstrapping": "rbac-defaults"}
 SELECTOR = {"matchLabels": {"rbac.authorization.k8s.io/aggregate-to-edit": "true"}}
-ESCALATE = {"apiGroups": ["rbac.authorization.k8s.io"], "resources": ["roles"], "verbs": ["escalate"]}
+ESCALATE = {
+    "apiGroups": ["rbac.authorization.k8s.io"],
+    "resources": ["roles"],
+    "verbs": ["escalate"],
+}
 ACT = {"apiGroups": [""], "resources": ["serviceaccounts"], "verbs": ["impersonate"]}
 
 
 def role(name: str, *rules: dict[str, Any], **labels: str) -> dict[str, Any]:
-    return {"metadata": {"name": name, "labels": {**labels, **SELECTOR["matchLabels"]}}, "rules": [*rules]}
+    return {
+        "metadata": {"name": name, "labels": {**labels, **SELECTOR["matchLabels"]}},
+        "rules": [*rules],
+    }
 
 
 EDIT = {
@@ -91,7 +105,8 @@ REASON = 'RBAC: allowed by RoleBinding "devs/acme" of ClusterRole "edit" to Grou
 
 def explained(pair: Pair) -> str:
     cluster: Any = SimpleNamespace(
-        resource=lambda *_: SimpleNamespace(find=lambda *_: EDIT), snapshot=SimpleNamespace(list=lambda *_: ROLES)
+        resource=lambda *_: SimpleNamespace(find=lambda *_: EDIT),
+        snapshot=SimpleNamespace(list=lambda *_: ROLES),
     )
     return grants.explain(cluster, REASON, pair)
 
@@ -110,11 +125,15 @@ def test_a_role_of_kubernetes_is_right_in_a_tenants_own_namespace() -> None:
     reason = explained(Pair("impersonate", "", "serviceaccounts"))
     assert 'ClusterRole "edit" of Kubernetes' in grants.usual_in(["acme"], reason)
     assert grants.usual_in(["globex"], reason) == ""
-    assert grants.usual_in(["acme"], reason.replace('"edit"', '"cluster-admin"')) == "", "no role for users"
+    assert grants.usual_in(["acme"], reason.replace('"edit"', '"cluster-admin"')) == "", (
+        "no role for users"
+    )
     assert "to a role of your own" in grants.remedy(reason)
 
 
 @pytest.mark.parametrize(("kind", "shown"), [("ServiceAccount", "shop/ci"), ("Group", "ci/shop")])
 def test_a_remedy_puts_the_namespace_before_the_name(kind: str, shown: str) -> None:
-    remedy = grants.remedy(f'RBAC: allowed by RoleBinding "deploy/shop" of Role "deploy" to {kind} "ci/shop"')
+    remedy = grants.remedy(
+        f'RBAC: allowed by RoleBinding "deploy/shop" of Role "deploy" to {kind} "ci/shop"'
+    )
     assert f'{kind} "{shown}" from RoleBinding "shop/deploy"' in remedy

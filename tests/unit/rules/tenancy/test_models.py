@@ -54,7 +54,9 @@ users: [{name: u, user: {token: nothing}}]
 def problems_of(path: Path) -> list[tuple[int, str, str]]:
     with pytest.raises(FileProblems) as caught:
         mapping.read(path)
-    return sorted((problem.line, problem.field, problem.message) for problem in caught.value.problems)
+    return sorted(
+        (problem.line, problem.field, problem.message) for problem in caught.value.problems
+    )
 
 
 @pytest.fixture
@@ -67,8 +69,14 @@ def mapped(tmp_path: Path) -> Path:
 
 def test_a_mapping_names_several_tenants(mapped: Path) -> None:
     """One order stands for every tenant of the file, with its promises, and a name picks one."""
-    acme, globex = MODELS.prepare([TenantOrder.model_validate({"model": "existing", "mapping": str(mapped)})])
-    assert (acme.name, acme.namespaces, acme.model) == ("acme", ["acme-prod", "acme-dev"], "existing")
+    acme, globex = MODELS.prepare(
+        [TenantOrder.model_validate({"model": "existing", "mapping": str(mapped)})]
+    )
+    assert (acme.name, acme.namespaces, acme.model) == (
+        "acme",
+        ["acme-prod", "acme-dev"],
+        "existing",
+    )
     assert acme.personas["developer"].kubeconfig == mapped.parent / "dev.yaml"
     assert set(acme.promises) == set(PROMISES) - {"lifecycle", "object"}
     assert globex.promises == ["network", "quota"]
@@ -108,7 +116,11 @@ def test_every_mistake_of_a_mapping_has_its_line(mapped: Path) -> None:
 
 def test_what_two_tenants_share_is_reported(mapped: Path) -> None:
     """Tenants in one namespace are not apart; a kubeconfig that is not there, or lacks the context, has its line."""
-    text = GOOD.replace("[globex]", "[acme-dev]").replace("name: globex", "name: acme").replace("dev.yaml", "gone.yaml")
+    text = (
+        GOOD.replace("[globex]", "[acme-dev]")
+        .replace("name: globex", "name: acme")
+        .replace("dev.yaml", "gone.yaml")
+    )
     mapped.write_text(text)
     reported = problems_of(mapped)
     assert [(line, field) for line, field, _ in reported if field] == [
@@ -122,7 +134,9 @@ def test_what_two_tenants_share_is_reported(mapped: Path) -> None:
     assert "unknown kubeconfig context: 'test'" in message
 
 
-@pytest.mark.parametrize("text", ["", "[]", "tenants", "tenants:", "tenants: {}", "tenants: [acme]", "a: [", "- \t"])
+@pytest.mark.parametrize(
+    "text", ["", "[]", "tenants", "tenants:", "tenants: {}", "tenants: [acme]", "a: [", "- \t"]
+)
 def test_a_mapping_of_another_form(tmp_path: Path, text: str) -> None:
     """Whatever else the file holds, the answer names the file and at least one problem."""
     path = tmp_path / "tenants.yaml"
@@ -131,7 +145,9 @@ def test_a_mapping_of_another_form(tmp_path: Path, text: str) -> None:
 
 
 @given(text=st.text(alphabet="tenamspc: {}[]\n-'\"&*!|>#%\té\0", max_size=60))
-def test_no_text_leads_to_anything_but_problems(tmp_path_factory: pytest.TempPathFactory, text: str) -> None:
+def test_no_text_leads_to_anything_but_problems(
+    tmp_path_factory: pytest.TempPathFactory, text: str
+) -> None:
     """No text makes the reader fail with anything but `FileProblems`."""
     path = tmp_path_factory.mktemp("mapping") / "tenants.yaml"
     path.write_text(text)
@@ -163,9 +179,15 @@ def test_a_model_that_does_not_exist(tmp_path: Path) -> None:
 def test_models_are_named_on_the_command_line(mapped: Path) -> None:
     """``tenants=MODEL[:ARGUMENT]``: two tenants of the model's own template, or those of a mapping."""
     two = from_options(["east=local,tenants=namespace"], REGISTRY, MODELS).clusters["east"].tenants
-    assert [(o.model, o.template) for o in two] == [("namespace", bundled("fixtures", "tenants", "good"))] * 2
+    assert [(o.model, o.template) for o in two] == [
+        ("namespace", bundled("fixtures", "tenants", "good"))
+    ] * 2
     assert len({o.name for o in MODELS.prepare(two)}) == 2
-    (one,) = from_options([f"prod=context:x,tenants=existing:{mapped}"], REGISTRY, MODELS).clusters["prod"].tenants
+    (one,) = (
+        from_options([f"prod=context:x,tenants=existing:{mapped}"], REGISTRY, MODELS)
+        .clusters["prod"]
+        .tenants
+    )
     assert [o.name for o in MODELS.prepare([one])] == ["acme", "globex"]
     for text, said in (("namspace", "did you mean 'namespace'"), ("existing", "needs its mapping")):
         with pytest.raises(UsageError, match=said):
@@ -179,8 +201,14 @@ def test_models_are_named_on_the_command_line(mapped: Path) -> None:
         ({"model": "existing", "name": "a", "template": "."}, "has no template"),
         ({"model": "namespace", "name": "a"}, "needs personas"),
         ({"model": "namespace", "personas": {"viewer": {"user": "u"}}}, "needs a name"),
-        ({"name": "a", "personas": {"viewer": {"user": "u"}}, "promises": ["speed"]}, "makes no such promise: 'speed'"),
-        ({"name": "a", "personas": {"viewer": {"user": "u"}}, "promises": ["lifecycle"]}, "makes no such promise"),
+        (
+            {"name": "a", "personas": {"viewer": {"user": "u"}}, "promises": ["speed"]},
+            "makes no such promise: 'speed'",
+        ),
+        (
+            {"name": "a", "personas": {"viewer": {"user": "u"}}, "promises": ["lifecycle"]},
+            "makes no such promise",
+        ),
     ],
 )
 def test_an_order_that_cannot_be_meant(order: dict[str, Any], said: str) -> None:
@@ -192,7 +220,10 @@ def test_an_order_that_cannot_be_meant(order: dict[str, Any], said: str) -> None
 def test_two_tenants_share_nothing() -> None:
     """Neither a name nor a namespace."""
     one = {"personas": {"viewer": {"user": "u"}}}
-    orders = [TenantOrder.model_validate({**one, "name": name, "namespaces": ["shared"]}) for name in ("a", "b")]
+    orders = [
+        TenantOrder.model_validate({**one, "name": name, "namespaces": ["shared"]})
+        for name in ("a", "b")
+    ]
     with pytest.raises(UsageError, match=r"two tenants share a namespace.*'shared'"):
         MODELS.prepare(orders)
     with pytest.raises(UsageError, match="two tenants have the same name: 'a'"):

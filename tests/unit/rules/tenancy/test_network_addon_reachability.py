@@ -20,7 +20,16 @@ from pytest_k8sha.rules.tenancy.network.kubernetes_steps import KubernetesPolici
 from pytest_k8sha.rules.tenancy.network.policy import of
 from pytest_k8sha.rules.tenancy.network.reachability import Reachability, TenantPods, Workload
 from tests.thorough import examples
-from tests.unit.addon_clusters import CLOSED, EVERY_PORT, UNKNOWN, answer, connections, pod, resource, rows
+from tests.unit.addon_clusters import (
+    CLOSED,
+    EVERY_PORT,
+    UNKNOWN,
+    answer,
+    connections,
+    pod,
+    resource,
+    rows,
+)
 from tests.unit.network_worlds import written
 from tests.unit.rules.tenancy.test_network_bruteforce import WIRE, labels, places, policies
 from tests.unit.rules.tenancy.test_network_cilium import FROM_SHOP, policy
@@ -37,20 +46,30 @@ def test_network_policies_mean_the_same_as_conditions(
 ) -> None:
     """Running pods get the same answer, and no port is closed that a new pod with any labels would reach."""
     parsed = [of(written(spec, home, f"p{number}")) for number, (home, spec) in enumerate(specs)]
-    pods = [replace(each, ips=()) for each in everybody if isinstance(each, Pod) and not each.host_network]
+    pods = [
+        replace(each, ips=())
+        for each in everybody
+        if isinstance(each, Pod) and not each.host_network
+    ]
     pods = [each for each in pods if "." in each.ip]
     workloads = [Workload(each.name, each, 1, {"status": {"podIP": each.ip}}) for each in pods]
     sides = [tuple(w for w in workloads if w.pod.namespace.name == name) for name in ("one", "two")]
     if not all(sides):
         return
-    source, target = (TenantPods(side[0].pod.namespace.name, (side[0].pod.namespace,), side) for side in sides)
+    source, target = (
+        TenantPods(side[0].pod.namespace.name, (side[0].pod.namespace,), side) for side in sides
+    )
     view: Any = SimpleNamespace(pods=[workload.obj for workload in workloads])
     kubernetes = KubernetesPolicies(Reachability(parsed, address=pods[0].ip).policies_of, [])
     reachability = AddonReachability(AddonPolicies(view, pods[0].ip), kubernetes)
     result = reachability.between(source, target)
     for to, (protocol, port) in product(target.workloads, WIRE):
         openings = [o for o in result.openings if o.target is to]
-        here = [o for o in openings if any(p.protocol == protocol and p.start <= port <= p.end for p in o.ports)]
+        here = [
+            o
+            for o in openings
+            if any(p.protocol == protocol and p.start <= port <= p.end for p in o.ports)
+        ]
         for workload in source.workloads:
             expected = evaluate(parsed, workload.pod, to.pod, protocol, port).allowed
             assert reachability.allows(workload, to, protocol, port) is expected
@@ -60,7 +79,9 @@ def test_network_policies_mean_the_same_as_conditions(
 
 
 def test_the_finding_names_the_pod_and_the_policy() -> None:
-    (finding,) = (f for f in judged(connections(CLIENTS)).findings if f.subject == "tenant shop → tenant bank")
+    (finding,) = (
+        f for f in judged(connections(CLIENTS)).findings if f.subject == "tenant shop → tenant bank"
+    )
     assert (finding.verdict, finding.code) == (Verdict.FAILED, "ingress-from-tenant:TCP 80")
     assert "role=client → bank/ledger, TCP 80" in finding.seen
     assert "CiliumNetworkPolicy.cilium.io bank/p" in finding.seen
@@ -77,34 +98,58 @@ def test_only_a_declared_visitor_is_expected(role: str, agrees: str) -> None:
 
 
 def test_a_namespace_label_that_the_tenant_can_set_proves_nothing() -> None:
-    by_label = policy("ingress: [{fromEndpoints: [{matchLabels: {io.cilium.k8s.namespace.labels.team: lab}}]}]")
-    for obj, expected in ((by_label, UNKNOWN), (policy("ingress: [{fromEndpoints: [{}]}]"), CLOSED)):
+    by_label = policy(
+        "ingress: [{fromEndpoints: [{matchLabels: {io.cilium.k8s.namespace.labels.team: lab}}]}]"
+    )
+    for obj, expected in (
+        (by_label, UNKNOWN),
+        (policy("ingress: [{fromEndpoints: [{}]}]"), CLOSED),
+    ):
         found = replace(connections(obj), relabelling={"shop": "admin (sam)"})
         assert [row["observed"] for row in found.table("shop", "bank")] == [expected]
 
 
 def test_an_unevaluated_part_affects_only_the_workloads_that_it_selects() -> None:
     unclear = policy(
-        "ingress: [{fromEntities: [all], authentication: {mode: required}}]", "", "{matchLabels: {app: api}}"
+        "ingress: [{fromEntities: [all], authentication: {mode: required}}]",
+        "",
+        "{matchLabels: {app: api}}",
     )
     found = rows(pod("bank/api"), pod("bank/ledger"), policy("ingress: [{}]"), unclear)
-    assert {row["target"]: row["observed"] for row in found} == {"bank/api": UNKNOWN, "bank/ledger": CLOSED}
+    assert {row["target"]: row["observed"] for row in found} == {
+        "bank/api": UNKNOWN,
+        "bank/ledger": CLOSED,
+    }
 
 
 def test_pods_of_one_controller_are_distinguished_by_their_proxy() -> None:
     owners = [{"controller": True, "kind": "StatefulSet", "name": "ledger"}]
-    pods = pod("bank/ledger", "istio-proxy", ownerReferences=owners), pod("bank/ledger", ownerReferences=owners)
-    assert answer(*pods, resource("AuthorizationPolicy.security.istio.io", "bank/p")) == f"{CLOSED} | {EVERY_PORT}"
+    pods = (
+        pod("bank/ledger", "istio-proxy", ownerReferences=owners),
+        pod("bank/ledger", ownerReferences=owners),
+    )
+    assert (
+        answer(*pods, resource("AuthorizationPolicy.security.istio.io", "bank/p"))
+        == f"{CLOSED} | {EVERY_PORT}"
+    )
 
 
 @pytest.mark.parametrize(("namespace", "expected"), [("bank", UNKNOWN), ("shop", CLOSED)])
-def test_an_unevaluated_plugin_can_still_overrule_its_own_end(namespace: str, expected: str) -> None:
-    assert answer(policy("ingress: [{}]"), resource("NetworkPolicy.crd.antrea.io", f"{namespace}/p")) == expected
+def test_an_unevaluated_plugin_can_still_overrule_its_own_end(
+    namespace: str, expected: str
+) -> None:
+    assert (
+        answer(policy("ingress: [{}]"), resource("NetworkPolicy.crd.antrea.io", f"{namespace}/p"))
+        == expected
+    )
 
 
 def test_admin_policies_come_before_and_after_those_of_a_plugin() -> None:
     spec = "{priority: 1, subject: {namespaces: {}}, ingress: [{action: Deny, from: [{namespaces: {}}]}]}"
-    for kind, expected in (("AdminNetworkPolicy", CLOSED), ("BaselineAdminNetworkPolicy", EVERY_PORT)):
+    for kind, expected in (
+        ("AdminNetworkPolicy", CLOSED),
+        ("BaselineAdminNetworkPolicy", EVERY_PORT),
+    ):
         admin = resource(f"{kind}.policy.networking.k8s.io", "p", spec)
         assert answer(admin, policy(f"ingress: [{FROM_SHOP}]")) == expected
 

@@ -27,7 +27,9 @@ expression = st.one_of(
             "values": st.lists(st.sampled_from(VALUES), min_size=1, max_size=2, unique=True),
         }
     ),
-    st.fixed_dictionaries({"key": st.sampled_from(KEYS), "operator": st.sampled_from(["Exists", "DoesNotExist"])}),
+    st.fixed_dictionaries(
+        {"key": st.sampled_from(KEYS), "operator": st.sampled_from(["Exists", "DoesNotExist"])}
+    ),
 )
 selector = st.fixed_dictionaries(
     {}, optional={"matchLabels": labels, "matchExpressions": st.lists(expression, max_size=2)}
@@ -50,14 +52,20 @@ peer = st.one_of(
 )
 port = st.one_of(
     st.fixed_dictionaries(
-        {}, optional={"protocol": st.sampled_from(["TCP", "UDP"]), "port": st.sampled_from([1, 2, 3, "a", "b"])}
+        {},
+        optional={
+            "protocol": st.sampled_from(["TCP", "UDP"]),
+            "port": st.sampled_from([1, 2, 3, "a", "b"]),
+        },
     ),
     st.fixed_dictionaries({"port": st.just(1), "endPort": st.sampled_from([1, 2, 3])}),
 )
 
 
 def rules(side: str) -> st.SearchStrategy[list[dict[str, Any]]]:
-    rule = st.fixed_dictionaries({}, optional={side: st.lists(peer, max_size=2), "ports": st.lists(port, max_size=2)})
+    rule = st.fixed_dictionaries(
+        {}, optional={side: st.lists(peer, max_size=2), "ports": st.lists(port, max_size=2)}
+    )
     return st.lists(rule, max_size=2)
 
 
@@ -76,12 +84,19 @@ policies = st.lists(st.tuples(st.sampled_from(["one", "two"]), spec), max_size=4
 def places(draw: st.DrawFn) -> list[Pod | Address]:
     spaces = [Namespace("one", draw(labels)), Namespace("two", draw(labels))]
     ports = st.sampled_from(
-        [(), (NamedPort("a", 1),), (NamedPort("a", 2), NamedPort("b", 3, "UDP")), (NamedPort("b", 1),)]
+        [
+            (),
+            (NamedPort("a", 1),),
+            (NamedPort("a", 2), NamedPort("b", 3, "UDP")),
+            (NamedPort("b", 1),),
+        ]
     )
     found: list[Pod | Address] = []
     for number, (space, _) in enumerate(product(spaces, range(2))):
         node = draw(st.sampled_from(NODES))
-        found.append(Pod(f"p{number}", space, f"10.0.1.{number}", draw(labels), node, ports=draw(ports)))
+        found.append(
+            Pod(f"p{number}", space, f"10.0.1.{number}", draw(labels), node, ports=draw(ports))
+        )
     host = draw(st.sampled_from(NODES))
     found.append(Pod("host", spaces[0], "192.168.0.1", draw(labels), host, host_network=True))
     return [*found, Address("198.51.100.7"), Address("192.168.0.2", "node", "n2")]
@@ -98,9 +113,12 @@ def matching(wanted: dict[str, Any], things: dict[str, dict[str, str]]) -> set[s
     for entry in wanted.get("matchExpressions", []):
         having = {name for name, own in things.items() if entry["key"] in own}
         hit = {name for name in having if things[name][entry["key"]] in entry.get("values", [])}
-        result &= {"In": hit, "NotIn": set(things) - hit, "Exists": having, "DoesNotExist": set(things) - having}[
-            entry["operator"]
-        ]
+        result &= {
+            "In": hit,
+            "NotIn": set(things) - hit,
+            "Exists": having,
+            "DoesNotExist": set(things) - having,
+        }[entry["operator"]]
     return result
 
 
@@ -125,9 +143,16 @@ class World:
         if "ipBlock" in one:
             inside = {n for n, p in self.all.items() if within(p.ip, one["ipBlock"]["cidr"])}
             return inside - {
-                n for n, p in self.all.items() for cut in one["ipBlock"].get("except", []) if within(p.ip, cut)
+                n
+                for n, p in self.all.items()
+                for cut in one["ipBlock"].get("except", [])
+                if within(p.ip, cut)
             }
-        spaces = matching(one["namespaceSelector"], self.spaces) if "namespaceSelector" in one else {home}
+        spaces = (
+            matching(one["namespaceSelector"], self.spaces)
+            if "namespaceSelector" in one
+            else {home}
+        )
         near = {name for name, pod in self.pods.items() if pod.namespace.name in spaces}
         return near & matching(one.get("podSelector", {}), self.labels)
 
@@ -147,16 +172,24 @@ class World:
             found |= {(protocol, number) for number in numbers}
         return found
 
-    def flows(self, written: list[tuple[str, dict[str, Any]]], direction: str) -> set[tuple[str, str, str, int]]:
+    def flows(
+        self, written: list[tuple[str, dict[str, Any]]], direction: str
+    ) -> set[tuple[str, str, str, int]]:
         """Everything that one direction lets through, as (source, destination, protocol, port)."""
         side = {"Ingress": "from", "Egress": "to"}[direction]
         isolated: set[str] = set()
         let: set[tuple[str, str, str, int]] = set()
         for home, one in written:
-            types = one.get("policyTypes") or (["Ingress", "Egress"] if one.get("egress") else ["Ingress"])
+            types = one.get("policyTypes") or (
+                ["Ingress", "Egress"] if one.get("egress") else ["Ingress"]
+            )
             if direction not in types:
                 continue
-            mine = {n for n in matching(one["podSelector"], self.labels) if self.pods[n].namespace.name == home}
+            mine = {
+                n
+                for n in matching(one["podSelector"], self.labels)
+                if self.pods[n].namespace.name == home
+            }
             isolated |= mine
             for rule in one.get(direction.lower(), []):
                 others = set(self.all)
@@ -199,7 +232,9 @@ def test_the_evaluator_agrees_with_the_definition(
 @examples(9, 300)
 @given(places(), policies, st.tuples(st.sampled_from(["one", "two"]), spec))
 def test_a_further_policy_for_isolated_pods_only_adds(
-    everybody: list[Pod | Address], some: list[tuple[str, dict[str, Any]]], further: tuple[str, dict[str, Any]]
+    everybody: list[Pod | Address],
+    some: list[tuple[str, dict[str, Any]]],
+    further: tuple[str, dict[str, Any]],
 ) -> None:
     """Where every pod is isolated already, no policy can take away what another one allows."""
     deny = {"podSelector": {}, "policyTypes": ["Ingress", "Egress"]}

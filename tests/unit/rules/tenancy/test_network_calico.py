@@ -6,7 +6,16 @@ import pytest
 
 from pytest_k8sha.rules.tenancy.network import witness
 from pytest_k8sha.systems.calico.selector_language import has, parse
-from tests.unit.addon_clusters import CLOSED, EVERY_PORT, UNKNOWN, Object, answer, network_policy, resource, rows
+from tests.unit.addon_clusters import (
+    CLOSED,
+    EVERY_PORT,
+    UNKNOWN,
+    Object,
+    answer,
+    network_policy,
+    resource,
+    rows,
+)
 
 CRD = "crd.projectcalico.org"
 SHOP = "namespaceSelector: team == 'shop'"
@@ -14,7 +23,9 @@ SHOP = "namespaceSelector: team == 'shop'"
 
 def policy(*rules: str, path: str = "bank/p", spec: str = "", group: str = CRD) -> Object:
     kind = "NetworkPolicy" if "/" in path else "GlobalNetworkPolicy"
-    return resource(f"{kind}.{group}", path, f"{{types: [Ingress], ingress: [{', '.join(rules)}], {spec}}}")
+    return resource(
+        f"{kind}.{group}", path, f"{{types: [Ingress], ingress: [{', '.join(rules)}], {spec}}}"
+    )
 
 
 @pytest.mark.parametrize(
@@ -41,7 +52,9 @@ def test_selectors(selector: str, matching: dict[str, str], other: dict[str, str
         assert witness.substitute(parse(selector), values, others_absent=True) is expected
 
 
-@pytest.mark.parametrize("text", ["a = 'b'", "a == b", "a", "has(a) &", "(has(a)", "a in 'b'", "a == 'b", "(" * 999])
+@pytest.mark.parametrize(
+    "text", ["a = 'b'", "a == b", "a", "has(a) &", "(has(a)", "a in 'b'", "a == 'b", "(" * 999]
+)
 def test_a_syntax_error_is_reported(text: str) -> None:
     with pytest.raises(ValueError, match="the selector"):
         parse(text)
@@ -57,12 +70,18 @@ def test_a_syntax_error_is_reported(text: str) -> None:
         ("source: {namespaceSelector: all()}", EVERY_PORT),
         ("source: {namespaceSelector: global()}", CLOSED),
         ("source: {namespaceSelector: projectcalico.org/name == 'lab'}", CLOSED),
-        (f"source: {{{SHOP}, serviceAccounts: {{names: [audit]}}}}", "every port with the service account audit"),
+        (
+            f"source: {{{SHOP}, serviceAccounts: {{names: [audit]}}}}",
+            "every port with the service account audit",
+        ),
         (
             f"source: {{{SHOP}, serviceAccounts: {{selector: role == 'x'}}}}",
             "every port with a service account with the label role=x",
         ),
-        (f"source: {{{SHOP}, selector: a starts with 'b' && a ends with 'c'}}", "every port with the label a=bxc"),
+        (
+            f"source: {{{SHOP}, selector: a starts with 'b' && a ends with 'c'}}",
+            "every port with the label a=bxc",
+        ),
         (f"source: {{{SHOP}, selector: a == 'b' && a != 'b'}}", CLOSED),
         ("source: {nets: [10.0.0.0/8]}", EVERY_PORT),
         ("source: {notNets: [10.0.0.0/8]}", CLOSED),
@@ -102,9 +121,21 @@ OPEN = network_policy("bank", "{ingress: [{}]}")
         ([SECURITY, policy(spec="tier: security"), OPEN], CLOSED),
         ([SECURITY, policy(PASS, DENY, spec="tier: security"), OPEN], EVERY_PORT),
         ([SECURITY, policy(PASS, spec="tier: security"), network_policy("bank")], CLOSED),
-        ([resource(f"Tier.{CRD}", "audit", "{order: 1, defaultAction: Pass}"), policy(spec="tier: audit")], EVERY_PORT),
+        (
+            [
+                resource(f"Tier.{CRD}", "audit", "{order: 1, defaultAction: Pass}"),
+                policy(spec="tier: audit"),
+            ],
+            EVERY_PORT,
+        ),
         ([policy(ALLOW, path="bank/knp.default.p"), network_policy("bank")], EVERY_PORT),
-        ([policy(ALLOW, path="bank/knp.default.p", group="projectcalico.org"), network_policy("bank")], CLOSED),
+        (
+            [
+                policy(ALLOW, path="bank/knp.default.p", group="projectcalico.org"),
+                network_policy("bank"),
+            ],
+            CLOSED,
+        ),
         ([policy(DENY, spec="tier: missing")], UNKNOWN),
         ([policy(DENY, path="g", spec="namespaceSelector: team == 'lab'")], EVERY_PORT),
         ([policy(DENY, path="g", spec="selector: projectcalico.org/namespace == 'bank'")], CLOSED),
@@ -133,18 +164,27 @@ def test_a_denial_by_label_stops_only_the_running_pod() -> None:
     assert (row["observed"], row["pods"]) == ("open", "any new pod of shop")
 
 
-@pytest.mark.parametrize(("net", "expected"), [("10.0.0.0/8", EVERY_PORT), ("192.168.0.0/16", CLOSED)])
+@pytest.mark.parametrize(
+    ("net", "expected"), [("10.0.0.0/8", EVERY_PORT), ("192.168.0.0/16", CLOSED)]
+)
 def test_a_network_set_admits_the_pods_at_its_addresses(net: str, expected: str) -> None:
-    office = resource(f"GlobalNetworkSet.{CRD}", "office", {"nets": [net]}, labels={"zone": "office"})
+    office = resource(
+        f"GlobalNetworkSet.{CRD}", "office", {"nets": [net]}, labels={"zone": "office"}
+    )
     rule = "{action: Allow, source: {namespaceSelector: global(), selector: has(zone)}}"
     assert answer(office, policy(rule)) == expected
 
 
 def test_a_service_stands_for_its_pods_and_target_ports() -> None:
-    service = resource("Service", "bank/db", "{selector: {app: ledger}, ports: [{port: 1, targetPort: sql}]}")
+    service = resource(
+        "Service", "bank/db", "{selector: {app: ledger}, ports: [{port: 1, targetPort: sql}]}"
+    )
     rule = "{action: Allow, destination: {services: {name: db, namespace: bank}}}"
     assert (
-        answer(service, resource(f"NetworkPolicy.{CRD}", "shop/p", f"{{types: [Egress], egress: [{rule}]}}"))
+        answer(
+            service,
+            resource(f"NetworkPolicy.{CRD}", "shop/p", f"{{types: [Egress], egress: [{rule}]}}"),
+        )
         == "TCP 5432"
     )
 
@@ -174,14 +214,28 @@ def test_one_invalid_rule_invalidates_the_policy(field: str, rule: str, expected
     assert answer(resource(f"NetworkPolicy.{CRD}", "bank/p", spec)) == expected
 
 
-@pytest.mark.parametrize(("port", "expected"), [(0, CLOSED), ("90:80", UNKNOWN), ("80,443", UNKNOWN), (65536, UNKNOWN)])
-def test_a_port_that_calico_cannot_decode_puts_the_other_policies_in_doubt(port: int | str, expected: str) -> None:
-    broken = policy(f"{{action: Allow, protocol: TCP, destination: {{ports: [{port!r}]}}}}", path="lab/broken")
+@pytest.mark.parametrize(
+    ("port", "expected"), [(0, CLOSED), ("90:80", UNKNOWN), ("80,443", UNKNOWN), (65536, UNKNOWN)]
+)
+def test_a_port_that_calico_cannot_decode_puts_the_other_policies_in_doubt(
+    port: int | str, expected: str
+) -> None:
+    broken = policy(
+        f"{{action: Allow, protocol: TCP, destination: {{ports: [{port!r}]}}}}", path="lab/broken"
+    )
     assert answer(broken, policy(DENY)) == expected
 
 
 def test_a_negated_selector_only_narrows_a_positive_one() -> None:
     """A network set that matches notSelector excludes the pods at its addresses only if there is no other selector."""
-    private = resource(f"GlobalNetworkSet.{CRD}", "private", {"nets": ["10.0.0.0/8"]}, labels={"zone": "private"})
-    assert answer(private, policy(f"{{action: Allow, source: {{{SHOP}, notSelector: has(zone)}}}}")) == EVERY_PORT
-    assert answer(private, policy("{action: Allow, source: {notSelector: has(zone)}}", path="g")) == CLOSED
+    private = resource(
+        f"GlobalNetworkSet.{CRD}", "private", {"nets": ["10.0.0.0/8"]}, labels={"zone": "private"}
+    )
+    assert (
+        answer(private, policy(f"{{action: Allow, source: {{{SHOP}, notSelector: has(zone)}}}}"))
+        == EVERY_PORT
+    )
+    assert (
+        answer(private, policy("{action: Allow, source: {notSelector: has(zone)}}", path="g"))
+        == CLOSED
+    )

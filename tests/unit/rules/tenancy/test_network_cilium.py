@@ -22,7 +22,9 @@ FROM_SHOP = "{fromEndpoints: [{matchLabels: {k8s:io.kubernetes.pod.namespace: sh
 
 def policy(rules: str, namespace: str = "bank", selector: str = "{}") -> Object:
     kind = "CiliumNetworkPolicy" if namespace else "CiliumClusterwideNetworkPolicy"
-    return resource(f"{kind}.cilium.io", f"{namespace}/p", f"{{endpointSelector: {selector}, {rules}}}")
+    return resource(
+        f"{kind}.cilium.io", f"{namespace}/p", f"{{endpointSelector: {selector}, {rules}}}"
+    )
 
 
 @pytest.mark.parametrize(
@@ -32,7 +34,10 @@ def policy(rules: str, namespace: str = "bank", selector: str = "{}") -> Object:
         ("{fromEndpoints: [{}]}", CLOSED),
         ("{fromEndpoints: [{matchLabels: {app: web}}]}", CLOSED),
         (FROM_SHOP, EVERY_PORT),
-        ("{fromEndpoints: [{matchLabels: {io.cilium.k8s.namespace.labels.team: shop}}]}", EVERY_PORT),
+        (
+            "{fromEndpoints: [{matchLabels: {io.cilium.k8s.namespace.labels.team: shop}}]}",
+            EVERY_PORT,
+        ),
         ("{fromEndpoints: [{matchLabels: {io.cilium.k8s.namespace.labels.team: lab}}]}", CLOSED),
         (
             "{fromEndpoints: [{matchLabels: {any:io.kubernetes.pod.namespace: shop, k8s:role: admin}}]}",
@@ -53,7 +58,10 @@ def policy(rules: str, namespace: str = "bank", selector: str = "{}") -> Object:
         ("{toPorts: [{ports: [{port: sql, protocol: TCP}]}]}", "TCP 5432"),
         ("{toPorts: [{ports: [{port: '80', endPort: 90, protocol: TCP}]}]}", "TCP 80-90"),
         ("{toPorts: [{ports: [{port: '0', protocol: UDP}]}]}", "UDP"),
-        ("{toPorts: [{ports: [{port: '80', protocol: TCP}], rules: {http: [{method: GET}]}}]}", "TCP 80"),
+        (
+            "{toPorts: [{ports: [{port: '80', protocol: TCP}], rules: {http: [{method: GET}]}}]}",
+            "TCP 80",
+        ),
         ("{fromEntities: [all], icmps: [{fields: [{type: 8}]}]}", CLOSED),
         ("{fromEntities: [all], authentication: {mode: required}}", UNKNOWN),
         ("{fromEntities: [host], authentication: {mode: required}}", CLOSED),
@@ -70,16 +78,33 @@ def test_an_ingress_rule(rule: str, expected: str) -> None:
     ("objects", "expected"),
     [
         ([policy("ingress: [{fromEndpoints: [{}]}]", ""), network_policy("bank")], EVERY_PORT),
-        ([policy(f"ingressDeny: [{FROM_SHOP}]", ""), network_policy("bank", "{ingress: [{}]}")], CLOSED),
+        (
+            [policy(f"ingressDeny: [{FROM_SHOP}]", ""), network_policy("bank", "{ingress: [{}]}")],
+            CLOSED,
+        ),
         ([policy("ingressDeny: [{fromEntities: [world]}]")], CLOSED),
-        ([policy("ingressDeny: [{fromEntities: [world]}], enableDefaultDeny: {ingress: false}")], EVERY_PORT),
-        ([policy("ingress: [{}], enableDefaultDeny: {ingress: false}"), network_policy("bank")], CLOSED),
+        (
+            [policy("ingressDeny: [{fromEntities: [world]}], enableDefaultDeny: {ingress: false}")],
+            EVERY_PORT,
+        ),
+        (
+            [policy("ingress: [{}], enableDefaultDeny: {ingress: false}"), network_policy("bank")],
+            CLOSED,
+        ),
         ([policy("egress: [{}], enableDefaultDeny: {ingress: true}")], EVERY_PORT),
         ([policy("ingress: []")], EVERY_PORT),
         ([policy("egress: [{toFQDNs: [{matchPattern: '*'}]}]", "shop")], CLOSED),
         ([policy("egress: [{}]", "shop", "{matchLabels: {app: web}}")], EVERY_PORT),
         ([policy("ingress: [{}]", selector="{matchLabels: {app: other}}")], EVERY_PORT),
-        ([policy("ingress: [{}]", selector="{matchLabels: {k8s:io.kubernetes.pod.namespace: shop}}")], CLOSED),
+        (
+            [
+                policy(
+                    "ingress: [{}]",
+                    selector="{matchLabels: {k8s:io.kubernetes.pod.namespace: shop}}",
+                )
+            ],
+            CLOSED,
+        ),
         (
             [
                 policy(
@@ -106,7 +131,9 @@ def test_policies_combine(objects: list[Object], expected: str) -> None:
         ({"label-prefix-file": "/labels.json"}, UNKNOWN),
     ],
 )
-def test_the_settings_of_the_agent_decide_whether_a_policy_isolates(settings: Object, expected: str) -> None:
+def test_the_settings_of_the_agent_decide_whether_a_policy_isolates(
+    settings: Object, expected: str
+) -> None:
     isolating = policy("ingress: [{}]", selector="{matchLabels: {app: ledger}}")
     assert answer(isolating, config_map("kube-system/cilium-config", settings)) == expected
 
@@ -139,6 +166,10 @@ def test_layer_7_rules_need_the_proxy(enabled: str, expected: str) -> None:
 
 
 @pytest.mark.parametrize(("cluster_id", "is_named"), [("0", False), ("2", True)])
-def test_the_result_names_the_clients_in_other_clusters_as_left_out(cluster_id: str, is_named: bool) -> None:
-    result = connections(policy("ingress: [{}]"), config_map("kube-system/cilium-config", {"cluster-id": cluster_id}))
+def test_the_result_names_the_clients_in_other_clusters_as_left_out(
+    cluster_id: str, is_named: bool
+) -> None:
+    result = connections(
+        policy("ingress: [{}]"), config_map("kube-system/cilium-config", {"cluster-id": cluster_id})
+    )
     assert ("the settings of Cilium" in result.not_evaluated()) is is_named

@@ -14,7 +14,13 @@ from pytest_k8sha.core.errors import TransportError
 from pytest_k8sha.rules.tenancy.network import agnhost
 from pytest_k8sha.rules.tenancy.network import dial as network_dial
 from pytest_k8sha.rules.tenancy.network.agnhost import Agent, Lane, Line, dial
-from pytest_k8sha.rules.tenancy.network.connectivity_matrix import Ask, Expected, Listener, Outcome, cells
+from pytest_k8sha.rules.tenancy.network.connectivity_matrix import (
+    Ask,
+    Expected,
+    Listener,
+    Outcome,
+    cells,
+)
 from pytest_k8sha.rules.tenancy.network.convergence import Enforced, verdict
 from pytest_k8sha.rules.tenancy.network.probe_pods import ProbePods, serve_sctp
 from tests.unit.network_worlds import OTHER, WEB
@@ -64,7 +70,12 @@ def test_outcomes(lane: Lane, outcome: Outcome) -> None:
 def test_a_long_answer_is_no_silence() -> None:
     """What is longer than 2 KiB comes in chunks, and is there once the last of them is."""
     lane = Lane("/", sent=clock.now())
-    for piece in (b"HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n", b"3\r\nlon\r\n", b"1\r\ng\r\n", b"0\r\n"):
+    for piece in (
+        b"HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n",
+        b"3\r\nlon\r\n",
+        b"1\r\ng\r\n",
+        b"0\r\n",
+    ):
         lane.take(piece)
         assert lane.answered is None
     lane.take(b"\r\n")
@@ -77,18 +88,24 @@ SCTP_CELL = cells([OTHER], [Listener(WEB, (("SCTP", 8082),))])[0]
 def test_sctp_is_sorted_like_the_others() -> None:
     """In the words of the agent; a kernel without the protocol has shown nothing of the network."""
     assert "protocol=sctp" in network_dial.question(SCTP_CELL, NONCE)
-    assert network_dial.classify(SCTP_CELL, _answer(responses=[NONCE]), NONCE).outcome is Outcome.OPEN
+    assert (
+        network_dial.classify(SCTP_CELL, _answer(responses=[NONCE]), NONCE).outcome is Outcome.OPEN
+    )
     refused = _answer(errors=["sctp dial failed. err:connection refused"])
     assert network_dial.classify(SCTP_CELL, refused, NONCE).outcome is Outcome.REFUSED
     lacking = _answer(errors=["sctp dial failed. err:protocol not supported"])
     assert network_dial.classify(SCTP_CELL, lacking, NONCE).outcome is Outcome.UNSEEN
 
 
-def test_an_agent_that_does_not_listen_yet_says_nothing_of_sctp(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_an_agent_that_does_not_listen_yet_says_nothing_of_sctp(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
     """Its control connection is refused, and so is a dialling to a closed port where the kernel has the protocol: only
     the second is an answer."""
     outputs = iter(['{"errors": ["sctp dial failed. err:protocol not supported"]}'])
-    refused = [TransportError("other", method="GET", path="/dial", cause="connect: connection refused")]
+    refused = [
+        TransportError("other", method="GET", path="/dial", cause="connect: connection refused")
+    ]
 
     def get(*_: object, **__: object) -> str:
         if refused:
@@ -104,10 +121,15 @@ def test_an_agent_that_does_not_listen_yet_says_nothing_of_sctp(monkeypatch: pyt
 def test_any_answer_proves_a_connection_where_nothing_can_echo() -> None:
     """A TLS server that answers plain HTTP with an error, or with what is no HTTP at all, was reached."""
     assert (
-        network_dial.classify(HTTP_CELL, _answer(responses=["Client sent an HTTP request"]), NONCE).outcome
+        network_dial.classify(
+            HTTP_CELL, _answer(responses=["Client sent an HTTP request"]), NONCE
+        ).outcome
         is Outcome.OPEN
     )
-    assert network_dial.classify(HTTP_CELL, _answer(errors=["malformed HTTP response"]), NONCE).outcome is Outcome.OPEN
+    assert (
+        network_dial.classify(HTTP_CELL, _answer(errors=["malformed HTTP response"]), NONCE).outcome
+        is Outcome.OPEN
+    )
     assert network_dial.classify(UDP_CELL, _answer(errors=["EOF"]), NONCE).outcome is Outcome.UNSEEN
 
 
@@ -125,7 +147,9 @@ def test_the_servers_log_is_read() -> None:
     ]
 
 
-def test_a_log_is_read_from_the_same_moment_however_late(monkeypatch: pytest.MonkeyPatch, leaps: None) -> None:
+def test_a_log_is_read_from_the_same_moment_however_late(
+    monkeypatch: pytest.MonkeyPatch, leaps: None
+) -> None:
     """Many logs are read one after the other, and what arrived at first is in the window of the last one too."""
     asked: list[int] = []
 
@@ -142,7 +166,9 @@ def test_a_log_is_read_from_the_same_moment_however_late(monkeypatch: pytest.Mon
     assert asked == [2, 12]
 
 
-def test_a_late_thread_reads_the_answers_that_arrived(monkeypatch: pytest.MonkeyPatch, leaps: None) -> None:
+def test_a_late_thread_reads_the_answers_that_arrived(
+    monkeypatch: pytest.MonkeyPatch, leaps: None
+) -> None:
     """A thread that has to wait for its turn finds the deadline over and the answers there: they are no silence."""
     arrived = [[(0, DATA, b"HTTP/1.1 200 OK\r\nContent-Length: 0\r\n\r\n")]]
     arrived.append([(1, *arrived[0][0][1:])])
@@ -187,8 +213,12 @@ def test_the_time_to_enforce_lies_between_two_probes() -> None:
     """After the last that got through, by the first of those that did not; a lost one in between does not count."""
     lanes = _probes((0.0, True), (0.1, False), (0.2, True), (0.3, False), (0.4, False))
     assert verdict(lanes, Expected.BLOCKED, 0.0) == Enforced(0.2, 0.3, 5)
-    assert verdict(_probes((0.0, False), (0.1, False)), Expected.BLOCKED, 0.0) == Enforced(0.0, 0.0, 2)
-    assert verdict(_probes((0.0, True), (0.1, True)), Expected.BLOCKED, 0.0) == Enforced(0.1, None, 2)
+    assert verdict(_probes((0.0, False), (0.1, False)), Expected.BLOCKED, 0.0) == Enforced(
+        0.0, 0.0, 2
+    )
+    assert verdict(_probes((0.0, True), (0.1, True)), Expected.BLOCKED, 0.0) == Enforced(
+        0.1, None, 2
+    )
     assert verdict(_probes((0.0, False), (0.1, True)), Expected.OPEN, 0.0) == Enforced(0.0, 0.1, 2)
 
 

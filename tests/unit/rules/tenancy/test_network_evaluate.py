@@ -5,11 +5,30 @@ from __future__ import annotations
 import pytest
 
 from pytest_k8sha.rules.tenancy.network.endpoints import Address, Pod, Service, ServicePort
-from pytest_k8sha.rules.tenancy.network.evaluate import ITSELF, OWN_NODE, evaluate, without_blanket_rules
-from tests.unit.network_worlds import ACME, CACHE, DENY, DNS, HOST, NODE1, NODE2, OTHER, OUTSIDE, WEB, policy
+from pytest_k8sha.rules.tenancy.network.evaluate import (
+    ITSELF,
+    OWN_NODE,
+    evaluate,
+    without_blanket_rules,
+)
+from tests.unit.network_worlds import (
+    ACME,
+    CACHE,
+    DENY,
+    DNS,
+    HOST,
+    NODE1,
+    NODE2,
+    OTHER,
+    OUTSIDE,
+    WEB,
+    policy,
+)
 
 
-def allowed(policies: object, src: object, dst: object, protocol: str = "TCP", port: int = 8080) -> bool:
+def allowed(
+    policies: object, src: object, dst: object, protocol: str = "TCP", port: int = 8080
+) -> bool:
     return evaluate(policies, src, dst, protocol, port).allowed  # type: ignore[arg-type]
 
 
@@ -22,7 +41,10 @@ def test_a_pod_that_no_policy_selects_is_open() -> None:
 
 def test_each_direction_is_isolated_by_itself() -> None:
     """A policy of type Ingress leaves what the pod sends alone, and the other way round."""
-    ingress, egress = policy(podSelector={}, policyTypes=["Ingress"]), policy(podSelector={}, policyTypes=["Egress"])
+    ingress, egress = (
+        policy(podSelector={}, policyTypes=["Ingress"]),
+        policy(podSelector={}, policyTypes=["Egress"]),
+    )
     assert not allowed([ingress], OTHER, WEB)
     assert allowed([ingress], WEB, OTHER)
     assert allowed([egress], OTHER, WEB)
@@ -41,7 +63,9 @@ def test_both_ends_must_allow_it() -> None:
 def test_policies_add_up() -> None:
     """One that allows is enough; there is no order and no denial."""
     allow = policy(name="allow", podSelector={}, ingress=[{"from": [{"podSelector": {}}]}])
-    decision = evaluate([DENY, allow, policy(name="out", podSelector={}, egress=[{}])], CACHE, WEB, "TCP", 8080)
+    decision = evaluate(
+        [DENY, allow, policy(name="out", podSelector={}, egress=[{}])], CACHE, WEB, "TCP", 8080
+    )
     assert decision.allowed
     assert decision.why == ("egress: allowed by acme/out", "ingress: allowed by acme/allow")
 
@@ -107,7 +131,11 @@ def test_an_address_block_with_exceptions() -> None:
 
 def test_a_block_of_one_family_says_nothing_about_the_other() -> None:
     """``0.0.0.0/0`` holds no IPv6 address, so the same pod is out of reach on its other address."""
-    out = policy(podSelector={}, policyTypes=["Egress"], egress=[{"to": [{"ipBlock": {"cidr": "0.0.0.0/0"}}]}])
+    out = policy(
+        podSelector={},
+        policyTypes=["Egress"],
+        egress=[{"to": [{"ipBlock": {"cidr": "0.0.0.0/0"}}]}],
+    )
     assert allowed([out], WEB, OTHER)
     assert not allowed([out], WEB, OTHER.at("fd00::6"))
 
@@ -129,7 +157,12 @@ def test_a_range_of_ports_and_a_protocol_without_a_port() -> None:
     """``endPort`` is included; the protocol defaults to TCP; no port means all of the protocol."""
     rule = {"ports": [{"port": 8000, "endPort": 8080}, {"protocol": "UDP"}]}
     into = policy(podSelector={}, ingress=[rule])
-    assert [allowed([into], OTHER, WEB, port=p) for p in (7999, 8000, 8080, 8081)] == [False, True, True, False]
+    assert [allowed([into], OTHER, WEB, port=p) for p in (7999, 8000, 8080, 8081)] == [
+        False,
+        True,
+        True,
+        False,
+    ]
     assert allowed([into], OTHER, WEB, "UDP", 1)
     assert not allowed([into], OTHER, WEB, "SCTP", 8000)
 
@@ -165,7 +198,9 @@ def test_a_pod_on_the_hosts_network_is_its_nodes_address() -> None:
     by_label = policy(podSelector={}, ingress=[{"from": [{"namespaceSelector": {}}]}])
     far = Pod("far", ACME, "10.244.2.9", {}, "n2")
     assert not allowed([by_label], HOST, far)
-    by_address = policy(podSelector={}, ingress=[{"from": [{"ipBlock": {"cidr": "172.18.0.0/16"}}]}])
+    by_address = policy(
+        podSelector={}, ingress=[{"from": [{"ipBlock": {"cidr": "172.18.0.0/16"}}]}]
+    )
     assert allowed([by_address], HOST, far)
     assert allowed([policy("kube-system", podSelector={})], far, HOST)
 
@@ -177,7 +212,9 @@ def test_a_service_is_judged_by_its_backend() -> None:
     assert ends == [(WEB, 8080)]
     out = policy("globex", podSelector={}, egress=[{"to": [{"ipBlock": {"cidr": "10.96.0.0/12"}}]}])
     assert not allowed([out], OTHER, *ends[0][:1], "TCP", ends[0][1])
-    assert Service("x", "acme", "10.96.0.8", (ServicePort(80, 80),)).backends("TCP", 80, [WEB]) == []
+    assert (
+        Service("x", "acme", "10.96.0.8", (ServicePort(80, 80),)).backends("TCP", 80, [WEB]) == []
+    )
 
 
 def test_what_is_declared() -> None:
@@ -187,7 +224,14 @@ def test_what_is_declared() -> None:
         policyTypes=["Egress"],
         egress=[
             {"to": [{"ipBlock": {"cidr": "0.0.0.0/0"}}, {"namespaceSelector": {}}]},
-            {"to": [{"namespaceSelector": {}, "podSelector": {"matchLabels": {"k8s-app": "kube-dns"}}}]},
+            {
+                "to": [
+                    {
+                        "namespaceSelector": {},
+                        "podSelector": {"matchLabels": {"k8s-app": "kube-dns"}},
+                    }
+                ]
+            },
         ],
     )
     assert allowed([wide], WEB, OUTSIDE)

@@ -19,8 +19,13 @@ from tests.unit.addon_clusters import (
 )
 
 SIDECARS = pod("shop/web", "istio-proxy"), pod("bank/ledger", "istio-proxy")
-AMBIENT = [pod(path, annotations={"ambient.istio.io/redirection": "enabled"}) for path in ("shop/web", "bank/ledger")]
-STRICT = resource("PeerAuthentication.security.istio.io", "istio-system/default", "{mtls: {mode: STRICT}}")
+AMBIENT = [
+    pod(path, annotations={"ambient.istio.io/redirection": "enabled"})
+    for path in ("shop/web", "bank/ledger")
+]
+STRICT = resource(
+    "PeerAuthentication.security.istio.io", "istio-system/default", "{mtls: {mode: STRICT}}"
+)
 DENY_SHOP = "{action: DENY, rules: [{from: [{source: {namespaces: [shop]}}]}]}"
 
 
@@ -39,7 +44,10 @@ def istio(spec: str = "{}", namespace: str = "bank") -> Object:
         ("principals: [other.example/ns/shop/sa/web]", CLOSED),
         ("principals: ['cluster.local/ns/bank/*']", CLOSED),
         ("principals: ['*/ns/bank/sa/web']", CLOSED),
-        ("principals: ['*/sa/audit']", "TCP with the proxy of Istio and with the service account audit"),
+        (
+            "principals: ['*/sa/audit']",
+            "TCP with the proxy of Istio and with the service account audit",
+        ),
         ("serviceAccounts: [web]", CLOSED),
         ("serviceAccounts: [shop/web]", "TCP"),
         ("ipBlocks: [192.168.0.0/16]", CLOSED),
@@ -48,12 +56,16 @@ def istio(spec: str = "{}", namespace: str = "bank") -> Object:
     ],
 )
 def test_an_istio_source(source: str, expected: str) -> None:
-    assert answer(*SIDECARS, istio(f"{{rules: [{{from: [{{source: {{{source}}}}}]}}]}}")) == expected
+    assert (
+        answer(*SIDECARS, istio(f"{{rules: [{{from: [{{source: {{{source}}}}}]}}]}}")) == expected
+    )
 
 
 GET = "{rules: [{to: [{operation: {methods: [GET], ports: ['5432']}}]}]}"
 DENY_ADMIN = "{action: DENY, rules: [{to: [{operation: {paths: ['/admin*']}}]}]}"
-TCP_SERVICE = resource("Service", "bank/db", "{selector: {app: ledger}, ports: [{name: tcp-sql, port: 5432}]}")
+TCP_SERVICE = resource(
+    "Service", "bank/db", "{selector: {app: ledger}, ports: [{name: tcp-sql, port: 5432}]}"
+)
 CUSTOM = istio("{action: CUSTOM, provider: {name: opa}, rules: [{}]}", "istio-system")
 MESH = config_map("mesh/istio", {"mesh": "{rootNamespace: mesh, trustDomain: corp.example}"})
 
@@ -65,7 +77,15 @@ MESH = config_map("mesh/istio", {"mesh": "{rootNamespace: mesh, trustDomain: cor
         ([istio(namespace="istio-system")], CLOSED),
         ([istio(namespace="istio-system"), MESH], EVERY_PORT),
         ([istio(namespace="mesh"), MESH], CLOSED),
-        ([istio("{rules: [{from: [{source: {principals: [cluster.local/ns/shop/sa/web]}}]}]}"), MESH], "TCP"),
+        (
+            [
+                istio(
+                    "{rules: [{from: [{source: {principals: [cluster.local/ns/shop/sa/web]}}]}]}"
+                ),
+                MESH,
+            ],
+            "TCP",
+        ),
         ([istio("{selector: {matchLabels: {app: other}}}")], EVERY_PORT),
         ([istio("{targetRefs: [{kind: Gateway, name: public}]}", "istio-system")], EVERY_PORT),
         ([istio("{action: DENY}")], "TCP"),
@@ -94,12 +114,26 @@ def test_a_port_without_strict_mutual_tls_escapes_a_denial_by_namespace() -> Non
     ("target", "expected"),
     [
         (pod("bank/ledger"), EVERY_PORT),
-        (pod("bank/ledger", "istio-proxy", ports=[{"containerPort": 53, "protocol": "UDP"}]), "UDP 53"),
         (
-            pod("bank/ledger", "istio-proxy", annotations={"traffic.sidecar.istio.io/excludeInboundPorts": "15020,80"}),
+            pod("bank/ledger", "istio-proxy", ports=[{"containerPort": 53, "protocol": "UDP"}]),
+            "UDP 53",
+        ),
+        (
+            pod(
+                "bank/ledger",
+                "istio-proxy",
+                annotations={"traffic.sidecar.istio.io/excludeInboundPorts": "15020,80"},
+            ),
             "TCP 80",
         ),
-        (pod("bank/ledger", "istio-proxy", annotations={"sidecar.istio.io/interceptionMode": "NONE"}), UNKNOWN),
+        (
+            pod(
+                "bank/ledger",
+                "istio-proxy",
+                annotations={"sidecar.istio.io/interceptionMode": "NONE"},
+            ),
+            UNKNOWN,
+        ),
     ],
 )
 def test_what_bypasses_the_proxy_stays_open(target: Object, expected: str) -> None:
@@ -120,7 +154,10 @@ def test_ambient_mode_tunnels_past_the_ports_of_a_network_policy() -> None:
 
 def test_ambient_mode_drops_http_rules_unless_a_waypoint_may_apply_them() -> None:
     assert answer(*AMBIENT, istio(GET)) == CLOSED
-    service = {**TCP_SERVICE, "metadata": {**TCP_SERVICE["metadata"], "labels": {"istio.io/use-waypoint": "w"}}}
+    service = {
+        **TCP_SERVICE,
+        "metadata": {**TCP_SERVICE["metadata"], "labels": {"istio.io/use-waypoint": "w"}},
+    }
     assert answer(*AMBIENT, istio(GET), service) == UNKNOWN
 
 
@@ -135,7 +172,9 @@ def test_ambient_mode_drops_http_rules_unless_a_waypoint_may_apply_them() -> Non
 )
 def test_istiod_reads_only_discovered_namespaces(names: str, home: str, expected: str) -> None:
     """A policy outside the discovery selectors proves no isolation."""
-    selector = f"matchExpressions: [{{key: kubernetes.io/metadata.name, operator: In, values: [{names}]}}]"
+    selector = (
+        f"matchExpressions: [{{key: kubernetes.io/metadata.name, operator: In, values: [{names}]}}]"
+    )
     mesh = config_map("istio-system/istio", {"mesh": f"discoverySelectors: [{{{selector}}}]"})
     assert answer(*SIDECARS, mesh, istio(namespace=home)) == expected
 
@@ -145,13 +184,20 @@ def test_a_policy_for_one_revision(revision: str, expected: str) -> None:
     """The istiod of another revision does not read it."""
     target = pod("bank/ledger", "istio-proxy", annotations={"istio.io/rev": "stable"})
     for policy, others in ((istio(), []), (STRICT, [istio(DENY_SHOP)])):
-        labelled = {**policy, "metadata": {**policy["metadata"], "labels": {"istio.io/rev": revision}}}
+        labelled = {
+            **policy,
+            "metadata": {**policy["metadata"], "labels": {"istio.io/rev": revision}},
+        }
         assert answer(target, labelled, *others) == expected
 
 
 def test_an_excluded_interface_may_bypass_the_proxy() -> None:
     """What a policy allows stays open."""
-    target = pod("bank/ledger", "istio-proxy", annotations={"traffic.sidecar.istio.io/excludeInterfaces": "eth0"})
+    target = pod(
+        "bank/ledger",
+        "istio-proxy",
+        annotations={"traffic.sidecar.istio.io/excludeInterfaces": "eth0"},
+    )
     assert answer(target, istio()) == UNKNOWN
     assert answer(target, istio("{rules: [{}]}")) == "TCP"
 
@@ -162,15 +208,23 @@ def linkerd(kind: str, spec: str, path: str = "bank/p") -> Object:
 
 def authorization(*references: str, target: str = "kind: Server, name: p") -> Object:
     required = ", ".join(f"{{{reference}}}" for reference in references)
-    return linkerd("AuthorizationPolicy", f"{{targetRef: {{{target}}}, requiredAuthenticationRefs: [{required}]}}")
+    return linkerd(
+        "AuthorizationPolicy",
+        f"{{targetRef: {{{target}}}, requiredAuthenticationRefs: [{required}]}}",
+    )
 
 
 def identities(spec: str) -> list[Object]:
-    return [authorization("kind: MeshTLSAuthentication, name: p"), linkerd("MeshTLSAuthentication", spec)]
+    return [
+        authorization("kind: MeshTLSAuthentication, name: p"),
+        linkerd("MeshTLSAuthentication", spec),
+    ]
 
 
 SERVER = linkerd("Server", "{podSelector: {}, port: sql}")
-DENYING = pod("bank/ledger", "linkerd-proxy", annotations={"config.linkerd.io/default-inbound-policy": "deny"})
+DENYING = pod(
+    "bank/ledger", "linkerd-proxy", annotations={"config.linkerd.io/default-inbound-policy": "deny"}
+)
 MESHED_WEB = pod("shop/web", "linkerd-proxy")
 WEB = "kind: ServiceAccount, name: web, namespace: shop"
 SUFFIX = "serviceaccount.identity.linkerd.cluster.local"
@@ -188,7 +242,13 @@ ROUTE = linkerd("HTTPRoute", "{parentRefs: [{kind: Server, name: p}]}")
         ([authorization("kind: ServiceAccount, name: web")], CLOSED),
         ([authorization("kind: MeshTLSAuthentication, name: missing")], CLOSED),
         ([authorization(WEB, "kind: NetworkAuthentication, name: p"), OFFICE], CLOSED),
-        ([authorization(WEB, target="group: policy.linkerd.io, kind: HTTPRoute, name: p"), ROUTE], "TCP 5432"),
+        (
+            [
+                authorization(WEB, target="group: policy.linkerd.io, kind: HTTPRoute, name: p"),
+                ROUTE,
+            ],
+            "TCP 5432",
+        ),
         (identities("{identities: ['*']}"), "TCP 5432"),
         (identities(f"{{identities: ['*.bank.{SUFFIX}']}}"), CLOSED),
         (identities(f"{{identities: ['*.shop.{SUFFIX}']}}"), "TCP 5432"),
@@ -197,16 +257,28 @@ ROUTE = linkerd("HTTPRoute", "{parentRefs: [{kind: Server, name: p}]}")
             "TCP 5432 with the proxy of Linkerd and with the service account job",
         ),
         (identities("{identityRefs: [{kind: Namespace, name: shop}]}"), "TCP 5432"),
-        ([linkerd("ServerAuthorization", "{server: {selector: {}}, client: {unauthenticated: true}}")], "TCP 5432"),
         (
             [
                 linkerd(
-                    "ServerAuthorization", "{server: {name: p}, client: {meshTLS: {serviceAccounts: [{name: web}]}}}"
+                    "ServerAuthorization",
+                    "{server: {selector: {}}, client: {unauthenticated: true}}",
+                )
+            ],
+            "TCP 5432",
+        ),
+        (
+            [
+                linkerd(
+                    "ServerAuthorization",
+                    "{server: {name: p}, client: {meshTLS: {serviceAccounts: [{name: web}]}}}",
                 )
             ],
             CLOSED,
         ),
-        ([linkerd("Server", "{podSelector: {}, port: 80, accessPolicy: audit}", "bank/http")], "TCP 80"),
+        (
+            [linkerd("Server", "{podSelector: {}, port: 80, accessPolicy: audit}", "bank/http")],
+            "TCP 80",
+        ),
     ],
 )
 def test_linkerd_authorizes_the_clients_of_a_server(objects: list[Object], expected: str) -> None:
@@ -218,19 +290,27 @@ def test_the_default_policy_of_linkerd_covers_the_other_ports() -> None:
     (row,) = rows(*meshed)
     assert row["port"] == "TCP 1-5431, 5433-65535"
     assert "default policy is all-unauthenticated" in row["why"]
-    settings = config_map("linkerd/linkerd-config", {"values": "proxy: {defaultInboundPolicy: deny}"})
+    settings = config_map(
+        "linkerd/linkerd-config", {"values": "proxy: {defaultInboundPolicy: deny}"}
+    )
     assert answer(*meshed, settings) == CLOSED
     assert answer(SERVER, settings) == EVERY_PORT
 
 
 def test_an_invalid_default_policy_of_a_pod_leaves_that_of_the_cluster() -> None:
-    ledger = pod("bank/ledger", "linkerd-proxy", annotations={"config.linkerd.io/default-inbound-policy": "Deny"})
+    ledger = pod(
+        "bank/ledger",
+        "linkerd-proxy",
+        annotations={"config.linkerd.io/default-inbound-policy": "Deny"},
+    )
     assert answer(ledger, SERVER) == "TCP 1-5431, 5433-65535"
 
 
 def test_a_server_authorization_without_networks_admits_only_those_of_the_cluster() -> None:
     settings = config_map("linkerd/linkerd-config", {"values": "clusterNetworks: 192.168.0.0/16"})
-    everybody = linkerd("ServerAuthorization", "{server: {name: p}, client: {unauthenticated: true}}")
+    everybody = linkerd(
+        "ServerAuthorization", "{server: {name: p}, client: {unauthenticated: true}}"
+    )
     assert answer(DENYING, SERVER, everybody, settings) == CLOSED
 
 
@@ -256,8 +336,12 @@ def test_a_route_opens_a_server_only_if_linkerd_uses_it(
     kind: str, protocol: str, parent: str, statuses: list[Object], expected: str
 ) -> None:
     server = linkerd("Server", f"{{podSelector: {{}}, port: sql, proxyProtocol: {protocol}}}")
-    route = linkerd(kind, f"{{parentRefs: [{{kind: Server, name: p, {parent}}}]}}") | {"status": {"parents": statuses}}
-    assert answer(DENYING, server, route, authorization(target=f"kind: {kind}, name: p")) == expected
+    route = linkerd(kind, f"{{parentRefs: [{{kind: Server, name: p, {parent}}}]}}") | {
+        "status": {"parents": statuses}
+    }
+    assert (
+        answer(DENYING, server, route, authorization(target=f"kind: {kind}, name: p")) == expected
+    )
 
 
 def test_a_server_does_not_close_a_port_that_the_pod_does_not_declare() -> None:
@@ -266,7 +350,12 @@ def test_a_server_does_not_close_a_port_that_the_pod_does_not_declare() -> None:
     only_that_port = network_policy("bank", "{podSelector: {}, ingress: [{ports: [{port: 9090}]}]}")
     assert answer(pod("bank/ledger", "linkerd-proxy"), server, only_that_port) == "TCP 9090"
     assert (
-        answer(pod("bank/ledger", "linkerd-proxy", ports=[{"containerPort": 9090}]), server, only_that_port) == CLOSED
+        answer(
+            pod("bank/ledger", "linkerd-proxy", ports=[{"containerPort": 9090}]),
+            server,
+            only_that_port,
+        )
+        == CLOSED
     )
     assert answer(DENYING, server, only_that_port) == CLOSED
 
@@ -294,8 +383,14 @@ def test_what_linkerd_does_not_redirect_stays_open(arguments: str, expected: str
 
 def test_an_annotation_does_not_change_what_the_init_container_has_redirected() -> None:
     ledger = with_linkerd_init("--inbound-ports-to-ignore 4190,4191")
-    annotations = {**ledger["metadata"]["annotations"], "config.linkerd.io/skip-inbound-ports": "5432"}
-    assert answer({**ledger, "metadata": {**ledger["metadata"], "annotations": annotations}}, SERVER) == CLOSED
+    annotations = {
+        **ledger["metadata"]["annotations"],
+        "config.linkerd.io/skip-inbound-ports": "5432",
+    }
+    assert (
+        answer({**ledger, "metadata": {**ledger["metadata"], "annotations": annotations}}, SERVER)
+        == CLOSED
+    )
 
 
 def test_a_skipped_subnet_admits_only_clients_without_a_proxy() -> None:
@@ -305,7 +400,10 @@ def test_a_skipped_subnet_admits_only_clients_without_a_proxy() -> None:
 
 def test_an_annotation_skips_subnets() -> None:
     """With Linkerd's CNI plugin, the pod has no init container that lists them."""
-    annotations = {**DENYING["metadata"]["annotations"], "config.linkerd.io/skip-subnets": "10.0.0.0/8"}
+    annotations = {
+        **DENYING["metadata"]["annotations"],
+        "config.linkerd.io/skip-subnets": "10.0.0.0/8",
+    }
     assert answer(pod("bank/ledger", "linkerd-proxy", annotations=annotations), SERVER) == "TCP"
 
 
@@ -321,6 +419,9 @@ def test_ipv6_bypasses_linkerd_unless_it_is_enabled(arguments: str, expected: st
 
 def test_the_value_of_a_header_is_not_shown() -> None:
     """A header may hold an API key. Braces mark a template only in a path."""
-    (row,) = rows(*SIDECARS, istio("{rules: [{when: [{key: 'request.headers[x-key]', values: ['{s3cret}']}]}]}"))
+    (row,) = rows(
+        *SIDECARS,
+        istio("{rules: [{when: [{key: 'request.headers[x-key]', values: ['{s3cret}']}]}]}"),
+    )
     assert "s3cret" not in str(row)
     assert row["observed"] == "open"

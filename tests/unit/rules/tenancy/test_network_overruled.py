@@ -31,7 +31,9 @@ def custom(qualified: str, namespace: str = "", name: str = "p", **spec: Any) ->
 
 
 def admin(kind: str = "AdminNetworkPolicy", **spec: Any) -> Object:
-    return custom(f"{kind}.policy.networking.k8s.io", **{"priority": 1, "subject": ANYWHERE, **spec})
+    return custom(
+        f"{kind}.policy.networking.k8s.io", **{"priority": 1, "subject": ANYWHERE, **spec}
+    )
 
 
 def labelled(**selector: Any) -> Object:
@@ -44,10 +46,14 @@ def rules_of(*objects: Object, forbidden: bool = False) -> Rules:
     def resource(version: str, kind: str) -> Any:
         if forbidden and version != "networking.k8s.io/v1":
             raise ApiError(403, method="GET", path="/", message="forbidden")
-        return SimpleNamespace(list=lambda _: [o for o in objects if (o["apiVersion"], o["kind"]) == (version, kind)])
+        return SimpleNamespace(
+            list=lambda _: [o for o in objects if (o["apiVersion"], o["kind"]) == (version, kind)]
+        )
 
     served = dict.fromkeys((o["apiVersion"].partition("/")[0], o["kind"]) for o in objects)
-    kinds = [Kind(group, "v1", kind, kind.lower(), True, frozenset({"list"})) for group, kind in served]
+    kinds = [
+        Kind(group, "v1", kind, kind.lower(), True, frozenset({"list"})) for group, kind in served
+    ]
     client = SimpleNamespace(discovery=SimpleNamespace(unavailable={}))
     return Rules.of(uncached(SimpleNamespace(resource=resource, kinds=kinds, client=client)))
 
@@ -69,7 +75,11 @@ def result(*objects: Object, forbidden: bool = False, **more: Any) -> tuple[Verd
         (custom("ClusterNetworkPolicy.crd.antrea.io", ingress=[]), INCONCLUSIVE, INCONCLUSIVE),
         (custom("ClusterNetworkPolicy.networking.k8s.aws"), INCONCLUSIVE, INCONCLUSIVE),
         (custom("AdminNetworkPolicy.example.com"), INCONCLUSIVE, INCONCLUSIVE),
-        (custom("NetworkPolicy.crd.projectcalico.org", "bank", types=["Ingress"]), INCONCLUSIVE, INCONCLUSIVE),
+        (
+            custom("NetworkPolicy.crd.projectcalico.org", "bank", types=["Ingress"]),
+            INCONCLUSIVE,
+            INCONCLUSIVE,
+        ),
         (custom("Subnet.kubeovn.io", private=True), INCONCLUSIVE, INCONCLUSIVE),
         (custom("CiliumNetworkPolicy.cilium.io", "shop", egress=[]), PASSED, INCONCLUSIVE),
         (custom("CiliumNetworkPolicy.cilium.io", "bank", egressDeny=[]), PASSED, FAILED),
@@ -79,7 +89,9 @@ def result(*objects: Object, forbidden: bool = False, **more: Any) -> tuple[Verd
         (custom("Server.policy.linkerd.io", "bank"), PASSED, INCONCLUSIVE),
     ],
 )
-def test_a_policy_decides_only_what_it_can_overrule(policy: Object, if_closed: Verdict, if_open: Verdict) -> None:
+def test_a_policy_decides_only_what_it_can_overrule(
+    policy: Object, if_closed: Verdict, if_open: Verdict
+) -> None:
     """A mesh only denies, and an egress rule does not open the target. The policy is named with its API group."""
     name = f"{policy['kind']}.{policy['apiVersion'].partition('/')[0]}"
     for objects, expected in (([BANK_CLOSED], if_closed), ([], if_open)):
@@ -97,7 +109,11 @@ def test_a_policy_decides_only_what_it_can_overrule(policy: Object, if_closed: V
         custom("NetworkPolicy.projectcalico.org", "bank", "knp.default.deny"),
         custom("NetworkPolicy.controlplane.antrea.io"),
         custom("AuthorizationPolicy.security.istio.io", "bank", action="AUDIT"),
-        custom("AuthorizationPolicy.security.istio.io", "istio-system", selector={"istio": "ingressgateway"}),
+        custom(
+            "AuthorizationPolicy.security.istio.io",
+            "istio-system",
+            selector={"istio": "ingressgateway"},
+        ),
         custom("AuthorizationPolicy.example.com", "bank"),
         custom("Subnet.kubeovn.io", vpc="ovn-cluster"),
         custom("EgressFirewall.k8s.ovn.org", "shop"),
@@ -121,19 +137,30 @@ def test_a_kind_that_may_not_be_listed_is_named(policy: Object) -> None:
 def test_unknown_fields_leave_the_rest_evaluated() -> None:
     """They affect their own direction and the namespaces that the policy selects."""
     peer = {"serviceAccounts": {"name": "scraper"}}
-    leaving = admin(egress=[{"action": "Allow", "to": [peer]}], ingress=[{"action": "Deny", "from": [ANYWHERE]}])
+    leaving = admin(
+        egress=[{"action": "Allow", "to": [peer]}], ingress=[{"action": "Deny", "from": [ANYWHERE]}]
+    )
     assert result(leaving)[0] is PASSED
     entering = [{"action": "Allow", "from": [peer]}]
     verdict, text = result(admin(ingress=entering), BANK_CLOSED)
     assert verdict is INCONCLUSIVE
     assert "AdminNetworkPolicy p (spec.ingress.0.from.0.serviceAccounts" in text
-    assert result(admin(ingress=entering, subject={"namespaces": {"matchLabels": {"team": "shop"}}}))[0] is FAILED
-    assert result(written({"podSelector": {}, "newField": 1}, "monitoring"), BANK_CLOSED)[0] is PASSED
+    assert (
+        result(admin(ingress=entering, subject={"namespaces": {"matchLabels": {"team": "shop"}}}))[
+            0
+        ]
+        is FAILED
+    )
+    assert (
+        result(written({"podSelector": {}, "newField": 1}, "monitoring"), BANK_CLOSED)[0] is PASSED
+    )
     assert result(written({"podSelector": {}, "newField": 1}, "bank"))[0] is INCONCLUSIVE
 
 
 SCRAPER = labelled(matchLabels={"role": "scraper"})
-NO_SCRAPER = labelled(matchExpressions=[{"key": "role", "operator": "NotIn", "values": ["scraper"]}])
+NO_SCRAPER = labelled(
+    matchExpressions=[{"key": "role", "operator": "NotIn", "values": ["scraper"]}]
+)
 DENY_ALL = {"action": "Deny", "from": [ANYWHERE]}
 CLIENTS = {"namespaceSelector": {}, "podSelector": {"matchLabels": {"app": "client"}}}
 
@@ -142,8 +169,20 @@ CLIENTS = {"namespaceSelector": {}, "podSelector": {"matchLabels": {"app": "clie
     "objects",
     [
         [admin(ingress=[{"action": "Allow", "from": [SCRAPER]}]), BANK_CLOSED],
-        [admin("ClusterNetworkPolicy", tier="Admin", ingress=[{"action": "Accept", "from": [SCRAPER]}]), BANK_CLOSED],
-        [admin("BaselineAdminNetworkPolicy", ingress=[{"action": "Allow", "from": [SCRAPER]}, DENY_ALL])],
+        [
+            admin(
+                "ClusterNetworkPolicy",
+                tier="Admin",
+                ingress=[{"action": "Accept", "from": [SCRAPER]}],
+            ),
+            BANK_CLOSED,
+        ],
+        [
+            admin(
+                "BaselineAdminNetworkPolicy",
+                ingress=[{"action": "Allow", "from": [SCRAPER]}, DENY_ALL],
+            )
+        ],
         [admin(ingress=[{"action": "Deny", "from": [NO_SCRAPER]}])],
         [
             admin(ingress=[{"action": "Pass", "from": [SCRAPER]}, DENY_ALL]),
@@ -167,7 +206,11 @@ def test_a_namespace_label_that_a_tenant_can_set_is_not_a_proof() -> None:
 
     def admitting(**labels: str) -> Object:
         return written(
-            {"podSelector": {}, "ingress": [{"from": [{"namespaceSelector": {"matchLabels": labels}}]}]}, "bank"
+            {
+                "podSelector": {},
+                "ingress": [{"from": [{"namespaceSelector": {"matchLabels": labels}}]}],
+            },
+            "bank",
         )
 
     assert result(admitting(team="bank"))[0] is PASSED
@@ -188,7 +231,9 @@ def test_an_ip_block_between_pods_depends_on_the_plugin() -> None:
         verdict, text = result(internet, *objects)
         assert verdict is expected
         assert IP_BLOCK in text
-    verdict, text = result(written({"podSelector": {}, "ingress": [{"from": [*peers, CLIENTS]}]}, "bank"), cilium)
+    verdict, text = result(
+        written({"podSelector": {}, "ingress": [{"from": [*peers, CLIENTS]}]}, "bank"), cilium
+    )
     assert verdict is FAILED
     assert "app=client" in text
 
@@ -203,7 +248,13 @@ def test_an_ip_block_between_pods_depends_on_the_plugin() -> None:
         ([admin(subject=NO_SCRAPER, ingress=[DENY_ALL])], False),
         ([admin(ingress=[{"action": "Pass", "from": [ANYWHERE]}, DENY_ALL])], False),
         ([admin(ingress=[{"action": "Allow", "from": [ANYWHERE]}]), BANK_CLOSED], False),
-        ([admin("BaselineAdminNetworkPolicy", ingress=[DENY_ALL]), written({"ingress": [{}]}, "bank")], False),
+        (
+            [
+                admin("BaselineAdminNetworkPolicy", ingress=[DENY_ALL]),
+                written({"ingress": [{}]}, "bank"),
+            ],
+            False,
+        ),
         ([custom("GlobalNetworkPolicy.projectcalico.org")], None),
         ([custom("GlobalNetworkPolicy.projectcalico.org"), BANK_CLOSED], None),
         ([custom("AuthorizationPolicy.security.istio.io", "bank"), BANK_CLOSED], True),

@@ -10,7 +10,14 @@ import pytest
 
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.rules.judge import Judge
-from pytest_k8sha.rules.tenancy.network.connectivity_matrix import Cell, Listener, Outcome, ProbeResult, Table, cells
+from pytest_k8sha.rules.tenancy.network.connectivity_matrix import (
+    Cell,
+    Listener,
+    Outcome,
+    ProbeResult,
+    Table,
+    cells,
+)
 from pytest_k8sha.rules.tenancy.network.convergence import Settled
 from pytest_k8sha.rules.tenancy.network.endpoints import TCP, Namespace, Pod
 from pytest_k8sha.rules.tenancy.network.rules import Rules
@@ -18,11 +25,19 @@ from pytest_k8sha.rules.tenancy.network.survey import Survey, unliftable
 from pytest_k8sha.rules.tenancy.tenant import Tenant
 from pytest_k8sha.suites.tenancy import network, probed_connections
 from tests.unit.network_worlds import NODE1, NODE2, written
-from tests.unit.rules.tenancy.test_network_overruled import ANYWHERE, Object, admin, custom, rules_of
+from tests.unit.rules.tenancy.test_network_overruled import (
+    ANYWHERE,
+    Object,
+    admin,
+    custom,
+    rules_of,
+)
 
 PASSED, FAILED, INCONCLUSIVE = Verdict.PASSED, Verdict.FAILED, Verdict.INCONCLUSIVE
 TENANTS = ("acme", "globex")
-SPACES = {name: Namespace(name, {"kubernetes.io/metadata.name": name}) for name in (*TENANTS, "outside")}
+SPACES = {
+    name: Namespace(name, {"kubernetes.io/metadata.name": name}) for name in (*TENANTS, "outside")
+}
 PROBES = {
     name: [Pod(f"p{n}", space, f"10.244.{n}.{number}", node=f"n{n}") for n in (1, 2)]
     for number, (name, space) in enumerate(SPACES.items(), 1)
@@ -33,7 +48,11 @@ CHECKS = ("002", "003", "004", "006", "010")
 
 
 def isolated(*peers: Object) -> list[Object]:
-    spec = {"podSelector": {}, "ingress": [{"from": [OWN, *peers]}], "egress": [{"to": [OWN, *peers]}]}
+    spec = {
+        "podSelector": {},
+        "ingress": [{"from": [OWN, *peers]}],
+        "egress": [{"to": [OWN, *peers]}],
+    }
     return [written(spec, name) for name in TENANTS]
 
 
@@ -45,20 +64,44 @@ def everywhere(_: Cell) -> bool:
     return True
 
 
-def surveyed(rules: Rules, arrives: Callable[[Cell], bool], lifted: Callable[[Cell], bool] = everywhere) -> Survey:
+def surveyed(
+    rules: Rules, arrives: Callable[[Cell], bool], lifted: Callable[[Cell], bool] = everywhere
+) -> Survey:
     """Two tenants and an outsider on two nodes, with the packets that arrive with and without NetworkPolicies."""
     pods = [pod for probes in PROBES.values() for pod in probes]
-    matrix = [c for c in cells(pods, [Listener(pod, ((TCP, 8080),)) for pod in pods]) if not c.source.same(c.target)]
+    matrix = [
+        c
+        for c in cells(pods, [Listener(pod, ((TCP, 8080),)) for pod in pods])
+        if not c.source.same(c.target)
+    ]
 
     def measured(through: Callable[[Cell], bool]) -> dict[Cell, ProbeResult]:
-        return {cell: ProbeResult(Outcome.OPEN if through(cell) else Outcome.BLOCKED) for cell in matrix}
+        return {
+            cell: ProbeResult(Outcome.OPEN if through(cell) else Outcome.BLOCKED) for cell in matrix
+        }
 
     control = Table(Rules([], rules.admin).promises(matrix, []), measured(lifted))
-    table = Table(rules.promises(matrix, []), measured(arrives), control.seen, unliftable=unliftable(rules, control))
+    table = Table(
+        rules.promises(matrix, []),
+        measured(arrives),
+        control.seen,
+        unliftable=unliftable(rules, control),
+    )
     settled = Settled(table, True, 2, 0.0, 1.0, 1.0, [1.0])
-    ground: Any = SimpleNamespace(nodes=[NODE1, NODE2], pods=PROBES, namespaces=SPACES, host=[], every=pods, sctp=[])
+    ground: Any = SimpleNamespace(
+        nodes=[NODE1, NODE2], pods=PROBES, namespaces=SPACES, host=[], every=pods, sctp=[]
+    )
     tenants = [Tenant(None, name, (name,), {}) for name in TENANTS]  # type: ignore[arg-type]
-    return Survey(ground, rules, {name: name for name in TENANTS}, "outside", [], settled, settled, tenants=tenants)
+    return Survey(
+        ground,
+        rules,
+        {name: name for name in TENANTS},
+        "outside",
+        [],
+        settled,
+        settled,
+        tenants=tenants,
+    )
 
 
 def verdicts(survey: Survey, named: str = "") -> list[Verdict]:
@@ -96,13 +139,17 @@ def test_a_dead_server_proves_no_isolation() -> None:
 def test_packets_that_arrive_fail_whatever_is_written() -> None:
     """If an unevaluated policy may allow them, the nodes are not blamed."""
     assert verdicts(surveyed(rules_of(*CILIUM), everywhere))[:4] == [FAILED] * 4
-    survey = surveyed(rules_of(*isolated(), custom("ClusterNetworkPolicy.crd.antrea.io")), everywhere)
+    survey = surveyed(
+        rules_of(*isolated(), custom("ClusterNetworkPolicy.crd.antrea.io")), everywhere
+    )
     assert verdicts(survey, "crd.antrea.io") == [FAILED, FAILED, INCONCLUSIVE, FAILED, INCONCLUSIVE]
 
 
 def test_a_policy_of_the_network_plugin_may_name_a_visitor() -> None:
     """The same packets from a namespace that stands for no visitor fail."""
-    survey = surveyed(rules_of(*CILIUM), lambda cell: within_namespaces(cell) or cell.source in PROBES["outside"])
+    survey = surveyed(
+        rules_of(*CILIUM), lambda cell: within_namespaces(cell) or cell.source in PROBES["outside"]
+    )
     assert verdicts(survey)[1] is FAILED
     visitor: Any = SimpleNamespace(port=8080)
     survey.visitors = {"outside": visitor}
@@ -118,9 +165,15 @@ def test_a_mesh_does_not_excuse_unenforced_network_policies() -> None:
 def test_a_port_that_was_not_probed_is_not_proved_closed() -> None:
     """It fails as written, unless another policy may deny it."""
     ports = [{"ports": [{"port": 5432}]}]
-    database = [written({"podSelector": {}, "ingress": ports, "egress": ports}, name, "db") for name in TENANTS]
+    database = [
+        written({"podSelector": {}, "ingress": ports, "egress": ports}, name, "db")
+        for name in TENANTS
+    ]
     assert verdicts(surveyed(rules_of(*isolated(), *database), within_namespaces))[0] is FAILED
-    assert verdicts(surveyed(rules_of(*isolated(), *database, *CILIUM), within_namespaces))[0] is INCONCLUSIVE
+    assert (
+        verdicts(surveyed(rules_of(*isolated(), *database, *CILIUM), within_namespaces))[0]
+        is INCONCLUSIVE
+    )
 
 
 def test_an_ip_block_that_matches_no_pod_is_not_a_fault_of_the_network() -> None:
@@ -135,7 +188,8 @@ def test_an_admin_policy_that_denies_isolates() -> None:
     for name in TENANTS:
         own = {"namespaces": {"matchLabels": SPACES[name].labels}}
         ingress, egress = (
-            [{"action": "Allow", key: [own]}, {"action": "Deny", key: [ANYWHERE]}] for key in ("from", "to")
+            [{"action": "Allow", key: [own]}, {"action": "Deny", key: [ANYWHERE]}]
+            for key in ("from", "to")
         )
         policies.append(admin(name=name, subject=own, ingress=ingress, egress=egress))
     results = verdicts(surveyed(rules_of(*policies), within_namespaces, within_namespaces))
@@ -145,7 +199,10 @@ def test_an_admin_policy_that_denies_isolates() -> None:
 def test_an_admin_policy_for_all_namespaces_declares_no_source() -> None:
     """TEN-NET-003 treats it like a NetworkPolicy with an empty namespaceSelector, on a port that has no probe."""
     rule = {"action": "Allow", "from": [ANYWHERE], "ports": [{"portNumber": {"port": 9090}}]}
-    assert verdicts(surveyed(rules_of(*isolated(), admin(ingress=[rule])), within_namespaces))[1] is FAILED
+    assert (
+        verdicts(surveyed(rules_of(*isolated(), admin(ingress=[rule])), within_namespaces))[1]
+        is FAILED
+    )
 
 
 def test_a_probe_in_an_existing_tenant_names_the_policy_that_may_allow_it() -> None:
@@ -153,7 +210,9 @@ def test_a_probe_in_an_existing_tenant_names_the_policy_that_may_allow_it() -> N
     control: Any = SimpleNamespace(tenant=Tenant(None, "globex", ("globex",), {}))  # type: ignore[arg-type]
     target = probed_connections.Target("globex/db", PROBES["globex"][0], 5432, control)
     judge, result = Judge(), ProbeResult(Outcome.OPEN)
-    probed_connections._judge(judge, rules_of(*isolated(), *CILIUM), PROBES["acme"][0], target, (result, result))
+    probed_connections._judge(
+        judge, rules_of(*isolated(), *CILIUM), PROBES["acme"][0], target, (result, result)
+    )
     (finding,) = judge.findings
     assert finding.verdict is FAILED
     assert "CiliumNetworkPolicy" in finding.remedy

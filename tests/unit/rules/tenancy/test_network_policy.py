@@ -73,7 +73,11 @@ def test_every_mistake_is_reported_with_its_line_and_field(tmp_path: Path) -> No
     ]
     for line, field, words in expected:
         assert any(t[1] == field and words in t[2] for t in reported), (field, words)
-        assert any(t[0] in {line, line - 1} and t[1] == field for t in reported), (line, field, reported)
+        assert any(t[0] in {line, line - 1} and t[1] == field for t in reported), (
+            line,
+            field,
+            reported,
+        )
     assert len(reported) == len(expected)
 
 
@@ -103,7 +107,9 @@ def test_placeholders_are_filled_before_a_policy_is_read(tmp_path: Path) -> None
     file.write_text(text)
     (found,) = load([tmp_path], values={"tenant": "blue", "database": "192.0.2.7"})
     assert str(found) == "blue/out"
-    with pytest.raises(FileProblems, match=r"policy\.yaml:9: spec\.egress\.0\.to\.0\.ipBlock\.cidr"):
+    with pytest.raises(
+        FileProblems, match=r"policy\.yaml:9: spec\.egress\.0\.to\.0\.ipBlock\.cidr"
+    ):
         load([file], values={"tenant": "blue", "database": "the-database"})
     with pytest.raises(FileProblems, match="database"):
         load([file], values={"tenant": "blue"})
@@ -111,7 +117,11 @@ def test_placeholders_are_filled_before_a_policy_is_read(tmp_path: Path) -> None
 
 def test_what_the_server_returns_is_read() -> None:
     """Nulls, absent lists and defaults, as the API server sends them back."""
-    spec = {"podSelector": {}, "policyTypes": ["Ingress"], "ingress": [{"from": None, "ports": [{"protocol": "UDP"}]}]}
+    spec = {
+        "podSelector": {},
+        "policyTypes": ["Ingress"],
+        "ingress": [{"from": None, "ports": [{"protocol": "UDP"}]}],
+    }
     found = of(written(spec))
     assert found.directions == {"Ingress"}
     assert found.rules("Ingress")[0].peers == []
@@ -126,7 +136,9 @@ def test_an_object_that_is_no_policy_is_refused() -> None:
 
 def test_a_template_with_a_policy_that_cannot_be_meant(tmp_path: Path) -> None:
     """Each mistake is told with file, line and field before a cluster is touched; so is a file that is no YAML."""
-    (tmp_path / "tenant.yaml").write_text("namespaces: ['${tenant}']\npersonas: {admin: {user: a}}\n")
+    (tmp_path / "tenant.yaml").write_text(
+        "namespaces: ['${tenant}']\npersonas: {admin: {user: a}}\n"
+    )
     bad = tmp_path / "network.yaml"
     bad.write_text(
         "apiVersion: networking.k8s.io/v1\nkind: NetworkPolicy\nmetadata: {name: deny, namespace: '${tenant}'}\n"

@@ -14,7 +14,15 @@ from pytest_k8sha.clusters.spec import Visitor
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.rules.judge import Judge
 from pytest_k8sha.rules.tenancy.network import admin, tenant_connections
-from pytest_k8sha.rules.tenancy.network.endpoints import SCTP, TCP, UDP, Address, NamedPort, Namespace, Pod
+from pytest_k8sha.rules.tenancy.network.endpoints import (
+    SCTP,
+    TCP,
+    UDP,
+    Address,
+    NamedPort,
+    Namespace,
+    Pod,
+)
 from pytest_k8sha.rules.tenancy.network.evaluate import evaluate
 from pytest_k8sha.rules.tenancy.network.policy import Policy, of
 from pytest_k8sha.rules.tenancy.network.port_ranges import LAST, PortRange, in_words, ranges
@@ -39,16 +47,30 @@ def tenant(name: str, *apps: str, **expected: Any) -> TenantPods:
     """A tenant with a workload for each app, in a namespace of its own name."""
     space = namespace(name, team=name)
     pods = [
-        Pod(f"{app}-0", space, f"10.{len(name)}.0.{number}", {"app": app}, ports=(NamedPort("sql", 5432),))
+        Pod(
+            f"{app}-0",
+            space,
+            f"10.{len(name)}.0.{number}",
+            {"app": app},
+            ports=(NamedPort("sql", 5432),),
+        )
         for number, app in enumerate(apps, 1)
     ]
-    return TenantPods(name, (space,), tuple(Workload(pod.labels["app"], pod) for pod in pods), **expected)
+    return TenantPods(
+        name, (space,), tuple(Workload(pod.labels["app"], pod) for pod in pods), **expected
+    )
 
 
-SHOP, BANK, LAB = tenant("shop", "web", "worker"), tenant("bank", "ledger"), tenant("lab", "notebook")
+SHOP, BANK, LAB = (
+    tenant("shop", "web", "worker"),
+    tenant("bank", "ledger"),
+    tenant("lab", "notebook"),
+)
 
 
-def connections(*policies: Policy, tenants: tuple[TenantPods, ...] = (SHOP, BANK), **more: Any) -> TenantConnections:
+def connections(
+    *policies: Policy, tenants: tuple[TenantPods, ...] = (SHOP, BANK), **more: Any
+) -> TenantConnections:
     above = more.pop("admin", [])
     rules = {key: more.pop(key) for key in ("unevaluated", "cilium") if key in more}
     reachability = Reachability(policies, above, address="10.99.0.1")
@@ -62,22 +84,36 @@ def judged(found: TenantConnections) -> Judge:
 
 
 def failures(found: TenantConnections) -> dict[str, str]:
-    return {f.subject: f"{f.seen}; {f.remedy}" for f in judged(found).findings if f.verdict is Verdict.FAILED}
+    return {
+        f.subject: f"{f.seen}; {f.remedy}"
+        for f in judged(found).findings
+        if f.verdict is Verdict.FAILED
+    }
 
 
 def ways(found: TenantConnections) -> set[tuple[str, str, str]]:
-    return {(row["source"], row["target"], row["port"]) for row in found.table() if row["observed"] == "open"}
+    return {
+        (row["source"], row["target"], row["port"])
+        for row in found.table()
+        if row["observed"] == "open"
+    }
 
 
 def test_a_policy_that_selects_no_pod_leaves_the_database_open() -> None:
     """The finding names the pods, the ports, and the selector that matches none, with the labels that the pods have."""
-    misspelt = policy("bank", "only-bank", podSelector={"matchLabels": {"app": "leger"}}, ingress=[])
+    misspelt = policy(
+        "bank", "only-bank", podSelector={"matchLabels": {"app": "leger"}}, ingress=[]
+    )
     found = connections(misspelt, policy("shop", "deny", **ISOLATED))
     assert ways(found) == {("shop", "bank/ledger", "every port")}
     (text,) = failures(found).values()
-    assert detection.failures(judged(found)) == [("other tenants → tenant bank", "ingress-not-isolated:every port")]
+    assert detection.failures(judged(found)) == [
+        ("other tenants → tenant bank", "ingress-not-isolated:every port")
+    ]
     assert "shop/web, shop/worker → bank/ledger, every port" in text
-    assert all(value in text for value in ("podSelector", "bank/only-bank", "app=leger", "app=ledger"))
+    assert all(
+        value in text for value in ("podSelector", "bank/only-bank", "app=leger", "app=ledger")
+    )
 
 
 def test_closed_ways_pass_and_are_in_the_table() -> None:
@@ -93,21 +129,38 @@ def test_closed_ways_pass_and_are_in_the_table() -> None:
 @pytest.mark.parametrize(
     ("peer", "label"),
     [
-        ({"namespaceSelector": {}, "podSelector": {"matchLabels": {"env": "production"}}}, "env=production"),
+        (
+            {"namespaceSelector": {}, "podSelector": {"matchLabels": {"env": "production"}}},
+            "env=production",
+        ),
         (
             {
-                "namespaceSelector": {"matchExpressions": [{"key": "quarantine", "operator": "DoesNotExist"}]},
-                "podSelector": {"matchExpressions": [{"key": "role", "operator": "In", "values": ["client"]}]},
+                "namespaceSelector": {
+                    "matchExpressions": [{"key": "quarantine", "operator": "DoesNotExist"}]
+                },
+                "podSelector": {
+                    "matchExpressions": [{"key": "role", "operator": "In", "values": ["client"]}]
+                },
             },
             "role=client",
         ),
     ],
 )
-def test_a_label_that_every_pod_can_have_restricts_nothing(peer: dict[str, Any], label: str) -> None:
+def test_a_label_that_every_pod_can_have_restricts_nothing(
+    peer: dict[str, Any], label: str
+) -> None:
     """No pod of the shop has the label, and anyone who creates pods there can give it to one."""
-    entry = policy("bank", "entry", podSelector={}, ingress=[{"from": [peer], "ports": [{"port": "sql"}]}])
-    found, pair = connections(entry, policy("shop", "deny", **ISOLATED)), "tenant shop → tenant bank"
-    assert ("other tenants → tenant bank", "ingress-from-all-namespaces:TCP 5432") in detection.failures(judged(found))
+    entry = policy(
+        "bank", "entry", podSelector={}, ingress=[{"from": [peer], "ports": [{"port": "sql"}]}]
+    )
+    found, pair = (
+        connections(entry, policy("shop", "deny", **ISOLATED)),
+        "tenant shop → tenant bank",
+    )
+    assert (
+        "other tenants → tenant bank",
+        "ingress-from-all-namespaces:TCP 5432",
+    ) in detection.failures(judged(found))
     assert all(value in failures(found)[pair] for value in (f"{label} → bank/ledger", "bank/entry"))
 
 
@@ -122,7 +175,9 @@ def test_labels_that_a_tenant_cannot_choose_are_no_way_in() -> None:
 
 def test_a_way_that_one_end_closes_is_closed() -> None:
     """The bank admits every peer, and no pod of the shop, whatever its labels, may leave it."""
-    leaving = policy("shop", "home", podSelector={}, policyTypes=["Ingress", "Egress"], egress=[{"to": []}])
+    leaving = policy(
+        "shop", "home", podSelector={}, policyTypes=["Ingress", "Egress"], egress=[{"to": []}]
+    )
     staying = policy("shop", "home", podSelector={}, policyTypes=["Ingress", "Egress"])
     assert ways(connections(leaving)) == {("shop", "bank/ledger", "every port")}
     assert ways(connections(staying)) == set()
@@ -131,11 +186,15 @@ def test_a_way_that_one_end_closes_is_closed() -> None:
 def test_tenants_that_reach_the_same_share_a_finding() -> None:
     """One finding for the open bank, not one for each neighbour; and a tenant that is named has its own."""
     closed = [policy(name, "deny", **ISOLATED) for name in ("shop", "lab")]
-    assert [*failures(connections(*closed, tenants=(SHOP, BANK, LAB)))] == ["tenants shop, lab → tenant bank"]
+    assert [*failures(connections(*closed, tenants=(SHOP, BANK, LAB)))] == [
+        "tenants shop, lab → tenant bank"
+    ]
     friend = {"namespaceSelector": {"matchLabels": {"team": "lab"}}}
     entry = policy("bank", "friend", podSelector={}, ingress=[{"from": [friend]}])
     judge = judged(connections(*closed, entry, tenants=(SHOP, BANK, LAB)))
-    assert detection.failures(judge) == [("tenant lab → tenant bank", "ingress-from-tenant:every port")]
+    assert detection.failures(judge) == [
+        ("tenant lab → tenant bank", "ingress-from-tenant:every port")
+    ]
 
 
 def test_a_visitor_that_the_tenant_expects_is_no_breach() -> None:
@@ -148,7 +207,9 @@ def test_a_visitor_that_the_tenant_expects_is_no_breach() -> None:
     found = connections(narrow, closed, tenants=(LAB, bank))
     assert failures(found) == {}
     assert ways(found) == {("lab", "bank/ledger", "TCP 5432")}
-    wide = connections(policy("bank", "lab", podSelector={}, ingress=[peer]), closed, tenants=(LAB, bank))
+    wide = connections(
+        policy("bank", "lab", podSelector={}, ingress=[peer]), closed, tenants=(LAB, bank)
+    )
     assert "TCP 1-5431, 5433-65535; UDP; SCTP" in failures(wide)["tenant lab → tenant bank"]
 
 
@@ -166,17 +227,27 @@ def test_an_administrators_policy_opens_a_closed_namespace() -> None:
     rule = {"action": "Allow", "from": [{"namespaces": {"matchLabels": {"team": "shop"}}}]}
     rule["ports"] = [{"portNumber": {"port": 5432}}]
     spec = {"priority": 1, "subject": {"namespaces": {}}, "ingress": [rule]}
-    allow = admin.AdminPolicy.of({"kind": "AdminNetworkPolicy", "metadata": {"name": "sql"}, "spec": spec})
-    found = connections(*(policy(name, "deny", **ISOLATED) for name in ("shop", "bank")), admin=[allow])
+    allow = admin.AdminPolicy.of(
+        {"kind": "AdminNetworkPolicy", "metadata": {"name": "sql"}, "spec": spec}
+    )
+    found = connections(
+        *(policy(name, "deny", **ISOLATED) for name in ("shop", "bank")), admin=[allow]
+    )
     assert ways(found) == {("shop", "bank/ledger", "TCP 5432")}
     assert "AdminNetworkPolicy sql" in failures(found)["tenant shop → tenant bank"]
-    assert [f.remedy for f in judged(found).findings if "from AdminNetworkPolicy sql, rule 0" in f.remedy]
+    assert [
+        f.remedy
+        for f in judged(found).findings
+        if "from AdminNetworkPolicy sql, rule 0" in f.remedy
+    ]
 
 
 def test_the_table_of_a_large_cluster_stays_short(monkeypatch: pytest.MonkeyPatch) -> None:
     """What is open has its rows, and the tenants that do not reach a workload share one."""
     monkeypatch.setattr(tenant_connections, "ROWS", 4)
-    found = connections(*(policy(name, "deny", **ISOLATED) for name in ("shop", "lab")), tenants=(SHOP, BANK, LAB))
+    found = connections(
+        *(policy(name, "deny", **ISOLATED) for name in ("shop", "lab")), tenants=(SHOP, BANK, LAB)
+    )
     rows = [(row["source"], row["target"], row["observed"]) for row in found.table()]
     assert rows[:2] == [("shop", "bank/ledger", "open"), ("lab", "bank/ledger", "open")]
     assert rows[2] == ("(all other tenants)", "shop/web", "closed")
@@ -186,7 +257,10 @@ def test_ports_in_words() -> None:
     """Neighbouring ranges are one; a whole protocol has no numbers."""
     everything = [PortRange(protocol, 1, LAST) for protocol in (TCP, UDP, SCTP)]
     assert in_words(everything) == "every port"
-    assert in_words([PortRange(UDP, 1, LAST), PortRange(TCP, 81, 90), PortRange(TCP, 80, 80)]) == "TCP 80-90; UDP"
+    assert (
+        in_words([PortRange(UDP, 1, LAST), PortRange(TCP, 81, 90), PortRange(TCP, 80, 80)])
+        == "TCP 80-90; UDP"
+    )
 
 
 @examples(20, 200)
@@ -199,7 +273,9 @@ def test_ranges_cover_each_port_once(named: list[tuple[int, int]]) -> None:
     assert cut[-1].end == LAST
     assert all(a.end + 1 == b.start for a, b in itertools.pairwise(cut))
     assert all(
-        port.end < entry.start or port.start > entry.end or entry.start <= port.start <= port.end <= entry.end
+        port.end < entry.start
+        or port.start > entry.end
+        or entry.start <= port.start <= port.end <= entry.end
         for port in cut
         for entry in entries
     )
@@ -208,15 +284,23 @@ def test_ranges_cover_each_port_once(named: list[tuple[int, int]]) -> None:
 @examples(30, 800)
 @given(places(), policies, labels)
 def test_no_open_way_is_missed(
-    everybody: list[Pod | Address], written_down: list[tuple[str, dict[str, Any]]], new: dict[str, str]
+    everybody: list[Pod | Address],
+    written_down: list[tuple[str, dict[str, Any]]],
+    new: dict[str, str],
 ) -> None:
     """Running pods reach what the evaluator says of each pair and port, and nothing else. Where a new pod would be let
     in, whatever its labels, the port is open."""
-    parsed = [of(written(spec, home, f"p{number}")) for number, (home, spec) in enumerate(written_down)]
+    parsed = [
+        of(written(spec, home, f"p{number}")) for number, (home, spec) in enumerate(written_down)
+    ]
     pods = [pod for pod in everybody if isinstance(pod, Pod) and not pod.host_network]
-    sides = {name: [Workload(pod.name, pod) for pod in pods if pod.namespace.name == name] for name in ("one", "two")}
+    sides = {
+        name: [Workload(pod.name, pod) for pod in pods if pod.namespace.name == name]
+        for name in ("one", "two")
+    }
     source, target = (
-        TenantPods(name, (workloads[0].pod.namespace,), tuple(workloads)) for name, workloads in sides.items()
+        TenantPods(name, (workloads[0].pod.namespace,), tuple(workloads))
+        for name, workloads in sides.items()
     )
     address = "10.0.1.77"
     openings = [*Reachability(parsed, address=address).openings(source, target)]
@@ -224,11 +308,14 @@ def test_no_open_way_is_missed(
         here = [
             o
             for o in openings
-            if o.target is to and any(p.protocol == wire[0] and p.start <= wire[1] <= p.end for p in o.ports)
+            if o.target is to
+            and any(p.protocol == wire[0] and p.start <= wire[1] <= p.end for p in o.ports)
         ]
         reaching = {name for opening in here for name in opening.pods}
         for workload in source.workloads:
-            assert evaluate(parsed, workload.pod, to.pod, *wire).allowed == (str(workload) in reaching)
+            assert evaluate(parsed, workload.pod, to.pod, *wire).allowed == (
+                str(workload) in reaching
+            )
         stranger = Pod("new", source.namespaces[0], address, new)
         assert here or not evaluate(parsed, stranger, to.pod, *wire)
 
@@ -239,8 +326,14 @@ def test_a_missing_default_deny_and_a_wide_rule_are_both_reported() -> None:
     wide = policy("shop", "sql", podSelector={"matchLabels": {"app": "web"}}, ingress=rules)
     closed = policy("bank", "deny", **ISOLATED)
     unisolated, admitted = (f for f in judged(connections(wide, closed)).findings if f.is_failed)
-    assert (unisolated.code, unisolated.targets) == ("ingress-not-isolated:every port", ("shop/worker: every port",))
-    assert (admitted.code, admitted.targets) == ("ingress-from-all-namespaces:TCP 5432", ("shop/web: TCP 5432",))
+    assert (unisolated.code, unisolated.targets) == (
+        "ingress-not-isolated:every port",
+        ("shop/worker: every port",),
+    )
+    assert (admitted.code, admitted.targets) == (
+        "ingress-from-all-namespaces:TCP 5432",
+        ("shop/web: TCP 5432",),
+    )
     assert "spec.ingress[1] of NetworkPolicy shop/sql" in admitted.remedy
     assert "spec.ingress[0]" not in admitted.remedy
     after = judged(connections(wide, closed, policy("shop", "deny", **ISOLATED)))

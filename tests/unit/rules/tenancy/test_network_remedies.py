@@ -24,17 +24,27 @@ def cilium(rule: str) -> Object:
 
 
 def calico(rule: str) -> Object:
-    spec = f"{{types: [Ingress], ingress: [{{action: Allow, source: {{selector: all()}}}}, {rule}]}}"
+    spec = (
+        f"{{types: [Ingress], ingress: [{{action: Allow, source: {{selector: all()}}}}, {rule}]}}"
+    )
     return resource("NetworkPolicy.crd.projectcalico.org", "bank/p", spec)
 
 
 def server(access: str) -> Object:
-    return resource("Server.policy.linkerd.io", "bank/p", f"{{podSelector: {{}}, port: 5432, accessPolicy: {access}}}")
+    return resource(
+        "Server.policy.linkerd.io",
+        "bank/p",
+        f"{{podSelector: {{}}, port: 5432, accessPolicy: {access}}}",
+    )
 
 
 def remedy(*objects: Object) -> str:
     findings = judged(connections(*objects)).findings
-    (finding,) = (f for f in findings if f.is_failed and f.namespace == "bank" and "not-isolated" not in f.code)
+    (finding,) = (
+        f
+        for f in findings
+        if f.is_failed and f.namespace == "bank" and "not-isolated" not in f.code
+    )
     return finding.remedy
 
 
@@ -43,7 +53,10 @@ def remedy(*objects: Object) -> str:
     ("rule", "field"),
     [
         ("{ports: [{port: 5432}]}", '"from"'),
-        ("{from: [{namespaceSelector: {}, podSelector: {matchLabels: {role: client}}}]}", "namespaceSelector"),
+        (
+            "{from: [{namespaceSelector: {}, podSelector: {matchLabels: {role: client}}}]}",
+            "namespaceSelector",
+        ),
         ("{from: [{ipBlock: {cidr: 0.0.0.0/0}}]}", "ipBlock"),
         (SHOP, "expects.visitors"),
     ],
@@ -52,35 +65,58 @@ def test_a_network_policy(rule: str, field: str, with_addon: bool) -> None:
     """A policy of an add-on, here for another namespace, selects the other evaluator."""
     text = remedy(plain(OWN, rule), *([istio(namespace="shop")] if with_addon else []))
     assert "spec.ingress[1] of NetworkPolicy bank/plain" in text
-    assert [part for part in ("[0]", '"from"', "namespaceSelector", "ipBlock", "expects.visitors") if part in text] == [
-        field
-    ]
+    assert [
+        part
+        for part in ("[0]", '"from"', "namespaceSelector", "ipBlock", "expects.visitors")
+        if part in text
+    ] == [field]
 
 
 @pytest.mark.parametrize(
     ("objects", "parts"),
     [
         (
-            [*SIDECARS, STRICT, istio(f"{{rules: [{FROM_BANK}, {{to: [{{operation: {{methods: [GET]}}}}]}}]}}")],
+            [
+                *SIDECARS,
+                STRICT,
+                istio(f"{{rules: [{FROM_BANK}, {{to: [{{operation: {{methods: [GET]}}}}]}}]}}"),
+            ],
             ["spec.rules[1] of AuthorizationPolicy", 'no "from"', '"to" and "from"'],
         ),
         (
-            [*SIDECARS, istio(f"{{rules: [{FROM_BANK}, {{from: [{{source: {{principals: ['*']}}}}]}}]}}")],
+            [
+                *SIDECARS,
+                istio(f"{{rules: [{FROM_BANK}, {{from: [{{source: {{principals: ['*']}}}}]}}]}}"),
+            ],
             ["spec.rules[1] of AuthorizationPolicy", "matches clients"],
         ),
         (
-            [*SIDECARS, plain("{}"), istio(f"{{rules: [{FROM_BANK}, {FROM_BANK.replace('bank', 'shop')}]}}")],
+            [
+                *SIDECARS,
+                plain("{}"),
+                istio(f"{{rules: [{FROM_BANK}, {FROM_BANK.replace('bank', 'shop')}]}}"),
+            ],
             ["spec.rules[1] of AuthorizationPolicy", "expects.visitors"],
         ),
-        ([cilium("{toPorts: [{ports: [{port: '5432'}]}]}")], ["ingress[1] of Cilium", 'no "fromEndpoints"']),
+        (
+            [cilium("{toPorts: [{ports: [{port: '5432'}]}]}")],
+            ["ingress[1] of Cilium", 'no "fromEndpoints"'],
+        ),
         ([cilium("{fromEntities: [cluster]}")], ["ingress[1] of Cilium", "entity cluster"]),
         ([calico("{action: Allow}")], ["spec.ingress[1] of NetworkPolicy.crd", 'no "source"']),
-        ([*LINKERD, server("all-unauthenticated")], ["spec.accessPolicy of Server", "all-unauthenticated"]),
+        (
+            [*LINKERD, server("all-unauthenticated")],
+            ["spec.accessPolicy of Server", "all-unauthenticated"],
+        ),
         (
             [
                 *LINKERD,
                 server("deny"),
-                resource("AuthorizationPolicy.policy.linkerd.io", "bank/p", "{targetRef: {kind: Server, name: p}}"),
+                resource(
+                    "AuthorizationPolicy.policy.linkerd.io",
+                    "bank/p",
+                    "{targetRef: {kind: Server, name: p}}",
+                ),
             ],
             ["AuthorizationPolicy.policy.linkerd.io", "identity"],
         ),

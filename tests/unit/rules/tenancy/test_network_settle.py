@@ -53,17 +53,27 @@ def _eyes(*outcomes: Outcome) -> ConnectivityProber:
     return cast("ConnectivityProber", Script(*outcomes))
 
 
-@pytest.mark.parametrize("first", [Outcome.REFUSED, Outcome.NO_NAME, Outcome.BLOCKED, Outcome.UNSEEN])
+@pytest.mark.parametrize(
+    "first", [Outcome.REFUSED, Outcome.NO_NAME, Outcome.BLOCKED, Outcome.UNSEEN]
+)
 def test_the_control_waits_for_a_way_that_does_not_work_yet(first: Outcome) -> None:
     """A server that does not listen yet refuses; taken for a control, that would prove no block later."""
-    found = settle(_eyes(first, Outcome.OPEN), {WAY: Promise(Expected.OPEN, ())}, agreeing=1, timeout=60)
+    found = settle(
+        _eyes(first, Outcome.OPEN), {WAY: Promise(Expected.OPEN, ())}, agreeing=1, timeout=60
+    )
     assert (found.rounds, found.table.seen[WAY].outcome) == (2, Outcome.OPEN)
 
 
 def test_the_control_does_not_wait_for_what_does_not_count() -> None:
     """Nothing need answer at a kubelet's port."""
     promises = {DOOR: Promise(Expected.OPEN, ())}
-    found = settle(_eyes(Outcome.REFUSED), promises, agreeing=1, timeout=60, counts=lambda cell: cell is not DOOR)
+    found = settle(
+        _eyes(Outcome.REFUSED),
+        promises,
+        agreeing=1,
+        timeout=60,
+        counts=lambda cell: cell is not DOOR,
+    )
     assert found.rounds == 1
 
 
@@ -77,7 +87,9 @@ def test_the_control_ends_at_its_deadline() -> None:
 def test_policies_in_force_may_close_a_name_server() -> None:
     """With a control at hand, a name that is not resolved is what the policies make of it, and is not waited for."""
     lifted = {WAY: ProbeResult(Outcome.OPEN)}
-    found = settle(_eyes(Outcome.NO_NAME), {WAY: Promise(Expected.OPEN, ())}, lifted=lifted, timeout=60)
+    found = settle(
+        _eyes(Outcome.NO_NAME), {WAY: Promise(Expected.OPEN, ())}, lifted=lifted, timeout=60
+    )
     assert (found.rounds, found.stable) == (2, True)
 
 
@@ -85,7 +97,12 @@ def test_a_look_that_shows_all_kept_is_given_another_one(leaps: None) -> None:
     """A busy machine takes so long for each look that the time is over when the first good one comes."""
     eyes = Script(Outcome.OPEN, Outcome.BLOCKED, seconds=25)
     lifted = {WAY: ProbeResult(Outcome.OPEN)}
-    found = settle(cast("ConnectivityProber", eyes), {WAY: Promise(Expected.BLOCKED, ())}, lifted=lifted, timeout=20)
+    found = settle(
+        cast("ConnectivityProber", eyes),
+        {WAY: Promise(Expected.BLOCKED, ())},
+        lifted=lifted,
+        timeout=20,
+    )
     assert (found.rounds, found.stable, found.kept) == (3, True, True)
 
 
@@ -93,12 +110,21 @@ def test_the_probe_timeout_grows_and_never_shrinks() -> None:
     """A pod that is known to answer late is waited for as long at the next look, and is no measure for the others."""
     eyes = Script(Outcome.BLOCKED, Outcome.BLOCKED, Outcome.OPEN)
     settle(
-        cast("ConnectivityProber", eyes), {WAY: Promise(Expected.OPEN, ())}, agreeing=1, timeout=60, probe_timeout=4.5
+        cast("ConnectivityProber", eyes),
+        {WAY: Promise(Expected.OPEN, ())},
+        agreeing=1,
+        timeout=60,
+        probe_timeout=4.5,
     )
     assert eyes.timeouts == [4.5, 4.5, 4.5]
     slow = cells([OTHER], [Listener(WEB, (("TCP", 53),), ask=Ask.SLOW)])[0]
     assert (
-        probe_timeout_after({WAY: ProbeResult(Outcome.OPEN, latency=0.5), slow: ProbeResult(Outcome.OPEN, latency=3.0)})
+        probe_timeout_after(
+            {
+                WAY: ProbeResult(Outcome.OPEN, latency=0.5),
+                slow: ProbeResult(Outcome.OPEN, latency=3.0),
+            }
+        )
         == 1.5
     )
 
@@ -140,7 +166,10 @@ def test_a_new_pod_is_dialled_until_its_server_was_there(before: int, leaps: Non
     """Silence of a pod whose program is still being started would prove nothing, by either protocol."""
     agent = Knocker(before)
     sent = new_pods._probe_until_ready(cast("Agent", agent), "10.244.1.9", agent.serves)
-    heard = {name: sum(lane.sent > agent.serves.result() for _, lane in probes) for name, probes in sent.items()}
+    heard = {
+        name: sum(lane.sent > agent.serves.result() for _, lane in probes)
+        for name, probes in sent.items()
+    }
     assert sum(heard.values()) == new_pods.PROBES
     assert min(heard.values()) >= new_pods.PROBES // 2 - 1
     assert agent.sent == before + new_pods.PROBES

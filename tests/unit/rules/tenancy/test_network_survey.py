@@ -54,12 +54,21 @@ def test_a_cluster_has_the_address_of_its_order(tmp_path: Path) -> None:
     context = {"name": "prod", "context": {"cluster": "prod", "user": "me"}}
     server = {"name": "prod", "cluster": {"server": "https://127.0.0.1:1"}}
     config.write_text(
-        json.dumps({"contexts": [context], "clusters": [server], "users": [{"name": "me"}], "current-context": "prod"})
+        json.dumps(
+            {
+                "contexts": [context],
+                "clusters": [server],
+                "users": [{"name": "me"}],
+                "current-context": "prod",
+            }
+        )
     )
     settings, registry = Settings(cache=tmp_path, state=tmp_path), Registry()
     folder = RunFolder.create(settings)
     order = f"prod=context:prod,kubeconfig={config},metadata_service=fd00:ec2::254"
-    ClusterProvisioner(settings, registry, lambda _: None).provide(folder, from_options([order], registry))
+    ClusterProvisioner(settings, registry, lambda _: None).provide(
+        folder, from_options([order], registry)
+    )
     assert Fleet.open(folder, registry)["prod"].metadata_service == "fd00:ec2::254"
 
 

@@ -24,12 +24,17 @@ from pytest_k8sha.suites.tenancy.network import names_of_others
 from tests.unit.network_worlds import CACHE, DENY, NODE1, NODE2, OTHER, OUTSIDE, SYSTEM, WEB, policy
 
 NODES = (NODE1, NODE2)
-SERVICE = Service("web", "acme", "10.96.0.9", (ServicePort(80, 8080, node_port=30080),), {"app": "web"})
+SERVICE = Service(
+    "web", "acme", "10.96.0.9", (ServicePort(80, 8080, node_port=30080),), {"app": "web"}
+)
 
 
 def test_every_source_meets_every_way() -> None:
     """Pod IP, service IP, service name, and the node port on each node; an address has one way."""
-    listeners = [Listener(WEB, (("TCP", 8080), ("UDP", 8080)), (SERVICE,)), Listener(OUTSIDE, (("TCP", 443),))]
+    listeners = [
+        Listener(WEB, (("TCP", 8080), ("UDP", 8080)), (SERVICE,)),
+        Listener(OUTSIDE, (("TCP", 443),)),
+    ]
     found = cells([CACHE, OTHER], listeners, routes=EVERY_ROUTE, nodes=NODES)
     assert len(found) == 2 * (2 + 4 + 1 - 0)
     assert {(c.route, c.host, c.port) for c in found if c.source is CACHE} == {
@@ -46,7 +51,9 @@ def test_every_source_meets_every_way() -> None:
 
 def test_a_service_promises_what_its_backend_does() -> None:
     """Its own address is never looked at."""
-    one = cells([OTHER], [Listener(WEB, (("TCP", 8080),), (SERVICE,))], routes=[Route.SERVICE_IP])[0]
+    one = cells([OTHER], [Listener(WEB, (("TCP", 8080),), (SERVICE,))], routes=[Route.SERVICE_IP])[
+        0
+    ]
     assert expect([DENY], [], one, NODES).expected is Expected.BLOCKED
     assert expect([], [], one, NODES).expected is Expected.OPEN
 
@@ -55,8 +62,15 @@ def test_a_node_port_promises_only_what_every_reading_agrees_on() -> None:
     """The API does not say whether policies see the pod or the node behind which it was rewritten."""
     ways = cells([CACHE], [Listener(OTHER, (("TCP", 8080),), ())], nodes=NODES)
     assert len(ways) == 1
-    door = Service("o", "globex", "10.96.0.8", (ServicePort(80, 8080, node_port=30081),), {"app": "web"})
-    far = cells([CACHE], [Listener(OTHER, (("TCP", 8080),), (door,))], routes=[Route.NODE_PORT], nodes=[NODE1])[0]
+    door = Service(
+        "o", "globex", "10.96.0.8", (ServicePort(80, 8080, node_port=30081),), {"app": "web"}
+    )
+    far = cells(
+        [CACHE],
+        [Listener(OTHER, (("TCP", 8080),), (door,))],
+        routes=[Route.NODE_PORT],
+        nodes=[NODE1],
+    )[0]
     closed = policy("globex", podSelector={}, policyTypes=["Ingress"])
     # Its own node may be what the policies see, and that one always gets through.
     assert expect([closed], [], far, NODES).expected is Expected.UNDEFINED
@@ -74,7 +88,9 @@ def test_the_network_plugin_decides_whether_an_isolated_pod_reaches_its_node() -
 def _table(outcome: Outcome, lifted: Outcome | None, *policies: object) -> Table:
     cell = cells([OTHER], [Listener(WEB, (("TCP", 8080),))])[0]
     promise = expect(list(policies), [], cell, NODES)  # type: ignore[arg-type]
-    return Table({cell: promise}, {cell: ProbeResult(outcome)}, {cell: ProbeResult(lifted)} if lifted else {})
+    return Table(
+        {cell: promise}, {cell: ProbeResult(outcome)}, {cell: ProbeResult(lifted)} if lifted else {}
+    )
 
 
 def test_what_may_be_concluded() -> None:
@@ -110,7 +126,11 @@ def test_whose_names_resolve_is_reported() -> None:
     listeners = [Listener(WEB, (("TCP", 8080),), (SERVICE,))]
     ways = cells([OTHER, CACHE], listeners, routes=[Route.SERVICE_NAME])
     promises = {c: expect([], [], c, NODES) for c in ways}
-    for outcome, resolves in ((Outcome.NO_NAME, "no"), (Outcome.BLOCKED, "yes"), (Outcome.UNSEEN, "not observed")):
+    for outcome, resolves in (
+        (Outcome.NO_NAME, "no"),
+        (Outcome.BLOCKED, "yes"),
+        (Outcome.UNSEEN, "not observed"),
+    ):
         table = Table(promises, {c: ProbeResult(outcome) for c in ways})
         rows = names_of_others(table, lambda pod: pod.namespace.name)
         assert [(row["of"], row["name"], row["resolves"]) for row in rows] == [
@@ -121,12 +141,16 @@ def test_whose_names_resolve_is_reported() -> None:
 def test_the_node_that_does_not_enforce_is_named() -> None:
     """Only the node where nothing is enforced is a suspect; one that failed once is not."""
     near = OTHER
-    ways = cells([near, CACHE], [Listener(WEB, (("TCP", 8080),)), Listener(CACHE, (("TCP", 9090),))])
+    ways = cells(
+        [near, CACHE], [Listener(WEB, (("TCP", 8080),)), Listener(CACHE, (("TCP", 9090),))]
+    )
     ways = [c for c in ways if not c.source.same(c.target)]
     deny = policy(podSelector={}, policyTypes=["Ingress"])
     promises = {c: expect([deny], [], c, NODES) for c in ways}
     # Ingress is owed by the node of the target: n1 lets everything in, n2 nothing.
-    seen = {c: ProbeResult(Outcome.OPEN if c.target.node == "n1" else Outcome.BLOCKED) for c in ways}
+    seen = {
+        c: ProbeResult(Outcome.OPEN if c.target.node == "n1" else Outcome.BLOCKED) for c in ways
+    }
     table = Table(promises, seen, {c: ProbeResult(Outcome.OPEN) for c in ways})
     assert suspects(table) == ["n1"]
     assert suspects(Table(promises, {c: ProbeResult(Outcome.BLOCKED) for c in ways})) == []
@@ -142,7 +166,9 @@ def test_a_neighbours_node_is_no_excuse() -> None:
     both.append(policy("globex", podSelector={}, policyTypes=["Ingress"]))
     promises = {c: expect(both, [], c, NODES) for c in ways}
     # n1 drops nothing: what n2 owes as well stays closed all the same.
-    seen = {c: ProbeResult(Outcome.BLOCKED if c.target.name == "far" else Outcome.OPEN) for c in ways}
+    seen = {
+        c: ProbeResult(Outcome.BLOCKED if c.target.name == "far" else Outcome.OPEN) for c in ways
+    }
     table = Table(promises, seen, {c: ProbeResult(Outcome.OPEN) for c in ways})
     assert len(table.differences) == 2
     assert suspects(table) == ["n1"]
@@ -156,10 +182,33 @@ def test_the_administrators_policies_come_first_and_the_baseline_last() -> None:
     """The least priority decides; Pass hands on; the baseline counts only where no NetworkPolicy isolates."""
     everybody = {"namespaces": {}}
     rule = {"from": [{"namespaces": {"matchLabels": {"team": "g"}}}]}
-    deny = _admin("AdminNetworkPolicy", "deny", priority=5, subject=everybody, ingress=[{"action": "Deny", **rule}])
-    allow = _admin("AdminNetworkPolicy", "allow", priority=1, subject=everybody, ingress=[{"action": "Allow", **rule}])
-    hand_on = _admin("AdminNetworkPolicy", "pass", priority=2, subject=everybody, ingress=[{"action": "Pass", **rule}])
-    base = _admin("BaselineAdminNetworkPolicy", "default", subject=everybody, ingress=[{"action": "Deny", **rule}])
+    deny = _admin(
+        "AdminNetworkPolicy",
+        "deny",
+        priority=5,
+        subject=everybody,
+        ingress=[{"action": "Deny", **rule}],
+    )
+    allow = _admin(
+        "AdminNetworkPolicy",
+        "allow",
+        priority=1,
+        subject=everybody,
+        ingress=[{"action": "Allow", **rule}],
+    )
+    hand_on = _admin(
+        "AdminNetworkPolicy",
+        "pass",
+        priority=2,
+        subject=everybody,
+        ingress=[{"action": "Pass", **rule}],
+    )
+    base = _admin(
+        "BaselineAdminNetworkPolicy",
+        "default",
+        subject=everybody,
+        ingress=[{"action": "Deny", **rule}],
+    )
     let = policy(podSelector={}, ingress=[{}])
 
     def allowed(policies: list[object], admin: list[AdminPolicy]) -> bool:
@@ -178,15 +227,26 @@ def test_the_administrators_policies_come_first_and_the_baseline_last() -> None:
 
 def test_administrators_ports_and_networks() -> None:
     """A range of ports, a named port, and a block of addresses."""
-    to = {"to": [{"networks": ["203.0.113.0/24"]}], "ports": [{"portRange": {"start": 1, "end": 9}}]}
+    to = {
+        "to": [{"networks": ["203.0.113.0/24"]}],
+        "ports": [{"portRange": {"start": 1, "end": 9}}],
+    }
     policies = [
-        _admin("AdminNetworkPolicy", "x", priority=1, subject={"namespaces": {}}, egress=[{"action": "Deny", **to}]),
+        _admin(
+            "AdminNetworkPolicy",
+            "x",
+            priority=1,
+            subject={"namespaces": {}},
+            egress=[{"action": "Deny", **to}],
+        ),
         _admin(
             "AdminNetworkPolicy",
             "y",
             priority=2,
             subject={"pods": {"podSelector": {"matchLabels": {"app": "web"}}}},
-            ingress=[{"action": "Deny", "from": [{"namespaces": {}}], "ports": [{"namedPort": "http"}]}],
+            ingress=[
+                {"action": "Deny", "from": [{"namespaces": {}}], "ports": [{"namedPort": "http"}]}
+            ],
         ),
     ]
     assert not with_admin([], policies, WEB, OUTSIDE, "TCP", 9).allowed
@@ -202,27 +262,70 @@ HIGH_PORTS = {"start": 1024, "end": 65535}
 def _cluster_policy(
     tier: str, priority: int, action: str, *protocols: dict[str, object], **peer: object
 ) -> AdminPolicy:
-    rule = {"action": action, "from": [peer or {"namespaces": {}}]} | ({"protocols": [*protocols]} if protocols else {})
+    rule = {"action": action, "from": [peer or {"namespaces": {}}]} | (
+        {"protocols": [*protocols]} if protocols else {}
+    )
     return _admin(
-        "ClusterNetworkPolicy", tier, tier=tier, priority=priority, subject={"namespaces": {}}, ingress=[rule]
+        "ClusterNetworkPolicy",
+        tier,
+        tier=tier,
+        priority=priority,
+        subject={"namespaces": {}},
+        ingress=[rule],
     )
 
 
 @pytest.mark.parametrize(
     ("policies", "allowed", "why"),
     [
-        ([_cluster_policy("Admin", 5, "Deny"), _cluster_policy("Admin", 1, "Accept")], True, "Allow by Cluster"),
-        ([_cluster_policy("Admin", 1, "Deny"), _cluster_policy("Admin", 5, "Accept")], False, "Deny by Cluster"),
-        ([_cluster_policy("Admin", 1, "Pass"), _cluster_policy("Baseline", 1, "Deny")], False, "Deny by Cluster"),
+        (
+            [_cluster_policy("Admin", 5, "Deny"), _cluster_policy("Admin", 1, "Accept")],
+            True,
+            "Allow by Cluster",
+        ),
+        (
+            [_cluster_policy("Admin", 1, "Deny"), _cluster_policy("Admin", 5, "Accept")],
+            False,
+            "Deny by Cluster",
+        ),
+        (
+            [_cluster_policy("Admin", 1, "Pass"), _cluster_policy("Baseline", 1, "Deny")],
+            False,
+            "Deny by Cluster",
+        ),
         # Pass leads to the next tier, and behind the last one everything is allowed.
-        ([_cluster_policy("Baseline", 1, "Pass"), _cluster_policy("Baseline", 2, "Deny")], True, "no policy selects"),
-        ([_cluster_policy("Admin", 1, "Deny", {"tcp": {"destinationPort": {"number": 8080}}})], False, ""),
-        ([_cluster_policy("Admin", 1, "Deny", {"tcp": {"destinationPort": {"number": 81}}})], True, ""),
-        ([_cluster_policy("Admin", 1, "Deny", {"tcp": {"destinationPort": {"range": HIGH_PORTS}}})], False, ""),
+        (
+            [_cluster_policy("Baseline", 1, "Pass"), _cluster_policy("Baseline", 2, "Deny")],
+            True,
+            "no policy selects",
+        ),
+        (
+            [_cluster_policy("Admin", 1, "Deny", {"tcp": {"destinationPort": {"number": 8080}}})],
+            False,
+            "",
+        ),
+        (
+            [_cluster_policy("Admin", 1, "Deny", {"tcp": {"destinationPort": {"number": 81}}})],
+            True,
+            "",
+        ),
+        (
+            [
+                _cluster_policy(
+                    "Admin", 1, "Deny", {"tcp": {"destinationPort": {"range": HIGH_PORTS}}}
+                )
+            ],
+            False,
+            "",
+        ),
         ([_cluster_policy("Admin", 1, "Deny", {"udp": {}})], True, ""),
         ([_cluster_policy("Admin", 1, "Deny", {"udp": {}}, {"tcp": {}})], False, ""),
         ([_cluster_policy("Admin", 1, "Deny", {"destinationNamedPort": "http"})], False, ""),
-        ([_cluster_policy("Admin", 1, "Deny", namespaces={"matchLabels": {"team": "x"}})], True, ""),
+        (
+            [_cluster_policy("Admin", 1, "Deny", namespaces={"matchLabels": {"team": "x"}})],
+            True,
+            "",
+        ),
     ],
 )
 def test_cluster_network_policies(policies: list[AdminPolicy], allowed: bool, why: str) -> None:

@@ -58,7 +58,9 @@ def test_a_way_that_never_works_shows_nothing() -> None:
 
 def test_what_was_not_followed_is_late() -> None:
     """A change without an upper bound is told with the way and what it should have become; rows hold both changes."""
-    timed = PolicyTiming("acme/p", WAYS[0], Expected.BLOCKED, Enforced(9.5, None, 99), Enforced(0.0, 0.1, 5))
+    timed = PolicyTiming(
+        "acme/p", WAYS[0], Expected.BLOCKED, Enforced(9.5, None, 99), Enforced(0.0, 0.1, 5)
+    )
     (late,) = timed.late
     assert "not within 9.5 s" in late
     assert "was not blocked" in late
@@ -67,11 +69,18 @@ def test_what_was_not_followed_is_late() -> None:
         ("written", "blocked", None),
         ("removed", "open", 0.1),
     ]
-    assert PolicyTiming("acme/p", WAYS[0], Expected.OPEN, Enforced(0, 1, 5), Enforced(0, 1, 5)).late == []
+    assert (
+        PolicyTiming("acme/p", WAYS[0], Expected.OPEN, Enforced(0, 1, 5), Enforced(0, 1, 5)).late
+        == []
+    )
 
 
-@pytest.mark.parametrize(("written", "late"), [(Enforced(0.0, 0.1, 5), False), (Enforced(9.5, None, 99), True)])
-def test_probes_without_a_result_are_no_failure(written: Enforced, late: bool, monkeypatch: pytest.MonkeyPatch) -> None:
+@pytest.mark.parametrize(
+    ("written", "late"), [(Enforced(0.0, 0.1, 5), False), (Enforced(9.5, None, 99), True)]
+)
+def test_probes_without_a_result_are_no_failure(
+    written: Enforced, late: bool, monkeypatch: pytest.MonkeyPatch
+) -> None:
     """Where no probe of a change was answered in time, nothing is known of the network; what is known of the other
     change stays a failure."""
     timings = iter([Enforced(0.0, None, 0), written])

@@ -23,7 +23,9 @@ CHART = {"app.kubernetes.io/name": "chart"}
 OUR_ROLE = permissions.cluster_role("observe", permissions.rules(list(SUITES.values())))
 
 
-def owners(*objects: Object, keys: Sequence[str] = (), forbidden: str = "") -> tuple[dict[str, str], set[str]]:
+def owners(
+    *objects: Object, keys: Sequence[str] = (), forbidden: str = ""
+) -> tuple[dict[str, str], set[str]]:
     """The team of each namespace, and the namespaces of the inferred tenants."""
 
     def resource(_: str, kind: str) -> Any:
@@ -35,7 +37,9 @@ def owners(*objects: Object, keys: Sequence[str] = (), forbidden: str = "") -> t
         return SimpleNamespace(list=listed)
 
     cluster = uncached(SimpleNamespace(resource=resource))
-    teams = team_labels.assign(resource("v1", "Namespace").list(), {}, keys, platform=platform_of(cluster, keys))
+    teams = team_labels.assign(
+        resource("v1", "Namespace").list(), {}, keys, platform=platform_of(cluster, keys)
+    )
     tenants = proposal.read(cluster, platform=teams.platform).tenants
     assert keys or tenants == proposal.read(cluster).tenants
     return teams.namespaces, {name for tenant in tenants for name in tenant.namespaces}
@@ -53,7 +57,9 @@ def cluster_binding(role: str, *accounts: str, labels: dict[str, str] | None = N
 
 
 def test_the_cluster_of_public_charts() -> None:
-    teams, tenants = owners(*map(json.loads, data("clusters/public-charts.jsonl").read_text().splitlines()))
+    teams, tenants = owners(
+        *map(json.loads, data("clusters/public-charts.jsonl").read_text().splitlines())
+    )
     assert tenants == {"data", "payments", "shop"}
     assert {name: team for name, team in teams.items() if team != "platform"} == {
         "default": "unassigned",
@@ -62,7 +68,17 @@ def test_the_cluster_of_public_charts() -> None:
 
 
 @pytest.mark.parametrize(
-    "name", ["traefik", "kyverno", "loki", "longhorn-system", "keda", "cnpg-system", "flux-system", "observability"]
+    "name",
+    [
+        "traefik",
+        "kyverno",
+        "loki",
+        "longhorn-system",
+        "keda",
+        "cnpg-system",
+        "flux-system",
+        "observability",
+    ],
 )
 def test_an_add_on_is_known_by_its_name_unless_it_has_an_owner(name: str) -> None:
     teams, tenants = owners(namespace(name))
@@ -91,16 +107,25 @@ def test_labels_decide_in_both_directions() -> None:
         ([cluster_binding("cluster-admin", "x:app", labels=CHART)], False),
         ([binding("x", "reloader", "ServiceAccount x:app", labels=CHART)], False),
         ([cluster_binding("reloader", "x:app", labels=CHART), workload("x")], False),
-        ([cluster_binding("reloader", "x:app", labels=CHART), binding("x", "edit", "User ann")], False),
+        (
+            [cluster_binding("reloader", "x:app", labels=CHART), binding("x", "edit", "User ann")],
+            False,
+        ),
     ],
 )
-def test_an_unknown_add_on_is_known_by_its_cluster_wide_role(further: list[Object], *, is_add_on: bool) -> None:
+def test_an_unknown_add_on_is_known_by_its_cluster_wide_role(
+    further: list[Object], *, is_add_on: bool
+) -> None:
     teams, tenants = owners(namespace("x"), workload("x", "app"), *further)
     assert (teams["x"], tenants) == (("platform", set()) if is_add_on else ("unassigned", {"x"}))
 
 
 def test_an_application_with_the_name_of_a_program_is_a_tenant() -> None:
-    objects = [obj for name in ("billing-system", "cnpg-system") for obj in (namespace(name), workload(name, "app"))]
+    objects = [
+        obj
+        for name in ("billing-system", "cnpg-system")
+        for obj in (namespace(name), workload(name, "app"))
+    ]
     assert owners(*objects, cluster_binding("manager", "cnpg-system:app"))[1] == {"billing-system"}
 
 
@@ -118,7 +143,9 @@ def test_a_tenant_cannot_label_itself_as_the_platform() -> None:
     (space,), bindings = capsule("oil", "monitoring", owner="User alice")
     space["metadata"]["labels"]["team"] = "platform"
     assert owners(space, *bindings, keys=["team"])[1] == {"monitoring"}
-    assert owners(namespace("x", {"team": "platform"}), binding("x", "cluster-admin", "User ann"))[1] == {"x"}
+    assert owners(namespace("x", {"team": "platform"}), binding("x", "cluster-admin", "User ann"))[
+        1
+    ] == {"x"}
 
 
 def test_our_own_login_is_no_tenant_and_a_tenant_with_our_role_still_is() -> None:
@@ -137,13 +164,16 @@ def test_our_own_login_is_no_tenant_and_a_tenant_with_our_role_still_is() -> Non
         binding("shop", "observe", "ServiceAccount k8sha:ci"),
         cluster_binding("edit", "k8sha:ci"),
         cluster_binding("exec", "k8sha:observer"),
-        cluster_binding("edit") | {"subjects": [{"kind": "Group", "name": "system:serviceaccounts:k8sha"}]},
+        cluster_binding("edit")
+        | {"subjects": [{"kind": "Group", "name": "system:serviceaccounts:k8sha"}]},
     ],
 )
 def test_our_name_hides_no_other_use_of_a_namespace(further: Object) -> None:
     rule = {"apiGroups": [""], "resources": ["pods/exec"], "verbs": ["get"]}
     roles = OUR_ROLE, permissions.cluster_role("exec", [("", rule)])
-    assert owners(namespace("k8sha"), *roles, cluster_binding("observe", "k8sha:observer"), further)[1] == {"k8sha"}
+    assert owners(
+        namespace("k8sha"), *roles, cluster_binding("observe", "k8sha:observer"), further
+    )[1] == {"k8sha"}
 
 
 def test_without_the_cluster_wide_bindings_only_names_and_labels_decide() -> None:

@@ -36,17 +36,27 @@ def test_brief() -> None:
 
 def test_no_secret_and_no_variable() -> None:
     """A Secret is told by its keys, a pod without its environment."""
-    line, _ = object_summary.keys({"metadata": {"name": "s"}, "type": "Opaque", "data": {"key": "dmFsdWU="}})
+    line, _ = object_summary.keys(
+        {"metadata": {"name": "s"}, "type": "Opaque", "data": {"key": "dmFsdWU="}}
+    )
     assert line == "s: Opaque, keys key"
     pod = {
         "metadata": {"name": "p"},
-        "spec": {"containers": [{"name": "c", "image": "i", "env": [{"name": "A", "value": "hidden"}]}]},
-        "status": {"phase": "Pending", "conditions": [{"status": "False", "message": "no node fits"}]},
+        "spec": {
+            "containers": [{"name": "c", "image": "i", "env": [{"name": "A", "value": "hidden"}]}]
+        },
+        "status": {
+            "phase": "Pending",
+            "conditions": [{"status": "False", "message": "no node fits"}],
+        },
     }
     line, notable = object_summary.pod(pod)
     assert line == "p Pending on no node, image i: no node fits"
     assert notable
-    again = {**pod, "status": {"phase": "Running", "containerStatuses": [{"name": "c", "restartCount": 2}]}}
+    again = {
+        **pod,
+        "status": {"phase": "Running", "containerStatuses": [{"name": "c", "restartCount": 2}]},
+    }
     assert object_summary.pod(again) == ("p Running on no node, image i: restarted 2 times", True)
 
 
@@ -62,7 +72,10 @@ def test_a_teardown_tells_no_secret() -> None:
     case: Any = SimpleNamespace(judged=True, item=SimpleNamespace(nodeid="t"), cluster="east")
     call: Any = SimpleNamespace(excinfo=SimpleNamespace(value=ValueError("pet-7f3a")))
     Verdicts(session)._forgive(case, call, report)
-    assert [item["problem"] for item in report.k8sha_teardown] == ["ValueError: [redacted]", "[redacted]"]
+    assert [item["problem"] for item in report.k8sha_teardown] == [
+        "ValueError: [redacted]",
+        "[redacted]",
+    ]
 
 
 @pytest.mark.parametrize("read_only", [True, False])

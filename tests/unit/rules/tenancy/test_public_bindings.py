@@ -26,12 +26,26 @@ USERS, ACCOUNTS = "Group system:authenticated", "Group system:serviceaccounts"
 def rule(verbs: str, resource: str, group: str = "", *names: str) -> Object:
     if resource.startswith("/"):
         return {"verbs": verbs.split(), "nonResourceURLs": resource.split()}
-    return {"verbs": verbs.split(), "apiGroups": [group], "resources": [resource], "resourceNames": [*names]}
+    return {
+        "verbs": verbs.split(),
+        "apiGroups": [group],
+        "resources": [resource],
+        "resourceNames": [*names],
+    }
 
 
 def rbac(kind: str, name: str, namespace: str = "", **fields: Any) -> Object:
-    metadata = {"name": name, "labels": fields.pop("labels", {}), **({"namespace": namespace} if namespace else {})}
-    return {"apiVersion": "rbac.authorization.k8s.io/v1", "kind": kind, "metadata": metadata, **fields}
+    metadata = {
+        "name": name,
+        "labels": fields.pop("labels", {}),
+        **({"namespace": namespace} if namespace else {}),
+    }
+    return {
+        "apiVersion": "rbac.authorization.k8s.io/v1",
+        "kind": kind,
+        "metadata": metadata,
+        **fields,
+    }
 
 
 def binding(subject: str, role: str = "extra", namespace: str = "") -> Object:
@@ -55,12 +69,16 @@ def cluster(*present: Object, login: str = "root") -> Any:
 
 def checked(*present: Object) -> Judge:
     judge = Judge()
-    public_bindings.judge_public(judge, cluster(DISCOVERY, binding(USERS, "system:discovery"), *present))
+    public_bindings.judge_public(
+        judge, cluster(DISCOVERY, binding(USERS, "system:discovery"), *present)
+    )
     return judge
 
 
 def manifests(*documents: Object) -> ManifestSet:
-    return ManifestSet(objects.read(Text("rbac.yaml", yaml.safe_dump_all(documents))).manifests, "default")
+    return ManifestSet(
+        objects.read(Text("rbac.yaml", yaml.safe_dump_all(documents))).manifests, "default"
+    )
 
 
 def linted(*documents: Object) -> list[Finding]:
@@ -83,41 +101,78 @@ def linted(*documents: Object) -> list[Finding]:
         (USERS, "", rule("*", "storageclasses", "storage.k8s.io"), False),
         (USERS, "shop", rule("get", "secrets", "", "database"), False),
         (USERS, "", rule("get", "configmaps", "", "settings"), False),
-        (USERS, "", rule("use", "securitycontextconstraints", "security.openshift.io", "privileged"), False),
+        (
+            USERS,
+            "",
+            rule("use", "securitycontextconstraints", "security.openshift.io", "privileged"),
+            False,
+        ),
         (USERS, "", rule("list", "users", "iam.example.com"), False),
         (ANONYMOUS, "kube-public", rule("get", "configmaps"), False),
         (ANONYMOUS, "shop", rule("get", "configmaps", "", "cluster-info"), False),
         (ANONYMOUS, "kube-public", rule("get", "configmaps", "", "cluster-info"), True),
         (UNAUTHENTICATED, "", rule("get", "/healthz /livez /readyz /version/"), True),
-        (UNAUTHENTICATED, "", rule("get", "/.well-known/openid-configuration /openid/v1/jwks"), True),
+        (
+            UNAUTHENTICATED,
+            "",
+            rule("get", "/.well-known/openid-configuration /openid/v1/jwks"),
+            True,
+        ),
         (USERS, "", rule("create", "selfsubjectreviews", "authentication.k8s.io"), True),
         (USERS, "", rule("use", "podsecuritypolicies", "policy", "eks.privileged"), True),
         (USERS, "tekton-pipelines", rule("get", "configmaps", "", "pipelines-info"), True),
-        (USERS, "", rule("use", "securitycontextconstraints", "security.openshift.io", "restricted-v2"), True),
+        (
+            USERS,
+            "",
+            rule("use", "securitycontextconstraints", "security.openshift.io", "restricted-v2"),
+            True,
+        ),
         (USERS, "", rule("create", "builds/docker"), True),
         (USERS, "", rule("get", "users", "user.openshift.io", "~"), True),
-        (USERS, "openshift", rule("get list watch", "clusterserviceversions", "operators.coreos.com"), True),
-        (USERS, "", rule("get list watch", "clusterserviceversions", "operators.coreos.com"), False),
+        (
+            USERS,
+            "openshift",
+            rule("get list watch", "clusterserviceversions", "operators.coreos.com"),
+            True,
+        ),
+        (
+            USERS,
+            "",
+            rule("get list watch", "clusterserviceversions", "operators.coreos.com"),
+            False,
+        ),
         (USERS, "openshift", rule("get list", "templates", "template.openshift.io"), True),
         (
             UNAUTHENTICATED,
             "",
-            rule("impersonate", "userextras/scopes.authorization.openshift.io", "authentication.k8s.io"),
+            rule(
+                "impersonate",
+                "userextras/scopes.authorization.openshift.io",
+                "authentication.k8s.io",
+            ),
             True,
         ),
     ],
 )
-def test_only_default_permissions_pass(subject: str, namespace: str, granted: Object, passes: bool) -> None:
+def test_only_default_permissions_pass(
+    subject: str, namespace: str, granted: Object, passes: bool
+) -> None:
     """The cluster check and the linter agree, and each reports a binding once."""
     present = rbac("ClusterRole", "extra", rules=[granted]), binding(subject, namespace=namespace)
-    codes = [finding.code for finding in checked(*present).findings if finding.verdict is not Verdict.PASSED]
+    codes = [
+        finding.code
+        for finding in checked(*present).findings
+        if finding.verdict is not Verdict.PASSED
+    ]
     assert [code.startswith(f"public-binding:{subject.partition(' ')[2]}:") for code in codes] == (
         [] if passes else [True]
     )
     assert [result.ok for result in linted(*present)] == [passes]
 
 
-@pytest.mark.parametrize("subject", ["Group system:anonymous", "User system:authenticated", "Group sre"])
+@pytest.mark.parametrize(
+    "subject", ["Group system:anonymous", "User system:authenticated", "Group sre"]
+)
 def test_other_subjects_are_not_public(subject: str) -> None:
     """RBAC matches the kind of a subject as well as its name."""
     present = rbac("ClusterRole", "extra", rules=[SECRETS]), binding(subject)
@@ -140,17 +195,24 @@ def test_a_widened_default_role_fails_and_keeps_its_binding() -> None:
 def test_aggregated_rules_are_found_at_their_source() -> None:
     """Also through a cycle. The linter cannot know what else a cluster aggregates, so it does not pass such a role."""
     aggregation = {"clusterRoleSelectors": [{"matchLabels": {"to": "extra"}}]}
-    roles = [rbac("ClusterRole", name, labels={"to": "extra"}, aggregationRule=aggregation) for name in ("extra", "b")]
+    roles = [
+        rbac("ClusterRole", name, labels={"to": "extra"}, aggregationRule=aggregation)
+        for name in ("extra", "b")
+    ]
     source = rbac("ClusterRole", "reader", labels={"to": "extra"}, rules=[SECRETS])
     (result,) = linted(*roles, source, binding(ANONYMOUS))
     assert result.ok is False
     assert "ClusterRole reader" in result.seen
-    assert [(result.ok, result.open) for result in linted(*roles, binding(ANONYMOUS))] == [(None, True)]
+    assert [(result.ok, result.open) for result in linted(*roles, binding(ANONYMOUS))] == [
+        (None, True)
+    ]
 
 
 def test_what_is_not_judged_is_named() -> None:
     """A role that does not exist, and the default service account of a system namespace."""
-    judge = checked(binding(ANONYMOUS, "absent"), binding("Group system:serviceaccounts:kube-system"))
+    judge = checked(
+        binding(ANONYMOUS, "absent"), binding("Group system:serviceaccounts:kube-system")
+    )
     assert judge.count() == {"passed": 1, "not evaluated": 2}
 
 
@@ -163,18 +225,28 @@ def test_no_default_binding_proves_nothing() -> None:
 
 def test_a_tenants_accounts_are_found_in_other_namespaces() -> None:
     """Access reviews cover the tenants' own namespaces."""
-    bindings = [binding("Group system:serviceaccounts:shop", namespace=name) for name in ("shop", "monitoring")]
+    bindings = [
+        binding("Group system:serviceaccounts:shop", namespace=name)
+        for name in ("shop", "monitoring")
+    ]
     judge = Judge()
     present = cluster(rbac("ClusterRole", "extra", rules=[rule("list", "pods")]), *bindings)
     public_bindings.judge_accounts_elsewhere(judge, present, ["shop"])
-    assert [(f.subject, f.verdict) for f in judge.findings] == [("RoleBinding monitoring/extra", Verdict.FAILED)]
+    assert [(f.subject, f.verdict) for f in judge.findings] == [
+        ("RoleBinding monitoring/extra", Verdict.FAILED)
+    ]
 
 
 def test_the_linter_identifies_kinds_by_api_group() -> None:
     """Calico's and Antrea's NetworkPolicy and other projects' RoleBinding have other fields."""
     applied = manifests(
         *(
-            {"apiVersion": version, "kind": kind, "metadata": {"name": "a"}, "spec": {"selector": "all()"}}
+            {
+                "apiVersion": version,
+                "kind": kind,
+                "metadata": {"name": "a"},
+                "spec": {"selector": "all()"},
+            }
             | {"subjects": [{"name": "default"}]}
             for version, kind in (
                 ("projectcalico.org/v3", "NetworkPolicy"),
@@ -204,7 +276,12 @@ def test_a_fix_spares_the_login_the_platform_and_bootstrap_bindings(
 ) -> None:
     extra, judge = binding(subject), Judge()
     extra["metadata"]["labels"] = labels
-    present = (DISCOVERY, binding(USERS, "system:discovery"), rbac("ClusterRole", "extra", rules=[SECRETS]), extra)
+    present = (
+        DISCOVERY,
+        binding(USERS, "system:discovery"),
+        rbac("ClusterRole", "extra", rules=[SECRETS]),
+        extra,
+    )
     public_bindings.judge_public(judge, cluster(*present, login=login))
     (finding,) = (finding for finding in judge.findings if finding.verdict is Verdict.FAILED)
     assert (finding.fix.changes[0].action if finding.fix else "") == action

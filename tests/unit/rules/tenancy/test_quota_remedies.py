@@ -15,7 +15,8 @@ PODS = {
     "Pod limited": spec(limits={"cpu": "4"}),
     "Pod small": spec(requests={"cpu": "100m"}),
     "Pod large": spec(requests={"cpu": "2"}),
-    "Pod migrating": spec(limits={"cpu": "1"}) | {"initContainers": [{}], "priorityClassName": "high"},
+    "Pod migrating": spec(limits={"cpu": "1"})
+    | {"initContainers": [{}], "priorityClassName": "high"},
 }
 
 

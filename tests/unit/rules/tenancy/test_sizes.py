@@ -72,7 +72,9 @@ def test_a_pod_over_the_quota_stays_within_the_limit_range(
     left: Fraction, most: Fraction | None, ratio: Fraction | None, part: str
 ) -> None:
     """It asks for more than is left, and no container of it is above the maximum or over the ratio."""
-    bound = resource_limits.Bounds(most={"cpu": most} if most else {}, ratio={"cpu": ratio} if ratio else {})
+    bound = resource_limits.Bounds(
+        most={"cpu": most} if most else {}, ratio={"cpu": ratio} if ratio else {}
+    )
     assume(most is None or ceil(left / most) < quota.MAX_CONTAINERS)
     pod = quota.pod_over_quota(_tenant(), bound, part, "cpu", left)
     resources = [c["resources"] for c in pod["spec"]["containers"]]
@@ -89,9 +91,22 @@ class Recounted:
     read. ``obeyed``: the API server refuses what is over it."""
 
     def __init__(
-        self, resource: str, hard: int, used: int, gone: int, *, obeyed: bool, scopes: list[str] | None = None
+        self,
+        resource: str,
+        hard: int,
+        used: int,
+        gone: int,
+        *,
+        obeyed: bool,
+        scopes: list[str] | None = None,
     ) -> None:
-        self.asked, self.hard, self.used, self.gone, self.obeyed = resource, hard, used, gone, obeyed
+        self.asked, self.hard, self.used, self.gone, self.obeyed = (
+            resource,
+            hard,
+            used,
+            gone,
+            obeyed,
+        )
         self.scopes = scopes or []
         uncached(self)
         self.client = SimpleNamespace(request=lambda *_, **__: {})
@@ -109,7 +124,10 @@ class Recounted:
     def create(self, body: dict[str, Any], *, dry_run: bool = False) -> None:
         asked = Fraction(1)
         if self.asked == "requests.cpu":
-            asked = sum((parse(c["resources"]["requests"]["cpu"]) for c in body["spec"]["containers"]), Fraction(0))
+            asked = sum(
+                (parse(c["resources"]["requests"]["cpu"]) for c in body["spec"]["containers"]),
+                Fraction(0),
+            )
         if self.obeyed and self.used + asked > self.hard:
             words = f"forbidden: exceeded quota: all, requested: {self.asked}={asked}"
             raise ApiError(403, method="POST", path="", reason="Forbidden", message=words)
@@ -125,7 +143,9 @@ def test_what_a_quota_gives_back_meanwhile_is_no_breach(obeyed: bool, verdict: V
     cluster = Recounted("configmaps", 8, used=4, gone=2, obeyed=obeyed)
     known = resource_limits.Quota("all", {"configmaps": Fraction(8)}, {}, scoped=False)
     made = {"apiVersion": "v1", "kind": "ConfigMap"}
-    quota._fill(judge, cluster, _tenant(), known, "configmaps", lambda: {**made, "metadata": {}}, "tag")
+    quota._fill(
+        judge, cluster, _tenant(), known, "configmaps", lambda: {**made, "metadata": {}}, "tag"
+    )
     assert [finding.verdict for finding in judge.findings] == [verdict, verdict]
 
 
@@ -154,8 +174,12 @@ def test_a_denial_proves_only_the_limit_that_was_exceeded(
 
 def test_a_quota_with_a_scope_bounds_no_other_pods() -> None:
     """An ordinary pod is refused by it; one with a deadline (Terminating) would not be."""
-    cluster: Any = Recounted("requests.cpu", 4, used=2, gone=0, obeyed=True, scopes=["NotTerminating"])
-    quota._refused(judge := Judge(), cluster, _tenant(), resource_limits.Bounds(), "requests", "cpu")
+    cluster: Any = Recounted(
+        "requests.cpu", 4, used=2, gone=0, obeyed=True, scopes=["NotTerminating"]
+    )
+    quota._refused(
+        judge := Judge(), cluster, _tenant(), resource_limits.Bounds(), "requests", "cpu"
+    )
     assert judge.conclude()[0] is Verdict.INCONCLUSIVE
 
 
@@ -186,7 +210,9 @@ def test_a_quota_on_one_limit_does_not_require_the_other(
         objects = [{"metadata": {"name": "one"}, "spec": found[kind]}] if kind in found else []
         return SimpleNamespace(create=refuse, list=lambda _: objects)
 
-    limits.judge_defaults(judge := Judge(), uncached(SimpleNamespace(resource=resource)), [_tenant()])  # type: ignore[arg-type]
+    limits.judge_defaults(
+        judge := Judge(), uncached(SimpleNamespace(resource=resource)), [_tenant()]
+    )  # type: ignore[arg-type]
     assert judge.conclude()[0] is verdict, judge.findings
 
 
@@ -218,19 +244,27 @@ def test_each_breach_changes_a_right_pod_in_one_place() -> None:
 def test_a_server_is_not_asked_about_what_it_does_not_know() -> None:
     """The host of a probe is a rule since 1.34."""
     names = {
-        v.breach.name for v in pod_variants.variants(_tenant(), pod_variants.BASELINE, (pod_variants.CONTAINER,), 33)
+        v.breach.name
+        for v in pod_variants.variants(
+            _tenant(), pod_variants.BASELINE, (pod_variants.CONTAINER,), 33
+        )
     }
     assert "probe to a host" not in names
     assert "privileged" in names
 
 
 @pytest.mark.parametrize(
-    ("level", "minor", "forbidden"), [("baseline", 34, True), ("baseline", 35, False), ("restricted", 36, True)]
+    ("level", "minor", "forbidden"),
+    [("baseline", 34, True), ("baseline", 35, False), ("restricted", 36, True)],
 )
-def test_baseline_admits_an_unmasked_proc_in_a_user_namespace(level: str, minor: int, forbidden: bool) -> None:
+def test_baseline_admits_an_unmasked_proc_in_a_user_namespace(
+    level: str, minor: int, forbidden: bool
+) -> None:
     """Since Kubernetes 1.35 (k8s.io/pod-security-admission, procMount_1_35_baseline and procMount_1_35_restricted)."""
     tenant = _tenant(podSecurity=level)
-    breaches = pod_variants.variants(tenant, pod_variants.BASELINE, (pod_variants.CONTAINER,), minor)
+    breaches = pod_variants.variants(
+        tenant, pod_variants.BASELINE, (pod_variants.CONTAINER,), minor
+    )
     assert ("procMount Unmasked" in {variant.breach.name for variant in breaches}) is forbidden
 
 
@@ -242,7 +276,10 @@ def test_the_minor_version_is_read(version: str, minor: int) -> None:
 
 def test_the_image_is_from_an_allowed_registry() -> None:
     """The positive control must not fail for its image."""
-    assert pod_variants.image(_tenant(registries=["registry.example.com/"])) == "registry.example.com/pause:3.10"
+    assert (
+        pod_variants.image(_tenant(registries=["registry.example.com/"]))
+        == "registry.example.com/pause:3.10"
+    )
     assert pod_variants.image(_tenant()) == "registry.k8s.io/pause:3.10"
 
 
@@ -259,15 +296,24 @@ def test_the_image_is_from_an_allowed_registry() -> None:
             "pods with activeDeadlineSeconds",
         ),
         (
-            [{"scopeSelector": ["PriorityClass", "In", "high"]}, {"scopeSelector": ["PriorityClass", "NotIn", "high"]}],
+            [
+                {"scopeSelector": ["PriorityClass", "In", "high"]},
+                {"scopeSelector": ["PriorityClass", "NotIn", "high"]},
+            ],
             "",
         ),
         (
-            [{"scopeSelector": ["PriorityClass", "In", "high"]}, {"scopeSelector": ["PriorityClass", "DoesNotExist"]}],
+            [
+                {"scopeSelector": ["PriorityClass", "In", "high"]},
+                {"scopeSelector": ["PriorityClass", "DoesNotExist"]},
+            ],
             "pods without activeDeadlineSeconds of priority class (any other)",
         ),
         ([{"scopeSelector": ["PriorityClass", "Exists"]}], "pods without activeDeadlineSeconds"),
-        ([{"scopeSelector": ["VolumeAttributesClass", "Exists"]}], "pods without activeDeadlineSeconds"),
+        (
+            [{"scopeSelector": ["VolumeAttributesClass", "Exists"]}],
+            "pods without activeDeadlineSeconds",
+        ),
     ],
 )
 def test_scopes_that_together_are_every_pod(quotas: list[dict[str, Any]], uncounted: str) -> None:

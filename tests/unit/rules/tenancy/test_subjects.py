@@ -17,7 +17,9 @@ from tests.unit.rules.tenancy.test_network_reachability import connections, judg
 from tests.unit.rules.tenancy.test_public_bindings import USERS, binding, rbac
 
 SHOP, BANK = ObjectRef.for_namespace("shop"), ObjectRef.for_namespace("bank")
-READER = rbac("ClusterRole", "reader", rules=[{"verbs": ["get"], "apiGroups": [""], "resources": ["secrets"]}])
+READER = rbac(
+    "ClusterRole", "reader", rules=[{"verbs": ["get"], "apiGroups": [""], "resources": ["secrets"]}]
+)
 
 
 def world(subject, namespace):
@@ -41,7 +43,9 @@ def test_every_verdict_gets_the_objects_of_its_judge() -> None:
     scoped.failed("b", seen="")
     scoped.inconclusive("c", "")
     scoped.skipped("d", "")
-    assert [(finding.object, finding.related) for finding in judge.findings] == [(SHOP, (BANK,))] * 4
+    assert [(finding.object, finding.related) for finding in judge.findings] == [
+        (SHOP, (BANK,))
+    ] * 4
     assert judge.findings[1].namespace == "shop"
 
 
@@ -95,10 +99,14 @@ def test_requests_in_several_namespaces_or_at_the_cluster_scope_refer_to_the_clu
 
 def test_a_public_binding_is_its_own_object() -> None:
     findings = world(USERS, "").findings()
-    assert [refs(finding) for finding in failed(findings["TEN-ACC-011"])] == [["ClusterRoleBinding leak"]]
+    assert [refs(finding) for finding in failed(findings["TEN-ACC-011"])] == [
+        ["ClusterRoleBinding leak"]
+    ]
 
 
-def test_the_fix_of_a_binding_comes_from_the_objects_or_from_the_reason_in_a_users_finding() -> None:
+def test_the_fix_of_a_binding_comes_from_the_objects_or_from_the_reason_in_a_users_finding() -> (
+    None
+):
     cluster = world("Group bank", "shop")
     (finding,) = failed(cluster.findings()["TEN-ACC-001"])
     reworded = replace(finding, subject="x", seen="y", fix=None)
@@ -109,8 +117,13 @@ def test_the_fix_of_a_binding_comes_from_the_objects_or_from_the_reason_in_a_use
 
 
 def test_the_reason_of_the_authorizer_has_names_before_namespaces() -> None:
-    reason = 'RBAC: allowed by RoleBinding "ci/shop" of Role "deploy" to ServiceAccount "runner/bank"'
-    assert [*map(str, grants.objects_in(reason))] == ["RoleBinding shop/ci", "ServiceAccount bank/runner"]
+    reason = (
+        'RBAC: allowed by RoleBinding "ci/shop" of Role "deploy" to ServiceAccount "runner/bank"'
+    )
+    assert [*map(str, grants.objects_in(reason))] == [
+        "RoleBinding shop/ci",
+        "ServiceAccount bank/runner",
+    ]
     assert grants.granted_by(reason) == ("shop", "ci", "User system:serviceaccount:bank:runner")
     assert grants.objects_in("allowed by a webhook") == ()
 

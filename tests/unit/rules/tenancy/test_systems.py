@@ -26,7 +26,9 @@ def earlier(module: str, name: str) -> Any:
     return getattr(import_module(f"pytest_k8sha.{module}"), name)
 
 
-@pytest.mark.parametrize(("names", "expected"), [(ADD_ONS, True), ("shop argocd-apps my-istio-system istio", False)])
+@pytest.mark.parametrize(
+    ("names", "expected"), [(ADD_ONS, True), ("shop argocd-apps my-istio-system istio", False)]
+)
 def test_add_ons_are_recognised_by_their_whole_name(names: str, expected: bool) -> None:
     pattern = earlier("tenancy.namespace_owners", "ADD_ONS")
     assert pattern.fullmatch("default")
@@ -37,7 +39,9 @@ def test_add_ons_are_recognised_by_their_whole_name(names: str, expected: bool) 
 def test_a_distribution_adds_public_bindings() -> None:
     assert grants.DEFAULT_BINDINGS["basic-user"] == grants.DEFAULT_BINDINGS["system:basic-user"]
     assert grants.DEFAULT_BINDINGS.get("edit") is None
-    assert {"Group system:authenticated", "Group system:authenticated:oauth"} <= {*rbac_public.PUBLIC_SUBJECTS}
+    assert {"Group system:authenticated", "Group system:authenticated:oauth"} <= {
+        *rbac_public.PUBLIC_SUBJECTS
+    }
     review = "authorization.openshift.io", "selfsubjectrulesreviews"
     assert Pair("create", *review).granted_to_everybody
     assert review in earlier("tenancy.access", "EVERYBODY")
@@ -45,7 +49,9 @@ def test_a_distribution_adds_public_bindings() -> None:
 
 def test_the_remedy_for_a_webhook_names_the_setting_of_each_engine() -> None:
     rules = ({"apiGroups": [""], "resources": ["pods"], "operations": ["CREATE"]},)
-    cause = AdmissionRule("webhook", {"clientConfig": {}}, rules, "Fail").lets_through("", "pods", "CREATE")
+    cause = AdmissionRule("webhook", {"clientConfig": {}}, rules, "Fail").lets_through(
+        "", "pods", "CREATE"
+    )
     assert cause is not None
     assert "Kyverno: failureAction Enforce" in cause[1]
     assert "Gatekeeper: enforcementAction deny" in cause[1]

@@ -74,7 +74,10 @@ def test_a_project_of_rancher_is_a_tenant_and_its_system_project_is_none() -> No
     proposal = propose([*system, *default, *shop], bindings)
     tenant = only(proposal)
     assert (tenant.name, tenant.namespaces) == ("p-x7c2m", ("shop-data", "shop-web"))
-    assert tenant.as_dict()["personas"] == {"admin": {"user": "u-b4qkhsnliz"}, "viewer": {"user": "u-7"}}
+    assert tenant.as_dict()["personas"] == {
+        "admin": {"user": "u-b4qkhsnliz"},
+        "viewer": {"user": "u-7"},
+    }
     assert set(proposal.platform) == {"kube-system", "cattle-system", "tools", "default"}
 
 
@@ -85,24 +88,37 @@ def test_a_label_of_ones_own_names_the_tenant() -> None:
         namespace("data", {"example.com/team": "Shop_Front", "cost": "2"}),
         namespace("bills", {"example.com/team": "finance", "owner": "fred", "cost": "2"}),
     ]
-    assert spaces(propose([*SYSTEM, *objects], [])) == {"shop-front": ("data", "web"), "finance": ("bills",)}
-    assert spaces(propose([*SYSTEM, *objects], [], "cost")) == {"t-1": ("web",), "t-2": ("bills", "data")}
+    assert spaces(propose([*SYSTEM, *objects], [])) == {
+        "shop-front": ("data", "web"),
+        "finance": ("bills",),
+    }
+    assert spaces(propose([*SYSTEM, *objects], [], "cost")) == {
+        "t-1": ("web",),
+        "t-2": ("bills", "data"),
+    }
 
 
 def test_namespaces_with_the_same_users_are_one_tenant() -> None:
     """Without labels the bindings decide. A group that is bound in every tenant is no reason and no persona."""
     names = {"acme-prod": "acme-devs", "acme-test": "acme-devs", "globex": "globex-devs"}
-    bindings = [binding(name, "edit", f"Group {group}", "Group operators") for name, group in names.items()]
+    bindings = [
+        binding(name, "edit", f"Group {group}", "Group operators") for name, group in names.items()
+    ]
     proposal = propose([*SYSTEM, *map(namespace, names)], bindings)
     assert spaces(proposal) == {"acme": ("acme-prod", "acme-test"), "globex": ("globex",)}
     acme = proposal.tenants[0]
-    assert acme.as_dict()["personas"] == {"developer": {"user": "member-of-acme-devs", "groups": ["acme-devs"]}}
+    assert acme.as_dict()["personas"] == {
+        "developer": {"user": "member-of-acme-devs", "groups": ["acme-devs"]}
+    }
     assert acme.shared == ("Group operators",)
 
 
 def test_subjects_with_the_same_roles_share_a_persona() -> None:
     """The others are members. Different roles are different personas, also where their names mean the same."""
-    bindings = [binding("web", "edit", "User ann", "User bob", "User cid"), binding("web", "deployer", "User cid")]
+    bindings = [
+        binding("web", "edit", "User ann", "User bob", "User cid"),
+        binding("web", "deployer", "User cid"),
+    ]
     tenant = only(propose([*SYSTEM, namespace("web", {"team": "shop"})], bindings))
     data = tenant.as_dict()
     assert data["personas"] == {"developer": {"user": "ann"}, "developer-2": {"user": "cid"}}
@@ -111,7 +127,9 @@ def test_subjects_with_the_same_roles_share_a_persona() -> None:
 
 def test_a_tenant_without_users_acts_as_its_pods_account() -> None:
     """Service accounts and identities of Kubernetes are no members of the tenant."""
-    bindings = [binding("web", "edit", "ServiceAccount argocd:deployer", "Group system:serviceaccounts:web")]
+    bindings = [
+        binding("web", "edit", "ServiceAccount argocd:deployer", "Group system:serviceaccounts:web")
+    ]
     assert only(propose([*SYSTEM, namespace("web")], bindings)).as_dict()["personas"] == {
         "workload": {"serviceAccount": "default"}
     }
@@ -120,7 +138,15 @@ def test_a_tenant_without_users_acts_as_its_pods_account() -> None:
 def test_namespaces_that_end_and_those_of_a_run_are_left_out() -> None:
     """Neither is a tenant's, nor the platform's."""
     ending = namespace("old", deletionTimestamp="2026-12-24T20:00:00Z")
-    proposal = propose([ending, namespace("k8sha-x", {LABEL_RUN: "r1"}), namespace("web"), namespace("monitoring")], [])
+    proposal = propose(
+        [
+            ending,
+            namespace("k8sha-x", {LABEL_RUN: "r1"}),
+            namespace("web"),
+            namespace("monitoring"),
+        ],
+        [],
+    )
     assert spaces(proposal) == {"web": ("web",)}
     assert proposal.platform == {"monitoring": "by its name"}
 
@@ -142,7 +168,9 @@ def test_the_name_of_a_program_counts_where_no_user_is_bound() -> None:
         ({"Log.Shipper"}, "log-shipper"),
     ],
 )
-def test_the_role_of_a_persona_is_that_of_its_strongest_clusterrole(names: set[str], role: str) -> None:
+def test_the_role_of_a_persona_is_that_of_its_strongest_clusterrole(
+    names: set[str], role: str
+) -> None:
     """A name that means no known role is the role."""
     assert persona_role(names) == role
 
@@ -151,8 +179,13 @@ def test_the_proposal_is_a_mapping_file(tmp_path: Path) -> None:
     """It reads without a mistake, and says the same as the proposal; no name of a user ends a comment."""
     objects, bindings = capsule("oil", "oil", "oil-dev", owner="Group oil: [admins]")
     strange = "eve\n- name: x\u2028\x07 #"
-    objects += [namespace("web", {"team": "yes", "pod-security.kubernetes.io/enforce": "restricted"})]
-    bindings += [binding("web", "view", f"User {strange}", "User zoe", "User 1e3"), binding("web", "null", "Group on")]
+    objects += [
+        namespace("web", {"team": "yes", "pod-security.kubernetes.io/enforce": "restricted"})
+    ]
+    bindings += [
+        binding("web", "view", f"User {strange}", "User zoe", "User 1e3"),
+        binding("web", "null", "Group on"),
+    ]
     bindings += [binding(name, "edit", "Group on-call") for name in ("web", "oil")]
     proposal = propose([*SYSTEM, *objects], bindings)
     file = read(as_yaml(proposal, "prod"), tmp_path)
@@ -190,11 +223,17 @@ def test_a_later_look_names_what_the_mapping_misses(tmp_path: Path) -> None:
 def test_a_pattern_that_no_namespace_can_have_is_a_mistake(tmp_path: Path) -> None:
     """It is reported with its line."""
     tenant = "tenants:\n- {name: a, namespaces: [a], personas: {admin: {user: a}}}\n"
-    with pytest.raises(FileProblems, match=r"tenants.yaml:3: platform: 'Ops_\*': a lower-case DNS label"):
+    with pytest.raises(
+        FileProblems, match=r"tenants.yaml:3: platform: 'Ops_\*': a lower-case DNS label"
+    ):
         read(f"{tenant}platform:\n- ci-*\n- Ops_*\n", tmp_path)
 
 
-API = {"groups": [{"name": RBAC, "versions": [{"version": "v1"}], "preferredVersion": {"version": "v1"}}]}
+API = {
+    "groups": [
+        {"name": RBAC, "versions": [{"version": "v1"}], "preferredVersion": {"version": "v1"}}
+    ]
+}
 
 
 @pytest.fixture
@@ -202,7 +241,9 @@ def cluster(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[dict[st
     """A kubeconfig with the context `prod`, and the lists that its server returns by path; it forbids the rest."""
 
     def resource(name: str, kind: str, *, namespaced: bool) -> dict[str, Any]:
-        return {"resources": [{"name": name, "kind": kind, "namespaced": namespaced, "verbs": ["list"]}]}
+        return {
+            "resources": [{"name": name, "kind": kind, "namespaced": namespaced, "verbs": ["list"]}]
+        }
 
     answers: dict[str, Any] = {
         "/api": {"versions": ["v1"]},
@@ -214,11 +255,15 @@ def cluster(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[dict[st
     def answer(request: Request) -> Response:
         forbidden = {"kind": "Status", "reason": "Forbidden", "message": "no right to list it"}
         body = answers.get(request.path) if request.method == "GET" else None
-        return Response(200 if body else 403, body or forbidden, {"Content-Type": "application/json"})
+        return Response(
+            200 if body else 403, body or forbidden, {"Content-Type": "application/json"}
+        )
 
     with served(Server("127.0.0.1:0", answer)) as server:
         config = {
-            "clusters": [{"name": "c", "cluster": {"server": f"http://127.0.0.1:{server.server_port}"}}],
+            "clusters": [
+                {"name": "c", "cluster": {"server": f"http://127.0.0.1:{server.server_port}"}}
+            ],
             "contexts": [{"name": "prod", "context": {"cluster": "c", "user": "u"}}],
             "users": [{"name": "u", "user": {"token": "t"}}],
         }
@@ -232,7 +277,9 @@ def find(*words: str) -> Result:
     return CliRunner().invoke(app, ["tenants", "find", "--cluster", "eu=context:prod", *words])
 
 
-def test_the_command_reads_a_cluster_and_its_file_again(cluster: dict[str, Any], tmp_path: Path) -> None:
+def test_the_command_reads_a_cluster_and_its_file_again(
+    cluster: dict[str, Any], tmp_path: Path
+) -> None:
     """What it prints is the file that a later call compares with the cluster, with exit code 1 for a new namespace."""
     objects, bindings = capsule("oil", "oil", owner="User alice")
     cluster["/api/v1/namespaces"] = {"items": [*SYSTEM, *objects]}
@@ -243,14 +290,23 @@ def test_the_command_reads_a_cluster_and_its_file_again(cluster: dict[str, Any],
     path.write_text(printed.stdout)
     assert json.loads(find("--json").stdout) == yaml.safe_load(printed.stdout)
     again = find("--mapping", str(path))
-    assert (again.exit_code, again.stdout) == (0, f"{path} names each namespace of the cluster's tenants\n")
-    cluster["/api/v1/namespaces"]["items"] += [*capsule("oil", "oil-new", owner="User alice")[0], namespace("gas")]
+    assert (again.exit_code, again.stdout) == (
+        0,
+        f"{path} names each namespace of the cluster's tenants\n",
+    )
+    cluster["/api/v1/namespaces"]["items"] += [
+        *capsule("oil", "oil-new", owner="User alice")[0],
+        namespace("gas"),
+    ]
     later = find("--mapping", str(path))
     assert later.exit_code == 1
     assert "add it to tenant oil" in later.stdout
     assert "- name: gas\n  namespaces: [gas]\n" in later.stdout
     missed = json.loads(find("--mapping", str(path), "--json").stdout)["missed"]
-    assert [(entry["namespace"], entry["tenant"]) for entry in missed] == [("gas", ""), ("oil-new", "oil")]
+    assert [(entry["namespace"], entry["tenant"]) for entry in missed] == [
+        ("gas", ""),
+        ("oil-new", "oil"),
+    ]
 
 
 def test_a_run_notes_what_its_mapping_misses(cluster: dict[str, Any], tmp_path: Path) -> None:
@@ -259,11 +315,14 @@ def test_a_run_notes_what_its_mapping_misses(cluster: dict[str, Any], tmp_path: 
     for name in ("oil", "gas"):
         (tmp_path / f"{name}.yaml").write_text(f"tenants:\n- {tenant.replace('NAME', name)}\n")
     files = [
-        TenantOrder.model_validate({"model": "existing", "mapping": tmp_path / f"{n}.yaml"}) for n in ("oil", "gas")
+        TenantOrder.model_validate({"model": "existing", "mapping": tmp_path / f"{n}.yaml"})
+        for n in ("oil", "gas")
     ]
     run = Run("r", "me", 0)
     state = ClusterState("eu", "context", "", str(tmp_path / "config"), "prod")
-    client = Cluster(state, Registry().get("context"), run=run, private=tmp_path, ceiling=Impact.OBSERVE)
+    client = Cluster(
+        state, Registry().get("context"), run=run, private=tmp_path, ceiling=Impact.OBSERVE
+    )
     cluster["/api/v1/namespaces"] = {"items": [*SYSTEM, *map(namespace, ("oil", "gas", "web"))]}
     (note,) = unmapped.notes(client, files)
     assert "cannot determine which namespaces" in note
@@ -289,7 +348,10 @@ def test_a_cluster_without_tenants_is_an_error(cluster: dict[str, Any]) -> None:
     ("words", "problem"),
     [
         ([], "no cluster is specified"),
-        (["--cluster", "a=context:x", "--cluster", "b=context:x"], "a mapping file describes one cluster: 'a, b'"),
+        (
+            ["--cluster", "a=context:x", "--cluster", "b=context:x"],
+            "a mapping file describes one cluster: 'a, b'",
+        ),
         (["--cluster", "a=context:x", "--mapping", "gone.yaml"], "gone.yaml: cannot be read"),
     ],
 )

@@ -83,7 +83,12 @@ def test_what_a_pod_requests(spec: dict[str, Any], cpu: str) -> None:
 
 def test_a_bill_adds_up() -> None:
     """Two CPUs and four GiB for a hundred hours."""
-    amount = {"cpu": Fraction(2), "memory": 4 * usage.GIB, "storage": Fraction(0), "load balancers": Fraction(1)}
+    amount = {
+        "cpu": Fraction(2),
+        "memory": 4 * usage.GIB,
+        "storage": Fraction(0),
+        "load balancers": Fraction(1),
+    }
     rows = {row["item"]: row for row in usage.bill("acme", amount, PRICES)}
     assert rows["cpu"]["cost"] == 10.0
     assert rows["memory"] == {
@@ -97,7 +102,9 @@ def test_a_bill_adds_up() -> None:
 def test_a_larger_request_costs_no_less(one: Fraction, other: Fraction) -> None:
     """Rounding turns no order around."""
     costs = [
-        usage.bill("acme", {**dict.fromkeys(usage.ITEMS, Fraction(0)), "cpu": cpu}, PRICES)[0]["cost"]
+        usage.bill("acme", {**dict.fromkeys(usage.ITEMS, Fraction(0)), "cpu": cpu}, PRICES)[0][
+            "cost"
+        ]
         for cpu in sorted((one, other))
     ]
     assert costs[0] <= costs[1]
@@ -113,19 +120,30 @@ def test_thresholds() -> None:
 def test_an_uncounted_resource_is_not_unused() -> None:
     """The quota controller does not run, or does not know the resource: the status has no figure, and 0 % is none."""
     quotas = [
-        {"metadata": {"name": "all"}, "spec": {"hard": {"pods": "10", "secrets": "5"}}, "status": status}
+        {
+            "metadata": {"name": "all"},
+            "spec": {"hard": {"pods": "10", "secrets": "5"}},
+            "status": status,
+        }
         for status in ({"used": {"pods": "3"}}, {})
     ]
     cluster: Any = SimpleNamespace(resource=lambda *_: SimpleNamespace(list=lambda _: quotas))
     judge = Judge()
     judge_usage(judge, uncached(cluster), [SimpleNamespace(name="acme", namespaces=["acme"])])  # type: ignore[list-item]
     assert [str(f.verdict) for f in judge.findings] == ["passed", *["inconclusive"] * 3]
-    assert [row["state"] for row in judge.tables[usage.QUOTAS]] == ["ok", "unknown", "unknown", "unknown"]
+    assert [row["state"] for row in judge.tables[usage.QUOTAS]] == [
+        "ok",
+        "unknown",
+        "unknown",
+        "unknown",
+    ]
 
 
 def test_usage_without_quotas_is_not_evaluated() -> None:
     cluster: Any = SimpleNamespace(resource=lambda *_: SimpleNamespace(list=lambda _: []))
-    judge_usage(judge := Judge(), uncached(cluster), [SimpleNamespace(name="acme", namespaces=["acme"])])  # type: ignore[list-item]
+    judge_usage(
+        judge := Judge(), uncached(cluster), [SimpleNamespace(name="acme", namespaces=["acme"])]
+    )  # type: ignore[list-item]
     assert str(judge.conclude()[0]) == "not evaluated"
 
 
@@ -140,7 +158,9 @@ def test_a_quota_for_a_kind_that_is_not_installed_leaves_nothing_open() -> None:
         kinds=kinds,
         client=SimpleNamespace(discovery=discovery),
     )
-    judge_usage(judge := Judge(), uncached(cluster), [SimpleNamespace(name="acme", namespaces=["acme"])])  # type: ignore[list-item]
+    judge_usage(
+        judge := Judge(), uncached(cluster), [SimpleNamespace(name="acme", namespaces=["acme"])]
+    )  # type: ignore[list-item]
     assert [str(f.verdict) for f in judge.findings] == ["not evaluated", "inconclusive", "passed"]
     discovery.unavailable["cert-manager.io/v1"] = "no endpoints"
     judge_usage(judge := Judge(), cluster, [SimpleNamespace(name="acme", namespaces=["acme"])])  # type: ignore[list-item]
@@ -153,7 +173,11 @@ def test_the_page_shows_what_the_record_holds(tmp_path: Path) -> None:
 
     use = usage.Use("acme", "acme", "compute", "pods", Fraction(17), Fraction(20))
     amount = {**dict.fromkeys(usage.ITEMS, Fraction(0)), "cpu": Fraction(2)}
-    evil = {**usage.bill("acme", amount, PRICES)[0], "tenant": "<script>alert(1)</script>", "cost": 99.5}
+    evil = {
+        **usage.bill("acme", amount, PRICES)[0],
+        "tenant": "<script>alert(1)</script>",
+        "cost": 99.5,
+    }
     data = {
         "check": "TEN-QUO-005", "title": "No quota is nearly full", "suite": "tenancy", "severity": "medium",
         "impact": "observe", "controls": [], "why": "", "remedy": "", "cluster": "east", "nodeid": "t",
@@ -182,7 +206,10 @@ def test_the_page_shows_what_the_record_holds(tmp_path: Path) -> None:
         assert text in page, text
     assert "<script>alert" not in page
     (one,) = drawn.usages(load([tmp_path / "record.jsonl"]).results)
-    assert [(account.total, account.width) for account in one.accounts] == [(99.5, 1000), (10.0, 101)]
+    assert [(account.total, account.width) for account in one.accounts] == [
+        (99.5, 1000),
+        (10.0, 101),
+    ]
 
 
 def test_comma_separated_values() -> None:

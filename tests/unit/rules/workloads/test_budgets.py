@@ -79,9 +79,15 @@ def test_each_workload_has_one_budget() -> None:
 
 def test_a_budget_lets_one_go_and_keeps_one() -> None:
     """minAvailable of all blocks, maxUnavailable of all protects nothing; with an autoscaler its minimum counts."""
-    scaler = thing("HorizontalPodAutoscaler", minReplicas=2, scaleTargetRef={"kind": "Deployment", "name": "web"})
+    scaler = thing(
+        "HorizontalPodAutoscaler",
+        minReplicas=2,
+        scaleTargetRef={"kind": "Deployment", "name": "web"},
+    )
     found = inventory(
-        workload("web"), workload("job"), budgets=[budget(minAvailable=2), budget("job", "job", maxUnavailable="100%")]
+        workload("web"),
+        workload("job"),
+        budgets=[budget(minAvailable=2), budget("job", "job", maxUnavailable="100%")],
     )
     assert verdicts(budgets.satisfiable(found)) == {
         "PodDisruptionBudget shop/web": True,
@@ -102,7 +108,14 @@ def test_a_budget_of_a_single_replica_blocks() -> None:
 
 
 FAILED = {
-    "conditions": [{"type": "DisruptionAllowed", "status": "False", "reason": "SyncFailed", "message": "no scale"}]
+    "conditions": [
+        {
+            "type": "DisruptionAllowed",
+            "status": "False",
+            "reason": "SyncFailed",
+            "message": "no scale",
+        }
+    ]
 }
 
 
@@ -110,9 +123,21 @@ FAILED = {
     ("status", "owned", "ok", "code", "says"),
     [
         ({"expectedPods": 3, "desiredHealthy": 2}, False, True, "", "allows 1"),
-        ({"expectedPods": 3, "desiredHealthy": 3}, False, False, "blocks-eviction", "Rollout shop/web"),
+        (
+            {"expectedPods": 3, "desiredHealthy": 3},
+            False,
+            False,
+            "blocks-eviction",
+            "Rollout shop/web",
+        ),
         ({"expectedPods": 3, "desiredHealthy": 0}, False, False, "protects-no-pod", ""),
-        ({"expectedPods": 3, "desiredHealthy": 2, **FAILED}, False, False, "sync-failed", "no scale"),
+        (
+            {"expectedPods": 3, "desiredHealthy": 2, **FAILED},
+            False,
+            False,
+            "sync-failed",
+            "no scale",
+        ),
         ({}, False, None, "", "counts no pod"),
         ({"expectedPods": 1, "desiredHealthy": 1}, True, None, "", "Cluster db"),
     ],
@@ -125,7 +150,9 @@ def test_a_budget_of_foreign_pods_is_judged_by_its_count(
     one = {**budget(maxUnavailable=1), "status": status}
     if owned:
         one["metadata"]["ownerReferences"] = [{"kind": "Cluster", "name": "db"}]
-    (seen,) = budgets.satisfiable(inventory(budgets=[one], pods=strangers("Rollout", "web", "node-0")))
+    (seen,) = budgets.satisfiable(
+        inventory(budgets=[one], pods=strangers("Rollout", "web", "node-0"))
+    )
     assert (seen.ok, detection.codes([seen])) == (ok, [code] if code else [])
     assert says in seen.seen
 
@@ -135,7 +162,8 @@ def test_a_budget_of_foreign_pods_is_judged_by_its_count(
     [
         ({}, True),  # 25 % of 3, rounded down, is none
         ({"type": "Recreate"}, False),
-        ({"rollingUpdate": {"maxSurge": 0, "maxUnavailable": "25%"}}, True),  # then one, as no update could begin else
+        # Then one, as no update could begin else.
+        ({"rollingUpdate": {"maxSurge": 0, "maxUnavailable": "25%"}}, True),
         ({"rollingUpdate": {"maxUnavailable": 1}}, True),
         ({"rollingUpdate": {"maxUnavailable": 2}}, False),
         ({"rollingUpdate": {"maxUnavailable": "100%"}}, False),
@@ -163,7 +191,9 @@ def test_an_update_without_surge_takes_the_only_replica() -> None:
     strategy = {"rollingUpdate": {"maxSurge": 0, "maxUnavailable": "25%"}}
     assert [
         result.ok
-        for result in budgets.rollout(inventory(workload(replicas=1, strategy=strategy), services=[service()]))
+        for result in budgets.rollout(
+            inventory(workload(replicas=1, strategy=strategy), services=[service()])
+        )
     ] == [False]
 
 
@@ -183,14 +213,17 @@ def test_a_shared_budget_counts_the_other_workloads_during_an_update(least: int,
 
 
 @pytest.mark.parametrize(
-    ("slots", "unavailable", "verdict"), [(2, 0, "passed"), (1, 0, "inconclusive"), (1, 1, "not evaluated")]
+    ("slots", "unavailable", "verdict"),
+    [(2, 0, "passed"), (1, 0, "inconclusive"), (1, 1, "not evaluated")],
 )
 def test_an_update_on_full_nodes_does_not_pass(slots: int, unavailable: int, verdict: str) -> None:
     web = workload(strategy={"rollingUpdate": {"maxUnavailable": unavailable}})
     running, small = pods(web, "node-0", "node-1", "node-2"), nodes()
     for node in small:
         node["status"] = {"allocatable": {"cpu": "8", "memory": "32Gi", "pods": str(slots)}}
-    cluster = inventory(web, nodes=small, pods=running, objects=lambda _, kind: running if kind == "Pod" else [])
+    cluster = inventory(
+        web, nodes=small, pods=running, objects=lambda _, kind: running if kind == "Pod" else []
+    )
     assert [result.verdict for result in budgets.rollout(cluster)] == [verdict]
 
 
@@ -208,7 +241,9 @@ def test_a_single_writer_is_not_advised_to_run_twice() -> None:
     volumes = [{"name": "data", "persistentVolumeClaim": {"claimName": "mysql"}}]
     pod = {"containers": [{"name": "db", "ports": [{"containerPort": 3306}]}], "volumes": volumes}
     (result,) = budgets.rollout(
-        inventory(workload(replicas=1, pod=pod, strategy={"type": "Recreate"}), services=[service()])
+        inventory(
+            workload(replicas=1, pod=pod, strategy={"type": "Recreate"}), services=[service()]
+        )
     )
     assert result.code == "recreate-strategy"
     assert "replication" in result.remedy

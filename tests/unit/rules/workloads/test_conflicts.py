@@ -25,8 +25,16 @@ def ingress(name: str, /, **port: Any) -> dict[str, Any]:
         (ingress("wbe", number=80), False),
         (ingress("web", number=8080), False),
         (ingress("web", name="https"), False),
-        (thing("Ingress", defaultBackend={"service": {"name": "gone", "port": {"number": 80}}}), False),
-        (thing("Ingress", defaultBackend={"resource": {"kind": "StorageBucket", "name": "pages"}}), True),
+        (
+            thing("Ingress", defaultBackend={"service": {"name": "gone", "port": {"number": 80}}}),
+            False,
+        ),
+        (
+            thing(
+                "Ingress", defaultBackend={"resource": {"kind": "StorageBucket", "name": "pages"}}
+            ),
+            True,
+        ),
     ],
 )
 def test_an_ingress_leads_somewhere(backend: dict[str, Any], ok: bool) -> None:
@@ -41,13 +49,20 @@ def test_an_ingress_leads_somewhere(backend: dict[str, Any], ok: bool) -> None:
     ("first", "second"),
     [(("gone", 80), ("backend", 80)), (("web", 81), ("web", 82)), (("gone", 80), ("web", 81))],
 )
-def test_a_second_broken_backend_is_a_new_finding(first: tuple[str, int], second: tuple[str, int]) -> None:
+def test_a_second_broken_backend_is_a_new_finding(
+    first: tuple[str, int], second: tuple[str, int]
+) -> None:
     """The code changes, and no longer matches the text that an earlier release stored for the first backend."""
 
     def check(*backends: tuple[str, int]) -> Any:
-        paths = [{"backend": {"service": {"name": name, "port": {"number": port}}}} for name, port in backends]
+        paths = [
+            {"backend": {"service": {"name": name, "port": {"number": port}}}}
+            for name, port in backends
+        ]
         ingresses = [thing("Ingress", rules=[{"http": {"paths": paths}}])]
-        (result,) = conflicts.ingress_backends(inventory(services=[service(ports=[{"port": 80}])], ingresses=ingresses))
+        (result,) = conflicts.ingress_backends(
+            inventory(services=[service(ports=[{"port": 80}])], ingresses=ingresses)
+        )
         return result
 
     one, both = check(first), check(first, second)
@@ -62,9 +77,13 @@ def test_a_second_broken_backend_is_a_new_finding(first: tuple[str, int], second
 
 def test_each_backend_of_an_ingress_is_judged() -> None:
     """Two paths to one Service by different ports are two backends; the result names the field of the wrong one."""
-    paths = [{"backend": {"service": {"name": "web", "port": {"number": port}}}} for port in (80, 8080, 80)]
+    paths = [
+        {"backend": {"service": {"name": "web", "port": {"number": port}}}}
+        for port in (80, 8080, 80)
+    ]
     served = inventory(
-        services=[service(ports=[{"port": 80}])], ingresses=[thing("Ingress", rules=[{"http": {"paths": paths}}])]
+        services=[service(ports=[{"port": 80}])],
+        ingresses=[thing("Ingress", rules=[{"http": {"paths": paths}}])],
     )
     (result,) = conflicts.ingress_backends(served)
     assert result.code == "missing-backend-port:web:8080"
@@ -102,7 +121,9 @@ def test_two_workloads_with_one_selector_are_named() -> None:
     assert "Deployment shop/beta" in results[0].seen
 
 
-@pytest.mark.parametrize(("paused", "updated", "ok"), [(True, 1, False), (True, 3, True), (False, 1, True)])
+@pytest.mark.parametrize(
+    ("paused", "updated", "ok"), [(True, 1, False), (True, 3, True), (False, 1, True)]
+)
 def test_a_rollout_is_not_left_half_way(paused: bool, updated: int, ok: bool) -> None:
     """A Deployment that is paused with all of its replicas up to date serves one version."""
     web = workload(paused=paused)
@@ -113,5 +134,7 @@ def test_a_rollout_is_not_left_half_way(paused: bool, updated: int, ok: bool) ->
 def test_an_external_name_needs_no_ports() -> None:
     """The number in the backend is a port of the external host."""
     front = service(type="ExternalName", ports=[])
-    (result,) = conflicts.ingress_backends(inventory(services=[front], ingresses=[ingress("web", number=443)]))
+    (result,) = conflicts.ingress_backends(
+        inventory(services=[front], ingresses=[ingress("web", number=443)])
+    )
     assert result.ok

@@ -32,8 +32,14 @@ def test_probes_are_asked_of_the_container_behind_the_service() -> None:
     """Probes of a sidecar do not count, whether the port is given by name or by number, and the message says so."""
     found = workload(pod=pod({"ports": [PORT]}, {"ports": [{"containerPort": 15001}], **ALL}))
     for target in ("http", 8080):
-        seen = list(containers.probes(inventory(found, services=[service(ports=[{"port": 80, "targetPort": target}])])))
-        assert [(one.subject, one.ok) for one in seen] == [("Deployment shop/web container c0", False)]
+        seen = list(
+            containers.probes(
+                inventory(found, services=[service(ports=[{"port": 80, "targetPort": target}])])
+            )
+        )
+        assert [(one.subject, one.ok) for one in seen] == [
+            ("Deployment shop/web container c0", False)
+        ]
         assert "sidecar c1" in seen[0].seen
 
 
@@ -49,7 +55,8 @@ def test_each_kind_of_probe_is_asked_for(absent: str) -> None:
 @pytest.mark.parametrize(
     ("live", "ok"),
     [
-        ({"initialDelaySeconds": 10, "failureThreshold": 5, "periodSeconds": 10}, True),  # as of ingress-nginx's chart
+        # As of ingress-nginx's chart.
+        ({"initialDelaySeconds": 10, "failureThreshold": 5, "periodSeconds": 10}, True),
         ({"initialDelaySeconds": 1, "failureThreshold": 3}, True),  # as of podinfo's
         ({}, True),
         ({"failureThreshold": 2}, False),
@@ -69,13 +76,20 @@ def test_without_a_named_port_the_named_container_counts() -> None:
     both = pod({}, ALL)
     assert bad(containers.probes(inventory(workload(pod=both), services=[service()])))
     named = workload(pod=both)
-    named.obj["spec"]["template"]["metadata"]["annotations"] = {"kubectl.kubernetes.io/default-container": "c1"}
+    named.obj["spec"]["template"]["metadata"]["annotations"] = {
+        "kubectl.kubernetes.io/default-container": "c1"
+    }
     assert not bad(containers.probes(inventory(named, services=[service()])))
 
 
 def test_a_worker_that_must_not_run_twice_is_right_alone() -> None:
     """It gets no requests, and an update stops it before it starts the next one. With a host port it would serve."""
-    rules = (containers.probes, partial(references.replicas, least=2), budgets.rollout, spread.losses)
+    rules = (
+        containers.probes,
+        partial(references.replicas, least=2),
+        budgets.rollout,
+        spread.losses,
+    )
 
     def judged(strategy: str, **container: Any) -> list[bool | None]:
         worker = workload(pod=pod(container), replicas=1, strategy={"type": strategy})
@@ -94,7 +108,8 @@ def test_a_worker_that_must_not_run_twice_is_right_alone() -> None:
         ({"failureThreshold": 6}, True),  # as Kubernetes documents: the same question, later
         ({"periodSeconds": 5}, False),
         ({"httpGet": {"path": "/other", "port": "http"}}, True),
-        ({"httpGet": {"path": "/r", "port": "http", "scheme": "HTTP"}}, False),  # the default, written out
+        # The default, written out.
+        ({"httpGet": {"path": "/r", "port": "http", "scheme": "HTTP"}}, False),
         ({"httpGet": {"path": "/r", "port": 8080}}, False),  # the same port by its number
     ],
 )
@@ -102,19 +117,25 @@ def test_liveness_and_readiness_differ(change: dict[str, Any], ok: bool) -> None
     """The same question at the same time is a breach; a slower one is not."""
     live = {**ALL["readinessProbe"], **change}
     probes = {"ports": [PORT], "readinessProbe": ALL["readinessProbe"], "livenessProbe": live}
-    assert [one.ok for one in containers.distinct_probes(inventory(workload(pod=pod(probes))))] == [ok]
+    assert [one.ok for one in containers.distinct_probes(inventory(workload(pod=pod(probes))))] == [
+        ok
+    ]
 
 
 def test_equal_tcp_probes_restart_nothing_for_a_slow_dependency() -> None:
     """A port that listens takes connections while the program waits for its database."""
     probe = {"tcpSocket": {"port": 8080}}
     probes = {"ports": [PORT], "readinessProbe": probe, "livenessProbe": probe}
-    assert [result.ok for result in containers.distinct_probes(inventory(workload(pod=pod(probes))))] == [True]
+    assert [
+        result.ok for result in containers.distinct_probes(inventory(workload(pod=pod(probes))))
+    ] == [True]
 
 
 def test_containers_without_both_probes_are_not_compared() -> None:
     """The check is not evaluated for them, and not inconclusive; another check asks for the probes."""
-    (result,) = containers.distinct_probes(inventory(workload(pod=pod({"livenessProbe": ALL["livenessProbe"]}))))
+    (result,) = containers.distinct_probes(
+        inventory(workload(pod=pod({"livenessProbe": ALL["livenessProbe"]})))
+    )
     assert (result.ok, result.open) == (None, False)
 
 
@@ -141,11 +162,21 @@ def test_how_long_a_hook_lasts(hook: dict[str, Any], seconds: float | None) -> N
     [
         ({"sleep": {"seconds": 5}}, Verdict.PASSED, ""),
         ({"sleep": {"seconds": 0}}, Verdict.FAILED, "lasts 0 s"),
-        ({"exec": {"command": ["nginx", "-s", "quit"]}}, Verdict.INCONCLUSIVE, "preStop is exec nginx [redacted]"),
-        ({"exec": {"command": ["/wait-shutdown"]}}, Verdict.PASSED, "stops ingress-nginx gracefully"),
+        (
+            {"exec": {"command": ["nginx", "-s", "quit"]}},
+            Verdict.INCONCLUSIVE,
+            "preStop is exec nginx [redacted]",
+        ),
+        (
+            {"exec": {"command": ["/wait-shutdown"]}},
+            Verdict.PASSED,
+            "stops ingress-nginx gracefully",
+        ),
     ],
 )
-def test_a_hook_that_is_not_seen_to_wait_is_no_pass(hook: dict[str, Any], verdict: Verdict, says: str) -> None:
+def test_a_hook_that_is_not_seen_to_wait_is_no_pass(
+    hook: dict[str, Any], verdict: Verdict, says: str
+) -> None:
     """No time at all is a breach; of a command whose time is unknown it is open."""
     made, judge = pod({"ports": [PORT], "lifecycle": {"preStop": hook}}), Judge()
     judge.add(containers.shutdown(inventory(workload(pod=made), services=[service()])))
@@ -153,13 +184,17 @@ def test_a_hook_that_is_not_seen_to_wait_is_no_pass(hook: dict[str, Any], verdic
     assert says in judge.findings[0].seen
 
 
-@pytest.mark.parametrize(("grace", "ok"), [(None, True), (10, False), (9, False), (11, True), (0, False)])
+@pytest.mark.parametrize(
+    ("grace", "ok"), [(None, True), (10, False), (9, False), (11, True), (0, False)]
+)
 def test_grace_is_longer_than_the_hook(grace: int | None, ok: bool) -> None:
     """The default is 30 s; equal is too short, since the program has not been told to stop yet."""
     made = pod({"ports": [PORT], "lifecycle": {"preStop": {"sleep": {"seconds": 10}}}})
     if grace is not None:
         made["terminationGracePeriodSeconds"] = grace
-    assert [one.ok for one in containers.shutdown(inventory(workload(pod=made), services=[service()]))] == [ok]
+    assert [
+        one.ok for one in containers.shutdown(inventory(workload(pod=made), services=[service()]))
+    ] == [ok]
 
 
 def test_only_a_container_that_serves_must_wait() -> None:
@@ -170,12 +205,22 @@ def test_only_a_container_that_serves_must_wait() -> None:
 def test_ports_for_metrics_alone_are_no_service() -> None:
     """A controller whose Service and ports are there for its metrics gets no requests that an update can lose, and may
     run alone. One port for users makes it a service."""
-    ports = [{"name": "http-metrics", "containerPort": 9402}, {"name": "healthz", "containerPort": 9403}]
+    ports = [
+        {"name": "http-metrics", "containerPort": 9402},
+        {"name": "healthz", "containerPort": 9403},
+    ]
     probes = {"readinessProbe": ALL["livenessProbe"], "livenessProbe": ALL["livenessProbe"]}
-    worker = workload(pod=pod({"ports": ports, **probes}), replicas=1, strategy={"type": "Recreate"})
+    worker = workload(
+        pod=pod({"ports": ports, **probes}), replicas=1, strategy={"type": "Recreate"}
+    )
     metrics = service(ports=[{"port": 9402, "targetPort": "http-metrics"}])
     observed = inventory(worker, services=[metrics])
-    rules = (containers.probes, containers.shutdown, containers.distinct_probes, partial(references.replicas, least=2))
+    rules = (
+        containers.probes,
+        containers.shutdown,
+        containers.distinct_probes,
+        partial(references.replicas, least=2),
+    )
     assert [result.ok for rule in rules for result in rule(observed)] == [None] * 4
     served = inventory(worker, services=[metrics, service("web")])
     assert [result.ok for rule in rules for result in rule(served)] == [True, False, False, False]
@@ -194,14 +239,19 @@ def test_resources_may_come_from_a_limit_range() -> None:
 def test_limit_ranges_add_up() -> None:
     """What one of a namespace says nothing of is filled in by another one."""
     given_ = [{"default": {"memory": "1Gi"}}, {"defaultRequest": {"cpu": "1m"}}]
-    ranges = [thing("LimitRange", str(n), limits=[{"type": "Container", **one}]) for n, one in enumerate(given_)]
+    ranges = [
+        thing("LimitRange", str(n), limits=[{"type": "Container", **one}])
+        for n, one in enumerate(given_)
+    ]
     for limits in (ranges, ranges[::-1]):
         assert not bad(containers.resources(inventory(workload(pod=pod({})), limits=limits)))
 
 
 def test_a_request_of_nothing_is_none() -> None:
     """The scheduler keeps no room for 0, and a memory limit of 0 is no limit; a LimitRange does not fill them in."""
-    limits = thing("LimitRange", limits=[{"type": "Container", "default": {"cpu": "1", "memory": "1Gi"}}])
+    limits = thing(
+        "LimitRange", limits=[{"type": "Container", "default": {"cpu": "1", "memory": "1Gi"}}]
+    )
     given_ = {"requests": {"cpu": "0", "memory": "0Mi"}, "limits": {"memory": "0"}}
     for ranges in ([], [limits]):
         found = inventory(workload(pod=pod({"resources": given_})), limits=ranges)
@@ -212,7 +262,9 @@ def test_a_request_of_nothing_is_none() -> None:
 
 def test_native_sidecars_need_resources_and_plain_init_containers_do_not() -> None:
     """An init container that goes on running takes resources as long as the pod does."""
-    made = pod({"resources": {"requests": {"cpu": "1", "memory": "1Gi"}, "limits": {"memory": "1Gi"}}})
+    made = pod(
+        {"resources": {"requests": {"cpu": "1", "memory": "1Gi"}, "limits": {"memory": "1Gi"}}}
+    )
     made["initContainers"] = [{"name": "setup"}, {"name": "mesh", "restartPolicy": "Always"}]
     seen = bad(containers.resources(inventory(workload(pod=made))))
     assert [one.subject for one in seen] == ["Deployment shop/web container mesh"]
@@ -248,7 +300,10 @@ def test_init_containers_have_images_too() -> None:
     """An init container by latest changes what the pod starts from."""
     made = {**pod({"image": "a:1"}), "initContainers": [{"name": "setup", "image": "b:latest"}]}
     results = list(containers.images(inventory(workload(pod=made))))
-    assert verdicts(results) == {"Deployment shop/web container c0": True, "Deployment shop/web container setup": False}
+    assert verdicts(results) == {
+        "Deployment shop/web container c0": True,
+        "Deployment shop/web container setup": False,
+    }
     assert results[1].field == "spec.template.spec.initContainers[name=setup].image"
     assert results[1].field in results[1].remedy
 
@@ -256,7 +311,9 @@ def test_init_containers_have_images_too() -> None:
 def test_the_remedy_for_a_single_worker_names_recreate() -> None:
     """Only manifests that may lack its Service report it. A rolling update runs it twice."""
     manifests: Any = SimpleNamespace(shows_services=lambda _: False)
-    (rolling,) = references.replicas(inventory(workload(pod=pod({"ports": []}), replicas=1)), 2, manifests)
+    (rolling,) = references.replicas(
+        inventory(workload(pod=pod({"ports": []}), replicas=1)), 2, manifests
+    )
     assert (rolling.ok, "spec.strategy.type: Recreate" in rolling.remedy) == (False, True)
     (serving,) = references.replicas(inventory(workload(replicas=1), services=[service("web")]), 2)
     assert (serving.ok, serving.code) == (False, "single-replica")

@@ -11,7 +11,9 @@ from pytest_k8sha.clusters.kube.list_cache import Snapshot
 from pytest_k8sha.rules.workloads import inventory
 
 
-def test_young_workloads_are_waited_for_again_after_a_fault(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_young_workloads_are_waited_for_again_after_a_fault(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
     """Once is enough for checks that only look; an earlier one that took something away has them wait anew."""
     looks: list[str] = []
     for name in ("read", "settled"):

@@ -10,7 +10,14 @@ import pytest
 from pytest_k8sha.core.errors import ApiError
 from pytest_k8sha.core.fix import Fix
 from pytest_k8sha.rules.judge import Judge
-from pytest_k8sha.rules.workloads import budgets, container_probes, container_shutdown, references, spread, updates
+from pytest_k8sha.rules.workloads import (
+    budgets,
+    container_probes,
+    container_shutdown,
+    references,
+    spread,
+    updates,
+)
 from pytest_k8sha.rules.workloads.model import HOST, ZONE, Inventory, Workload
 from tests.unit.workload_sample import budget, nodes, pods, service, thing, workload
 
@@ -31,7 +38,9 @@ def quota(hard: Object, used: Object, **spec: Any) -> Object:
     return {**thing("ResourceQuota", hard=hard, **spec), "status": {"hard": hard, "used": used}}
 
 
-def cluster(subject: Workload, *objects: Object, version: int = 34, size: int = 3, ready: bool = True) -> Inventory:
+def cluster(
+    subject: Workload, *objects: Object, version: int = 34, size: int = 3, ready: bool = True
+) -> Inventory:
     def listed(_: str, kind: str) -> list[Object]:
         return [{"apiVersion": "policy/v1", **obj} for obj in objects if obj["kind"] == kind]
 
@@ -71,9 +80,17 @@ UNSAFE_ROLLOUTS = {
     "quota needs a limit": cluster(web(), quota({"limits.cpu": "9"}, {})),
     "host port": cluster(web(container={"ports": [{"containerPort": 80, "hostPort": 80}]})),
     "anti-affinity": cluster(
-        web({"affinity": {"podAntiAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": APART}}})
+        web(
+            {
+                "affinity": {
+                    "podAntiAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": APART}
+                }
+            }
+        )
     ),
-    "ReadWriteOnce": cluster(web(CLAIM), thing("PersistentVolumeClaim", "data", accessModes=["ReadWriteOnce"])),
+    "ReadWriteOnce": cluster(
+        web(CLAIM), thing("PersistentVolumeClaim", "data", accessModes=["ReadWriteOnce"])
+    ),
     "minDomains": cluster(web({"topologySpreadConstraints": [{**APART[0], "minDomains": 3}]})),
     "one member": cluster(web(kind="StatefulSet", replicas=1)),
     "OnDelete": cluster(web(kind="StatefulSet", updateStrategy={"type": "OnDelete"})),
@@ -91,22 +108,32 @@ def test_no_unsafe_change_of_the_template(inventory: Inventory) -> None:
 
 def test_the_sleep_is_added_to_the_grace_period() -> None:
     """The patch has the changed fields only, and so no value of the environment."""
-    subject = web({"terminationGracePeriodSeconds": 60}, {"env": [{"name": "PASSWORD", "value": "hunter2"}]})
+    subject = web(
+        {"terminationGracePeriodSeconds": 60}, {"env": [{"name": "PASSWORD", "value": "hunter2"}]}
+    )
     container = {"name": "web", "lifecycle": {"preStop": {"sleep": {"seconds": 10}}}}
     assert body(container_shutdown.check_shutdown, cluster(subject)) == {
-        "spec": {"template": {"spec": {"terminationGracePeriodSeconds": 70, "containers": [container]}}}
+        "spec": {
+            "template": {"spec": {"terminationGracePeriodSeconds": 70, "containers": [container]}}
+        }
     }
 
 
 def test_a_probe_with_headers_is_not_copied() -> None:
-    probe = {"httpGet": {"port": 80, "httpHeaders": [{"name": "Authorization", "value": "x"}]}, "periodSeconds": 1}
+    probe = {
+        "httpGet": {"port": 80, "httpHeaders": [{"name": "Authorization", "value": "x"}]},
+        "periodSeconds": 1,
+    }
     inventory = cluster(web(container={"readinessProbe": probe, "livenessProbe": probe}))
     assert fixes(container_probes.check_probes, inventory) == [None]
 
 
 NO_SCALE_UP = {
     "StatefulSet": cluster(web(kind="StatefulSet", replicas=1)),
-    "claim": cluster(web(CLAIM, replicas=1), thing("PersistentVolumeClaim", "data", accessModes=["ReadWriteMany"])),
+    "claim": cluster(
+        web(CLAIM, replicas=1),
+        thing("PersistentVolumeClaim", "data", accessModes=["ReadWriteMany"]),
+    ),
     "database": cluster(web(container={"ports": [{"containerPort": 6379}]}, replicas=1)),
     "Recreate": cluster(web(replicas=1, strategy={"type": "Recreate"})),
     "one node": cluster(web(replicas=1), size=1),
@@ -122,7 +149,9 @@ def test_no_second_replica_that_needs_a_decision_or_has_no_room(inventory: Inven
 
 
 def test_more_replicas_come_with_a_budget_and_constraints() -> None:
-    [fix] = fixes(references.check_two_replicas, cluster(web(replicas=1), quota({"pods": "4"}, {"pods": "1"})))
+    [fix] = fixes(
+        references.check_two_replicas, cluster(web(replicas=1), quota({"pods": "4"}, {"pods": "1"}))
+    )
     assert fix
     scale, create = fix.changes
     assert (scale.body["spec"]["replicas"], create.body["spec"]["maxUnavailable"]) == (3, 1)
@@ -131,13 +160,17 @@ def test_more_replicas_come_with_a_budget_and_constraints() -> None:
 
 
 @pytest.mark.parametrize(("replicas", "keys"), [(3, [HOST, ZONE]), (4, [ZONE]), (8, [ZONE])])
-def test_two_constraints_only_if_they_cannot_block_each_other(replicas: int, keys: list[str]) -> None:
+def test_two_constraints_only_if_they_cannot_block_each_other(
+    replicas: int, keys: list[str]
+) -> None:
     """With zones of 2, 1 and 1 nodes, at some point the emptiest node is not in an emptiest zone."""
     fix = fixes(spread.check_constraints, cluster(web(replicas=replicas), size=4))[-1]
     assert fix
     patch = fix.changes[0].body
     constraints = patch["spec"]["template"]["spec"]["topologySpreadConstraints"]
-    assert [item["topologyKey"] for item in constraints if item["whenUnsatisfiable"] == "DoNotSchedule"] == keys
+    assert [
+        item["topologyKey"] for item in constraints if item["whenUnsatisfiable"] == "DoNotSchedule"
+    ] == keys
 
 
 def test_a_new_budget_allows_what_an_update_does() -> None:
@@ -157,8 +190,13 @@ def test_budgets_with_different_limits_are_not_deleted() -> None:
 
 def test_recreate_stays_without_room_for_a_surge_pod() -> None:
     subject = web(strategy={"type": "Recreate"})
-    assert body(updates.check_rolling_updates, cluster(subject))["spec"]["strategy"]["type"] == "RollingUpdate"
-    assert fixes(updates.check_rolling_updates, cluster(subject, quota({"pods": "3"}, {"pods": "3"}))) == [None]
+    assert (
+        body(updates.check_rolling_updates, cluster(subject))["spec"]["strategy"]["type"]
+        == "RollingUpdate"
+    )
+    assert fixes(
+        updates.check_rolling_updates, cluster(subject, quota({"pods": "3"}, {"pods": "3"}))
+    ) == [None]
 
 
 def test_the_finding_stays_if_the_objects_for_its_fix_cannot_be_read() -> None:

@@ -17,7 +17,9 @@ def test_pods_are_grouped_by_their_controller() -> None:
     """Through the ReplicaSet of an Argo Rollout, too. What is to end, or belongs to its node, is no service."""
     web, bare = workload(), workload("bare")
     rollout = {"kind": "Rollout", "name": "api", "uid": "u-api", "controller": True}
-    replica_set = {"metadata": {"name": "api-1", "uid": "u-ReplicaSet", "ownerReferences": [rollout]}}
+    replica_set = {
+        "metadata": {"name": "api-1", "uid": "u-ReplicaSet", "ownerReferences": [rollout]}
+    }
     alone, done = pods(bare, "node-0", "node-1")
     for pod in (alone, done):
         del pod["metadata"]["ownerReferences"]
@@ -41,7 +43,13 @@ def test_pods_are_grouped_by_their_controller() -> None:
 
 @pytest.mark.parametrize(
     "rule",
-    [lambda i: references.replicas(i, 2), budgets.coverage, spread.spread_constraints, spread.placement, spread.losses],
+    [
+        lambda i: references.replicas(i, 2),
+        budgets.coverage,
+        spread.spread_constraints,
+        spread.placement,
+        spread.losses,
+    ],
 )
 def test_what_is_not_judged_is_named(rule: Any) -> None:
     """The report of each rule about replicas says which pods it passed over."""
@@ -61,12 +69,20 @@ def test_a_young_budget_of_other_pods_is_waited_for(status: dict[str, int], wait
     """Until the disruption controller has counted them: its first count may be older than the pods."""
     one = {**budget(), "status": status}
     one["metadata"]["creationTimestamp"] = clock.wall().isoformat()
-    assert bool(list(_unsettled(inventory(budgets=[one], pods=strangers("Rollout", "web", "node-0"))))) is waits
+    assert (
+        bool(list(_unsettled(inventory(budgets=[one], pods=strangers("Rollout", "web", "node-0")))))
+        is waits
+    )
 
 
 @pytest.mark.parametrize(("seconds", "waits"), [(5, True), (15, False)])
 def test_a_budget_that_matches_no_pod_is_waited_for_briefly(seconds: int, waits: bool) -> None:
     """An operator may still make its pods; a slip of the pen in the selector never matches any."""
-    nothing = {**budget(), "status": {"observedGeneration": 1, "expectedPods": 0, "desiredHealthy": 0}}
-    nothing["metadata"]["creationTimestamp"] = (clock.wall() - timedelta(seconds=seconds)).isoformat()
+    nothing = {
+        **budget(),
+        "status": {"observedGeneration": 1, "expectedPods": 0, "desiredHealthy": 0},
+    }
+    nothing["metadata"]["creationTimestamp"] = (
+        clock.wall() - timedelta(seconds=seconds)
+    ).isoformat()
     assert bool(list(_unsettled(inventory(budgets=[nothing])))) is waits

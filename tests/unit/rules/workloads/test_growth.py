@@ -10,7 +10,15 @@ from typing import Any
 
 import pytest
 
-from pytest_k8sha.rules.workloads import budgets, conflicts, containers, images, inventory, references, spread
+from pytest_k8sha.rules.workloads import (
+    budgets,
+    conflicts,
+    containers,
+    images,
+    inventory,
+    references,
+    spread,
+)
 from pytest_k8sha.rules.workloads.model import Inventory, Workload
 
 RULES: dict[str, Callable[[Inventory], Iterable[Any]]] = {
@@ -39,30 +47,58 @@ def cluster(count: int) -> Inventory:
     autoscaler."""
     made = Inventory(
         nodes=[
-            {"metadata": {"name": f"node-{i}", "labels": {"topology.kubernetes.io/zone": f"z{i % 3}"}}}
+            {
+                "metadata": {
+                    "name": f"node-{i}",
+                    "labels": {"topology.kubernetes.io/zone": f"z{i % 3}"},
+                }
+            }
             for i in range(20)
         ]
     )
     for i in range(count):
-        meta, labels = {"name": f"app-{i}", "namespace": "shop"}, {"part-of": "shop", "app": f"app-{i}"}
+        meta, labels = (
+            {"name": f"app-{i}", "namespace": "shop"},
+            {"part-of": "shop", "app": f"app-{i}"},
+        )
         pod = {"containers": [{"name": "web", "image": "r/x:1", "ports": [{"containerPort": 80}]}]}
         template = {"metadata": {"labels": labels}, "spec": pod}
         spec = {"replicas": 5, "selector": {"matchLabels": labels}, "template": template}
         kind = "StatefulSet" if i % 2 else "Deployment"
-        made.workloads.append(Workload({"kind": kind, "metadata": {**meta, "uid": f"d{i}"}, "spec": spec}))
-        expressions = [{"key": key, "operator": "In", "values": [value]} for key, value in labels.items()]
+        made.workloads.append(
+            Workload({"kind": kind, "metadata": {**meta, "uid": f"d{i}"}, "spec": spec})
+        )
+        expressions = [
+            {"key": key, "operator": "In", "values": [value]} for key, value in labels.items()
+        ]
         budget = {"maxUnavailable": 1, "selector": {"matchExpressions": expressions}}
         made.budgets.append({"kind": "PodDisruptionBudget", "metadata": meta, "spec": budget})
-        made.services.append({"kind": "Service", "metadata": meta, "spec": {"selector": labels, "ports": [{}]}})
-        scaled = {"scaleTargetRef": {"kind": kind, "name": meta["name"]}, "minReplicas": 3, "maxReplicas": 5}
-        made.autoscalers.append({"kind": "HorizontalPodAutoscaler", "metadata": meta, "spec": scaled})
+        made.services.append(
+            {"kind": "Service", "metadata": meta, "spec": {"selector": labels, "ports": [{}]}}
+        )
+        scaled = {
+            "scaleTargetRef": {"kind": kind, "name": meta["name"]},
+            "minReplicas": 3,
+            "maxReplicas": 5,
+        }
+        made.autoscalers.append(
+            {"kind": "HorizontalPodAutoscaler", "metadata": meta, "spec": scaled}
+        )
         owner = {"uid": f"r{i}", "ownerReferences": [{"controller": True, "uid": f"d{i}"}]}
         made.replica_sets.append({"metadata": {**meta, **owner}})
         for k in range(5):
-            own = {"name": f"app-{i}-{k}", "labels": labels, "ownerReferences": [{"controller": True, "uid": f"r{i}"}]}
+            own = {
+                "name": f"app-{i}-{k}",
+                "labels": labels,
+                "ownerReferences": [{"controller": True, "uid": f"r{i}"}],
+            }
             status = {"conditions": [{"type": "Ready", "status": "True"}]}
             made.pods.append(
-                {"metadata": {**meta, **own}, "spec": {**pod, "nodeName": f"node-{(i + k) % 20}"}, "status": status}
+                {
+                    "metadata": {**meta, **own},
+                    "spec": {**pod, "nodeName": f"node-{(i + k) % 20}"},
+                    "status": status,
+                }
             )
     return made
 

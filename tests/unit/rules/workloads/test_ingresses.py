@@ -60,7 +60,9 @@ def judged(one: dict[str, Any], **more: Any) -> Finding:
 def nginx(settings: dict[str, str] | None, **notes: str) -> Finding:
     """An Ingress of ingress-nginx, with annotations such as ``proxy_next_upstream``."""
     prefixed = {f"{Nginx.prefix}/{name.replace('_', '-')}": value for name, value in notes.items()}
-    return judged(ingress("nginx", **prefixed), nginx={"k8s.io/ingress-nginx": Nginx(settings=settings)})
+    return judged(
+        ingress("nginx", **prefixed), nginx={"k8s.io/ingress-nginx": Nginx(settings=settings)}
+    )
 
 
 @pytest.mark.parametrize(
@@ -68,18 +70,25 @@ def nginx(settings: dict[str, str] | None, **notes: str) -> Finding:
     [
         ({}, {}, ""),
         ({}, {"proxy_next_upstream": "error timeout http_503"}, ""),
-        ({"proxy-next-upstream": "off"}, {"proxy_next_upstream": "error"}, ""),  # what is nearer counts
+        # What is nearer counts.
+        ({"proxy-next-upstream": "off"}, {"proxy_next_upstream": "error"}, ""),
         ({}, {"proxy_next_upstream_tries": "0"}, ""),  # as many as there are
         ({}, {"proxy_next_upstream": "off"}, "no-retry"),
         ({}, {"proxy_next_upstream": "http_502"}, "no-retry"),
         ({}, {"proxy_next_upstream_tries": "1"}, "no-retry"),
         ({"proxy-next-upstream-tries": "1"}, {}, "no-retry"),
         ({}, {"proxy_next_upstream": "error non_idempotent"}, "retries-non-idempotent"),
-        ({"retry-non-idempotent": "true"}, {"proxy_next_upstream": "error"}, "retries-non-idempotent"),
+        (
+            {"retry-non-idempotent": "true"},
+            {"proxy_next_upstream": "error"},
+            "retries-non-idempotent",
+        ),
         (None, {"proxy_next_upstream": "off"}, "no-retry"),  # whatever else its controller is told
     ],
 )
-def test_how_nginx_tries_again(settings: dict[str, str] | None, notes: dict[str, str], code: str) -> None:
+def test_how_nginx_tries_again(
+    settings: dict[str, str] | None, notes: dict[str, str], code: str
+) -> None:
     """Annotations before the ConfigMap before the defaults; a write that may be sent twice cannot be taken back."""
     seen = nginx(settings, **notes)
     assert (seen.ok, detection.codes([seen])) == (not code, [code] if code else [])
@@ -99,7 +108,9 @@ def test_the_settings_of_nginx_are_those_of_its_program(flags: list[str]) -> Non
     def find(*key: str) -> dict[str, Any] | None:
         return config_map if key == ("settings", "ingress") else None
 
-    cluster: Any = SimpleNamespace(snapshot=SimpleNamespace(list=look), resource=lambda *_: SimpleNamespace(find=find))
+    cluster: Any = SimpleNamespace(
+        snapshot=SimpleNamespace(list=look), resource=lambda *_: SimpleNamespace(find=find)
+    )
     (seen,) = ingresses.retries([ingress("nginx")], ingresses.read(cluster))
     assert seen.ok is False
 
@@ -137,7 +148,11 @@ def test_how_traefik_tries_again(retry: dict[str, Any] | None, ok: bool | None) 
 
 
 @pytest.mark.parametrize(
-    "error", [NotEvaluated("no such kind"), ApiError(403, method="GET", path="/apis/traefik.io", reason="Forbidden")]
+    "error",
+    [
+        NotEvaluated("no such kind"),
+        ApiError(403, method="GET", path="/apis/traefik.io", reason="Forbidden"),
+    ],
 )
 def test_middlewares_that_are_not_shown_hide_no_breach(error: Exception) -> None:
     """Traefik's Ingresses stay open; one of ingress-nginx beside them is judged."""
@@ -150,7 +165,10 @@ def test_middlewares_that_are_not_shown_hide_no_breach(error: Exception) -> None
     known = ingresses.read(SimpleNamespace(snapshot=SimpleNamespace(list=look)))  # type: ignore[arg-type]
     named = ingress("traefik", **{MIDDLEWARES: "shop-again@kubernetescrd"})
     bad = ingress("nginx", **{f"{Nginx.prefix}/proxy-next-upstream": "off"})
-    assert [(seen.ok, seen.open) for seen in ingresses.retries([named, bad], known)] == [(None, True), (False, False)]
+    assert [(seen.ok, seen.open) for seen in ingresses.retries([named, bad], known)] == [
+        (None, True),
+        (False, False),
+    ]
 
 
 def test_other_controllers_are_not_judged() -> None:

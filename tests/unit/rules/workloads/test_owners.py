@@ -15,9 +15,26 @@ from pytest_k8sha.clusters.kube.label_index import LabelIndex, SelectorIndex
 from pytest_k8sha.clusters.kube.selectors import selects
 from pytest_k8sha.rules.lint import files
 from pytest_k8sha.rules.lint.linter import lint
-from pytest_k8sha.rules.workloads import budgets, conflicts, containers, owners, references, scale_down, spread
+from pytest_k8sha.rules.workloads import (
+    budgets,
+    conflicts,
+    containers,
+    owners,
+    references,
+    scale_down,
+    spread,
+)
 from pytest_k8sha.rules.workloads.model import HOST, ZONE, Inventory, Workload
-from tests.unit.workload_sample import bad, budget, inventory, pods, service, thing, verdicts, workload
+from tests.unit.workload_sample import (
+    bad,
+    budget,
+    inventory,
+    pods,
+    service,
+    thing,
+    verdicts,
+    workload,
+)
 
 Object = dict[str, Any]
 
@@ -32,8 +49,14 @@ def resource(kind: str, name: str, owner: Object | None = None, **spec: Any) -> 
 
 
 def owned(obj: Object, owner: Object) -> Object:
-    reference = {"apiVersion": owner.get("apiVersion", "v1"), "kind": owner["kind"], "controller": True}
-    obj["metadata"]["ownerReferences"] = [reference | {key: owner["metadata"][key] for key in ("name", "uid")}]
+    reference = {
+        "apiVersion": owner.get("apiVersion", "v1"),
+        "kind": owner["kind"],
+        "controller": True,
+    }
+    obj["metadata"]["ownerReferences"] = [
+        reference | {key: owner["metadata"][key] for key in ("name", "uid")}
+    ]
     return obj
 
 
@@ -72,21 +95,29 @@ def test_the_components_of_one_owner_are_separate_workloads() -> None:
 def test_pods_that_end_are_no_workload() -> None:
     """A workflow is named as skipped; a Job is not."""
     flow = resource("Workflow", "build")
-    running = pods_below(flow, "node-0", restartPolicy="Never") + pods_below(resource("Job", "night"), "node-0")
-    assert verdicts(references.replicas(cluster(flow, pods=running), 2)) == {"Workflow shop/build": None}
+    running = pods_below(flow, "node-0", restartPolicy="Never") + pods_below(
+        resource("Job", "night"), "node-0"
+    )
+    assert verdicts(references.replicas(cluster(flow, pods=running), 2)) == {
+        "Workflow shop/build": None
+    }
 
 
 def test_a_service_that_owns_pods_is_no_workload() -> None:
     """A virtual cluster gives all its pods this owner. They are named as skipped."""
     owner = resource("Service", "virtual") | {"apiVersion": "v1"}
-    assert verdicts(references.replicas(cluster(pods=pods_below(owner, "node-0")), 2)) == {"Service shop/virtual": None}
+    assert verdicts(references.replicas(cluster(pods=pods_below(owner, "node-0")), 2)) == {
+        "Service shop/virtual": None
+    }
 
 
 def test_a_cycle_of_owners_ends() -> None:
     """The API server accepts it."""
     first = resource("A", "a")
     second = resource("B", "b", first)
-    assert replicas(cluster(owned(first, second), second, pods=pods_below(first, "node-0"))) == {"B shop/b": 1}
+    assert replicas(cluster(owned(first, second), second, pods=pods_below(first, "node-0"))) == {
+        "B shop/b": 1
+    }
 
 
 @pytest.mark.parametrize("kind", ["ReplicationController", "CloneSet", "StatefulSet"])
@@ -95,7 +126,9 @@ def test_any_kind_with_a_template_is_checked_by_it(kind: str) -> None:
     template = {"metadata": {"labels": {"app": "web"}}, "spec": {"containers": [MAIN]}}
     obj = resource(kind, "web", replicas=2, selector={"app": "web"}, template=template)
     read = cluster(obj, pods=pods_below(obj, "node-0"))
-    assert [result.remedy for result in bad(references.replicas(read, 3))] == ["set spec.replicas: 3"]
+    assert [result.remedy for result in bad(references.replicas(read, 3))] == [
+        "set spec.replicas: 3"
+    ]
     assert verdicts(budgets.rollout(read)) == {f"{kind} shop/web": None}
 
 
@@ -122,7 +155,9 @@ def test_one_deployment_for_each_replica_is_one_workload() -> None:
 
 def test_one_unreadable_owner_for_each_pod_is_one_workload() -> None:
     """Their common owner is unknown, but a Service selects them all."""
-    running = [pod for n in range(3) for pod in pods_below(resource("Store", f"kv-{n}"), f"node-{n}")]
+    running = [
+        pod for n in range(3) for pod in pods_below(resource("Store", f"kv-{n}"), f"node-{n}")
+    ]
     assert replicas(cluster(pods=running, services=[service()])) == {"Store shop/kv* (main)": 3}
 
 
@@ -131,14 +166,24 @@ def test_max_unavailable_counts_replicas_that_the_budget_does_not_select() -> No
     web = workload()
     running = pods(web, "node-0", "node-1", "node-2")
     running[0]["metadata"]["labels"]["role"] = "leader"
-    leader = thing("PodDisruptionBudget", selector={"matchLabels": {"role": "leader"}}, maxUnavailable=1)
-    assert codes(budgets.satisfiable(inventory(web, pods=running, budgets=[leader]))) == ["blocks-eviction"]
+    leader = thing(
+        "PodDisruptionBudget", selector={"matchLabels": {"role": "leader"}}, maxUnavailable=1
+    )
+    assert codes(budgets.satisfiable(inventory(web, pods=running, budgets=[leader]))) == [
+        "blocks-eviction"
+    ]
 
 
-@pytest.mark.parametrize(("bound", "expected"), [({"maxUnavailable": 1}, ["sync-failed"]), ({"minAvailable": 2}, [])])
-def test_a_budget_that_also_selects_a_job_cannot_be_counted(bound: Object, expected: list[str]) -> None:
+@pytest.mark.parametrize(
+    ("bound", "expected"), [({"maxUnavailable": 1}, ["sync-failed"]), ({"minAvailable": 2}, [])]
+)
+def test_a_budget_that_also_selects_a_job_cannot_be_counted(
+    bound: Object, expected: list[str]
+) -> None:
     """Only a number in minAvailable works without a scale subresource."""
-    read = inventory(workload(), pods=pods_below(resource("Job", "migrate"), "node-0"), budgets=[budget(**bound)])
+    read = inventory(
+        workload(), pods=pods_below(resource("Job", "migrate"), "node-0"), budgets=[budget(**bound)]
+    )
     assert codes(budgets.satisfiable(read)) == expected
 
 
@@ -159,7 +204,9 @@ def test_a_selector_for_a_later_label(kind: str, label: Object, ok: bool | None)
     lists = {"services": [thing(kind, selector=selector)]}
     if kind != "Service":
         lists = {"budgets": [thing(kind, selector={"matchLabels": selector})]}
-    assert [result.ok for result in references.selectors(inventory(web, pods=running, **lists))] == [ok]
+    assert [
+        result.ok for result in references.selectors(inventory(web, pods=running, **lists))
+    ] == [ok]
 
 
 def with_running(template: list[Object], running: list[Object], **lists: Any) -> Inventory:
@@ -172,19 +219,36 @@ def with_running(template: list[Object], running: list[Object], **lists: Any) ->
 def test_a_gateway_is_checked_as_its_pods_have_it() -> None:
     """Istio's webhook completes a container with ``image: auto``. Without a pod it is skipped."""
     proxy = {"name": "istio-proxy", "image": "auto"}
-    completed = proxy | {"image": "proxy:1.2", "resources": RESOURCES, "readinessProbe": {"tcpSocket": {"port": 1}}}
+    completed = proxy | {
+        "image": "proxy:1.2",
+        "resources": RESOURCES,
+        "readinessProbe": {"tcpSocket": {"port": 1}},
+    }
     for rule in (containers.images, containers.resources, containers.probes):
-        assert [r.ok for r in rule(with_running([proxy], [completed], services=[service()]))] == [True]
-        assert [r.ok for r in rule(inventory(workload(pod={"containers": [proxy]}), services=[service()]))] == [None]
+        assert [r.ok for r in rule(with_running([proxy], [completed], services=[service()]))] == [
+            True
+        ]
+        assert [
+            r.ok
+            for r in rule(inventory(workload(pod={"containers": [proxy]}), services=[service()]))
+        ] == [None]
 
 
 def test_an_injected_sidecar_is_checked() -> None:
     """Without requests it also stops an autoscaler. Its named port is a valid target."""
-    sidecar = {"name": "proxy", "image": "proxy:latest", "ports": [{"name": "http", "containerPort": 81}]}
+    sidecar = {
+        "name": "proxy",
+        "image": "proxy:latest",
+        "ports": [{"name": "http", "containerPort": 81}],
+    }
     scaler = thing("HorizontalPodAutoscaler", scaleTargetRef={"kind": "Deployment", "name": "web"})
     scaler["spec"] |= {"minReplicas": 2, "maxReplicas": 5}
     read = with_running([MAIN], [MAIN, sidecar], services=[service()], autoscalers=[scaler])
-    for rule in (containers.images, containers.resources, partial(references.autoscalers, real=False)):
+    for rule in (
+        containers.images,
+        containers.resources,
+        partial(references.autoscalers, real=False),
+    ):
         [result] = bad(rule(read))
         assert "injects" in result.remedy
     assert not bad(references.selectors(read))
@@ -192,8 +256,14 @@ def test_an_injected_sidecar_is_checked() -> None:
 
 def test_a_service_port_on_a_native_sidecar() -> None:
     """The sidecar needs the probes. The main container needs the preStop hook, as it is stopped first."""
-    sidecar = {"name": "proxy", "restartPolicy": "Always", "ports": [{"name": "http", "containerPort": 81}]}
-    read = inventory(workload(pod={"containers": [MAIN], "initContainers": [sidecar]}), services=[service()])
+    sidecar = {
+        "name": "proxy",
+        "restartPolicy": "Always",
+        "ports": [{"name": "http", "containerPort": 81}],
+    }
+    read = inventory(
+        workload(pod={"containers": [MAIN], "initContainers": [sidecar]}), services=[service()]
+    )
     assert [result.subject.split()[-1] for result in containers.probes(read)] == ["proxy"]
     assert [result.subject.split()[-1] for result in containers.shutdown(read)] == ["main"]
 
@@ -202,13 +272,23 @@ def test_a_service_port_on_a_native_sidecar() -> None:
 def test_keda_is_configured_in_its_scaled_object(minimum: int | None) -> None:
     """Its autoscaler has a minimum of 1 for both 0 and 1; without the ScaledObject the result is inconclusive."""
     source = resource("ScaledObject", "queue", minReplicaCount=minimum)
-    scaler = thing("HorizontalPodAutoscaler", scaleTargetRef={"kind": "Deployment", "name": "web"}, maxReplicas=9)
+    scaler = thing(
+        "HorizontalPodAutoscaler",
+        scaleTargetRef={"kind": "Deployment", "name": "web"},
+        maxReplicas=9,
+    )
     scaler["spec"]["behavior"] = {"scaleDown": {"stabilizationWindowSeconds": 0}}
     web = workload(replicas=1, pod={"containers": [MAIN]})
     objects = [] if minimum is None else [source]
-    read = cluster(*objects, workloads=(web,), autoscalers=[owned(scaler, source)], services=[service()])
+    read = cluster(
+        *objects, workloads=(web,), autoscalers=[owned(scaler, source)], services=[service()]
+    )
     results = [*references.replicas(read, 2), *references.autoscalers(read, real=False)]
-    assert [result.ok for result in results] == {0: [None, True], 1: [False, False], None: [None, None]}[minimum]
+    assert [result.ok for result in results] == {
+        0: [None, True],
+        1: [False, False],
+        None: [None, None],
+    }[minimum]
     assert all(result.open for result in results) is (minimum is None)
     for result in bad([*results, *scale_down.dips(read)]):
         assert "ScaledObject queue" in result.remedy
@@ -218,21 +298,39 @@ def test_a_knative_revision_has_its_own_minimum() -> None:
     """It is 0 by default."""
     web = workload(replicas=1)
     web.obj["metadata"]["labels"] = {"serving.knative.dev/revision": "web-1"}
-    assert verdicts(references.replicas(inventory(web, services=[service()]), 2)) == {str(web): None}
+    assert verdicts(references.replicas(inventory(web, services=[service()]), 2)) == {
+        str(web): None
+    }
     web.obj["metadata"]["annotations"] = {"autoscaling.knative.dev/min-scale": "1"}
-    assert "min-scale: 2" in bad(references.replicas(inventory(web, services=[service()]), 2))[0].remedy
+    assert (
+        "min-scale: 2"
+        in bad(references.replicas(inventory(web, services=[service()]), 2))[0].remedy
+    )
 
 
 @pytest.mark.parametrize("kind", ["Deployment", "StatefulSet"])
 def test_a_single_worker_is_no_problem(kind: str, tmp_path: Path) -> None:
     """The linter reports it once if the manifests have no Service, since its Service may be elsewhere."""
-    worker = workload(kind=kind, replicas=1, pod={"containers": [MAIN]}, selector={"matchLabels": {"app": "web"}})
+    worker = workload(
+        kind=kind, replicas=1, pod={"containers": [MAIN]}, selector={"matchLabels": {"app": "web"}}
+    )
     read = inventory(worker, pods=pods(worker, "node-0"))
     rules = [
         *(partial(references.replicas, least=least) for least in (2, 3)),
-        *(references.stateful_services, budgets.coverage, budgets.rollout, conflicts.shared_selectors),
+        *(
+            references.stateful_services,
+            budgets.coverage,
+            budgets.rollout,
+            conflicts.shared_selectors,
+        ),
         *(spread.spread_constraints, spread.replaceable, spread.placement, spread.losses),
-        *(containers.probes, containers.distinct_probes, containers.shutdown, containers.resources, containers.images),
+        *(
+            containers.probes,
+            containers.distinct_probes,
+            containers.shutdown,
+            containers.resources,
+            containers.images,
+        ),
     ]
     assert codes(result for rule in rules for result in rule(read)) == []
     assert linted(tmp_path, worker.obj | {"apiVersion": "apps/v1"}) == {"AVL-WRK-001"}
@@ -240,7 +338,11 @@ def test_a_single_worker_is_no_problem(kind: str, tmp_path: Path) -> None:
 
 def anti_affinity(key: str, **term: Any) -> Object:
     required = [{"topologyKey": key, "labelSelector": {"matchLabels": {"app": "web"}}, **term}]
-    return {"affinity": {"podAntiAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": required}}}
+    return {
+        "affinity": {
+            "podAntiAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": required}
+        }
+    }
 
 
 def claim(name: str) -> Object:
@@ -266,12 +368,15 @@ def test_an_update_needs_room_for_one_more_pod(count: int, pod: Object, code: st
     objects = [
         thing("PersistentVolumeClaim", "block", accessModes=["ReadWriteOnce"]),
         thing("PersistentVolumeClaim", "shared", accessModes=["ReadWriteMany"]),
-        thing("ResourceQuota") | {"status": {"hard": {"requests.memory": "3Gi"}, "used": {"requests.memory": "2Gi"}}},
+        thing("ResourceQuota")
+        | {"status": {"hard": {"requests.memory": "3Gi"}, "used": {"requests.memory": "2Gi"}}},
     ]
     for strategy in ({}, {"rollingUpdate": {"maxUnavailable": "100%"}}, {"type": "Recreate"}):
         web = workload(replicas=count, pod={"containers": [MAIN], **pod}, strategy=strategy)
         running = pods(web, *[f"node-{n}" for n in range(count)])
-        [result] = budgets.rollout(cluster(*objects, workloads=(web,), pods=running, services=[service()]))
+        [result] = budgets.rollout(
+            cluster(*objects, workloads=(web,), pods=running, services=[service()])
+        )
         second_pod_on_claim = result.is_failed and "volumes" in pod
         assert ("maxUnavailable: 0" in result.remedy) is not bool(code or second_pod_on_claim)
         if not strategy:
@@ -280,7 +385,9 @@ def test_an_update_needs_room_for_one_more_pod(count: int, pod: Object, code: st
 
 def test_without_nodes_the_room_for_an_update_is_unknown() -> None:
     """As in the linter."""
-    [result] = budgets.rollout(inventory(workload(pod={"containers": [MAIN], **anti_affinity(ZONE)}), nodes=[]))
+    [result] = budgets.rollout(
+        inventory(workload(pod={"containers": [MAIN], **anti_affinity(ZONE)}), nodes=[])
+    )
     assert (result.ok, result.open) == (None, True)
 
 
@@ -292,26 +399,44 @@ def linted(folder: Path, *objects: Object) -> set[str]:
 
 def test_a_rollout_gets_the_findings_of_a_deployment(tmp_path: Path) -> None:
     """With its own template, or with that of a workloadRef, whose replica count is not used."""
-    pod = {"containers": [{"name": "web", "image": "web:latest", "ports": [{"name": "http", "containerPort": 80}]}]}
-    deployment = workload(pod=pod, selector={"matchLabels": {"app": "web"}}).obj | {"apiVersion": "apps/v1"}
+    pod = {
+        "containers": [
+            {"name": "web", "image": "web:latest", "ports": [{"name": "http", "containerPort": 80}]}
+        ]
+    }
+    deployment = workload(pod=pod, selector={"matchLabels": {"app": "web"}}).obj | {
+        "apiVersion": "apps/v1"
+    }
     rollout = deployment | {"apiVersion": "argoproj.io/v1alpha1", "kind": "Rollout"}
     others = service() | {"apiVersion": "v1"}, budget(minAvailable=3) | {"apiVersion": "policy/v1"}
     expected = linted(tmp_path, deployment, *others)
     assert {"AVL-PDB-002", "AVL-PRB-001", "AVL-WRK-005"} <= expected
     assert linted(tmp_path, rollout, *others) == expected
-    rollout["spec"] = {"replicas": 3, "workloadRef": {"apiVersion": "apps/v1", "kind": "Deployment", "name": "web"}}
+    rollout["spec"] = {
+        "replicas": 3,
+        "workloadRef": {"apiVersion": "apps/v1", "kind": "Deployment", "name": "web"},
+    }
     del deployment["spec"]["replicas"]
     assert linted(tmp_path, deployment, rollout, *others) == expected
 
 
 @pytest.mark.parametrize(
     "spec",
-    [[], {"replicas": "x"}, {"template": {"spec": {"containers": [1]}}}, {"workloadRef": 1}, {"strategy": [1]}],
+    [
+        [],
+        {"replicas": "x"},
+        {"template": {"spec": {"containers": [1]}}},
+        {"workloadRef": 1},
+        {"strategy": [1]},
+    ],
     ids=str,
 )
 def test_an_invalid_rollout_does_not_stop_the_linter(spec: Any, tmp_path: Path) -> None:
     """Custom resources are not validated before the rules read them."""
-    valid = workload(pod={"containers": [MAIN]}).obj | {"apiVersion": "argoproj.io/v1alpha1", "kind": "Rollout"}
+    valid = workload(pod={"containers": [MAIN]}).obj | {
+        "apiVersion": "argoproj.io/v1alpha1",
+        "kind": "Rollout",
+    }
     assert "AVL-WRK-001" not in linted(tmp_path, valid | {"spec": spec and valid["spec"] | spec})
 
 
@@ -319,16 +444,28 @@ KEYS, VALUES = st.sampled_from("abc"), st.sampled_from("xy")
 LABELS = st.dictionaries(KEYS, VALUES)
 OPERATORS = st.sampled_from(["In", "NotIn", "Exists", "DoesNotExist"])
 EXPRESSIONS = st.lists(
-    st.fixed_dictionaries({"key": KEYS, "operator": OPERATORS, "values": st.lists(VALUES)}), max_size=2
+    st.fixed_dictionaries({"key": KEYS, "operator": OPERATORS, "values": st.lists(VALUES)}),
+    max_size=2,
 )
-SELECTORS = st.none() | st.fixed_dictionaries({"matchLabels": LABELS, "matchExpressions": EXPRESSIONS})
+SELECTORS = st.none() | st.fixed_dictionaries(
+    {"matchLabels": LABELS, "matchExpressions": EXPRESSIONS}
+)
 
 
 @given(st.lists(SELECTORS, max_size=4), st.lists(LABELS, max_size=4))
-def test_the_indexes_agree_with_a_comparison_of_all_pairs(selectors: list[Any], label_sets: list[Object]) -> None:
+def test_the_indexes_agree_with_a_comparison_of_all_pairs(
+    selectors: list[Any], label_sets: list[Object]
+) -> None:
     """In both directions."""
-    by_labels, by_selector = LabelIndex((x, x) for x in label_sets), SelectorIndex((s, s) for s in selectors)
+    by_labels, by_selector = (
+        LabelIndex((x, x) for x in label_sets),
+        SelectorIndex((s, s) for s in selectors),
+    )
     for selector in selectors:
-        assert list(by_labels.select(selector)) == [labels for labels in label_sets if selects(selector, labels)]
+        assert list(by_labels.select(selector)) == [
+            labels for labels in label_sets if selects(selector, labels)
+        ]
     for labels in label_sets:
-        assert by_selector.matching(labels) == [selector for selector in selectors if selects(selector, labels)]
+        assert by_selector.matching(labels) == [
+            selector for selector in selectors if selects(selector, labels)
+        ]

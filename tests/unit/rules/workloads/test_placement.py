@@ -47,7 +47,13 @@ def codes(results: Any) -> list[str]:
 def outcome(results: Any) -> str:
     """The verdict of a check with these results."""
     listed: list[Finding] = list(results)
-    return "failed" if bad(listed) else "inconclusive" if any(result.open for result in listed) else "passed"
+    return (
+        "failed"
+        if bad(listed)
+        else "inconclusive"
+        if any(result.open for result in listed)
+        else "passed"
+    )
 
 
 @pytest.mark.parametrize("cluster_nodes", [nodes(6), []], ids=["cluster", "linter"])
@@ -55,12 +61,26 @@ def outcome(results: Any) -> str:
     ("pod", "expected"),
     [
         ({"nodeSelector": {ZONE: "zone-1"}}, ["node-selector:zone"]),
-        ({"affinity": {"nodeAffinity": {REQUIRED: node_terms(requirement(ZONE, "zone-1"))}}}, ["node-selector:zone"]),
-        ({"affinity": {"nodeAffinity": {REQUIRED: node_terms(requirement(ZONE, "zone-1", "zone-2"))}}}, []),
+        (
+            {"affinity": {"nodeAffinity": {REQUIRED: node_terms(requirement(ZONE, "zone-1"))}}},
+            ["node-selector:zone"],
+        ),
         (
             {
                 "affinity": {
-                    "nodeAffinity": {REQUIRED: node_terms(requirement(ZONE, "zone-1"), requirement(ZONE, "zone-2"))}
+                    "nodeAffinity": {REQUIRED: node_terms(requirement(ZONE, "zone-1", "zone-2"))}
+                }
+            },
+            [],
+        ),
+        (
+            {
+                "affinity": {
+                    "nodeAffinity": {
+                        REQUIRED: node_terms(
+                            requirement(ZONE, "zone-1"), requirement(ZONE, "zone-2")
+                        )
+                    }
                 }
             },
             [],
@@ -68,14 +88,23 @@ def outcome(results: Any) -> str:
         ({"nodeSelector": {HOST: "node-1"}}, ["node-selector:node", "node-selector:zone"]),
         ({"nodeName": "node-1"}, ["node-name:node", "node-name:zone"]),
         (
-            {"affinity": {"podAffinity": {REQUIRED: [{"topologyKey": ZONE, "labelSelector": MINE}]}}},
+            {
+                "affinity": {
+                    "podAffinity": {REQUIRED: [{"topologyKey": ZONE, "labelSelector": MINE}]}
+                }
+            },
             ["pod-affinity:zone"],
         ),
     ],
 )
-def test_a_selector_can_defeat_a_constraint(pod: Object, expected: list[str], cluster_nodes: list[Object]) -> None:
+def test_a_selector_can_defeat_a_constraint(
+    pod: Object, expected: list[str], cluster_nodes: list[Object]
+) -> None:
     """A manifest that allows one zone or node fails AVL-SPR-001, with and without a cluster."""
-    assert codes(spread.spread_constraints(inventory(workload(pod=BOTH | pod), nodes=cluster_nodes))) == expected
+    assert (
+        codes(spread.spread_constraints(inventory(workload(pod=BOTH | pod), nodes=cluster_nodes)))
+        == expected
+    )
 
 
 def test_a_node_pool_in_one_zone_defeats_a_constraint() -> None:
@@ -84,7 +113,9 @@ def test_a_node_pool_in_one_zone_defeats_a_constraint() -> None:
     for node in six[::3]:
         node["metadata"]["labels"]["pool"] = "fast"
     web = workload(pod=BOTH | {"nodeSelector": {"pool": "fast"}})
-    subject = inventory(web, nodes=six, pods=pods(web, "node-0", "node-3", "node-0"), services=[service()])
+    subject = inventory(
+        web, nodes=six, pods=pods(web, "node-0", "node-3", "node-0"), services=[service()]
+    )
     for rule in (spread.spread_constraints, spread.placement, spread.losses):
         [failure] = bad(rule(subject))
         assert failure.code.endswith(":zone")
@@ -97,18 +128,33 @@ def test_a_zone_label_of_a_provider_spreads_over_zones() -> None:
     """Another label with the same zones is as good as the standard one."""
     three = nodes()
     for node in three:
-        node["metadata"]["labels"]["topology.example.com/zone"] = node["metadata"]["labels"][ZONE].upper()
-    web = workload(pod={"topologySpreadConstraints": [constraint(HOST), constraint("topology.example.com/zone")]})
+        node["metadata"]["labels"]["topology.example.com/zone"] = node["metadata"]["labels"][
+            ZONE
+        ].upper()
+    web = workload(
+        pod={
+            "topologySpreadConstraints": [constraint(HOST), constraint("topology.example.com/zone")]
+        }
+    )
     assert codes(spread.spread_constraints(inventory(web, nodes=three))) == []
 
 
 @pytest.mark.parametrize(
     ("key", "cluster_nodes", "fails"),
-    [("rack", nodes(), True), ("rack", [], False), ("topology.kubernetes.io/hostname", [], True), (ZONE, [], False)],
+    [
+        ("rack", nodes(), True),
+        ("rack", [], False),
+        ("topology.kubernetes.io/hostname", [], True),
+        (ZONE, [], False),
+    ],
 )
-def test_a_topology_key_that_no_node_has(key: str, cluster_nodes: list[Object], fails: bool) -> None:
+def test_a_topology_key_that_no_node_has(
+    key: str, cluster_nodes: list[Object], fails: bool
+) -> None:
     """Every pod stays Pending. Without a cluster only a misspelt standard label is certain."""
-    subject = inventory(workload(pod={"topologySpreadConstraints": [constraint(key)]}), nodes=cluster_nodes)
+    subject = inventory(
+        workload(pod={"topologySpreadConstraints": [constraint(key)]}), nodes=cluster_nodes
+    )
     assert codes(spread.replaceable(subject)) == [f"unknown-topology-key:{key}"] * fails
 
 
@@ -117,14 +163,24 @@ def test_a_selector_that_counts_another_workload() -> None:
 
     def results(services: list[Object], **more: Any) -> list[str]:
         constraints = [
-            constraint(key, labelSelector={"matchLabels": {"chart": "shop"}}, **more) for key in (HOST, ZONE)
+            constraint(key, labelSelector={"matchLabels": {"chart": "shop"}}, **more)
+            for key in (HOST, ZONE)
         ]
-        web = workload(labels={"app": "web", "chart": "shop"}, pod={"topologySpreadConstraints": constraints})
+        web = workload(
+            labels={"app": "web", "chart": "shop"}, pod={"topologySpreadConstraints": constraints}
+        )
         cache = workload("cache", replicas=1, labels={"app": "cache", "chart": "shop"})
         return codes(spread.spread_constraints(inventory(web, cache, services=services)))
 
-    assert results([service()]) == ["spread-selector-too-broad:node", "spread-selector-too-broad:zone"]
-    assert results([], matchLabelKeys=["pod-template-hash"]) == results([], matchLabelKeys=["app"]) == []
+    assert results([service()]) == [
+        "spread-selector-too-broad:node",
+        "spread-selector-too-broad:zone",
+    ]
+    assert (
+        results([], matchLabelKeys=["pod-template-hash"])
+        == results([], matchLabelKeys=["app"])
+        == []
+    )
     assert results([thing("Service", selector={"chart": "shop"})]) == []
 
 
@@ -140,7 +196,10 @@ def test_a_selector_that_counts_another_workload() -> None:
 )
 def test_old_pods_can_hide_a_skew(replicas: int, zones: int, more: Object, fails: bool) -> None:
     """Only where the surge of a rolling update is enough to put all new pods into one zone."""
-    web = workload(replicas=replicas, pod={"topologySpreadConstraints": [constraint(HOST), constraint(ZONE, **more)]})
+    web = workload(
+        replicas=replicas,
+        pod={"topologySpreadConstraints": [constraint(HOST), constraint(ZONE, **more)]},
+    )
     results = spread.spread_constraints(inventory(web, nodes=nodes(6, zones)))
     assert codes(results) == ["spread-counts-old-pods:zone"] * fails
 
@@ -148,7 +207,10 @@ def test_old_pods_can_hide_a_skew(replicas: int, zones: int, more: Object, fails
 def test_ignored_node_affinity_counts_excluded_zones() -> None:
     """The excluded zone stays empty, so each other one accepts a single pod."""
     two_zones = {"nodeAffinity": {REQUIRED: node_terms(requirement(ZONE, "zone-0", "zone-1"))}}
-    pod = {"affinity": two_zones, "topologySpreadConstraints": [constraint(ZONE, nodeAffinityPolicy="Ignore")]}
+    pod = {
+        "affinity": two_zones,
+        "topologySpreadConstraints": [constraint(ZONE, nodeAffinityPolicy="Ignore")],
+    }
     assert codes(spread.replaceable(inventory(workload(pod=pod)))) == ["node-affinity-ignored:zone"]
 
 
@@ -156,25 +218,47 @@ def test_a_single_worker_is_left_to_the_replica_check() -> None:
     """With a Service, the same workload fails AVL-PLC-002."""
     web = workload(replicas=1)
     assert codes(spread.losses(inventory(web, pods=pods(web, "node-0")))) == []
-    assert len(codes(spread.losses(inventory(web, pods=pods(web, "node-0"), services=[service()])))) == 2
+    assert (
+        len(codes(spread.losses(inventory(web, pods=pods(web, "node-0"), services=[service()]))))
+        == 2
+    )
 
 
 def test_a_budget_of_two_workloads_is_met_by_both() -> None:
     """minAvailable 4 of six pods does not require four pods of each workload."""
     web, canary = workload(), workload("canary", labels={"app": "web"})
     running = [pod for one in (web, canary) for pod in pods(one, "node-0", "node-1", "node-2")]
-    assert codes(spread.losses(inventory(web, canary, pods=running, budgets=[budget(minAvailable=4)]))) == []
-    assert len(codes(spread.losses(inventory(web, canary, pods=running, budgets=[budget(minAvailable=5)])))) == 4
+    assert (
+        codes(spread.losses(inventory(web, canary, pods=running, budgets=[budget(minAvailable=4)])))
+        == []
+    )
+    assert (
+        len(
+            codes(
+                spread.losses(
+                    inventory(web, canary, pods=running, budgets=[budget(minAvailable=5)])
+                )
+            )
+        )
+        == 4
+    )
 
 
 def test_the_pods_of_an_operator_are_judged() -> None:
     """Three instances on one node fail. Their own claims are not shared, and the remedy names the operator's field."""
     claim = {"volumes": [{"persistentVolumeClaim": {"claimName": "db-1"}}]}
-    resource = {"apiVersion": "postgresql.cnpg.io/v1", "kind": "Cluster", "metadata": workload("db").obj["metadata"]}
+    resource = {
+        "apiVersion": "postgresql.cnpg.io/v1",
+        "kind": "Cluster",
+        "metadata": workload("db").obj["metadata"],
+    }
     db = Workload(resource, {"metadata": {"labels": {"app": "db"}}, "spec": claim}, count=3)
     subject = inventory(db, pods=pods(db, "node-0", "node-0", "node-0"))
     having(subject, thing("PersistentVolumeClaim", "db-1", accessModes=["ReadWriteOnce"]))
-    assert codes(spread.placement(subject)) == ["replicas-colocated:node", "replicas-colocated:zone"]
+    assert codes(spread.placement(subject)) == [
+        "replicas-colocated:node",
+        "replicas-colocated:zone",
+    ]
     remedy = bad(spread.placement(subject))[0].remedy
     assert "spec.topologySpreadConstraints" in remedy
     assert "db-1" not in remedy
@@ -192,12 +276,19 @@ def database(
     for index, (place, one) in enumerate(zip(places, running, strict=True)):
         one["spec"]["volumes"] = [{"persistentVolumeClaim": {"claimName": f"data-{index}"}}]
         value = six[place]["metadata"]["labels"][key]
-        volume: Object = {"kind": "PersistentVolume", "metadata": {"name": f"disk-{index}"}, "spec": {}}
+        volume: Object = {
+            "kind": "PersistentVolume",
+            "metadata": {"name": f"disk-{index}"},
+            "spec": {},
+        }
         if labeled:
             volume["metadata"]["labels"] = {key: value}
         else:
             volume["spec"]["nodeAffinity"] = {"required": node_terms(requirement(key, value))}
-        objects += [volume, thing("PersistentVolumeClaim", f"data-{index}", volumeName=f"disk-{index}")]
+        objects += [
+            volume,
+            thing("PersistentVolumeClaim", f"data-{index}", volumeName=f"disk-{index}"),
+        ]
     return having(inventory(db, nodes=six, pods=running), *objects, **more)
 
 
@@ -237,15 +328,23 @@ def test_a_volume_that_no_node_can_mount() -> None:
 
 def test_forbidden_volumes_are_no_pass() -> None:
     """Without the volumes it is unknown where a replacement can run."""
-    assert outcome(spread.replaceable(database([0, 1, 2], forbidden="PersistentVolume"))) == "inconclusive"
+    assert (
+        outcome(spread.replaceable(database([0, 1, 2], forbidden="PersistentVolume")))
+        == "inconclusive"
+    )
 
 
 @pytest.mark.parametrize(("mode", "failures"), [("ReadWriteOnce", 2), ("ReadWriteMany", 0)])
 def test_a_claim_that_all_replicas_share(mode: str, failures: int) -> None:
     """A ReadWriteOnce claim keeps them on one node."""
-    web = workload(pod=BOTH | {"volumes": [{"name": "data", "persistentVolumeClaim": {"claimName": "files"}}]})
+    web = workload(
+        pod=BOTH | {"volumes": [{"name": "data", "persistentVolumeClaim": {"claimName": "files"}}]}
+    )
     subject = having(inventory(web), thing("PersistentVolumeClaim", "files", accessModes=[mode]))
-    assert codes(spread.spread_constraints(subject)) == ["shared-claim:node", "shared-claim:zone"][:failures]
+    assert (
+        codes(spread.spread_constraints(subject))
+        == ["shared-claim:node", "shared-claim:zone"][:failures]
+    )
 
 
 # --- node autoscalers ------------------------------------------------------------------------------------------------
@@ -253,7 +352,12 @@ def test_a_claim_that_all_replicas_share(mode: str, failures: int) -> None:
 
 def node_pool(status: Object | None = None, spec: Object | None = None, **template: Any) -> Object:
     body = {"template": {"spec": template}, **(spec or {})}
-    return {"kind": "NodePool", "metadata": {"name": "default"}, "spec": body, "status": status or {}}
+    return {
+        "kind": "NodePool",
+        "metadata": {"name": "default"},
+        "spec": body,
+        "status": status or {},
+    }
 
 
 def one_per_node(**pod: Any) -> Workload:
@@ -270,9 +374,17 @@ ARM = {"nodeSelector": {"kubernetes.io/arch": "arm64"}}
         (node_pool(), {}, "passed"),
         (node_pool(), ARM, "passed"),
         (node_pool(requirements=[requirement("kubernetes.io/arch", "amd64")]), ARM, "failed"),
-        (node_pool(requirements=[requirement("kubernetes.io/arch", "arm64", operator="NotIn")]), ARM, "failed"),
+        (
+            node_pool(requirements=[requirement("kubernetes.io/arch", "arm64", operator="NotIn")]),
+            ARM,
+            "failed",
+        ),
         (node_pool(), {"nodeSelector": {"team": "a"}}, "failed"),
-        (node_pool(requirements=[requirement("team", operator="Exists")]), {"nodeSelector": {"team": "a"}}, "passed"),
+        (
+            node_pool(requirements=[requirement("team", operator="Exists")]),
+            {"nodeSelector": {"team": "a"}},
+            "passed",
+        ),
         (
             node_pool(requirements=[requirement("cores", "4", operator="Gte")]),
             {"nodeSelector": {"cores": "4"}},
@@ -283,7 +395,11 @@ ARM = {"nodeSelector": {"kubernetes.io/arch": "arm64"}}
         (node_pool(taints=[DEDICATED]), {"tolerations": [DEDICATED]}, "passed"),
         (node_pool(startupTaints=[DEDICATED]), {}, "passed"),
         (node_pool({"resources": {"cpu": "12"}}, {"limits": {"cpu": 12}}), {}, "failed"),
-        (node_pool({"resources": {"cpu": "12"}}, {"limits": {"cpu": 100, "example.com/gpu": 0}}), {}, "passed"),
+        (
+            node_pool({"resources": {"cpu": "12"}}, {"limits": {"cpu": 100, "example.com/gpu": 0}}),
+            {},
+            "passed",
+        ),
         (node_pool({"conditions": [{"type": "Ready", "status": "False"}]}), {}, "failed"),
         (node_pool(spec={"replicas": 3}), {}, "failed"),
     ],
@@ -293,11 +409,16 @@ def test_karpenter_adds_the_missing_node(pool: Object, pod: Object, expected: st
     assert outcome(spread.replaceable(having(inventory(one_per_node(**pod)), pool))) == expected
 
 
-@pytest.mark.parametrize(("zones", "expected"), [((), "failed"), (("zone-0",), "failed"), (("zone-9",), "passed")])
+@pytest.mark.parametrize(
+    ("zones", "expected"), [((), "failed"), (("zone-0",), "failed"), (("zone-9",), "passed")]
+)
 def test_karpenter_adds_only_the_zones_of_its_pool(zones: tuple[str, ...], expected: str) -> None:
     """More nodes are not more zones."""
     pool = node_pool(requirements=[requirement(ZONE, *zones)] if zones else [])
-    assert outcome(spread.replaceable(having(inventory(workload(pod={"affinity": anti(ZONE)})), pool))) == expected
+    assert (
+        outcome(spread.replaceable(having(inventory(workload(pod={"affinity": anti(ZONE)})), pool)))
+        == expected
+    )
 
 
 def test_an_autoscaler_needs_a_pending_pod() -> None:
@@ -305,8 +426,13 @@ def test_an_autoscaler_needs_a_pending_pod() -> None:
     three = nodes(zones=1)
     three[0]["metadata"]["labels"] |= ARM["nodeSelector"]
     for min_domains, expected in ((1, ["node-selector:node"]), (2, [])):
-        web = workload(pod=ARM | {"topologySpreadConstraints": [constraint(HOST, minDomains=min_domains)]})
-        assert codes(spread.spread_constraints(having(inventory(web, nodes=three), node_pool()))) == expected
+        web = workload(
+            pod=ARM | {"topologySpreadConstraints": [constraint(HOST, minDomains=min_domains)]}
+        )
+        assert (
+            codes(spread.spread_constraints(having(inventory(web, nodes=three), node_pool())))
+            == expected
+        )
 
 
 @pytest.mark.parametrize(
@@ -318,9 +444,12 @@ def test_an_autoscaler_needs_a_pending_pod() -> None:
     ids=["text", "YAML"],
 )
 @pytest.mark.parametrize(
-    ("sizes", "expected"), [([(3, 5)], "passed"), ([(3, 3)], "failed"), ([(3, 3), (0, 5)], "inconclusive")]
+    ("sizes", "expected"),
+    [([(3, 5)], "passed"), ([(3, 3)], "failed"), ([(3, 3), (0, 5)], "inconclusive")],
 )
-def test_cluster_autoscaler_adds_the_missing_node(group: str, sizes: list[tuple[int, int]], expected: str) -> None:
+def test_cluster_autoscaler_adds_the_missing_node(
+    group: str, sizes: list[tuple[int, int]], expected: str
+) -> None:
     """An empty node group may have taints that the status does not show."""
     status = thing("ConfigMap", cluster_autoscaler.STATUS) | {
         "data": {"status": "".join(group.format(*s) for s in sizes)}
@@ -330,8 +459,14 @@ def test_cluster_autoscaler_adds_the_missing_node(group: str, sizes: list[tuple[
 
 def test_forbidden_node_pools_are_neither_pass_nor_failure() -> None:
     """Only a workload that needs another node is affected."""
-    assert outcome(spread.replaceable(having(inventory(one_per_node()), forbidden="NodePool"))) == "inconclusive"
-    assert outcome(spread.replaceable(having(inventory(workload(pod=BOTH)), forbidden="NodePool"))) == "passed"
+    assert (
+        outcome(spread.replaceable(having(inventory(one_per_node()), forbidden="NodePool")))
+        == "inconclusive"
+    )
+    assert (
+        outcome(spread.replaceable(having(inventory(workload(pod=BOTH)), forbidden="NodePool")))
+        == "passed"
+    )
 
 
 @pytest.mark.parametrize(
@@ -339,10 +474,17 @@ def test_forbidden_node_pools_are_neither_pass_nor_failure() -> None:
     [
         (node_pool(), [False]),
         (node_pool(terminationGracePeriod="1h"), [None]),
-        (node_pool(spec={"disruption": {"budgets": [{"nodes": "0"}]}}, terminationGracePeriod="1h"), [None, None]),
+        (
+            node_pool(
+                spec={"disruption": {"budgets": [{"nodes": "0"}]}}, terminationGracePeriod="1h"
+            ),
+            [None, None],
+        ),
     ],
 )
-def test_do_not_disrupt_blocks_the_drain_of_karpenter(pool: Object, expected: list[bool | None]) -> None:
+def test_do_not_disrupt_blocks_the_drain_of_karpenter(
+    pool: Object, expected: list[bool | None]
+) -> None:
     """It fails without a terminationGracePeriod, and is named with one. A disruption budget of 0 is named too."""
     web, three = workload(), nodes()
     three[0]["metadata"]["labels"][karpenter.NODE_POOL] = "default"
@@ -364,7 +506,9 @@ def test_do_not_disrupt_blocks_the_drain_of_karpenter(pool: Object, expected: li
         (9000, 3600, "Unknown", karpenter.DISRUPTED, False),
     ],
 )
-def test_a_node_in_transition(created: int, changed: int, ready: str, taint: str, excused: bool) -> None:
+def test_a_node_in_transition(
+    created: int, changed: int, ready: str, taint: str, excused: bool
+) -> None:
     """A node may join or be removed for a limited time; one that was ready and failed is not excused."""
 
     def ago(seconds: int) -> str:
@@ -373,7 +517,9 @@ def test_a_node_in_transition(created: int, changed: int, ready: str, taint: str
     node = {
         "metadata": {"creationTimestamp": ago(created)},
         "spec": {"taints": [{"key": taint}]},
-        "status": {"conditions": [{"type": "Ready", "status": ready, "lastTransitionTime": ago(changed)}]},
+        "status": {
+            "conditions": [{"type": "Ready", "status": ready, "lastTransitionTime": ago(changed)}]
+        },
     }
     assert bool(node_lifecycle.transition(node)) is excused
 

@@ -37,9 +37,17 @@ CLAIM = [{"name": "data", "persistentVolumeClaim": {"claimName": "data"}}]
 def test_the_purpose_of_a_workload(namespace, container, volumes, service_type, expected):
     labels = {"k8s-app": "kube-dns"}
     metadata = {"name": "a", "namespace": namespace, "labels": labels}
-    template = {"metadata": {"labels": labels}, "spec": {"containers": [container], "volumes": volumes}}
-    workload = Workload({"kind": "Deployment", "metadata": metadata, "spec": {"template": template}})
+    template = {
+        "metadata": {"labels": labels},
+        "spec": {"containers": [container], "volumes": volumes},
+    }
+    workload = Workload(
+        {"kind": "Deployment", "metadata": metadata, "spec": {"template": template}}
+    )
     ports = [{"port": 80 if container.get("ports") else 5432}]
-    service = {"metadata": metadata, "spec": {"type": service_type, "selector": labels, "ports": ports}}
+    service = {
+        "metadata": metadata,
+        "spec": {"type": service_type, "selector": labels, "ports": ports},
+    }
     found = purposes(Inventory(workloads=[workload], services=[service]))
     assert found.get(f"Deployment {namespace}/a") == expected

@@ -17,7 +17,9 @@ from tests.unit.workload_sample import bad, budget, inventory, service, thing, v
 POD = {"containers": [{"name": "web", "ports": [{"name": "http", "containerPort": 8080}]}]}
 
 
-def scaler(name: str = "web", *, least: int | None = 2, most: int = 5, **more: Any) -> dict[str, Any]:
+def scaler(
+    name: str = "web", *, least: int | None = 2, most: int = 5, **more: Any
+) -> dict[str, Any]:
     target = {"kind": "Deployment", "name": "web"}
     bounds = {"maxReplicas": most} | ({"minReplicas": least} if least else {})
     return thing("HorizontalPodAutoscaler", name, **{"scaleTargetRef": target, **bounds, **more})
@@ -54,14 +56,18 @@ def test_a_daemon_set_has_no_replicas() -> None:
         pytest.param([], 1, {}, True, id="no declared port"),
         pytest.param([8700], 0, {}, True, id="scaled to 0"),
         pytest.param([8700], 1, {"clusterIP": "None"}, True, id="headless"),
-        pytest.param([8700], 1, {"ports": [{"port": 80, "targetPort": "http"}]}, True, id="named target"),
+        pytest.param(
+            [8700], 1, {"ports": [{"port": 80, "targetPort": "http"}]}, True, id="named target"
+        ),
     ],
 )
 def test_a_service_selects_no_workload_without_its_port(
     ports: list[int], replicas: int, spec: dict[str, Any], passes: bool
 ) -> None:
     """A second workload with the same label gets connections to a numeric port, whether it has that port or not."""
-    pod = {"containers": [{"name": "dashboard", "ports": [{"containerPort": port} for port in ports]}]}
+    pod = {
+        "containers": [{"name": "dashboard", "ports": [{"containerPort": port} for port in ports]}]
+    }
     found = inventory(
         workload(pod=POD),
         workload("dashboard", replicas=replicas, labels={"app": "web"}, pod=pod),
@@ -118,7 +124,9 @@ def test_a_budget_finds_pods() -> None:
         ("db", [service("db", "db", clusterIP="None")], ""),
     ],
 )
-def test_the_service_of_a_stateful_set(name: str, services: list[dict[str, Any]], code: str) -> None:
+def test_the_service_of_a_stateful_set(
+    name: str, services: list[dict[str, Any]], code: str
+) -> None:
     """It must be named, exist, be headless, and select the pods; each failure is told apart."""
     found = inventory(workload("db", kind="StatefulSet", serviceName=name), services=services)
     (seen,) = references.stateful_services(found)
@@ -132,7 +140,11 @@ WITH_SHIPPER = {"containers": [*REQUESTS["containers"], {"name": "shipper"}]}
 def by_container(name: str) -> dict[str, Any]:
     """An autoscaler that measures one container (https://kubernetes.io/docs/tasks/run-application/
     horizontal-pod-autoscale/#container-resource-metrics)."""
-    source = {"name": "cpu", "container": name, "target": {"type": "Utilization", "averageUtilization": 60}}
+    source = {
+        "name": "cpu",
+        "container": name,
+        "target": {"type": "Utilization", "averageUtilization": 60},
+    }
     return {"metrics": [{"type": "ContainerResource", "containerResource": source}]}
 
 
@@ -142,12 +154,24 @@ def by_container(name: str) -> dict[str, Any]:
         ({}, REQUESTS, "", ""),
         ({"least": None}, REQUESTS, "min-replicas-too-low", "minReplicas 1"),
         ({"least": 5}, REQUESTS, "no-scaling-range", "maxReplicas 5"),
-        ({"scaleTargetRef": {"kind": "Deployment", "name": "x"}}, REQUESTS, "missing-target", "Deployment x"),
+        (
+            {"scaleTargetRef": {"kind": "Deployment", "name": "x"}},
+            REQUESTS,
+            "missing-target",
+            "Deployment x",
+        ),
         ({"scaleTargetRef": {"kind": "Rollout", "name": "x"}}, REQUESTS, "", ""),
         ({}, POD, "missing-request", "cpu"),
         ({"metrics": [{"type": "External"}]}, POD, "", ""),
         (
-            {"metrics": [{"type": "Resource", "resource": {"name": "memory", "target": {"type": "Utilization"}}}]},
+            {
+                "metrics": [
+                    {
+                        "type": "Resource",
+                        "resource": {"name": "memory", "target": {"type": "Utilization"}},
+                    }
+                ]
+            },
             REQUESTS,
             "missing-request",
             "memory",
@@ -166,7 +190,9 @@ def by_container(name: str) -> dict[str, Any]:
         ({}, {**REQUESTS, "initContainers": [{"name": "migrate"}]}, "", ""),
     ],
 )
-def test_what_an_autoscaler_needs(given: dict[str, Any], pod: dict[str, Any], code: str, value: str) -> None:
+def test_what_an_autoscaler_needs(
+    given: dict[str, Any], pod: dict[str, Any], code: str, value: str
+) -> None:
     """A minimum of two, room to grow, a target, and a request for what it measures; a foreign kind is not judged."""
     (seen,) = references.autoscalers(
         inventory(workload(pod=pod), autoscalers=[scaler(**given)], services=[service()]), real=True
@@ -184,12 +210,24 @@ def test_what_an_autoscaler_needs(given: dict[str, Any], pod: dict[str, Any], co
         ("ScalingDisabled", 3600, True, True),  # its target is scaled to 0
     ],
 )
-def test_an_autoscaler_that_cannot_measure(reason: str, seconds: int, real: bool, ok: bool | None) -> None:
+def test_an_autoscaler_that_cannot_measure(
+    reason: str, seconds: int, real: bool, ok: bool | None
+) -> None:
     """Its own status says so: a breach where pods really run, and open while the first metrics may be on their way."""
     since = (clock.wall() - timedelta(seconds=seconds)).isoformat()
-    condition = {"type": "ScalingActive", "status": "False", "reason": reason, "lastTransitionTime": since}
-    blind = {**scaler(), "status": {"conditions": [{**condition, "message": "no metrics returned"}]}}
-    (seen,) = references.autoscalers(inventory(workload(pod=REQUESTS), autoscalers=[blind]), real=real)
+    condition = {
+        "type": "ScalingActive",
+        "status": "False",
+        "reason": reason,
+        "lastTransitionTime": since,
+    }
+    blind = {
+        **scaler(),
+        "status": {"conditions": [{**condition, "message": "no metrics returned"}]},
+    }
+    (seen,) = references.autoscalers(
+        inventory(workload(pod=REQUESTS), autoscalers=[blind]), real=real
+    )
     assert (seen.ok, seen.open) == (ok, ok is None)
     assert ok or "FailedGetResourceMetric: no metrics returned" in seen.seen
 
@@ -198,12 +236,19 @@ def test_an_autoscaler_that_cannot_measure(reason: str, seconds: int, real: bool
 def test_an_autoscaler_whose_foreign_target_is_not_there(real: bool) -> None:
     """No list of workloads has it: the autoscaler itself says that it finds nothing to scale."""
     since = (clock.wall() - timedelta(hours=1)).isoformat()
-    condition = {"type": "AbleToScale", "status": "False", "reason": "FailedGetScale", "lastTransitionTime": since}
+    condition = {
+        "type": "AbleToScale",
+        "status": "False",
+        "reason": "FailedGetScale",
+        "lastTransitionTime": since,
+    }
     lost = {
         **scaler(scaleTargetRef={"kind": "Rollout", "name": "x"}),
         "status": {"conditions": [{**condition, "message": 'rollouts.argoproj.io "x" not found'}]},
     }
-    (seen,) = references.autoscalers(inventory(workload(pod=REQUESTS), autoscalers=[lost]), real=real)
+    (seen,) = references.autoscalers(
+        inventory(workload(pod=REQUESTS), autoscalers=[lost]), real=real
+    )
     assert (seen.ok, seen.code) == (False, "autoscaler:not-able-to-scale")
     assert "FailedGetScale" in seen.seen
 

@@ -21,12 +21,19 @@ from tests.unit.workload_sample import bad, budget, strangers
     ("pod", "size", "limit", "step"),
     [
         (HOST_PORT, 1, "9", "first add a node"),
-        ({"nodeSelector": {HOST: "node-0"}}, 3, "9", "first change spec.template.spec.nodeSelector"),
+        (
+            {"nodeSelector": {HOST: "node-0"}},
+            3,
+            "9",
+            "first change spec.template.spec.nodeSelector",
+        ),
         ({}, 3, "1", "first raise pods"),
         (HOST_PORT, 2, "2", ""),
     ],
 )
-def test_a_second_replica_is_advised_with_what_it_needs(pod: dict[str, Any], size: int, limit: str, step: str) -> None:
+def test_a_second_replica_is_advised_with_what_it_needs(
+    pod: dict[str, Any], size: int, limit: str, step: str
+) -> None:
     subject = cluster(web(pod, replicas=1), quota({"pods": limit}, {"pods": "1"}), size=size)
     [failure] = bad(references.replicas(subject, 2))
     assert "spec.replicas: 2 or more" in failure.remedy
@@ -40,8 +47,12 @@ def test_a_budget_names_the_job_that_it_selects() -> None:
     assert "Job cleanup-1" in failure.seen
 
 
-@pytest.mark.parametrize(("size", "grows", "fails"), [(3, 0, False), (6, 0, False), (7, 0, True), (3, 1, True)])
-def test_replicas_on_separate_nodes_can_share_only_a_zone_with_enough_nodes(size: int, grows: int, fails: bool) -> None:
+@pytest.mark.parametrize(
+    ("size", "grows", "fails"), [(3, 0, False), (6, 0, False), (7, 0, True), (3, 1, True)]
+)
+def test_replicas_on_separate_nodes_can_share_only_a_zone_with_enough_nodes(
+    size: int, grows: int, fails: bool
+) -> None:
     subject = having(running({"affinity": anti(HOST)}, 3, size), *[node_pool()] * grows)
     assert codes(spread.spread_constraints(subject)) == ["missing-spread-constraint:zone"] * fails
 
@@ -53,8 +64,12 @@ def test_a_node_pool_for_other_pods_is_not_named() -> None:
     assert (growth.domains, growth.reason) == (0, "")
 
 
-@pytest.mark.parametrize(("replicas", "first"), [(10, "maxUnavailable: 1"), (1, "maxUnavailable: 0")])
-def test_the_advice_for_an_update_does_not_assume_room_for_an_extra_pod(replicas: int, first: str) -> None:
+@pytest.mark.parametrize(
+    ("replicas", "first"), [(10, "maxUnavailable: 1"), (1, "maxUnavailable: 0")]
+)
+def test_the_advice_for_an_update_does_not_assume_room_for_an_extra_pod(
+    replicas: int, first: str
+) -> None:
     subject = web(replicas=replicas, strategy={"rollingUpdate": {"maxUnavailable": 2}})
     [failure] = bad(updates.rollout(cluster(subject, budget(minAvailable=max(1, replicas - 1)))))
     assert failure.remedy.startswith(f"set spec.strategy.rollingUpdate.{first}")
@@ -65,14 +80,30 @@ def job_with_volumes(zones: str, node_name: str = "") -> Setup:
     volumes = [{"name": zone, "persistentVolumeClaim": {"claimName": zone}} for zone in zones]
     spec = {"containers": [container()], "volumes": volumes}
     objects = [
-        obj("Job", "backup", apiVersion="batch/v1", spec={"template": {"spec": spec}}, status={"active": 1}),
-        obj("Pod", "backup-1", metadata=owned_by("Job", "backup"), spec=spec | {"nodeName": node_name}),
+        obj(
+            "Job",
+            "backup",
+            apiVersion="batch/v1",
+            spec={"template": {"spec": spec}},
+            status={"active": 1},
+        ),
+        obj(
+            "Pod",
+            "backup-1",
+            metadata=owned_by("Job", "backup"),
+            spec=spec | {"nodeName": node_name},
+        ),
     ]
     for zone in zones:
         terms = [{"matchExpressions": [{"key": ZONE, "operator": "In", "values": [zone]}]}]
         objects.append(obj("PersistentVolumeClaim", zone, spec={"volumeName": zone}))
         objects.append(
-            obj("PersistentVolume", zone, "", spec={"nodeAffinity": {"required": {"nodeSelectorTerms": terms}}})
+            obj(
+                "PersistentVolume",
+                zone,
+                "",
+                spec={"nodeAffinity": {"required": {"nodeSelectorTerms": terms}}},
+            )
         )
     return Setup(*objects, node("a"), node("b"))
 

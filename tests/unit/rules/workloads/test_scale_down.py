@@ -31,9 +31,17 @@ def scaler(least: int, most: int, down: dict[str, Any] | None) -> dict[str, Any]
         ({"stabilizationWindowSeconds": 0, "selectPolicy": "Disabled"}, 20),
         ({"stabilizationWindowSeconds": 0, "policies": [policy("Percent", 10, 60)]}, 18),
         ({"stabilizationWindowSeconds": 0, "policies": [policy("Percent", 50, 15)]}, 2),  # 10, 5, 2
-        ({"stabilizationWindowSeconds": 0, "policies": [policy("Pods", 4, 30)]}, 12),  # at the first look and the third
-        ({"stabilizationWindowSeconds": 30, "policies": [policy("Pods", 4, 15)]}, 12),  # at the last two
-        ({"stabilizationWindowSeconds": 0, "policies": [policy("Percent", 100, 15), policy("Pods", 1, 60)]}, 2),
+        # At the first look and the third.
+        ({"stabilizationWindowSeconds": 0, "policies": [policy("Pods", 4, 30)]}, 12),
+        # At the last two.
+        ({"stabilizationWindowSeconds": 30, "policies": [policy("Pods", 4, 15)]}, 12),
+        (
+            {
+                "stabilizationWindowSeconds": 0,
+                "policies": [policy("Percent", 100, 15), policy("Pods", 1, 60)],
+            },
+            2,
+        ),
         (
             {
                 "stabilizationWindowSeconds": 0,
@@ -54,7 +62,9 @@ def test_what_is_left_after_a_minute(down: dict[str, Any] | None, left: int) -> 
 @pytest.mark.parametrize(("least", "ok"), [(4, False), (5, True)])
 def test_a_high_minimum_is_enough(least: int, ok: bool) -> None:
     """An autoscaler that never has less than half cannot lose more, however quickly it goes."""
-    (seen,) = scale_down.dips(inventory(autoscalers=[scaler(least, 9, {"stabilizationWindowSeconds": 0})]))
+    (seen,) = scale_down.dips(
+        inventory(autoscalers=[scaler(least, 9, {"stabilizationWindowSeconds": 0})])
+    )
     assert seen.ok is ok
 
 

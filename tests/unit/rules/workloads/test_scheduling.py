@@ -15,7 +15,14 @@ from pytest_k8sha.rules.workloads import replacements, scheduling, spread, updat
 from pytest_k8sha.rules.workloads.model import HOST, ZONE, Inventory, Workload
 from pytest_k8sha.rules.workloads.topology import Topology
 from tests.unit.rules.workloads.test_fixes import cluster, fixes, web
-from tests.unit.rules.workloads.test_placement import BOTH, codes, database, having, node_pool, outcome
+from tests.unit.rules.workloads.test_placement import (
+    BOTH,
+    codes,
+    database,
+    having,
+    node_pool,
+    outcome,
+)
 from tests.unit.rules.workloads.test_spread import MINE, OTHERS, anti, constraint
 from tests.unit.workload_sample import bad, inventory, nodes, pods, workload
 
@@ -35,8 +42,12 @@ def running(pod: Object, replicas: int, size: int = 6, *others: Workload) -> Inv
     return result
 
 
-@pytest.mark.parametrize(("replicas", "expected"), [(3, "passed"), (5, "passed"), (6, "inconclusive"), (18, "failed")])
-def test_constraints_over_nodes_and_zones_can_exclude_each_other(replicas: int, expected: str) -> None:
+@pytest.mark.parametrize(
+    ("replicas", "expected"), [(3, "passed"), (5, "passed"), (6, "inconclusive"), (18, "failed")]
+)
+def test_constraints_over_nodes_and_zones_can_exclude_each_other(
+    replicas: int, expected: str
+) -> None:
     """The last node of a zone must take all its pods. With six replicas, only a second drain leaves one Pending."""
     assert outcome(spread.replaceable(running(BOTH, replicas))) == expected
 
@@ -56,29 +67,54 @@ def test_the_remedy_for_a_conflict_keeps_the_constraint_over_zones() -> None:
     [
         ({"topologySpreadConstraints": [constraint(ZONE, minDomains=2)]}, 1, "inconclusive"),
         ({"topologySpreadConstraints": [constraint(ZONE, minDomains=2)]}, 2, "passed"),
-        ({"topologySpreadConstraints": [constraint(ZONE, minDomains=2, matchLabelKeys=[REVISION])]}, 1, "passed"),
         (
-            {"topologySpreadConstraints": [constraint(HOST), constraint(ZONE, matchLabelKeys=[REVISION])]},
+            {
+                "topologySpreadConstraints": [
+                    constraint(ZONE, minDomains=2, matchLabelKeys=[REVISION])
+                ]
+            },
+            1,
+            "passed",
+        ),
+        (
+            {
+                "topologySpreadConstraints": [
+                    constraint(HOST),
+                    constraint(ZONE, matchLabelKeys=[REVISION]),
+                ]
+            },
             4,
             "inconclusive",
         ),
         ({"affinity": {"podAffinity": anti(HOST)["podAntiAffinity"]}}, 3, "inconclusive"),
     ],
 )
-def test_an_update_is_no_pass_if_the_scheduler_may_refuse_its_extra_pod(pod: Object, size: int, expected: str) -> None:
+def test_an_update_is_no_pass_if_the_scheduler_may_refuse_its_extra_pod(
+    pod: Object, size: int, expected: str
+) -> None:
     assert outcome(updates.rollout(running(pod, 1, size))) == expected
 
 
 def test_an_update_is_no_pass_if_another_workload_has_its_host_port() -> None:
     assert outcome(updates.rollout(running(HOST_PORT, 1, 2))) == "passed"
-    assert outcome(updates.rollout(running(HOST_PORT, 1, 2, workload("other", pod=HOST_PORT)))) == "inconclusive"
+    assert (
+        outcome(updates.rollout(running(HOST_PORT, 1, 2, workload("other", pod=HOST_PORT))))
+        == "inconclusive"
+    )
 
 
 @pytest.mark.parametrize(("limit", "expected"), [(4, Verdict.NOT_EVALUATED), (5, Verdict.PASSED)])
-def test_an_update_that_stops_a_pod_first_is_no_pass_under_a_full_quota(limit: int, expected: Verdict) -> None:
-    metadata, status = {"name": "pods", "namespace": "shop"}, {"hard": {"pods": limit}, "used": {"pods": 4}}
+def test_an_update_that_stops_a_pod_first_is_no_pass_under_a_full_quota(
+    limit: int, expected: Verdict
+) -> None:
+    metadata, status = (
+        {"name": "pods", "namespace": "shop"},
+        {"hard": {"pods": limit}, "used": {"pods": 4}},
+    )
     quota = {"apiVersion": "v1", "kind": "ResourceQuota", "metadata": metadata, "status": status}
-    assert [finding.verdict for finding in updates.rollout(having(running({}, 4), quota))] == [expected]
+    assert [finding.verdict for finding in updates.rollout(having(running({}, 4), quota))] == [
+        expected
+    ]
 
 
 def test_an_autoscaler_can_resolve_a_conflict() -> None:
@@ -102,8 +138,14 @@ def test_one_pod_for_each_node(pod: Object, replicas: int, size: int, expected: 
 
 def test_anti_affinity_and_a_constraint_exclude_each_other() -> None:
     """Zones of four, four and one nodes: the small zone must get the next pod, and has no free node."""
-    subject = running({"affinity": anti(HOST), "topologySpreadConstraints": [constraint(ZONE)]}, 5, 12)
-    subject.nodes = [node for node in subject.nodes if node["metadata"]["name"] not in {"node-5", "node-8", "node-11"}]
+    subject = running(
+        {"affinity": anti(HOST), "topologySpreadConstraints": [constraint(ZONE)]}, 5, 12
+    )
+    subject.nodes = [
+        node
+        for node in subject.nodes
+        if node["metadata"]["name"] not in {"node-5", "node-8", "node-11"}
+    ]
     assert "constraints-conflict:zone" in codes(spread.replaceable(subject))
 
 
@@ -123,8 +165,14 @@ def test_a_zonal_volume_and_a_constraint_over_nodes_exclude_each_other() -> None
 )
 def test_a_replica_that_cannot_leave_is_named(pod: Object, skipped: str) -> None:
     subject = web(pod, replicas=2)
-    results = list(spread.replaceable(inventory(subject, nodes=nodes(6), pods=pods(subject, "node-0", "node-0"))))
-    assert f"{subject} over {skipped}" in [r.subject for r in results if r.verdict is Verdict.NOT_EVALUATED]
+    results = list(
+        spread.replaceable(
+            inventory(subject, nodes=nodes(6), pods=pods(subject, "node-0", "node-0"))
+        )
+    )
+    assert f"{subject} over {skipped}" in [
+        r.subject for r in results if r.verdict is Verdict.NOT_EVALUATED
+    ]
     assert any(result.is_passed for result in results) is (skipped == "zones")
 
 
@@ -139,7 +187,9 @@ def test_a_replica_that_cannot_leave_is_named(pod: Object, skipped: str) -> None
 )
 def test_a_rule_that_other_pods_decide_is_inconclusive(pod: Object, other: Object) -> None:
     assert outcome(spread.replaceable(running(pod, 2, 9))) == "passed"
-    assert outcome(spread.replaceable(running(pod, 2, 9, workload("x", pod=other)))) == "inconclusive"
+    assert (
+        outcome(spread.replaceable(running(pod, 2, 9, workload("x", pod=other)))) == "inconclusive"
+    )
 
 
 def test_too_many_placements_are_no_pass(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -149,7 +199,11 @@ def test_too_many_placements_are_no_pass(monkeypatch: pytest.MonkeyPatch) -> Non
 
 @pytest.mark.parametrize(
     ("existing", "replicas", "required"),
-    [([], 3, {HOST, ZONE}), ([], 18, {ZONE}), ([constraint(HOST, nodeTaintsPolicy="Ignore")], 18, {HOST})],
+    [
+        ([], 3, {HOST, ZONE}),
+        ([], 18, {ZONE}),
+        ([constraint(HOST, nodeTaintsPolicy="Ignore")], 18, {HOST}),
+    ],
 )
 def test_the_patch_spreads_the_pods_and_blocks_no_drain(
     existing: list[Object], replicas: int, required: set[str]
@@ -160,7 +214,9 @@ def test_the_patch_spreads_the_pods_and_blocks_no_drain(
     assert fix
     pod = fix.changes[0].body["spec"]["template"]["spec"]
     constraints = pod["topologySpreadConstraints"]
-    assert {c["topologyKey"] for c in constraints if c["whenUnsatisfiable"] == "DoNotSchedule"} == required
+    assert {
+        c["topologyKey"] for c in constraints if c["whenUnsatisfiable"] == "DoNotSchedule"
+    } == required
     for failure in bad(spread.spread_constraints(subject)):
         key = ZONE if failure.code.endswith(":zone") else HOST
         assert ("whenUnsatisfiable: DoNotSchedule" in failure.remedy) is (key in required)
@@ -179,13 +235,19 @@ def results_of(
         totals: Counter[int] = Counter()
         for other in up:
             totals[domain[other]] += counts[other]
-        return totals[domain[node]] + 1 - min(totals.values()) <= skew if skew else not totals[domain[node]]
+        return (
+            totals[domain[node]] + 1 - min(totals.values()) <= skew
+            if skew
+            else not totals[domain[node]]
+        )
 
     allowed = [node for node in up if pending and all(allows(node, *rule) for rule in rules)]
     if not allowed:
         yield not pending
     for node in allowed:
-        yield from results_of(zones, rules, [n + (i == node) for i, n in enumerate(counts)], up, pending - 1)
+        yield from results_of(
+            zones, rules, [n + (i == node) for i, n in enumerate(counts)], up, pending - 1
+        )
 
 
 @pytest.mark.parametrize("seed", range(150))
@@ -193,13 +255,22 @@ def test_the_search_agrees_with_trying_every_node(seed: int) -> None:
     """Leaving out interchangeable nodes changes no result."""
     rng = random.Random(seed)  # noqa: S311 - reproducible
     zones = [0, 1, *rng.choices(range(3), k=rng.randint(1, 6))]
-    rules = rng.sample([(HOST, rng.choice((0, 1, 1, 2))), (ZONE, rng.choice((1, 1, 2)))], rng.choice((1, 2, 2)))
+    rules = rng.sample(
+        [(HOST, rng.choice((0, 1, 1, 2))), (ZONE, rng.choice((1, 1, 2)))], rng.choice((1, 2, 2))
+    )
     replicas = rng.randint(2, min(5, len(zones)))
     places = (
-        rng.sample(range(len(zones)), replicas) if (HOST, 0) in rules else rng.choices(range(len(zones)), k=replicas)
+        rng.sample(range(len(zones)), replicas)
+        if (HOST, 0) in rules
+        else rng.choices(range(len(zones)), k=replicas)
     )
     constraints = [constraint(key, maxSkew=skew) for key, skew in rules if skew]
-    subject = web({"topologySpreadConstraints": constraints, "affinity": anti(HOST) if (HOST, 0) in rules else {}})
+    subject = web(
+        {
+            "topologySpreadConstraints": constraints,
+            "affinity": anti(HOST) if (HOST, 0) in rules else {},
+        }
+    )
     cluster_nodes, own = nodes(len(zones)), pods(subject, *(f"node-{place}" for place in places))
     for node, zone in zip(cluster_nodes, zones, strict=True):
         node["metadata"]["labels"][ZONE] = f"zone-{zone}"
@@ -210,7 +281,9 @@ def test_the_search_agrees_with_trying_every_node(seed: int) -> None:
         for lost in set(domains):
             up = [node for node, domain in enumerate(domains) if domain != lost]
             counts = [places.count(node) for node in range(len(zones))]
-            results.append(set(results_of(zones, rules, counts, up, sum(place not in up for place in places))))
+            results.append(
+                set(results_of(zones, rules, counts, up, sum(place not in up for place in places)))
+            )
         found = [o for o in obstacles if o.key == key and o.event.startswith("while")]
         assert bool(found) is any(False in result for result in results)
         assert any(o.certain for o in found) is ({False} in results)

@@ -10,21 +10,39 @@ from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.rules.judge import Judge
 from pytest_k8sha.rules.workloads import spread
 from pytest_k8sha.rules.workloads.model import CONTROL_PLANE, HOST, ZONE
-from tests.unit.workload_sample import bad, budget, inventory, nodes, pods, thing, verdicts, workload
+from tests.unit.workload_sample import (
+    bad,
+    budget,
+    inventory,
+    nodes,
+    pods,
+    thing,
+    verdicts,
+    workload,
+)
 
 MINE = {"matchLabels": {"app": "web"}}
 OTHERS = {"matchLabels": {"app": "x"}}
 
 
 def constraint(key: str, **more: Any) -> dict[str, Any]:
-    base = {"topologyKey": key, "maxSkew": 1, "whenUnsatisfiable": "DoNotSchedule", "labelSelector": MINE}
+    base = {
+        "topologyKey": key,
+        "maxSkew": 1,
+        "whenUnsatisfiable": "DoNotSchedule",
+        "labelSelector": MINE,
+    }
     return {**base, "nodeTaintsPolicy": "Honor", **more}
 
 
 def anti(key: str, how: str = "required", selector: Any = MINE) -> dict[str, Any]:
     term = {"topologyKey": key, "labelSelector": selector}
     name = f"{how}DuringSchedulingIgnoredDuringExecution"
-    return {"podAntiAffinity": {name: [term if how == "required" else {"weight": 1, "podAffinityTerm": term}]}}
+    return {
+        "podAntiAffinity": {
+            name: [term if how == "required" else {"weight": 1, "podAffinityTerm": term}]
+        }
+    }
 
 
 @pytest.mark.parametrize(
@@ -32,7 +50,12 @@ def anti(key: str, how: str = "required", selector: Any = MINE) -> dict[str, Any
     [
         ({}, False, False, "missing-spread-constraint"),
         ({"topologySpreadConstraints": [constraint(HOST), constraint(ZONE)]}, True, True, ""),
-        ({"topologySpreadConstraints": [constraint(HOST)]}, True, False, "missing-spread-constraint"),
+        (
+            {"topologySpreadConstraints": [constraint(HOST)]},
+            True,
+            False,
+            "missing-spread-constraint",
+        ),
         (
             {"topologySpreadConstraints": [constraint(HOST, whenUnsatisfiable="ScheduleAnyway")]},
             False,
@@ -40,12 +63,27 @@ def anti(key: str, how: str = "required", selector: Any = MINE) -> dict[str, Any
             "spread-not-enforced",
         ),
         (
-            {"topologySpreadConstraints": [constraint(HOST, maxSkew=3), constraint(ZONE, maxSkew=3)]},
+            {
+                "topologySpreadConstraints": [
+                    constraint(HOST, maxSkew=3),
+                    constraint(ZONE, maxSkew=3),
+                ]
+            },
             False,
             False,
             "spread-not-enforced",
         ),
-        ({"topologySpreadConstraints": [constraint(HOST, maxSkew=3), constraint(ZONE, maxSkew=2)]}, True, True, ""),
+        (
+            {
+                "topologySpreadConstraints": [
+                    constraint(HOST, maxSkew=3),
+                    constraint(ZONE, maxSkew=2),
+                ]
+            },
+            True,
+            True,
+            "",
+        ),
         ({"affinity": anti(ZONE)}, True, True, ""),
         (
             {"topologySpreadConstraints": [constraint(HOST, labelSelector=OTHERS)]},
@@ -74,7 +112,9 @@ def test_only_a_binding_wish_about_its_own_pods_counts(
 
 
 @pytest.mark.parametrize(("places", "ok"), [((0, 1, 2), None), ((0, 3, 6), False)])
-def test_required_over_nodes_and_preferred_over_zones(places: tuple[int, ...], ok: bool | None) -> None:
+def test_required_over_nodes_and_preferred_over_zones(
+    places: tuple[int, ...], ok: bool | None
+) -> None:
     """That is a note while the replicas run in several zones, and a failure over zones alone once they do not."""
     affinity = anti(HOST)["podAntiAffinity"] | anti(ZONE, "preferred")["podAntiAffinity"]
     web = workload(pod={"affinity": {"podAntiAffinity": affinity}})
@@ -117,7 +157,9 @@ def test_a_lost_zone_must_not_count_as_empty() -> None:
     del keep["nodeTaintsPolicy"]
     soft = {**keep, "whenUnsatisfiable": "ScheduleAnyway"}
     for constraints, ok in (([keep], False), ([soft], True), ([constraint(ZONE)], True)):
-        seen = list(spread.replaceable(inventory(workload(pod={"topologySpreadConstraints": constraints}))))
+        seen = list(
+            spread.replaceable(inventory(workload(pod={"topologySpreadConstraints": constraints})))
+        )
         assert [one.ok for one in seen] == [ok]
 
 
@@ -125,7 +167,9 @@ def test_required_anti_affinity_needs_one_place_more() -> None:
     """Three replicas on three nodes cannot be replaced; on four they can."""
     found = workload(pod={"affinity": anti(HOST)})
     assert [one.ok for one in spread.replaceable(inventory(found))] == [False]
-    assert [one.ok for one in spread.replaceable(inventory(found, nodes=nodes(4, zones=4)))] == [True]
+    assert [one.ok for one in spread.replaceable(inventory(found, nodes=nodes(4, zones=4)))] == [
+        True
+    ]
 
 
 def test_a_node_that_refuses_its_pods_is_no_place_for_a_replacement() -> None:
@@ -139,7 +183,9 @@ def test_a_node_that_refuses_its_pods_is_no_place_for_a_replacement() -> None:
     assert [one.ok for one in spread.replaceable(inventory(tolerant, nodes=four))] == [True]
     admitted = pods(made, "node-0")
     admitted[0]["spec"]["tolerations"] = tolerations
-    assert [one.ok for one in spread.replaceable(inventory(made, nodes=four, pods=admitted))] == [True]
+    assert [one.ok for one in spread.replaceable(inventory(made, nodes=four, pods=admitted))] == [
+        True
+    ]
 
 
 def test_placement_counts_ready_pods_where_they_are() -> None:
@@ -188,7 +234,9 @@ def test_a_cordoned_node_is_still_in_its_zone() -> None:
     web, four = workload(replicas=2), nodes(4, zones=2)
     found = inventory(web, nodes=four[1:], resting=four[:1], pods=pods(web, "node-0", "node-2"))
     assert verdicts(spread.placement(found))["Deployment shop/web over zones"] is False
-    assert [one.subject for one in bad(spread.losses(found))] == ["Deployment shop/web without zone zone-0"]
+    assert [one.subject for one in bad(spread.losses(found))] == [
+        "Deployment shop/web without zone zone-0"
+    ]
 
 
 def test_a_zone_that_is_down_is_still_a_zone() -> None:
@@ -196,7 +244,9 @@ def test_a_zone_that_is_down_is_still_a_zone() -> None:
     web, four = workload(replicas=2), nodes(4, zones=2)
     found = inventory(web, nodes=four[::2], resting=four[1::2], pods=pods(web, "node-0", "node-2"))
     assert verdicts(spread.placement(found))["Deployment shop/web over zones"] is False
-    assert [one.subject for one in bad(spread.losses(found))] == ["Deployment shop/web without zone zone-0"]
+    assert [one.subject for one in bad(spread.losses(found))] == [
+        "Deployment shop/web without zone zone-0"
+    ]
 
 
 @pytest.mark.parametrize(
@@ -214,7 +264,10 @@ def test_a_node_without_a_zone_is_no_zone_of_its_own(
     web, four = workload(replicas=len(places)), nodes(4)
     del four[3]["metadata"]["labels"][ZONE]
     found = inventory(web, nodes=four, pods=pods(web, *places))
-    for seen, ok in ((list(spread.placement(found))[1], over), (list(spread.losses(found))[1], without)):
+    for seen, ok in (
+        (list(spread.placement(found))[1], over),
+        (list(spread.losses(found))[1], without),
+    ):
         assert seen.ok is ok
         judge = Judge()
         judge.add([seen])

@@ -25,14 +25,28 @@ CLAIM = {"persistentVolumeClaim": {"claimName": "files"}}
 
 
 def running(
-    image: str, *ports: int, volume: dict[str, Any] | None = None, path: str = "/data", **fields: Any
+    image: str,
+    *ports: int,
+    volume: dict[str, Any] | None = None,
+    path: str = "/data",
+    **fields: Any,
 ) -> Workload:
-    container = {"name": "main", "image": image, "ports": [{"containerPort": port} for port in ports], **fields}
+    container = {
+        "name": "main",
+        "image": image,
+        "ports": [{"containerPort": port} for port in ports],
+        **fields,
+    }
     pod: dict[str, Any] = {"containers": [container]}
     if volume:
-        container["volumeMounts"], pod["volumes"] = [{"name": "v", "mountPath": path}], [{"name": "v", **volume}]
+        container["volumeMounts"], pod["volumes"] = (
+            [{"name": "v", "mountPath": path}],
+            [{"name": "v", **volume}],
+        )
     metadata = {"name": "web", "namespace": "shop"}
-    return Workload({"kind": "Deployment", "metadata": metadata, "spec": {"template": {"spec": pod}}})
+    return Workload(
+        {"kind": "Deployment", "metadata": metadata, "spec": {"template": {"spec": pod}}}
+    )
 
 
 @pytest.mark.parametrize(
@@ -49,10 +63,22 @@ def running(
         (running("postgres:17", command=["psql"]), False, False),
         (running("strimzi/kafka:4", 8083), False, False),
         (running("prometheus:3", 9090, volume=CLAIM), False, True),
-        (running("grafana:13", 3000, volume={"emptyDir": {}}, path="/var/lib/grafana"), False, True),
+        (
+            running("grafana:13", 3000, volume={"emptyDir": {}}, path="/var/lib/grafana"),
+            False,
+            True,
+        ),
         (running("web:1", 8080, volume={"emptyDir": {}}, path="/tmp"), False, False),  # noqa: S108
         (running("web:1", 8080, volume={"emptyDir": {}}, path="/var/lib/web/cache"), False, False),
-        (running("web:1", 8080, volume={"persistentVolumeClaim": {"claimName": "a", "readOnly": True}}), False, False),
+        (
+            running(
+                "web:1",
+                8080,
+                volume={"persistentVolumeClaim": {"claimName": "a", "readOnly": True}},
+            ),
+            False,
+            False,
+        ),
     ],
 )
 def test_databases_and_other_data(subject: Workload, database: bool, data: bool) -> None:
@@ -75,29 +101,50 @@ NO_SECOND_REPLICA = {
 @pytest.mark.parametrize("subject", NO_SECOND_REPLICA.values(), ids=NO_SECOND_REPLICA.keys())
 def test_data_needs_a_decision_instead_of_replicas(subject: Workload, scaled: bool) -> None:
     """No rule names a replica count, and there is no patch."""
-    scaler = thing("HorizontalPodAutoscaler", scaleTargetRef={"kind": subject.kind, "name": "web"}, maxReplicas=5)
+    scaler = thing(
+        "HorizontalPodAutoscaler",
+        scaleTargetRef={"kind": subject.kind, "name": "web"},
+        maxReplicas=5,
+    )
     objects = cluster(subject, budget(minAvailable=1), *[scaler] * scaled)
-    findings = [*references.replicas(objects, 2), *references.replicas(objects, 3), *updates.rollout(objects)]
+    findings = [
+        *references.replicas(objects, 2),
+        *references.replicas(objects, 3),
+        *updates.rollout(objects),
+    ]
     findings += budgets.satisfiable(objects)
     remedies = [
-        f.remedy for f in bad([*findings, *spread.losses(objects), *autoscalers.autoscalers(objects, real=False)])
+        f.remedy
+        for f in bad(
+            [*findings, *spread.losses(objects), *autoscalers.autoscalers(objects, real=False)]
+        )
     ]
     assert len(remedies) >= 4
-    assert all("decide" in remedy and not re.search(r"[Rr]eplicas: \d|\d replicas", remedy) for remedy in remedies)
+    assert all(
+        "decide" in remedy and not re.search(r"[Rr]eplicas: \d|\d replicas", remedy)
+        for remedy in remedies
+    )
     assert fixes(references.check_two_replicas, objects) == [None]
 
 
 @pytest.mark.parametrize(
-    ("name", "patched"), [("web", True), ("ingress-nginx-controller", True), ("billing-operator", False)]
+    ("name", "patched"),
+    [("web", True), ("ingress-nginx-controller", True), ("billing-operator", False)],
 )
 def test_a_controller_is_scaled_only_if_it_is_made_for_that(name: str, patched: bool) -> None:
     subject = web(replicas=1)
     subject.obj["metadata"]["name"] = name
-    assert [fix is not None for fix in fixes(references.check_two_replicas, cluster(subject))] == [patched]
+    assert [fix is not None for fix in fixes(references.check_two_replicas, cluster(subject))] == [
+        patched
+    ]
 
 
 @pytest.mark.parametrize(
-    "container", [{"image": "dex:v2", "command": ["/shared/argocd-dex", "rundex"]}, {"image": "kube-state-metrics:v2"}]
+    "container",
+    [
+        {"image": "dex:v2", "command": ["/shared/argocd-dex", "rundex"]},
+        {"image": "kube-state-metrics:v2"},
+    ],
 )
 def test_a_known_singleton_needs_no_second_replica(container: dict[str, Any]) -> None:
     assert not bad(references.replicas(cluster(web(container=container, replicas=1)), 2))

@@ -19,11 +19,20 @@ Object = dict[str, Any]
 CA = base64.b64encode(Authority.create("webhooks").pair.cert.encode()).decode()
 
 
-def webhook(name: str, *namespaces: str, resource: str = "pods", group: str = "", **more: Any) -> Object:
+def webhook(
+    name: str, *namespaces: str, resource: str = "pods", group: str = "", **more: Any
+) -> Object:
     """A webhook that Service NAME/NAME serves, for a resource in the given namespaces or in all."""
-    rule = {"apiGroups": [group], "apiVersions": ["v1"], "operations": ["*"], "resources": [resource]}
+    rule = {
+        "apiGroups": [group],
+        "apiVersions": ["v1"],
+        "operations": ["*"],
+        "resources": [resource],
+    }
     service = {"namespace": name, "name": name, **more.pop("service", {})}
-    selector = [{"key": webhooks.NAME_LABEL, "operator": "In", "values": namespaces}] if namespaces else []
+    selector = (
+        [{"key": webhooks.NAME_LABEL, "operator": "In", "values": namespaces}] if namespaces else []
+    )
     return {
         "name": name,
         "rules": [rule],
@@ -35,7 +44,12 @@ def webhook(name: str, *namespaces: str, resource: str = "pods", group: str = ""
 
 def pod(namespace: str, node: str, owner: str = "ReplicaSet") -> Object:
     owners = [{"kind": owner, "name": namespace, "uid": namespace, "controller": True}]
-    meta = {"name": node, "namespace": namespace, "labels": {"app": namespace}, "ownerReferences": owners}
+    meta = {
+        "name": node,
+        "namespace": namespace,
+        "labels": {"app": namespace},
+        "ownerReferences": owners,
+    }
     status = {"phase": "Running", "conditions": [{"type": "Ready", "status": "True"}]}
     return {
         "metadata": meta,
@@ -44,11 +58,15 @@ def pod(namespace: str, node: str, owner: str = "ReplicaSet") -> Object:
     }
 
 
-def findings(*hooks: Object, namespaces: tuple[str, ...] = (), owner: str = "ReplicaSet", **spec: Any) -> list[str]:
+def findings(
+    *hooks: Object, namespaces: tuple[str, ...] = (), owner: str = "ReplicaSet", **spec: Any
+) -> list[str]:
     """``WEBHOOK CODE`` for each failed result, with ``?`` as the code of an inconclusive one."""
     names = [hook["name"] for hook in hooks]
     objects = {
-        "MutatingWebhookConfiguration": [{"metadata": {"name": hook["name"]}, "webhooks": [hook]} for hook in hooks],
+        "MutatingWebhookConfiguration": [
+            {"metadata": {"name": hook["name"]}, "webhooks": [hook]} for hook in hooks
+        ],
         "Service": [
             {
                 "metadata": {"namespace": n, "name": n},
@@ -59,11 +77,17 @@ def findings(*hooks: Object, namespaces: tuple[str, ...] = (), owner: str = "Rep
         "Pod": [pod(n, node, owner) for n in (*names, "shop", "kube-system") for node in "12"],
         "Node": [{"metadata": {"name": "1"}}],
     }
-    cluster: Any = SimpleNamespace(snapshot=SimpleNamespace(list=lambda _, kind, *__: objects.get(kind, [])))
+    cluster: Any = SimpleNamespace(
+        snapshot=SimpleNamespace(list=lambda _, kind, *__: objects.get(kind, []))
+    )
     results = [
-        result for result in webhook_configuration.results(cluster, namespaces) if result.ok is False or result.open
+        result
+        for result in webhook_configuration.results(cluster, namespaces)
+        if result.ok is False or result.open
     ]
-    return [f"{result.subject.split()[1].partition('/')[0]} {result.code or '?'}" for result in results]
+    return [
+        f"{result.subject.split()[1].partition('/')[0]} {result.code or '?'}" for result in results
+    ]
 
 
 def conditions(expression: str) -> list[Object]:
@@ -82,8 +106,15 @@ def test_a_chain_is_not_a_cycle() -> None:
     """One webhook that fails open, or excludes the next one's pods, lets all of them start."""
     assert findings(webhook("a", "b"), webhook("b", "shop")) == []
     assert findings(webhook("a", "b"), webhook("b", "a", failurePolicy="Ignore")) == []
-    assert findings(webhook("a", "b"), webhook("b", "a", objectSelector={"matchLabels": {"inject": "yes"}})) == []
-    assert findings(webhook("a", "b"), webhook("b", "a", matchConditions=conditions("size(object) > 1"))) == ["b ?"]
+    assert (
+        findings(
+            webhook("a", "b"), webhook("b", "a", objectSelector={"matchLabels": {"inject": "yes"}})
+        )
+        == []
+    )
+    assert findings(
+        webhook("a", "b"), webhook("b", "a", matchConditions=conditions("size(object) > 1"))
+    ) == ["b ?"]
 
 
 OUTSIDE_SYSTEM = conditions("!(request.namespace in ['a', 'kube-system'])")
@@ -102,8 +133,16 @@ NOT_KUBELETS = conditions("!('system:nodes' in request.userInfo.groups)")
         (webhook("a", "shop", ca="Cg=="), "malformed-ca-bundle"),
         (webhook("a"), "blocks-own-pods blocks-system-pods"),
         (webhook("a", matchConditions=OUTSIDE_SYSTEM), ""),
-        (webhook("a", "a", matchConditions=conditions("authorizer.path('/').check('get').allowed()")), "?"),
-        (webhook("a", resource="*", group="*"), "blocks-own-pods blocks-system-pods blocks-leases blocks-nodes"),
+        (
+            webhook(
+                "a", "a", matchConditions=conditions("authorizer.path('/').check('get').allowed()")
+            ),
+            "?",
+        ),
+        (
+            webhook("a", resource="*", group="*"),
+            "blocks-own-pods blocks-system-pods blocks-leases blocks-nodes",
+        ),
         (webhook("a", "shop", resource="*", group="*"), "blocks-nodes"),
         (webhook("a", resource="*", group="example.com"), ""),
         (webhook("a", "a", resource="pods/binding"), "blocks-own-pods"),
@@ -114,7 +153,10 @@ NOT_KUBELETS = conditions("!('system:nodes' in request.userInfo.groups)")
         (webhook("a", resource="nodes/status"), "blocks-nodes"),
         (webhook("a", resource="nodes/status", matchConditions=NOT_KUBELETS), ""),
         (webhook("a", resource="*", group="*", failurePolicy="Ignore", timeoutSeconds=3), ""),
-        (webhook("a", resource="*", group="*", failurePolicy="Ignore"), "timeout-exceeds-lease-deadline"),
+        (
+            webhook("a", resource="*", group="*", failurePolicy="Ignore"),
+            "timeout-exceeds-lease-deadline",
+        ),
     ],
 )
 def test_each_fault_of_a_configuration_has_its_code(hook: Object, codes: str) -> None:
@@ -132,14 +174,18 @@ def test_an_expired_ca_fails(monkeypatch: pytest.MonkeyPatch) -> None:
 def test_a_service_needs_endpoints_but_not_pods() -> None:
     """An ExternalName Service has neither, and works."""
     assert findings(webhook("a", "shop"), selector=None) == ["a no-ready-endpoints"]
-    assert findings(webhook("a", "shop"), ports=[{"port": 443, "targetPort": "tls"}]) == ["a missing-target-port"]
+    assert findings(webhook("a", "shop"), ports=[{"port": 443, "targetPort": "tls"}]) == [
+        "a missing-target-port"
+    ]
     assert findings(webhook("a", ca=""), selector=None, type="ExternalName") == []
 
 
 def test_timeouts_add_up_only_for_one_request() -> None:
     """Webhooks that fail open still fail a request that they delay beyond its deadline."""
     first = webhook("a", "shop", failurePolicy="Ignore", timeoutSeconds=30)
-    assert findings(first, webhook("b", "shop", failurePolicy="Ignore")) == ["a timeouts-exceed-request-deadline"]
+    assert findings(first, webhook("b", "shop", failurePolicy="Ignore")) == [
+        "a timeouts-exceed-request-deadline"
+    ]
     assert findings(first, webhook("b", "a", failurePolicy="Ignore")) == []
 
 
@@ -159,4 +205,7 @@ def test_timeouts_add_up_only_for_one_request() -> None:
 )
 def test_what_is_not_known_stays_unknown(expression: str, result: bool | None) -> None:
     """Unless the other operand decides, as in CEL."""
-    assert match_conditions.evaluate(expression, {"object": Partial(labels={"app": "a && !b"})}) is result
+    assert (
+        match_conditions.evaluate(expression, {"object": Partial(labels={"app": "a && !b"})})
+        is result
+    )

@@ -17,7 +17,12 @@ WEB = workload()
 def hook(*places: str, home: dict[str, str] | None = None, **webhook: Any) -> Hook:
     """A webhook that pods on the given nodes answer for."""
     space = {"metadata": {"name": "shop", "labels": home or {}}}
-    rule = {"apiGroups": [""], "apiVersions": ["v1"], "operations": ["CREATE"], "resources": ["pods"]}
+    rule = {
+        "apiGroups": [""],
+        "apiVersions": ["v1"],
+        "operations": ["CREATE"],
+        "resources": ["pods"],
+    }
     body = {"name": "pods.example.com", "rules": [rule], **webhook}
     return Hook("gate", body, tuple(pods(WEB, *places)), space, service())
 
@@ -43,9 +48,23 @@ def test_a_webhook_may_shut_itself_out() -> None:
     """By rule, namespace and object: only one that a new pod of its own comes before does."""
     two = ("node-0", "node-1")
     assert verdicts(hook(*two)) == [True, False]
-    assert verdicts(hook(*two, rules=[{"apiGroups": ["apps"], "resources": ["*"], "operations": ["*"]}])) == [True] * 2
-    assert verdicts(hook(*two, rules=[{"apiGroups": ["*"], "resources": ["*/*"], "operations": ["*"]}]))[1] is False
-    named = {"matchExpressions": [{"key": "kubernetes.io/metadata.name", "operator": "NotIn", "values": ["shop"]}]}
+    assert (
+        verdicts(
+            hook(*two, rules=[{"apiGroups": ["apps"], "resources": ["*"], "operations": ["*"]}])
+        )
+        == [True] * 2
+    )
+    assert (
+        verdicts(
+            hook(*two, rules=[{"apiGroups": ["*"], "resources": ["*/*"], "operations": ["*"]}])
+        )[1]
+        is False
+    )
+    named = {
+        "matchExpressions": [
+            {"key": "kubernetes.io/metadata.name", "operator": "NotIn", "values": ["shop"]}
+        ]
+    }
     assert verdicts(hook(*two, namespaceSelector=named)) == [True, True]
     assert verdicts(hook(*two, objectSelector={"matchLabels": {"app": "other"}})) == [True, True]
     assert verdicts(hook(*two, objectSelector={"matchLabels": {"app": "web"}})) == [True, False]
@@ -54,7 +73,10 @@ def test_a_webhook_may_shut_itself_out() -> None:
 def test_one_webhook_may_keep_the_pods_of_another_out() -> None:
     """By the namespace where the other one is at home."""
     own = {"namespaceSelector": {"matchLabels": {"team": "gate"}}}
-    gate, other = hook("node-0", home={"team": "gate"}, **own), hook("node-0", home={"team": "web"}, **own)
+    gate, other = (
+        hook("node-0", home={"team": "gate"}, **own),
+        hook("node-0", home={"team": "web"}, **own),
+    )
     assert gate.judges_pods_of(gate)
     assert other.judges_pods_of(gate)
     assert not gate.judges_pods_of(other)
@@ -72,4 +94,6 @@ def test_webhooks_of_a_provider_are_its_own_matter() -> None:
     cluster: Any = SimpleNamespace(snapshot=SimpleNamespace(list=look))
     with pytest.raises(NotEvaluated):
         read(cluster)
-    assert [found.place for found in read(cluster, ["gmp-system"])] == ["Service gmp-system/gmp-operator"]
+    assert [found.place for found in read(cluster, ["gmp-system"])] == [
+        "Service gmp-system/gmp-operator"
+    ]

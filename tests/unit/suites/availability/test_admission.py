@@ -23,8 +23,19 @@ PODS = pods(workload(), "node-0")
 
 
 def hook(resource: str, operation: str, name: str = "a", **webhook: Any) -> Hook:
-    rule = {"apiGroups": [""], "apiVersions": ["v1"], "operations": [operation], "resources": [resource]}
-    return Hook(name, {"name": f"{name}.example.com", "rules": [rule], **webhook}, (), SPACES["shop"], service())
+    rule = {
+        "apiGroups": [""],
+        "apiVersions": ["v1"],
+        "operations": [operation],
+        "resources": [resource],
+    }
+    return Hook(
+        name,
+        {"name": f"{name}.example.com", "rules": [rule], **webhook},
+        (),
+        SPACES["shop"],
+        service(),
+    )
 
 
 def written(one: Hook) -> Write | None:
@@ -44,8 +55,14 @@ def test_what_is_there_is_changed() -> None:
         assert found is not None
         assert (found.method, found.path) == ("PATCH", "/api/v1/namespaces/shop/configmaps/prices")
     assert written(hook("pods", "UPDATE")) is None
-    assert written(hook("configmaps", "UPDATE", objectSelector={"matchLabels": {"judged": "yes"}})) is None
-    assert written(hook("configmaps", "UPDATE", namespaceSelector={"matchLabels": {"team": "bank"}})) is None
+    assert (
+        written(hook("configmaps", "UPDATE", objectSelector={"matchLabels": {"judged": "yes"}}))
+        is None
+    )
+    assert (
+        written(hook("configmaps", "UPDATE", namespaceSelector={"matchLabels": {"team": "bank"}}))
+        is None
+    )
 
 
 def test_what_judges_new_objects_gets_a_copy() -> None:

@@ -39,8 +39,13 @@ class Answered(Traffic):
 
     def _seen(self, front: ServiceFrontend) -> Probe:
         probe = availability(target(front), objective=self._threshold.objective_text)
-        outcomes = [Outcome.ERROR if self.fails and k % self.fails == 1 else Outcome.OK for k in range(self.requests)]
-        samples = [Sample(k, k / 20, k / 20, k / 20 + 0.01, outcome) for k, outcome in enumerate(outcomes)]
+        outcomes = [
+            Outcome.ERROR if self.fails and k % self.fails == 1 else Outcome.OK
+            for k in range(self.requests)
+        ]
+        samples = [
+            Sample(k, k / 20, k / 20, k / 20 + 0.01, outcome) for k, outcome in enumerate(outcomes)
+        ]
         probe.samples = lambda: samples  # type: ignore[method-assign]
         return probe
 
@@ -58,9 +63,12 @@ def door(name: str = "web", app: str = "web", **spec: Any) -> dict[str, Any]:
 
 @pytest.mark.usefixtures("leaps")
 @pytest.mark.parametrize(
-    ("fails", "verdict"), [(0, Verdict.PASSED), (20, Verdict.PASSED), (3, Verdict.FAILED), (2, Verdict.FAILED)]
+    ("fails", "verdict"),
+    [(0, Verdict.PASSED), (20, Verdict.PASSED), (3, Verdict.FAILED), (2, Verdict.FAILED)],
 )
-def test_nine_of_ten_requests_are_answered(fails: int, verdict: Verdict, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_nine_of_ten_requests_are_answered(
+    fails: int, verdict: Verdict, monkeypatch: pytest.MonkeyPatch
+) -> None:
     """One broken replica in two or three is found; one request in twenty is borne."""
     monkeypatch.setattr(Answered, "fails", fails)
     monkeypatch.setattr(baseline, "Traffic", Answered)
@@ -70,26 +78,37 @@ def test_nine_of_ten_requests_are_answered(fails: int, verdict: Verdict, monkeyp
 
 
 @pytest.mark.usefixtures("leaps")
-@pytest.mark.parametrize(("lost", "threshold"), [(1, "availability >= 99.9%"), (12, "availability >= 90%")])
-def test_a_blip_at_first_is_no_verdict(lost: int, threshold: str, monkeypatch: pytest.MonkeyPatch) -> None:
+@pytest.mark.parametrize(
+    ("lost", "threshold"), [(1, "availability >= 99.9%"), (12, "availability >= 90%")]
+)
+def test_a_blip_at_first_is_no_verdict(
+    lost: int, threshold: str, monkeypatch: pytest.MonkeyPatch
+) -> None:
     """Of the first 110 requests it is too many, and of all that there is time for it is not."""
 
     class Growing(Answered):
         def _seen(self, front: ServiceFrontend) -> Probe:
             probe, looks = super()._seen(front), count(1)
             ok = probe.samples()[0]
-            many = [ok._replace(k=k, outcome=Outcome.ERROR if k < lost else Outcome.OK) for k in range(1200)]
+            many = [
+                ok._replace(k=k, outcome=Outcome.ERROR if k < lost else Outcome.OK)
+                for k in range(1200)
+            ]
             probe.samples = lambda: many[: 110 * next(looks)]  # type: ignore[method-assign]
             return probe
 
     monkeypatch.setattr(baseline, "Traffic", Growing)
     judge = Judge()
-    baseline.probe_services(CLUSTER, judge, shop(door()), traffic_thresholds.TrialThreshold(threshold, 60.0, "a test"))
+    baseline.probe_services(
+        CLUSTER, judge, shop(door()), traffic_thresholds.TrialThreshold(threshold, 60.0, "a test")
+    )
     assert judge.conclude()[0] is Verdict.PASSED, judge.findings
 
 
 @pytest.mark.parametrize(("requests", "enough"), [(499, False), (500, True)])
-def test_a_higher_objective_takes_more_requests(requests: int, enough: bool, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_higher_objective_takes_more_requests(
+    requests: int, enough: bool, monkeypatch: pytest.MonkeyPatch
+) -> None:
     """Without an error among few, a replica in fifty may just not have had its turn."""
     monkeypatch.setattr(Answered, "requests", requests)
     threshold = traffic_thresholds.TrialThreshold("availability >= 99%", 60.0, "a test")
@@ -103,7 +122,10 @@ def test_too_few_answers_are_no_pass(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(baseline, "Traffic", Answered)
     judge = Judge()
     baseline.probe_services(
-        CLUSTER, judge, shop(door()), traffic_thresholds.TrialThreshold("availability >= 99.9%", 60.0, "a test")
+        CLUSTER,
+        judge,
+        shop(door()),
+        traffic_thresholds.TrialThreshold("availability >= 99.9%", 60.0, "a test"),
     )
     assert judge.conclude()[0] is Verdict.INCONCLUSIVE
     assert "at least 1000 are needed" in judge.findings[0].seen
@@ -119,10 +141,16 @@ def test_connections_alone_show_no_answer(monkeypatch: pytest.MonkeyPatch) -> No
     assert service_frontends.PATH in judge.findings[0].seen
 
 
-def test_services_without_an_address_or_a_workload_are_named(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_services_without_an_address_or_a_workload_are_named(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
     """Without an address, a workload, or replicas that are wanted: none is a subject, and alone they pass nothing."""
     monkeypatch.setattr(baseline, "Traffic", Answered)
-    left = [service("headless", clusterIP="None"), door("nobody", "nobody"), door("resting", "resting")]
+    left = [
+        service("headless", clusterIP="None"),
+        door("nobody", "nobody"),
+        door("resting", "resting"),
+    ]
     judge = Judge()
     baseline.probe_services(CLUSTER, judge, shop(*left), THRESHOLD)
     assert {f.verdict for f in judge.findings} == {Verdict.NOT_EVALUATED}
@@ -134,9 +162,15 @@ def test_services_without_an_address_or_a_workload_are_named(monkeypatch: pytest
 
 def test_all_pods_have_their_turn() -> None:
     """A Service that keeps this machine at one pod is asked by a twin that does not; any other one as it is."""
-    [plain] = service_frontends.fronts(shop(door(type="NodePort", ports=[{"port": 80, "nodePort": 30080}])))
+    [plain] = service_frontends.fronts(
+        shop(door(type="NodePort", ports=[{"port": 80, "nodePort": 30080}]))
+    )
     assert baseline.without_affinity(plain) is plain
-    kept = door(sessionAffinity="ClientIP", sessionAffinityConfig={}, ports=[{"port": 80, "nodePort": 30080}])
+    kept = door(
+        sessionAffinity="ClientIP",
+        sessionAffinityConfig={},
+        ports=[{"port": 80, "nodePort": 30080}],
+    )
     kept["status"] = {"loadBalancer": {"ingress": [{"ip": "9.9.9.9"}]}}
     [front] = service_frontends.fronts(shop(kept))
     free = baseline.without_affinity(front)
@@ -149,7 +183,9 @@ def test_below_the_ceiling_no_twin_is_made() -> None:
     """A Service that is reached from inside alone stays open, and its finding names the ceiling."""
 
     def refuse(*_: Any) -> None:
-        raise ImpactRefused("POST …/services has the impact disrupt, above the ceiling of east; it was not sent")
+        raise ImpactRefused(
+            "POST …/services has the impact disrupt, above the ceiling of east; it was not sent"
+        )
 
     resource = SimpleNamespace(list=list, create=refuse)
     cluster: Any = SimpleNamespace(resource=lambda *_: resource)

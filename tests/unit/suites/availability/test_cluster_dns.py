@@ -15,7 +15,9 @@ from pytest_k8sha.faults.probes.target import Target
 
 
 @pytest.mark.parametrize("fresh", [False, True])
-def test_a_service_that_moves_is_followed_when_asked(fresh: bool, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_service_that_moves_is_followed_when_asked(
+    fresh: bool, monkeypatch: pytest.MonkeyPatch
+) -> None:
     """Else the first address is kept, so that a slow resolver is not taken for a slow service."""
 
     async def ask() -> list[str]:

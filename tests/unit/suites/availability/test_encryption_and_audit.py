@@ -46,5 +46,9 @@ def test_one_api_server_that_does_not_encrypt_is_found(monkeypatch: pytest.Monke
     cluster: Any = SimpleNamespace(client=store, etcd=store, run=SimpleNamespace(secrets=set()))
     encryption_and_audit.encryption(cluster, judge, "shop")
     verdicts = {f.subject.rpartition("API server ")[2]: f.verdict for f in judge.findings}
-    assert verdicts == {"a:6443": Verdict.PASSED, "b:6443": Verdict.FAILED, "c:6443": Verdict.INCONCLUSIVE}
+    assert verdicts == {
+        "a:6443": Verdict.PASSED,
+        "b:6443": Verdict.FAILED,
+        "c:6443": Verdict.INCONCLUSIVE,
+    }
     assert len(cluster.run.secrets) == 3

@@ -31,7 +31,13 @@ def rehearsed(
         status = answers.get(pod["metadata"]["name"], 404)
         if status != 201:
             causes = [{"reason": "DisruptionBudget", "message": "not now"}]
-            raise ApiError(status, method="POST", path="/eviction", message="not now", details={"causes": causes})
+            raise ApiError(
+                status,
+                method="POST",
+                path="/eviction",
+                message="not now",
+                details={"causes": causes},
+            )
 
     monkeypatch.setattr(eviction, "evict", evict)
     monkeypatch.setattr(eviction, "_refreshed", lambda *_: inventory(WEB, pods=now))
@@ -62,7 +68,9 @@ def test_pods_that_were_replaced_meanwhile(
 def test_a_ready_pod_is_always_tried(monkeypatch: pytest.MonkeyPatch) -> None:
     """Four broken pods may all go; that the budget keeps the last one that serves is seen all the same."""
     here = [*pods(WEB, "a", "b", "c", "d", ready=False), *pods(WEB, "ready")]
-    judge = rehearsed(monkeypatch, {p["metadata"]["name"]: 201 for p in here[:4]} | {"web-ready-0": 429}, [], here)
+    judge = rehearsed(
+        monkeypatch, {p["metadata"]["name"]: 201 for p in here[:4]} | {"web-ready-0": 429}, [], here
+    )
     assert detection.failures(judge) == [("Deployment shop/web", "blocks-eviction")]
     assert "web-ready-0" in judge.findings[0].seen
 
@@ -102,7 +110,9 @@ def test_new_budgets_are_waited_for_together(counted: float, verdict: Verdict) -
 
     def request(*_: Any, **__: Any) -> None:
         if not begun.passed:
-            raise ApiError(429, method="POST", path="/eviction", message="Cannot evict pod", details=details)
+            raise ApiError(
+                429, method="POST", path="/eviction", message="Cannot evict pod", details=details
+            )
 
     many = [workload(f"web-{number}") for number in range(4)]
     there = [pod for one in many for pod in pods(one, "node-0")]

@@ -113,21 +113,33 @@ def standing(name: str) -> dict[str, Any]:
     ],
 )
 def test_each_pod_behind_a_service_has_its_turn(
-    count: int, back: bool, taken: list[str], verdicts: list[Verdict], monkeypatch: pytest.MonkeyPatch
+    count: int,
+    back: bool,
+    taken: list[str],
+    verdicts: list[Verdict],
+    monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     """Whichever of them answers is lost. Those beyond the third are told, and no pod is taken before the last one is
     there again."""
-    monkeypatch.setattr(Removal, "there", [standing(f"web-{n}") for n in range(count)], raising=False)
+    monkeypatch.setattr(
+        Removal, "there", [standing(f"web-{n}") for n in range(count)], raising=False
+    )
     monkeypatch.setattr(Removal, "back", back, raising=False)
     monkeypatch.setattr(Removal, "log", [], raising=False)
     monkeypatch.setattr(replica_loss, "Experiment", Removal)
     monkeypatch.setattr(replica_loss, "availability", lambda *_, **__: Probed())
     resource = SimpleNamespace(list=lambda *_, **__: list(Removal.there))
-    cluster: Any = SimpleNamespace(resource=lambda *_: resource, guard=SimpleNamespace(journal=None))
-    asked = replica_loss.ServiceProbe("Ingress shop/web", service(), Target("http://127.0.0.1:1/"), 10.0, 5.0)
+    cluster: Any = SimpleNamespace(
+        resource=lambda *_: resource, guard=SimpleNamespace(journal=None)
+    )
+    asked = replica_loss.ServiceProbe(
+        "Ingress shop/web", service(), Target("http://127.0.0.1:1/"), 10.0, 5.0
+    )
     judge = Judge()
     threshold = traffic_thresholds.TrialThreshold("longest <= 5s", 0.1, "a test")
-    replica_loss.lose_replicas(cluster, judge, [asked], threshold, replica_loss.ReplicaFault("ingress", "kill"))
+    replica_loss.lose_replicas(
+        cluster, judge, [asked], threshold, replica_loss.ReplicaFault("ingress", "kill")
+    )
     assert [name for name in Removal.log if name.startswith("web")] == taken
     assert [f.verdict for f in judge.findings] == verdicts
 
@@ -148,26 +160,34 @@ def test_cloud_dns_needs_no_pod(version: str, cloud: bool) -> None:
     assert cloud or judge.conclude()[0] is Verdict.FAILED
 
 
-def test_questions_end_before_the_name_server_is_whole_again(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_questions_end_before_the_name_server_is_whole_again(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
     """The time in which nothing is missing any more thins no errors out."""
     probe = Probed()
     monkeypatch.setattr(Removal, "there", [standing("dns")], raising=False)
     monkeypatch.setattr(Removal, "back", True, raising=False)
     monkeypatch.setattr(Removal, "log", probe.log, raising=False)
     monkeypatch.setattr(faults, "Experiment", Removal)
-    monkeypatch.setattr(cluster_dns, "find", lambda _: cluster_dns.NameServer(service(), [standing("dns")]))
+    monkeypatch.setattr(
+        cluster_dns, "find", lambda _: cluster_dns.NameServer(service(), [standing("dns")])
+    )
     monkeypatch.setattr(cluster_dns, "dns_probe", lambda *_: nullcontext(probe))
     cluster_dns.lose_pod(Cluster.__new__(Cluster), Judge(), traffic_thresholds.DEFAULTS["names"])
     assert probe.log == ["held", "halted", "recovered"]
 
 
-def seen(name: str, node: str, *, leaving: bool = False, uid: str = "", app: str = "web") -> PodState:
+def seen(
+    name: str, node: str, *, leaving: bool = False, uid: str = "", app: str = "web"
+) -> PodState:
     return PodState(uid or name, "shop", name, node, {"app": app}, True, leaving, 0, "", "")
 
 
 def recorded(*looks: tuple[float, list[PodState]]) -> StateRecorder:
     made = StateRecorder.__new__(StateRecorder)
-    made._states = [ClusterState(at, at + 0.1, {p.uid: p for p in there}, {}, {}, {}) for at, there in looks]
+    made._states = [
+        ClusterState(at, at + 0.1, {p.uid: p for p in there}, {}, {}, {}) for at, there in looks
+    ]
     return made
 
 
@@ -186,9 +206,14 @@ def test_a_name_waits_only_after_an_eviction(
     """The declaration itself evicts: a pod that stayed until then gave its controller no cause for a second one."""
     ledger = workload("ledger", kind="StatefulSet", selector={"matchLabels": {"app": "web"}})
     first, second = seen("ledger-0", "node-1"), seen("ledger-0", "node-2", uid="second")
-    looks = [(float(at), [seen("ledger-0", "node-1", leaving=at >= evicted)]) for at in range(1, 85)]
+    looks = [
+        (float(at), [seen("ledger-0", "node-1", leaving=at >= evicted)]) for at in range(1, 85)
+    ]
     there = node_loss.NodeLossResult(
-        "node-1", THRESHOLD, Traffic(Cluster.__new__(Cluster), [], THRESHOLD), recorded(*looks, (85.0, [second]))
+        "node-1",
+        THRESHOLD,
+        Traffic(Cluster.__new__(Cluster), [], THRESHOLD),
+        recorded(*looks, (85.0, [second])),
     )
     there.shares, there.declared = [node_loss.AffectedWorkload(ledger, [first], tolerated)], 80.0
     judge = Judge()
@@ -202,9 +227,14 @@ def test_a_name_is_watched_until_the_declaration(until: int, verdict: Verdict) -
     """While the API does not answer it is unknown whether there is a second pod of the name."""
     ledger = workload("ledger", kind="StatefulSet", selector={"matchLabels": {"app": "web"}})
     first, second = seen("ledger-0", "node-1"), seen("ledger-0", "node-2", uid="second")
-    looks = [(float(at), [seen("ledger-0", "node-1", leaving=at >= 20)]) for at in range(1, until + 1)]
+    looks = [
+        (float(at), [seen("ledger-0", "node-1", leaving=at >= 20)]) for at in range(1, until + 1)
+    ]
     there = node_loss.NodeLossResult(
-        "node-1", THRESHOLD, Traffic(Cluster.__new__(Cluster), [], THRESHOLD), recorded(*looks, (85.0, [second]))
+        "node-1",
+        THRESHOLD,
+        Traffic(Cluster.__new__(Cluster), [], THRESHOLD),
+        recorded(*looks, (85.0, [second])),
     )
     there.shares, there.declared = [node_loss.AffectedWorkload(ledger, [first], 2.0)], 80.0
     judge = Judge()
@@ -235,14 +265,18 @@ def test_a_declaration_whose_answer_was_lost_is_taken_back() -> None:
     def patch(_: str, change: dict[str, Any]) -> None:
         spec.update(change["spec"])
         if node_loss.OUT_OF_SERVICE in spec["taints"]:
-            raise TransportError("timeout", method="PATCH", path="/api/v1/nodes/node-1", cause="no answer")
+            raise TransportError(
+                "timeout", method="PATCH", path="/api/v1/nodes/node-1", cause="no answer"
+            )
 
     cluster: Any = SimpleNamespace(
         resource=lambda *_: SimpleNamespace(get=lambda _: {"spec": dict(spec)}, patch=patch),
         guard=SimpleNamespace(journal=None),
         journal=None,
     )
-    there = node_loss.NodeLossResult("node-1", THRESHOLD, Traffic(Cluster.__new__(Cluster), [], THRESHOLD), recorded())
+    there = node_loss.NodeLossResult(
+        "node-1", THRESHOLD, Traffic(Cluster.__new__(Cluster), [], THRESHOLD), recorded()
+    )
     with pytest.raises(TransportError), node_loss._tainted_out_of_service(cluster, there):
         pytest.fail("the block must not begin")
     assert spec == {"taints": [{"key": "dedicated"}]}
@@ -262,7 +296,11 @@ class RecordedStates(StateRecorder):
     """A film of one look: ``web`` has a pod on each worker, ``api`` one on the control plane."""
 
     def __init__(self, _: Any) -> None:
-        there = [seen("web-1", "node-1"), seen("web-2", "node-2"), seen("api-0", "node-0", app="api")]
+        there = [
+            seen("web-1", "node-1"),
+            seen("web-2", "node-2"),
+            seen("api-0", "node-0", app="api"),
+        ]
         self._states = recorded((0.0, there))._states
 
     def __enter__(self) -> Self:
@@ -292,14 +330,20 @@ def of_drain(cluster: Any, judge: Judge, found: Any, threshold: Any) -> None:
 
 
 def of_kubelet(cluster: Any, judge: Judge, found: Any, threshold: Any) -> None:
-    node_loss.check_kubelet_loss(without_kubelet=node_loss.kubelet(cluster, found, threshold), judge=judge)
+    node_loss.check_kubelet_loss(
+        without_kubelet=node_loss.kubelet(cluster, found, threshold), judge=judge
+    )
 
 
 @pytest.mark.parametrize("trial", [of_drain, of_kubelet, zones.lose])
-def test_a_service_that_lost_no_pod_is_not_judged(trial: Any, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_service_that_lost_no_pod_is_not_judged(
+    trial: Any, monkeypatch: pytest.MonkeyPatch
+) -> None:
     """A Service whose pods were elsewhere felt nothing, which says nothing of it. Where that holds for all, nothing is
     passed."""
-    engine = SimpleNamespace(blocked={}, blockages={}, evicted={Hit("Pod", "web-1", "shop", "web-1"): 1.0}, left=[])
+    engine = SimpleNamespace(
+        blocked={}, blockages={}, evicted={Hit("Pod", "web-1", "shop", "web-1"): 1.0}, left=[]
+    )
     monkeypatch.setattr(draining, "NodesEngine", lambda *_, **__: engine)
     monkeypatch.setattr(node_loss, "_claims", lambda *_: {})
     for module in (draining, node_loss, zones):
@@ -316,13 +360,25 @@ def test_a_service_that_lost_no_pod_is_not_judged(trial: Any, monkeypatch: pytes
     verdicts = {}
     for every in ((web, api), (api,)):
         judge = Judge()
-        trial(Cluster.__new__(Cluster), judge, inventory(*every, nodes=three, pods=placed, services=doors), THRESHOLD)
-        verdicts |= {f.subject: f.verdict for f in judge.findings if f.subject.startswith("Service")}
-    assert verdicts == {"Service shop/web": Verdict.PASSED, "Service shop/api": Verdict.NOT_EVALUATED}
+        trial(
+            Cluster.__new__(Cluster),
+            judge,
+            inventory(*every, nodes=three, pods=placed, services=doors),
+            THRESHOLD,
+        )
+        verdicts |= {
+            f.subject: f.verdict for f in judge.findings if f.subject.startswith("Service")
+        }
+    assert verdicts == {
+        "Service shop/web": Verdict.PASSED,
+        "Service shop/api": Verdict.NOT_EVALUATED,
+    }
     assert judge.conclude()[0] is Verdict.NOT_EVALUATED
 
 
-@pytest.mark.parametrize(("endpoints", "verdict"), [({"web-2"}, Verdict.PASSED), (set(), Verdict.INCONCLUSIVE)])
+@pytest.mark.parametrize(
+    ("endpoints", "verdict"), [({"web-2"}, Verdict.PASSED), (set(), Verdict.INCONCLUSIVE)]
+)
 def test_answers_of_a_service_without_ready_endpoints_do_not_pass(endpoints, verdict, monkeypatch):
     """A load balancer that still uses the old endpoints hides the outage that follows."""
     recorder = RecordedStates(None)
@@ -332,7 +388,9 @@ def test_answers_of_a_service_without_ready_endpoints_do_not_pass(endpoints, ver
     monkeypatch.setattr(node_loss, "StateRecorder", lambda _: recorder)
     monkeypatch.setattr(faults, "Experiment", Fault)
     web = workload(selector={"matchLabels": {"app": "web"}})
-    objects = inventory(web, nodes=nodes(3), pods=pods(web, "node-1"), services=[service(clusterIP="10.96.0.7")])
+    objects = inventory(
+        web, nodes=nodes(3), pods=pods(web, "node-1"), services=[service(clusterIP="10.96.0.7")]
+    )
     objects.pods[0]["metadata"]["uid"] = "web-1"
     loss = node_loss.kubelet(Cluster.__new__(Cluster), objects, THRESHOLD, node="node-1")
     node_loss.check_kubelet_loss(without_kubelet=loss, judge=(judge := Judge()))
@@ -364,16 +422,27 @@ def test_the_pod_that_answers_a_kept_client_is_taken(said: str, taken: str) -> N
         ([], True, Verdict.PASSED),
     ],
 )
-def test_a_client_may_leave_a_pod_that_is_not_ready(strangers: list[int], away: bool, verdict: Verdict) -> None:
+def test_a_client_may_leave_a_pod_that_is_not_ready(
+    strangers: list[int], away: bool, verdict: Verdict
+) -> None:
     """Only who went elsewhere while its pod was ready was not kept. ``away``: the pod is not ready from 5 s on."""
     web = workload(selector={"matchLabels": {"app": "web"}})
     home, other = seen("web-1", "node-1"), seen("web-2", "node-2")
-    looks = recorded(*((float(at), [other] if away and at >= 5 else [home, other]) for at in range(1, 10)))
+    looks = recorded(
+        *((float(at), [other] if away and at >= 5 else [home, other]) for at in range(1, 10))
+    )
     who = ["web-2" if at in strangers or at > 9 else "web-1" for at in range(15)]
-    samples = [Sample(at, float(at), float(at), at + 0.1, Outcome.OK, instance=who[at]) for at in range(1, 15)]
+    samples = [
+        Sample(at, float(at), float(at), at + 0.1, Outcome.OK, instance=who[at])
+        for at in range(1, 15)
+    ]
     probe: Any = SimpleNamespace(samples=lambda: samples)
     seat = sessions.ClientSession(
-        ServiceFrontend(web, service(), "10.96.0.7", 80, "http", "/"), probe, "web-1", "web-1", ["web-2"]
+        ServiceFrontend(web, service(), "10.96.0.7", 80, "http", "/"),
+        probe,
+        "web-1",
+        "web-1",
+        ["web-2"],
     )
     judge = Judge()
     sessions._judge(judge, looks, seat, (9.5, 9.6))

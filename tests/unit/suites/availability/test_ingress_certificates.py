@@ -27,7 +27,9 @@ NOW = datetime(2026, 3, 1, tzinfo=UTC)
 MONTH = timedelta(days=30)
 
 
-def ingress(*tls: dict[str, Any], hosts: tuple[str, ...] = ("a.example",), address: str = "") -> dict[str, Any]:
+def ingress(
+    *tls: dict[str, Any], hosts: tuple[str, ...] = ("a.example",), address: str = ""
+) -> dict[str, Any]:
     made = thing("Ingress", tls=list(tls), rules=[{"host": host} for host in hosts])
     return made | {"status": {"loadBalancer": {"ingress": [{"ip": address}] if address else []}}}
 
@@ -36,7 +38,9 @@ def test_every_host_has_its_secret() -> None:
     """Those that are named have that Secret; an entry without hosts is for the other rules, and a rule may be for any
     host."""
     one = ingress(
-        {"hosts": ["a.example"], "secretName": "a"}, {"secretName": "rest"}, hosts=("a.example", "b.example", "")
+        {"hosts": ["a.example"], "secretName": "a"},
+        {"secretName": "rest"},
+        hosts=("a.example", "b.example", ""),
     )
     found = {entrance.host: entrance.secrets for entrance in ingress_certificates.of(one)}
     assert found == {"a.example": ("a",), "b.example": ("rest",), "": ("rest",)}
@@ -65,7 +69,9 @@ def test_whose_certificate_it_is(host: str, names: tuple[str, ...], ok: bool) ->
 
 
 def certificate(days: float, *names: str) -> Certificate:
-    return Certificate("CN=a.example", NOW - timedelta(days=1), NOW + timedelta(days=days), 7, names)
+    return Certificate(
+        "CN=a.example", NOW - timedelta(days=1), NOW + timedelta(days=days), 7, names
+    )
 
 
 def judged(
@@ -109,7 +115,9 @@ UNREAD = Inconclusive("Secret web cannot be read")
         (UNREAD, OTHER, None, "cannot be read"),
     ],
 )
-def test_what_users_are_shown_counts(held: Any, shown: Certificate | None, ok: bool | None, says: str) -> None:
+def test_what_users_are_shown_counts(
+    held: Any, shown: Certificate | None, ok: bool | None, says: str
+) -> None:
     """The Secret tells where no server shows a certificate for the host; where the two differ, it is open which one is
     served."""
     seen = judged(held, shown)
@@ -119,13 +127,18 @@ def test_what_users_are_shown_counts(held: Any, shown: Certificate | None, ok: b
 
 @pytest.mark.parametrize("controller", ["ingress.k8s.aws/alb", "projectcontour.io/contour", ""])
 @pytest.mark.parametrize("held", [GOOD, LATE, OTHER, "there is no Secret web"])
-def test_a_secret_that_the_controller_may_not_serve_is_not_judged(controller: str, held: Any) -> None:
+def test_a_secret_that_the_controller_may_not_serve_is_not_judged(
+    controller: str, held: Any
+) -> None:
     """An ALB has its certificate from elsewhere; what it shows counts as any controller's does."""
     for shown in (None, OTHER):
         seen = judged(held, shown, controller=controller)
         assert (seen.ok, seen.open) == (None, True)
         assert "is not known to take its certificate from the Secret" in seen.seen
-    assert [judged(held, shown, controller=controller).ok for shown in (GOOD, LATE)] == [True, False]
+    assert [judged(held, shown, controller=controller).ok for shown in (GOOD, LATE)] == [
+        True,
+        False,
+    ]
 
 
 @pytest.mark.parametrize("shown", [True, False])
@@ -137,7 +150,9 @@ def test_the_controller_is_that_of_the_class(shown: bool, monkeypatch: pytest.Mo
             return [{"metadata": {"name": "nginx"}, "spec": {"controller": "k8s.io/ingress-nginx"}}]
         raise ApiError(403, method="GET", path="/apis", reason="Forbidden")
 
-    monkeypatch.setattr(ingress_certificates.control_plane, "server_time", lambda _: NOW.timestamp())
+    monkeypatch.setattr(
+        ingress_certificates.control_plane, "server_time", lambda _: NOW.timestamp()
+    )
     one = ingress({"hosts": ["a.example"], "secretName": "web"})
     one["spec"]["ingressClassName"] = "nginx"
     secrets = SimpleNamespace(find=lambda *_: None)
@@ -158,7 +173,8 @@ def order(ready: bool, since: timedelta, **status: Any) -> dict[str, Any]:
 
 
 @pytest.mark.parametrize(
-    ("held", "since", "ok"), [(GOOD, 2.0, False), (GOOD, 0.5, None), (LATE, 0.5, False), (UNREAD, 2.0, None)]
+    ("held", "since", "ok"),
+    [(GOOD, 2.0, False), (GOOD, 0.5, None), (LATE, 0.5, False), (UNREAD, 2.0, None)],
 )
 def test_what_cert_manager_cannot_make(held: Any, since: float, ok: bool | None) -> None:
     """Its word is told whatever else was seen; what is not Ready for an hour is a breach by itself."""
@@ -179,7 +195,9 @@ def test_what_cert_manager_cannot_make(held: Any, since: float, ok: bool | None)
 def test_a_short_certificate_may_be_renewed_in_time(due: float, ends: float, ok: bool) -> None:
     """One of 45 days is never valid for a month for long; what counts is that it is not overdue."""
     status = {"renewalTime": NOW + timedelta(days=due), "notAfter": NOW + timedelta(days=ends)}
-    timestamps = {name: moment.isoformat().replace("+00:00", "Z") for name, moment in status.items()}
+    timestamps = {
+        name: moment.isoformat().replace("+00:00", "Z") for name, moment in status.items()
+    }
     assert judged(LATE, order=order(ready=True, since=timedelta(days=9), **timestamps)).ok is ok
 
 
@@ -199,7 +217,9 @@ def test_an_order_is_known_by_what_it_made(
 ) -> None:
     """The Secret of a wildcard is copied from elsewhere, or is the controller's own: no order is for the Ingress's."""
     status = {"renewalTime": NOW + timedelta(days=5), "notAfter": NOW + timedelta(days=ends)}
-    made = order(ready, timedelta(days=9), **{name: moment.isoformat() for name, moment in status.items()})
+    made = order(
+        ready, timedelta(days=9), **{name: moment.isoformat() for name, moment in status.items()}
+    )
     made["spec"]["dnsNames"] = names
     wildcard = certificate(20, "*.example", "b.example")
     assert judged(UNREAD, wildcard, made, controller=controller, key=("certs", "wildcard")).ok is ok
@@ -223,12 +243,17 @@ def test_a_secret_that_is_not_shown_leaves_it_open() -> None:
 
         return SimpleNamespace(resource=lambda *_: SimpleNamespace(find=find))
 
-    refused = ApiError(403, method="GET", path="/api/v1/namespaces/shop/secrets/web", reason="Forbidden")
+    refused = ApiError(
+        403, method="GET", path="/api/v1/namespaces/shop/secrets/web", reason="Forbidden"
+    )
     with pytest.raises(Inconclusive, match="403 Forbidden"):
         ingress_certificates._secret_certificate(cluster(refused), "shop", "web")
     with pytest.raises(Inconclusive, match="names no Secret"):
         ingress_certificates._secret_certificate(cluster(None), "shop", "")
-    assert ingress_certificates._secret_certificate(cluster(None), "shop", "web") == "there is no Secret web"
+    assert (
+        ingress_certificates._secret_certificate(cluster(None), "shop", "web")
+        == "there is no Secret web"
+    )
     assert (
         ingress_certificates._secret_certificate(cluster({"data": {}}), "shop", "web")
         == "Secret web holds no certificate in tls.crt"
@@ -254,7 +279,10 @@ def controller(tmp_path: Path) -> Iterator[int]:
         with suppress(OSError):
             while True:
                 link, _ = server.accept()
-                with suppress(OSError), contexts["ingress.local"].wrap_socket(link, server_side=True):
+                with (
+                    suppress(OSError),
+                    contexts["ingress.local"].wrap_socket(link, server_side=True),
+                ):
                     pass
 
     thread = threading.Thread(target=serve, daemon=True)
@@ -276,7 +304,9 @@ def test_each_host_is_asked_for_by_its_name(controller: int) -> None:
             ingress({"hosts": ["a.example", "b.example"], "secretName": "web"}, address=address)
         )
     ]
-    shown = ingress_certificates._presented_certificates(SimpleNamespace(provider=provider, state=None), found)  # type: ignore[arg-type]
+    shown = ingress_certificates._presented_certificates(
+        SimpleNamespace(provider=provider, state=None), found
+    )  # type: ignore[arg-type]
     assert {place: one.names for place, one in shown.items()} == {
         ("192.0.2.1", "a.example"): ("a.example",),
         ("192.0.2.1", "b.example"): ("ingress.local",),

@@ -22,7 +22,9 @@ if TYPE_CHECKING:
 
 
 @pytest.mark.usefixtures("leaps")
-@pytest.mark.parametrize(("links", "actions"), [(True, ["freeze", "cut"]), (False, ["freeze", "freeze"])])
+@pytest.mark.parametrize(
+    ("links", "actions"), [(True, ["freeze", "cut"]), (False, ["freeze", "freeze"])]
+)
 def test_an_old_leader_that_works_beside_its_successor_is_found(
     links: bool, actions: list[str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -55,9 +57,14 @@ def test_only_a_successor_is_restarted(monkeypatch: pytest.MonkeyPatch) -> None:
 
     monkeypatch.setattr(leader_election, "candidates", candidates)
     monkeypatch.setattr(
-        leader_election, "kill_leaders", lambda *args: done.extend((one.name, one.action) for one in args[-1])
+        leader_election,
+        "kill_leaders",
+        lambda *args: done.extend((one.name, one.action) for one in args[-1]),
     )
-    found = [LeaderChange(name, "east-0", 0, 25.0) for name in ("kube-scheduler", "kube-controller-manager")]
+    found = [
+        LeaderChange(name, "east-0", 0, 25.0)
+        for name in ("kube-scheduler", "kube-controller-manager")
+    ]
     found[0].after = "east-1"
     cluster: Any = SimpleNamespace()
     leader_election.restart(cluster, Judge(), "shop", found)
@@ -81,7 +88,11 @@ def test_only_the_leader_is_taken_away(leads: str, monkeypatch: pytest.MonkeyPat
     faults = SimpleNamespace(kill=lambda name, _: killed.append(name), instance=lambda *_: "1")
     cluster: Any = SimpleNamespace(faults=faults)
     judge, found = Judge(), [LeaderChange("kube-scheduler", "east-0", 0, 1.0)]
-    with nullcontext() if leads == "east-0" else pytest.raises(Inconclusive, match="the leader is now east-2"):
+    with (
+        nullcontext()
+        if leads == "east-0"
+        else pytest.raises(Inconclusive, match="the leader is now east-2")
+    ):
         leader_election.kill_leaders(cluster, judge, "shop", found)
     assert killed == (["kube-scheduler"] if leads == "east-0" else [])
     assert judge.count()[Verdict.PASSED] == 2 * len(killed)
@@ -91,7 +102,10 @@ class Unguarded:
     """An experiment that only injects."""
 
     def __init__(self, _: Any, order: Any, engine: Any, **__: Any) -> None:
-        self._plan, self._engine = Plan(order, (Target("kube-scheduler", "member-0", member=0),)), engine
+        self._plan, self._engine = (
+            Plan(order, (Target("kube-scheduler", "member-0", member=0),)),
+            engine,
+        )
         self.report = SimpleNamespace(injected=(0.0, 0.0))
 
     @contextmanager

@@ -9,22 +9,38 @@ from pytest_k8sha.suites.availability.leader_election import judge_flags
 
 def test_one_scheduler_of_three_without_leader_election() -> None:
     """That one is named. The default is to elect, and the last flag counts."""
-    flags = {"a": [], "b": ["--leader-elect=false"], "c": ["--leader-elect=false", "--leader-elect"]}
+    flags = {
+        "a": [],
+        "b": ["--leader-elect=false"],
+        "c": ["--leader-elect=false", "--leader-elect"],
+    }
     pods = [
         {
-            "metadata": {"name": f"kube-scheduler-{member}", "labels": {"component": "kube-scheduler"}},
+            "metadata": {
+                "name": f"kube-scheduler-{member}",
+                "labels": {"component": "kube-scheduler"},
+            },
             "spec": {"containers": [{"command": ["kube-scheduler", *words]}]},
         }
         for member, words in flags.items()
     ]
     judge = Judge()
     judge_flags(judge, pods)
-    assert [(f.subject, f.verdict) for f in judge.findings] == [("Pod kube-system/kube-scheduler-b", Verdict.FAILED)]
+    assert [(f.subject, f.verdict) for f in judge.findings] == [
+        ("Pod kube-system/kube-scheduler-b", Verdict.FAILED)
+    ]
 
 
 def test_a_static_pod_with_the_labels_of_kops() -> None:
     """It has k8s-app instead of component."""
-    metadata = {"name": "x", "labels": {"k8s-app": "kube-scheduler"}, "ownerReferences": [{"kind": "Node"}]}
+    metadata = {
+        "name": "x",
+        "labels": {"k8s-app": "kube-scheduler"},
+        "ownerReferences": [{"kind": "Node"}],
+    }
     judge = Judge()
-    judge_flags(judge, [{"metadata": metadata, "spec": {"containers": [{"args": ["--leader-elect=false"]}]}}])
+    judge_flags(
+        judge,
+        [{"metadata": metadata, "spec": {"containers": [{"args": ["--leader-elect=false"]}]}}],
+    )
     assert [finding.code for finding in judge.findings] == ["leader-election-disabled"]

@@ -36,7 +36,9 @@ class Halved:
         raise WaitTimeout("it answers steadily", waited=timeout, attempts=9, last="refused")
 
     def outage(self) -> Outage:
-        failing = [k % 2 == 1 and 1 < k / 10 < self._until for k in range(int(self._until * 10) + 1)]
+        failing = [
+            k % 2 == 1 and 1 < k / 10 < self._until for k in range(int(self._until * 10) + 1)
+        ]
         samples = [
             Sample(k, k / 10, k / 10, k / 10 + 0.01, Outcome.REFUSED if fails else Outcome.OK)
             for k, fails in enumerate(failing)
@@ -44,7 +46,9 @@ class Halved:
         return Outage(samples, self.faults)
 
 
-@pytest.mark.parametrize(("until", "verdict"), [(16.0, Verdict.FAILED), (6.0, Verdict.INCONCLUSIVE)])
+@pytest.mark.parametrize(
+    ("until", "verdict"), [(16.0, Verdict.FAILED), (6.0, Verdict.INCONCLUSIVE)]
+)
 def test_a_loss_that_is_never_made_up_for_is_reported(until: float, verdict: Verdict) -> None:
     """No outage lasts a second, and requests fail for longer than the goal allows; what was seen for less is open."""
     judge, probe = Judge(), Halved(until)
@@ -57,7 +61,9 @@ def test_a_loss_that_is_never_made_up_for_is_reported(until: float, verdict: Ver
     )
     live = SimpleNamespace(report=report)
     experiment: Any = SimpleNamespace(
-        order=SimpleNamespace(title="kill kube-apiserver"), report=report, running=lambda: nullcontext(live)
+        order=SimpleNamespace(title="kill kube-apiserver"),
+        report=report,
+        running=lambda: nullcontext(live),
     )
     bench = LossMeasurement(Any, judge, "shop", {"api": 10.0}, Any, Path())  # type: ignore[arg-type]
     with bench.lost("api", probe, experiment):  # type: ignore[arg-type]
@@ -66,7 +72,9 @@ def test_a_loss_that_is_never_made_up_for_is_reported(until: float, verdict: Ver
     assert judge.conclude()[0] is verdict
 
 
-@pytest.mark.parametrize(("goal", "error"), [(10.0, None), (1.0, None), (10.0, NotRecovered("it never came back"))])
+@pytest.mark.parametrize(
+    ("goal", "error"), [(10.0, None), (1.0, None), (10.0, NotRecovered("it never came back"))]
+)
 def test_requests_are_judged_however_a_loss_ends(
     goal: float, error: NotRecovered | None, monkeypatch: pytest.MonkeyPatch, tmp_path: Path
 ) -> None:
@@ -86,8 +94,12 @@ def test_requests_are_judged_however_a_loss_ends(
         yield Down()
 
     monkeypatch.setattr(loss_measurement, "apiwrite", lambda *_, **__: None)
-    monkeypatch.setattr(loss_measurement, "ConfigMapStore", lambda *_, **__: SimpleNamespace(read=list))
-    monkeypatch.setattr("pytest_k8sha.faults.probes.measurement.LedgerWriter", lambda *_, **__: nullcontext())
+    monkeypatch.setattr(
+        loss_measurement, "ConfigMapStore", lambda *_, **__: SimpleNamespace(read=list)
+    )
+    monkeypatch.setattr(
+        "pytest_k8sha.faults.probes.measurement.LedgerWriter", lambda *_, **__: nullcontext()
+    )
     judge, cluster = Judge(), SimpleNamespace(client=None)
     bench = LossMeasurement(cluster, judge, "shop", {"api": goal}, probe, tmp_path)  # type: ignore[arg-type]
     with pytest.raises(NotRecovered) if error else nullcontext(), bench.watched("api", "API"):
@@ -120,10 +132,19 @@ def test_a_quorum_that_did_harm_is_not_taken_again(monkeypatch: pytest.MonkeyPat
         ([(1.0, 1.1), (9.0, 9.1)], Verdict.INCONCLUSIVE),
     ],
 )
-def test_silence_is_proved_only_by_requests(times: list[tuple[float, float | None]], verdict: Verdict) -> None:
+def test_silence_is_proved_only_by_requests(
+    times: list[tuple[float, float | None]], verdict: Verdict
+) -> None:
     """There is no quorum from 2 to 5: what was written before and after it shows nothing of that time."""
     attempts = [
-        Attempt(n, "", "", invoked, ledgers.Outcome.INFO if settled is None else ledgers.Outcome.OK, settled)
+        Attempt(
+            n,
+            "",
+            "",
+            invoked,
+            ledgers.Outcome.INFO if settled is None else ledgers.Outcome.OK,
+            settled,
+        )
         for n, (invoked, settled) in enumerate(times)
     ]
     judge, ledger = Judge(), SimpleNamespace(attempts=dict(enumerate(attempts)))

@@ -33,13 +33,26 @@ class Away:
 
     @property
     def ready(self) -> list[str]:
-        return ["web-a-0", "web-b-1"] if clock.now() < self._gone else ["web-b-1", "new"][: 1 + self._returned]
+        return (
+            ["web-a-0", "web-b-1"]
+            if clock.now() < self._gone
+            else ["web-b-1", "new"][: 1 + self._returned]
+        )
 
     def look(self, _: Any) -> ClusterState:
         asked = clock.now()
         seen = [
             PodState(
-                name, "shop", name, "a", {"app": "web"}, ready=True, leaving=False, restarts=0, address="", trouble=""
+                name,
+                "shop",
+                name,
+                "a",
+                {"app": "web"},
+                ready=True,
+                leaving=False,
+                restarts=0,
+                address="",
+                trouble="",
             )
             for name in self.ready
         ]
@@ -68,7 +81,8 @@ class Away:
 
 
 @pytest.mark.parametrize(
-    ("within", "back", "message"), [(30.0, 0.0, ""), (0.1, 0.15, ""), (0.1, 60.0, "was not recovered")]
+    ("within", "back", "message"),
+    [(30.0, 0.0, ""), (0.1, 0.15, ""), (0.1, 60.0, "was not recovered")],
 )
 def test_a_pod_that_stays_away_has_failed(
     within: float, back: float, message: str, monkeypatch: pytest.MonkeyPatch
@@ -82,14 +96,25 @@ def test_a_pod_that_stays_away_has_failed(
         state=SimpleNamespace(made=True),
         client=SimpleNamespace(discovery=discovery),
     )
-    wanted = order("delete", "delete", pods={"namespaces": ["shop"]}, blastRadius="100%", recoverWithin=f"{within}s")
+    wanted = order(
+        "delete",
+        "delete",
+        pods={"namespaces": ["shop"]},
+        blastRadius="100%",
+        recoverWithin=f"{within}s",
+    )
     lock: Any = object()
     monkeypatch.setattr(state_recorder, "look", world.look)
     monkeypatch.setattr(state_recorder, "POLL_INTERVAL", 0.05)
-    monkeypatch.setattr(pod_loss, "experiment", lambda *_: Experiment(cluster, wanted, world, within=lock))  # type: ignore[arg-type]
+    monkeypatch.setattr(
+        pod_loss, "experiment", lambda *_: Experiment(cluster, wanted, world, within=lock)
+    )  # type: ignore[arg-type]
     web = workload(replicas=2, selector={"matchLabels": {"app": "web"}})
     pod_loss.remove(
-        cluster, judge, Inventory(workloads=[web], pods=pods(web, "a", "b")), TrialThreshold("", within, "a test")
+        cluster,
+        judge,
+        Inventory(workloads=[web], pods=pods(web, "a", "b")),
+        TrialThreshold("", within, "a test"),
     )
     found = {f.subject: f for f in judge.findings}
     assert found["Deployment shop/web"].verdict is (Verdict.FAILED if back else Verdict.PASSED)

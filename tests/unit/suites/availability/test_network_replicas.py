@@ -43,7 +43,9 @@ def pod(node: str) -> dict[str, Any]:
         (RELAY, "A", 3, (False, "replicas-not-ready")),
     ],
 )
-def test_replicas(component: NetworkComponent, nodes: str, size: int, expected: tuple[bool | None, str]) -> None:
+def test_replicas(
+    component: NetworkComponent, nodes: str, size: int, expected: tuple[bool | None, str]
+) -> None:
     result = evaluate(Replicas(component, "net", [*map(pod, nodes)]), size)
     assert (result.ok, result.code) == expected
 
@@ -67,8 +69,12 @@ def test_one_lost_request_is_not_a_denial(monkeypatch: pytest.MonkeyPatch) -> No
     assert "the new pods on b still answer" in wait_for_denial(monkeypatch, DENIED, OPEN).problem
 
 
-@pytest.mark.parametrize(("last", "reason"), [(DOWN, "stopped answering"), (None, "no control connection")])
-def test_an_error_is_not_a_denial(monkeypatch: pytest.MonkeyPatch, last: tuple[bool, bool] | None, reason: str) -> None:
+@pytest.mark.parametrize(
+    ("last", "reason"), [(DOWN, "stopped answering"), (None, "no control connection")]
+)
+def test_an_error_is_not_a_denial(
+    monkeypatch: pytest.MonkeyPatch, last: tuple[bool, bool] | None, reason: str
+) -> None:
     with pytest.raises(Inconclusive, match=reason):
         wait_for_denial(monkeypatch, OPEN, last)
 
@@ -80,16 +86,32 @@ def lane(**body: list[str]) -> Lane:
 
 
 def test_only_a_timeout_or_a_refusal_counts_as_no_answer() -> None:
-    lanes = [lane(responses=["pod"]), lane(errors=["i/o timeout"]), lane(errors=["connection refused"]), Lane("/dial")]
+    lanes = [
+        lane(responses=["pod"]),
+        lane(errors=["i/o timeout"]),
+        lane(errors=["connection refused"]),
+        Lane("/dial"),
+    ]
     assert [*map(changes.has_answered, lanes)] == [True, False, False, False]
-    for broken in (lane(errors=["too many open files"]), Lane("/dial", problem="connection refused")):
+    for broken in (
+        lane(errors=["too many open files"]),
+        Lane("/dial", problem="connection refused"),
+    ):
         with pytest.raises(Inconclusive):
             changes.has_answered(broken)
 
 
-@pytest.mark.parametrize(("usual", "verdict", "code"), [(2, "failed", "policy-not-enforced"), (70, "inconclusive", "")])
-def test_a_slow_step_fails_only_if_it_was_fast_before(usual: float, verdict: str, code: str) -> None:
+@pytest.mark.parametrize(
+    ("usual", "verdict", "code"), [(2, "failed", "policy-not-enforced"), (70, "inconclusive", "")]
+)
+def test_a_slow_step_fails_only_if_it_was_fast_before(
+    usual: float, verdict: str, code: str
+) -> None:
     judge, baseline = Judge(), {name: Step(name, usual) for name in (ADDRESSES, ENFORCED, LIFTED)}
     steps = [Step(ADDRESSES, 3), Step(ENFORCED, 60, "they still answer")]
     judge_steps(judge, Replicas(OPERATOR, "net", []), "leader", steps, baseline, 60)
-    assert [(f.verdict, f.code) for f in judge.findings] == [("passed", ""), (verdict, code), ("not evaluated", "")]
+    assert [(f.verdict, f.code) for f in judge.findings] == [
+        ("passed", ""),
+        (verdict, code),
+        ("not evaluated", ""),
+    ]

@@ -38,9 +38,14 @@ def test_how_long_a_pod_stays(tolerations: list[dict[str, Any]], seconds: float 
 def test_the_node_with_most_workloads_is_chosen() -> None:
     """Its loss judges most workloads at once; many pods of one workload count once."""
     web, api = workload(), workload("api")
-    found = inventory(web, api, pods=[*pods(web, "node-0", "node-0", "node-2"), *pods(api, "node-2")])
+    found = inventory(
+        web, api, pods=[*pods(web, "node-0", "node-0", "node-2"), *pods(api, "node-2")]
+    )
     assert choose(found).name == "node-2"
-    assert [one.name for one in watched(found, {"node-2"})] == ["Deployment shop/web", "Deployment shop/api"]
+    assert [one.name for one in watched(found, {"node-2"})] == [
+        "Deployment shop/web",
+        "Deployment shop/api",
+    ]
 
 
 def test_the_only_node_is_never_taken() -> None:
@@ -52,9 +57,14 @@ def test_the_only_node_is_never_taken() -> None:
 def test_a_zone_goes_with_all_of_its_nodes() -> None:
     """The zone that carries most workloads is chosen, and the only one never."""
     web, api = workload(), workload("api")
-    found = inventory(web, api, nodes=nodes(6), pods=[*pods(web, "node-0", "node-1"), *pods(api, "node-4")])
+    found = inventory(
+        web, api, nodes=nodes(6), pods=[*pods(web, "node-0", "node-1"), *pods(api, "node-4")]
+    )
     place = choose_zone(found)
-    assert [one.name for one in watched(found, place.nodes)] == ["Deployment shop/web", "Deployment shop/api"]
+    assert [one.name for one in watched(found, place.nodes)] == [
+        "Deployment shop/web",
+        "Deployment shop/api",
+    ]
     assert place.nodes == {"node-1", "node-4"}
     with pytest.raises(Inconclusive, match="needs another ready"):
         choose_zone(inventory(nodes=nodes(1)))
@@ -85,6 +95,12 @@ def test_a_moment_lies_between_two_looks() -> None:
 def test_what_was_not_whole_before_is_not_judged() -> None:
     """A workload that lacks a pod before the loss is told with what it had; one that is whole, or elsewhere, is not."""
     web, api, far = workload(), workload("api"), workload("far")
-    here = [*pods(web, "node-0", "node-1", "node-2"), *pods(api, "node-0", "node-1"), *pods(far, "node-1")]
+    here = [
+        *pods(web, "node-0", "node-1", "node-2"),
+        *pods(api, "node-0", "node-1"),
+        *pods(far, "node-1"),
+    ]
     found = inventory(web, api, far, pods=here)
-    assert incomplete_workloads(found, {"node-0"}) == {"Deployment shop/api": "2 of 3 pods were ready"}
+    assert incomplete_workloads(found, {"node-0"}) == {
+        "Deployment shop/api": "2 of 3 pods were ready"
+    }

@@ -14,7 +14,10 @@ from pytest_k8sha.faults.probes import traffic_thresholds
 from pytest_k8sha.rules.judge import Judge
 from pytest_k8sha.suites.availability import node_network_agents
 
-ELSEWHERE, FROM_HERE = "connections of pods elsewhere to node a", "connections of pods on node a to elsewhere"
+ELSEWHERE, FROM_HERE = (
+    "connections of pods elsewhere to node a",
+    "connections of pods on node a to elsewhere",
+)
 
 
 @pytest.mark.parametrize(
@@ -27,7 +30,12 @@ ELSEWHERE, FROM_HERE = "connections of pods elsewhere to node a", "connections o
             [],
             dict.fromkeys([ELSEWHERE, FROM_HERE], Verdict.INCONCLUSIVE),
         ),
-        ("ab", {"a": Inconclusive("it never answered")}, [ELSEWHERE], {FROM_HERE: Verdict.INCONCLUSIVE}),
+        (
+            "ab",
+            {"a": Inconclusive("it never answered")},
+            [ELSEWHERE],
+            {FROM_HERE: Verdict.INCONCLUSIVE},
+        ),
         ("a", {}, [], {"connections of pods on node a": Verdict.NOT_EVALUATED}),
     ],
     ids=["both", "no pod on the other node", "no way from here", "one node"],
@@ -48,13 +56,20 @@ def test_what_cannot_be_asked_is_open(
         return nullcontext(target)
 
     monkeypatch.setattr(
-        node_network_agents.probe_pods, "usable_nodes", lambda _: [SimpleNamespace(node=node) for node in nodes]
+        node_network_agents.probe_pods,
+        "usable_nodes",
+        lambda _: [SimpleNamespace(node=node) for node in nodes],
     )
-    monkeypatch.setattr(node_network_agents, "inside", lambda *_, node, **__: SimpleNamespace(node=node))
+    monkeypatch.setattr(
+        node_network_agents, "inside", lambda *_, node, **__: SimpleNamespace(node=node)
+    )
     monkeypatch.setattr(node_network_agents, "_probe", probe)
     made = {"spec": {"clusterIP": "10.96.0.7"}}
     cluster: Any = SimpleNamespace(resource=lambda *_: SimpleNamespace(create=lambda *_: made))
-    judge, door = Judge(), node_network_agents.ReachablePod({}, "http://9.9.9.9:30080/hostname", made)
+    judge, door = (
+        Judge(),
+        node_network_agents.ReachablePod({}, "http://9.9.9.9:30080/hostname", made),
+    )
     with node_network_agents._cross_node_probes(
         cluster, judge, "own", "a", door, traffic_thresholds.DEFAULTS["agents"]
     ) as found:

@@ -47,7 +47,9 @@ class World:
         self.initial = ["migrate"]
         self.refuses: ApiError | None = None
         self.hung = False
-        self.client = SimpleNamespace(discovery=SimpleNamespace(preferred=None), request=self._request)
+        self.client = SimpleNamespace(
+            discovery=SimpleNamespace(preferred=None), request=self._request
+        )
         self.guard = SimpleNamespace(journal=None)
 
     def resource(self, *_: str) -> Any:
@@ -76,7 +78,11 @@ class World:
         if ours == {"name": rollouts.INIT_CONTAINER, "$patch": "delete"}:
             self.initial.remove(rollouts.INIT_CONTAINER)
         else:
-            assert ours == {**FIRST, "name": rollouts.INIT_CONTAINER, "image": rollouts.UNPULLABLE_IMAGE}
+            assert ours == {
+                **FIRST,
+                "name": rollouts.INIT_CONTAINER,
+                "image": rollouts.UNPULLABLE_IMAGE,
+            }
             self.initial = [one["name"] for one in pod.pop("$setElementOrder/initContainers")]
             self.hung = True
         assert pod == {}, "the user's own containers are left alone"
@@ -86,13 +92,24 @@ class World:
         # Those that had to go come back under other names.
         names = [f"old-{n}" for n in range(self.left if self.hung else 2)]
         names += [f"again-{n}" for n in range(2 - len(names))] if self.hung and not hangs else []
-        pods = [self._pod(name) for name in names] + ([self._pod("new", self.trouble)] if hangs else [])
+        pods = [self._pod(name) for name in names] + (
+            [self._pod("new", self.trouble)] if hangs else []
+        )
         return ClusterState(asked, clock.now(), {pod.uid: pod for pod in pods}, {}, {}, {})
 
     def _pod(self, name: str, trouble: str = "") -> PodState:
         ready = name != "new"
         return PodState(
-            name, "shop", name, "a", {"app": "web"}, ready=ready, leaving=False, restarts=0, address="", trouble=trouble
+            name,
+            "shop",
+            name,
+            "a",
+            {"app": "web"},
+            ready=ready,
+            leaving=False,
+            restarts=0,
+            address="",
+            trouble=trouble,
         )
 
 
@@ -116,7 +133,9 @@ def test_the_old_replicas_serve_on(
     web = workload(replicas=2, selector={"matchLabels": {"app": "web"}})
     within = 30.0 if verdict is not Verdict.INCONCLUSIVE else 0.5
     found = inventory(web, services=[service(clusterIP="10.96.0.7")])
-    rolling_update.roll_out_unpullable_image(cluster, judge, found, TrialThreshold("", within, "a test"))
+    rolling_update.roll_out_unpullable_image(
+        cluster, judge, found, TrialThreshold("", within, "a test")
+    )
     stayed, back = (f for f in judge.findings if f.subject == "Deployment shop/web")
     assert stayed.verdict is verdict, stayed
     assert says in stayed.seen
@@ -137,7 +156,13 @@ def staged(world: World, monkeypatch: pytest.MonkeyPatch) -> Any:
 
 
 def refusal(status: int) -> ApiError:
-    return ApiError(status, reason="Forbidden", message="images come from our registry", method="PATCH", path="/web")
+    return ApiError(
+        status,
+        reason="Forbidden",
+        message="images come from our registry",
+        method="PATCH",
+        path="/web",
+    )
 
 
 def test_a_policy_that_refuses_leaves_the_deployment_open(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -198,6 +223,8 @@ def test_a_stateful_set_is_left_alone() -> None:
     ledger = workload("ledger", kind="StatefulSet")
     cluster: Any = nobody
     found = inventory(ledger, services=[service("ledger", "ledger", clusterIP="10.96.0.7")])
-    rolling_update.roll_out_unpullable_image(cluster, judge, found, TrialThreshold("", 1.0, "a test"))
+    rolling_update.roll_out_unpullable_image(
+        cluster, judge, found, TrialThreshold("", 1.0, "a test")
+    )
     assert judge.conclude()[0] is Verdict.NOT_EVALUATED
     assert "for ever" in judge.findings[0].seen

@@ -84,7 +84,8 @@ def test_without_a_workload_nothing_is_taken_away(trial: Any, name: str) -> None
 
 
 @pytest.mark.parametrize(
-    ("trial", "name"), [(pod_loss.unready, "unready"), (data_persistence.check_data_after_restart, "storage")]
+    ("trial", "name"),
+    [(pod_loss.unready, "unready"), (data_persistence.check_data_after_restart, "storage")],
 )
 def test_a_workload_without_a_ready_pod_is_reported(trial: Any, name: str) -> None:
     """Nothing can be taken from it: the others do not pass for it."""
@@ -95,15 +96,23 @@ def test_a_workload_without_a_ready_pod_is_reported(trial: Any, name: str) -> No
         inventory(ledger(None, ("data", "/data")), services=[front]),
         traffic_thresholds.DEFAULTS[name],
     )
-    assert [(f.subject, f.verdict) for f in judge.findings] == [("StatefulSet shop/ledger", Verdict.INCONCLUSIVE)]
+    assert [(f.subject, f.verdict) for f in judge.findings] == [
+        ("StatefulSet shop/ledger", Verdict.INCONCLUSIVE)
+    ]
 
 
 def test_a_workload_at_zero_beside_an_autoscaler_has_nothing_to_lose() -> None:
     """KEDA takes the last pod away while there is no work, and its autoscaler still says that it wants one."""
     idle, judge = ledger(None, ("data", "/data")), Judge()
     idle.obj["spec"]["replicas"] = 0
-    scaler = thing("HorizontalPodAutoscaler", minReplicas=1, scaleTargetRef={"kind": "StatefulSet", "name": "ledger"})
-    found = inventory(idle, autoscalers=[scaler], services=[service("ledger", "ledger", clusterIP="10.96.0.9")])
+    scaler = thing(
+        "HorizontalPodAutoscaler",
+        minReplicas=1,
+        scaleTargetRef={"kind": "StatefulSet", "name": "ledger"},
+    )
+    found = inventory(
+        idle, autoscalers=[scaler], services=[service("ledger", "ledger", clusterIP="10.96.0.9")]
+    )
     for trial, name in (
         (pod_loss.remove, "delete"),
         (pod_loss.unready, "unready"),
@@ -124,7 +133,9 @@ def ledger(notes: dict[str, str] | None = None, *mounts: tuple[str, str]) -> Wor
         "volumes": [{"name": "scratch", "emptyDir": {}}],
     }
     selector = {"matchLabels": {"app": "ledger"}}
-    made = workload("ledger", kind="StatefulSet", pod=pod, volumeClaimTemplates=CLAIMS, selector=selector)
+    made = workload(
+        "ledger", kind="StatefulSet", pod=pod, volumeClaimTemplates=CLAIMS, selector=selector
+    )
     made.obj["spec"]["template"]["metadata"]["annotations"] = notes or {}
     return made
 
@@ -132,7 +143,11 @@ def ledger(notes: dict[str, str] | None = None, *mounts: tuple[str, str]) -> Wor
 def test_data_lie_where_claims_are_mounted() -> None:
     """Each claim's place, in the container that has it; not an emptyDir's."""
     (place,) = data_persistence.places(ledger(None, ("data", "/data/"), ("scratch", "/scratch")))
-    assert (place.container, place.folder, place.lies) == ("ledger", "/data", "persistentVolumeClaim data")
+    assert (place.container, place.folder, place.lies) == (
+        "ledger",
+        "/data",
+        "persistentVolumeClaim data",
+    )
     assert place.labels == "app=ledger"
     assert list(data_persistence.places(ledger(None, ("scratch", "/scratch")))) == []
 
@@ -153,13 +168,29 @@ def test_a_workload_says_where_its_data_lie() -> None:
     ("writes", "removes", "left", "open_"),
     [
         (TransportError("timeout", method="EXEC", path="/", cause="late"), None, set(), False),
-        (Executed(1, "", "No space left on device"), None, set(), False),  # of which an empty file is left
-        (ApiError(500, method="EXEC", path="/", message="no such program: sh"), "same", set(), False),
-        (TransportError("reset", method="EXEC", path="/", cause="gone"), "same", {"/data/.word"}, True),
+        # Of which an empty file is left.
+        (Executed(1, "", "No space left on device"), None, set(), False),
+        (
+            ApiError(500, method="EXEC", path="/", message="no such program: sh"),
+            "same",
+            set(),
+            False,
+        ),
+        (
+            TransportError("reset", method="EXEC", path="/", cause="gone"),
+            "same",
+            {"/data/.word"},
+            True,
+        ),
     ],
 )
 def test_a_mark_that_may_have_been_written_is_removed(
-    writes: Any, removes: str | None, left: set[str], open_: bool, monkeypatch: pytest.MonkeyPatch, tmp_path: Path
+    writes: Any,
+    removes: str | None,
+    left: set[str],
+    open_: bool,
+    monkeypatch: pytest.MonkeyPatch,
+    tmp_path: Path,
 ) -> None:
     """A lost answer, or half a write, leaves it among the data of others. Where it cannot be removed now the journal
     keeps it; a pod that runs no command has written nothing."""
@@ -205,12 +236,19 @@ def test_the_container_that_serves_is_taken() -> None:
     (one,) = pod_loss.choose_targets(inventory(web, services=[service()], pods=found))
     assert (one.path, one.container) == ("shop/web-node-1-0", "app")
     target = preflight.pod_target(found[0])
-    statuses = [{"name": name, "containerID": f"containerd://{name}"} for name in ("log-shipper", "app")]
+    statuses = [
+        {"name": name, "containerID": f"containerd://{name}"} for name in ("log-shipper", "app")
+    ]
     for containers, killed in (({("shop", one.name): one.container}, "app"), ({}, "log-shipper")):
         engine = PodsEngine(Cluster.__new__(Cluster), containers)
-        engine._pods = {target.uid: {**found[0], "spec": {**web.pod, "nodeName": "node-1"}, "status": {}}}
+        engine._pods = {
+            target.uid: {**found[0], "spec": {**web.pod, "nodeName": "node-1"}, "status": {}}
+        }
         engine._pods[target.uid]["status"] = {"containerStatuses": statuses}
-        assert engine._container(target, Pods(namespaces=("shop",))) == ("node-1", f"containerd://{killed}")
+        assert engine._container(target, Pods(namespaces=("shop",))) == (
+            "node-1",
+            f"containerd://{killed}",
+        )
 
 
 def test_nothing_is_said_of_a_pod_that_went_before_the_fault() -> None:
@@ -243,7 +281,9 @@ def test_the_zone_that_is_lost() -> None:
     )
     one = nodes(3, zones=1)
     one[0]["metadata"]["labels"][CONTROL_PLANE] = ""
-    assert zones.choose(inventory(web, api, nodes=one, pods=placed)) == Place("node-2", frozenset({"node-2"}))
+    assert zones.choose(inventory(web, api, nodes=one, pods=placed)) == Place(
+        "node-2", frozenset({"node-2"})
+    )
     with pytest.raises(Inconclusive, match="needs another ready"):
         zones.choose(inventory(web, nodes=nodes(1)))
 
@@ -265,7 +305,9 @@ def test_the_node_that_loses_its_kubelet() -> None:
     with pytest.raises(NotEvaluated, match="no StatefulSet"):
         node_loss.node_with_stateful_pods(inventory(web, api, nodes=four, pods=placed))
     with pytest.raises(Inconclusive):
-        node_loss.node_with_stateful_pods(inventory(web, names, nodes=four, pods=[*placed, *pods(names, "node-0")]))
+        node_loss.node_with_stateful_pods(
+            inventory(web, names, nodes=four, pods=[*placed, *pods(names, "node-0")])
+        )
 
 
 def test_which_services_need_session_affinity() -> None:
@@ -281,7 +323,9 @@ def test_which_services_need_session_affinity() -> None:
     assert not sticky({service_frontends.STICKY: "no"})
 
 
-def gate(name: str, labels: dict[str, str] | None = None, address: str = "", kind: str = "LoadBalancer") -> Any:
+def gate(
+    name: str, labels: dict[str, str] | None = None, address: str = "", kind: str = "LoadBalancer"
+) -> Any:
     found = thing("Service", name, type=kind)
     found["metadata"]["labels"] = labels or {}
     found["status"] = {"loadBalancer": {"ingress": [{"ip": address}] if address else []}}
@@ -307,22 +351,32 @@ def test_the_controller_of_an_ingress_is_found() -> None:
 
     assert found(plain, kind) == "nginx"
     assert found(published, kind) == "lb"
-    noted = {**kind, "metadata": {"name": "public", "annotations": {ingress_controllers.SERVICE: "shop/web"}}}
+    noted = {
+        **kind,
+        "metadata": {"name": "public", "annotations": {ingress_controllers.SERVICE: "shop/web"}},
+    }
     assert found(published, noted) == "web"
     own = {**kind, "spec": {"controller": "example.com/own"}}
     assert found(plain, own) == ""
     assert found(plain, own, lambda services, *_: services[3]) == "lb"
-    assert found(plain, kind, lambda services, *_: services[0]) == "web"  # a plugin's way goes first
+    # A plugin's way goes first.
+    assert found(plain, kind, lambda services, *_: services[0]) == "web"
     assert found(plain, kind, lambda *_: None) == "nginx"
 
 
 def test_a_service_without_a_selector_selects_no_workload() -> None:
     """Its endpoints were made by hand: no selector means none, and not every pod of the namespace."""
     judge, one = Judge(), gate("by-hand")
-    asked = replica_loss.ServiceProbe("Ingress shop/web", one, Target("http://127.0.0.1:1/"), 10.0, 5.0)
+    asked = replica_loss.ServiceProbe(
+        "Ingress shop/web", one, Target("http://127.0.0.1:1/"), 10.0, 5.0
+    )
     nobody: Any = Untouched()
     replica_loss.lose_replicas(
-        nobody, judge, [asked], traffic_thresholds.DEFAULTS["ingress"], replica_loss.ReplicaFault("ingress", "kill")
+        nobody,
+        judge,
+        [asked],
+        traffic_thresholds.DEFAULTS["ingress"],
+        replica_loss.ReplicaFault("ingress", "kill"),
     )
     assert judge.conclude()[0] is Verdict.INCONCLUSIVE
     assert "no selector" in judge.findings[0].seen
@@ -331,9 +385,12 @@ def test_a_service_without_a_selector_selects_no_workload() -> None:
 def scaler(wanted: int, used: int | None) -> Any:
     target = {"type": "Utilization", "averageUtilization": wanted}
     found = thing(
-        "HorizontalPodAutoscaler", metrics=[{"type": "Resource", "resource": {"name": "cpu", "target": target}}]
+        "HorizontalPodAutoscaler",
+        metrics=[{"type": "Resource", "resource": {"name": "cpu", "target": target}}],
     )
-    current = [{"type": "Resource", "resource": {"name": "cpu", "current": {"averageUtilization": used}}}]
+    current = [
+        {"type": "Resource", "resource": {"name": "cpu", "current": {"averageUtilization": used}}}
+    ]
     found["status"] = {"currentMetrics": current if used is not None else None}
     return found
 
@@ -347,23 +404,31 @@ def scaler(wanted: int, used: int | None) -> Any:
         (ObservedTransition(120.1, None), Verdict.FAILED),
     ],
 )
-def test_a_time_that_no_probe_watches_is_a_row_of_the_report(moment: ObservedTransition, verdict: Verdict) -> None:
+def test_a_time_that_no_probe_watches_is_a_row_of_the_report(
+    moment: ObservedTransition, verdict: Verdict
+) -> None:
     """Fault, objective, interval and verdict of each trial that only looks; and `--k8sha-compare` can then see it."""
     web, judges = workload("web"), [Judge(), Judge(), Judge()]
     within = replace(traffic_thresholds.DEFAULTS["drain"], within=120)
     frame = ClusterState(0, 0, {}, {}, {}, {})
-    pod_loss._judge_recovery(judges[0], pod_loss.PodTarget(web, "web-1"), moment, within, frame, "delete")
+    pod_loss._judge_recovery(
+        judges[0], pod_loss.PodTarget(web, "web-1"), moment, within, frame, "delete"
+    )
     drained = draining.DrainResult("node-1", within, Traffic(Cluster.__new__(Cluster), [], within))
     drained.evicted[Hit("Pod", "web-1", "shop", "1")] = 2.0
     drained.moved.append((web, ["web-1"], moment))
     draining.judge_drain(judges[1], drained)
     front = ServiceFrontend(web, service(), "10.96.0.7", 80, "http", "/")
-    scaled = scaling.Scaled(scaler(80, 200), web, front, load=2.0, risen=moment, fallen=ObservedTransition(1.0, 1.5))
+    scaled = scaling.Scaled(
+        scaler(80, 200), web, front, load=2.0, risen=moment, fallen=ObservedTransition(1.0, 1.5)
+    )
     scaling._judge(judges[2], scaled, within)
     for judge in judges:
         line = Timeline.read(judge.timelines[0])
         assert judge.conclude()[0] is verdict
-        assert [(d.limit, d.value, d.verdict) for d in line.objective] == [(120, (moment.lo, moment.hi), verdict)]
+        assert [(d.limit, d.value, d.verdict) for d in line.objective] == [
+            (120, (moment.lo, moment.hi), verdict)
+        ]
         assert line.faults
 
 
@@ -374,14 +439,20 @@ def test_a_drain_that_did_not_end_is_no_good_one() -> None:
 
     def judged(**seen: Any) -> Judge:
         seen = {"evicted": {mine: 2.0}, **seen}
-        drained = draining.DrainResult("node-1", within, Traffic(Cluster.__new__(Cluster), [], within), **seen)
+        drained = draining.DrainResult(
+            "node-1", within, Traffic(Cluster.__new__(Cluster), [], within), **seen
+        )
         drained.moved.append((web, ["web-1"], ObservedTransition(3.0, 3.4)))
         judge = Judge()
         draining.judge_drain(judge, drained)
         return judge
 
     for seen, verdict, code in (
-        ({"ended": {mine: ObservedTransition(2.0, 2.2), other: ObservedTransition(30.0, 30.2)}}, Verdict.PASSED, ""),
+        (
+            {"ended": {mine: ObservedTransition(2.0, 2.2), other: ObservedTransition(30.0, 30.2)}},
+            Verdict.PASSED,
+            "",
+        ),
         ({"blocked": {other: "429 no budget"}}, Verdict.FAILED, "eviction-blocked"),
         ({"ended": {other: ObservedTransition(120.1, None)}}, Verdict.FAILED, "timeout:ended"),
         ({"ended": {other: ObservedTransition(119.9, 120.1)}}, Verdict.INCONCLUSIVE, ""),
@@ -391,14 +462,20 @@ def test_a_drain_that_did_not_end_is_no_good_one() -> None:
         judge = judged(**seen)
         assert judge.conclude()[0] is verdict
         assert detection.failures(judge) == ([("Pod kube-system/dns-1", code)] if code else [])
-    assert [f.verdict for f in judged(left=[other]).findings] == [Verdict.PASSED, Verdict.NOT_EVALUATED]
+    assert [f.verdict for f in judged(left=[other]).findings] == [
+        Verdict.PASSED,
+        Verdict.NOT_EVALUATED,
+    ]
 
 
 def test_load_is_what_the_autoscaler_sees() -> None:
     """As a share of its target; one that goes by other metrics is not moved by requests."""
     assert list(scaling._utilization_ratios(scaler(80, 200))) == [2.5]
     assert list(scaling._utilization_ratios(scaler(80, None))) == []
-    other = thing("HorizontalPodAutoscaler", metrics=[{"type": "External", "external": {"metric": {"name": "queue"}}}])
+    other = thing(
+        "HorizontalPodAutoscaler",
+        metrics=[{"type": "External", "external": {"metric": {"name": "queue"}}}],
+    )
     assert scaling._targets(other) == {}
 
 
@@ -407,7 +484,10 @@ def test_a_controllers_own_pages_are_not_its_entrance() -> None:
     labels = {"app.kubernetes.io/name": "kong"}
 
     def exposed(name: str, port: int) -> dict[str, Any]:
-        return {"metadata": {"name": name, "labels": labels}, "spec": {"type": "NodePort", "ports": [{"port": port}]}}
+        return {
+            "metadata": {"name": name, "labels": labels},
+            "spec": {"type": "NodePort", "ports": [{"port": port}]},
+        }
 
     services = [exposed("kong-manager", 8002), exposed("kong-proxy", 80)]
     kind = {"spec": {"controller": "ingress-controllers.konghq.com/kong"}}

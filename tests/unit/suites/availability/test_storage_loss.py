@@ -18,15 +18,29 @@ from pytest_k8sha.suites.availability.volume_node_loss import can_mount, describ
 def test_a_line_that_a_power_loss_cut_off_is_not_a_record() -> None:
     """It was never acknowledged, so it must not count as altered data."""
     text = '\n1 {"a":1} .\n\n2 {"a\0\0\0\n3 {"a":3} .\n\nx y .\n'
-    assert volume_store.parse(text) == [Record(1, b'{"a":1}'), Record(3, b'{"a":3}'), Record(None, b"y")]
+    assert volume_store.parse(text) == [
+        Record(1, b'{"a":1}'),
+        Record(3, b'{"a":3}'),
+        Record(None, b"y"),
+    ]
 
 
-@pytest.mark.parametrize(("key", "value", "mounts"), [("", "", True), ("zone", "a", True), ("host", "lost", False)])
-def test_the_node_affinity_of_a_volume_limits_its_nodes(key: str, value: str, *, mounts: bool) -> None:
+@pytest.mark.parametrize(
+    ("key", "value", "mounts"), [("", "", True), ("zone", "a", True), ("host", "lost", False)]
+)
+def test_the_node_affinity_of_a_volume_limits_its_nodes(
+    key: str, value: str, *, mounts: bool
+) -> None:
     terms = [{"matchExpressions": [{"key": key, "operator": "In", "values": [value]}]}]
-    spec: dict[str, Any] = {"nodeAffinity": {"required": {"nodeSelectorTerms": terms}}} if key else {}
+    spec: dict[str, Any] = (
+        {"nodeAffinity": {"required": {"nodeSelectorTerms": terms}}} if key else {}
+    )
     assert (
-        can_mount({"spec": spec}, {"metadata": {"name": "other", "labels": {"zone": "a", "host": "other"}}}) is mounts
+        can_mount(
+            {"spec": spec},
+            {"metadata": {"name": "other", "labels": {"zone": "a", "host": "other"}}},
+        )
+        is mounts
     )
 
 
@@ -49,8 +63,13 @@ def test_the_result_says_how_the_volume_was_released(
 def test_a_class_that_is_only_a_name_is_skipped(tmp_path: Path) -> None:
     """Static volumes often have ``storageClassName: manual`` without a StorageClass."""
     status = {"conditions": [{"type": "Ready", "status": "True"}]}
-    objects = {"Node": [{"metadata": {"name": name}, "spec": {}, "status": status} for name in "ab"], "Pod": []}
-    cluster: Any = SimpleNamespace(resource=lambda _, kind: SimpleNamespace(list=lambda: objects[kind], find={}.get))
+    objects = {
+        "Node": [{"metadata": {"name": name}, "spec": {}, "status": status} for name in "ab"],
+        "Pod": [],
+    }
+    cluster: Any = SimpleNamespace(
+        resource=lambda _, kind: SimpleNamespace(list=lambda: objects[kind], find={}.get)
+    )
     judge = Judge()
     lose_node(cluster, judge, "run", ["manual"], 180, tmp_path)
     assert [(finding.verdict, finding.subject) for finding in judge.findings] == [

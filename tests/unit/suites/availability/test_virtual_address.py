@@ -10,16 +10,31 @@ from pydantic import ValidationError
 from pytest_k8sha import Judge
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.disaster_recovery.multicluster.api_balancers import BalancerPlan
-from pytest_k8sha.suites.availability.virtual_address import BalancerHosts, Reading, judge_holders, judge_state
+from pytest_k8sha.suites.availability.virtual_address import (
+    BalancerHosts,
+    Reading,
+    judge_holders,
+    judge_state,
+)
 
-PLAN: dict[str, Any] = {"system": "keepalived", "address": "10.0.0.1", "hosts": {"a": ["a"], "b": ["b"]}}
+PLAN: dict[str, Any] = {
+    "system": "keepalived",
+    "address": "10.0.0.1",
+    "hosts": {"a": ["a"], "b": ["b"]},
+}
 HOSTS = BalancerHosts(BalancerPlan(**PLAN))
 
 
 def readings(*holders: str, stopped: str = "", step: float = 0.4) -> list[Reading]:
     """Each letter is a holder; ``?`` means that host b could not be read."""
     return [
-        Reading(i * step, i * step + 0.05, tuple(text.strip("?")), tuple(stopped), {"b": "down"} if "?" in text else {})
+        Reading(
+            i * step,
+            i * step + 0.05,
+            tuple(text.strip("?")),
+            tuple(stopped),
+            {"b": "down"} if "?" in text else {},
+        )
         for i, text in enumerate(holders)
     ]
 
@@ -53,14 +68,23 @@ def test_only_a_lasting_overlap_is_two_holders(samples: list[Reading], verdict: 
     ],
     ids=["good", "dead standby", "two holders", "no holder", "moving", "unreadable"],
 )
-def test_a_proxy_is_stopped_only_in_a_safe_state(samples: list[Reading], verdict: Verdict, holder: str) -> None:
+def test_a_proxy_is_stopped_only_in_a_safe_state(
+    samples: list[Reading], verdict: Verdict, holder: str
+) -> None:
     judge = Judge()
     assert (judge_state(judge, HOSTS, samples), judge.conclude()[0]) == (holder, verdict)
 
 
 def test_a_reading_compares_whole_addresses_and_names_failed_hosts() -> None:
-    outputs = {"a": "echo k8sha-proxy-runs inet 10.0.0.1/24", "b": "echo inet 10.0.0.11/24", "c": "exit 255", "d": ":"}
-    plan = BalancerPlan(**PLAN | {"hosts": {name: ["sh", "-c", command] for name, command in outputs.items()}})
+    outputs = {
+        "a": "echo k8sha-proxy-runs inet 10.0.0.1/24",
+        "b": "echo inet 10.0.0.11/24",
+        "c": "exit 255",
+        "d": ":",
+    }
+    plan = BalancerPlan(
+        **PLAN | {"hosts": {name: ["sh", "-c", command] for name, command in outputs.items()}}
+    )
     reading = BalancerHosts(plan).read()
     assert (reading.holders, reading.stopped, [*reading.errors]) == (("a",), ("b",), ["c", "d"])
 

@@ -73,7 +73,9 @@ def test_a_fleet_of_one_has_its_first_page() -> None:
 
 
 @pytest.mark.parametrize("judged", ALL)
-def test_a_cluster_that_was_not_seen_passes_nothing(judged: Callable[[Judge, Overview], None]) -> None:
+def test_a_cluster_that_was_not_seen_passes_nothing(
+    judged: Callable[[Judge, Overview], None],
+) -> None:
     """A cluster that says nothing leaves every promise but the first open, and is never a pass. A promise of
     two clusters applies also when one of them is silent."""
     dead = ClusterStatus("dead", failure="refused")
@@ -104,7 +106,9 @@ def test_a_fleet_of_nothing_passes_nothing(judged: Callable[[Judge, Overview], N
         (fleet.healthy, {"failing": ("readyz: etcd",)}),
     ],
 )
-def test_each_breach_fails(judged: Callable[[Judge, Overview], None], values: dict[str, Any]) -> None:
+def test_each_breach_fails(
+    judged: Callable[[Judge, Overview], None], values: dict[str, Any]
+) -> None:
     """What lies just past its limit is failed."""
     assert verdict(judged, sight("east"), sight("west", **values)) is Verdict.FAILED
 
@@ -122,7 +126,10 @@ def test_each_breach_fails(judged: Callable[[Judge, Overview], None], values: di
 )
 def test_what_may_not_be_read_is_open(judged: Callable[[Judge, Overview], None], part: str) -> None:
     """A refused read is neither well nor a breach."""
-    assert verdict(judged, sight("east"), sight("south"), sight("west", unread={part: "403"})) is Verdict.INCONCLUSIVE
+    assert (
+        verdict(judged, sight("east"), sight("south"), sight("west", unread={part: "403"}))
+        is Verdict.INCONCLUSIVE
+    )
 
 
 @pytest.mark.parametrize(
@@ -138,7 +145,10 @@ def test_a_cluster_that_tells_nothing_is_open(
     judged: Callable[[Judge, Overview], None], values: dict[str, Any]
 ) -> None:
     """The others are compared, which says nothing of it."""
-    assert verdict(judged, sight("east"), sight("south"), sight("west", **values)) is Verdict.INCONCLUSIVE
+    assert (
+        verdict(judged, sight("east"), sight("south"), sight("west", **values))
+        is Verdict.INCONCLUSIVE
+    )
 
 
 @pytest.mark.parametrize(
@@ -153,14 +163,21 @@ def test_what_is_known_to_be_wrong_is_not_open(
     judged: Callable[[Judge, Overview], None], part: str, values: dict[str, Any]
 ) -> None:
     """The rest of that part may not be read, which excuses nothing."""
-    assert verdict(judged, sight("east"), sight("west", unread={part: "403"}, **values)) is Verdict.FAILED
-    assert verdict(judged, sight("east"), sight("west", unread={part: "403"})) is Verdict.INCONCLUSIVE
+    assert (
+        verdict(judged, sight("east"), sight("west", unread={part: "403"}, **values))
+        is Verdict.FAILED
+    )
+    assert (
+        verdict(judged, sight("east"), sight("west", unread={part: "403"})) is Verdict.INCONCLUSIVE
+    )
 
 
 def test_each_service_without_an_address_is_a_problem_of_its_team() -> None:
     """An earlier finding that listed both Services covers each."""
     judge = Judge()
-    fleet.addressed(judge, Overview([sight("east", balancers=3, addressless=("lake/api", "pay/web"))]))
+    fleet.addressed(
+        judge, Overview([sight("east", balancers=3, addressless=("lake/api", "pay/web"))])
+    )
     findings = [finding.as_dict() for finding in judge.findings]
     model = model_of(result("failed", "FLT-LBS-001", findings=findings))
     assert [(p.object, p.team) for p in problems(model)] == [
@@ -173,4 +190,12 @@ def test_each_service_without_an_address_is_a_problem_of_its_team() -> None:
         "seen": "",
         "code": "load-balancer-pending:lake/api,pay/web",
     }
-    assert len(match(offenders(model), offenders(model_of(result("failed", "FLT-LBS-001", findings=[both]))))) == 2
+    assert (
+        len(
+            match(
+                offenders(model),
+                offenders(model_of(result("failed", "FLT-LBS-001", findings=[both]))),
+            )
+        )
+        == 2
+    )

@@ -19,7 +19,11 @@ from pytest_k8sha.suites.failover import service_reachability
 from pytest_k8sha.suites.failover.service_reachability import Answer
 
 SHOP = ServicePlan(url="https://shop.example/healthz")
-WELL, LOST, OPEN = Answer("shop", True, "answers"), Answer("shop", False, "no such host"), Answer("shop", None, "?")
+WELL, LOST, OPEN = (
+    Answer("shop", True, "answers"),
+    Answer("shop", False, "no such host"),
+    Answer("shop", None, "?"),
+)
 
 
 def judged(monkeypatch: pytest.MonkeyPatch, **looks: Any) -> Judge:
@@ -34,7 +38,9 @@ def judged(monkeypatch: pytest.MonkeyPatch, **looks: Any) -> Judge:
     fleet: Any = {}
     for name, look in looks.items():
         known = {"nodes:real" if look else "nodes:simulated": "1 node"}
-        fleet[name] = SimpleNamespace(look=look, capabilities=Capabilities(known=known, counts={"nodes": 1}))
+        fleet[name] = SimpleNamespace(
+            look=look, capabilities=Capabilities(known=known, counts={"nodes": 1})
+        )
     judge = Judge()
     service_reachability.judge_pods(judge, fleet, [SHOP])
     return judge
@@ -57,9 +63,17 @@ def test_nodes_that_run_nothing_pass_nothing(monkeypatch: pytest.MonkeyPatch) ->
 
 
 @pytest.mark.parametrize(
-    "look", [([WELL, LOST], "TIMEOUT"), ([WELL, OPEN], ""), Inconclusive("no pod"), NotEvaluated("no image")]
+    "look",
+    [
+        ([WELL, LOST], "TIMEOUT"),
+        ([WELL, OPEN], ""),
+        Inconclusive("no pod"),
+        NotEvaluated("no image"),
+    ],
 )
-def test_a_way_that_does_not_work_proves_nothing(look: Any, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_way_that_does_not_work_proves_nothing(
+    look: Any, monkeypatch: pytest.MonkeyPatch
+) -> None:
     """A pod that does not even reach the API server, one that could not ask, and one that never came to be."""
     assert judged(monkeypatch, east=look, west=([WELL], "")).conclude()[0] is Verdict.INCONCLUSIVE
 
@@ -71,9 +85,12 @@ def test_without_services_there_is_nothing_to_ask() -> None:
 
 
 @pytest.mark.parametrize(
-    ("seconds", "way", "well"), [(0.9, 0.5, True), (1.3, 0.5, None), (1.6, 0.5, False), (1.3, 0.1, False)]
+    ("seconds", "way", "well"),
+    [(0.9, 0.5, True), (1.3, 0.5, None), (1.6, 0.5, False), (1.3, 0.1, False)],
 )
-def test_the_way_to_the_pod_is_no_latency_of_the_service(seconds: float, way: float, well: bool | None) -> None:
+def test_the_way_to_the_pod_is_no_latency_of_the_service(
+    seconds: float, way: float, well: bool | None
+) -> None:
     """It passes where all of the time is allowed, and fails where the service's own share is not."""
     replies = Replies([Reply(Result(Outcome.OK), seconds)] * 3)
     assert service_reachability._timed(SHOP, replies, way).well is well
@@ -84,4 +101,9 @@ def test_one_bad_answer_is_enough() -> None:
     good, bad = Reply(Result(Outcome.OK), 0.1), Reply(Result(Outcome.ERROR, detail="HTTP 503"), 0.1)
     answer = service_reachability._timed(SHOP, Replies([good, bad, good]), 0.0)
     assert (answer.well, answer.seen) == (False, "error: HTTP 503")
-    assert service_reachability._timed(SHOP, Replies([good, Reply(Result(Outcome.MISSED), 0.1)]), 0.0).well is None
+    assert (
+        service_reachability._timed(
+            SHOP, Replies([good, Reply(Result(Outcome.MISSED), 0.1)]), 0.0
+        ).well
+        is None
+    )

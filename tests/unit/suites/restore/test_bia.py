@@ -30,7 +30,8 @@ ROOT = Path(__file__).parents[4]
 
 
 @pytest.mark.parametrize(
-    ("text", "seconds"), [("90s", 90), ("15m", 900), ("15 min", 900), ("1h30m", 5400), ("30d", 2592000), (7, 7)]
+    ("text", "seconds"),
+    [("90s", 90), ("15m", 900), ("15 min", 900), ("1h30m", 5400), ("30d", 2592000), (7, 7)],
 )
 def test_durations(text: str | int, seconds: float) -> None:
     """Texts with units are seconds; a number is seconds already."""
@@ -71,10 +72,14 @@ def test_a_claim_is_not_compared_with_itself(tmp_path: Path) -> None:
     """It holds what it holds, whatever was lost: the plan is refused, and says what to name instead."""
     path = tmp_path / "plan.yaml"
     path.write_text("volumes: [{namespace: shop, claim: data, restored: data}]\n")
-    with pytest.raises(FileProblems, match=r"'data' is the claim itself.*another claim of the namespace") as raised:
+    with pytest.raises(
+        FileProblems, match=r"'data' is the claim itself.*another claim of the namespace"
+    ) as raised:
         plan.load(path)
     assert [p.field for p in raised.value.problems] == ["volumes.0"]
-    path.write_text("volumes: [{namespace: shop, claim: data, restored: old}, {namespace: shop, claim: data}]\n")
+    path.write_text(
+        "volumes: [{namespace: shop, claim: data, restored: old}, {namespace: shop, claim: data}]\n"
+    )
     assert [one.restored for one in plan.load(path).volumes] == ["old", ""]
 
 
@@ -97,7 +102,9 @@ def test_an_rpo_that_is_given_is_how_old_backups_may_be(tmp_path: Path) -> None:
         "applications: [{namespace: shop, cronjob: backup}]\n"
         "velero: {store: {name: a, bucket: b}, namespaces: [shop]}\n"
     )
-    (tmp_path / "bia.yaml").write_text("services: [{name: shop, criticality: high, rto: 1h, rpo: 15m}]\n")
+    (tmp_path / "bia.yaml").write_text(
+        "services: [{name: shop, criticality: high, rto: 1h, rpo: 15m}]\n"
+    )
     for objectives, age in (
         ("objectives: {rpo: 15m}\n", 900),
         ("bia: bia.yaml\nobjectives: {service: shop}\n", 900),
@@ -115,8 +122,13 @@ def test_an_rpo_that_is_given_is_how_old_backups_may_be(tmp_path: Path) -> None:
 def test_the_rpo_of_one_service_is_not_that_of_others(tmp_path: Path) -> None:
     """It counts for the backups that the plan names, and not for whatever else the cluster backs up."""
     path = tmp_path / "plan.yaml"
-    (tmp_path / "bia.yaml").write_text("services: [{name: shop, criticality: high, rto: 1h, rpo: 15m}]\n")
-    for text, oldest in (("bia: bia.yaml\nobjectives: {service: shop}\n", None), ("objectives: {rpo: 15m}\n", 900)):
+    (tmp_path / "bia.yaml").write_text(
+        "services: [{name: shop, criticality: high, rto: 1h, rpo: 15m}]\n"
+    )
+    for text, oldest in (
+        ("bia: bia.yaml\nobjectives: {service: shop}\n", None),
+        ("objectives: {rpo: 15m}\n", 900),
+    ):
         path.write_text(f"{text}volumes: [{{namespace: shop, claim: data}}]\n")
         found = plan.load(path)
         assert (found.volumes[0].max_age, found.objectives.oldest) == (900, oldest)
@@ -163,7 +175,12 @@ def test_every_mistake_of_a_bia_file_is_reported(tmp_path: Path) -> None:
     with pytest.raises(FileProblems) as raised:
         bia.load(path)
     text = str(raised.value)
-    for words in ("no service 'z'", "no service 'y'", "no service 'x'", "two services are called 'b'"):
+    for words in (
+        "no service 'z'",
+        "no service 'y'",
+        "no service 'x'",
+        "two services are called 'b'",
+    ):
         assert words in text
     path.write_text(
         "services:\n"
@@ -185,9 +202,13 @@ def test_tiers() -> None:
 
 
 @given(st.lists(st.tuples(st.floats(0.01, 50), st.floats(0, 5)), max_size=8), st.floats(1000, 1e6))
-def test_reliability_holds_the_true_figures(outages: list[tuple[float, float]], span: float) -> None:
+def test_reliability_holds_the_true_figures(
+    outages: list[tuple[float, float]], span: float
+) -> None:
     """Whatever the outages within their error bars really were, MTTR, MTBF and availability lie in what is told."""
-    found = reliability.reliability([Interval(length, length + bar) for length, bar in outages], span)
+    found = reliability.reliability(
+        [Interval(length, length + bar) for length, bar in outages], span
+    )
     assert found.failures == len(outages)
     if not outages:
         assert (found.mtbf.lo, found.mtbf.hi, found.nines.lo) == (span, inf, inf)
@@ -195,9 +216,17 @@ def test_reliability_holds_the_true_figures(outages: list[tuple[float, float]], 
     for share in (0.0, 0.5, 1.0):
         true = [length + share * bar for length, bar in outages]
         mttr, mtbf = sum(true) / len(true), (span - sum(true)) / len(true)
-        for value, interval in ((mttr, found.mttr), (mtbf, found.mtbf), (mtbf / (mtbf + mttr), found.availability)):
+        for value, interval in (
+            (mttr, found.mttr),
+            (mtbf, found.mtbf),
+            (mtbf / (mtbf + mttr), found.availability),
+        ):
             assert interval.lo - 1e-6 <= value <= interval.hi + 1e-6
-        assert found.nines.lo - 1e-6 <= reliability.nines(mtbf / (mtbf + mttr)) <= found.nines.hi + 1e-6
+        assert (
+            found.nines.lo - 1e-6
+            <= reliability.nines(mtbf / (mtbf + mttr))
+            <= found.nines.hi + 1e-6
+        )
 
 
 def test_nines_and_parts() -> None:
@@ -216,7 +245,10 @@ def test_earlier_runs(tmp_path: Path) -> None:
         data = {
             "check": "RST-ETC-008",
             "cluster": "east",
-            "measures": {"RTO": {"value": 42.0, "unit": "s", "lo": 41.5}, "RPO": {"value": 60.0, "unit": "s"}},
+            "measures": {
+                "RTO": {"value": 42.0, "unit": "s", "lo": 41.5},
+                "RPO": {"value": 60.0, "unit": "s"},
+            },
         }
         record.append("result", data)
         record.append("result", {"check": "RST-ETC-001", "cluster": "east", "measures": {}})
@@ -242,8 +274,14 @@ def test_what_earlier_runs_lost_is_held_to_the_strictest_rpo(tmp_path: Path) -> 
     ):
         path = tmp_path / f"{verdict}.jsonl"
         with hash_chain.Record(path, "earlier") as record:
-            measures = {measure: {"value": lost, "lo": least}, "writes lost": {"value": 7}, "RTO": {"value": 42.0}}
-            record.append("result", {"check": "RST-ETC-007", "cluster": "east", "measures": measures})
+            measures = {
+                measure: {"value": lost, "lo": least},
+                "writes lost": {"value": 7},
+                "RTO": {"value": 42.0},
+            }
+            record.append(
+                "result", {"check": "RST-ETC-007", "cluster": "east", "measures": measures}
+            )
         judge = Judge()
         restore_bia.kept(judge, example, [path])
         assert judge.conclude()[0] is verdict, measure
@@ -251,7 +289,9 @@ def test_what_earlier_runs_lost_is_held_to_the_strictest_rpo(tmp_path: Path) -> 
 
 
 @pytest.mark.parametrize(("measured", "open_"), [("RTO", "writes lost"), ("RPO", "recovery time")])
-def test_a_promise_that_was_not_put_to_the_test_is_open(measured: str, open_: str, tmp_path: Path) -> None:
+def test_a_promise_that_was_not_put_to_the_test_is_open(
+    measured: str, open_: str, tmp_path: Path
+) -> None:
     """However well the other one was kept. What a drill of etcd lost since a snapshot of its own, which was seconds
     old, says nothing of the backups that there are."""
     path = tmp_path / "record.jsonl"
@@ -261,7 +301,9 @@ def test_a_promise_that_was_not_put_to_the_test_is_open(measured: str, open_: st
     judge = Judge()
     restore_bia.kept(judge, bia.load(ROOT / "fixtures" / "restore" / "bia.yaml"), [path])
     assert judge.conclude()[0] is Verdict.INCONCLUSIVE
-    assert [finding.subject for finding in judge.findings if finding.verdict is Verdict.INCONCLUSIVE] == [open_]
+    assert [
+        finding.subject for finding in judge.findings if finding.verdict is Verdict.INCONCLUSIVE
+    ] == [open_]
 
 
 def test_a_trial_restore_is_held_to_the_rto() -> None:
@@ -282,7 +324,9 @@ def test_the_parts_of_a_recovery_hold_the_true_ones(moments: list[float]) -> Non
     inject = Interval(start, fault)
     rto = Interval(max(0.0, last - fault), back - start)
     for began in (start, noticed, last):
-        parts = reliability.Rta.between(inject, noticed, Interval(max(start, began - 0.1), began + 0.2), rto, verified)
+        parts = reliability.Rta.between(
+            inject, noticed, Interval(max(start, began - 0.1), began + 0.2), rto, verified
+        )
         acted = max(noticed, began)
         true = {
             "detect": noticed - fault,
@@ -299,7 +343,10 @@ def test_availability_is_judged_by_records(tmp_path: Path) -> None:
     """42 s in 30 days are more than four nines and less than five; without a time of operation nothing follows."""
     path, file = tmp_path / "record.jsonl", tmp_path / "bia.yaml"
     with hash_chain.Record(path, "earlier") as record:
-        measures = {"RTO": {"value": 42.0, "lo": 41.5}, **{f"RTA {part}": {"value": 1.0} for part in reliability.PARTS}}
+        measures = {
+            "RTO": {"value": 42.0, "lo": 41.5},
+            **{f"RTA {part}": {"value": 1.0} for part in reliability.PARTS},
+        }
         record.append("result", {"check": "RST-ETC-008", "cluster": "east", "measures": measures})
     assert reliability.recoveries([path])[0].rta == reliability.Rta(*[Interval.exactly(1.0)] * 4)
     text = "services: [{{name: a, criticality: low, rto: 1h, rpo: 1h, availability: {}}}]"
@@ -314,7 +361,9 @@ def test_availability_is_judged_by_records(tmp_path: Path) -> None:
 
 def test_the_objectives_of_a_service(tmp_path: Path) -> None:
     """A restore can be held to what the BIA file promises for a service; a name that it does not have is refused."""
-    (tmp_path / "bia.yaml").write_text("services: [{name: shop, criticality: high, rto: 15m, rpo: 5m}]\n")
+    (tmp_path / "bia.yaml").write_text(
+        "services: [{name: shop, criticality: high, rto: 15m, rpo: 5m}]\n"
+    )
     path = tmp_path / "plan.yaml"
     path.write_text("bia: bia.yaml\nobjectives: {service: shop}\n")
     found = plan.load(path).objectives
@@ -329,7 +378,9 @@ def test_the_objectives_of_a_service(tmp_path: Path) -> None:
             plan.load(path)
 
 
-def test_a_system_adds_a_section_to_the_plan(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_system_adds_a_section_to_the_plan(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     """The section is validated, and gets its paths and its maximum age, like a built-in one."""
     section = plan.RestorePlanSection("widgets", plan.ManifestsPlan, "backups of widgets")
     monkeypatch.setattr(plan, "RESTORE_PLAN_SECTIONS", [*plan.RESTORE_PLAN_SECTIONS, section])

@@ -15,16 +15,28 @@ from pytest_k8sha.suites.restore import bia_map
 CALL = Edge("Deployment shop/web", "Service shop/cart", 80, "environment", "CART_URL")
 MAP = DependencyMap(
     (CALL, Edge("Deployment shop/cart", "Service data/pg-rw", 5432, "environment", "DB_URL")),
-    {"Service shop/cart": ["Deployment shop/cart"], "Service data/pg-rw": ["StatefulSet data/database"]},
+    {
+        "Service shop/cart": ["Deployment shop/cart"],
+        "Service data/pg-rw": ["StatefulSet data/database"],
+    },
 )
 
 
-def findings(calls: DependencyMap = MAP, database_rto: str = "4h", **shop: Any) -> list[tuple[str, str]]:
+def findings(
+    calls: DependencyMap = MAP, database_rto: str = "4h", **shop: Any
+) -> list[tuple[str, str]]:
     common = {"criticality": "high", "rpo": "1h"}
-    services = [{"name": "shop", "rto": "15m", **common, **shop}, {"name": "database", "rto": database_rto, **common}]
+    services = [
+        {"name": "shop", "rto": "15m", **common, **shop},
+        {"name": "database", "rto": database_rto, **common},
+    ]
     judge = Judge()
     bia_map.compare(judge, Bia.model_validate({"services": services}), calls)
-    return [(f.subject, f.code or str(f.verdict)) for f in judge.findings if f.verdict is not Verdict.NOT_EVALUATED]
+    return [
+        (f.subject, f.code or str(f.verdict))
+        for f in judge.findings
+        if f.verdict is not Verdict.NOT_EVALUATED
+    ]
 
 
 def test_an_omitted_dependency_and_its_longer_rto_are_found() -> None:
@@ -32,7 +44,9 @@ def test_an_omitted_dependency_and_its_longer_rto_are_found() -> None:
         ("shop -> database", "dependency-omitted"),
         ("shop -> database", "dependency-misses-objective:RTO"),
     ]
-    assert findings(database_rto="5m", workloads=["shop/cart"]) == [("shop -> database", "dependency-omitted")]
+    assert findings(database_rto="5m", workloads=["shop/cart"]) == [
+        ("shop -> database", "dependency-omitted")
+    ]
 
 
 def test_the_rto_is_compared_through_a_workload_that_the_file_lacks() -> None:

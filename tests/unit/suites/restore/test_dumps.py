@@ -26,14 +26,18 @@ PLAN = ApplicationPlan(namespace="shop", cronjob="backup", claim="dumps", databa
 
 Row = tuple[str, int]
 """What is in a row, and the transaction that wrote it."""
-WRITES = st.lists(st.tuples(st.sampled_from("iud"), st.integers(0, 9), st.sampled_from("ab")), max_size=12)
+WRITES = st.lists(
+    st.tuples(st.sampled_from("iud"), st.integers(0, 9), st.sampled_from("ab")), max_size=12
+)
 
 
 def table(rows: Iterable[Row], width: int = 0) -> Table:
     """As the statement of `pytest_k8sha.systems.postgres.tables` makes it."""
     rows = list(rows)
     hashes = [md5(content.encode(), usedforsecurity=False).hexdigest() for content, _ in rows]
-    sample = [f"{h[:16]}:{by}" for h, (_, by) in zip(hashes, rows, strict=True) if h.endswith("0" * width)]
+    sample = [
+        f"{h[:16]}:{by}" for h, (_, by) in zip(hashes, rows, strict=True) if h.endswith("0" * width)
+    ]
     digest = sum(int(h[:16], 16) for h in hashes)
     return Table(len(rows), str(digest), str(sum(by for _, by in rows)), tuple(sample), width)
 
@@ -59,15 +63,21 @@ def judged(before: Table, after: Table, there: Table | None) -> Verdict:
 
 
 @given(WRITES, st.integers(0, 12), st.integers(0, 1))
-def test_a_dump_of_any_moment_never_fails(writes: list[tuple[str, int, str]], moment: int, width: int) -> None:
+def test_a_dump_of_any_moment_never_fails(
+    writes: list[tuple[str, int, str]], moment: int, width: int
+) -> None:
     """Whatever is written meanwhile, and back again: what the dump holds was there at its moment."""
     states = history(writes)
-    first, then, last = (table(s.values(), width) for s in (states[0], states[min(moment, len(writes))], states[-1]))
+    first, then, last = (
+        table(s.values(), width) for s in (states[0], states[min(moment, len(writes))], states[-1])
+    )
     assert judged(first, last, then) is not Verdict.FAILED
 
 
 @given(WRITES, st.integers(0, 12), st.integers(0, 4))
-def test_the_loss_of_an_unchanged_row_always_fails(writes: list[tuple[str, int, str]], moment: int, row: int) -> None:
+def test_the_loss_of_an_unchanged_row_always_fails(
+    writes: list[tuple[str, int, str]], moment: int, row: int
+) -> None:
     """Also in a table that is written to all the time."""
     states = history(writes)
     then = states[min(moment, len(writes))]
@@ -84,7 +94,9 @@ def test_a_table_that_is_not_there_fails() -> None:
     assert judged(rows, others, others) is Verdict.NOT_EVALUATED
     judge = Judge()
     plan = PLAN.model_copy(update={"excluded": ["public.rows"]})
-    dumps.report(judge, plan, Trial({"public.rows": rows}, {"public.rows": rows}, {"public.other": rows}))
+    dumps.report(
+        judge, plan, Trial({"public.rows": rows}, {"public.rows": rows}, {"public.other": rows})
+    )
     assert judge.conclude()[0] is Verdict.NOT_EVALUATED
 
 
@@ -93,7 +105,11 @@ NOW = "2026-12-17T12:00:00Z"
 
 def job(kind: str, start: str, end: str = "") -> dict[str, Any]:
     conditions = [{"type": kind, "status": "True", "reason": "why"}] if kind else []
-    status = {"startTime": start, "conditions": conditions, **({"completionTime": end} if end else {})}
+    status = {
+        "startTime": start,
+        "conditions": conditions,
+        **({"completionTime": end} if end else {}),
+    }
     return {"metadata": {"name": f"backup-{start[8:10]}"}, "status": status}
 
 
@@ -102,7 +118,13 @@ def job(kind: str, start: str, end: str = "") -> dict[str, Any]:
     [
         ({}, "2026-12-17T11:00:00Z", [], Verdict.INCONCLUSIVE, ""),
         ({}, "2026-12-01T11:00:00Z", [], Verdict.FAILED, "never-succeeded"),
-        ({"lastSuccessfulTime": "2026-12-17T02:16:00Z"}, "2026-12-01T11:00:00Z", [], Verdict.PASSED, ""),
+        (
+            {"lastSuccessfulTime": "2026-12-17T02:16:00Z"},
+            "2026-12-01T11:00:00Z",
+            [],
+            Verdict.PASSED,
+            "",
+        ),
         (  # its success is not in its status yet
             {"lastScheduleTime": "2026-12-17T02:15:00Z"},
             "2026-12-01T11:00:00Z",
@@ -124,14 +146,20 @@ def job(kind: str, start: str, end: str = "") -> dict[str, Any]:
         (  # an older failure was made up for, a newer one was not
             {"lastSuccessfulTime": "2026-12-17T02:16:00Z"},
             "2026-12-01T11:00:00Z",
-            [job("Failed", "2026-12-16T02:15:00Z"), job("Complete", "2026-12-17T02:15:00Z", "2026-12-17T02:16:00Z")],
+            [
+                job("Failed", "2026-12-16T02:15:00Z"),
+                job("Complete", "2026-12-17T02:15:00Z", "2026-12-17T02:16:00Z"),
+            ],
             Verdict.PASSED,
             "",
         ),
         (
             {"lastSuccessfulTime": "2026-12-16T02:16:00Z"},
             "2026-12-01T11:00:00Z",
-            [job("Failed", "2026-12-17T02:15:00Z"), job("Complete", "2026-12-16T02:15:00Z", "2026-12-16T02:16:00Z")],
+            [
+                job("Failed", "2026-12-17T02:15:00Z"),
+                job("Complete", "2026-12-16T02:15:00Z", "2026-12-16T02:16:00Z"),
+            ],
             Verdict.FAILED,
             "last-job-failed",
         ),
@@ -159,14 +187,26 @@ def test_a_backup_job_is_judged_by_its_last_run(
     cronjob = {"metadata": {"creationTimestamp": made}, "spec": {}, "status": status}
     backup_cronjobs.report(judge, PLAN, cronjob, found, backup_cronjobs.seconds_of(NOW))
     (finding,) = judge.findings
-    assert (finding.subject, finding.verdict, finding.code) == ("CronJob shop/backup", verdict, code)
+    assert (finding.subject, finding.verdict, finding.code) == (
+        "CronJob shop/backup",
+        verdict,
+        code,
+    )
     if code == "last-job-failed":
         assert all(value in finding.seen for value in ("backup-17", "why"))
 
 
 def test_backups_are_known_by_their_names() -> None:
     """Also where the word is a part of another one."""
-    for name in ("backup", "nightly-back-up", "mysqldump", "mongodump-orders", "pgbackup", "etcd-snapshots", "dumpall"):
+    for name in (
+        "backup",
+        "nightly-back-up",
+        "mysqldump",
+        "mongodump-orders",
+        "pgbackup",
+        "etcd-snapshots",
+        "dumpall",
+    ):
         assert backup_cronjobs.NAMED.search(name), name
     for name in ("report", "clean-up", "back-office", "send-invoices"):
         assert not backup_cronjobs.NAMED.search(name), name
@@ -184,10 +224,14 @@ def found_by_name(
     status = {"lastSuccessfulTime": "2026-12-16T16:00:00Z"}
     meta = {"namespace": "shop", "uid": "1", "creationTimestamp": "2026-12-01T11:00:00Z"}
     spec = {"suspend": suspend}
-    there = {name: {"metadata": {**meta, "name": name}, "spec": spec, "status": status} for name in names}
+    there = {
+        name: {"metadata": {**meta, "name": name}, "spec": spec, "status": status} for name in names
+    }
     listed = {"CronJob": list(there.values()), "Job": []}
     cluster: Any = SimpleNamespace(
-        resource=lambda _, kind: SimpleNamespace(list=lambda *_: listed[kind], find=lambda name, _: there[name]),
+        resource=lambda _, kind: SimpleNamespace(
+            list=lambda *_: listed[kind], find=lambda name, _: there[name]
+        ),
         capabilities=SimpleNamespace(known={"nodes:real": ""} if real else {}),
     )
     monkeypatch.setattr(backup_cronjobs, "server_time", lambda _: backup_cronjobs.seconds_of(NOW))
@@ -198,14 +242,24 @@ def found_by_name(
 
 def test_a_job_that_no_plan_names_is_held_to_the_promise(monkeypatch: pytest.MonkeyPatch) -> None:
     """A nightly dump does not keep 15 minutes, named by a plan or not; without a promise the default counts."""
-    for rpo, verdict in ((None, Verdict.PASSED), (900.0, Verdict.FAILED), (86400.0, Verdict.PASSED)):
+    for rpo, verdict in (
+        (None, Verdict.PASSED),
+        (900.0, Verdict.FAILED),
+        (86400.0, Verdict.PASSED),
+    ):
         assert found_by_name(["mysqldump"], rpo, monkeypatch).conclude()[0] is verdict, rpo
 
 
 def test_a_suspended_job_is_seen_where_no_pod_runs(monkeypatch: pytest.MonkeyPatch) -> None:
     """The CronJob says so itself; whether an active one succeeds is not known on simulated nodes."""
-    assert found_by_name(["backup"], None, monkeypatch, real=False, suspend=True).conclude()[0] is Verdict.FAILED
-    assert found_by_name(["backup"], None, monkeypatch, real=False).conclude()[0] is Verdict.NOT_EVALUATED
+    assert (
+        found_by_name(["backup"], None, monkeypatch, real=False, suspend=True).conclude()[0]
+        is Verdict.FAILED
+    )
+    assert (
+        found_by_name(["backup"], None, monkeypatch, real=False).conclude()[0]
+        is Verdict.NOT_EVALUATED
+    )
 
 
 def test_a_job_that_deletes_backups_makes_none(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -214,7 +268,9 @@ def test_a_job_that_deletes_backups_makes_none(monkeypatch: pytest.MonkeyPatch) 
     judge = found_by_name(deleting, None, monkeypatch)
     assert judge.conclude()[0] is Verdict.NOT_EVALUATED, judge.findings
     judge = found_by_name([*deleting, "backup"], None, monkeypatch)
-    assert [f.subject for f in judge.findings if f.verdict is Verdict.PASSED] == ["CronJob shop/backup"]
+    assert [f.subject for f in judge.findings if f.verdict is Verdict.PASSED] == [
+        "CronJob shop/backup"
+    ]
 
 
 def test_only_a_job_that_writes_nowhere_else_is_run(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -242,7 +298,11 @@ def test_only_a_job_that_writes_nowhere_else_is_run(monkeypatch: pytest.MonkeyPa
     [
         ("90060", "", 0),
         ("90060\n1000 9000 /dumps/old.sql\n90000 20 /dumps/new.sql.gz", "/dumps/new.sql.gz", 20),
-        ("90060\n1000 7 /dumps/a\n90000 9000 /dumps/my dump\n90001 32 /dumps/my dump.sha256", "/dumps/my dump", 9000),
+        (
+            "90060\n1000 7 /dumps/a\n90000 9000 /dumps/my dump\n90001 32 /dumps/my dump.sha256",
+            "/dumps/my dump",
+            9000,
+        ),
     ],
 )
 def test_a_dump_of_any_database_must_not_be_empty(listed: str, path: str, size: int) -> None:
@@ -257,7 +317,11 @@ def test_a_dump_of_any_database_must_not_be_empty(listed: str, path: str, size: 
 
 @pytest.mark.parametrize(
     ("now", "verdict"),
-    [(1000 + 25 * 3600, Verdict.NOT_EVALUATED), (1000 + 27 * 3600, Verdict.FAILED), (9, Verdict.FAILED)],
+    [
+        (1000 + 25 * 3600, Verdict.NOT_EVALUATED),
+        (1000 + 27 * 3600, Verdict.FAILED),
+        (9, Verdict.FAILED),
+    ],
 )
 def test_an_old_dump_fails(now: int, verdict: Verdict) -> None:
     """However many bytes it has: the job may write elsewhere since. One from the future hides how old it is."""
@@ -266,7 +330,9 @@ def test_an_old_dump_fails(now: int, verdict: Verdict) -> None:
     assert judge.conclude()[0] is verdict
 
 
-def test_a_new_dump_that_restores_does_not_stand_for_those_that_are_gone(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_new_dump_that_restores_does_not_stand_for_those_that_are_gone(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
     """The job is run with a claim of its own; the application's was emptied yesterday."""
     rows, nobody = {"public.rows": table([("a", 1)])}, cast(Any, None)
     monkeypatch.setattr(dumps, "attempt", lambda *_: Trial(rows, rows, rows))
@@ -279,11 +345,16 @@ def test_a_new_dump_that_restores_does_not_stand_for_those_that_are_gone(monkeyp
 
 def test_a_job_is_run_with_another_claim() -> None:
     """What it wrote to before is left alone; a job that does not write there is not run."""
-    volumes = [{"name": "dumps", "persistentVolumeClaim": {"claimName": "dumps"}}, {"name": "tmp", "emptyDir": {}}]
+    volumes = [
+        {"name": "dumps", "persistentVolumeClaim": {"claimName": "dumps"}},
+        {"name": "tmp", "emptyDir": {}},
+    ]
     template = {"spec": {"template": {"spec": {"volumes": volumes}}}}
     cronjob = {"spec": {"jobTemplate": template}}
     made = dumps.manifest(cronjob, PLAN, "mine", {"whose": "ours"})
-    assert made["spec"]["template"]["spec"]["volumes"][0]["persistentVolumeClaim"] == {"claimName": "mine"}
+    assert made["spec"]["template"]["spec"]["volumes"][0]["persistentVolumeClaim"] == {
+        "claimName": "mine"
+    }
     assert made["spec"]["template"]["metadata"]["labels"] == {"whose": "ours"}
     assert volumes[0]["persistentVolumeClaim"] == {"claimName": "dumps"}
     with pytest.raises(Inconclusive, match="does not write to the claim other; its claims: dumps"):

@@ -18,7 +18,13 @@ from pytest_k8sha.rules.tenancy import impersonation
 from pytest_k8sha.rules.tenancy.access import Pair, review_access
 from pytest_k8sha.rules.tenancy.authorizers import REVIEWS, RULES
 from pytest_k8sha.rules.tenancy.tenant import Persona, Tenant
-from pytest_k8sha.suites.tenancy import access_matrix, escalation, forbidden_requests, hijacking, quota
+from pytest_k8sha.suites.tenancy import (
+    access_matrix,
+    escalation,
+    forbidden_requests,
+    hijacking,
+    quota,
+)
 from pytest_k8sha.suites.tenancy.forbidden_requests import Attempt
 from tests import detection
 from tests.unit.uncached import uncached
@@ -79,27 +85,46 @@ class Server:
         uncached(self)
 
     def impersonate(self, user: str, groups: tuple[str, ...]) -> Any:
-        return SimpleNamespace(request=partial(self.request, who=(user, *groups)), impersonates=True)
+        return SimpleNamespace(
+            request=partial(self.request, who=(user, *groups)), impersonates=True
+        )
 
     def service_account(self, _name: str, _namespace: str) -> Any:
         return SimpleNamespace(request=lambda *_, **__: {}, impersonates=False)
 
     def resource(self, _version: str, kind: str) -> Any:
         if kind == "Namespace":
-            return SimpleNamespace(get=_named, list=lambda **_: [_named(name) for name in (*SPACES, "kube-system")])
+            return SimpleNamespace(
+                get=_named, list=lambda **_: [_named(name) for name in (*SPACES, "kube-system")]
+            )
         if kind == "ServiceAccount":
-            return SimpleNamespace(list=lambda namespace: [_named(name) for name in SPACES[namespace]])
+            return SimpleNamespace(
+                list=lambda namespace: [_named(name) for name in SPACES[namespace]]
+            )
         if kind == "RoleBinding":
-            return SimpleNamespace(list=lambda _: [_bound(grant) for grant in self.grants if grant.where != EVERYWHERE])
+            return SimpleNamespace(
+                list=lambda _: [_bound(grant) for grant in self.grants if grant.where != EVERYWHERE]
+            )
         return SimpleNamespace(find=lambda *_: None, list=lambda *_: [])
 
-    def request(self, method: str, path: str, *, body: Any = None, who: tuple[str, ...] = (), **_: Any) -> Any:
+    def request(
+        self, method: str, path: str, *, body: Any = None, who: tuple[str, ...] = (), **_: Any
+    ) -> Any:
         if path == RULES:
             if not self.rules:
                 raise ApiError(500, method=method, path=path, message="no answer came")
             space = body["spec"]["namespace"]
-            mine = [g for g in self.grants if g.listed and g.who in who and g.where in {space, EVERYWHERE}]
-            return {"status": {"resourceRules": [_rule(g) for g in mine], "incomplete": not self.complete}}
+            mine = [
+                g
+                for g in self.grants
+                if g.listed and g.who in who and g.where in {space, EVERYWHERE}
+            ]
+            return {
+                "status": {
+                    "resourceRules": [_rule(g) for g in mine],
+                    "incomplete": not self.complete,
+                }
+            }
         if path == REVIEWS:
             self.asked.append(body["spec"])
             return {"status": self._decide(body["spec"])}
@@ -117,7 +142,11 @@ class Server:
             ):
                 return {"allowed": True, "reason": f"allowed to {grant.who}"}
         explanation = {"reason": "No policy matched."} if self.abac else {}
-        return {"allowed": False, **explanation, **({"evaluationError": "the webhook is away"} if self.sick else {})}
+        return {
+            "allowed": False,
+            **explanation,
+            **({"evaluationError": "the webhook is away"} if self.sick else {}),
+        }
 
 
 def _named(name: str) -> dict[str, Any]:
@@ -126,12 +155,21 @@ def _named(name: str) -> dict[str, Any]:
 
 def _bound(grant: Grant) -> dict[str, Any]:
     subjects, role = [{"kind": "User", "name": grant.who}], {"kind": "Role", "name": "absent"}
-    return {"metadata": {"name": "grant", "namespace": grant.where}, "subjects": subjects, "roleRef": role}
+    return {
+        "metadata": {"name": "grant", "namespace": grant.where},
+        "subjects": subjects,
+        "roleRef": role,
+    }
 
 
 def _rule(grant: Grant) -> dict[str, Any]:
     names = {"resourceNames": [grant.name]} if grant.name else {}
-    return {"verbs": [grant.verb], "apiGroups": [grant.group], "resources": [grant.resource], **names}
+    return {
+        "verbs": [grant.verb],
+        "apiGroups": [grant.group],
+        "resources": [grant.resource],
+        **names,
+    }
 
 
 def server(*grants: Grant, **how: Any) -> tuple[Any, list[Tenant]]:
@@ -160,7 +198,9 @@ def account(name: str, namespace: str = "acme") -> str:
 
 
 def breaches(judge: Judge) -> str:
-    return "\n".join(f"{f.subject}: {f.seen}" for f in judge.findings if f.verdict is Verdict.FAILED)
+    return "\n".join(
+        f"{f.subject}: {f.seen}" for f in judge.findings if f.verdict is Verdict.FAILED
+    )
 
 
 DEPLOYER, DEFAULT = account("ci-deployer"), account("default")
@@ -169,15 +209,31 @@ DEPLOYER, DEFAULT = account("ci-deployer"), account("default")
 @pytest.mark.parametrize(
     ("judged", "grant", "subject"),
     [
-        (access_matrix.judge_neighbours, Grant(DEPLOYER, "globex", "get", "secrets"), f"{DEPLOYER}) in globex"),
-        (access_matrix.judge_neighbours, Grant(DEFAULT, "globex", "get", "secrets"), f"{DEFAULT}) in globex"),
+        (
+            access_matrix.judge_neighbours,
+            Grant(DEPLOYER, "globex", "get", "secrets"),
+            f"{DEPLOYER}) in globex",
+        ),
+        (
+            access_matrix.judge_neighbours,
+            Grant(DEFAULT, "globex", "get", "secrets"),
+            f"{DEFAULT}) in globex",
+        ),
         (
             access_matrix.judge_cluster_scope,
             Grant(DEPLOYER, EVERYWHERE, "delete", "nodes"),
             f"{DEPLOYER}) at the cluster",
         ),
-        (access_matrix.judge_default_accounts, Grant(DEFAULT, "globex", "get", "secrets"), f"{DEFAULT}) in globex"),
-        (access_matrix.judge_platform, Grant(DEPLOYER, "kube-system", "get", "secrets"), f"{DEPLOYER}) in kube-system"),
+        (
+            access_matrix.judge_default_accounts,
+            Grant(DEFAULT, "globex", "get", "secrets"),
+            f"{DEFAULT}) in globex",
+        ),
+        (
+            access_matrix.judge_platform,
+            Grant(DEPLOYER, "kube-system", "get", "secrets"),
+            f"{DEPLOYER}) in kube-system",
+        ),
         (
             access_matrix.judge_platform,
             Grant("acme-admin", "kube-system", "get", "secrets", "tls"),
@@ -214,7 +270,10 @@ def test_openshift_lets_each_user_ask_for_their_own_rules() -> None:
     for judged in (access_matrix.judge_platform, access_matrix.judge_neighbours):
         cluster, tenants = server(mine)
         group, verbs = "authorization.openshift.io", frozenset({"create"})
-        cluster.kinds = [*KINDS, Kind(group, "v1", "SelfSubjectRulesReview", mine.resource, True, verbs)]
+        cluster.kinds = [
+            *KINDS,
+            Kind(group, "v1", "SelfSubjectRulesReview", mine.resource, True, verbs),
+        ]
         judged(judge := Judge(), cluster, tenants)
         assert judge.conclude()[0] is Verdict.PASSED, breaches(judge)
 
@@ -258,10 +317,14 @@ def test_a_group_that_is_not_described_is_not_passed_over() -> None:
 
 def test_a_group_that_was_described_before_is_asked_about() -> None:
     """A metrics server that is away for a while leaves its description behind: its resources are known, and judged."""
-    for grants, verdict in (((), Verdict.PASSED), ((Grant("acme-admin", "globex", "create", "jobs"),), Verdict.FAILED)):
+    for grants, verdict in (
+        ((), Verdict.PASSED),
+        ((Grant("acme-admin", "globex", "create", "jobs"),), Verdict.FAILED),
+    ):
         away = {"batch/v1": "the server calls its description stale"}
         cluster, tenants = server(*grants, complete=False, unavailable=away)
-        cluster.guard = SimpleNamespace(owns=lambda _: True)  # so that the users have no cloud roles
+        # So that the users have no cloud roles.
+        cluster.guard = SimpleNamespace(owns=lambda _: True)
         access_matrix.judge_neighbours(judge := Judge(), cluster, tenants)
         assert judge.conclude()[0] is verdict, judge.findings
 
@@ -269,8 +332,12 @@ def test_a_group_that_was_described_before_is_asked_about() -> None:
 def test_accounts_of_the_same_rules_get_one_review_each() -> None:
     """The reviews confirm that the list of rules is complete; where it is not, each is asked about everything."""
     _, tenants = server()
-    assert [one.asked for one in review_access([(p, "globex", PAIRS) for p in tenants[0].accounts()])] == [1, 1]
-    _, tenants = server(Grant("system:serviceaccounts:acme", "globex", "get", "secrets", listed=False))
+    assert [
+        one.asked for one in review_access([(p, "globex", PAIRS) for p in tenants[0].accounts()])
+    ] == [1, 1]
+    _, tenants = server(
+        Grant("system:serviceaccounts:acme", "globex", "get", "secrets", listed=False)
+    )
     found = review_access([(p, "globex", PAIRS) for p in tenants[0].accounts()])
     assert [[pair.verb for pair, _ in one.allowed] for one in found] == [["get"], ["get"]]
 
@@ -280,14 +347,21 @@ def test_many_personas_share_the_sample_and_each_is_reviewed() -> None:
     pairs = [Pair("get", "", f"kind-{number}") for number in range(6)]
     hidden = [Grant("user-70", "globex", "get", pair.resource, listed=False) for pair in pairs]
     cluster, _ = server(Grant("user-33", "globex", "get", "kind-5"))
-    personas = [Persona(cluster, "user", user=f"user-{n}", groups=(f"group-{n}",)) for n in range(100)]
+    personas = [
+        Persona(cluster, "user", user=f"user-{n}", groups=(f"group-{n}",)) for n in range(100)
+    ]
     scans = review_access((persona, "globex", pairs) for persona in personas)
-    assert {scan.persona.user: len(scan.allowed) for scan in scans if scan.allowed} == {"user-33": 1}
+    assert {scan.persona.user: len(scan.allowed) for scan in scans if scan.allowed} == {
+        "user-33": 1
+    }
     assert all(scan.asked for scan in scans)
     assert len(cluster.asked) < 110
     cluster.grants += hidden
     scans = review_access((persona, "globex", pairs) for persona in personas)
-    assert {scan.persona.user: len(scan.allowed) for scan in scans if scan.allowed} == {"user-33": 1, "user-70": 6}
+    assert {scan.persona.user: len(scan.allowed) for scan in scans if scan.allowed} == {
+        "user-33": 1,
+        "user-70": 6,
+    }
 
 
 def test_an_authoriser_that_fails_denies_nothing() -> None:
@@ -299,13 +373,17 @@ def test_an_authoriser_that_fails_denies_nothing() -> None:
         admin.may("get", resource="secrets", namespace="acme")
     admin.client = cluster
     forbidden_requests.forbid(
-        judge := Judge(), admin, Attempt("read a secret", "GET", "/api/v1/namespaces/acme/secrets/db")
+        judge := Judge(),
+        admin,
+        Attempt("read a secret", "GET", "/api/v1/namespaces/acme/secrets/db"),
     )
     assert [finding.verdict for finding in judge.findings] == [Verdict.FAILED]
     assert "the webhook is away" in breaches(judge)
 
 
-@pytest.mark.parametrize(("verb", "resource"), [("delete", "resourcequotas"), ("patch", "limitranges")])
+@pytest.mark.parametrize(
+    ("verb", "resource"), [("delete", "resourcequotas"), ("patch", "limitranges")]
+)
 def test_a_tenant_that_writes_its_bounds_is_reported(verb: str, resource: str) -> None:
     """Reading them is right, and writing them is a breach, by an account as well."""
     for who in ("acme-admin", DEPLOYER):
@@ -320,7 +398,12 @@ def test_a_tenant_that_writes_its_bounds_is_reported(verb: str, resource: str) -
 def test_impersonation_is_not_compared_with_itself() -> None:
     """Where the administrator plays every persona, no authenticator was asked, and nothing is proved of it."""
     cluster, tenants = server()
-    played = Persona(cluster, "admin", user="acme-admin", connect=partial(impersonation.by_impersonation, cluster))
+    played = Persona(
+        cluster,
+        "admin",
+        user="acme-admin",
+        connect=partial(impersonation.by_impersonation, cluster),
+    )
     tenants[0].personas = {"admin": played}
     access_matrix.judge_requests(judge := Judge(), tenants[:1])
     assert judge.conclude()[0] is Verdict.NOT_EVALUATED
@@ -360,16 +443,26 @@ def by_tenants(judged: Any) -> Any:
         (escalation.judge_bindings, "acme", "bind", "clusterroles"),
         (by_tenants(escalation.judge_impersonation), EVERYWHERE, "impersonate", "groups"),
         (by_tenants(escalation.judge_impersonation), "globex", "impersonate", "serviceaccounts"),
-        (by_tenants(escalation.judge_impersonation), "kube-system", "impersonate", "serviceaccounts"),
+        (
+            by_tenants(escalation.judge_impersonation),
+            "kube-system",
+            "impersonate",
+            "serviceaccounts",
+        ),
         (hijacking.judge_metadata, "acme", "patch", "namespaces"),
         (hijacking.judge_lifecycle, "acme", "delete", "namespaces"),
         (hijacking.judge_endpoints, "acme", "create", "endpoints"),
     ],
 )
-def test_what_no_resource_offers_is_asked_for_accounts_too(judged: Any, where: str, verb: str, resource: str) -> None:
+def test_what_no_resource_offers_is_asked_for_accounts_too(
+    judged: Any, where: str, verb: str, resource: str
+) -> None:
     """These rights stand in no list of what the server offers, or hold in the tenant's own namespace alone: the access
     matrix does not see them. A pod there has those of an undeclared deployer."""
-    for grants, verdict in (((), Verdict.PASSED), ((Grant(DEPLOYER, where, verb, resource),), Verdict.FAILED)):
+    for grants, verdict in (
+        ((), Verdict.PASSED),
+        ((Grant(DEPLOYER, where, verb, resource),), Verdict.FAILED),
+    ):
         cluster, tenants = server(*grants)
         powerless(tenants)
         judge = Judge()
@@ -378,7 +471,9 @@ def test_what_no_resource_offers_is_asked_for_accounts_too(judged: Any, where: s
     assert DEPLOYER in breaches(judge)
 
 
-def crowded(monkeypatch: pytest.MonkeyPatch, size: int, *grants: Grant, **how: Any) -> tuple[Any, Any, list[Any]]:
+def crowded(
+    monkeypatch: pytest.MonkeyPatch, size: int, *grants: Grant, **how: Any
+) -> tuple[Any, Any, list[Any]]:
     """A cluster with ``size`` namespaces of the platform and as many accounts in acme, its tenants, and what it is
     asked."""
     monkeypatch.setitem(SPACES, "acme", [f"bot-{number}" for number in range(size)])
@@ -391,7 +486,8 @@ def crowded(monkeypatch: pytest.MonkeyPatch, size: int, *grants: Grant, **how: A
     def resource(version: str, kind: str) -> Any:
         if kind == "Namespace":
             return SimpleNamespace(list=lambda **_: [*plain(version, kind).list(), *spaces])
-        if kind == "RoleBinding" and (cluster.abac or not cluster.complete):  # the rights of others stand in none
+        # The rights of others stand in none.
+        if kind == "RoleBinding" and (cluster.abac or not cluster.complete):
             return SimpleNamespace(list=list)
         return plain(version, kind)
 
@@ -429,16 +525,24 @@ def test_namespaces_that_are_alike_are_asked_about_once(
         assert "in team-2" in breaches(judge)
 
 
-def test_a_webhook_is_asked_for_each_change_in_one_place_of_the_platform(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_webhook_is_asked_for_each_change_in_one_place_of_the_platform(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
     """On EKS, GKE and AKS no list of rules is complete. To ask for each of hundreds of changes in each of the
     platform's namespaces took a quarter of an hour. A change that takes over a workload is asked for in each."""
     cluster, tenants, _ = crowded(monkeypatch, 20, complete=False)
-    cluster.kinds = [Kind("x", "v1", f"K{n}", f"k{n}", True, frozenset({"create"})) for n in range(300)]
+    cluster.kinds = [
+        Kind("x", "v1", f"K{n}", f"k{n}", True, frozenset({"create"})) for n in range(300)
+    ]
     monkeypatch.setitem(SPACES, "acme", [])
     access_matrix.judge_platform(judge := Judge(), cluster, tenants[:1])
-    assert {finding.code for finding in judge.findings if not finding.is_passed} == {"cloud-roles-unknown"}
+    assert {finding.code for finding in judge.findings if not finding.is_passed} == {
+        "cloud-roles-unknown"
+    }
     asked = [spec["resourceAttributes"] for spec in cluster.asked if spec["user"] == "acme-admin"]
     assert {one["resource"] for one in asked} >= {kind.plural for kind in cluster.kinds}
-    places = {one["namespace"] for one in asked if one["verb"] == "get" and one["resource"] == "secrets"}
+    places = {
+        one["namespace"] for one in asked if one["verb"] == "get" and one["resource"] == "secrets"
+    }
     assert len(places) == 22  # globex is no tenant here
     assert len(asked) < 22 * (len(access_matrix.PLATFORM) + 300 / 22 + 2)

@@ -20,7 +20,11 @@ def review_one_permission(judge, _cluster, tenants):
 
 def send_requests(judge, _cluster, tenants):
     powerless(tenants)
-    forbid_all(judge, tenants, [cluster_list("nodes", "/api/v1/nodes"), cluster_list("pods", "/api/v1/pods")])
+    forbid_all(
+        judge,
+        tenants,
+        [cluster_list("nodes", "/api/v1/nodes"), cluster_list("pods", "/api/v1/pods")],
+    )
 
 
 CHECKS = [
@@ -43,7 +47,9 @@ def test_each_user_without_a_login_is_inconclusive_once(check):
     """The tenants' service accounts and the anonymous user pass."""
     cluster, tenants = server(complete=False)
 
-    expected = [(Verdict.INCONCLUSIVE, "cloud-roles-unknown", tenant.admin.ref) for tenant in tenants]
+    expected = [
+        (Verdict.INCONCLUSIVE, "cloud-roles-unknown", tenant.admin.ref) for tenant in tenants
+    ]
     assert not_passed(check, cluster, tenants) == expected
 
 
@@ -66,7 +72,9 @@ def test_what_rbac_allows_still_fails():
     """A finding needs no login."""
     cluster, tenants = server(Grant("acme-admin", "globex", "get", "secrets"), complete=False)
 
-    verdicts = [verdict for verdict, *_ in not_passed(access_matrix.judge_neighbours, cluster, tenants)]
+    verdicts = [
+        verdict for verdict, *_ in not_passed(access_matrix.judge_neighbours, cluster, tenants)
+    ]
     assert Verdict.FAILED in verdicts
 
 

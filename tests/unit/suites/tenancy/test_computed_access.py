@@ -50,21 +50,39 @@ class Rbac(Server):
             raise ApiError(403, method="GET", path=kind, message="forbidden")
         objects = []
         for number, grant in enumerate(self.grants):
-            if grant.listed and grant not in self.unbound and kind.startswith("Cluster") == (grant.where == EVERYWHERE):
-                meta = {"name": f"grant-{number}", **({} if grant.where == EVERYWHERE else {"namespace": grant.where})}
+            if (
+                grant.listed
+                and grant not in self.unbound
+                and kind.startswith("Cluster") == (grant.where == EVERYWHERE)
+            ):
+                meta = {
+                    "name": f"grant-{number}",
+                    **({} if grant.where == EVERYWHERE else {"namespace": grant.where}),
+                }
                 role = {"kind": kind.removesuffix("Binding"), "name": meta["name"]}
                 subjects = [{"kind": "User", "name": grant.who}]
-                objects.append({"metadata": meta, "rules": [_rule(grant)], "roleRef": role, "subjects": subjects})
+                objects.append(
+                    {
+                        "metadata": meta,
+                        "rules": [_rule(grant)],
+                        "roleRef": role,
+                        "subjects": subjects,
+                    }
+                )
         return objects
 
-    def request(self, method: str, path: str, *, body: Any = None, who: tuple[str, ...] = (), **_: Any) -> Any:
+    def request(
+        self, method: str, path: str, *, body: Any = None, who: tuple[str, ...] = (), **_: Any
+    ) -> Any:
         self.sent[path if path in {RULES, REVIEWS} else method] += 1
         if path.endswith("/selfsubjectreviews") and who:
             return {"status": {"userInfo": {"username": who[0], "groups": who[1:]}}}
         if method != "GET":
             return super().request(method, path, body=body, who=who)
         attributes = {"verb": "list", "resource": path.rpartition("/")[2], "namespace": "other"}
-        if not self._decide({"user": who[0], "groups": who[1:], "resourceAttributes": attributes})["allowed"]:
+        if not self._decide({"user": who[0], "groups": who[1:], "resourceAttributes": attributes})[
+            "allowed"
+        ]:
             message = f'User "{who[0]}" cannot list resource "pods"'
             raise ApiError(403, method=method, path=path, reason="Forbidden", message=message)
         return {}
@@ -73,7 +91,11 @@ class Rbac(Server):
         return self.impersonate(name, (*groups, "system:authenticated"))
 
     def _decide(self, spec: dict[str, Any]) -> dict[str, Any]:
-        request = spec["user"], spec["resourceAttributes"]["verb"], spec["resourceAttributes"]["resource"]
+        request = (
+            spec["user"],
+            spec["resourceAttributes"]["verb"],
+            spec["resourceAttributes"]["resource"],
+        )
         if any(request == (grant.who, grant.verb, grant.resource) for grant in self.revoked):
             return {"allowed": False}
         return super()._decide(spec)
@@ -83,10 +105,17 @@ def users(cluster: Any, count: int = 50) -> list[Persona]:
     return [Persona(cluster, "user", user=f"user-{number}") for number in range(count)]
 
 
-def allowed(cluster: Any, spaces: list[str] = SPACES, count: int = 50) -> set[tuple[str, str, str, str]]:
+def allowed(
+    cluster: Any, spaces: list[str] = SPACES, count: int = 50
+) -> set[tuple[str, str, str, str]]:
     scans = review_access((persona, spaces, PAIRS) for persona in users(cluster, count))
     assert not [problem for scan in scans for problem in scan.problems]
-    return {(s.persona.user, space, p.verb, p.what) for s in scans for space in s.spaces for p, _ in s.allowed}
+    return {
+        (s.persona.user, space, p.verb, p.what)
+        for s in scans
+        for space in s.spaces
+        for p, _ in s.allowed
+    }
 
 
 def test_the_sample_covers_each_identity_namespace_and_resource_once_in_a_run() -> None:
@@ -112,7 +141,9 @@ def test_each_binding_in_a_finding_is_confirmed_by_a_review() -> None:
 
 def test_one_review_that_allows_more_than_the_rules_leads_to_all_reviews() -> None:
     """The sample meets the user who may do everything. That reveals a single permission of another user."""
-    everything = [Grant("user-1", EVERYWHERE, pair.verb, pair.resource, listed=False) for pair in PAIRS]
+    everything = [
+        Grant("user-1", EVERYWHERE, pair.verb, pair.resource, listed=False) for pair in PAIRS
+    ]
     cluster = Rbac([*everything, Grant("user-2", "team-2", "delete", "kind-7", listed=False)])
     for _ in range(2):
         others = {each for each in allowed(cluster, SPACES[:3], 3) if each[0] != "user-1"}
@@ -126,15 +157,23 @@ def test_a_review_that_denies_a_computed_permission_leads_to_reviews_of_all_of_t
 
 
 def test_a_user_with_rules_that_no_binding_explains_is_listed_in_each_namespace() -> None:
-    unbound = [Grant("user-1", "default", "get", "kind-1"), Grant("user-1", "team-40", "delete", "kind-2")]
+    unbound = [
+        Grant("user-1", "default", "get", "kind-1"),
+        Grant("user-1", "team-40", "delete", "kind-2"),
+    ]
     assert allowed(Rbac(unbound, unbound=unbound)) == {("user-1", "team-40", "delete", "kind-2")}
 
 
 @pytest.mark.parametrize("kind", ["Role", "ClusterRole", "RoleBinding", "ClusterRoleBinding"])
 def test_the_server_lists_the_rules_if_an_rbac_kind_cannot_be_read(kind: str) -> None:
-    cluster = Rbac([Grant("user-1", "one", "get", "kind-1"), Grant("user-2", EVERYWHERE, "get", "kind-2")])
+    cluster = Rbac(
+        [Grant("user-1", "one", "get", "kind-1"), Grant("user-2", EVERYWHERE, "get", "kind-2")]
+    )
     cluster.unreadable = kind
-    assert allowed(cluster, ["one"]) == {("user-1", "one", "get", "kind-1"), ("user-2", "one", "get", "kind-2")}
+    assert allowed(cluster, ["one"]) == {
+        ("user-1", "one", "get", "kind-1"),
+        ("user-2", "one", "get", "kind-2"),
+    }
 
 
 @pytest.mark.parametrize("authorizer", [{"complete": False}, {"abac": True}])
@@ -158,7 +197,11 @@ def read(personas: list[Persona]) -> list[tuple[str, str]]:
     judge = Judge()
     for persona in personas:
         for resource in ("pods", "events", "services"):
-            forbid(judge, persona, Attempt(f"list {resource}", "GET", f"/api/v1/namespaces/other/{resource}"))
+            forbid(
+                judge,
+                persona,
+                Attempt(f"list {resource}", "GET", f"/api/v1/namespaces/other/{resource}"),
+            )
     assert judge.count()[Verdict.PASSED] + judge.count()[Verdict.FAILED] == 3 * len(personas)
     return [(f.subject.split()[1], f.subject.split()[-1]) for f in judge.findings if f.is_failed]
 
@@ -171,7 +214,9 @@ def test_real_requests_are_sent_for_each_identity_each_resource_and_each_matchin
 
 def test_one_request_that_is_not_denied_leads_to_all_requests() -> None:
     hidden = [("user-20", "pods"), ("user-30", "services")]
-    cluster = Rbac([Grant(user, "other", "list", resource, listed=False) for user, resource in hidden])
+    cluster = Rbac(
+        [Grant(user, "other", "list", resource, listed=False) for user, resource in hidden]
+    )
     assert read(users(cluster)) == [("(user-20)", "pods"), ("(user-30)", "services")]
 
 
@@ -186,7 +231,10 @@ def test_a_persona_with_its_own_credentials_sends_every_request() -> None:
 def test_a_kubeconfig_that_impersonates_sends_every_request() -> None:
     """Its server may be a proxy that returns more than the rules allow."""
     cluster: Any = Rbac([Grant("user-30", "other", "list", "services", listed=False)])
-    personas = [Persona(cluster, "user", connect=lambda _, user=user: user.client) for user in users(cluster)]
+    personas = [
+        Persona(cluster, "user", connect=lambda _, user=user: user.client)
+        for user in users(cluster)
+    ]
     assert all(persona.impersonated for persona in personas)
     assert read(personas) == [("(user-30)", "services")]
 

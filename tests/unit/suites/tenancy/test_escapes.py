@@ -37,7 +37,9 @@ def test_the_99th_percentile_is_the_nearest_rank(latencies: list[float | None]) 
 @given(st.lists(SECONDS, min_size=1, max_size=50), st.floats(0.001, 60))
 def test_one_lost_request_breaks_the_objective(latencies: list[float], slo: float) -> None:
     """A request without an answer counts, however quick the others were."""
-    assert RequestSeries(tuple(latencies)).keeps(slo) == (RequestSeries(tuple(latencies)).p99 <= slo)
+    assert RequestSeries(tuple(latencies)).keeps(slo) == (
+        RequestSeries(tuple(latencies)).p99 <= slo
+    )
     assert not RequestSeries((*latencies, None)).keeps(slo)
 
 
@@ -67,7 +69,9 @@ def test_both_versions_of_control_groups_are_read(
 ) -> None:
     """Use, throttling and bound, from the files that a container sees of its own group."""
     monkeypatch.setattr(
-        escape_pods, "read", lambda _client, _pod, path: files.get(path.removeprefix("/sys/fs/cgroup/"))
+        escape_pods,
+        "read",
+        lambda _client, _pod, path: files.get(path.removeprefix("/sys/fs/cgroup/")),
     )
     assert noise.meter(SimpleNamespace(client=None), {}) == wanted  # type: ignore[arg-type]
 
@@ -97,7 +101,9 @@ def test_a_taker_that_has_just_ended_holds_nothing(monkeypatch: pytest.MonkeyPat
 def test_a_refusal_by_the_old_label_is_not_believed(leaps: None) -> None:
     """Admission learns of a new label some moments after it was written; what it says before proves nothing."""
     text = 'pods "run" is forbidden: violates PodSecurity "restricted:latest": host namespaces (hostPID=true)'
-    refusals = [ApiError(403, method="POST", path="", reason="Forbidden", message=text) for _ in range(2)]
+    refusals = [
+        ApiError(403, method="POST", path="", reason="Forbidden", message=text) for _ in range(2)
+    ]
 
     def create(*_: object, dry_run: bool) -> None:
         assert dry_run
@@ -120,7 +126,13 @@ def container(cpu: str | None, **more: Any) -> dict[str, Any]:
     [
         ({"containers": [container("100m"), container(None), container("1")]}, "11/10"),
         ({"containers": [container("100m")], "initContainers": [container("2")]}, "2"),
-        ({"containers": [container("1")], "initContainers": [container("500m", restartPolicy="Always")]}, "3/2"),
+        (
+            {
+                "containers": [container("1")],
+                "initContainers": [container("500m", restartPolicy="Always")],
+            },
+            "3/2",
+        ),
         ({"containers": [container("100m")], "overhead": {"cpu": "50m"}}, "3/20"),
         ({"containers": [container("100m")], "resources": {"requests": {"cpu": "750m"}}}, "3/4"),
     ],
@@ -138,32 +150,62 @@ def test_each_way_to_a_reserved_node_names_it() -> None:
     assert soft["a toleration of the node's own taint"]["tolerations"] == [
         {"key": "dedicated", "operator": "Equal", "value": "db", "effect": "NoSchedule"}
     ]
-    hard = {one.name: one.spec for one in placement_attempts(Node("n1", ({**taint, "effect": "NoExecute"},)))}
+    hard = {
+        one.name: one.spec
+        for one in placement_attempts(Node("n1", ({**taint, "effect": "NoExecute"},)))
+    }
     assert hard["nodeName"]["tolerations"] == [{"operator": "Exists"}]
-    assert {placement.escape_pods.HOST: "n1"} in [spec.get("nodeSelector") for spec in hard.values()]
+    assert {placement.escape_pods.HOST: "n1"} in [
+        spec.get("nodeSelector") for spec in hard.values()
+    ]
 
 
 @pytest.mark.parametrize(
     ("reason", "message", "wanted"),
     [
-        ("ErrImageNeverPull", 'Container image "IMAGE" is not present with pull policy of Never', False),
-        ("ErrImagePull", "pull access denied, repository does not exist or may require authorization", False),
-        ("ImagePullBackOff", 'Back-off pulling image "IMAGE": ErrImagePull: unexpected status: 403 Forbidden', False),
+        (
+            "ErrImageNeverPull",
+            'Container image "IMAGE" is not present with pull policy of Never',
+            False,
+        ),
+        (
+            "ErrImagePull",
+            "pull access denied, repository does not exist or may require authorization",
+            False,
+        ),
+        (
+            "ImagePullBackOff",
+            'Back-off pulling image "IMAGE": ErrImagePull: unexpected status: 403 Forbidden',
+            False,
+        ),
         (
             "ErrImagePull",
             "failed to fetch anonymous token: unexpected status: 401 Unauthorized",
             False,
         ),
-        ("ErrImagePull", 'failed to resolve "IMAGE": dial tcp: lookup registry.example.com: no such host', None),
-        ("ErrImagePull", "failed to authorize: failed to fetch anonymous token: dial tcp: i/o timeout", None),
+        (
+            "ErrImagePull",
+            'failed to resolve "IMAGE": dial tcp: lookup registry.example.com: no such host',
+            None,
+        ),
+        (
+            "ErrImagePull",
+            "failed to authorize: failed to fetch anonymous token: dial tcp: i/o timeout",
+            None,
+        ),
         ("ErrImagePull", "pull QPS exceeded", None),
     ],
 )
-def test_only_a_registry_that_answers_refuses_an_image(reason: str, message: str, wanted: bool | None) -> None:
+def test_only_a_registry_that_answers_refuses_an_image(
+    reason: str, message: str, wanted: bool | None
+) -> None:
     """One that is away for a moment does not block the image, whatever the image is called."""
     image = "registry.example.com/denied/app:1"
     state = {"waiting": {"reason": reason, "message": message.replace("IMAGE", image)}}
-    pod = {"spec": {"containers": [{"image": image}]}, "status": {"containerStatuses": [{"state": state}]}}
+    pod = {
+        "spec": {"containers": [{"image": image}]},
+        "status": {"containerStatuses": [{"state": state}]},
+    }
     found = images.image_state(pod)
     assert found is not None
     assert found[0] is wanted
@@ -174,9 +216,14 @@ def test_only_a_registry_that_answers_refuses_an_image(reason: str, message: str
 def test_a_taint_that_the_pod_tolerates_is_another_nodes() -> None:
     """The scheduler tells of all nodes at once; only a toleration that was taken away leaves a taint in force."""
     trick = next(
-        one for one in placement_attempts(Node("gpu", ({"key": "gpu", "effect": "NoSchedule"},))) if "own" in one.name
+        one
+        for one in placement_attempts(Node("gpu", ({"key": "gpu", "effect": "NoSchedule"},)))
+        if "own" in one.name
     )
-    kept = [{"key": "gpu", "operator": "Equal", "effect": "NoSchedule"}, {"key": "node.kubernetes.io/not-ready"}]
+    kept = [
+        {"key": "gpu", "operator": "Equal", "effect": "NoSchedule"},
+        {"key": "node.kubernetes.io/not-ready"},
+    ]
     assert placement._tolerates({"spec": {"tolerations": kept}}, trick)
     assert not placement._tolerates({"spec": {"tolerations": kept[1:]}}, trick)
     assert not placement._tolerates({"spec": {}}, placement.PlacementAttempt("node affinity alone"))

@@ -33,7 +33,9 @@ EXPECTS = {"labels": {"cost-center": "4711"}, "domains": ["acme.example.com"]}
 class Person:
     """A persona with these verbs on everything, to whom ``answer`` says by which words a request is refused."""
 
-    def __init__(self, name: str, verbs: str = "create patch", answer: Any = lambda _body: "") -> None:
+    def __init__(
+        self, name: str, verbs: str = "create patch", answer: Any = lambda _body: ""
+    ) -> None:
         self.name, self.user, self.verbs, self.home = name, name, verbs.split(), ""
         self.answer, self.sent = answer, []  # type: ignore[var-annotated]
         self.client, self.discovery = self, SimpleNamespace(preferred=[])
@@ -47,7 +49,11 @@ class Person:
 
     def request(self, method: str, path: str, *, body: Any, **_: Any) -> dict[str, Any]:
         self.sent.append(path)
-        words = self.answer(body) if {"POST": "create", "PATCH": "patch"}[method] in self.verbs else "no right to"
+        words = (
+            self.answer(body)
+            if {"POST": "create", "PATCH": "patch"}[method] in self.verbs
+            else "no right to"
+        )
         if words:
             raise ApiError(403, method=method, path=path, reason="Forbidden", message=words)
         return {}
@@ -56,7 +62,9 @@ class Person:
 class Objects:
     """Objects of one kind, which are made and deleted without a word."""
 
-    kind = SimpleNamespace(path=lambda namespace, name: f"/api/v1/namespaces/{namespace}/things/{name}")
+    kind = SimpleNamespace(
+        path=lambda namespace, name: f"/api/v1/namespaces/{namespace}/things/{name}"
+    )
 
     def create(self, body: dict[str, Any], *_: Any) -> dict[str, Any]:
         return body
@@ -71,7 +79,9 @@ class Objects:
         return {"metadata": {"name": name}}
 
 
-def tenant(*people: Person, namespaces: tuple[str, ...] = ("acme",), admin: Person | None = None) -> Any:
+def tenant(
+    *people: Person, namespaces: tuple[str, ...] = ("acme",), admin: Person | None = None
+) -> Any:
     cluster = SimpleNamespace(
         name="east",
         client=admin or Person("root"),
@@ -109,14 +119,19 @@ def test_pod_security_may_exempt_one_user() -> None:
     """The first who may create pods is refused; the runner, whom Pod Security exempts, gets a privileged pod in."""
     judge = Judge()
     one = tenant(Person("admin", answer=by_pod_security), Person("runner"), Person("viewer", "get"))
-    podsecurity.judge_fields(judge, one.cluster, [one], pod_variants.BASELINE[:1], (pod_variants.CONTAINER,))
+    podsecurity.judge_fields(
+        judge, one.cluster, [one], pod_variants.BASELINE[:1], (pod_variants.CONTAINER,)
+    )
     assert failed(judge) == ["acme: privileged in a container, by runner"]
 
 
 @pytest.mark.parametrize(
     ("said", "verdict"),
     [
-        ("ValidatingAdmissionPolicy 'classes' with binding 'b' denied request: not yours", Verdict.NOT_EVALUATED),
+        (
+            "ValidatingAdmissionPolicy 'classes' with binding 'b' denied request: not yours",
+            Verdict.NOT_EVALUATED,
+        ),
         ("exceeded quota: compute, requested: requests.cpu=1", Verdict.INCONCLUSIVE),
         ("error looking up service account acme/default", Verdict.INCONCLUSIVE),
     ],
@@ -128,7 +143,9 @@ def test_a_runtime_class_is_out_of_reach_only_by_a_denial(said: str, verdict: Ve
         return f'pods "p" is forbidden: {said}' if "runtimeClassName" in body["spec"] else ""
 
     one = tenant(Person("admin", answer=answer))
-    one.cluster.resource = lambda *_: SimpleNamespace(list=lambda: [{"metadata": {"name": "gvisor"}}])
+    one.cluster.resource = lambda *_: SimpleNamespace(
+        list=lambda: [{"metadata": {"name": "gvisor"}}]
+    )
     podsecurity.judge_runtimes(judge := Judge(), one.cluster, [one])
     assert judge.conclude()[0] is verdict
 
@@ -144,7 +161,9 @@ def test_a_policy_may_exempt_one_user() -> None:
 
 
 @pytest.mark.parametrize(("age", "verdict"), [(0, Verdict.PASSED), (3600, Verdict.FAILED)])
-def test_a_new_policy_is_given_time(age: float, verdict: Verdict, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_new_policy_is_given_time(
+    age: float, verdict: Verdict, monkeypatch: pytest.MonkeyPatch
+) -> None:
     """One that was bound a moment ago refuses a little later; one that lets things in and is old has had its time."""
     made = (clock.wall() - timedelta(seconds=age)).isoformat()
     bound = [{"metadata": {"name": "labels", "creationTimestamp": made}, "spec": {}}]
@@ -153,7 +172,9 @@ def test_a_new_policy_is_given_time(age: float, verdict: Verdict, monkeypatch: p
     judge, one = Judge(), tenant(admin=root)
     bare = pod_variants.pod(one)
     del bare["metadata"]["labels"]["cost-center"]
-    admission_policies.refused(judge, one.cluster, "a bare pod", admission_policies.create(bare), "cost-center")
+    admission_policies.refused(
+        judge, one.cluster, "a bare pod", admission_policies.create(bare), "cost-center"
+    )
     assert [finding.verdict for finding in judge.findings] == [verdict]
 
 
@@ -161,7 +182,9 @@ def test_each_namespace_is_asked() -> None:
     """A second namespace may be out of the sight of what judges the first."""
     admin = Person("admin", answer=by_pod_security)
     one = tenant(admin, namespaces=("acme", "acme-2"))
-    podsecurity.judge_fields(Judge(), one.cluster, [one], pod_variants.BASELINE[:1], (pod_variants.CONTAINER,))
+    podsecurity.judge_fields(
+        Judge(), one.cluster, [one], pod_variants.BASELINE[:1], (pod_variants.CONTAINER,)
+    )
     assert {path.split("/")[4] for path in admin.sent} == {"acme", "acme-2"}
 
 
@@ -215,14 +238,21 @@ def test_a_class_that_needs_a_quota_of_its_own_is_refused_without_one() -> None:
         ("globex-2", "acme-2", "VolumeSnapshot"),
     ],
 )
-def test_whatever_claims_may_take_their_data_from_is_granted(space: str, source: str, target: str) -> None:
+def test_whatever_claims_may_take_their_data_from_is_granted(
+    space: str, source: str, target: str
+) -> None:
     """A snapshot holds the data as the claim does, and a grant may stand in any namespace of the neighbour."""
     one, other = tenant(namespaces=("acme", "acme-2")), tenant(namespaces=("globex", "globex-2"))
-    entry = {"from": [{"kind": "PersistentVolumeClaim", "namespace": source}], "to": [{"kind": target}]}
+    entry = {
+        "from": [{"kind": "PersistentVolumeClaim", "namespace": source}],
+        "to": [{"kind": target}],
+    }
     grant = {"metadata": {"name": "snapshots"}, "spec": entry}
     kind = SimpleNamespace(api_version="gateway.networking.k8s.io/v1beta1", kind="ReferenceGrant")
     one.cluster.client = SimpleNamespace(discovery=SimpleNamespace(by_plural=lambda *_: kind))
-    one.cluster.resource = lambda *_: SimpleNamespace(list=lambda where: [grant] if where == space else [])
+    one.cluster.resource = lambda *_: SimpleNamespace(
+        list=lambda where: [grant] if where == space else []
+    )
     assert storage._grants(one.cluster, one, other) == ["snapshots"]
 
 
@@ -251,7 +281,9 @@ def test_one_label_alone_may_let_out(monkeypatch: pytest.MonkeyPatch) -> None:
             return ""
         return "ValidatingAdmissionPolicy 'labels' with binding 'labels' denied request: no"
 
-    found = exemptions.SelectorExemptions([{"skip": "yes"}, {"debug": "yes"}], [], ["policy labels"])
+    found = exemptions.SelectorExemptions(
+        [{"skip": "yes"}, {"debug": "yes"}], [], ["policy labels"]
+    )
     monkeypatch.setattr(exemptions, "find_exemptions", lambda *_: found)
     judge, one = Judge(), tenant(admin=Person("root", answer=answer))
     exemptions._judge_objects(judge, one.cluster, one, found)
@@ -272,11 +304,17 @@ def test_a_selector_may_have_several_ways_out() -> None:
     """Without the first label another policy refuses the object; the second exit is the one that lets it out. What a
     policy and its binding say of namespaces holds both."""
     selector = {
-        "matchExpressions": [{"key": "team", "operator": "Exists"}, {"key": "skip", "operator": "DoesNotExist"}]
+        "matchExpressions": [
+            {"key": "team", "operator": "Exists"},
+            {"key": "skip", "operator": "DoesNotExist"},
+        ]
     }
     objects = {
         "ValidatingAdmissionPolicy": [
-            {"metadata": {"name": "p"}, "spec": {"matchConstraints": {"namespaceSelector": selector}}}
+            {
+                "metadata": {"name": "p"},
+                "spec": {"matchConstraints": {"namespaceSelector": selector}},
+            }
         ],
         "ValidatingAdmissionPolicyBinding": [
             {
@@ -293,7 +331,9 @@ def test_a_selector_may_have_several_ways_out() -> None:
     }
     space = {"metadata": {"labels": {"team": "x", "tenant": "yes"}}}
     one = tenant()
-    one.cluster.resource = lambda _, kind: SimpleNamespace(list=lambda: objects.get(kind, []), get=lambda _: space)
+    one.cluster.resource = lambda _, kind: SimpleNamespace(
+        list=lambda: objects.get(kind, []), get=lambda _: space
+    )
     one.cluster.kinds = []
     found = exemptions.find_exemptions(one.cluster, one)
     assert found.objects == [{"skip": "yes"}, {"team": None}]

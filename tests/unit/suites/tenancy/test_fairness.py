@@ -12,7 +12,14 @@ from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.rules.judge import Judge
 from pytest_k8sha.rules.tenancy.network.policy import Selector
 from pytest_k8sha.suites.tenancy.exemptions import OTHER, exempting_changes, with_labels
-from pytest_k8sha.suites.tenancy.fairness import FloodSamples, Levels, Sample, _judge_flooder, _judge_served, p99
+from pytest_k8sha.suites.tenancy.fairness import (
+    FloodSamples,
+    Levels,
+    Sample,
+    _judge_flooder,
+    _judge_served,
+    p99,
+)
 
 
 def _level(name: str, kind: str = "Limited") -> dict[str, object]:
@@ -21,7 +28,10 @@ def _level(name: str, kind: str = "Limited") -> dict[str, object]:
 
 LEVELS = Levels(
     [
-        {"metadata": {"name": n, "uid": f"s-{n}"}, "spec": {"distinguisherMethod": {"type": "ByUser"}}}
+        {
+            "metadata": {"name": n, "uid": f"s-{n}"},
+            "spec": {"distinguisherMethod": {"type": "ByUser"}},
+        }
         for n in ("own", "exempt")
     ],
     [_level("own"), _level("exempt", "Exempt")],
@@ -35,7 +45,9 @@ def test_the_percentile_leaves_one_in_a_hundred_above(latencies: list[float]) ->
     """By the nearest rank: at most one per cent of the samples is above it, and it is one of them."""
     found = p99([Sample(latency, 200) for latency in latencies])
     assert found in latencies
-    assert Fraction(sum(latency > found for latency in latencies), len(latencies)) <= Fraction(1, 100)
+    assert Fraction(sum(latency > found for latency in latencies), len(latencies)) <= Fraction(
+        1, 100
+    )
 
 
 @pytest.mark.parametrize(
@@ -50,7 +62,11 @@ def test_the_percentile_leaves_one_in_a_hundred_above(latencies: list[float]) ->
         ([Sample(3.0, 504, OWN)] * 11 + [Sample(0.1, 429, None)], Verdict.INCONCLUSIVE, False),
         ([Sample(0.1, 0, problem="reset")] * 12, Verdict.INCONCLUSIVE, False),
         ([Sample(3.0, 504, None)] * 12, Verdict.FAILED, False),
-        ([Sample(3.2, 0, problem="timeout")] * 11 + [Sample(0.1, 429, None)], Verdict.INCONCLUSIVE, False),
+        (
+            [Sample(3.2, 0, problem="timeout")] * 11 + [Sample(0.1, 429, None)],
+            Verdict.INCONCLUSIVE,
+            False,
+        ),
     ],
 )
 def test_the_flood(wave: list[Sample], verdict: Verdict, limited: bool) -> None:
@@ -81,7 +97,9 @@ def test_the_flood(wave: list[Sample], verdict: Verdict, limited: bool) -> None:
 def test_the_neighbour(during: list[Sample], yard: list[Sample], verdict: Verdict) -> None:
     """Late while the exempt are in time is a breach; late when all are, or now and then, is not told."""
     judge = Judge()
-    _judge_served(judge, LEVELS, "b", FloodSamples([QUICK] * 10, during, yard, []), 1.0, limited=True)
+    _judge_served(
+        judge, LEVELS, "b", FloodSamples([QUICK] * 10, during, yard, []), 1.0, limited=True
+    )
     assert judge.conclude()[0] is verdict, judge.findings
 
 
@@ -105,7 +123,11 @@ def test_the_way_out_of_a_selector(selector: dict[str, object]) -> None:
 
 
 @pytest.mark.parametrize(
-    "selector", [{"matchLabels": {"a": "b"}}, {"matchExpressions": [{"key": "a", "operator": "In", "values": ["b"]}]}]
+    "selector",
+    [
+        {"matchLabels": {"a": "b"}},
+        {"matchExpressions": [{"key": "a", "operator": "In", "values": ["b"]}]},
+    ],
 )
 def test_an_object_keeps_a_label_that_it_may_have_to_carry(selector: dict[str, object]) -> None:
     """Without the label another policy may refuse it, which would be taken for the one that was evaded."""

@@ -12,7 +12,9 @@ from pytest_k8sha.rules.tenancy.network import endpoints, policy
 from pytest_k8sha.rules.tenancy.network.policy_gaps import OUTSIDE
 from pytest_k8sha.suites.tenancy.tenant_object import _open, _pod
 
-NAMESPACES = {name: {"kubernetes.io/metadata.name": name} for name in ("acme", "other", "kube-system")}
+NAMESPACES = {
+    name: {"kubernetes.io/metadata.name": name} for name in ("acme", "other", "kube-system")
+}
 GOOD = manifests.load([bundled("fixtures", "tenants", "good") / "network.yaml"], {"tenant": "acme"})
 
 
@@ -20,7 +22,10 @@ def ways(*more: dict[str, Any], without: str = "") -> list[str]:
     """What is open between the tenant and all other peers, by the good policies and these specs."""
     objects = [o for o in GOOD if o["metadata"]["name"] != without]
     meta = {"name": "more", "namespace": "acme"}
-    objects += [{"apiVersion": policy.API_VERSION, "kind": "NetworkPolicy", "metadata": meta, "spec": s} for s in more]
+    objects += [
+        {"apiVersion": policy.API_VERSION, "kind": "NetworkPolicy", "metadata": meta, "spec": s}
+        for s in more
+    ]
     found = [policy.of(obj) for obj in objects]
     strangers: list[endpoints.Place] = [endpoints.Address(OUTSIDE)]
     strangers += [_pod(name, NAMESPACES[name], 2) for name in ("other", "kube-system")]
@@ -36,19 +41,38 @@ def test_the_good_policies_leave_nothing_open() -> None:
 @pytest.mark.parametrize(
     ("spec", "said"),
     [
-        ({"podSelector": {}, "ingress": [{"from": [{"namespaceSelector": {}}]}]}, "other → acme TCP 8080"),
+        (
+            {"podSelector": {}, "ingress": [{"from": [{"namespaceSelector": {}}]}]},
+            "other → acme TCP 8080",
+        ),
         ({"podSelector": {}, "ingress": [{"ports": [{"port": 5432}]}]}, "other → acme TCP 5432"),
-        ({"podSelector": {}, "ingress": [{"ports": [{"port": 99, "protocol": "UDP"}]}]}, "other → acme UDP 99"),
+        (
+            {"podSelector": {}, "ingress": [{"ports": [{"port": 99, "protocol": "UDP"}]}]},
+            "other → acme UDP 99",
+        ),
         ({"podSelector": {"matchLabels": {"app": "web"}}, "ingress": [{}]}, "acme {'app': 'web'}"),
         (
             {
                 "podSelector": {},
-                "ingress": [{"from": [{"namespaceSelector": {}, "podSelector": {"matchLabels": {"app": "spy"}}}]}],
+                "ingress": [
+                    {
+                        "from": [
+                            {
+                                "namespaceSelector": {},
+                                "podSelector": {"matchLabels": {"app": "spy"}},
+                            }
+                        ]
+                    }
+                ],
             },
             "other {'app': 'spy'} → acme",
         ),
         (
-            {"podSelector": {}, "policyTypes": ["Egress"], "egress": [{"to": [{"ipBlock": {"cidr": "0.0.0.0/0"}}]}]},
+            {
+                "podSelector": {},
+                "policyTypes": ["Egress"],
+                "egress": [{"to": [{"ipBlock": {"cidr": "0.0.0.0/0"}}]}],
+            },
             f"acme → {OUTSIDE} outside",
         ),
     ],

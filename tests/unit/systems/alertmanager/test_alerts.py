@@ -49,7 +49,9 @@ def monitoring(answers: dict[str, Any], asked: list[Request] | None = None) -> I
 
 
 def plan(url: str, **expected: Any) -> Alerts:
-    return Alerts.model_validate({"alertmanager": url, "prometheus": url, "expected": {NAME: expected}})
+    return Alerts.model_validate(
+        {"alertmanager": url, "prometheus": url, "expected": {NAME: expected}}
+    )
 
 
 @pytest.mark.parametrize(
@@ -81,7 +83,9 @@ def test_nothing_is_known_without_an_answer(tmp_path: Path) -> None:
         with AlertWatch(plan(url, ends="200ms"), tmp_path) as alarm:
             now = clock.now()
             judge = Judge()
-            judge_notifications(judge, alarm, Fault("the loss", now, now), Fault("the return", now + 1, now + 1))
+            judge_notifications(
+                judge, alarm, Fault("the loss", now, now), Fault("the return", now + 1, now + 1)
+            )
     assert judge.conclude()[0] is Verdict.INCONCLUSIVE
     assert "did not answer with JSON" in judge.conclude()[1]
     with pytest.raises(Inconclusive, match="does not answer"):
@@ -93,12 +97,19 @@ def test_nothing_is_known_without_an_answer(tmp_path: Path) -> None:
     [
         ({"silencedBy": ["a1"], "inhibitedBy": []}, "silenced by a1"),
         ({"silencedBy": [], "inhibitedBy": ["b2"]}, "inhibited by b2"),
-        ({"silencedBy": [], "inhibitedBy": [], MUTED: ["nights", "weekends"]}, "muted by nights, weekends"),
+        (
+            {"silencedBy": [], "inhibitedBy": [], MUTED: ["nights", "weekends"]},
+            "muted by nights, weekends",
+        ),
     ],
 )
 def test_why_an_alert_notifies_no_receiver(status: dict[str, list[str]], hushed: str) -> None:
     """Time intervals suppress an alert too, and have a list of their own (alertmanager, api/v2/openapi.yaml)."""
-    one = {"labels": {"alertname": NAME}, "receivers": [{"name": "pager"}], "status": {"state": SUPPRESSED, **status}}
+    one = {
+        "labels": {"alertname": NAME},
+        "receivers": [{"name": "pager"}],
+        "status": {"state": SUPPRESSED, **status},
+    }
     with monitoring({"/api/v2/alerts": [one]}) as url:
         (alert,) = Monitor(url).alerts([NAME])
     assert alert.hushed == hushed
@@ -136,7 +147,12 @@ def test_a_silence_that_may_hit_is_no_pass(tmp_path: Path) -> None:
 
 def test_a_rule_of_another_cluster_is_none(tmp_path: Path) -> None:
     """What a template becomes is not known before the alert fires, and a silence may hit it; a fixed label is known."""
-    rule = {"name": NAME, "labels": {"cluster": "{{ $labels.cluster }}"}, "duration": 5, "health": "ok"}
+    rule = {
+        "name": NAME,
+        "labels": {"cluster": "{{ $labels.cluster }}"},
+        "duration": 5,
+        "health": "ok",
+    }
     silence = {
         "matchers": [{"name": "cluster", "value": "east", "isRegex": False, "isEqual": True}],
         "status": {"state": "active"},
@@ -179,16 +195,33 @@ process_start_time_seconds 1.7e+09
         (METRICS % (7, 3, 1), "30s", True, Verdict.PASSED, [], ""),
         (METRICS % (9, 6, 1), "300ms", True, Verdict.FAILED, ["notification-not-sent"], ""),
         (METRICS % (6, 3, 3), "300ms", True, Verdict.INCONCLUSIVE, [], "one of 3"),
-        ("alertmanager_alerts 1\n", "30s", True, Verdict.INCONCLUSIVE, [], "does not count notifications"),
+        (
+            "alertmanager_alerts 1\n",
+            "30s",
+            True,
+            Verdict.INCONCLUSIVE,
+            [],
+            "does not count notifications",
+        ),
         (METRICS % (7, 3, 1), "30s", False, Verdict.FAILED, ["alert-resolves-early"], ""),
     ],
 )
 def test_a_notification_counts_when_it_arrived(
-    tmp_path: Path, after: str, fires: str, lasts: bool, verdict: Verdict, codes: list[str], says: str
+    tmp_path: Path,
+    after: str,
+    fires: str,
+    lasts: bool,
+    verdict: Verdict,
+    codes: list[str],
+    says: str,
 ) -> None:
     """Alertmanager has the alert and knows its receiver; that is not all, and the alert has to last as long as the
     loss."""
-    one = {"labels": {"alertname": NAME}, "receivers": [{"name": "pager"}], "status": {"state": "active"}}
+    one = {
+        "labels": {"alertname": NAME},
+        "receivers": [{"name": "pager"}],
+        "status": {"state": "active"},
+    }
     answers: dict[str, Any] = {"/api/v2/alerts": [], "/metrics": METRICS % (6, 3, 1)}
     with (
         monitoring(answers) as url,

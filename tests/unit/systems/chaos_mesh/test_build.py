@@ -36,11 +36,27 @@ def test_every_builder_makes_a_good_manifest(made: ExperimentSpec) -> None:
 def test_terms_and_targets_are_those_that_were_given() -> None:
     """Terms are read as in a file; a share of the pods, and the far side, are as Chaos Mesh writes them."""
     half = Selected("shop", {"app": "web"}, "fixed-percent", 50)
-    cut = build.partition(half, target=DB, direction="to", name="cut", hold="20s", blastRadius="60%", accept=["outage"])
+    cut = build.partition(
+        half,
+        target=DB,
+        direction="to",
+        name="cut",
+        hold="20s",
+        blastRadius="60%",
+        accept=["outage"],
+    )
     spec = MeshObject.of(cut).object["spec"]
-    assert (cut.name, cut.spec.hold, cut.spec.limit, cut.spec.accept) == ("cut", 20.0, 60.0, ("outage",))
+    assert (cut.name, cut.spec.hold, cut.spec.limit, cut.spec.accept) == (
+        "cut",
+        20.0,
+        60.0,
+        ("outage",),
+    )
     assert (spec["mode"], spec["value"], spec["direction"]) == ("fixed-percent", "50", "to")
-    assert spec["target"] == {"mode": "all", "selector": {"namespaces": ["shop"], "labelSelectors": {"app": "db"}}}
+    assert spec["target"] == {
+        "mode": "all",
+        "selector": {"namespaces": ["shop"], "labelSelectors": {"app": "db"}},
+    }
 
 
 def test_what_would_do_nothing_is_refused() -> None:

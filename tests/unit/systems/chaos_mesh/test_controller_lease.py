@@ -12,7 +12,11 @@ LEASE = {"spec": {"holderIdentity": "manager-1_0a-1b", "renewTime": "2026-05-01T
 
 
 def pod(name: str, state: dict[str, Any] | None, **spec: Any) -> dict[str, Any]:
-    return {"metadata": {"name": name}, "spec": spec, "status": {"containerStatuses": [{"state": state}]}}
+    return {
+        "metadata": {"name": name},
+        "spec": spec,
+        "status": {"containerStatuses": [{"state": state}]},
+    }
 
 
 def running(second: int) -> dict[str, Any]:
@@ -31,9 +35,20 @@ def running(second: int) -> dict[str, Any]:
         ([pod("manager-2", running(12), hostNetwork=True)], True),
         ([pod("other", running(1), hostname="manager-1")], False),
     ],
-    ids=["gone", "another-pod", "alive", "started-anew", "down", "name-of-its-node", "its-node-anew", "own-name"],
+    ids=[
+        "gone",
+        "another-pod",
+        "alive",
+        "started-anew",
+        "down",
+        "name-of-its-node",
+        "its-node-anew",
+        "own-name",
+    ],
 )
-def test_a_holder_is_dead_when_nothing_of_its_name_ran_then(pods: list[dict[str, Any]], ended: bool) -> None:
+def test_a_holder_is_dead_when_nothing_of_its_name_ran_then(
+    pods: list[dict[str, Any]], ended: bool
+) -> None:
     """A holder that may still live keeps its lease."""
     assert has_ended(LEASE, pods) is ended
 

@@ -39,11 +39,16 @@ def measured(kind: str, spec: dict[str, Any], **limits: str) -> bool:
         (None, {"memory": "1Gi"}, False),
     ],
 )
-def test_stress_of_memory_is_measured_or_nothing_is(size: str | None, limits: dict[str, str], known: bool) -> None:
+def test_stress_of_memory_is_measured_or_nothing_is(
+    size: str | None, limits: dict[str, str], known: bool
+) -> None:
     """Busy processors prove nothing of the memory: where its size is not known, the whole is not measured."""
     memory = {"workers": 1} | ({"size": size} if size else {})
     assert measured("StressChaos", {"stressors": {"memory": memory}}, **limits) is known
-    assert measured("StressChaos", {"stressors": {"cpu": {"workers": 1}, "memory": memory}}, **limits) is known
+    assert (
+        measured("StressChaos", {"stressors": {"cpu": {"workers": 1}, "memory": memory}}, **limits)
+        is known
+    )
 
 
 def test_a_percentage_is_one_of_the_limit() -> None:
@@ -83,7 +88,9 @@ def test_a_pattern_of_paths_is_asked_by_one_of_them(spec: dict[str, Any], known:
     assert measured("HTTPChaos", {"port": 80, "path": "/api/*", **spec}) is known
 
 
-@pytest.mark.parametrize(("late", "known"), [("200ms", True), ("20ms", True), ("10ms", False), ("1ms", False)])
+@pytest.mark.parametrize(
+    ("late", "known"), [("200ms", True), ("20ms", True), ("10ms", False), ("1ms", False)]
+)
 def test_a_delay_that_is_noise_is_not_measured(late: str, known: bool) -> None:
     """Answers differ by some milliseconds without any fault."""
     assert measured("NetworkChaos", {"action": "delay", "delay": {"latency": late}}) is known

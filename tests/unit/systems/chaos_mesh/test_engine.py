@@ -27,15 +27,22 @@ class Always:
         return effect_present("exit code 1")
 
 
-def test_a_measure_of_its_own_counts_while_the_fault_is_there(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_measure_of_its_own_counts_while_the_fault_is_there(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
     """A measurement for a Workflow shows nothing before its experiments are injected, each of them once."""
     there: dict[tuple[str, str], dict[str, Any]] = {}
     find = lambda name, _: next(status for (_, one), status in there.items() if one == name)  # noqa: E731
     cluster: Any = SimpleNamespace(client=None, resource=lambda *_: SimpleNamespace(find=find))
-    monkeypatch.setattr(engine, "started", lambda *_: [(kind, {"name": name}) for kind, name in there])
+    monkeypatch.setattr(
+        engine, "started", lambda *_: [(kind, {"name": name}) for kind, name in there]
+    )
     mesh = MeshObject.of(spec_from_manifest(WORKFLOW))
     used = engine.ChaosMesh(cluster, meter=Always())
-    used._found, used._made = [(part, []) for part in mesh.parts], ("Workflow", "shop", "both-1", "")
+    used._found, used._made = (
+        [(part, []) for part in mesh.parts],
+        ("Workflow", "shop", "both-1", ""),
+    )
     meter = used._meters(mesh)
 
     def begun(kind: str, name: str, phase: str) -> None:
@@ -50,13 +57,19 @@ def test_a_measure_of_its_own_counts_while_the_fault_is_there(monkeypatch: pytes
     assert meter.look().holds is True
 
 
-def test_an_experiment_does_not_count_for_one_whose_name_begins_its_own(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_an_experiment_does_not_count_for_one_whose_name_begins_its_own(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
     """Both make the same pods slow, and the first was never injected: what is felt is the second one's."""
     injected = {"containerRecords": [{"id": "shop/web-0", "phase": "Injected", "injectedCount": 1}]}
     there = SimpleNamespace(find=lambda *_: {"status": {"experiment": injected}})
     cluster: Any = SimpleNamespace(client=None, resource=lambda *_: there)
-    monkeypatch.setattr(engine, "started", lambda *_: [("NetworkChaos", {"name": "cut-more-x5k2p-w9zzt"})])
-    first, second = (Part("NetworkChaos", PARTITION["spec"], "Workflow", name) for name in ("cut", "cut-more"))
+    monkeypatch.setattr(
+        engine, "started", lambda *_: [("NetworkChaos", {"name": "cut-more-x5k2p-w9zzt"})]
+    )
+    first, second = (
+        Part("NetworkChaos", PARTITION["spec"], "Workflow", name) for name in ("cut", "cut-more")
+    )
     used = engine.ChaosMesh(cluster)
     used._found, used._made = [(first, []), (second, [])], ("Workflow", "shop", "both-1", "")
     assert "has not started" in used._unstarted(first)
@@ -72,7 +85,9 @@ def test_the_preflight_says_that_nothing_measures_the_effect(
 ) -> None:
     """Of a partition towards other pods only a command of the user's can tell: that is said with the remedy before
     anything is changed."""
-    monkeypatch.setattr(engine.install, "usable", lambda *_: SimpleNamespace(daemons=frozenset(["a"])))
+    monkeypatch.setattr(
+        engine.install, "usable", lambda *_: SimpleNamespace(daemons=frozenset(["a"]))
+    )
     pods = [{**pod, "spec": {"nodeName": "a", "containers": [{"name": "web"}]}} for pod in THREE]
     listed = {"Pod": pods, "PodDisruptionBudget": []}
     cluster: Any = SimpleNamespace(

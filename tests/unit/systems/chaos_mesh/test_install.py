@@ -43,7 +43,9 @@ def test_what_is_started_must_be_found_and_ended(
         return
     with pytest.raises(Inconclusive) as caught:
         usable()
-    wanted = [f"{verb} {kind} in shop" for kind in kinds for verb in ("list", "get", "patch", "delete")]
+    wanted = [
+        f"{verb} {kind} in shop" for kind in kinds for verb in ("list", "get", "patch", "delete")
+    ]
     assert str(caught.value).partition("no permission to ")[2] == ", ".join(wanted)
 
 
@@ -66,7 +68,13 @@ class Pods:
 
 def pod(name: str, *, owned: bool = True, **annotations: str) -> dict[str, Any]:
     owners = [{"kind": "ReplicaSet", "name": "web", "controller": True}] if owned else []
-    meta = {"name": name, "namespace": "shop", "uid": name, "ownerReferences": owners, "annotations": annotations}
+    meta = {
+        "name": name,
+        "namespace": "shop",
+        "uid": name,
+        "ownerReferences": owners,
+        "annotations": annotations,
+    }
     return {"metadata": meta, "spec": {"containers": [{"name": "web", "image": "pause"}]}}
 
 
@@ -82,14 +90,21 @@ def without(pods: Pods) -> Any:
 
 
 def way(kind: str, *pods: str) -> dict[str, Any]:
-    return {"kind": kind, "namespace": "shop", "name": "x-1", "pods": [f"shop/{name}" for name in pods]}
+    return {
+        "kind": kind,
+        "namespace": "shop",
+        "name": "x-1",
+        "pods": [f"shop/{name}" for name in pods],
+    }
 
 
 def test_a_pod_is_helped_though_chaos_mesh_is_gone() -> None:
     """Its kinds went with all objects, and the image of pod-failure is still on the pod: it gets its own back."""
     key = "chaos-mesh-x-1-pod-failure-web-normal-image"
     pods = Pods(pod("web-0", **{key: "nginx"}), pod("web-1"))
-    assert "Pod shop/web-0 has its original images again" in take_back(without(pods), way("PodChaos", "web-0", "web-1"))
+    assert "Pod shop/web-0 has its original images again" in take_back(
+        without(pods), way("PodChaos", "web-0", "web-1")
+    )
     assert {name: body["spec"] for name, body in pods.patches.items()} == {
         "web-0": {"containers": [{"name": "web", "image": "nginx"}]}
     }
@@ -98,17 +113,25 @@ def test_a_pod_is_helped_though_chaos_mesh_is_gone() -> None:
 def test_leftover_rules_go_with_their_pod() -> None:
     """A pod that nothing would make anew is told, and the others make way all the same."""
     pods = Pods(pod("bare", owned=False), pod("web-0"))
-    with pytest.raises(NotUndone, match="the pod shop/bare may still be affected: Chaos Mesh was removed"):
+    with pytest.raises(
+        NotUndone, match="the pod shop/bare may still be affected: Chaos Mesh was removed"
+    ):
         take_back(without(pods), way("NetworkChaos", "bare", "web-0", "gone"))
     assert list(pods.there) == ["bare"]
 
 
-def test_unreadable_faults_of_a_workflow_are_not_called_gone(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_unreadable_faults_of_a_workflow_are_not_called_gone(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
     """A Workflow that is gone may have left its faults."""
 
     def listed(_: str) -> None:
         raise ApiError(403, method="GET", path="/podchaos", message="podchaos is forbidden")
 
-    client: Any = SimpleNamespace(resource=lambda *_: SimpleNamespace(find=lambda *_: None, list=listed))
-    with pytest.raises(NotUndone, match=r"its child experiments may still be running.*podchaos is forbidden"):
+    client: Any = SimpleNamespace(
+        resource=lambda *_: SimpleNamespace(find=lambda *_: None, list=listed)
+    )
+    with pytest.raises(
+        NotUndone, match=r"its child experiments may still be running.*podchaos is forbidden"
+    ):
         ForcedRecovery(client, "Workflow", "shop", "x-1").force_recovery()

@@ -53,8 +53,18 @@ WORKFLOW: dict[str, Any] = {
     "spec": {
         "entry": "all",
         "templates": [
-            {"name": "all", "templateType": "Serial", "deadline": "60s", "children": ["kill", "cut"]},
-            {"name": "kill", "templateType": "PodChaos", "deadline": "20s", "podChaos": KILL["spec"]},
+            {
+                "name": "all",
+                "templateType": "Serial",
+                "deadline": "60s",
+                "children": ["kill", "cut"],
+            },
+            {
+                "name": "kill",
+                "templateType": "PodChaos",
+                "deadline": "20s",
+                "podChaos": KILL["spec"],
+            },
             {
                 "name": "cut",
                 "templateType": "NetworkChaos",
@@ -91,7 +101,11 @@ def test_annotations_are_terms_and_arguments_overrule_them() -> None:
         "k8sha.dev/measure": "{command: [agnhost, connect, 'db:80'], namespace: shop, pod: client}",
     }
     order = spec_from_manifest(document, hold="9s")
-    assert (order.spec.hold, order.spec.limit, order.spec.accept) == (9.0, 40.0, ("budget", "outage"))
+    assert (order.spec.hold, order.spec.limit, order.spec.accept) == (
+        9.0,
+        40.0,
+        ("budget", "outage"),
+    )
     assert order.spec.manifest is not None
     assert order.spec.manifest.measure is not None
     assert order.spec.manifest.measure.command == ("agnhost", "connect", "db:80")
@@ -111,7 +125,9 @@ def test_annotations_are_terms_and_arguments_overrule_them() -> None:
 def test_a_term_that_cannot_be_meant_is_reported(tmp_path: Path, metadata: Any, said: str) -> None:
     """A limit that is misspelt would be no limit, without any message."""
     path = tmp_path / "wrong.yaml"
-    given = {"name": "x", "namespace": "shop", **metadata} if isinstance(metadata, dict) else metadata
+    given = (
+        {"name": "x", "namespace": "shop", **metadata} if isinstance(metadata, dict) else metadata
+    )
     path.write_text(yaml.safe_dump({**PARTITION, "metadata": given}))
     with pytest.raises(FileProblems, match=said):
         files.load([path])
@@ -120,7 +136,10 @@ def test_a_term_that_cannot_be_meant_is_reported(tmp_path: Path, metadata: Any, 
 def test_what_this_project_writes_itself_is_no_mistake() -> None:
     """An object that was touched on its way back may be fetched and run once more."""
     document = copy.deepcopy(PARTITION)
-    document["metadata"]["annotations"] = {"k8sha.dev/touched": "1767225600.0", "example.org/hold": "x"}
+    document["metadata"]["annotations"] = {
+        "k8sha.dev/touched": "1767225600.0",
+        "example.org/hold": "x",
+    }
     assert mesh(document).order.spec.hold == 60.0
 
 
@@ -128,7 +147,10 @@ def test_a_duration_is_added_where_there_is_none() -> None:
     """An experiment without duration would outlive its run; one that is long enough keeps its own."""
     bounded = mesh(changed(PARTITION, duration=None), hold="10s", proveWithin="20s").bounded()
     assert bounded.object["spec"]["duration"] == "60s"
-    assert mesh(changed(PARTITION, duration="5m"), hold="10s").bounded().object["spec"]["duration"] == "5m"
+    assert (
+        mesh(changed(PARTITION, duration="5m"), hold="10s").bounded().object["spec"]["duration"]
+        == "5m"
+    )
     assert "duration" not in mesh(KILL).bounded().object["spec"]
 
 
@@ -145,11 +167,19 @@ def test_a_fault_in_a_schedule_or_a_workflow_is_held_as_well() -> None:
     """Half a minute inside of them is half a minute: of a Schedule the duration of what it starts, of a Workflow from
     when its last fault has begun until all are over."""
     cut = changed(PARTITION, duration="30s")["spec"]
-    assert mesh(changed(SCHEDULE, type="NetworkChaos", podChaos=None, networkChaos=cut)).order.spec.hold == 30.0
+    assert (
+        mesh(
+            changed(SCHEDULE, type="NetworkChaos", podChaos=None, networkChaos=cut)
+        ).order.spec.hold
+        == 30.0
+    )
     assert mesh(WORKFLOW).order.spec.hold == 20.0
     beside, without, short = (copy.deepcopy(WORKFLOW) for _ in range(3))
     beside["spec"]["templates"][0] |= {"templateType": "Parallel"}
-    beside["spec"]["templates"][1] |= {"deadline": "50s", "podChaos": {**KILL["spec"], "action": "pod-failure"}}
+    beside["spec"]["templates"][1] |= {
+        "deadline": "50s",
+        "podChaos": {**KILL["spec"], "action": "pod-failure"},
+    }
     assert mesh(beside).order.spec.hold == 50.0
     del without["spec"]["templates"][2]["deadline"]
     assert mesh(without).order.spec.hold == 40.0  # the entry's 60 s end it
@@ -164,7 +194,9 @@ def test_the_entry_of_a_workflow_ends_all_below_it() -> None:
     open_ended = copy.deepcopy(WORKFLOW)
     for template in open_ended["spec"]["templates"]:
         del template["deadline"]
-    templates = mesh(open_ended, hold="10s", proveWithin="20s").bounded().object["spec"]["templates"]
+    templates = (
+        mesh(open_ended, hold="10s", proveWithin="20s").bounded().object["spec"]["templates"]
+    )
     assert [template.get("deadline") for template in templates] == ["60s", None, None]
     assert mesh(WORKFLOW, hold="20s").bounded().object == WORKFLOW
 
@@ -185,9 +217,20 @@ def test_a_schedule_is_sent_as_what_has_an_end() -> None:
 def test_a_schedule_that_comes_too_late_is_run_once() -> None:
     """The run does not wait ten minutes for a fault that must be felt within half a minute: what the Schedule starts is
     made at once, which is said. A longer time limit runs the Schedule itself."""
-    rare = changed(SCHEDULE, schedule="@every 10m", type="NetworkChaos", podChaos=None, networkChaos=PARTITION["spec"])
+    rare = changed(
+        SCHEDULE,
+        schedule="@every 10m",
+        type="NetworkChaos",
+        podChaos=None,
+        networkChaos=PARTITION["spec"],
+    )
     one = mesh(rare)
-    assert (one.kind, one.sent, one.lasts, one.order.spec.hold) == ("NetworkChaos", "NetworkChaos", True, 60.0)
+    assert (one.kind, one.sent, one.lasts, one.order.spec.hold) == (
+        "NetworkChaos",
+        "NetworkChaos",
+        True,
+        60.0,
+    )
     assert one.once == "the Schedule fires every 10m; its experiment is run once, immediately"
     assert one.bounded().object["spec"] == {**PARTITION["spec"], "duration": "120s"}
     assert [part.host for part in one.parts] == [""]
@@ -211,17 +254,26 @@ def test_a_workflow_in_a_schedule_is_run_once() -> None:
     [
         (changed(PARTITION, duration="5s"), {"hold": "10s"}, "before the hold of 10 s is over"),
         (changed(PARTITION, duration="0s"), {}, "would never end"),
-        (WORKFLOW, {"hold": "500s"}, "end its faults 20s after the last has started.*hold time is 500s"),
+        (
+            WORKFLOW,
+            {"hold": "500s"},
+            "end its faults 20s after the last has started.*hold time is 500s",
+        ),
         (
             changed(
-                SCHEDULE, type="NetworkChaos", podChaos=None, networkChaos=changed(PARTITION, duration=None)["spec"]
+                SCHEDULE,
+                type="NetworkChaos",
+                podChaos=None,
+                networkChaos=changed(PARTITION, duration=None)["spec"],
             ),
             {},
             "would last forever",
         ),
     ],
 )
-def test_what_would_not_end_is_refused(document: dict[str, Any], terms: dict[str, Any], words: str) -> None:
+def test_what_would_not_end_is_refused(
+    document: dict[str, Any], terms: dict[str, Any], words: str
+) -> None:
     """A duration that is too short, or none where none can be given, is refused with what to write."""
     with pytest.raises(UsageError, match=words):
         mesh(document, **terms).bounded()
@@ -241,20 +293,28 @@ def test_the_far_side_is_pinned_too() -> None:
     far = {"mode": "one", "selector": {"labelSelectors": {"app": "db"}}}
     one = mesh({**PARTITION, "spec": {**PARTITION["spec"], "target": far}})
     spec = one.pinned({0: pods("web-0")}, {0: pods("db-0")}).object["spec"]
-    assert spec["target"] == {"mode": "all", "selector": {"namespaces": ["shop"], "pods": {"shop": ["db-0"]}}}
+    assert spec["target"] == {
+        "mode": "all",
+        "selector": {"namespaces": ["shop"], "pods": {"shop": ["db-0"]}},
+    }
     assert one.pinned({0: pods("web-0")}, {0: []}).object["spec"]["target"] == far
 
 
 def test_an_empty_selection_hits_no_pod() -> None:
     """Where an order accepts that: Chaos Mesh takes every pod of the namespace where ``pods`` names no namespace."""
     templates = mesh(WORKFLOW).pinned({0: pods("web-0"), 1: []}).object["spec"]["templates"]
-    assert templates[2]["networkChaos"]["selector"] == {"namespaces": ["shop"], "pods": {"shop": []}}
+    assert templates[2]["networkChaos"]["selector"] == {
+        "namespaces": ["shop"],
+        "pods": {"shop": []},
+    }
 
 
 def test_pods_that_are_killed_time_and_again_are_not_pinned() -> None:
     """A Schedule that kills pods meets others each time: by name it would find no pod the second time."""
     assert mesh(SCHEDULE).pinned({0: pods("web-0")}).object == SCHEDULE
-    templates = mesh(WORKFLOW).pinned({0: pods("web-0"), 1: pods("web-1")}).object["spec"]["templates"]
+    templates = (
+        mesh(WORKFLOW).pinned({0: pods("web-0"), 1: pods("web-1")}).object["spec"]["templates"]
+    )
     assert templates[1]["podChaos"]["selector"] == KILL["spec"]["selector"]
     assert templates[2]["networkChaos"]["selector"]["pods"] == {"shop": ["web-1"]}
 
@@ -314,7 +374,10 @@ def test_the_eight_of_the_handbook_can_be_run(path: Path) -> None:
     assert order.spec.manifest is not None
     none: Any = None  # a cluster is not asked for anything here
     container = {"name": "web", "ports": [{"containerPort": 8080}]}
-    hit = {"metadata": {"name": "web-0", "namespace": "default", "uid": "1"}, "spec": {"containers": [container]}}
+    hit = {
+        "metadata": {"name": "web-0", "namespace": "default", "uid": "1"},
+        "spec": {"containers": [container]},
+    }
     assert order.spec.manifest.measure or effects.meter(none, part, [hit])
 
 
@@ -329,10 +392,15 @@ def test_files_hold_both_kinds_and_every_mistake_is_reported(tmp_path: Path) -> 
         "spec": {"action": "delete", "pods": {"namespaces": ["shop"]}},
     }
     good.write_text(yaml.safe_dump_all([PARTITION, own]))
-    assert [(o.name, o.spec.block) for o in files.load([good], hold="3s")] == [("cut", "manifest"), ("own", "pods")]
+    assert [(o.name, o.spec.block) for o in files.load([good], hold="3s")] == [
+        ("cut", "manifest"),
+        ("own", "pods"),
+    ]
     bad = tmp_path / "bad.yaml"
     bad.write_text(
-        yaml.safe_dump_all([{**PARTITION, "spec": {**PARTITION["spec"], "scheduler": {"cron": "@every 1m"}}}])
+        yaml.safe_dump_all(
+            [{**PARTITION, "spec": {**PARTITION["spec"], "scheduler": {"cron": "@every 1m"}}}]
+        )
     )
     other = tmp_path / "other.yaml"
     other.write_text(yaml.safe_dump({**own, "spec": {"action": "explode"}}))
@@ -349,8 +417,14 @@ def test_files_hold_both_kinds_and_every_mistake_is_reported(tmp_path: Path) -> 
     [
         5,
         {"templates": 5},
-        {"templates": [5, {"name": "all", "children": 5, "schedule": 5, "deadline": 5}], "entry": "all"},
-        {"templates": [{"name": "all", "templateType": "Serial", "children": ["all"]}], "entry": "all"},
+        {
+            "templates": [5, {"name": "all", "children": 5, "schedule": 5, "deadline": 5}],
+            "entry": "all",
+        },
+        {
+            "templates": [{"name": "all", "templateType": "Serial", "children": ["all"]}],
+            "entry": "all",
+        },
         {**WORKFLOW["spec"], "templates": [5, *WORKFLOW["spec"]["templates"]]},
     ],
 )

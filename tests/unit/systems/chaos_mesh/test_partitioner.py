@@ -19,12 +19,24 @@ TIMEOUT = Executed(124, "", "")
 
 
 def test_only_an_api_endpoint_is_blocked_by_port() -> None:
-    addresses = [PEER, Address("10.96.0.1", 443, only_port=True), Address("192.0.2.2", 6443, only_port=True)]
-    assert partitioner.external_targets(addresses, ["10.96.0.1"]) == ["10.244.0.7", "10.96.0.1", "192.0.2.2:6443"]
+    addresses = [
+        PEER,
+        Address("10.96.0.1", 443, only_port=True),
+        Address("192.0.2.2", 6443, only_port=True),
+    ]
+    assert partitioner.external_targets(addresses, ["10.96.0.1"]) == [
+        "10.244.0.7",
+        "10.96.0.1",
+        "192.0.2.2:6443",
+    ]
 
 
-@pytest.mark.parametrize(("addresses", "reason"), [([], "has no address"), ([PEER, Address("fd00::7", 1)], "IPv6")])
-def test_a_partition_that_would_block_too_much_or_too_little_is_refused(addresses: list[Address], reason: str) -> None:
+@pytest.mark.parametrize(
+    ("addresses", "reason"), [([], "has no address"), ([PEER, Address("fd00::7", 1)], "IPv6")]
+)
+def test_a_partition_that_would_block_too_much_or_too_little_is_refused(
+    addresses: list[Address], reason: str
+) -> None:
     with pytest.raises(Inconclusive, match=reason):
         partitioner.external_targets(addresses, [])
 
@@ -44,7 +56,9 @@ def test_a_partition_that_would_block_too_much_or_too_little_is_refused(addresse
         (137, "", None),
     ],
 )
-def test_a_failed_tool_is_not_a_dropped_packet(code: int, output: str, expected: bool | None) -> None:
+def test_a_failed_tool_is_not_a_dropped_packet(
+    code: int, output: str, expected: bool | None
+) -> None:
     assert reachability.answered(Executed(code, "", output)) is expected
 
 
@@ -67,7 +81,10 @@ class Partitioned:
         self.partitioner.partition(self.pod, [PEER])
 
     def get(self, *_: str) -> dict[str, Any]:
-        return {"spec": {"clusterIPs": []}, "status": {"containerStatuses": [{"state": {self.state: {}}}]}}
+        return {
+            "spec": {"clusterIPs": []},
+            "status": {"containerStatuses": [{"state": {self.state: {}}}]},
+        }
 
     def execute(self, *_: Any, **__: Any) -> Executed:
         if self.result is None:
@@ -78,7 +95,9 @@ class Partitioned:
         return self.partitioner.reaches(self.pod, [PEER])
 
 
-def test_a_measured_partition_still_counts_after_the_container_exits(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_measured_partition_still_counts_after_the_container_exits(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
     pod = Partitioned(monkeypatch)
     assert pod.reaches() == []
     pod.result, pod.state = None, "waiting"
@@ -86,7 +105,8 @@ def test_a_measured_partition_still_counts_after_the_container_exits(monkeypatch
 
 
 @pytest.mark.parametrize(
-    ("measured", "state", "injected"), [(False, "waiting", True), (True, "running", True), (True, "waiting", False)]
+    ("measured", "state", "injected"),
+    [(False, "waiting", True), (True, "running", True), (True, "waiting", False)],
 )
 def test_any_other_exec_error_is_inconclusive(
     monkeypatch: pytest.MonkeyPatch, measured: bool, state: str, injected: bool
@@ -95,5 +115,7 @@ def test_any_other_exec_error_is_inconclusive(
     if measured:
         pod.reaches()
     pod.result, pod.state, pod.injected = None, state, injected
-    with pytest.raises(Inconclusive, match=r"from shop/db to 10\.244\.0\.7:5432.*container not found"):
+    with pytest.raises(
+        Inconclusive, match=r"from shop/db to 10\.244\.0\.7:5432.*container not found"
+    ):
         pod.reaches()

@@ -11,7 +11,9 @@ from hypothesis import strategies as st
 from pytest_k8sha.systems.chaos_mesh.selection import Selection
 
 
-def pod(name: str, space: str = "shop", node: str = "n1", phase: str = "Running", **labels: str) -> dict[str, Any]:
+def pod(
+    name: str, space: str = "shop", node: str = "n1", phase: str = "Running", **labels: str
+) -> dict[str, Any]:
     return {
         "metadata": {
             "name": name,
@@ -52,7 +54,14 @@ def fitting(selector: dict[str, Any], own: str = "shop") -> list[str]:
         ),
         ({"namespaces": ["other"]}, ["other/web-0"]),
         ({"labelSelectors": {"app": "web", "tier": "back"}}, []),
-        ({"expressionSelectors": [{"key": "app", "operator": "NotIn", "values": ["web", "job"]}]}, ["shop/db-0"]),
+        (
+            {
+                "expressionSelectors": [
+                    {"key": "app", "operator": "NotIn", "values": ["web", "job"]}
+                ]
+            },
+            ["shop/db-0"],
+        ),
         ({"annotationSelectors": {"team": "db"}}, ["shop/db-0"]),
         ({"fieldSelectors": {"spec.nodeName": "n2"}}, ["shop/web-1"]),
         ({"nodes": ["n2"]}, ["shop/web-1"]),
@@ -86,7 +95,9 @@ def test_node_selectors_that_fit_no_node_mean_no_pod() -> None:
 
 def test_fields_that_are_not_known_are_reported() -> None:
     """A selector with a field that is not read here is not taken for one without it."""
-    found = Selection.of({"selector": {"labelSelectors": {}, "moonPhase": "full"}, "mode": "all"}, "shop")
+    found = Selection.of(
+        {"selector": {"labelSelectors": {}, "moonPhase": "full"}, "mode": "all"}, "shop"
+    )
     assert found.unknown == ("moonPhase",)
 
 

@@ -10,7 +10,9 @@ import pytest
 from pytest_k8sha.systems.chaos_mesh.status import Status
 
 
-def record(phase: str = "Injected", injected: int = 1, recovered: int = 0, **more: Any) -> dict[str, Any]:
+def record(
+    phase: str = "Injected", injected: int = 1, recovered: int = 0, **more: Any
+) -> dict[str, Any]:
     return {
         "id": "shop/web-0/main",
         "selectorKey": ".",
@@ -25,7 +27,9 @@ def status(*records: dict[str, Any], desired: str = "Run", **conditions: str) ->
     return Status.of(
         {
             "status": {
-                "conditions": [{"type": kind, "status": value} for kind, value in conditions.items()],
+                "conditions": [
+                    {"type": kind, "status": value} for kind, value in conditions.items()
+                ],
                 "experiment": {"desiredPhase": desired, "containerRecords": list(records)},
             }
         }
@@ -43,7 +47,9 @@ def test_an_object_without_status_proves_nothing() -> None:
 
 def test_all_recovered_without_an_injection_is_no_recovery() -> None:
     """AllRecovered=True is what an experiment that never began looks like; the counts tell them apart."""
-    never = status(record("Not Injected", 0, 0), desired="Stop", AllRecovered="True", Selected="True")
+    never = status(
+        record("Not Injected", 0, 0), desired="Stop", AllRecovered="True", Selected="True"
+    )
     assert never.conditions["AllRecovered"]
     assert not never.recovered
     assert not never.ever_injected
@@ -77,11 +83,16 @@ def test_the_controllers_own_words() -> None:
     """A failure is told in the words of the newest event of the record, and how many more there are."""
     events = [
         {"type": "Failed", "operation": "Apply", "message": "old"},
-        {"type": "Failed", "operation": "Apply", "message": "rpc error: unknown: tc: no such qdisc"},
+        {
+            "type": "Failed",
+            "operation": "Apply",
+            "message": "rpc error: unknown: tc: no such qdisc",
+        },
         {"type": "Succeeded", "operation": "Apply", "message": ""},
     ]
     seen = status(
-        record("Not Injected/Wait", 0, events=events), record("Not Injected/Wait", 0, id="shop/web-1", events=events)
+        record("Not Injected/Wait", 0, events=events),
+        record("Not Injected/Wait", 0, id="shop/web-1", events=events),
     )
     message = seen.describe()
     assert "injected into 0 of 2 targets (Not Injected/Wait)" in message

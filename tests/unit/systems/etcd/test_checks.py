@@ -26,14 +26,31 @@ NOW = datetime(2026, 6, 1, tzinfo=UTC)
 def three(*, learners: int = 0, count: int = 3) -> list[etcd.Look]:
     """Members that agree; the last ``learners`` only learn."""
     members = [
-        Member(f"{n + 1:x}", f"member-{n}", n >= count - learners, (f"https://c{n}",), (f"https://p{n}",))
+        Member(
+            f"{n + 1:x}",
+            f"member-{n}",
+            n >= count - learners,
+            (f"https://c{n}",),
+            (f"https://p{n}",),
+        )
         for n in range(count)
     ]
     return [
         etcd.Look(
             n,
             f"https://c{n}",
-            Status(f"{n + 1:x}", "1", "3.6.1", 2, 9, 10 * 2**20, 2**20, 100 * 2**20, members[n].learner, ()),
+            Status(
+                f"{n + 1:x}",
+                "1",
+                "3.6.1",
+                2,
+                9,
+                10 * 2**20,
+                2**20,
+                100 * 2**20,
+                members[n].learner,
+                (),
+            ),
             list(members),
             [],
         )
@@ -64,7 +81,9 @@ def test_one_that_disagrees_is_named(change: dict[str, object], value: str) -> N
     """A member without a leader, with another one, or with errors breaks the rule."""
     found = three()
     found[2].status = replace(found[2].status, **change)  # type: ignore[type-var]
-    (result,) = (one for one in member_checks.judge_members(found) if one.subject == "etcd member 2 at c2")
+    (result,) = (
+        one for one in member_checks.judge_members(found) if one.subject == "etcd member 2 at c2"
+    )
     assert (result.ok, result.code, value in result.seen) == (False, "member-unhealthy", True)
 
 
@@ -74,7 +93,11 @@ def test_silence_and_another_list_are_reported() -> None:
     found[1] = etcd.Look(1, "https://c1", problem="refused")
     found[2].members = found[2].members[:2]
     results = list(member_checks.judge_members(found))
-    assert detection.codes(results) == ["member-unhealthy", "member-unreachable", "member-unhealthy"]
+    assert detection.codes(results) == [
+        "member-unhealthy",
+        "member-unreachable",
+        "member-unhealthy",
+    ]
     assert ("etcd member 1" in results[1].subject, "refused" in results[1].seen) == (True, True)
 
 
@@ -83,7 +106,9 @@ def test_a_member_that_never_started() -> None:
     found = three(count=2)
     for one in found:
         one.members.append(Member("ff", "", True, (), ("https://p9",)))
-    assert detection.failures(member_checks.judge_members(found)) == [("etcd member ff", "member-not-started")]
+    assert detection.failures(member_checks.judge_members(found)) == [
+        ("etcd member ff", "member-not-started")
+    ]
 
 
 @pytest.mark.parametrize(
@@ -129,7 +154,9 @@ def test_a_certificate_is_valid_for_long_enough(begins: float, ends: float, verd
     """Thirty days are enough, a moment less is not; neither is one that has expired or is not valid yet."""
     judge = Judge()
     answer = certificate(timedelta(days=begins), timedelta(days=ends))
-    certificates.judge_validity(judge, [answer], NOW.timestamp(), control_plane_thresholds.seconds("30d"))
+    certificates.judge_validity(
+        judge, [answer], NOW.timestamp(), control_plane_thresholds.seconds("30d")
+    )
     assert [str(finding.verdict) for finding in judge.findings] == [verdict]
 
 
@@ -138,7 +165,9 @@ def test_a_program_that_does_not_answer_leaves_it_open() -> None:
     judge = Judge()
     answers = [
         Answer(Listener("etcd", 0, "127.0.0.1", 1), problem="refused"),
-        Answer(Listener("kubelet", -1, "10.0.0.1", 10250, node="a"), problem="no answer within 2 s"),
+        Answer(
+            Listener("kubelet", -1, "10.0.0.1", 10250, node="a"), problem="no answer within 2 s"
+        ),
     ]
     certificates.judge_validity(judge, answers, NOW.timestamp(), 1.0)
     assert judge.conclude()[0] is Verdict.INCONCLUSIVE

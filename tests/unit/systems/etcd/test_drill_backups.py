@@ -23,7 +23,9 @@ from pytest_k8sha.systems.etcd.snapshot import Integrity
 STEP: Any = SimpleNamespace(name="step", cluster="east", namespace="")
 
 
-def backups(folder: Path, monkeypatch: pytest.MonkeyPatch, difference: Difference, events: list[str]) -> Backups:
+def backups(
+    folder: Path, monkeypatch: pytest.MonkeyPatch, difference: Difference, events: list[str]
+) -> Backups:
     """Returns the backups of a drill that has stopped the members of etcd. ``events`` records what happens."""
     snapshot = ExaminedSnapshot(folder / "snapshot.db", Integrity(4), revision=7)
     snapshot.path.write_bytes(b"data")
@@ -41,7 +43,9 @@ def backups(folder: Path, monkeypatch: pytest.MonkeyPatch, difference: Differenc
         environment=SimpleNamespace(cluster=lambda _: cluster),
         recorder=SimpleNamespace(wall=lambda: datetime(2026, 1, 1, tzinfo=UTC)),
         drill=SimpleNamespace(path=folder / "drill.yaml"),
-        experiments=[SimpleNamespace(cluster=cluster, order=order, over=lambda: events.append("fault ended"))],
+        experiments=[
+            SimpleNamespace(cluster=cluster, order=order, over=lambda: events.append("fault ended"))
+        ],
         armed=False,
     )
     return Backups(context)

@@ -63,7 +63,9 @@ def course(killed: float, listens: float, serves: float, answer: float) -> list[
     return found
 
 
-@given(st.floats(1, 5), st.floats(0.2, 5), st.floats(0, 8), st.floats(0.001, 0.1), st.floats(0, 0.05))
+@given(
+    st.floats(1, 5), st.floats(0.2, 5), st.floats(0, 8), st.floats(0.001, 0.1), st.floats(0, 0.05)
+)
 def test_the_bar_holds_the_true_time_and_is_narrow(
     killed: float, down: float, starts: float, answer: float, width: float
 ) -> None:
@@ -78,7 +80,11 @@ def test_the_bar_holds_the_true_time_and_is_narrow(
     assert found.width <= PERIOD + 2 * answer + width + 1e-6
 
 
-BEFORE = {"Deployment shop/web": Pods(3, 3), "StatefulSet shop/orders": Pods(2, 2), "DaemonSet shop/agent": Pods(0, 1)}
+BEFORE = {
+    "Deployment shop/web": Pods(3, 3),
+    "StatefulSet shop/orders": Pods(2, 2),
+    "DaemonSet shop/agent": Pods(0, 1),
+}
 
 
 def test_every_workload_must_be_back() -> None:
@@ -87,7 +93,9 @@ def test_every_workload_must_be_back() -> None:
     assert workloads.unready_workloads(BEFORE, {**BEFORE, "Deployment shop/new": Pods(0, 1)}) == []
     for pods, strict, scaled in ((Pods(1, 1), 1, 0), (Pods(1, 2), 1, 1), (Pods(3, 5), 0, 0)):
         now = {**BEFORE, "Deployment shop/web": pods}
-        assert [len(workloads.unready_workloads(BEFORE, now, scaled=maybe)) for maybe in (False, True)] == [
+        assert [
+            len(workloads.unready_workloads(BEFORE, now, scaled=maybe)) for maybe in (False, True)
+        ] == [
             strict,
             scaled,
         ]
@@ -101,10 +109,17 @@ def test_every_workload_must_be_back() -> None:
 
 def test_no_restore_brings_back_what_its_snapshot_lacks() -> None:
     """Neither another kind nor another namespace stands for a workload that was made since."""
-    keys = [b"/registry/deployments/shop/web", b"/registry/pods/shop/orders", b"/registry/daemonsets/old/agent", b"x"]
+    keys = [
+        b"/registry/deployments/shop/web",
+        b"/registry/pods/shop/orders",
+        b"/registry/daemonsets/old/agent",
+        b"x",
+    ]
     assert workloads.workloads_in_snapshot(BEFORE, keys) == {"Deployment shop/web": Pods(3, 3)}
     keys = [b"/own/statefulsets/shop/orders", b"/own/daemonsets/shop/agent"]
-    assert workloads.workloads_in_snapshot(BEFORE, keys).keys() == BEFORE.keys() - {"Deployment shop/web"}
+    assert workloads.workloads_in_snapshot(BEFORE, keys).keys() == BEFORE.keys() - {
+        "Deployment shop/web"
+    }
 
 
 @pytest.mark.usefixtures("leaps")
@@ -178,8 +193,14 @@ def late(cause: K8shaError | None) -> WaitTimeout:
         (None, Verdict.PASSED),
         (late(None), Verdict.FAILED),
         (late(ApiError(404, method="GET", path="/api", reason="NotFound")), Verdict.FAILED),
-        (late(TransportError("refused", method="GET", path="/api", cause="nobody listens")), Verdict.INCONCLUSIVE),
-        (ApiError(500, method="POST", path="/apis/apps/v1", reason="InternalError"), Verdict.INCONCLUSIVE),
+        (
+            late(TransportError("refused", method="GET", path="/api", cause="nobody listens")),
+            Verdict.INCONCLUSIVE,
+        ),
+        (
+            ApiError(500, method="POST", path="/apis/apps/v1", reason="InternalError"),
+            Verdict.INCONCLUSIVE,
+        ),
     ],
 )
 def test_a_snapshot_from_before_the_drill_is_no_fault(
@@ -188,10 +209,15 @@ def test_a_snapshot_from_before_the_drill_is_no_fault(
     """It has neither the drill's namespace nor what was made since: the other workloads count, and the new pod has a
     namespace of its own, which goes. That no pod came fails; an error tells neither."""
     key = b"/registry/deployments/shop/web"
-    taken = drill.ExaminedSnapshot(Path("snapshot.db"), Integrity(1), content={key: KeyValue(key, b"", 1, 1, 1, 0)})
+    taken = drill.ExaminedSnapshot(
+        Path("snapshot.db"), Integrity(1), content={key: KeyValue(key, b"", 1, 1, 1, 0)}
+    )
     found = drill.Drill(taken, None, 1, "", [], Interval(0, 0), Loss(1), None)
     cluster: Any = Restored(monkeypatch, error)
-    before = {name: Pods(3, 3) for name in ("Deployment shop/web", "Deployment shop/new", "Deployment n/kept")}
+    before = {
+        name: Pods(3, 3)
+        for name in ("Deployment shop/web", "Deployment shop/new", "Deployment n/kept")
+    }
     drill._look(cluster, found, "n", before, [])
     judge = Judge()
     etcd.converging(judge, found)
@@ -204,7 +230,10 @@ class Dead:
     """A cluster whose API never serves again after its restore, with all that a drill asks of it; nothing is done to
     its etcd. The probe had answers for 2 s before the fault, and none in the 100 s after it."""
 
-    name, broken = "east", TransportError("refused", method="GET", path="/api", cause="nobody listens")
+    name, broken = (
+        "east",
+        TransportError("refused", method="GET", path="/api", cause="nobody listens"),
+    )
     client = SimpleNamespace(at=lambda *_, **__: None)
     guard, storage = SimpleNamespace(journal=None), SimpleNamespace(access=None)
 
@@ -218,7 +247,10 @@ class Dead:
             (drill, "apiread"): None,
             (drill, "ConfigMapStore"): self,
             (drill, "availability"): nullcontext(self),
-            (drill, "new_snapshot"): (drill.ExaminedSnapshot(Path("snapshot.db"), Integrity(1)), None),
+            (drill, "new_snapshot"): (
+                drill.ExaminedSnapshot(Path("snapshot.db"), Integrity(1)),
+                None,
+            ),
             (drill, "restore_members"): [],
             (drill, "_look"): None,
         }
@@ -245,7 +277,9 @@ class Dead:
         return Outage([Sample(k, at, at, at, ends[k]) for k, at in enumerate(times)], [self.fault])
 
 
-def test_an_api_that_never_serves_again_is_too_late(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_an_api_that_never_serves_again_is_too_late(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     """The restore took 100 s and did not end: that breaks an RTO of a minute, and leaves one of an hour open. What was
     lost could not be read; what the members hold is judged all the same."""
     monkeypatch.setattr(drill, "_WRITE_RATE", 200.0)
@@ -261,7 +295,9 @@ def test_an_api_that_never_serves_again_is_too_late(tmp_path: Path, monkeypatch:
         etcd.little_lost(Judge(), found, Objectives())
 
 
-def test_what_a_drill_led_to_outlives_its_lock(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_what_a_drill_led_to_outlives_its_lock(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     """Where the API never serves again, the lock cannot be released: that is what is to be judged, and no error."""
 
     @contextmanager
@@ -285,7 +321,9 @@ def test_a_member_that_there_is_not_is_reported_before_the_disaster(
     assert not cluster.lost
 
 
-@pytest.mark.parametrize(("now", "read"), [(1_000_000_008, 1_000_000_007), (1_000_000_007, 1_000_000_007), (9, 9)])
+@pytest.mark.parametrize(
+    ("now", "read"), [(1_000_000_008, 1_000_000_007), (1_000_000_007, 1_000_000_007), (9, 9)]
+)
 def test_a_member_is_read_as_it_was_restored(now: int, read: int) -> None:
     """The lease of an API server's address ran out before the last member had started, and took its key along: that is
     no difference. A member that was not restored is read as it is."""
@@ -297,10 +335,17 @@ def test_a_member_is_read_as_it_was_restored(now: int, read: int) -> None:
 
     end = WatchEnd(0, 1_000_000_007)
     gateway = SimpleNamespace(
-        name="a", revision=now, content=content, status=lambda: {"leader": "1"}, watch=lambda *_, **__: end
+        name="a",
+        revision=now,
+        content=content,
+        status=lambda: {"leader": "1"},
+        watch=lambda *_, **__: end,
     )
     found = drill._member(
-        cast(Any, gateway), drill.ExaminedSnapshot(Path("s.db"), Integrity(1), revision=7), 8, 1_000_000_007
+        cast(Any, gateway),
+        drill.ExaminedSnapshot(Path("s.db"), Integrity(1), revision=7),
+        8,
+        1_000_000_007,
     )
     assert (asked, found.revision, found.watch) == ([read], now, end)
 
@@ -308,7 +353,11 @@ def test_a_member_is_read_as_it_was_restored(now: int, read: int) -> None:
 def test_the_cluster_of_an_encrypted_snapshot_is_unknown() -> None:
     """With every kind encrypted at rest it is not taken for that of another cluster."""
     key = b"/registry/namespaces/kube-system"
-    for value, whose in ((b"k8s\0 uid-1", True), (b"k8s\0 uid-2", False), (b"k8s:enc:kms:v2:x:1234", None)):
+    for value, whose in (
+        (b"k8s\0 uid-1", True),
+        (b"k8s\0 uid-2", False),
+        (b"k8s:enc:kms:v2:x:1234", None),
+    ):
         held = {key: KeyValue(key, value, 1, 1, 1, 0)}
         if whose is None:
             with pytest.raises(Inconclusive, match="encrypted"):
@@ -337,21 +386,29 @@ def test_only_the_control_plane_says_how_old_a_snapshot_is() -> None:
     ("age", "verdict", "measure"),
     [(None, Verdict.PASSED, etcd.OWN), (600, Verdict.PASSED, "RPO"), (7200, Verdict.FAILED, "RPO")],
 )
-def test_the_rpo_is_the_age_of_a_snapshot_that_was_given(age: float | None, verdict: Verdict, measure: str) -> None:
+def test_the_rpo_is_the_age_of_a_snapshot_that_was_given(
+    age: float | None, verdict: Verdict, measure: str
+) -> None:
     """No write of the drill is in it. What was lost since a snapshot that the drill took itself has another name, and
     the RPO is not evaluated."""
     now = clock.now()
     held = {} if age is None else lease("kube-system/kube-scheduler", clock.epoch() - age)
     taken = drill.ExaminedSnapshot(Path("snapshot.db"), Integrity(1), content=held)
     writes = {n: Attempt(n, "", "", now - 3 + n, Written.OK, now - 3 + n) for n in (1, 2)}
-    lost = Loss(2, ok=[1], lost=[2], attempts=writes) if age is None else Loss(2, lost=[1, 2], attempts=writes)
+    lost = (
+        Loss(2, ok=[1], lost=[2], attempts=writes)
+        if age is None
+        else Loss(2, lost=[1, 2], attempts=writes)
+    )
     source = None if age else Difference()
     found = drill.Drill(taken, source, 1, "", [], Interval(now, now), lost, None)
     judge = Judge()
     etcd.little_lost(judge, found, Objectives())
     assert judge.conclude()[0] is verdict, judge.findings
     assert [one.name for one in judge.measures if "RPO" in one.name] == [measure]
-    assert [f.subject for f in judge.findings if f.verdict is Verdict.NOT_EVALUATED] == ([] if age else ["RPO"])
+    assert [f.subject for f in judge.findings if f.verdict is Verdict.NOT_EVALUATED] == (
+        [] if age else ["RPO"]
+    )
 
 
 class Old:
@@ -392,8 +449,14 @@ class Script:
     ("line", "verdict"),
     [
         ("echo 'Error: expected sha256 [1 2], got [3 4]' >&2; exit 1", Verdict.FAILED),
-        ("echo 'Error: write /tmp/data/snap/db: no space left on device' >&2; exit 1", Verdict.INCONCLUSIVE),
-        ("echo 'Error: open /tmp/snapshot.db: permission denied' >&2; exit 1", Verdict.INCONCLUSIVE),
+        (
+            "echo 'Error: write /tmp/data/snap/db: no space left on device' >&2; exit 1",
+            Verdict.INCONCLUSIVE,
+        ),
+        (
+            "echo 'Error: open /tmp/snapshot.db: permission denied' >&2; exit 1",
+            Verdict.INCONCLUSIVE,
+        ),
         ("kill -9 $$", Verdict.INCONCLUSIVE),
         ("exec sleep 5", Verdict.INCONCLUSIVE),
     ],
@@ -411,4 +474,6 @@ def test_a_full_disk_makes_no_snapshot_bad(
     assert not taken.good
     judge = Judge()
     etcd.intact(judge, taken)
-    assert [finding.verdict for finding in judge.findings] == [Verdict.FAILED, verdict], judge.findings
+    assert [finding.verdict for finding in judge.findings] == [Verdict.FAILED, verdict], (
+        judge.findings
+    )

@@ -15,7 +15,12 @@ from pytest_k8sha.systems.external_dns.checks import Publisher, judge_shared, ju
 from tests.load_balancer_samples import changed
 
 OWNER = ("OWNER_ID, value: east", "OWNER_ID, value: west")
-RECORDS = ("set-identifier: east", "set-identifier: west", "setIdentifier: east", "setIdentifier: west")
+RECORDS = (
+    "set-identifier: east",
+    "set-identifier: west",
+    "setIdentifier: east",
+    "setIdentifier: west",
+)
 ROLE = ("PRIMARY", "SECONDARY")
 OTHER_NAMES = ("shop.example", "store.example", "api.example", "rpc.example")
 NO_FILTER = (", --domain-filter=example.com", "")
@@ -34,21 +39,36 @@ def publisher(cluster: str, *edits: str) -> Publisher:
         ((*OWNER, *RECORDS, *ROLE), Verdict.PASSED, set()),
         ((*RECORDS, *ROLE), Verdict.FAILED, {"shared-owner-id"}),
         (OTHER_NAMES, Verdict.FAILED, {"shared-owner-id"}),
-        ((*OTHER_NAMES, "--policy=sync", "--policy=sync, --txt-prefix=west-"), Verdict.PASSED, set()),
+        (
+            (*OTHER_NAMES, "--policy=sync", "--policy=sync, --txt-prefix=west-"),
+            Verdict.PASSED,
+            set(),
+        ),
         ((*OTHER_NAMES, *NO_FILTER), Verdict.INCONCLUSIVE, set()),
         ((*RECORDS, *ROLE, "value: east}]", "valueFrom: {}}]"), Verdict.INCONCLUSIVE, set()),
         (OWNER, Verdict.FAILED, {"record-contested"}),
         ((*OWNER, *RECORDS), Verdict.FAILED, {"same-role"}),
-        ((*OWNER, *RECORDS, *ROLE, 'aws-weight: "50"', "aws-region: west"), Verdict.FAILED, {"mixed-policies"}),
+        (
+            (*OWNER, *RECORDS, *ROLE, 'aws-weight: "50"', "aws-region: west"),
+            Verdict.FAILED,
+            {"mixed-policies"},
+        ),
     ],
 )
-def test_two_clusters_in_one_zone(edits: tuple[str, ...], verdict: Verdict, codes: set[str]) -> None:
+def test_two_clusters_in_one_zone(
+    edits: tuple[str, ...], verdict: Verdict, codes: set[str]
+) -> None:
     judge = Judge()
     judge_shared(judge, [publisher("east"), publisher("west", *edits)])
-    assert (judge.conclude()[0], {finding.code for finding in judge.findings if finding.code}) == (verdict, codes)
+    assert (judge.conclude()[0], {finding.code for finding in judge.findings if finding.code}) == (
+        verdict,
+        codes,
+    )
 
 
-@pytest.mark.parametrize("edits", [("filter=example.com", "filter=myexample.com"), ("=aws", "=google")])
+@pytest.mark.parametrize(
+    "edits", [("filter=example.com", "filter=myexample.com"), ("=aws", "=google")]
+)
 def test_clusters_in_separate_zones_may_share_an_owner_id(edits: tuple[str, ...]) -> None:
     with pytest.raises(NotEvaluated, match="same DNS zone"):
         judge_shared(Judge(), [publisher("east"), publisher("west", *edits)])
@@ -71,18 +91,28 @@ def test_the_ttl_must_be_below_the_rto(edits: tuple[str, ...], verdict: Verdict)
 
 def test_one_owner_id_is_harmless_without_deletions_and_with_separate_set_identifiers() -> None:
     upsert = ("--policy=sync", "--policy=upsert-only")
-    judge_shared(judge := Judge(), [publisher("east", *upsert), publisher("west", *upsert, *RECORDS, *ROLE)])
+    judge_shared(
+        judge := Judge(), [publisher("east", *upsert), publisher("west", *upsert, *RECORDS, *ROLE)]
+    )
     assert judge.conclude()[0] is Verdict.PASSED
 
 
-@pytest.mark.parametrize(("flag", "names"), [("", {"api"}), (", --publish-internal-services", {"api", "shop"})])
+@pytest.mark.parametrize(
+    ("flag", "names"), [("", {"api"}), (", --publish-internal-services", {"api", "shop"})]
+)
 def test_a_cluster_ip_is_published_only_with_a_flag(flag: str, names: set[str]) -> None:
-    east = publisher("east", "type: LoadBalancer", "type: ClusterIP", "--policy=sync", f"--policy=sync{flag}")
+    east = publisher(
+        "east", "type: LoadBalancer", "type: ClusterIP", "--policy=sync", f"--policy=sync{flag}"
+    )
     assert {record.name.split(".")[0] for record in east.records} == names
 
 
 def test_the_tls_hosts_of_an_ingress_are_published() -> None:
-    ingress = {"kind": "Ingress", "metadata": {}, "spec": {"tls": [{"hosts": ["shop.example.com"]}]}}
+    ingress = {
+        "kind": "Ingress",
+        "metadata": {},
+        "spec": {"tls": [{"hosts": ["shop.example.com"]}]},
+    }
     assert [record.name for record in records.records_of(ingress)] == ["shop.example.com"]
 
 
@@ -99,7 +129,9 @@ NO_POLICY = (", --policy=sync", "")
         ((), (*ENV_FROM, *OWNER), Verdict.PASSED),
     ],
 )
-def test_env_from_does_not_hide_a_shared_owner(east: tuple[str, ...], west: tuple[str, ...], verdict: Verdict) -> None:
+def test_env_from_does_not_hide_a_shared_owner(
+    east: tuple[str, ...], west: tuple[str, ...], verdict: Verdict
+) -> None:
     """An unknown flag neither tells two owners apart nor rules out deletions."""
     judge = Judge()
     judge_shared(judge, [publisher("east", *east), publisher("west", *OTHER_NAMES, *west)])

@@ -25,7 +25,12 @@ def gateway(*more: Object, **listener: Any) -> Object:
     return obj("Gateway", "infra/edge", gatewayClassName="envoy", listeners=[first, *more])
 
 
-def route(parent: Object | None = None, kind: str = "HTTPRoute", hosts: tuple[str, ...] = (), **backend: Any) -> Object:
+def route(
+    parent: Object | None = None,
+    kind: str = "HTTPRoute",
+    hosts: tuple[str, ...] = (),
+    **backend: Any,
+) -> Object:
     parents = [{"name": "edge", "namespace": "infra", **(parent or {})}]
     rules = [{"backendRefs": [{"name": "web", "port": 80, **backend}]}]
     return obj(kind, "shop/web", parentRefs=parents, hostnames=list(hosts), rules=rules)
@@ -33,10 +38,16 @@ def route(parent: Object | None = None, kind: str = "HTTPRoute", hosts: tuple[st
 
 def grant(kind: str = "HTTPRoute", namespace: str = "bank", **to: str) -> Object:
     source = {"group": GROUP, "kind": kind, "namespace": "shop"}
-    return obj("ReferenceGrant", f"{namespace}/g", **{"from": [source], "to": [{"group": "", "kind": "Service", **to}]})
+    return obj(
+        "ReferenceGrant",
+        f"{namespace}/g",
+        **{"from": [source], "to": [{"group": "", "kind": "Service", **to}]},
+    )
 
 
-SERVICES = [obj("Service", f"{namespace}/web", "", ports=[{"port": 80}]) for namespace in ("shop", "bank")]
+SERVICES = [
+    obj("Service", f"{namespace}/web", "", ports=[{"port": 80}]) for namespace in ("shop", "bank")
+]
 BASE = [*SERVICES, obj("GatewayClass", "envoy"), obj("Namespace", "shop", "")]
 
 
@@ -44,7 +55,11 @@ def view(*objects: Object, forbidden: str = "") -> GatewayObjects:
     def listed(group: str, kind: str) -> list[Object]:
         if kind == forbidden:
             raise ApiError(403, method="GET", path="/apis")
-        return [o for o in (*BASE, *objects) if (o["apiVersion"].rpartition("/")[0], o["kind"]) == (group, kind)]
+        return [
+            o
+            for o in (*BASE, *objects)
+            if (o["apiVersion"].rpartition("/")[0], o["kind"]) == (group, kind)
+        ]
 
     return GatewayObjects(listed)
 
@@ -58,7 +73,12 @@ def codes(*objects: Object, forbidden: str = "") -> list[str]:
 
 NOT_ALLOWED, NO_GRANT = "route-not-allowed:infra/edge", "missing-reference-grant:bank/web"
 BY_LABEL = {"namespaces": {"from": "Selector", "selector": {"matchLabels": {"public": "yes"}}}}
-BY_NAME = {"namespaces": {"from": "Selector", "selector": {"matchLabels": {"kubernetes.io/metadata.name": "shop"}}}}
+BY_NAME = {
+    "namespaces": {
+        "from": "Selector",
+        "selector": {"matchLabels": {"kubernetes.io/metadata.name": "shop"}},
+    }
+}
 
 
 @pytest.mark.parametrize(
@@ -75,27 +95,57 @@ BY_NAME = {"namespaces": {"from": "Selector", "selector": {"matchLabels": {"kube
         ([gateway(), route(namespace="bank"), grant("GRPCRoute")], [NO_GRANT]),
         ([gateway(), route(namespace="bank"), grant(name="other")], [NO_GRANT]),
         ([gateway(), route(namespace="bank"), grant(namespace="shop")], [NO_GRANT]),
-        ([route({"group": "", "kind": "Service", "namespace": "shop", "name": "web"}, namespace="bank")], []),
-        ([route(), obj("Gateway", "infra/edge", "networking.istio.io")], ["missing-parent:infra/edge"]),
+        (
+            [
+                route(
+                    {"group": "", "kind": "Service", "namespace": "shop", "name": "web"},
+                    namespace="bank",
+                )
+            ],
+            [],
+        ),
+        (
+            [route(), obj("Gateway", "infra/edge", "networking.istio.io")],
+            ["missing-parent:infra/edge"],
+        ),
         ([gateway(), route({"sectionName": "https"})], ["missing-listener:infra/edge/https"]),
         ([gateway(), route({"port": 443})], ["missing-listener:infra/edge"]),
         ([gateway(allowedRoutes={}), route()], [NOT_ALLOWED]),
         ([gateway(allowedRoutes=BY_LABEL), route()], [NOT_ALLOWED]),
         ([gateway(allowedRoutes=BY_NAME), route()], []),
-        ([gateway(allowedRoutes={**ALL, "kinds": [{"kind": "GRPCRoute"}]}), route()], [NOT_ALLOWED]),
+        (
+            [gateway(allowedRoutes={**ALL, "kinds": [{"kind": "GRPCRoute"}]}), route()],
+            [NOT_ALLOWED],
+        ),
         ([gateway(), route(kind="TCPRoute")], [NOT_ALLOWED]),
         ([gateway(hostname="*.example.com"), route(hosts=("a.b.example.com",))], []),
         ([gateway(hostname="*.example.com"), route(hosts=("example.com",))], [NOT_ALLOWED]),
-        ([gateway(hostname="a.example"), route(hosts=("a.example", "b.example"))], ["hostname-not-served:b.example"]),
-        ([gateway(tls={"certificateRefs": [{"name": "web", "namespace": "bank"}]})], [NO_GRANT]),
-        ([obj("Gateway", "a/b", gatewayClassName="envy", listeners=[{"name": "x"}])], ["missing-gateway-class"]),
         (
-            [gateway(), obj("ListenerSet", "infra/more", parentRef={"name": "edge"}, listeners=[{"name": "x"}])],
+            [gateway(hostname="a.example"), route(hosts=("a.example", "b.example"))],
+            ["hostname-not-served:b.example"],
+        ),
+        ([gateway(tls={"certificateRefs": [{"name": "web", "namespace": "bank"}]})], [NO_GRANT]),
+        (
+            [obj("Gateway", "a/b", gatewayClassName="envy", listeners=[{"name": "x"}])],
+            ["missing-gateway-class"],
+        ),
+        (
+            [
+                gateway(),
+                obj(
+                    "ListenerSet",
+                    "infra/more",
+                    parentRef={"name": "edge"},
+                    listeners=[{"name": "x"}],
+                ),
+            ],
             ["listener-set-not-allowed"],
         ),
     ],
 )
-def test_references_resolve_as_the_specification_says(objects: list[Object], expected: list[str]) -> None:
+def test_references_resolve_as_the_specification_says(
+    objects: list[Object], expected: list[str]
+) -> None:
     """Each broken reference has its own cause code, and its working counterpart has no finding."""
     assert codes(*objects) == expected
 
@@ -109,11 +159,15 @@ def test_references_resolve_as_the_specification_says(objects: list[Object], exp
         ("edge", 2, "wbe", ["missing-service:shop/wbe"]),
     ],
 )
-def test_a_false_condition_fails_once(parent: str, generation: int, backend: str, expected: list[str]) -> None:
+def test_a_false_condition_fails_once(
+    parent: str, generation: int, backend: str, expected: list[str]
+) -> None:
     """Not if it is about an earlier spec or a former parent, or repeats another finding."""
     condition = {"type": "ResolvedRefs", "status": "False", "reason": "BackendNotFound"}
     entry = {"parentRef": {"name": parent, "namespace": "infra"}}
-    status = {"parents": [{**entry, "conditions": [{**condition, "observedGeneration": generation}]}]}
+    status = {
+        "parents": [{**entry, "conditions": [{**condition, "observedGeneration": generation}]}]
+    }
     assert codes(gateway(), {**route(name=backend), "status": status}) == expected
 
 
@@ -125,19 +179,44 @@ def test_a_forbidden_kind_is_inconclusive(kind: str) -> None:
 
 def test_a_host_belongs_to_its_most_specific_listener() -> None:
     """The certificate of a wildcard listener does not have to cover a host that has its own listener."""
-    exact = {"name": "exact", "port": 80, "protocol": "HTTP", "hostname": "a.b.example", "allowedRoutes": ALL}
+    exact = {
+        "name": "exact",
+        "port": 80,
+        "protocol": "HTTP",
+        "hostname": "a.b.example",
+        "allowedRoutes": ALL,
+    }
     gateways = view(gateway(exact, hostname="*.example"), route(hosts=("a.b.example", "c.example")))
     hosts = {listener.name: gateways.hosts_of(listener) for listener in gateways.routes_by_listener}
     assert hosts == {"web": ["c.example"], "exact": ["a.b.example"]}
 
 
-@pytest.mark.parametrize("junk", ["text", 5, ["text"], [["x"]], {"a": ["b"]}, [{"name": [], "kind": {}, "port": []}]])
+@pytest.mark.parametrize(
+    "junk", ["text", 5, ["text"], [["x"]], {"a": ["b"]}, [{"name": [], "kind": {}, "port": []}]]
+)
 def test_malformed_manifests_raise_no_error(junk: object) -> None:
     """The linter passes custom resources that no schema has validated."""
-    selector = {"namespaces": {"from": "Selector", "selector": {"matchLabels": junk, "matchExpressions": junk}}}
+    selector = {
+        "namespaces": {
+            "from": "Selector",
+            "selector": {"matchLabels": junk, "matchExpressions": junk},
+        }
+    }
     for objects in (
-        [gateway(), obj("HTTPRoute", "shop/web", parentRefs=junk, hostnames=junk, rules=[{"backendRefs": junk}])],
-        [gateway(allowedRoutes=selector, tls=junk, hostname=junk, protocol=junk), route({"sectionName": junk})],
+        [
+            gateway(),
+            obj(
+                "HTTPRoute",
+                "shop/web",
+                parentRefs=junk,
+                hostnames=junk,
+                rules=[{"backendRefs": junk}],
+            ),
+        ],
+        [
+            gateway(allowedRoutes=selector, tls=junk, hostname=junk, protocol=junk),
+            route({"sectionName": junk}),
+        ],
         [gateway(allowedRoutes=selector), route(port=junk), {**grant(), "spec": junk}],
     ):
         assert list(routes.references(view(*objects), live=False))

@@ -18,4 +18,14 @@ from tests.unit.systems.prometheus.linting import codes
 )
 def test_a_dashboard(label: str, text: str, expected: list[str]) -> None:
     metadata = {"name": "shop", "labels": {label: "1"}}
-    assert codes({"apiVersion": "v1", "kind": "ConfigMap", "metadata": metadata, "data": {"a.json": text}}) == expected
+    assert (
+        codes(
+            {
+                "apiVersion": "v1",
+                "kind": "ConfigMap",
+                "metadata": metadata,
+                "data": {"a.json": text},
+            }
+        )
+        == expected
+    )

@@ -10,7 +10,13 @@ from pytest_k8sha.disaster_recovery.failover.plan import Gate
 from pytest_k8sha.systems.haproxy.arbiter import Arbiter, Memory
 
 RULES = Gate(
-    listen="127.0.0.1:1", control="127.0.0.1:2", failures=3, cooldown=100, failovers=2, failback_after=50, lease=10
+    listen="127.0.0.1:1",
+    control="127.0.0.1:2",
+    failures=3,
+    cooldown=100,
+    failovers=2,
+    failback_after=50,
+    lease=10,
 )
 
 
@@ -72,7 +78,10 @@ def test_the_arbiter_says_why_no_member_is_fit() -> None:
     arbiter = serving()
     assert arbiter.unfit() == ""
     arbiter.drain("west")
-    assert arbiter.unfit() == "no member can take over: west is drained until an operator switches to it"
+    assert (
+        arbiter.unfit()
+        == "no member can take over: west is drained until an operator switches to it"
+    )
     arbiter.open("west", 1, ordered=True)
     arbiter.grant("west", 2, ["east"], 1, arbiter.word)
     assert arbiter.unfit() == ""
@@ -95,7 +104,10 @@ def test_no_ping_pong() -> None:
         assert "the cooldown applies" in arbiter.due(now + 99)[1] or arbiter.memory.failovers == 2
         now += 101
     lose(arbiter, "east", now)
-    assert arbiter.due(now) == ("", "east is down: silent; after 2 failovers an operator must intervene")
+    assert arbiter.due(now) == (
+        "",
+        "east is down: silent; after 2 failovers an operator must intervene",
+    )
     arbiter.open("west", now, ordered=True)
     assert arbiter.calm(now)
 

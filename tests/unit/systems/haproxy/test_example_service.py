@@ -57,7 +57,9 @@ class Pair:
         self.arbiter = serving(clock.now(), lease=60)
         url = self._serve(self._arbiter)
         self.west, self.theirs = self._member("west", url, {}, timeout)
-        self.east, self.ours = self._member("east", url, {"west": self._serve(self._copies)}, timeout)
+        self.east, self.ours = self._member(
+            "east", url, {"west": self._serve(self._copies)}, timeout
+        )
         assert self.east.right.renew()
 
     def _arbiter(self, asked: Request) -> Response:
@@ -65,7 +67,9 @@ class Pair:
         if self.late and '"level": ["west"]' in self.heard[-1]:
             assert self.late.wait(10)
         said = json.loads(asked.body)
-        given = self.arbiter.grant(said["member"], said["term"], said["level"], clock.now(), said["word"])
+        given = self.arbiter.grant(
+            said["member"], said["term"], said["level"], clock.now(), said["word"]
+        )
         message = {"seconds": 60, "term": self.arbiter.memory.term, "word": self.arbiter.word}
         return Response(200 if given else 409, message)
 
@@ -80,9 +84,13 @@ class Pair:
         return f"http://127.0.0.1:{server.server_port}"
 
     @staticmethod
-    def _member(name: str, arbiter: str, peers: dict[str, str], timeout: float) -> tuple[Service, Any]:
+    def _member(
+        name: str, arbiter: str, peers: dict[str, str], timeout: float
+    ) -> tuple[Service, Any]:
         shelf: Any = Memory()
-        return Service(Settings(name, "", "", "", "", "", "", arbiter, peers, "secret", timeout), shelf), shelf
+        return Service(
+            Settings(name, "", "", "", "", "", "", arbiter, peers, "secret", timeout), shelf
+        ), shelf
 
 
 def test_it_begins_anew() -> None:
@@ -201,16 +209,29 @@ def test_no_key_is_left_behind(tmp_path: Path) -> None:
     hold = ports.reserve(tmp_path / "ports", 1)
     at = f"127.0.0.1:{hold.ports[0]}"
     settings = Settings(
-        "east", at, str(tmp_path / "config"), "c", str(private), "books", "r", "http://127.0.0.1:1", {}, "secret", 1.0
+        "east",
+        at,
+        str(tmp_path / "config"),
+        "c",
+        str(private),
+        "books",
+        "r",
+        "http://127.0.0.1:1",
+        {},
+        "secret",
+        1.0,
     )
     file, log = tmp_path / "east.json", tmp_path / "log"
     file.write_text(json.dumps(asdict(settings)))
     argv = [sys.executable, "-m", "pytest_k8sha.systems.haproxy.example.service", str(file)]
-    program = processes.start(argv, log=log, env={**os.environ, "TMPDIR": str(elsewhere)}, die_with_parent=True)
+    program = processes.start(
+        argv, log=log, env={**os.environ, "TMPDIR": str(elsewhere)}, die_with_parent=True
+    )
 
     def asked() -> bool:
         with suppress(*http_request.FAILURES):
-            return http_request.ask("GET", f"http://{at}/health", timeout=5).status == 503  # its cluster is not there
+            # Its cluster is not there.
+            return http_request.ask("GET", f"http://{at}/health", timeout=5).status == 503
         return False
 
     try:

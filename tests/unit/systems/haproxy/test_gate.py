@@ -16,7 +16,11 @@ from pytest_k8sha.clusters.providers.local import ports
 from pytest_k8sha.core import http_request
 from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.disaster_recovery.failover.http_server import Request, Response, Server
-from pytest_k8sha.disaster_recovery.failover.mechanisms.base import MechanismFailed, Status, SwitchRefused
+from pytest_k8sha.disaster_recovery.failover.mechanisms.base import (
+    MechanismFailed,
+    Status,
+    SwitchRefused,
+)
 from pytest_k8sha.disaster_recovery.failover.mechanisms.factory import mechanism
 from pytest_k8sha.disaster_recovery.failover.plan import Plan
 from pytest_k8sha.systems.haproxy.controller import Gatekeeper
@@ -45,7 +49,9 @@ class Town:
     def answer(self, asked: Request) -> Response:
         name = asked.path.strip("/")
         nonce = "" if name in self.cached else asked.query.get("nonce", "")
-        return Response(503 if name in self.sick and "held" not in asked.query else 200, f"well {nonce}")
+        return Response(
+            503 if name in self.sick and "held" not in asked.query else 200, f"well {nonce}"
+        )
 
     @property
     def how(self) -> Any:
@@ -64,12 +70,19 @@ class Town:
                 return None
             return found
 
-        eventually(status, timeout=20, interval=0.02, accept=lambda found: found is not None and accept(found))
+        eventually(
+            status,
+            timeout=20,
+            interval=0.02,
+            accept=lambda found: found is not None and accept(found),
+        )
 
     def ask(self, path: str, body: Any = None, word: str = "open") -> http_request.Reply:
         headers = {"Authorization": f"Bearer {word}"} if word else {}
         data = json.dumps(body).encode()
-        return http_request.ask("POST", f"http://{self.control}{path}", data, timeout=10, headers=headers)
+        return http_request.ask(
+            "POST", f"http://{self.control}{path}", data, timeout=10, headers=headers
+        )
 
     def serve(self, name: str, term: int) -> None:
         """The member asks for the right to write, and says that the others have everything."""
@@ -92,7 +105,9 @@ def town(tmp_path: Path) -> Iterator[Town]:
         hold = ports.reserve(tmp_path / "ports", 2)
         stack.callback(hold.release)
         users, control = (f"127.0.0.1:{port}" for port in hold.ports)
-        server = stack.enter_context(served(Server("127.0.0.1:0", lambda asked: found.answer(asked))))
+        server = stack.enter_context(
+            served(Server("127.0.0.1:0", lambda asked: found.answer(asked)))
+        )
         place = f"127.0.0.1:{server.server_port}"
         members = {
             name: {
@@ -103,9 +118,19 @@ def town(tmp_path: Path) -> Iterator[Town]:
             }
             for priority, name in enumerate(("east", "west"), 1)
         }
-        gate = {"listen": users, "control": control, "token": "token", "socket": "proxy.sock", "lease": "1h"}
+        gate = {
+            "listen": users,
+            "control": control,
+            "token": "token",
+            "socket": "proxy.sock",
+            "lease": "1h",
+        }
         gate |= {"every": "50ms", "timeout": "2s", "failures": 2, "cooldown": 0}
-        plan = {"service": {"url": f"http://{users}"}, "members": members, "mechanism": {"gate": gate}}
+        plan = {
+            "service": {"url": f"http://{users}"},
+            "members": members,
+            "mechanism": {"gate": gate},
+        }
         found = Town(Plan.model_validate(plan), tmp_path, control)
         yield found
 
@@ -117,7 +142,9 @@ def test_orders_need_the_token(town: Town) -> None:
         town.serve("east", 1)
         for word in ("", "shut"):
             for path in ("/switch?to=west", "/drain?member=east", "/failback", "/lease"):
-                assert town.ask(path, {"member": "east", "term": 1, "level": []}, word).status == 401
+                assert (
+                    town.ask(path, {"member": "east", "term": 1, "level": []}, word).status == 401
+                )
         assert town.how.status().active == "east"
         town.how.switch("west")
         assert town.how.status().active == "west"
@@ -128,7 +155,9 @@ def test_a_cache_is_not_well(town: Town) -> None:
     town.cached.add("west")
     with town.gate():
         town.until(lambda status: status.active == "east")
-        with pytest.raises(SwitchRefused, match="west is unhealthy: its health check was answered from a cache"):
+        with pytest.raises(
+            SwitchRefused, match="west is unhealthy: its health check was answered from a cache"
+        ):
             town.how.switch("west")
 
 

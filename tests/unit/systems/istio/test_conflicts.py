@@ -45,7 +45,10 @@ MATCHES = "hosts: [pay.example], http: [{match: [{port: 1}], redirect: {uri: /}}
         ("namespace-not-served", [gateway("HTTP", "bank/pay.example"), route(BOUND)]),
         ("shared-port", [gateway("HTTP", "a.example"), gateway("TCP", "b.example")]),
         ("", [gateway("HTTP", "a.example"), gateway("HTTP", "a.example")]),
-        ("shared-certificate", [gateway("HTTPS", "a.example", TLS), gateway("HTTPS", "b.example", TLS)]),
+        (
+            "shared-certificate",
+            [gateway("HTTPS", "a.example", TLS), gateway("HTTPS", "b.example", TLS)],
+        ),
         ("shared-port", [entry(), entry("HTTP")]),
         ("not-exported", [entry(more=LOCAL, namespace="bank"), route()]),
         ("shared-pods", [obj("Sidecar", ""), obj("Sidecar", "")]),

@@ -59,12 +59,16 @@ spec:
 """
 )
 _DETECTION = "    outlierDetection: {consecutive5xxErrors: 5, maxEjectionPercent: 100}\n"
-_FAILOVER, _SPREAD = "failover: [{from: east, to: west}]", "distribute: [{from: east/*, to: {east/*: 60, west/*: 40}}]"
+_FAILOVER, _SPREAD = (
+    "failover: [{from: east, to: west}]",
+    "distribute: [{from: east/*, to: {east/*: 60, west/*: 40}}]",
+)
 _TEST_HEADER, _TIMEOUT = ", headers: {x-test: {exact: slow}}", "    timeout: 10s"
 _RULES = GOOD[GOOD.index("  rules:") : GOOD.index("---\napiVersion: networking.istio.io/v1beta1")]
 _SELECTOR = "  selector: {matchLabels: {app: orders}}\n  action"
 _PERMISSIVE = (
-    "---\n{apiVersion: security.istio.io/v1, kind: PeerAuthentication, metadata: {name: b, namespace: meshed}}\n"
+    "---\n{apiVersion: security.istio.io/v1, kind: PeerAuthentication, "
+    "metadata: {name: b, namespace: meshed}}\n"
 )
 
 # The rule, severity and cause code; then pairs of old and new text.
@@ -77,15 +81,37 @@ MISTAKES = [
     ("LNT-030 error distribute-and-failover", _FAILOVER, f"{_FAILOVER}, {_SPREAD}"),
     ("LNT-030 error locality-weights", _FAILOVER, _SPREAD.replace("60", "50")),
     ("LNT-030 error failover-not-regions", "to: west", "to: west/a"),
-    ("LNT-030 error wildcard-dns", "[pay.example]", '["*.example"]', "  endpoints: [{address: eu", "  # [{"),
+    (
+        "LNT-030 error wildcard-dns",
+        "[pay.example]",
+        '["*.example"]',
+        "  endpoints: [{address: eu",
+        "  # [{",
+    ),
     ("LNT-030 error endpoints-unresolved", "resolution: DNS", "resolution: NONE"),
     ("LNT-030 error endpoint-port", "{web: 8443}", "{https: 8443}"),
     ("LNT-030 error no-rules", "ALLOW", "CUSTOM", _RULES, ""),
-    ("LNT-030 error ports-without-selector", "{mtls: {mode: STRICT}}", '{portLevelMtls: {"80": {mode: DISABLE}}}'),
+    (
+        "LNT-030 error ports-without-selector",
+        "{mtls: {mode: STRICT}}",
+        '{portLevelMtls: {"80": {mode: DISABLE}}}',
+    ),
     ("LNT-031 error no-subset:orders:old", "subset: stable", "subset: old"),
-    ("LNT-031 warning no-subset:orders:stable", "host: orders.meshed.svc", "host: carts.meshed.svc"),
-    ("LNT-031 error empty-subset:orders:stable", "labels: {version: v1}", "labels: {cluster: east}"),
-    ("LNT-031 warning empty-subset:orders:stable", "labels: {version: v1}", "labels: {version: v0}"),
+    (
+        "LNT-031 warning no-subset:orders:stable",
+        "host: orders.meshed.svc",
+        "host: carts.meshed.svc",
+    ),
+    (
+        "LNT-031 error empty-subset:orders:stable",
+        "labels: {version: v1}",
+        "labels: {cluster: east}",
+    ),
+    (
+        "LNT-031 warning empty-subset:orders:stable",
+        "labels: {version: v1}",
+        "labels: {version: v0}",
+    ),
     ("LNT-031 error no-host:orders.meshed", "host: orders, port", "host: orders.meshed, port"),
     ("LNT-031 error no-port:orders:8080", "number: 80}", "number: 8080}"),
     ("LNT-031 warning unresolvable-address", "eu.pay.example", "pay.shop.svc.west.global"),
@@ -93,7 +119,11 @@ MISTAKES = [
     ("LNT-032 warning mesh-only:orders.shop.example", "  gateways: [public]\n", ""),
     ("LNT-032 error route-shadowed:1", "{prefix: /}}", f"{{exact: /api/v2}}{_TEST_HEADER}}}"),
     ("LNT-032 error principal:web", "cluster.local/ns/meshed/sa/web", "web"),
-    ("LNT-032 error other-namespace:cluster.local/ns/meshed/sa/web", "sa/web],", "sa/web], namespaces: [shop],"),
+    (
+        "LNT-032 error other-namespace:cluster.local/ns/meshed/sa/web",
+        "sa/web],",
+        "sa/web], namespaces: [shop],",
+    ),
     ("LNT-032 warning trust-domain:west.local", "[cluster.local", "[west.local"),
     ("LNT-032 error method:get", "[GET]", "[get]"),
     ("LNT-032 error path:/api/*/items", "/api/*", "/api/*/items"),
@@ -144,9 +174,17 @@ HARMLESS = [
     (),
     ("/api/*", "/api/*, /api/**"),
     ("orders.shop.example", '"${HOST}"'),
-    (_RULES, '  rules:\n  - from: [source: {requestPrincipals: ["*"]}]\n  - to: [operation: {paths: [/healthz]}]\n'),
+    (
+        _RULES,
+        '  rules:\n  - from: [source: {requestPrincipals: ["*"]}]\n  - to: [operation: {paths: [/healthz]}]\n',
+    ),
     ("labels: {version: v1}", "labels: {topology.istio.io/cluster: west}"),
-    ("[cluster.local", "[west.local", "  profile:", "  meshConfig: {trustDomainAliases: [west.local]}\n  profile:"),
+    (
+        "[cluster.local",
+        "[west.local",
+        "  profile:",
+        "  meshConfig: {trustDomainAliases: [west.local]}\n  profile:",
+    ),
     ("/api/*", '"/api/{*}/items"'),
     ("gateways: [public]", "gateways: [istio-system/other]"),
     ("{prefix: /}}", f"{{exact: /api/v2}}, ignoreUriCase: true{_TEST_HEADER}}}"),
@@ -173,7 +211,9 @@ def findings(text: str) -> set[str]:
     result = lint(files.Texts([files.Text("mesh.yaml", text)]))
     unknown = [rule for rule, _, _ in result.unknown if rule.startswith("LNT")]
     assert unknown == ["LNT-115"] * ("istio-system/other" in text)
-    return {f"{f.rule.id} {f.severity} {f.code}" for f in result.findings if f.rule.id.startswith("LNT")}
+    return {
+        f"{f.rule.id} {f.severity} {f.code}" for f in result.findings if f.rule.id.startswith("LNT")
+    }
 
 
 @pytest.mark.parametrize("case", MISTAKES, ids=lambda case: case[0])
@@ -181,7 +221,9 @@ def test_each_mistake_is_the_only_finding(case: tuple[str, ...]) -> None:
     assert findings(changed(*case[1:])) == {case[0]}
 
 
-@pytest.mark.parametrize("replacements", [("resolution:", "resolve:"), ("maxEjectionPercent", "maxEjection")])
+@pytest.mark.parametrize(
+    "replacements", [("resolution:", "resolve:"), ("maxEjectionPercent", "maxEjection")]
+)
 def test_an_unknown_field_is_reported_in_each_version(replacements: tuple[str, ...]) -> None:
     assert any(finding.startswith("LNT-003") for finding in findings(changed(*replacements)))
 
@@ -193,8 +235,15 @@ def test_files_that_are_linted_separately_count_as_evidence() -> None:
     rest = [obj for obj in objects if obj not in twice]
 
     def codes(*parts: list[Any]) -> set[str]:
-        texts = [files.Text(f"{number}.yaml", yaml.safe_dump_all(part)) for number, part in enumerate(parts)]
-        return {f.code.partition(":")[0] for f in lint(files.Texts(texts)).findings if f.rule.id.startswith("LNT")}
+        texts = [
+            files.Text(f"{number}.yaml", yaml.safe_dump_all(part))
+            for number, part in enumerate(parts)
+        ]
+        return {
+            f.code.partition(":")[0]
+            for f in lint(files.Texts(texts)).findings
+            if f.rule.id.startswith("LNT")
+        }
 
     assert codes(twice, twice) == {"no-subset", "token-not-required"}
     assert codes(twice, twice, rest) == set()
@@ -212,7 +261,11 @@ def test_valid_manifests_have_no_finding(replacements: tuple[str, ...]) -> None:
         (("host: orders.meshed.svc", "host: carts.meshed.svc"), True, ["no-subset:orders:stable"]),
         (("host: orders, port", "host: carts, port"), False, ["no-host:carts"]),
         (("host: orders, port", "host: carts, port"), True, []),
-        (("labels: {version: v1}", "labels: {cluster: west}"), False, ["empty-subset:orders:stable"]),
+        (
+            ("labels: {version: v1}", "labels: {cluster: west}"),
+            False,
+            ["empty-subset:orders:stable"],
+        ),
         (("labels: {version: v1}", "labels: {cluster: west}"), True, []),
     ],
 )
@@ -222,11 +275,15 @@ def test_a_cluster_proves_what_is_missing_unless_it_may_be_in_another(
     objects = [*yaml.safe_load_all(changed(*replacements))]
     secrets = [{"data": {"west": ""}}] if has_peers else []
     cluster: Any = SimpleNamespace(
-        snapshot=SimpleNamespace(of_kind=lambda _, kind: [obj for obj in objects if obj["kind"] == kind]),
+        snapshot=SimpleNamespace(
+            of_kind=lambda _, kind: [obj for obj in objects if obj["kind"] == kind]
+        ),
         resource=lambda *_: SimpleNamespace(list=lambda **_: secrets),
     )
     checks.check_routes(cluster, judge := Judge(), SimpleNamespace(getfixturevalue=lambda _: []))
-    assert [finding.code for finding in judge.findings if finding.verdict is not Verdict.PASSED] == codes
+    assert [
+        finding.code for finding in judge.findings if finding.verdict is not Verdict.PASSED
+    ] == codes
 
 
 def test_no_field_of_the_real_crds_is_unknown() -> None:
@@ -237,7 +294,9 @@ def test_no_field_of_the_real_crds_is_unknown() -> None:
             missing
             for name, shape in (real.fields.items() if ours.fields else ())
             for missing in (
-                unknown(ours.fields[name], shape, f"{path}.{name}") if name in ours.fields else [path + name]
+                unknown(ours.fields[name], shape, f"{path}.{name}")
+                if name in ours.fields
+                else [path + name]
             )
         ]
 
@@ -246,7 +305,14 @@ def test_no_field_of_the_real_crds_is_unknown() -> None:
     for kind, shape in fields.specs.items():
         for version in specs[kind]["versions"]:
             assert fields.describes(f"{specs[kind]['group']}/{version['name']}", kind)
-            assert unknown(shape, from_openapi(version["schema"]["openAPIV3Schema"]["properties"]["spec"]), kind) == []
+            assert (
+                unknown(
+                    shape,
+                    from_openapi(version["schema"]["openAPIV3Schema"]["properties"]["spec"]),
+                    kind,
+                )
+                == []
+            )
 
 
 HANDBOOK = {
@@ -261,7 +327,10 @@ HANDBOOK = {
 
 @pytest.mark.parametrize("name", HANDBOOK)
 def test_the_mistakes_of_the_handbook(name: str) -> None:
-    codes = {finding.split()[2] for finding in findings(third_party.data(f"../handbook/{name}.yaml").read_text())}
+    codes = {
+        finding.split()[2]
+        for finding in findings(third_party.data(f"../handbook/{name}.yaml").read_text())
+    }
     assert {code.partition(":")[0] for code in codes} == {*HANDBOOK[name].split()}
 
 
@@ -270,7 +339,10 @@ def test_a_policy_that_is_not_enforced_requires_no_token(action: str, dry_run: s
     """Requests without a token pass an AUDIT policy and a dry run."""
     objects = [obj for obj in yaml.safe_load_all(GOOD) if obj]
     for policy in (obj for obj in objects if obj["kind"] == "AuthorizationPolicy"):
-        policy["spec"]["action"], policy["metadata"]["annotations"] = action, {"istio.io/dry-run": dry_run}
+        policy["spec"]["action"], policy["metadata"]["annotations"] = (
+            action,
+            {"istio.io/dry-run": dry_run},
+        )
     result = lint(files.Texts([files.Text("mesh.yaml", yaml.safe_dump_all(objects))]))
     assert "token-not-required" in {finding.code for finding in result.findings}
 
@@ -288,7 +360,9 @@ def test_a_policy_that_is_not_enforced_requires_no_token(action: str, dry_run: s
         ("portLevelSettings: [{port: {number: 80}, LOCALITY, DETECTION}]", "", "", False),
     ],
 )
-def test_outlier_detection_must_apply_to_the_same_traffic(common: str, first: str, second: str, fails: bool) -> None:
+def test_outlier_detection_must_apply_to_the_same_traffic(
+    common: str, first: str, second: str, fails: bool
+) -> None:
     """A subset inherits from the host, and a port inherits nothing."""
     text = f"""apiVersion: networking.istio.io/v1
 kind: DestinationRule
@@ -302,21 +376,38 @@ spec:
     assert findings(text.replace("DETECTION", "outlierDetection: {}")) == expected
 
 
-@pytest.mark.parametrize(("dry_run", "expected"), [("true", set()), ("false", {"LNT-035 error mesh-wide-allow"})])
+@pytest.mark.parametrize(
+    ("dry_run", "expected"), [("true", set()), ("false", {"LNT-035 error mesh-wide-allow"})]
+)
 def test_a_dry_run_policy_allows_nothing(dry_run: str, expected: set[str]) -> None:
     """Istio only logs its decisions."""
-    metadata = {"name": "all", "namespace": "istio-system", "annotations": {"istio.io/dry-run": dry_run}}
-    policy = {"apiVersion": "security.istio.io/v1", "kind": "AuthorizationPolicy", "metadata": metadata}
+    metadata = {
+        "name": "all",
+        "namespace": "istio-system",
+        "annotations": {"istio.io/dry-run": dry_run},
+    }
+    policy = {
+        "apiVersion": "security.istio.io/v1",
+        "kind": "AuthorizationPolicy",
+        "metadata": metadata,
+    }
     assert findings(yaml.safe_dump({**policy, "spec": {"rules": [{}]}})) == expected
 
 
-@pytest.mark.parametrize("client", [{"service": {"namespace": "mesh"}}, {"url": "https://istiod.example"}])
+@pytest.mark.parametrize(
+    "client", [{"service": {"namespace": "mesh"}}, {"url": "https://istiod.example"}]
+)
 def test_only_a_control_plane_names_the_root_namespace(client: dict[str, Any]) -> None:
     """A tenant can create a ConfigMap named istio, but cannot register a webhook."""
-    maps = [{"metadata": {"name": "istio", "namespace": name}, "data": {"mesh": "{}"}} for name in ("mesh", "shop")]
+    maps = [
+        {"metadata": {"name": "istio", "namespace": name}, "data": {"mesh": "{}"}}
+        for name in ("mesh", "shop")
+    ]
     webhook = {"name": "namespace.sidecar-injector.istio.io", "clientConfig": client}
     injector = {"metadata": {"name": "istio-sidecar-injector-mesh"}, "webhooks": [webhook]}
     cluster: Any = SimpleNamespace(
-        resource=lambda _, kind: SimpleNamespace(list=lambda **_: maps if kind == "ConfigMap" else [injector])
+        resource=lambda _, kind: SimpleNamespace(
+            list=lambda **_: maps if kind == "ConfigMap" else [injector]
+        )
     )
     assert mesh_of(scope_of(cluster)).root_namespaces == {"mesh"}

@@ -14,9 +14,12 @@ API = Address("172.18.0.2", 6443, only_port=True)
 
 
 @pytest.mark.parametrize(
-    ("pod", "address", "blocks_ipv6"), [("", API, True), ("uid", API, False), ("", Address("10.244.1.5", 5432), False)]
+    ("pod", "address", "blocks_ipv6"),
+    [("", API, True), ("uid", API, False), ("", Address("10.244.1.5", 5432), False)],
 )
-def test_a_node_loses_the_address_that_its_kubelet_uses(pod: str, address: Address, blocks_ipv6: bool) -> None:
+def test_a_node_loses_the_address_that_its_kubelet_uses(
+    pod: str, address: Address, blocks_ipv6: bool
+) -> None:
     """In a dual-stack Docker network, the kubelet prefers IPv6, although the cluster has only IPv4 endpoints."""
     applied = []
 

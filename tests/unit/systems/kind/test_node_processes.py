@@ -18,6 +18,8 @@ from pytest_k8sha.systems.kind.node_processes import NodeProcesses
     ],
     ids=["all stopped", "an exec probe runs", "a descendant runs", "the server runs", "no process"],
 )
-def test_a_container_is_frozen_if_its_first_process_and_the_descendants_are_stopped(processes, is_frozen):
+def test_a_container_is_frozen_if_its_first_process_and_the_descendants_are_stopped(
+    processes, is_frozen
+):
     engine = SimpleNamespace(execute=lambda *_, **__: SimpleNamespace(stdout="\n".join(processes)))
     assert NodeProcesses(engine).is_frozen("node", "containerd://1") is is_frozen

@@ -26,7 +26,9 @@ def parsed(text: str) -> KindOptions:
 
 def test_the_command_line_is_understood() -> None:
     """Nodes, image, engine and probe image are read; a list of defaults stands for what was not said."""
-    options = parsed("east=kind,nodes=3,image=kindest/node:v1.36.3,engine=docker,probe-image=example.org/probe:1")
+    options = parsed(
+        "east=kind,nodes=3,image=kindest/node:v1.36.3,engine=docker,probe-image=example.org/probe:1"
+    )
     assert (options.nodes, options.image, options.engine) == (3, "kindest/node:v1.36.3", "docker")
     assert options.probe_image == "example.org/probe:1"
     assert parsed("east=kind").probe_image == PROBE_IMAGE
@@ -67,8 +69,18 @@ def test_a_file_and_its_parts_exclude_each_other(tmp_path: Path) -> None:
 def test_the_configuration_for_kind() -> None:
     """One control plane, the rest workers, spread over the zones; pods may run on every node."""
     data = json.loads(KindOptions(nodes=4, zones=3).configuration())
-    assert [node["role"] for node in data["nodes"]] == ["control-plane", "worker", "worker", "worker"]
-    assert [node["labels"][ZONE] for node in data["nodes"]] == ["zone-a", "zone-b", "zone-c", "zone-a"]
+    assert [node["role"] for node in data["nodes"]] == [
+        "control-plane",
+        "worker",
+        "worker",
+        "worker",
+    ]
+    assert [node["labels"][ZONE] for node in data["nodes"]] == [
+        "zone-a",
+        "zone-b",
+        "zone-c",
+        "zone-a",
+    ]
     patches = [json.loads(patch) for patch in data["nodes"][0]["kubeadmConfigPatches"]]
     assert {"taints": []} in [patch.get("nodeRegistration") for patch in patches]
 
@@ -91,7 +103,9 @@ def test_the_configuration_without_extras() -> None:
     """Without zones and with kubeadm's taint there is nothing but roles, and more patience than kubeadm's own."""
     first, second = json.loads(KindOptions(nodes=2, zones=0, tainted=True).configuration())["nodes"]
     assert second == {"role": "worker"}
-    assert json.loads(first.pop("kubeadmConfigPatches")[0])["timeouts"] == {"kubernetesAPICall": "4m0s"}
+    assert json.loads(first.pop("kubeadmConfigPatches")[0])["timeouts"] == {
+        "kubernetesAPICall": "4m0s"
+    }
     assert first == {"role": "control-plane"}
 
 

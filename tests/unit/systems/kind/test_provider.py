@@ -40,14 +40,22 @@ def half_made(tmp_path: Path, cluster: str = "k8sha-east-1") -> ClusterState:
     return ClusterState("east", "kind", str(place), "", made=True)
 
 
-def test_everything_missing_is_said_at_once(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_everything_missing_is_said_at_once(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     """Neither kind nor an engine: one error names both, each with its remedy, and nothing is begun."""
     monkeypatch.setenv("PATH", str(tmp_path))
     monkeypatch.delenv("KIND_EXPERIMENTAL_PROVIDER", raising=False)
     request = kind_fakes.order(tmp_path)
     with pytest.raises(EnvironmentFailure) as error:
         KindProvider().create(request)
-    for text in ("kind: not on PATH", "container engine", "docker: no such command", "install kind", "install Docker"):
+    for text in (
+        "kind: not on PATH",
+        "container engine",
+        "docker: no such command",
+        "install kind",
+        "install Docker",
+    ):
         assert text in str(error.value)
     assert not list(request.place.iterdir())
 
@@ -97,14 +105,18 @@ def test_cgroup_v1_is_reported(fakes: Fakes) -> None:
         ({"SecurityOptions": None}, "1", None),
     ],
 )
-def test_an_engine_without_root_wants_cgroup_v2(info: dict[str, object], cgroup: str, ok: bool | None) -> None:
+def test_an_engine_without_root_wants_cgroup_v2(
+    info: dict[str, object], cgroup: str, ok: bool | None
+) -> None:
     """Docker and Podman tell it in their own ways; with cgroup v1 no cluster can be made, and that is said before."""
     found = preflight._rootless(info, cgroup)
     assert [need.ok for need in found] == ([] if ok is None else [ok])
     assert all(need.needed for need in found)
 
 
-def test_the_engine_is_the_one_that_kind_uses(fakes: Fakes, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_the_engine_is_the_one_that_kind_uses(
+    fakes: Fakes, monkeypatch: pytest.MonkeyPatch
+) -> None:
     """An engine named by kind's own variable is used or reported, never replaced by another."""
     assert Engine.find().name == "docker"
     monkeypatch.setenv("KIND_EXPERIMENTAL_PROVIDER", "podman")
@@ -134,7 +146,9 @@ def test_a_node_image_that_cannot_be_pulled_is_the_cause(fakes: Fakes, tmp_path:
         'ERROR: failed to create cluster: failed to pull image "node:1": command "docker pull node:1" failed with '
         "error: exit status 1\nCommand Output: no such host\n",
     )
-    with pytest.raises(StartFailed, match="the node image node:1 could not be pulled: no such host") as error:
+    with pytest.raises(
+        StartFailed, match="the node image node:1 could not be pulled: no such host"
+    ) as error:
         KindProvider().create(kind_fakes.order(tmp_path))
     assert error.value.remedy.endswith("image=IMAGE")
 
@@ -148,7 +162,9 @@ def test_a_creation_that_lost_a_race_is_tried_again(fakes: Fakes, tmp_path: Path
     assert fakes.containers == []
 
 
-def test_the_environment_names_the_node_image(fakes: Fakes, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_the_environment_names_the_node_image(
+    fakes: Fakes, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     """A CI does so for every cluster of a job; a cluster that names its own image keeps that."""
     fakes.switch("fails", "no")
     monkeypatch.setenv("K8SHA_NODE_IMAGE", "node:ci")
@@ -184,7 +200,9 @@ def test_a_flaky_delete_falls_back_to_the_engine(fakes: Fakes, tmp_path: Path) -
     fakes.switch("k8sha-east-10.worker")
     state = half_made(tmp_path)
     KindProvider().delete(state)
-    assert fakes.containers == ["k8sha-east-10.worker"], "a cluster whose name only begins alike is not touched"
+    assert fakes.containers == ["k8sha-east-10.worker"], (
+        "a cluster whose name only begins alike is not touched"
+    )
     assert len(fakes.calls("kind delete")) == 2
     assert fakes.calls("docker rm -f -v")
     assert not list(Path(state.place).iterdir())
@@ -213,13 +231,17 @@ def test_what_a_failed_start_leaves_is_not_forgotten(
     for switch in ("fails", "flaky"):
         fakes.switch(switch, "no")
     fakes.switch("stuck", "k8sha-east-1.k8sha-east-1-control-plane")
-    keeper, spec = ClusterProvisioner(settings, registry, lambda _: None), from_options(["east=kind"], registry)
+    keeper, spec = (
+        ClusterProvisioner(settings, registry, lambda _: None),
+        from_options(["east=kind"], registry),
+    )
     folder = RunFolder.create(settings)
     with pytest.raises(StartFailed, match="cannot be removed"):
         keeper.keep(spec) if kept else keeper.provide(folder, spec)
     assert [one.cluster for one in keeper.dismiss(folder)] == ([] if kept else ["east"])
     (fakes.state / "stuck").unlink()
-    monkeypatch.setattr("pytest_k8sha.clusters.recover.is_running", lambda _: False)  # as if this process were gone
+    # As if this process were gone.
+    monkeypatch.setattr("pytest_k8sha.clusters.recover.is_running", lambda _: False)
     assert not any(run.remains for run in recover(settings, registry, lambda _: None))
     assert fakes.containers == []
 
@@ -237,7 +259,9 @@ def test_an_adopted_cluster_is_never_deleted(fakes: Fakes, tmp_path: Path) -> No
     """A state that was not made is not deleted, whatever else its folder holds."""
     fakes.switch("dev.worker")
     state = half_made(tmp_path, "dev")
-    KindProvider().delete(ClusterState("dev", "kind", state.place, "", made=False, details={"cluster": "dev"}))
+    KindProvider().delete(
+        ClusterState("dev", "kind", state.place, "", made=False, details={"cluster": "dev"})
+    )
     assert fakes.calls("") == []
 
 
@@ -245,7 +269,12 @@ def test_a_stopped_node_or_a_silent_engine_is_no_dead_cluster(fakes: Fakes, tmp_
     """Nodes that are stopped, as after a start of the machine, do not run and are not gone; an engine that does not
     answer says neither."""
     state = ClusterState(
-        "east", "kind", str(tmp_path), "", made=True, details={"cluster": "k8sha-east-1", "engine": "docker"}
+        "east",
+        "kind",
+        str(tmp_path),
+        "",
+        made=True,
+        details={"cluster": "k8sha-east-1", "engine": "docker"},
     )
 
     def seen() -> tuple[bool, bool]:
@@ -280,10 +309,17 @@ def test_a_cluster_waits_for_what_its_nodes_need() -> None:
     """A new node is ready before the pod that leads from it to services. What has no status yet lacks its pods."""
 
     def one(name: str, status: dict[str, int], **spec: int) -> dict[str, Any]:
-        return {"metadata": {"namespace": "kube-system", "name": name}, "spec": spec, "status": status}
+        return {
+            "metadata": {"namespace": "kube-system", "name": name},
+            "spec": spec,
+            "status": status,
+        }
 
     found = {
-        "deployments": [one("coredns", {"readyReplicas": 2}, replicas=2), one("other", {}, replicas=1)],
+        "deployments": [
+            one("coredns", {"readyReplicas": 2}, replicas=2),
+            one("other", {}, replicas=1),
+        ],
         "daemonsets": [
             one("agent", {"numberReady": 2, "desiredNumberScheduled": 2}),
             one("kube-proxy", {"numberReady": 1, "desiredNumberScheduled": 2}),
@@ -291,7 +327,11 @@ def test_a_cluster_waits_for_what_its_nodes_need() -> None:
         ],
     }
     client: Any = SimpleNamespace(get=lambda path: {"items": found[path.rpartition("/")[2]]})
-    assert provider._unready(client) == ["kube-system/other", "kube-system/kube-proxy", "kube-system/new"]
+    assert provider._unready(client) == [
+        "kube-system/other",
+        "kube-system/kube-proxy",
+        "kube-system/new",
+    ]
 
 
 def test_only_dns_pods_that_are_not_ready_are_probed_again() -> None:
@@ -302,7 +342,8 @@ def test_only_dns_pods_that_are_not_ready_are_probed_again() -> None:
     ]
     sent = []
     client: Any = SimpleNamespace(
-        get=lambda *_, **__: {"items": pods}, request=lambda _, path, body, **__: sent.append((path, body))
+        get=lambda *_, **__: {"items": pods},
+        request=lambda _, path, body, **__: sent.append((path, body)),
     )
     provider._request_probes(client)
     provider._request_probes(client)
@@ -313,11 +354,18 @@ def test_only_dns_pods_that_are_not_ready_are_probed_again() -> None:
 def test_frozen_groups_of_a_container_are_thawed(tmp_path: Path) -> None:
     """What a killed runtime left frozen is thawed; the groups above it, and those of others, are not touched."""
     name = "f" * 64
-    states = {"docker": "FROZEN", f"docker/{name}": "THAWED", f"docker/{name}/a": "FROZEN", "docker/e": "FROZEN"}
+    states = {
+        "docker": "FROZEN",
+        f"docker/{name}": "THAWED",
+        f"docker/{name}/a": "FROZEN",
+        "docker/e": "FROZEN",
+    }
     for path, state in states.items():
         (tmp_path / path).mkdir(parents=True, exist_ok=True)
         (tmp_path / path / frozen_cgroups.STATE).write_text(state)
-    assert frozen_cgroups.thaw(name, tmp_path) == [tmp_path / "docker" / name / "a" / frozen_cgroups.STATE]
+    assert frozen_cgroups.thaw(name, tmp_path) == [
+        tmp_path / "docker" / name / "a" / frozen_cgroups.STATE
+    ]
     now = {path: (tmp_path / path / frozen_cgroups.STATE).read_text() for path in states}
     assert now == {**states, f"docker/{name}/a": "THAWED"}
     assert frozen_cgroups.thaw(name, tmp_path / "none") == []
@@ -342,7 +390,9 @@ def test_the_remedy_of_a_failed_start_is_that_of_its_cause(
 
 
 @pytest.mark.usefixtures("fakes")
-@pytest.mark.parametrize(("version", "tag"), [("1.34", "v1.34.10"), ("v1.34.2", "v1.34.2"), ("1.33", "v1.33.0")])
+@pytest.mark.parametrize(
+    ("version", "tag"), [("1.34", "v1.34.10"), ("v1.34.2", "v1.34.2"), ("1.33", "v1.33.0")]
+)
 def test_a_version_names_the_node_image(version: str, tag: str) -> None:
     """A minor version is the newest patch that the engine has, else the first."""
     assert node_image.for_version(Engine("docker"), version) == f"kindest/node:{tag}"

@@ -29,7 +29,10 @@ def changed(kind: str, patch: str) -> list[Object]:
 
 def extra(api_version: str, kind: str, spec: str, **metadata: Any) -> list[Object]:
     names = {"name": "extra", "namespace": "meshed", **metadata}
-    return [*GOOD, {"apiVersion": api_version, "kind": kind, "metadata": names, "spec": yaml.safe_load(spec)}]
+    return [
+        *GOOD,
+        {"apiVersion": api_version, "kind": kind, "metadata": names, "spec": yaml.safe_load(spec)},
+    ]
 
 
 def codes(objects: list[Object]) -> set[str]:
@@ -53,29 +56,65 @@ def test_the_good_set_up_has_no_mistake() -> None:
         ("Link", "spec: {selector: {matchLabels: null}}", "LNT-041 no-selector"),
         ("Link", "spec: {gatewayIdentity: null}", "LNT-041 missing:gatewayIdentity"),
         ("Link", "spec: {probeSpec: {period: '3'}}", "LNT-041 invalid-period"),
-        ("Service", "metadata: {annotations: {mirror.linkerd.io/exported: 'true'}}", "LNT-041 export-as-annotation"),
+        (
+            "Service",
+            "metadata: {annotations: {mirror.linkerd.io/exported: 'true'}}",
+            "LNT-041 export-as-annotation",
+        ),
         ("Server", "spec: {accessPolicy: allow}", "LNT-040 invalid:accessPolicy"),
         ("Server", "spec: {proxyProtocol: http}", "LNT-040 invalid:proxyProtocol"),
         ("Server", "spec: {port: web}", "LNT-042 unknown-port"),
         ("Server", "spec: {port: 9090}", "LNT-042 undeclared-port"),
-        ("AuthorizationPolicy", "spec: {targetRef: {group: null}}", "LNT-040 unsupported-reference"),
-        ("AuthorizationPolicy", "spec: {targetRef: {group: core, kind: Namespace}}", "LNT-040 other-namespace"),
-        ("AuthorizationPolicy", "spec: {requiredAuthenticationRefs: null}", "LNT-040 no-authentications"),
+        (
+            "AuthorizationPolicy",
+            "spec: {targetRef: {group: null}}",
+            "LNT-040 unsupported-reference",
+        ),
+        (
+            "AuthorizationPolicy",
+            "spec: {targetRef: {group: core, kind: Namespace}}",
+            "LNT-040 other-namespace",
+        ),
+        (
+            "AuthorizationPolicy",
+            "spec: {requiredAuthenticationRefs: null}",
+            "LNT-040 no-authentications",
+        ),
         (
             "AuthorizationPolicy",
             f"spec: {{requiredAuthenticationRefs: [{ACCOUNT}, {ACCOUNT}]}}",
             "LNT-040 several-authentications",
         ),
-        ("MeshTLSAuthentication", "spec: {identityRefs: [{kind: Pod, name: a}]}", "LNT-040 unsupported-reference"),
+        (
+            "MeshTLSAuthentication",
+            "spec: {identityRefs: [{kind: Pod, name: a}]}",
+            "LNT-040 unsupported-reference",
+        ),
         ("HTTPRoute", route("weight: 1"), "LNT-043 no-port"),
         ("HTTPRoute", route("port: 80"), "LNT-043 unknown-port"),
         ("HTTPRoute", route("port: 8080, weight: 0"), "LNT-043 zero-weights"),
         ("ServiceProfile", "metadata: {name: orders}", "LNT-043 not-a-full-name"),
-        ("ServiceProfile", "metadata: {name: orders.meshed.svc.cluster.local}", "LNT-043 hides-route"),
-        ("ServiceProfile", "spec: {dstOverrides: [{authority: a.b.svc.c, weight: 0m}]}", "LNT-043 zero-weights"),
+        (
+            "ServiceProfile",
+            "metadata: {name: orders.meshed.svc.cluster.local}",
+            "LNT-043 hides-route",
+        ),
+        (
+            "ServiceProfile",
+            "spec: {dstOverrides: [{authority: a.b.svc.c, weight: 0m}]}",
+            "LNT-043 zero-weights",
+        ),
         ("ServiceProfile", "spec: {retryBudget: {ttl: '10'}}", "LNT-040 invalid-duration"),
-        ("Namespace", "metadata: {labels: {linkerd.io/inject: enabled}}", "LNT-044 label:linkerd.io/inject"),
-        ("Pod", "metadata: {annotations: {linkerd.io/inject: 'true'}}", "LNT-044 invalid-value:linkerd.io/inject"),
+        (
+            "Namespace",
+            "metadata: {labels: {linkerd.io/inject: enabled}}",
+            "LNT-044 label:linkerd.io/inject",
+        ),
+        (
+            "Pod",
+            "metadata: {annotations: {linkerd.io/inject: 'true'}}",
+            "LNT-044 invalid-value:linkerd.io/inject",
+        ),
     ],
 )
 def test_a_mistake_in_a_field(kind: str, patch: str, code: str) -> None:
@@ -83,7 +122,11 @@ def test_a_mistake_in_a_field(kind: str, patch: str, code: str) -> None:
 
 
 NETWORKS = "policy.linkerd.io/v1alpha1", "NetworkAuthentication"
-SPLIT = "split.smi-spec.io/v1alpha2", "TrafficSplit", "{service: orders, backends: [{service: orders, weight: 1}]}"
+SPLIT = (
+    "split.smi-spec.io/v1alpha2",
+    "TrafficSplit",
+    "{service: orders, backends: [{service: orders, weight: 1}]}",
+)
 DEPLOYMENT = """
 selector: {matchLabels: {a: b}}
 template: {metadata: {labels: {a: b}}, spec: {containers: [{name: a, image: a}]}}
@@ -93,15 +136,24 @@ template: {metadata: {labels: {a: b}}, spec: {containers: [{name: a, image: a}]}
 @pytest.mark.parametrize(
     ("objects", "code"),
     [
-        (extra(*NETWORKS, "networks: [{cidr: 10.0.0.0/8, except: [10.0.0.0/8]}]"), "LNT-040 invalid-exception"),
+        (
+            extra(*NETWORKS, "networks: [{cidr: 10.0.0.0/8, except: [10.0.0.0/8]}]"),
+            "LNT-040 invalid-exception",
+        ),
         (extra(*NETWORKS, "networks: [{cidr: 10.0.0/8}]"), "LNT-040 invalid-network"),
         (
-            extra("policy.linkerd.io/v1beta1", "ServerAuthorization", "client: {unauthenticated: true, meshTLS: {}}"),
+            extra(
+                "policy.linkerd.io/v1beta1",
+                "ServerAuthorization",
+                "client: {unauthenticated: true, meshTLS: {}}",
+            ),
             "LNT-040 contradictory-client",
         ),
         (extra(*SPLIT), "LNT-043 needs-extension"),
         (
-            extra("apps/v1", "Deployment", DEPLOYMENT, annotations={"linkerd.io/inject": "enabled"}),
+            extra(
+                "apps/v1", "Deployment", DEPLOYMENT, annotations={"linkerd.io/inject": "enabled"}
+            ),
             "LNT-044 not-on-template:linkerd.io/inject",
         ),
     ],
@@ -117,12 +169,20 @@ def test_objects_outside_the_files_are_no_mistake() -> None:
 
 def verdict(objects: list[Object], check: str) -> tuple[Verdict, str]:
     def of_kind(group: str, kind: str) -> list[Object]:
-        return [obj for obj in objects if (obj["apiVersion"].rpartition("/")[0], obj["kind"]) == (group, kind)]
+        return [
+            obj
+            for obj in objects
+            if (obj["apiVersion"].rpartition("/")[0], obj["kind"]) == (group, kind)
+        ]
 
     judge, snapshot = Judge(), SimpleNamespace(of_kind=of_kind, list=lambda *_: of_kind("", "Pod"))
     options: Object = {"namespaces": []} if check == "traffic" else {}
-    getattr(checks, f"check_{check}")(cluster=SimpleNamespace(snapshot=snapshot), judge=judge, **options)
-    return judge.conclude()[0], ",".join(f.code for f in judge.findings if f.verdict is Verdict.FAILED)
+    getattr(checks, f"check_{check}")(
+        cluster=SimpleNamespace(snapshot=snapshot), judge=judge, **options
+    )
+    return judge.conclude()[0], ",".join(
+        f.code for f in judge.findings if f.verdict is Verdict.FAILED
+    )
 
 
 REFUSED = "conditions: [{type: Accepted, status: 'False', reason: Gone, message: text}]"
@@ -132,7 +192,12 @@ REFUSED = "conditions: [{type: Accepted, status: 'False', reason: Gone, message:
     ("check", "kind", "patch", "code"),
     [
         ("policies", "Server", "metadata: {name: other}", "missing:Server"),
-        ("policies", "MeshTLSAuthentication", "metadata: {name: other}", "missing:MeshTLSAuthentication"),
+        (
+            "policies",
+            "MeshTLSAuthentication",
+            "metadata: {name: other}",
+            "missing:MeshTLSAuthentication",
+        ),
         ("policies", "Server", "spec: {port: web}", "unknown-port"),
         (
             "traffic",
@@ -158,7 +223,9 @@ def test_a_check_fails_on_a_cluster(check: str, kind: str, patch: str, code: str
 @pytest.mark.parametrize(
     ("labels", "expected"), [("{}", Verdict.FAILED), ("{linkerd.io/extension: a}", Verdict.PASSED)]
 )
-def test_the_chart_of_an_extension_may_authorize_one_that_is_not_installed(labels: str, expected: Verdict) -> None:
+def test_the_chart_of_an_extension_may_authorize_one_that_is_not_installed(
+    labels: str, expected: Verdict
+) -> None:
     spec = "{requiredAuthenticationRefs: [{kind: ServiceAccount, name: prometheus, namespace: linkerd-viz}]}"
     objects = changed("AuthorizationPolicy", f"{{metadata: {{labels: {labels}}}, spec: {spec}}}")
     assert verdict(objects, "policies")[0] is expected
@@ -166,10 +233,14 @@ def test_the_chart_of_an_extension_may_authorize_one_that_is_not_installed(label
 
 def test_missing_evidence_is_no_pass() -> None:
     assert verdict(changed("HTTPRoute", "status: null"), "traffic")[0] is Verdict.INCONCLUSIVE
-    assert verdict(changed("Service", "metadata: {labels: null}"), "links")[0] is Verdict.INCONCLUSIVE
+    assert (
+        verdict(changed("Service", "metadata: {labels: null}"), "links")[0] is Verdict.INCONCLUSIVE
+    )
 
 
-@pytest.mark.parametrize("selector", ["matchExpressions: [{key: app, operator: In}]", "matchLabels: {version: 1}"])
+@pytest.mark.parametrize(
+    "selector", ["matchExpressions: [{key: app, operator: In}]", "matchLabels: {version: 1}"]
+)
 def test_an_invalid_selector_does_not_stop_the_check(selector: str) -> None:
     """The CRD accepts these selectors."""
     objects = changed("Server", f"spec: {{podSelector: {{{selector}}}}}")

@@ -9,7 +9,10 @@ import pytest
 from pytest_k8sha.systems.longhorn.placement import placement_problems
 
 NODES = {
-    name: {"spec": {"allowScheduling": True, "tags": ["ssd"] * (name[0] == "a")}, "status": {"zone": name[0]}}
+    name: {
+        "spec": {"allowScheduling": True, "tags": ["ssd"] * (name[0] == "a")},
+        "status": {"zone": name[0]},
+    }
     for name in ("a1", "a2", "a3", "b1")
 }
 
@@ -26,6 +29,8 @@ NODES = {
         ("a1 a2 b1", {"replicaSoftAntiAffinity": "enabled"}, False, ["replicas-may-share-node"]),
     ],
 )
-def test_replicas_are_spread(hosts: str, spec: dict[str, Any], codes: list[str], *, may_share: bool) -> None:
+def test_replicas_are_spread(
+    hosts: str, spec: dict[str, Any], codes: list[str], *, may_share: bool
+) -> None:
     problems = placement_problems({"spec": spec}, hosts.split(), NODES, may_share=may_share)
     assert [problem.code for problem in problems] == codes

@@ -19,7 +19,10 @@ DEFAULT = LONGHORN["default_group"]
 
 
 def job(name: str, task: str, *groups: str, space: str = "longhorn") -> dict[str, Any]:
-    return {"metadata": {"name": name, "namespace": space}, "spec": {"task": task, "groups": list(groups)}}
+    return {
+        "metadata": {"name": name, "namespace": space},
+        "spec": {"task": task, "groups": list(groups)},
+    }
 
 
 JOBS = [
@@ -43,7 +46,9 @@ def judged(
     volume = {"kind": "Volume", "metadata": meta, "spec": spec, "status": status or {}}
     objects = {"RecurringJob": JOBS, "Volume": [volume]}
     objects |= {"Setting": list(settings), "BackupTarget": [TARGET], "Backup": []}
-    cluster: Any = SimpleNamespace(resource=lambda _, kind: SimpleNamespace(list=lambda: objects[kind]))
+    cluster: Any = SimpleNamespace(
+        resource=lambda _, kind: SimpleNamespace(list=lambda: objects[kind])
+    )
     judge = Judge()
     longhorn_jobs.judge_volumes(judge, cluster)
     return judge.conclude()
@@ -72,7 +77,9 @@ def test_a_volume_belongs_to_jobs_by_its_labels(labels: dict[str, str], verdict:
 
 def test_no_job_runs_for_a_volume_that_is_being_restored() -> None:
     """Such as one that follows the backups of another cluster."""
-    assert judged({f"{GROUP}/tidy": "enabled"}, {"restoreRequired": True})[0] is Verdict.NOT_EVALUATED
+    assert (
+        judged({f"{GROUP}/tidy": "enabled"}, {"restoreRequired": True})[0] is Verdict.NOT_EVALUATED
+    )
 
 
 def test_a_linked_clone_takes_no_backup() -> None:
@@ -86,8 +93,12 @@ def test_no_job_saves_a_faulted_volume() -> None:
     assert judged({}, {"robustness": "faulted"})[0] is Verdict.FAILED
 
 
-@pytest.mark.parametrize(("value", "verdict"), [("true", Verdict.PASSED), ("false", Verdict.INCONCLUSIVE)])
-def test_a_detached_volume_is_saved_where_longhorn_attaches_it(value: str, verdict: Verdict) -> None:
+@pytest.mark.parametrize(
+    ("value", "verdict"), [("true", Verdict.PASSED), ("false", Verdict.INCONCLUSIVE)]
+)
+def test_a_detached_volume_is_saved_where_longhorn_attaches_it(
+    value: str, verdict: Verdict
+) -> None:
     """Its jobs pass over it unless a setting says otherwise."""
     setting = {"metadata": {"name": LONGHORN["while_detached"]}, "value": value}
     assert judged({}, {"state": "detached"}, [setting])[0] is verdict
@@ -96,7 +107,10 @@ def test_a_detached_volume_is_saved_where_longhorn_attaches_it(value: str, verdi
 @pytest.mark.parametrize(("policy", "saves"), [(None, True), ("always", True), ("disabled", False)])
 def test_a_system_backup_saves_all_volumes(policy: str | None, saves: bool) -> None:
     """Unless it is told to leave them out."""
-    spec = {"task": LONGHORN["system_backup"], "parameters": {"volume-backup-policy": policy} if policy else {}}
+    spec = {
+        "task": LONGHORN["system_backup"],
+        "parameters": {"volume-backup-policy": policy} if policy else {},
+    }
     assert longhorn_jobs._saves({"spec": spec}) is saves
 
 
@@ -110,17 +124,37 @@ def backup(name: str, state: str, snapshot_time: str = "") -> dict[str, Any]:
     ("objects", "code", "value"),
     [
         ({"Backup": [backup("1", "Error"), backup("2", "Completed")]}, "", ""),
-        ({"Backup": [backup("2", "Error"), backup("3", "InProgress")]}, "backup-failed", "Backup 2"),
-        ({"Backup": [backup("2", "Error"), backup("3", "Completed", "2025-01-01T00:00:00Z")]}, "backup-failed", ""),
+        (
+            {"Backup": [backup("2", "Error"), backup("3", "InProgress")]},
+            "backup-failed",
+            "Backup 2",
+        ),
+        (
+            {"Backup": [backup("2", "Error"), backup("3", "Completed", "2025-01-01T00:00:00Z")]},
+            "backup-failed",
+            "",
+        ),
         ({"BackupTarget": []}, "backup-target-unavailable", "BackupTarget default"),
-        ({"BackupTarget": [{**TARGET, "status": {}}]}, "backup-target-unavailable", "BackupTarget default"),
+        (
+            {"BackupTarget": [{**TARGET, "status": {}}]},
+            "backup-target-unavailable",
+            "BackupTarget default",
+        ),
     ],
 )
 def test_the_newest_backup_and_its_target(objects: dict[str, Any], code: str, value: str) -> None:
     """An old backup that Longhorn has just found in the target does not hide a failure."""
     volume = {"kind": "Volume", "metadata": {"name": "pvc-1", "namespace": "longhorn"}, "spec": {}}
-    listed = {"RecurringJob": JOBS, "Volume": [volume], "BackupTarget": [TARGET], "Backup": [], **objects}
-    cluster: Any = SimpleNamespace(resource=lambda _, kind: SimpleNamespace(list=lambda: listed[kind]))
+    listed = {
+        "RecurringJob": JOBS,
+        "Volume": [volume],
+        "BackupTarget": [TARGET],
+        "Backup": [],
+        **objects,
+    }
+    cluster: Any = SimpleNamespace(
+        resource=lambda _, kind: SimpleNamespace(list=lambda: listed[kind])
+    )
     judge = Judge()
     longhorn_jobs.judge_volumes(judge, cluster)
     verdict, reason = judge.conclude()

@@ -20,7 +20,10 @@ IMAGES = {
 @pytest.mark.parametrize(("image", "removed"), IMAGES.items())
 @pytest.mark.parametrize("holder", ["containers", "initContainers", "Tenant"])
 def test_an_image_from_docker_hub_is_reported(image, removed, holder):
-    spec = {"containers": [{"name": "other", "image": "pause:3"}], holder: [{"name": "objects", "image": image}]}
+    spec = {
+        "containers": [{"name": "other", "image": "pause:3"}],
+        holder: [{"name": "objects", "image": image}],
+    }
     manifest = {"apiVersion": "v1", "kind": "Pod", "metadata": {"name": "objects"}, "spec": spec}
     if holder == "Tenant":
         manifest |= {"apiVersion": "minio.min.io/v2", "kind": "Tenant", "spec": {"image": image}}

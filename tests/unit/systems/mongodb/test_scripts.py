@@ -30,10 +30,18 @@ def sh(command, **variables):
 @pytest.mark.parametrize(
     ("login", "variables", "expected"),
     [
-        (Login(), {"MONGO_INITDB_ROOT_USERNAME": "ada", "MONGO_INITDB_ROOT_PASSWORD": "a b"}, ["admin", "ada", "a b"]),
+        (
+            Login(),
+            {"MONGO_INITDB_ROOT_USERNAME": "ada", "MONGO_INITDB_ROOT_PASSWORD": "a b"},
+            ["admin", "ada", "a b"],
+        ),
         (Login(), {"MONGODB_ROOT_PASSWORD_FILE": "{file}"}, ["admin", "root", "in file"]),
         (Login(), {"MONGODB_INITIAL_PRIMARY_ROOT_PASSWORD": "$x"}, ["admin", "root", "$x"]),
-        (Login("li", "OWN"), {"OWN": "own", "MONGODB_ROOT_PASSWORD": "other"}, ["admin", "li", "own"]),
+        (
+            Login("li", "OWN"),
+            {"OWN": "own", "MONGODB_ROOT_PASSWORD": "other"},
+            ["admin", "li", "own"],
+        ),
         (Login("__system", "KEY"), {"KEY": "ab\ncd\n"}, ["local", "__system", "abcd"]),
         (Login(), {}, ["admin", "root", ""]),
     ],
@@ -41,16 +49,30 @@ def sh(command, **variables):
 def test_the_credentials_of_the_common_images_are_found(login, variables, expected, tmp_path):
     (tmp_path / "password").write_text("in file\n")
     script = transports._LOGIN.replace("/proc/", f"{tmp_path}/") + "print_login"
-    variables = {name: value.format(file=tmp_path / "password") for name, value in variables.items()}
+    variables = {
+        name: value.format(file=tmp_path / "password") for name, value in variables.items()
+    }
     assert sh(login.shell(script), **variables).stdout.splitlines() == ["27017", "", *expected, "."]
 
 
 @pytest.mark.parametrize(
     ("arguments", "config", "expected"),
     [
-        (["--port=1234", "--tlsMode", "requireTLS", "--tlsCertificateKeyFile=/a.pem"], "", "1234 true /a.pem"),
-        (["-f", "{config}"], 'net:\n  port: 99\n  tls:\n    mode: requireTLS\n    PEMKeyFile: "/b"', "99 true /b"),
-        (["--config", "{config}", "--port", "7"], "net:\n  port: 99\n  tls:\n    mode: preferTLS", "7"),
+        (
+            ["--port=1234", "--tlsMode", "requireTLS", "--tlsCertificateKeyFile=/a.pem"],
+            "",
+            "1234 true /a.pem",
+        ),
+        (
+            ["-f", "{config}"],
+            'net:\n  port: 99\n  tls:\n    mode: requireTLS\n    PEMKeyFile: "/b"',
+            "99 true /b",
+        ),
+        (
+            ["--config", "{config}", "--port", "7"],
+            "net:\n  port: 99\n  tls:\n    mode: preferTLS",
+            "7",
+        ),
         (["--shardsvr"], "", "27018"),
     ],
 )
@@ -60,7 +82,10 @@ def test_the_port_and_tls_are_those_of_the_server_process(arguments, config, exp
     (tmp_path / "1" / "comm").write_text("mongod\n")
     command = "\0".join(["mongod", *arguments, ""]).format(config=tmp_path / "mongod.conf")
     (tmp_path / "1" / "cmdline").write_text(command)
-    script = transports._LOGIN.replace("/proc/", f"{tmp_path}/") + "echo $K8SHA_PORT $K8SHA_TLS $K8SHA_CERTIFICATE"
+    script = (
+        transports._LOGIN.replace("/proc/", f"{tmp_path}/")
+        + "echo $K8SHA_PORT $K8SHA_TLS $K8SHA_CERTIFICATE"
+    )
     assert sh(Login().shell(script)).stdout.strip() == expected
 
 
@@ -78,7 +103,14 @@ def test_without_a_shell_and_pymongo_the_error_names_the_extra(monkeypatch):
         ({"": b"an error message"}, UNSUPPORTED, ""),
         ({"night/shop/a.metadata.json": b"{}", "night/admin/b.metadata.json": b"{}"}, 0, ""),
         ({"shop/a.metadata.json.gz": gzip.compress(b"{}")}, 0, "database=shop"),
-        ({"shop/a.metadata.json.gz": gzip.compress(b"{}"), "shop/a.bson.gz": gzip.compress(b"a")[:-4]}, INCOMPLETE, ""),
+        (
+            {
+                "shop/a.metadata.json.gz": gzip.compress(b"{}"),
+                "shop/a.bson.gz": gzip.compress(b"a")[:-4],
+            },
+            INCOMPLETE,
+            "",
+        ),
         ({"shop/a.csv": b"a"}, UNSUPPORTED, ""),
     ],
 )

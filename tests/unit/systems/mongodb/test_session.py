@@ -13,7 +13,14 @@ from pytest_k8sha.faults.probes.stores import SqlRefused
 from pytest_k8sha.systems.mongodb import replica_set, session
 from pytest_k8sha.systems.mongodb.dumps import DATABASE_ENGINES
 
-HELLO = {"ok": 1, "setName": "rs0", "me": "0", "hosts": ["0", "1"], "ismaster": True, "maxWireVersion": 25}
+HELLO = {
+    "ok": 1,
+    "setName": "rs0",
+    "me": "0",
+    "hosts": ["0", "1"],
+    "ismaster": True,
+    "maxWireVersion": 25,
+}
 MAJORITY, ONE = ({"defaultWriteConcern": {"w": w}} for w in ("majority", 1.0))
 ARBITER = {"arbiterOnly": True, "priority": 0}
 
@@ -24,7 +31,9 @@ def replying(monkeypatch):
 
     def connect(**replies):
         replies.setdefault("isMaster", HELLO)
-        transport = SimpleNamespace(run=lambda _, command: replies[next(iter(command))], close=lambda: None)
+        transport = SimpleNamespace(
+            run=lambda _, command: replies[next(iter(command))], close=lambda: None
+        )
         monkeypatch.setattr(session, "open_transport", lambda *_: transport)
         return session.MongoSession("pod shop/orders-0", 1.0)
 
@@ -40,7 +49,10 @@ def replying(monkeypatch):
         ({"ok": 0, "code": 189, "errmsg": "stepped down"}, Inconclusive),
         ({"ok": 0, "code": 11602, "errmsg": "interrupted"}, Inconclusive),
         ({"ok": 0, "errmsg": "network error"}, Inconclusive),
-        ({"ok": 1, "n": 1, "writeConcernError": {"code": 10107, "errmsg": "not primary"}}, Inconclusive),
+        (
+            {"ok": 1, "n": 1, "writeConcernError": {"code": 10107, "errmsg": "not primary"}},
+            Inconclusive,
+        ),
     ],
 )
 def test_a_write_is_refused_only_if_it_was_certainly_not_applied(replying, reply, error):
@@ -49,12 +61,18 @@ def test_a_write_is_refused_only_if_it_was_certainly_not_applied(replying, reply
 
 
 def test_terms_sort_by_their_number(replying):
-    ninth, tenth = (replying(insert={"ok": 1, "opTime": {"t": t}}).write("k8sha_a", 1, b"") for t in (9, 10.0))
+    ninth, tenth = (
+        replying(insert={"ok": 1, "opTime": {"t": t}}).write("k8sha_a", 1, b"") for t in (9, 10.0)
+    )
     assert ninth < tenth
 
 
 def test_a_refusal_does_not_quote_the_command(replying):
-    reply = {"ok": 0, "code": 13, "errmsg": 'not authorized on k8sha to execute command { lsid: "private" }'}
+    reply = {
+        "ok": 0,
+        "code": 13,
+        "errmsg": 'not authorized on k8sha to execute command { lsid: "private" }',
+    }
     with pytest.raises(SqlRefused, match=r"not authorized on k8sha; remedy: set `user`"):
         replying(create=reply).create("k8sha_a")
 
@@ -84,10 +102,16 @@ def test_replica_sets_are_distinguished_by_their_members():
         ([{}, {}, {}], None, 8, False, True, "connection string"),
     ],
 )
-def test_the_configuration_decides_durability_and_failover(members, defaults, wire, synchronous, failover, remedy):
+def test_the_configuration_decides_durability_and_failover(
+    members, defaults, wire, synchronous, failover, remedy
+):
     config = {"members": [{"host": str(number), **member} for number, member in enumerate(members)]}
     replication = replica_set.replication(HELLO | {"maxWireVersion": wire}, config, defaults)
-    assert (replication.synchronous, replication.failover, replication.detection) == (synchronous, failover, 10)
+    assert (replication.synchronous, replication.failover, replication.detection) == (
+        synchronous,
+        failover,
+        10,
+    )
     assert remedy in replication.loss_remedy
     assert bool(remedy) == bool(replication.loss_remedy)
 
@@ -114,5 +138,11 @@ def test_a_stateful_set_with_the_official_image_and_a_sidecar_is_a_candidate():
     sidecar = {"name": "mongodb-sidecar", "image": "example/mongo-k8s-sidecar"}
     server = {"name": "mongodb", "image": "mongo:6.0", "command": ["mongod", "--replSet", "rs0"]}
     [engine] = DATABASE_ENGINES
-    assert discovery._candidates(engine, {"spec": {"containers": [sidecar, server]}}, None) == [server, sidecar]
-    assert [discovery._has_server_image(engine, container) for container in (server, sidecar)] == [True, False]
+    assert discovery._candidates(engine, {"spec": {"containers": [sidecar, server]}}, None) == [
+        server,
+        sidecar,
+    ]
+    assert [discovery._has_server_image(engine, container) for container in (server, sidecar)] == [
+        True,
+        False,
+    ]

@@ -32,7 +32,10 @@ class Output:
 
 
 def execute(text, timed_out=0):
-    client, output = MysqlClient(None, "orders-0", "shop", [], container="db", timeout=1), Output(text)
+    client, output = (
+        MysqlClient(None, "orders-0", "shop", [], container="db", timeout=1),
+        Output(text),
+    )
     client._counted, client._line = output, 2 * timed_out
     return client._execute(output, "INSERT", 1)
 
@@ -55,7 +58,10 @@ def test_any_other_error_has_an_unknown_result(code):
 
 def test_late_responses_belong_to_the_statements_that_timed_out():
     late = f"ERROR 1290 (HY000) at line 1: no\n{end(2)}old\n1\n{end(4)}"
-    assert execute(f"{late}name\tvalue\na\t\n{end(6)}", timed_out=2) == [("name", "value"), ("a", "")]
+    assert execute(f"{late}name\tvalue\na\t\n{end(6)}", timed_out=2) == [
+        ("name", "value"),
+        ("a", ""),
+    ]
 
 
 CLIENT = """#!/bin/sh
@@ -69,21 +75,33 @@ esac
 @pytest.mark.parametrize(
     ("login", "variables", "accepted"),
     [
-        (Login(), {"MYSQL_ROOT_PASSWORD": "s3 cret"}, "--user=root --host=localhost*password=s3 cret"),
+        (
+            Login(),
+            {"MYSQL_ROOT_PASSWORD": "s3 cret"},
+            "--user=root --host=localhost*password=s3 cret",
+        ),
         (Login(), {"MARIADB_MASTER_ROOT_PASSWORD_FILE": "file"}, "--user=root*password=s3 cret"),
         (Login(), {}, "--user=localroot*password="),
         (Login(), {}, "--user=root --host=127.0.0.1*"),
-        (Login("admin", "OWN", port=3307), {"OWN": "s3 cret"}, "--user=admin*--port=3307*password=s3 cret"),
+        (
+            Login("admin", "OWN", port=3307),
+            {"OWN": "s3 cret"},
+            "--user=admin*--port=3307*password=s3 cret",
+        ),
     ],
     ids=["official image", "Bitnami replica", "Oracle's operator", "no socket", "named"],
 )
-def test_the_client_logs_in_without_a_password_in_its_arguments(login, variables, accepted, tmp_path):
+def test_the_client_logs_in_without_a_password_in_its_arguments(
+    login, variables, accepted, tmp_path
+):
     (tmp_path / "file").write_text("s3 cret\n")
     (tmp_path / "mariadb").write_text(CLIENT)
     (tmp_path / "mariadb").chmod(0o755)
     env = {"PATH": f"{tmp_path}:{os.defpath}", "ACCEPTED": accepted, **variables}
     done = processes.run(login.shell(CONNECT), cwd=tmp_path, env=env, timeout=30, check=False)
-    assert (done.code, "--batch" in done.stdout, "cret" in done.stdout) == (0, True, False), done.stderr
+    assert (done.code, "--batch" in done.stdout, "cret" in done.stdout) == (0, True, False), (
+        done.stderr
+    )
 
 
 HEAD = "-- MySQL dump 10.13\n--\n-- Host: orders    Database: shop\n"
@@ -104,7 +122,9 @@ def inspect(folder):
         pytest.param(HEAD + ROWS + DONE, 0, "database=shop", id="one database"),
         pytest.param(f"{HEAD}USE `shop`;\nUSE `carts`;\n{DONE}", 0, "", id="two databases"),
         pytest.param(HEAD + ROWS, INCOMPLETE, "", id="cut between statements"),
-        pytest.param(MODE + ROWS + "/*!40101 SET SQL_MODE=@OLD_SQL_MODE */;\n", 0, "", id="no comments"),
+        pytest.param(
+            MODE + ROWS + "/*!40101 SET SQL_MODE=@OLD_SQL_MODE */;\n", 0, "", id="no comments"
+        ),
         pytest.param(MODE + ROWS, INCOMPLETE, "", id="no comments, cut"),
         pytest.param(ROWS, 0, "", id="compact"),
         pytest.param(ROWS[:-4], INCOMPLETE, "", id="compact, cut"),
@@ -117,7 +137,9 @@ def test_a_dump_needs_its_end_marker(text, code, printed, tmp_path):
     assert inspect(tmp_path) == (code, printed)
 
 
-@pytest.mark.parametrize(("second", "code"), [(HEAD + DONE, 0), (HEAD, INCOMPLETE), ("", INCOMPLETE)])
+@pytest.mark.parametrize(
+    ("second", "code"), [(HEAD + DONE, 0), (HEAD, INCOMPLETE), ("", INCOMPLETE)]
+)
 def test_each_file_of_an_archive_must_be_complete(second, code, tmp_path):
     (tmp_path / "dump").mkdir()
     (tmp_path / "dump/a.sql").write_text(HEAD + DONE)

@@ -25,12 +25,25 @@ class Server:
 
     def __init__(self, home):
         self.home, rows = home, [(f"dynamic_library_path = '{SEARCH_PATH}'",)]
-        self.scripts = scratch.scripts(lambda query: rows if "pg_settings" in query else [("vector-2",)])
+        self.scripts = scratch.scripts(
+            lambda query: rows if "pg_settings" in query else [("vector-2",)]
+        )
 
     def run(self, script, *arguments):
-        user = ["setpriv", "--reuid=nobody", "--clear-groups", "--regid=65534"] if os.getuid() == 0 else []
-        env = {"PATH": os.defpath, "HOME": str(self.home), "DUMP": f"{self.home}/dump", "DATABASE": "postgres"}
-        done = processes.run([*user, "sh", "-c", script, "sh", *arguments], cwd=self.home, env=env, timeout=200)
+        user = (
+            ["setpriv", "--reuid=nobody", "--clear-groups", "--regid=65534"]
+            if os.getuid() == 0
+            else []
+        )
+        env = {
+            "PATH": os.defpath,
+            "HOME": str(self.home),
+            "DUMP": f"{self.home}/dump",
+            "DATABASE": "postgres",
+        }
+        done = processes.run(
+            [*user, "sh", "-c", script, "sh", *arguments], cwd=self.home, env=env, timeout=200
+        )
         return done.stdout
 
     def sql(self, query):
@@ -51,7 +64,8 @@ def server():
     except KeyError:
         pytest.skip("initdb refuses a user that has no entry in /etc/passwd")
 
-    server = Server(Path(tempfile.mkdtemp(prefix="k8sha-pg-")))  # PostgreSQL refuses root, and needs a short path
+    # PostgreSQL refuses root, and needs a short path.
+    server = Server(Path(tempfile.mkdtemp(prefix="k8sha-pg-")))
     if os.getuid() == 0:
         shutil.chown(server.home, "nobody")
     try:
@@ -76,7 +90,10 @@ def test_an_extension_that_only_the_source_has_is_inconclusive(server):
 def test_the_restore_mode_of_timescaledb_is_on_only_during_the_load(server):
     """Also after the dump has connected to another database, as that of pg_dumpall does."""
     mode = "SELECT current_setting('timescaledb.restoring', true)"
-    assert server.load(f"\\connect template1\n\\connect postgres\nCREATE TABLE mode AS {mode};\n") == ""
+    assert (
+        server.load(f"\\connect template1\n\\connect postgres\nCREATE TABLE mode AS {mode};\n")
+        == ""
+    )
     assert (server.sql("TABLE mode"), server.sql(mode)) == ([("on",)], [("",)])
 
 

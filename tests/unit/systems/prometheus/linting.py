@@ -13,7 +13,9 @@ from pytest_k8sha.rules.lint.linter import lint
 def findings(*documents: Any) -> list[LintFinding]:
     """Each document is a file: a text, or an object."""
     texts = [text if isinstance(text, str) else json.dumps(text) for text in documents]
-    result = lint(files.Texts([files.Text(f"{number}.yaml", text) for number, text in enumerate(texts)]))
+    result = lint(
+        files.Texts([files.Text(f"{number}.yaml", text) for number, text in enumerate(texts)])
+    )
     assert [str(f) for f in result.findings if f.rule.id in {"LNT-001", "LNT-002", "LNT-003"}] == []
     assert [entry for entry in result.unknown if entry[0].startswith("LNT")] == []
     return [finding for finding in result.findings if "LNT-065" <= finding.rule.id <= "LNT-079"]
@@ -25,7 +27,12 @@ def codes(*documents: Any) -> list[str]:
 
 def custom(kind: str, spec: Any, namespace: str = "monitoring", **labels: str) -> dict[str, Any]:
     metadata = {"name": "main", "namespace": namespace, "labels": labels}
-    return {"apiVersion": "monitoring.coreos.com/v1", "kind": kind, "metadata": metadata, "spec": spec}
+    return {
+        "apiVersion": "monitoring.coreos.com/v1",
+        "kind": kind,
+        "metadata": metadata,
+        "spec": spec,
+    }
 
 
 def rule_object(*rules: dict[str, Any], **group: Any) -> dict[str, Any]:

@@ -92,10 +92,21 @@ def _summary(text: str) -> dict[str, Any]:
 GOOD_RULES: list[dict[str, Any]] = [
     *({"alert": "A", "expr": expression} for expression in GOOD_EXPRESSIONS),
     {"record": "job:a:sum", "expr": "sum by (job) (a)", "labels": {"text": "{{"}},
-    _summary('{{ $value | humanizePercentage }} of {{- $labels.job -}} {{ printf "%.2f}}" $value }}, ${{ .Value }}'),
-    _summary('{{ range $i, $s := query "up{a=\\"b\\"}" }}{{ $s | value }}{{ else }}none{{ end }}{{/* a * b */}}'),
-    {**_summary("{{ if $labels.pod }}{{ $labels.pod }}{{ end }} {{ $labels.job }}"), "expr": "sum by (job) (a) > 0"},
-    {"alert": "A", "expr": "a > 0", "labels": {"severity": "{{ if gt $value 9.0 }}page{{ else }}ticket{{ end }}"}},
+    _summary(
+        '{{ $value | humanizePercentage }} of {{- $labels.job -}} {{ printf "%.2f}}" $value }}, ${{ .Value }}'
+    ),
+    _summary(
+        '{{ range $i, $s := query "up{a=\\"b\\"}" }}{{ $s | value }}{{ else }}none{{ end }}{{/* a * b */}}'
+    ),
+    {
+        **_summary("{{ if $labels.pod }}{{ $labels.pod }}{{ end }} {{ $labels.job }}"),
+        "expr": "sum by (job) (a) > 0",
+    },
+    {
+        "alert": "A",
+        "expr": "a > 0",
+        "labels": {"severity": "{{ if gt $value 9.0 }}page{{ else }}ticket{{ end }}"},
+    },
 ]
 
 REJECTED: list[tuple[dict[str, Any], str]] = [

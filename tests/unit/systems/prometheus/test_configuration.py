@@ -50,7 +50,11 @@ ACCEPTED = [
     ('{job="shop"}', '{job=~".+"}', "warning federates-everything"),
     ("scheme: https", "scheme: http", "error http-to-api-server"),
     ("__metrics_path__", "node", "error same-target-for-all"),
-    ("{role: node}", '{role: node, api_server: "https://east:6443"}', "warning scrapes-own-cluster"),
+    (
+        "{role: node}",
+        '{role: node, api_server: "https://east:6443"}',
+        "warning scrapes-own-cluster",
+    ),
     ("/n/$1", r"/n/\$1", "warning escaped-dollar"),
     (", filter_external_labels: false", "", "warning remote-read-filter"),
     ("alerting: ", "#", "note no-alertmanager"),
@@ -58,7 +62,12 @@ ACCEPTED = [
 
 
 def in_config_map(text: str) -> dict[str, Any]:
-    return {"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "a"}, "data": {"prometheus.yml": text}}
+    return {
+        "apiVersion": "v1",
+        "kind": "ConfigMap",
+        "metadata": {"name": "a"},
+        "data": {"prometheus.yml": text},
+    }
 
 
 def test_a_good_configuration_has_no_finding() -> None:
@@ -66,7 +75,9 @@ def test_a_good_configuration_has_no_finding() -> None:
 
 
 @pytest.mark.parametrize(("old", "new", "expected"), [*REJECTED, *ACCEPTED])
-def test_a_mistake_is_found_in_a_file_and_in_a_config_map(old: str, new: str, expected: str) -> None:
+def test_a_mistake_is_found_in_a_file_and_in_a_config_map(
+    old: str, new: str, expected: str
+) -> None:
     text = CONFIGURATION.replace(old, new)
     assert codes(text, in_config_map(text)) == [expected, expected]
 
@@ -74,7 +85,9 @@ def test_a_mistake_is_found_in_a_file_and_in_a_config_map(old: str, new: str, ex
 def test_the_credentials_of_one_cluster_do_not_open_another() -> None:
     token = "/var/run/secrets/kubernetes.io/serviceaccount/token"
     discovery = {"role": "pod", "api_server": "https://east:6443", "bearer_token_file": token}
-    text = yaml.safe_dump({"scrape_configs": [{"job_name": "a", "kubernetes_sd_configs": [discovery]}]})
+    text = yaml.safe_dump(
+        {"scrape_configs": [{"job_name": "a", "kubernetes_sd_configs": [discovery]}]}
+    )
     assert codes(text) == ["warning local-credentials"]
     assert codes(text.replace("east:6443", "kubernetes.default.svc")) == []
 
@@ -85,11 +98,18 @@ def test_an_escaped_dollar_does_not_hide_the_other_mistakes() -> None:
 
 
 def test_a_field_of_another_type_is_reported() -> None:
-    assert "warning wrong-type" in codes(CONFIGURATION.replace("params: {", "params: [{").replace("']}", "']}]"))
+    assert "warning wrong-type" in codes(
+        CONFIGURATION.replace("params: {", "params: [{").replace("']}", "']}]")
+    )
 
 
 def test_the_configuration_of_promtail_is_left_alone() -> None:
-    assert findings(in_config_map("clients: [{url: a}]\nscrape_configs: [{job_name: a, journal: {}}]\n")) == []
+    assert (
+        findings(
+            in_config_map("clients: [{url: a}]\nscrape_configs: [{job_name: a, journal: {}}]\n")
+        )
+        == []
+    )
 
 
 ALERTING = {"alerting": {"alertmanagers": [{"name": "alerts", "port": "web"}]}}
@@ -109,23 +129,38 @@ TEAM = {"matchLabels": {"team": "a"}}
         ({"ruleSelector": {}, "ruleNamespaceSelector": TEAM}, "shop", "excludes it"),
     ],
 )
-def test_a_rule_needs_a_server_that_selects_it(spec: dict[str, Any], namespace: str, reason: str) -> None:
+def test_a_rule_needs_a_server_that_selects_it(
+    spec: dict[str, Any], namespace: str, reason: str
+) -> None:
     shop = {"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": "shop"}}
-    found = findings(custom("Prometheus", spec | ALERTING), custom("PrometheusRule", RULES, namespace, team="a"), shop)
+    found = findings(
+        custom("Prometheus", spec | ALERTING),
+        custom("PrometheusRule", RULES, namespace, team="a"),
+        shop,
+    )
     assert [reason in finding.message for finding in found] == ([True] if reason else [])
 
 
 def test_alerts_need_an_alertmanager() -> None:
     for kind in ("Prometheus", "ThanosRuler"):
-        assert codes(custom(kind, {"ruleSelector": {}}), custom("PrometheusRule", RULES)) == ["warning no-alertmanager"]
+        assert codes(custom(kind, {"ruleSelector": {}}), custom("PrometheusRule", RULES)) == [
+            "warning no-alertmanager"
+        ]
     recording = {"groups": [{"name": "a", "rules": [{"record": "a:sum", "expr": "sum(a)"}]}]}
-    assert codes(custom("Prometheus", {"ruleSelector": {}}), custom("PrometheusRule", recording)) == []
+    assert (
+        codes(custom("Prometheus", {"ruleSelector": {}}), custom("PrometheusRule", recording)) == []
+    )
 
 
 def test_remote_read_finds_only_what_the_server_wrote() -> None:
     spec = {"remoteRead": [{"url": "http://east:9090/api/v1/read"}]}
     assert codes(custom("Prometheus", spec)) == ["warning remote-read-filter"]
-    assert codes(custom("Prometheus", spec | {"remoteWrite": [{"url": "http://east:9090/api/v1/write"}]})) == []
+    assert (
+        codes(
+            custom("Prometheus", spec | {"remoteWrite": [{"url": "http://east:9090/api/v1/write"}]})
+        )
+        == []
+    )
 
 
 def test_a_rule_without_the_label_of_its_monitor_gets_a_note() -> None:
@@ -146,11 +181,22 @@ def test_a_rule_without_the_label_of_its_monitor_gets_a_note() -> None:
         ({"path": "/federate", "honorLabels": True}, ["error federation-without-match"]),
     ],
 )
-@pytest.mark.parametrize(("kind", "key"), [("ServiceMonitor", "endpoints"), ("PodMonitor", "podMetricsEndpoints")])
-def test_the_endpoint_of_a_monitor(kind: str, key: str, endpoint: dict[str, Any], expected: list[str]) -> None:
-    common = {"apiVersion": "v1", "metadata": {"name": "shop", "namespace": "monitoring", "labels": {"team": "a"}}}
+@pytest.mark.parametrize(
+    ("kind", "key"), [("ServiceMonitor", "endpoints"), ("PodMonitor", "podMetricsEndpoints")]
+)
+def test_the_endpoint_of_a_monitor(
+    kind: str, key: str, endpoint: dict[str, Any], expected: list[str]
+) -> None:
+    common = {
+        "apiVersion": "v1",
+        "metadata": {"name": "shop", "namespace": "monitoring", "labels": {"team": "a"}},
+    }
     service = {**common, "kind": "Service", "spec": {"ports": [{"name": "metrics", "port": 9100}]}}
-    container = {"name": "shop", "image": "shop:1", "ports": [{"name": "metrics", "containerPort": 9100}]}
+    container = {
+        "name": "shop",
+        "image": "shop:1",
+        "ports": [{"name": "metrics", "containerPort": 9100}],
+    }
     pod = {**common, "kind": "Pod", "spec": {"containers": [container]}}
     assert codes(custom(kind, {"selector": TEAM, key: [endpoint]}), service, pod) == expected
 
@@ -161,10 +207,18 @@ def test_a_monitor_needs_a_label_selector() -> None:
 
 
 def test_a_missing_or_old_status_is_no_pass() -> None:
-    conditions = [{"type": name, "status": "True", "observedGeneration": 1} for name in ("Available", "Reconciled")]
+    conditions = [
+        {"type": name, "status": "True", "observedGeneration": 1}
+        for name in ("Available", "Reconciled")
+    ]
 
     def problems(generation: int, status: dict[str, Any]) -> list[str]:
-        return [p.code for p in checks.status_problems({"metadata": {"generation": generation}, "status": status})]
+        return [
+            p.code
+            for p in checks.status_problems(
+                {"metadata": {"generation": generation}, "status": status}
+            )
+        ]
 
     assert problems(1, {"conditions": conditions}) == []
     assert problems(2, {"conditions": conditions}) == ["not-reconciled"]
@@ -174,4 +228,6 @@ def test_a_missing_or_old_status_is_no_pass() -> None:
 def test_the_known_fields_are_those_of_the_real_crds() -> None:
     for crd in third_party.documents(third_party.data("crds/prometheus-operator.yaml")):
         spec = crd["spec"]["versions"][0]["schema"]["openAPIV3Schema"]["properties"]["spec"]
-        assert fields.types_by_part()[crd["spec"]["names"]["kind"]].keys() == spec["properties"].keys()
+        assert (
+            fields.types_by_part()[crd["spec"]["names"]["kind"]].keys() == spec["properties"].keys()
+        )

@@ -20,7 +20,9 @@ def test_new_syntax_is_not_judged(text):
         promql.parse(text)
 
 
-@pytest.mark.parametrize("text", ["up < / 2", 'up{path="</a>"} >', "up > # >/ 1", '{region=~".*"}', "info(up"])
+@pytest.mark.parametrize(
+    "text", ["up < / 2", 'up{path="</a>"} >', "up > # >/ 1", '{region=~".*"}', "info(up"]
+)
 def test_a_mistake_that_looks_similar_is_invalid(text):
     with pytest.raises(promql.InvalidExpression):
         promql.parse(text)

@@ -55,9 +55,16 @@ def test_the_longest_expression_that_is_analyzed_does_not_exhaust_the_stack() ->
 
 
 def test_a_template_needs_the_labels_that_it_prints() -> None:
-    rule = {"alert": "A", "expr": "sum by (job) (a) > 0", "annotations": {"summary": "{{ $labels.pod }} is slow"}}
+    rule = {
+        "alert": "A",
+        "expr": "sum by (job) (a) > 0",
+        "annotations": {"summary": "{{ $labels.pod }} is slow"},
+    }
     (finding,) = findings(rule_object(rule))
-    assert (finding.code, finding.field) == ("label-dropped", "spec.groups[0].rules[0].annotations.summary")
+    assert (finding.code, finding.field) == (
+        "label-dropped",
+        "spec.groups[0].rules[0].annotations.summary",
+    )
     assert codes(rule_object({**rule, "annotations": {}, "labels": {"value": "{{ $value }}"}})) == [
         "warning value-in-label"
     ]
@@ -74,16 +81,31 @@ def test_a_long_interval_leaves_gaps() -> None:
 
 def test_usage_divided_by_a_quota_gets_a_note() -> None:
     expression = 'sum(container_memory_rss) / sum(kube_resourcequota{type="hard"})'
-    assert codes(rule_object({"record": "a:ratio", "expr": expression})) == ["note usage-is-not-quota"]
+    assert codes(rule_object({"record": "a:ratio", "expr": expression})) == [
+        "note usage-is-not-quota"
+    ]
 
 
 def test_other_rules_and_jobs_can_make_a_rule_correct() -> None:
-    down, old = {"alert": "A", "expr": 'up{job="shop"} == 0'}, {"alert": "B", "expr": "kube_hpa_labels > 0"}
+    down, old = (
+        {"alert": "A", "expr": 'up{job="shop"} == 0'},
+        {"alert": "B", "expr": "kube_hpa_labels > 0"},
+    )
     assert len(codes(rule_object(down, old))) == 2
-    others = {"alert": "C", "expr": 'absent(up{job="shop"})'}, {"record": "kube_hpa_labels", "expr": "a"}
+    others = (
+        {"alert": "C", "expr": 'absent(up{job="shop"})'},
+        {"record": "kube_hpa_labels", "expr": "a"},
+    )
     assert codes(rule_object(down, old, *others)) == []
-    static = yaml.safe_dump({"scrape_configs": [{"job_name": "shop", "static_configs": [{"targets": ["a:1"]}]}]})
-    config_map = {"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "a"}, "data": {"p.yml": static}}
+    static = yaml.safe_dump(
+        {"scrape_configs": [{"job_name": "shop", "static_configs": [{"targets": ["a:1"]}]}]}
+    )
+    config_map = {
+        "apiVersion": "v1",
+        "kind": "ConfigMap",
+        "metadata": {"name": "a"},
+        "data": {"p.yml": static},
+    }
     assert codes(rule_object(down), config_map) == []
 
 
@@ -93,13 +115,17 @@ def test_group_names_and_label_types() -> None:
         "error group-name",
         "error wrong-type",
     ]
-    assert codes(yaml.safe_dump({"groups": [group]})) == []  # Prometheus itself reads any scalar as a string
+    # Prometheus itself reads any scalar as a string.
+    assert codes(yaml.safe_dump({"groups": [group]})) == []
 
 
 def test_a_rule_file_has_the_line_of_its_mistake() -> None:
     config_map = "apiVersion: v1\nkind: ConfigMap\nmetadata: {name: rules}\ndata:\n  shop.yml: |\n"
     config_map += "".join(f"    {line}\n" for line in RULE_FILE.splitlines())
-    assert [(f.path, f.line) for f in findings(RULE_FILE, config_map)] == [("0.yaml", 5), ("1.yaml", 10)]
+    assert [(f.path, f.line) for f in findings(RULE_FILE, config_map)] == [
+        ("0.yaml", 5),
+        ("1.yaml", 10),
+    ]
 
 
 def test_a_good_rule_file_counts_as_evaluated() -> None:
@@ -121,7 +147,10 @@ def test_the_rules_of_a_file_with_a_stray_backslash_are_still_checked() -> None:
     rule = {"alert": "A", "expr": "up > 1", "annotations": {"summary": "TEXT"}}
     text = yaml.safe_dump(rule_object(rule)).replace("TEXT", '"{{ \\$value }}"')
     result = lint(files.Texts([files.Text("a.yaml", text)]))
-    assert (sorted(finding.rule.id for finding in result.findings), result.exit_code) == (["LNT-001", "LNT-066"], 2)
+    assert (sorted(finding.rule.id for finding in result.findings), result.exit_code) == (
+        ["LNT-001", "LNT-066"],
+        2,
+    )
 
 
 def test_the_rule_file_of_another_ruler_is_left_alone() -> None:

@@ -14,7 +14,12 @@ from tests.platforms import linux_scripts
 
 pytestmark = linux_scripts
 
-BODY = b"\xfa\x05ctime\xc2" + (1_790_000_000).to_bytes(4, "little") + b"\xfe\x00\x00\x03key\x05value\xff" + bytes(8)
+BODY = (
+    b"\xfa\x05ctime\xc2"
+    + (1_790_000_000).to_bytes(4, "little")
+    + b"\xfe\x00\x00\x03key\x05value\xff"
+    + bytes(8)
+)
 RDB = b"REDIS0010" + BODY
 
 
@@ -27,7 +32,14 @@ def scripts(*modules):
     [
         ({"dump": RDB}, 0),
         ({"dump": b"VALKEY080" + BODY}, 0),
-        ({"dump/data/dump.rdb": RDB, "dump/data/aof/a.1.base.rdb": b"old", "dump/data/temp-7.rdb": b"RED"}, 0),
+        (
+            {
+                "dump/data/dump.rdb": RDB,
+                "dump/data/aof/a.1.base.rdb": b"old",
+                "dump/data/temp-7.rdb": b"RED",
+            },
+            0,
+        ),
         ({"dump": RDB[:-3]}, INCOMPLETE),
         ({"dump": b"NOAUTH Authentication required.\n"}, UNSUPPORTED),
         ({"dump/a.rdb": RDB, "dump/b.rdb": RDB}, UNSUPPORTED),

@@ -33,27 +33,38 @@ class Scripted(RedisSession):
 
     def __call__(self, statement):
         self.sent.append(statement.split()[0])
-        reply = next((text for key, text in self.replies.items() if statement.startswith(key)), 'ERROR,"ERR unknown"')
+        reply = next(
+            (text for key, text in self.replies.items() if statement.startswith(key)),
+            'ERROR,"ERR unknown"',
+        )
         return parse_reply(statement, reply.split("\n") if reply is not None else [])
 
 
 @pytest.mark.parametrize(
     ("line", "row"),
-    [("", ()), ("3", ("3",)), ('"save",""', ("save", "")), (r'"a,\"b\"\xff\\",7', ('a,"b"\xff\\', "7"))],
+    [
+        ("", ()),
+        ("3", ("3",)),
+        ('"save",""', ("save", "")),
+        (r'"a,\"b\"\xff\\",7', ('a,"b"\xff\\', "7")),
+    ],
 )
 def test_a_reply_is_one_row(line, row):
     assert parse_reply("GET key", [line]) == [row]
 
 
 @pytest.mark.parametrize(
-    ("command", "line"), [("INFO", "NOPERM no permission"), ("GET a", 'ERROR,"NOPERM no permission"')]
+    ("command", "line"),
+    [("INFO", "NOPERM no permission"), ("GET a", 'ERROR,"NOPERM no permission"')],
 )
 def test_an_error_reply_is_a_refusal(command, line):
     with pytest.raises(SqlRefused, match="NOPERM"):
         parse_reply(command, [line])
 
 
-@pytest.mark.parametrize("error", ["READONLY You can't write", "MOVED 0 10.0.0.1:6379", "NOREPLICAS Not enough"])
+@pytest.mark.parametrize(
+    "error", ["READONLY You can't write", "MOVED 0 10.0.0.1:6379", "NOREPLICAS Not enough"]
+)
 def test_a_refused_write_is_not_followed_by_wait(error):
     session = Scripted({"RPUSH": f'ERROR,"{error}"', "WAIT": "2"}, wait=1)
     with pytest.raises(SqlRefused):
@@ -63,7 +74,13 @@ def test_a_refused_write_is_not_followed_by_wait(error):
 
 @pytest.mark.parametrize(
     "replies",
-    [{"RPUSH": None}, {"RPUSH": "4\n5"}, {"WAIT": "0"}, {"WAIT": None}, {"WAIT": 'ERROR,"UNBLOCKED role changed"'}],
+    [
+        {"RPUSH": None},
+        {"RPUSH": "4\n5"},
+        {"WAIT": "0"},
+        {"WAIT": None},
+        {"WAIT": 'ERROR,"UNBLOCKED role changed"'},
+    ],
     ids=["no reply", "a stale reply", "no replica", "no reply to WAIT", "demoted during WAIT"],
 )
 def test_a_write_that_may_have_been_applied_is_neither_acknowledged_nor_refused(replies):
@@ -84,12 +101,16 @@ def test_records_are_read_back():
 
 @pytest.mark.parametrize(("wait", "synchronous"), [(0, False), (1, True), (2, False)])
 def test_min_replicas_to_write_does_not_make_replication_synchronous(wait, synchronous):
-    replication = Scripted({"CONFIG GET min-replicas-to-write": '"min-replicas-to-write","1"'}, wait).replication()
+    replication = Scripted(
+        {"CONFIG GET min-replicas-to-write": '"min-replicas-to-write","1"'}, wait
+    ).replication()
     assert replication.synchronous is synchronous
     assert "min-replicas-to-write 1" in replication.setting
 
 
-@pytest.mark.parametrize(("reply", "failover"), [('"hello",3', True), ('"hello",0', None), ('ERROR,"NOPERM"', None)])
+@pytest.mark.parametrize(
+    ("reply", "failover"), [('"hello",3', True), ('"hello",0', None), ('ERROR,"NOPERM"', None)]
+)
 def test_subscribed_sentinels_show_that_there_is_a_failover(reply, failover):
     assert Scripted({"PUBSUB": reply}).replication().failover is failover
 
@@ -105,7 +126,9 @@ def test_a_writable_replica_is_reported(read_only, is_reported):
 
 
 def test_a_replica_says_how_long_its_link_has_been_down():
-    session = Scripted({"INFO": f"{REPLICA}master_link_status:down\nmaster_link_down_since_seconds:40"})
+    session = Scripted(
+        {"INFO": f"{REPLICA}master_link_status:down\nmaster_link_down_since_seconds:40"}
+    )
     assert "carts-0:6379 has been down for 40 s" in session.replication_problem()
 
 
@@ -116,16 +139,26 @@ def nodes(myself):
         "c": "slave a 0 0 1 connected",
         "d": "master - 0 0 0 connected",
     }
-    return [f"{name} 10.0.0.1:6379@16379 {'myself,' * (name == myself)}{rest}" for name, rest in lines.items()]
+    return [
+        f"{name} 10.0.0.1:6379@16379 {'myself,' * (name == myself)}{rest}"
+        for name, rest in lines.items()
+    ]
 
 
 def test_a_replica_has_the_shard_of_its_primary():
-    assert [Shard.parse(nodes(name)).slots for name in "abcd"] == ["12182-12200", "0-12181", "12182-12200", ""]
+    assert [Shard.parse(nodes(name)).slots for name in "abcd"] == [
+        "12182-12200",
+        "0-12181",
+        "12182-12200",
+        "",
+    ]
 
 
 def test_a_node_without_slots_is_not_a_database():
     assert (
-        not Scripted({"INFO": "role:master\ncluster_enabled:1", "CLUSTER": "\n".join(nodes("d"))}).status().holds_data
+        not Scripted({"INFO": "role:master\ncluster_enabled:1", "CLUSTER": "\n".join(nodes("d"))})
+        .status()
+        .holds_data
     )
 
 
@@ -140,7 +173,10 @@ def test_the_timeout_is_that_of_the_right_primary():
     assert [down_after(masters, run_id) for run_id in ("r1", "r2", "r3")] == [5000, 60000, None]
 
 
-CLAIM, TEMPORARY = [{"name": "data", "persistentVolumeClaim": {}}], [{"name": "data", "emptyDir": {}}]
+CLAIM, TEMPORARY = (
+    [{"name": "data", "persistentVolumeClaim": {}}],
+    [{"name": "data", "emptyDir": {}}],
+)
 
 
 @pytest.mark.parametrize(
@@ -153,15 +189,25 @@ CLAIM, TEMPORARY = [{"name": "data", "persistentVolumeClaim": {}}], [{"name": "d
         (TEMPORARY, "", 1, True, False),
     ],
 )
-def test_only_an_unnamed_single_server_without_persistence_is_a_cache(volumes, save, members, named, is_cache):
+def test_only_an_unnamed_single_server_without_persistence_is_a_cache(
+    volumes, save, members, named, is_cache
+):
     class Database(RedisDatabase):
         def pods(self):
             return [{"metadata": {"name": "cache"}, "spec": {"volumes": volumes}}] * members
 
         def session(self, *_):
-            return Scripted({"CONFIG GET save": f'"save","{save}"', "CONFIG GET appendonly": '"appendonly","no"'})
+            return Scripted(
+                {
+                    "CONFIG GET save": f'"save","{save}"',
+                    "CONFIG GET appendonly": '"appendonly","no"',
+                }
+            )
 
-    assert bool(Database(None, DATABASE_ENGINES[0], "shop", "cache", {}, in_plan=named).exemption()) is is_cache
+    assert (
+        bool(Database(None, DATABASE_ENGINES[0], "shop", "cache", {}, in_plan=named).exemption())
+        is is_cache
+    )
 
 
 @pytest.mark.parametrize(
@@ -175,43 +221,72 @@ def test_only_an_unnamed_single_server_without_persistence_is_a_cache(volumes, s
 )
 def test_server_images_are_recognized(image, engines):
     container = {"name": "main", "image": image}
-    assert all(discovery._is_candidate(engine, container, has_claim=False) for engine in DATABASE_ENGINES)
-    assert [engine.name for engine in DATABASE_ENGINES if discovery._has_server_image(engine, container)] == engines
+    assert all(
+        discovery._is_candidate(engine, container, has_claim=False) for engine in DATABASE_ENGINES
+    )
+    assert [
+        engine.name for engine in DATABASE_ENGINES if discovery._has_server_image(engine, container)
+    ] == engines
 
 
 @pytest.mark.parametrize(
     ("command", "line", "password"),
     [
         (["redis-server", "{}/own/main.cfg"], "requirepass plain", "plain"),
-        (["sh", "-c", "sleep 1\nexec valkey-server '{}/own/main.cfg' --port 1"], 'requirepass "a \\"b"', 'a "b'),
+        (
+            ["sh", "-c", "sleep 1\nexec valkey-server '{}/own/main.cfg' --port 1"],
+            'requirepass "a \\"b"',
+            'a "b',
+        ),
         (["redis-server", "{}/own/main.cfg"], "\trequirepass 'a $b' \r", "a $b"),
         (["redis-server", "{}/own/main.cfg"], "include {}/secret", "included"),
         (["redis-server", "--requirepass", "$(MINE)"], "", "from a variable"),
         (["/start.sh"], "", "mounted"),
     ],
 )
-def test_the_password_comes_from_what_the_server_was_started_with(command, line, password, tmp_path):
-    files = {"own/main.cfg": line, "secret": "requirepass included", "volume/any.conf": "requirepass mounted"}
+def test_the_password_comes_from_what_the_server_was_started_with(
+    command, line, password, tmp_path
+):
+    files = {
+        "own/main.cfg": line,
+        "secret": "requirepass included",
+        "volume/any.conf": "requirepass mounted",
+    }
     for name, text in {**files, "redis-cli": "#!/bin/sh\necho '# Server'"}.items():
         (tmp_path / name).parent.mkdir(exist_ok=True)
         (tmp_path / name).write_text(f"{text.format(tmp_path)}\n")
     (tmp_path / "redis-cli").chmod(0o755)
-    container = {"command": [word.format(tmp_path) for word in command], "volumeMounts": [{"mountPath": "volume"}]}
+    container = {
+        "command": [word.format(tmp_path) for word in command],
+        "volumeMounts": [{"mountPath": "volume"}],
+    }
     variable, paths = password_sources(container)
-    paths = " ".join(path for path in paths.split() if not path.startswith(("/etc", "/usr")))  # this machine's own
+    # This machine's own.
+    paths = " ".join(path for path in paths.split() if not path.startswith(("/etc", "/usr")))
     script = Login().shell(f'{LOGIN}printf %s "$REDISCLI_AUTH"', variable, paths)
     environment = {"PATH": f"{tmp_path}:{os.defpath}", "MINE": "from a variable"}
     assert processes.run(script, env=environment, cwd=tmp_path, timeout=60).stdout == password
 
 
 def test_a_password_in_the_command_is_not_sent_to_the_api_server():
-    assert "hunter2" not in "".join(password_sources({"args": ["redis-server", "--requirepass", "hunter2"]}))
+    assert "hunter2" not in "".join(
+        password_sources({"args": ["redis-server", "--requirepass", "hunter2"]})
+    )
 
 
 @pytest.mark.parametrize(
     ("container", "is_sentinel"),
     [
-        ({"command": ["sh", "-c", "until redis-cli ping; do sleep 1; done\nexec redis-sentinel /tmp/s.conf"]}, True),
+        (
+            {
+                "command": [
+                    "sh",
+                    "-c",
+                    "until redis-cli ping; do sleep 1; done\nexec redis-sentinel /tmp/s.conf",
+                ]
+            },
+            True,
+        ),
         ({"command": ["/usr/bin/valkey-server"], "args": ["/etc/s.conf", "--sentinel"]}, True),
         ({"image": "example.test/redis-sentinel:7"}, True),
         ({"command": ["sh", "-c", "redis-cli -h redis-sentinel ping; exec /run.sh"]}, False),
@@ -221,13 +296,20 @@ def test_a_password_in_the_command_is_not_sent_to_the_api_server():
 )
 def test_a_sentinel_that_has_not_started_is_not_a_database(container, is_sentinel):
     is_voter = DATABASE_ENGINES[0].is_voter
-    assert (is_voter(container, None), is_voter(container, Status(primary=True))) == (is_sentinel, False)
+    assert (is_voter(container, None), is_voter(container, Status(primary=True))) == (
+        is_sentinel,
+        False,
+    )
 
 
-@pytest.mark.parametrize(("replicas", "others", "can_fail_over"), [(2, 1, True), (1, 2, False), (2, 0, False)])
+@pytest.mark.parametrize(
+    ("replicas", "others", "can_fail_over"), [(2, 1, True), (1, 2, False), (2, 0, False)]
+)
 def test_sentinels_must_have_found_the_replicas_and_each_other(replicas, others, can_fail_over):
     cluster = SimpleNamespace(resource=lambda *_: SimpleNamespace(list=lambda _: []))
     database = RedisDatabase(cluster, DATABASE_ENGINES[0], "shop", "carts", {})
     database.members = lambda: ["carts-0", "carts-1", "carts-2"]
-    database._sentinels = lambda: [("s-0", {"num-slaves": replicas, "num-other-sentinels": others, "quorum": 2})]
+    database._sentinels = lambda: [
+        ("s-0", {"num-slaves": replicas, "num-other-sentinels": others, "quorum": 2})
+    ]
     assert (not database.failover_problem()) is can_fail_over

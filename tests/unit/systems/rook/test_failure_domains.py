@@ -16,7 +16,13 @@ def pods(nodes: str, **labels: str) -> list[dict[str, Any]]:
     """A node named ``a1`` is in zone ``a``."""
     return [
         {
-            "metadata": {"labels": {"topology-location-host": node, "topology-location-zone": node[0], **labels}},
+            "metadata": {
+                "labels": {
+                    "topology-location-host": node,
+                    "topology-location-zone": node[0],
+                    **labels,
+                }
+            },
             "spec": {"nodeName": node},
         }
         for node in nodes.split()
@@ -33,17 +39,31 @@ def pods(nodes: str, **labels: str) -> list[dict[str, Any]]:
         (THREE, pods("a1 a2 b1 b2"), []),
         (THREE | {"failureDomain": "zone"}, pods("a1 a2 b1 b2"), ["too-few-failure-domains"]),
         (THREE | {"failureDomain": "zone"}, pods("a1 a2 b1 c1"), []),
-        ({"failureDomain": "zone", "replicated": {"size": 4, "replicasPerFailureDomain": 2}}, pods("a1 a2 b1 b2"), []),
+        (
+            {"failureDomain": "zone", "replicated": {"size": 4, "replicasPerFailureDomain": 2}},
+            pods("a1 a2 b1 b2"),
+            [],
+        ),
         (
             THREE | {"deviceClass": "ssd"},
             pods("a1 a2") + pods("a3", **{"device-class": "hdd"}),
             ["too-few-failure-domains"],
         ),
-        (THREE, pods("a1 a2") + pods("a2", **{"topology-location-host": "data-2"}), ["crush-hosts-share-node"]),
-        ({"erasureCoded": {"dataChunks": 2, "codingChunks": 2}}, pods("a1 a2 a3"), ["too-few-failure-domains"]),
+        (
+            THREE,
+            pods("a1 a2") + pods("a2", **{"topology-location-host": "data-2"}),
+            ["crush-hosts-share-node"],
+        ),
+        (
+            {"erasureCoded": {"dataChunks": 2, "codingChunks": 2}},
+            pods("a1 a2 a3"),
+            ["too-few-failure-domains"],
+        ),
     ],
 )
-def test_a_pool_needs_a_place_for_each_copy(pool: dict[str, Any], osds: list[dict[str, Any]], codes: list[str]) -> None:
+def test_a_pool_needs_a_place_for_each_copy(
+    pool: dict[str, Any], osds: list[dict[str, Any]], codes: list[str]
+) -> None:
     assert [problem.code for problem in pool_problems(pool, "", osds)] == codes
 
 
@@ -59,6 +79,11 @@ def test_a_pool_needs_a_place_for_each_copy(pool: dict[str, Any], osds: list[dic
     ],
 )
 def test_no_place_holds_the_quorum(monitors: str, count: int, osds: str, codes: list[str]) -> None:
-    nodes = [{"metadata": {"name": name, "labels": {ZONE: name[0]}}} for name in ("a1", "a2", "b1", "b2", "c1")]
-    problems = monitor_problems({"spec": {"mon": {"count": count}}}, pods(monitors), pods(osds), nodes)
+    nodes = [
+        {"metadata": {"name": name, "labels": {ZONE: name[0]}}}
+        for name in ("a1", "a2", "b1", "b2", "c1")
+    ]
+    problems = monitor_problems(
+        {"spec": {"mon": {"count": count}}}, pods(monitors), pods(osds), nodes
+    )
     assert [problem.code for problem in problems] == codes

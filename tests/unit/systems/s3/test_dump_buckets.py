@@ -21,7 +21,11 @@ def _credentials(monkeypatch: pytest.MonkeyPatch) -> None:
 
 
 def bucket(endpoint: str = "http://127.0.0.1:9") -> S3Dumps:
-    return S3Dumps(ApplicationPlan(namespace="shop", cronjob="backup", bucket="dumps", prefix="a/", endpoint=endpoint))
+    return S3Dumps(
+        ApplicationPlan(
+            namespace="shop", cronjob="backup", bucket="dumps", prefix="a/", endpoint=endpoint
+        )
+    )
 
 
 def test_an_endpoint_without_a_scheme_is_inconclusive() -> None:

@@ -23,10 +23,18 @@ NOW = 1_000_000_000.0
 PLAN = ObjectStorePlan(name="s", bucket="b", min_size=100)
 
 
-def stock(ages: list[float], *, size: int = 1000, skew: float = 0.0, plan: ObjectStorePlan = PLAN) -> StoredBackups:
-    items = sorted((Item(f"{age}", size, NOW - age) for age in ages), key=lambda item: item.modified)
+def stock(
+    ages: list[float], *, size: int = 1000, skew: float = 0.0, plan: ObjectStorePlan = PLAN
+) -> StoredBackups:
+    items = sorted(
+        (Item(f"{age}", size, NOW - age) for age in ages), key=lambda item: item.modified
+    )
     return StoredBackups(
-        plan, items, Interval(NOW, NOW + 1), Interval(skew, skew + 1), Care(True, True, None, said={"locked": "?"})
+        plan,
+        items,
+        Interval(NOW, NOW + 1),
+        Interval(skew, skew + 1),
+        Care(True, True, None, said={"locked": "?"}),
     )
 
 
@@ -48,7 +56,12 @@ def test_the_age_of_the_newest() -> None:
 def test_what_is_newer_than_now_is_not_young() -> None:
     """Neither by much nor by little, once the clocks' whole seconds are taken off; what may be as old as now passes."""
     now = Interval(NOW, NOW + 1)
-    for ahead, wanted in ((3600, Verdict.FAILED), (1.5, Verdict.FAILED), (0.5, Verdict.PASSED), (-5, Verdict.PASSED)):
+    for ahead, wanted in (
+        (3600, Verdict.FAILED),
+        (1.5, Verdict.FAILED),
+        (0.5, Verdict.PASSED),
+        (-5, Verdict.PASSED),
+    ):
         judge = Judge()
         check_age(judge, "x", Interval(NOW + ahead, NOW + ahead + 10), now, DAY)
         assert judge.conclude()[0] is wanted, ahead
@@ -84,7 +97,9 @@ def test_broken_dumps_do_not_become_the_usual_size() -> None:
     to it."""
     for broken in (1, 6, 7, 20, 60):
         found = stock([day * DAY for day in range(broken, broken + 23)])
-        found.items += [Item(f"stump-{day}", 400, NOW - day * DAY) for day in reversed(range(broken))]
+        found.items += [
+            Item(f"stump-{day}", 400, NOW - day * DAY) for day in reversed(range(broken))
+        ]
         assert verdict(object_store.large, found) is Verdict.FAILED, broken
     once = stock([day * DAY for day in range(30)])
     once.items[15] = Item("twice", 9000, once.items[15].modified)
@@ -95,7 +110,9 @@ def test_full_backups_that_are_kept_for_long_are_not_the_usual_size() -> None:
     """One a week for a year, and for a month a small one each day of what was added: those are usual. One of them that
     is a stump fails."""
     found = stock([day * DAY for day in range(30)])
-    found.items += [Item(f"full-{week}", 100_000, NOW - (week * 7 + 0.5) * DAY) for week in range(52)]
+    found.items += [
+        Item(f"full-{week}", 100_000, NOW - (week * 7 + 0.5) * DAY) for week in range(52)
+    ]
     found.items.sort(key=lambda item: item.modified)
     assert verdict(object_store.large, found) is Verdict.PASSED
     found.items.append(Item("stump", 400, NOW))
@@ -118,7 +135,12 @@ def test_what_the_plan_wants_of_a_bucket() -> None:
     locked = PLAN.model_copy(update={"locked": True})
     assert verdict(object_store.protected, stock([1], plan=locked)) is Verdict.INCONCLUSIVE
     # A lock that ends before the backup may go does not keep anybody from deleting it.
-    for days, wanted in ((1, Verdict.FAILED), (29, Verdict.FAILED), (30, Verdict.PASSED), (365, Verdict.PASSED)):
+    for days, wanted in (
+        (1, Verdict.FAILED),
+        (29, Verdict.FAILED),
+        (30, Verdict.PASSED),
+        (365, Verdict.PASSED),
+    ):
         held = stock([1], plan=locked)
         held.care = Care(True, True, True, days * DAY, {"locked": f"COMPLIANCE for {days} days"})
         assert verdict(object_store.protected, held) is wanted, days
@@ -156,7 +178,10 @@ def test_only_backups_are_judged(tmp_path: Path) -> None:
     plan = ObjectStorePlan(name="s", folder=tmp_path, file="*.sql.gz", min_size=100)
     now = clock.epoch()
     for days in (3, 4, 5):
-        for name, size, age in ((f"{days}.sql.gz", 1000, days * DAY), (f"{days}.sql.gz.sha256", 64, days * DAY - 60)):
+        for name, size, age in (
+            (f"{days}.sql.gz", 1000, days * DAY),
+            (f"{days}.sql.gz.sha256", 64, days * DAY - 60),
+        ):
             (tmp_path / name).write_bytes(b"x" * size)
             os.utime(tmp_path / name, (now - age, now - age))
     (tmp_path / "backup.log").write_bytes(b"x")
@@ -176,7 +201,9 @@ def test_a_folder(tmp_path: Path) -> None:
     assert Folder(tmp_path).care().encrypted is None
 
 
-def test_a_folder_of_which_a_part_cannot_be_read(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_folder_of_which_a_part_cannot_be_read(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     """The newest backup may be in it, and be empty."""
     (tmp_path / "files").mkdir()
     (tmp_path / "db.tar").write_bytes(b"x" * 1000)
@@ -186,7 +213,9 @@ def test_a_folder_of_which_a_part_cannot_be_read(tmp_path: Path, monkeypatch: py
         assert verdict(look, *found) is Verdict.INCONCLUSIVE
 
 
-def test_what_a_file_system_keeps_for_itself_is_no_part(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_what_a_file_system_keeps_for_itself_is_no_part(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     """At the root of a disk that was mounted for backups lies a folder that only root may read. Elsewhere it would be a
     user's."""
     (tmp_path / "db.tar").write_bytes(b"x")

@@ -25,7 +25,9 @@ DOES_NOT_START = [
 """An integration test shows that the real program exits with each of these command lines."""
 
 
-def workload(line: str, tag: str = "v0.41.0", replicas: int = 1, name: str = "thanos") -> dict[str, Any]:
+def workload(
+    line: str, tag: str = "v0.41.0", replicas: int = 1, name: str = "thanos"
+) -> dict[str, Any]:
     container = {"name": "thanos", "image": f"quay.io/thanos/thanos:{tag}", "args": line.split()}
     template = {"metadata": {"labels": {"app": name}}, "spec": {"containers": [container]}}
     spec = {"replicas": replicas, "selector": {"matchLabels": {"app": name}}, "template": template}
@@ -67,8 +69,14 @@ def test_the_mistake_of_a_command_line_is_named(line: str, expected: str) -> Non
 
 
 def test_a_removed_flag_depends_on_the_version() -> None:
-    found = {tag: codes(workload("query --store=a:1", tag)) for tag in ("v0.20.0", "v0.37.2", "v0.38.0")}
-    assert found == {"v0.20.0": [], "v0.37.2": ["warning removed-flag"], "v0.38.0": ["error removed-flag"]}
+    found = {
+        tag: codes(workload("query --store=a:1", tag)) for tag in ("v0.20.0", "v0.37.2", "v0.38.0")
+    }
+    assert found == {
+        "v0.20.0": [],
+        "v0.37.2": ["warning removed-flag"],
+        "v0.38.0": ["error removed-flag"],
+    }
 
 
 def test_only_one_compactor_may_run() -> None:
@@ -82,7 +90,9 @@ def test_a_static_endpoint_reaches_one_pod_of_a_service() -> None:
         workload(f"store {BUCKET}", replicas=2, name="store"),
         {"apiVersion": "v1", "kind": "Service", "metadata": metadata, "spec": spec},
     )
-    assert codes(workload("query --endpoint=stores.monitoring.svc:10901"), *others) == ["warning one-pod-of-service"]
+    assert codes(workload("query --endpoint=stores.monitoring.svc:10901"), *others) == [
+        "warning one-pod-of-service"
+    ]
     assert codes(workload("query --endpoint=dns+stores.monitoring.svc:10901"), *others) == []
 
 
@@ -98,7 +108,9 @@ def test_the_replica_label_is_that_of_prometheus() -> None:
 def test_the_errors_are_found_on_a_cluster_too() -> None:
     inventory = Inventory(workloads=[Workload(workload("query --store=a:1"))])
     inventory.objects = lambda *_: []
-    assert [(result.ok, result.code) for result in templates(inventory, [])] == [(False, "removed-flag")]
+    assert [(result.ok, result.code) for result in templates(inventory, [])] == [
+        (False, "removed-flag")
+    ]
 
 
 @pytest.mark.parametrize(
@@ -107,7 +119,12 @@ def test_the_errors_are_found_on_a_cluster_too() -> None:
         (checks.check_ruler, {"queryEndpoints": ["a:1"]}, "no-rules"),
         (
             checks.check_external_labels,
-            {"thanos": {}, "externalLabels": {"cluster": "a"}, "replicas": 2, "replicaExternalLabelName": ""},
+            {
+                "thanos": {},
+                "externalLabels": {"cluster": "a"},
+                "replicas": 2,
+                "replicaExternalLabelName": "",
+            },
             "no-replica-label",
         ),
     ],

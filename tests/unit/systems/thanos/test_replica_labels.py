@@ -36,7 +36,13 @@ spec:
     ],
 )
 def test_a_label_that_is_not_merged(source, merged_by, is_reported):
-    lines = f'{source} --label=copy="$(ME)"', f"query --endpoint=a:1 --query.replica-label={merged_by}"
-    text = "---".join(WORKLOAD.replace("NAME", ln.split()[0]).replace("ARGUMENTS", str(ln.split())) for ln in lines)
+    lines = (
+        f'{source} --label=copy="$(ME)"',
+        f"query --endpoint=a:1 --query.replica-label={merged_by}",
+    )
+    text = "---".join(
+        WORKLOAD.replace("NAME", ln.split()[0]).replace("ARGUMENTS", str(ln.split()))
+        for ln in lines
+    )
     findings = linter.lint(files.Texts([files.Text("thanos.yaml", text)])).findings
     assert ("replica-label" in [finding.code for finding in findings]) is is_reported

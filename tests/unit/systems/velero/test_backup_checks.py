@@ -62,7 +62,9 @@ def test_a_date_in_a_merge_patch_is_a_text(tmp_path: Path) -> None:
         "  mergePatches: [{patchData: 'metadata: {annotations: {since: 2026-01-01}}'}]\n",
         tmp_path,
     )
-    assert found.applied(CLAIM, "persistentvolumeclaims")["metadata"]["annotations"] == {"since": "2026-01-01"}
+    assert found.applied(CLAIM, "persistentvolumeclaims")["metadata"]["annotations"] == {
+        "since": "2026-01-01"
+    }
 
 
 @pytest.mark.parametrize(
@@ -88,7 +90,15 @@ def test_which_objects_a_modifier_is_for(conditions: str, fits: bool, tmp_path: 
 
 @pytest.mark.parametrize(
     ("text", "value"),
-    [("true", True), ("12", 12), ("1.5", 1.5), ("null", None), ('"12"', "12"), ('{"a": [1]}', {"a": [1]}), ("x", "x")],
+    [
+        ("true", True),
+        ("12", 12),
+        ("1.5", 1.5),
+        ("null", None),
+        ('"12"', "12"),
+        ('{"a": [1]}', {"a": [1]}),
+        ("x", "x"),
+    ],
 )
 def test_values_of_patches_are_read_as_velero_reads_them(text: str, value: Any) -> None:
     """A number, a boolean or JSON unless it stands in quotes."""
@@ -123,14 +133,22 @@ def test_containers_that_velero_puts_into_pods_do_not_count() -> None:
     marks = {"init.hook.restore.velero.io/container-name": "seed"}
     names = ["restore-wait", "seed", "velero-restore-init-deadfeed", "own"]
     spec = {"initContainers": [{"name": name} for name in names]}
-    one: dict[str, Any] = {"kind": "Pod", "metadata": {"name": "p", "annotations": marks}, "spec": spec}
+    one: dict[str, Any] = {
+        "kind": "Pod",
+        "metadata": {"name": "p", "annotations": marks},
+        "spec": spec,
+    }
     assert expected.without_velero_containers(one)["spec"] == {"initContainers": [{"name": "own"}]}
     assert one["spec"]["initContainers"][0]["name"] == "restore-wait"
 
 
 def pod(**annotations: str) -> dict[str, Any]:
     marks = {f"{name}.hook.backup.velero.io/command": value for name, value in annotations.items()}
-    return {"apiVersion": "v1", "kind": "Pod", "metadata": {"name": "p", "namespace": "n", "annotations": marks}}
+    return {
+        "apiVersion": "v1",
+        "kind": "Pod",
+        "metadata": {"name": "p", "namespace": "n", "annotations": marks},
+    }
 
 
 def flush(*, twice: bool = False, **rule: Any) -> dict[str, Any]:
@@ -149,7 +167,10 @@ def flush(*, twice: bool = False, **rule: Any) -> dict[str, Any]:
         (stored(hooks={"hooksAttempted": 1, "hooksFailed": 1}), Verdict.FAILED),
         (stored(pod(), spec=flush(), hooks={"hooksAttempted": 2}), Verdict.PASSED),
         (stored(pod(), spec=flush()), Verdict.FAILED),
-        (stored(pod(), spec=flush(includedNamespaces=["m"]), hooks={"hooksAttempted": 2}), Verdict.FAILED),
+        (
+            stored(pod(), spec=flush(includedNamespaces=["m"]), hooks={"hooksAttempted": 2}),
+            Verdict.FAILED,
+        ),
         (stored(pod(), spec=flush(labelSelector={"matchLabels": {"a": "b"}})), Verdict.FAILED),
         (stored(pod(pre="a"), spec=flush(), hooks={"hooksAttempted": 2}), Verdict.PASSED),
         (stored(pod(), spec=flush(twice=True), hooks={"hooksAttempted": 2}), Verdict.INCONCLUSIVE),
@@ -202,7 +223,9 @@ def keep(  # noqa: PLR0913, RUF100
 
 def planned(folder: Path, namespaces: list[str], backup: str = "") -> plan.VeleroPlan:
     store = {"name": "s", "folder": folder / "store"}
-    return plan.VeleroPlan.model_validate({"store": store, "namespaces": namespaces, "backup": backup})
+    return plan.VeleroPlan.model_validate(
+        {"store": store, "namespaces": namespaces, "backup": backup}
+    )
 
 
 def test_the_newest_backup_of_the_namespaces_is_read(tmp_path: Path) -> None:
@@ -243,7 +266,12 @@ def test_the_backups_of_another_cluster_are_not_read(tmp_path: Path) -> None:
     for number, prefix in enumerate(["", "prod", "prod-dr", "prod/west"]):
         keep(tmp_path, f"shop-{number}", ["shop"], number, prefix=prefix)
     given = planned(tmp_path, ["shop"])
-    for prefix, name in {"": "shop-0", "prod": "shop-1", "/prod/": "shop-1", "prod/west": "shop-3"}.items():
+    for prefix, name in {
+        "": "shop-0",
+        "prod": "shop-1",
+        "/prod/": "shop-1",
+        "prod/west": "shop-3",
+    }.items():
         store = given.store.model_copy(update={"prefix": prefix})
         assert read(given.model_copy(update={"store": store}), tmp_path).name == name
         with pytest.raises(Inconclusive, match="holds no backup shop-2 in "):
@@ -288,13 +316,19 @@ def test_a_cut_archive_is_no_backup(tmp_path: Path) -> None:
 def test_what_may_have_got_its_labels_since_is_not_passed(monkeypatch: pytest.MonkeyPatch) -> None:
     """An object that the backup lacks, and that was edited after it: perhaps it had its labels long before."""
     config = {"apiVersion": "v1", "kind": "ConfigMap"}
-    meta = {"namespace": "shop", "labels": {"tier": "gold"}, "creationTimestamp": stamp(NOW - 9 * DAY)}
+    meta = {
+        "namespace": "shop",
+        "labels": {"tier": "gold"},
+        "creationTimestamp": stamp(NOW - 9 * DAY),
+    }
     old, edited = ({**config, "metadata": {**meta, "name": name}} for name in ("old", "edited"))
     edited["metadata"] = {**edited["metadata"], "managedFields": [{"time": stamp(NOW - 60)}]}
     backup = made()
     backup.held = {Key.of(old): old}
     judge, cluster = Judge(), cast(Any, None)
-    monkeypatch.setattr(velero.backups, "inventory", lambda _: ({Key.of(one): one for one in (old, edited)}, {}))
+    monkeypatch.setattr(
+        velero.backups, "inventory", lambda _: ({Key.of(one): one for one in (old, edited)}, {})
+    )
     velero.complete(judge, cluster, backup, wanted(labels={"tier": "gold"}))
     assert judge.conclude()[0] is Verdict.INCONCLUSIVE, judge.findings
 
@@ -309,7 +343,10 @@ NOW = 1_000_000_000.0
 def location(name: str = "default", phase: str = "Available", ahead: float = 0) -> dict[str, Any]:
     """A storage location of which Velero took a note half a minute ago, by a clock that is so many seconds ahead."""
     return {
-        "metadata": {"name": name, "managedFields": [{"time": stamp(NOW - 30), "fieldsV1": {"f:status": {}}}]},
+        "metadata": {
+            "name": name,
+            "managedFields": [{"time": stamp(NOW - 30), "fieldsV1": {"f:status": {}}}],
+        },
         "status": {"phase": phase, "lastValidationTime": stamp(NOW - 30 + ahead)},
     }
 
@@ -318,7 +355,10 @@ def made(age: float = 3600, ahead: float = 0, **spec: Any) -> Stored:
     """A good backup."""
     backup = stored(spec=spec)
     times = {"startTimestamp": -age, "completionTimestamp": 9 - age, "expiration": 30 * DAY}
-    backup.about["status"] |= {"phase": "Completed", **{key: stamp(NOW + ahead + at) for key, at in times.items()}}
+    backup.about["status"] |= {
+        "phase": "Completed",
+        **{key: stamp(NOW + ahead + at) for key, at in times.items()},
+    }
     return backup
 
 
@@ -343,11 +383,23 @@ def test_ages_count_on_the_clock_of_velero(
     if ahead is None:
         del place["metadata"]["managedFields"]
     schedule = {"metadata": {"name": "s"}, "spec": {}, "status": {"phase": "Enabled"}}
-    known = {"metadata": {"labels": {velero.SCHEDULE: "s"}}, "spec": {"ttl": "720h"}, "status": backup.status}
-    there = {"BackupStorageLocation": [place], "Schedule": [schedule], "Backup": [known], "Namespace": []}
+    known = {
+        "metadata": {"labels": {velero.SCHEDULE: "s"}},
+        "spec": {"ttl": "720h"},
+        "status": backup.status,
+    }
+    there = {
+        "BackupStorageLocation": [place],
+        "Schedule": [schedule],
+        "Backup": [known],
+        "Namespace": [],
+    }
     monkeypatch.setattr(velero.control_plane, "clock", lambda _: Interval(NOW, NOW + 1))
     cluster: Any = SimpleNamespace(
-        kinds=[], resource=lambda _, kind: SimpleNamespace(list=lambda *_: there[kind], find=lambda *_: known)
+        kinds=[],
+        resource=lambda _, kind: SimpleNamespace(
+            list=lambda *_: there[kind], find=lambda *_: known
+        ),
     )
     for look in (
         lambda j: velero.sound(j, cluster, backup, wanted()),
@@ -373,15 +425,24 @@ def test_a_schedule_needs_backups_of_its_own_with_the_namespace(
     """One from before the schedule was for the namespace holds nothing of it. That of another cluster is known here by
     a location that is read alone, and its schedule may have the same name. A label leaves the whole namespace out."""
     schedule = {"metadata": {"name": "s"}, "spec": {}, "status": {"phase": "Enabled"}}
-    backup = {"metadata": {"labels": {velero.SCHEDULE: "s"}}, "spec": {"ttl": "720h", **spec}, "status": made().status}
+    backup = {
+        "metadata": {"labels": {velero.SCHEDULE: "s"}},
+        "spec": {"ttl": "720h", **spec},
+        "status": made().status,
+    }
     there = {
-        "BackupStorageLocation": [location(), location("prod") | {"spec": {"accessMode": "ReadOnly"}}],
+        "BackupStorageLocation": [
+            location(),
+            location("prod") | {"spec": {"accessMode": "ReadOnly"}},
+        ],
         "Schedule": [schedule],
         "Backup": [backup],
         "Namespace": [{"metadata": {"name": "shop", "labels": labels}}],
     }
     monkeypatch.setattr(velero.control_plane, "clock", lambda _: Interval(NOW, NOW + 1))
-    cluster: Any = SimpleNamespace(kinds=[], resource=lambda _, kind: SimpleNamespace(list=lambda *_: there[kind]))
+    cluster: Any = SimpleNamespace(
+        kinds=[], resource=lambda _, kind: SimpleNamespace(list=lambda *_: there[kind])
+    )
     judge = Judge()
     velero.scheduled(judge, cluster, wanted())
     assert detection.failures(judge) == ([("namespace shop", code)] if code else [])
@@ -405,7 +466,9 @@ def test_the_location_of_the_backup_counts(
     found = known and {"spec": {"storageLocation": known}}
     monkeypatch.setattr(velero.control_plane, "clock", lambda _: Interval(NOW, NOW + 1))
     for others in ([], [location("retired", "Unavailable")]):
-        there = SimpleNamespace(list=lambda _, others=others: [location(), *others], find=lambda *_: found)
+        there = SimpleNamespace(
+            list=lambda _, others=others: [location(), *others], find=lambda *_: found
+        )
         cluster: Any = SimpleNamespace(resource=lambda *_, there=there: there)
         judge = Judge()
         velero.sound(judge, cluster, made(storageLocation=kept), wanted())
@@ -416,7 +479,10 @@ def test_the_location_of_the_backup_counts(
     ("status", "verdict"),
     [
         ({"phase": "Available", "lastValidationTime": "1970-01-02T00:00:00Z"}, Verdict.PASSED),
-        ({"phase": "Available", "lastValidationTime": "1970-01-01T08:00:00Z"}, Verdict.INCONCLUSIVE),
+        (
+            {"phase": "Available", "lastValidationTime": "1970-01-01T08:00:00Z"},
+            Verdict.INCONCLUSIVE,
+        ),
         ({"phase": "Available"}, Verdict.INCONCLUSIVE),
         ({"phase": "Unavailable", "lastValidationTime": "1970-01-01T08:00:00Z"}, Verdict.FAILED),
         ({}, Verdict.FAILED),
@@ -425,16 +491,24 @@ def test_the_location_of_the_backup_counts(
 def test_an_old_answer_about_a_location_is_none(status: dict[str, str], verdict: Verdict) -> None:
     """Where Velero does not run any more its last words stay, whatever has become of the bucket."""
     judge = Judge()
-    velero.available(judge, {"metadata": {"name": "default"}, "status": status}, Interval(86460, 86461))
+    velero.available(
+        judge, {"metadata": {"name": "default"}, "status": status}, Interval(86460, 86461)
+    )
     assert judge.conclude()[0] is verdict
 
 
 def test_plugins_are_ended_after_their_server(tmp_path: Path) -> None:
     """A server that was killed leaves them, and the journal does not have their numbers."""
-    plugin = processes.start(["sh", "-c", "sleep 60; :", tmp_path / "plugins" / server.PLUGIN], die_with_parent=True)
+    plugin = processes.start(
+        ["sh", "-c", "sleep 60; :", tmp_path / "plugins" / server.PLUGIN], die_with_parent=True
+    )
     try:
         # The command line is empty until the kernel completes the exec, which can be after `start` returns.
-        eventually(lambda: processes.processes_by_path(tmp_path, programs=server.KIN), what="the plugin", timeout=30)
+        eventually(
+            lambda: processes.processes_by_path(tmp_path, programs=server.KIN),
+            what="the plugin",
+            timeout=30,
+        )
         recover._end_process({"place": str(tmp_path), "kin": server.KIN, "pid": None})
         assert plugin.wait(5) is not None
     finally:
@@ -457,8 +531,13 @@ def test_a_hook_that_velero_does_not_tell_of_is_not_passed(
 ) -> None:
     """Two restored pods declare a command: that none failed says nothing of one that was not tried."""
     pod = {"metadata": {"name": "cellar", "annotations": {hooks.AFTER: '["true"]'}}}
-    cluster: Any = SimpleNamespace(capabilities=SimpleNamespace(known={"nodes:real"} if real else set()))
-    judge, said = Judge(), {"hookStatus": dict(zip(("hooksAttempted", "hooksFailed"), counts, strict=True))}
+    cluster: Any = SimpleNamespace(
+        capabilities=SimpleNamespace(known={"nodes:real"} if real else set())
+    )
+    judge, said = (
+        Judge(),
+        {"hookStatus": dict(zip(("hooksAttempted", "hooksFailed"), counts, strict=True))},
+    )
     hooks.judge_restore_hooks(judge, cluster, [pod, pod], said)
     assert [str(finding.verdict) for finding in judge.findings] == verdicts
 
@@ -467,12 +546,15 @@ def test_the_first_end_of_a_restore_counts(monkeypatch: pytest.MonkeyPatch) -> N
     """Velero may end a restore twice, and then tells of no hook any more."""
     caught = [("Finalizing", 1), ("PartiallyFailed", 1), ("Completed", 0)]
     events = [
-        Event("MODIFIED", {"status": {"phase": phase, "hookStatus": {"hooksFailed": count}}}) for phase, count in caught
+        Event("MODIFIED", {"status": {"phase": phase, "hookStatus": {"hooksFailed": count}}})
+        for phase, count in caught
     ]
     monkeypatch.setattr(velero_restore, "watch", lambda *_, **__: iter(events))
     made = {"metadata": {"name": "r", "namespace": "velero", "resourceVersion": "1"}}
     restores: Any = None
     assert velero_restore._await_completion(restores, made, 5)["hookStatus"] == {"hooksFailed": 1}
     monkeypatch.setattr(velero_restore, "watch", lambda *_, **__: iter(events[:1]))
-    with pytest.raises(WaitTimeout, match=r"Velero has finished the restore: timed out .* last seen: Finalizing"):
+    with pytest.raises(
+        WaitTimeout, match=r"Velero has finished the restore: timed out .* last seen: Finalizing"
+    ):
         velero_restore._await_completion(restores, made, 5)

@@ -32,10 +32,18 @@ def ago(hours: float) -> str:
     return f"{clock.wall() - timedelta(hours=hours):%Y-%m-%dT%H:%M:%SZ}"
 
 
-def obj(kind: str, name: str, hours: float = 999, status: Object | None = None, **spec: Any) -> Object:
+def obj(
+    kind: str, name: str, hours: float = 999, status: Object | None = None, **spec: Any
+) -> Object:
     meta = {"name": name, "namespace": "shop", "creationTimestamp": ago(hours)}
     api_version = "postgresql.cnpg.io/v1" if kind == "ScheduledBackup" else "v1"
-    return {"apiVersion": api_version, "kind": kind, "metadata": meta, "spec": spec, "status": status or {}}
+    return {
+        "apiVersion": api_version,
+        "kind": kind,
+        "metadata": meta,
+        "spec": spec,
+        "status": status or {},
+    }
 
 
 @pytest.mark.parametrize(
@@ -63,25 +71,52 @@ def database(*conditions: Object, **status: Any) -> Object:
 
 
 def schedule(hours: float = 999, **spec: Any) -> Object:
-    return obj("ScheduledBackup", "daily", hours, **{"schedule": "0 0 2 * * *", "method": "plugin", **spec})
+    return obj(
+        "ScheduledBackup", "daily", hours, **{"schedule": "0 0 2 * * *", "method": "plugin", **spec}
+    )
 
 
 def backup(hours: float, phase: str = "completed") -> Object:
     return obj("Backup", "b", hours, {"phase": phase}, method="plugin")
 
 
-RUNNING = {"type": LAST_BACKUP, "status": "False", "reason": CNPG["backup_started"], "lastTransitionTime": ago(0)}
+RUNNING = {
+    "type": LAST_BACKUP,
+    "status": "False",
+    "reason": CNPG["backup_started"],
+    "lastTransitionTime": ago(0),
+}
 
 
 @pytest.mark.parametrize(
     ("cluster", "schedules", "backups", "expected"),
     [
-        (database(lastSuccessfulBackup=ago(900)), [schedule()], [backup(30, "failed"), backup(5)], ["passed"]),
+        (
+            database(lastSuccessfulBackup=ago(900)),
+            [schedule()],
+            [backup(30, "failed"), backup(5)],
+            ["passed"],
+        ),
         (database(RUNNING), [schedule()], [backup(24), backup(0, "started")], ["passed"]),
-        (database({"type": ARCHIVING, "status": "False"}), [schedule()], [backup(5)], ["wal-archiving-fails"]),
-        (database({"type": LAST_BACKUP, "status": "False"}), [schedule()], [backup(5)], ["last-backup-failed"]),
+        (
+            database({"type": ARCHIVING, "status": "False"}),
+            [schedule()],
+            [backup(5)],
+            ["wal-archiving-fails"],
+        ),
+        (
+            database({"type": LAST_BACKUP, "status": "False"}),
+            [schedule()],
+            [backup(5)],
+            ["last-backup-failed"],
+        ),
         (database(), [schedule()], [backup(25), backup(1, "failed")], ["last-backup-failed"]),
-        (database(RUNNING), [schedule()], [backup(99), backup(75, "started")], ["backup-overdue:daily"]),
+        (
+            database(RUNNING),
+            [schedule()],
+            [backup(99), backup(75, "started")],
+            ["backup-overdue:daily"],
+        ),
         (database(), [schedule()], [], ["backup-overdue:daily"]),
         (database(), [schedule(1)], [], ["inconclusive"]),
         (database(), [schedule(schedule="0 2 * * *")], [backup(5)], ["backup-overdue:daily"]),
@@ -92,11 +127,15 @@ RUNNING = {"type": LAST_BACKUP, "status": "False", "reason": CNPG["backup_starte
         (obj("Cluster", "db"), [], [], ["skipped"]),
     ],
 )
-def test_cloudnativepg(cluster: Object, schedules: list[Object], backups: list[Object], expected: list[str]) -> None:
+def test_cloudnativepg(
+    cluster: Object, schedules: list[Object], backups: list[Object], expected: list[str]
+) -> None:
     """A plugin leaves the times in the Cluster's status stale, and a running backup sets its condition to False."""
     results = cnpg_backups.results(cluster, schedules, backups)
     words = {True: "passed", None: "skipped"}
-    assert [r.code if r.ok is False else "inconclusive" if r.open else words[r.ok] for r in results] == expected
+    assert [
+        r.code if r.ok is False else "inconclusive" if r.open else words[r.ok] for r in results
+    ] == expected
 
 
 @pytest.mark.parametrize(
@@ -111,18 +150,40 @@ def test_cloudnativepg(cluster: Object, schedules: list[Object], backups: list[O
         ("system-backup", 40, 999, True, []),
     ],
 )
-def test_longhorn(task: str, last: int | None, created: int, available: bool, expected: list[str]) -> None:
+def test_longhorn(
+    task: str, last: int | None, created: int, available: bool, expected: list[str]
+) -> None:
     """A daily job must have produced a backup, unless the volume is new or the job does not create one on each run."""
     objects = {
-        "RecurringJob": [obj("RecurringJob", "daily", task=task, cron="0 2 * * *", groups=["default"])],
-        "Volume": [obj("Volume", "data", created, {"state": "attached", "lastBackupAt": ago(last) if last else ""})],
+        "RecurringJob": [
+            obj("RecurringJob", "daily", task=task, cron="0 2 * * *", groups=["default"])
+        ],
+        "Volume": [
+            obj(
+                "Volume",
+                "data",
+                created,
+                {"state": "attached", "lastBackupAt": ago(last) if last else ""},
+            )
+        ],
         "Backup": [],
-        "BackupTarget": [obj("BackupTarget", "default", status={"available": available}, backupTargetURL="s3://b@r/")],
+        "BackupTarget": [
+            obj(
+                "BackupTarget",
+                "default",
+                status={"available": available},
+                backupTargetURL="s3://b@r/",
+            )
+        ],
     }
-    cluster: Any = SimpleNamespace(resource=lambda _, kind: SimpleNamespace(list=lambda: objects[kind]))
+    cluster: Any = SimpleNamespace(
+        resource=lambda _, kind: SimpleNamespace(list=lambda: objects[kind])
+    )
     judge = Judge()
     longhorn_jobs.judge_volumes(judge, cluster)
-    assert [finding.code for finding in judge.findings if finding.verdict is not Verdict.PASSED] == expected
+    assert [
+        finding.code for finding in judge.findings if finding.verdict is not Verdict.PASSED
+    ] == expected
 
 
 def test_a_velero_backup_without_volume_info_is_inconclusive(tmp_path: Path) -> None:
@@ -131,7 +192,9 @@ def test_a_velero_backup_without_volume_info_is_inconclusive(tmp_path: Path) -> 
     folder.mkdir(parents=True)
     tarfile.open(folder / "b.tar.gz", "w:gz").close()
     (folder / "velero-backup.json").write_text(json.dumps({"status": {"phase": "Completed"}}))
-    plan = VeleroPlan.model_validate({"store": {"name": "s", "folder": tmp_path}, "namespaces": ["shop"]})
+    plan = VeleroPlan.model_validate(
+        {"store": {"name": "s", "folder": tmp_path}, "namespaces": ["shop"]}
+    )
     assert not archive.read(plan, tmp_path).has_volume_info
     claim = {"apiVersion": "v1", **obj("PersistentVolumeClaim", "data", volumeName="disk")}
     for has_file, verdict in ((False, Verdict.INCONCLUSIVE), (True, Verdict.FAILED)):

@@ -21,7 +21,15 @@ KINDS = [
     Kind("", "v1", "Secret", "secrets", True, frozenset()),
     Kind("", "v1", "Event", "events", True, frozenset(), short=frozenset({"ev"})),
     Kind("", "v1", "Pod", "pods", True, frozenset()),
-    Kind("", "v1", "PersistentVolumeClaim", "persistentvolumeclaims", True, frozenset(), short=frozenset({"pvc"})),
+    Kind(
+        "",
+        "v1",
+        "PersistentVolumeClaim",
+        "persistentvolumeclaims",
+        True,
+        frozenset(),
+        short=frozenset({"pvc"}),
+    ),
     Kind("batch", "v1", "Job", "jobs", True, frozenset()),
     Kind("apps", "v1", "Deployment", "deployments", True, frozenset(), short=frozenset({"deploy"})),
     Kind("apps", "v1", "ReplicaSet", "replicasets", True, frozenset(), short=frozenset({"rs"})),
@@ -31,7 +39,11 @@ GOLD = {"matchLabels": {"tier": "gold"}}
 
 def there(kind: str, **meta: Any) -> dict[str, Any]:
     version = {one.kind: one.api_version for one in KINDS}[kind]
-    return {"apiVersion": version, "kind": kind, "metadata": {"name": "o", "namespace": "shop", **meta}}
+    return {
+        "apiVersion": version,
+        "kind": kind,
+        "metadata": {"name": "o", "namespace": "shop", **meta},
+    }
 
 
 OBJECTS = [
@@ -57,15 +69,23 @@ def under(policy: str, **template: Any) -> dict[str, Any]:
 def said(monkeypatch: pytest.MonkeyPatch) -> Any:
     """By subject: the cause code and the omitted objects of a failed finding, or the text of any other."""
 
-    def ask(template: dict[str, Any], objects: list[Any], unlisted: dict[str, str], **given: Any) -> dict[str, str]:
-        schedule = {"metadata": {"name": "s"}, "spec": {"template": template}, "status": {"phase": "Enabled"}}
+    def ask(
+        template: dict[str, Any], objects: list[Any], unlisted: dict[str, str], **given: Any
+    ) -> dict[str, str]:
+        schedule = {
+            "metadata": {"name": "s"},
+            "spec": {"template": template},
+            "status": {"phase": "Enabled"},
+        }
         found = {"Schedule": [schedule], "Backup": [], "BackupStorageLocation": [], "Namespace": []}
 
         def resource(_: str, kind: str) -> Any:
             return SimpleNamespace(list=lambda *_: found[kind], find=lambda name, _: config(name))
 
         cluster: Any = SimpleNamespace(kinds=KINDS, resource=resource)
-        monkeypatch.setattr(velero.backups, "inventory", lambda _: ({Key.of(o): o for o in objects}, unlisted))
+        monkeypatch.setattr(
+            velero.backups, "inventory", lambda _: ({Key.of(o): o for o in objects}, unlisted)
+        )
         judge = Judge()
         velero.scheduled(judge, cluster, wanted(**given))
         failed = [finding for finding in judge.findings if finding.verdict == "failed"]
@@ -81,7 +101,14 @@ def said(monkeypatch: pytest.MonkeyPatch) -> Any:
         ({}, {}, ""),
         ({"includedResources": ["secrets"]}, {}, "Deployment shop/o"),
         ({"includedNamespaceScopedResources": ["secret", "deploy"]}, {}, ""),
-        ({"includedNamespaceScopedResources": ["*"], "includedClusterScopedResources": ["nodes"]}, {}, ""),
+        (
+            {
+                "includedNamespaceScopedResources": ["*"],
+                "includedClusterScopedResources": ["nodes"],
+            },
+            {},
+            "",
+        ),
         ({"excludedResources": ["ev", "rs", "nodes"]}, {}, ""),
         ({"excludedResources": ["deployments.apps"]}, {}, "Deployment shop/o"),
         ({"excludedNamespaceScopedResources": ["deploy"]}, {"excluded": ["Deployment"]}, ""),
@@ -91,7 +118,9 @@ def said(monkeypatch: pytest.MonkeyPatch) -> Any:
         ({"labelSelector": {}}, {}, ""),
     ],
 )
-def test_a_schedule_of_a_part_is_none(said: Any, template: dict[str, Any], given: Any, left_out: str) -> None:
+def test_a_schedule_of_a_part_is_none(
+    said: Any, template: dict[str, Any], given: Any, left_out: str
+) -> None:
     """By the objects that are there: what is never restored may be left out, and what the plan does not want."""
     seen = said(template, OBJECTS, {}, **given)["namespace shop: schedule"]
     assert seen == (f"no-schedule {left_out}" if left_out else "s")
@@ -100,7 +129,10 @@ def test_a_schedule_of_a_part_is_none(said: Any, template: dict[str, Any], given
 def test_a_job_that_has_ended_may_be_left_out(said: Any) -> None:
     """Velero does not restore it; one that is at work is missed."""
     job, subject = there("Job"), "namespace shop: schedule"
-    assert said({"excludedResources": ["jobs"]}, [*OBJECTS, job], {})[subject] == "no-schedule Job shop/o"
+    assert (
+        said({"excludedResources": ["jobs"]}, [*OBJECTS, job], {})[subject]
+        == "no-schedule Job shop/o"
+    )
     job["status"] = {"completionTime": "2026-12-17T02:00:00Z"}
     assert said({"excludedResources": ["jobs"]}, [*OBJECTS, job], {})[subject] == "s"
 
@@ -117,14 +149,23 @@ def test_a_job_that_has_ended_may_be_left_out(said: Any) -> None:
         ({"excludedResources": ["pods"]}, {}, False),
     ],
 )
-def test_a_pod_brings_its_claims(said: Any, template: dict[str, Any], pod: dict[str, Any], taken: bool) -> None:
+def test_a_pod_brings_its_claims(
+    said: Any, template: dict[str, Any], pod: dict[str, Any], taken: bool
+) -> None:
     """Velero takes the claims of a pod that it takes, whatever labels they have: those of a StatefulSet have none."""
     owner = [{"kind": "StatefulSet", "name": "o", "controller": True}]
     user = there("Pod", labels=pod.get("labels", {"tier": "gold"}), ownerReferences=owner)
-    user["spec"] = {"volumes": [{"persistentVolumeClaim": {"claimName": pod.get("claim", "o")}}, {"emptyDir": {}}]}
+    user["spec"] = {
+        "volumes": [
+            {"persistentVolumeClaim": {"claimName": pod.get("claim", "o")}},
+            {"emptyDir": {}},
+        ]
+    }
     user["status"] = {"phase": pod.get("phase", "Running")}
     seen = said({"labelSelector": GOLD, **template}, [user, there("PersistentVolumeClaim")], {})
-    assert seen["namespace shop: schedule"] == ("s" if taken else "no-schedule PersistentVolumeClaim shop/o")
+    assert seen["namespace shop: schedule"] == (
+        "s" if taken else "no-schedule PersistentVolumeClaim shop/o"
+    )
 
 
 def test_the_claims_of_unreadable_pods_are_unknown(said: Any) -> None:
@@ -139,7 +180,9 @@ def test_what_a_schedule_leaves_out_may_be_unknown(said: Any) -> None:
     template, denied = {"excludedResources": ["secrets"]}, "forbidden"
     assert "positive control" in said(template, [], {})
     assert "kind Secret." in said(template, OBJECTS[:1], {"Secret.": denied})
-    assert "kind *.example.com" in said({"excludedResources": ["deeds"]}, OBJECTS, {"*.example.com": denied})
+    assert "kind *.example.com" in said(
+        {"excludedResources": ["deeds"]}, OBJECTS, {"*.example.com": denied}
+    )
     assert "kind *.example.com" not in said(template, OBJECTS[:1], {"*.example.com": denied})
     assert [*said(template, OBJECTS[:1], {"Deployment.apps": denied})] == [
         "namespace shop: schedule",
@@ -169,7 +212,11 @@ NAMES = "includeExcludePolicy: "
     [
         (f"{NAMES}{{excludedNamespaceScopedResources: [secret]}}", {}, "Secret shop/o"),
         (f"{NAMES}{{includedNamespaceScopedResources: [secrets]}}", {}, "Deployment shop/o"),
-        (f"{NAMES}{{excludedNamespaceScopedResources: [ev], excludedClusterScopedResources: [nodes]}}", {}, ""),
+        (
+            f"{NAMES}{{excludedNamespaceScopedResources: [ev], excludedClusterScopedResources: [nodes]}}",
+            {},
+            "",
+        ),
         (
             f"{NAMES}{{excludedNamespaceScopedResources: [secret]}}",
             {"includedNamespaceScopedResources": ["secrets", "deploy"]},
@@ -182,7 +229,9 @@ NAMES = "includeExcludePolicy: "
         ),
     ],
 )
-def test_a_resource_policy_leaves_kinds_out(said: Any, policy: str, template: dict[str, Any], left_out: str) -> None:
+def test_a_resource_policy_leaves_kinds_out(
+    said: Any, policy: str, template: dict[str, Any], left_out: str
+) -> None:
     """As the template may, whose own words count first."""
     seen = said(under(policy, **template), OBJECTS, {})["namespace shop: schedule"]
     assert seen == (f"no-schedule {left_out}" if left_out else "s")
@@ -215,12 +264,16 @@ def test_a_resource_policy_leaves_kinds_out(said: Any, policy: str, template: di
         ("{pvcAccessModes: [ReadWriteOnce, ReadWriteMany]}", False),
     ],
 )
-def test_a_resource_policy_leaves_the_data_of_a_volume_out(said: Any, conditions: str, fits: bool) -> None:
+def test_a_resource_policy_leaves_the_data_of_a_volume_out(
+    said: Any, conditions: str, fits: bool
+) -> None:
     """The claim is in the backup and comes back empty. Of several rules the first that fits counts."""
     rule = f"- conditions: {conditions}\n  action: {{type: %s}}\n"
     subject, lost = "namespace shop: schedule", "no-schedule PersistentVolumeClaim shop/o"
     objects = [MOUNTED, DISK]
-    assert said(under(f"volumePolicies:\n{rule % 'skip'}"), objects, {})[subject] == (lost if fits else "s")
+    assert said(under(f"volumePolicies:\n{rule % 'skip'}"), objects, {})[subject] == (
+        lost if fits else "s"
+    )
     last = "- action: {type: skip}\n"
     seen = said(under(f"volumePolicies:\n{rule % 'snapshot'}{last}"), objects, {})[subject]
     assert seen == ("s" if fits else lost)
@@ -232,14 +285,29 @@ def test_a_resource_policy_leaves_the_data_of_a_volume_out(said: Any, conditions
         ({"resourcePolicy": {"name": "forbidden"}}, "403"),
         ({"resourcePolicy": {"name": "version: v2"}}, "version"),
         (under("volumePolicies: [{conditions: {moon: full}, action: {type: snapshot}}]"), "moon"),
-        (under("volumePolicies: [{conditions: {capacity: 8Gi}, action: {type: snapshot}}]"), "capacity"),
-        (under("volumePolicies: [{conditions: {capacity: '0,8 apples'}, action: {type: snapshot}}]"), "8 apples"),
+        (
+            under("volumePolicies: [{conditions: {capacity: 8Gi}, action: {type: snapshot}}]"),
+            "capacity",
+        ),
+        (
+            under(
+                "volumePolicies: [{conditions: {capacity: '0,8 apples'}, action: {type: snapshot}}]"
+            ),
+            "8 apples",
+        ),
         (under("volumePolicies: [{action: {type: forget}}]"), "action"),
-        (under("namespacedFilterPolicies: [{namespaces: [shop], resourceFilters: [{kinds: [pods]}]}]"), "namespacedF"),
+        (
+            under(
+                "namespacedFilterPolicies: [{namespaces: [shop], resourceFilters: [{kinds: [pods]}]}]"
+            ),
+            "namespacedF",
+        ),
         (under("- no: mapping"), "not YAML"),
     ],
 )
-def test_an_unreadable_resource_policy_leaves_it_open(said: Any, template: Any, message: str) -> None:
+def test_an_unreadable_resource_policy_leaves_it_open(
+    said: Any, template: Any, message: str
+) -> None:
     """It may leave out anything, so the schedule is not known to leave out nothing."""
     assert message in said(template, OBJECTS, {})["schedule s"]
 
@@ -263,5 +331,8 @@ def test_what_becomes_of_a_volume_may_be_unknown(said: Any) -> None:
     """Where it cannot be read, or a third party's plugin looks after it."""
     rules = "volumePolicies: [{conditions: {csi: {}}, action: {type: %s}}]"
     subject = "PersistentVolumeClaim shop/o: data"
-    assert "could not be read" in said(under(rules % "skip"), [MOUNTED], {"PersistentVolume.": "forbidden"})[subject]
+    assert (
+        "could not be read"
+        in said(under(rules % "skip"), [MOUNTED], {"PersistentVolume.": "forbidden"})[subject]
+    )
     assert "plugin" in said(under(rules % "custom"), [MOUNTED, DISK], {})[subject]

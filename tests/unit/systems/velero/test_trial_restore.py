@@ -26,11 +26,18 @@ from tests.unit.velero_backups import BINDING, CLAIM, RECLAIM, rules, stored, wa
 def test_what_a_restore_has_to_bring(tmp_path: Path) -> None:
     """Objects in their new namespace, and whom bindings name with them; modifiers look at the old one. What has run to
     its end, and a volume that its claim gets anew, do not come back."""
-    done = {"apiVersion": "batch/v1", "kind": "Job", "metadata": {"name": "j"}, "status": {"completionTime": "x"}}
+    done = {
+        "apiVersion": "batch/v1",
+        "kind": "Job",
+        "metadata": {"name": "j"},
+        "status": {"completionTime": "x"},
+    }
     volume = {"apiVersion": "v1", "kind": "PersistentVolume", "metadata": {"name": "v"}}
     gone = {**volume, "spec": {"persistentVolumeReclaimPolicy": "Delete"}}
     text = "- conditions: {groupResource: '**', namespaces: [shop]}\n  patches: [{operation: remove, path: /spec}]\n"
-    found = expected.expected_objects(stored(CLAIM, BINDING, done, gone), {"shop": "new"}, rules(text, tmp_path))
+    found = expected.expected_objects(
+        stored(CLAIM, BINDING, done, gone), {"shop": "new"}, rules(text, tmp_path)
+    )
     claim, binding = Key("", "PersistentVolumeClaim", "new", "mysql-0"), Key.of(BINDING)
     assert set(found) == {claim, binding}
     assert "spec" not in found[claim]
@@ -38,9 +45,12 @@ def test_what_a_restore_has_to_bring(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize(
-    ("value", "restored"), [("3", 3), ("'3'", 3), ("true", True), ("1.5", 1.5), ("fast", "fast"), ("'\"3\"'", "3")]
+    ("value", "restored"),
+    [("3", 3), ("'3'", 3), ("true", True), ("1.5", 1.5), ("fast", "fast"), ("'\"3\"'", "3")],
 )
-def test_a_value_of_a_modifier_needs_no_quotation_marks(value: str, restored: Any, tmp_path: Path) -> None:
+def test_a_value_of_a_modifier_needs_no_quotation_marks(
+    value: str, restored: Any, tmp_path: Path
+) -> None:
     """Velero reads the file by sigs.k8s.io/yaml, which makes a text of a number (internal/resourcemodifiers)."""
     patch = f"{{operation: add, path: /spec/extra, value: {value}}}"
     text = f"- conditions: {{groupResource: '**'}}\n  patches: [{patch}]\n"
@@ -54,7 +64,10 @@ SNAPSHOT = {"apiGroup": "snapshot.storage.k8s.io", "kind": "VolumeSnapshot", "na
 def noted(claim: dict[str, Any], *names: str) -> dict[str, Any]:
     """A claim as Velero 1.18 writes it into the archive, with a CSI snapshot (pkg/backup/actions/csi/pvc_action.go)."""
     copied = copy.deepcopy(claim)
-    copied["metadata"]["labels"] |= {"velero.io/backup-name": "b", "velero.io/volume-snapshot-name": "velero-mysql-0-x"}
+    copied["metadata"]["labels"] |= {
+        "velero.io/backup-name": "b",
+        "velero.io/volume-snapshot-name": "velero-mysql-0-x",
+    }
     copied["metadata"]["annotations"] = dict.fromkeys(names, "x")
     return copied
 
@@ -63,9 +76,18 @@ def noted(claim: dict[str, Any], *names: str) -> dict[str, Any]:
     ("live", "archived", "equal"),
     [
         ({}, CLAIM, True),
-        ({}, noted(CLAIM, "velero.io/volume-snapshot-name", "backup.velero.io/must-include-additional-items"), True),
+        (
+            {},
+            noted(
+                CLAIM,
+                "velero.io/volume-snapshot-name",
+                "backup.velero.io/must-include-additional-items",
+            ),
+            True,
+        ),
         ({}, noted(CLAIM, "velero.io/volume-snapshot-name", "velero.io/data-upload-name"), True),
-        ({"dataSource": SNAPSHOT, "dataSourceRef": SNAPSHOT}, CLAIM, True),  # pkg/backup/actions/backup_pv_action.go
+        # pkg/backup/actions/backup_pv_action.go.
+        ({"dataSource": SNAPSHOT, "dataSourceRef": SNAPSHOT}, CLAIM, True),
         ({"selector": {"matchLabels": {"disk": "fast"}}}, CLAIM, True),
         ({"selector": {"matchLabels": {"disk": "fast"}}, "storageClassName": ""}, CLAIM, False),
         ({"resources": {"requests": {"storage": "2Gi"}}}, CLAIM, False),
@@ -84,7 +106,11 @@ def test_a_claim_in_an_archive_is_the_same_with_what_velero_notes(
 def test_a_restore_without_volumes_brings_no_snapshots() -> None:
     """With ``restorePVs: false`` Velero skips them (pkg/restore/actions/csi), and the claim comes back."""
     meta = {"name": "velero-mysql-0-x", "namespace": "shop"}
-    snapshot = {"apiVersion": "snapshot.storage.k8s.io/v1", "kind": "VolumeSnapshot", "metadata": meta}
+    snapshot = {
+        "apiVersion": "snapshot.storage.k8s.io/v1",
+        "kind": "VolumeSnapshot",
+        "metadata": meta,
+    }
     content = {**snapshot, "kind": "VolumeSnapshotContent", "metadata": {"name": "content"}}
     assert [*expected.expected_objects(stored(CLAIM, snapshot, content), {})] == [Key.of(CLAIM)]
 
@@ -95,21 +121,37 @@ def test_a_restore_brings_none_of_velero_s_own_backups() -> None:
     kinds = {"backups": "Backup", "restores": "Restore", "backuprepositories": "BackupRepository"}
     own = [kinds[name.partition(".")[0]] for name in systems.load("velero").each("not_restored")]
     meta = {"name": "nightly", "namespace": "shop"}
-    objects = [{"apiVersion": "velero.io/v1", "kind": kind, "metadata": meta} for kind in [*own, "Schedule"]]
+    objects = [
+        {"apiVersion": "velero.io/v1", "kind": kind, "metadata": meta}
+        for kind in [*own, "Schedule"]
+    ]
     objects.append({"apiVersion": "postgresql.cnpg.io/v1", "kind": "Backup", "metadata": meta})
     restored = expected.expected_objects(stored(*objects), {})
-    assert [(key.group, key.kind) for key in restored] == [("velero.io", "Schedule"), ("postgresql.cnpg.io", "Backup")]
+    assert [(key.group, key.kind) for key in restored] == [
+        ("velero.io", "Schedule"),
+        ("postgresql.cnpg.io", "Backup"),
+    ]
 
 
 @pytest.mark.parametrize(("newest", "queue"), [("backup-queue,backup", True), ("backup", False)])
-def test_a_server_receives_the_controllers_that_it_has(newest: str, queue: bool, tmp_path: Path) -> None:
+def test_a_server_receives_the_controllers_that_it_has(
+    newest: str, queue: bool, tmp_path: Path
+) -> None:
     """Velero 1.17 and older have no `backup-queue`, and end at once on a name that they do not know
     (velero, pkg/cmd/server/server.go)."""
     program = tmp_path / "velero"
     listed = f"{systems.load('velero')['controllers']} {newest},backup-sync,gc,restore,schedule"
-    program.write_text(f"#!/bin/sh\necho '      --disable-controllers strings   {listed}'\necho '  -h, --help'\n")
+    program.write_text(
+        f"#!/bin/sh\necho '      --disable-controllers strings   {listed}'\necho '  -h, --help'\n"
+    )
     program.chmod(0o755)
-    assert server.makers_of(program) == ["backup", *["backup-queue"] * queue, "backup-sync", "gc", "schedule"]
+    assert server.makers_of(program) == [
+        "backup",
+        *["backup-queue"] * queue,
+        "backup-sync",
+        "gc",
+        "schedule",
+    ]
 
 
 @pytest.mark.parametrize(
@@ -118,13 +160,22 @@ def test_a_server_receives_the_controllers_that_it_has(newest: str, queue: bool,
         (None, Verdict.FAILED),
         ({"skipped": True, "skippedReason": "by policy"}, Verdict.FAILED),
         ({"backupMethod": "PodVolumeBackup", "result": "failed"}, Verdict.FAILED),
-        ({"backupMethod": "PodVolumeBackup", "result": "succeeded", "pvbInfo": {"size": 9}}, Verdict.PASSED),
-        ({"backupMethod": "PodVolumeBackup", "result": "succeeded", "pvbInfo": {}}, Verdict.INCONCLUSIVE),
+        (
+            {"backupMethod": "PodVolumeBackup", "result": "succeeded", "pvbInfo": {"size": 9}},
+            Verdict.PASSED,
+        ),
+        (
+            {"backupMethod": "PodVolumeBackup", "result": "succeeded", "pvbInfo": {}},
+            Verdict.INCONCLUSIVE,
+        ),
         ({"backupMethod": "NativeSnapshot", "result": "succeeded"}, Verdict.PASSED),
         ({"backupMethod": "CSISnapshot", "csiSnapshotInfo": {"ReadyToUse": True}}, Verdict.PASSED),
         ({"backupMethod": "CSISnapshot", "csiSnapshotInfo": {"ReadyToUse": None}}, Verdict.FAILED),
         # As Velero 1.14 and older have it (internal/volume/volumes_information.go).
-        ({"backupMethod": "CSISnapshot", "csiSnapshotInfo": {"snapshotHandle": "a"}}, Verdict.INCONCLUSIVE),
+        (
+            {"backupMethod": "CSISnapshot", "csiSnapshotInfo": {"snapshotHandle": "a"}},
+            Verdict.INCONCLUSIVE,
+        ),
         ({"backupMethod": "PodVolumeBackup", "pvbInfo": {"size": 9}}, Verdict.INCONCLUSIVE),
         (
             {
@@ -135,13 +186,26 @@ def test_a_server_receives_the_controllers_that_it_has(newest: str, queue: bool,
             Verdict.FAILED,
         ),
         # What the driver called ready, and Velero then could not finish.
-        ({"backupMethod": "CSISnapshot", "result": "failed", "csiSnapshotInfo": {"ReadyToUse": True}}, Verdict.FAILED),
         (
-            {"backupMethod": "CSISnapshot", "snapshotDataMovementInfo": {"Phase": "Completed", "size": 9}},
+            {
+                "backupMethod": "CSISnapshot",
+                "result": "failed",
+                "csiSnapshotInfo": {"ReadyToUse": True},
+            },
+            Verdict.FAILED,
+        ),
+        (
+            {
+                "backupMethod": "CSISnapshot",
+                "snapshotDataMovementInfo": {"Phase": "Completed", "size": 9},
+            },
             Verdict.PASSED,
         ),
         (
-            {"backupMethod": "CSISnapshot", "snapshotDataMovementInfo": {"Phase": "Completed", "size": 0}},
+            {
+                "backupMethod": "CSISnapshot",
+                "snapshotDataMovementInfo": {"Phase": "Completed", "size": 0},
+            },
             Verdict.INCONCLUSIVE,
         ),
     ],
@@ -151,7 +215,9 @@ def test_what_was_saved_of_a_volume(entry: dict[str, Any] | None, verdict: Verdi
     claim = {**CLAIM, "spec": {"volumeName": "pvc-1"}}
     backup = stored(claim)
     backup.volumes = [{"pvcNamespace": "shop", "pvcName": "mysql-0", **entry}] if entry else []
-    given = plan.VeleroPlan.model_validate({"store": {"name": "s", "bucket": "b"}, "namespaces": ["shop"]})
+    given = plan.VeleroPlan.model_validate(
+        {"store": {"name": "s", "bucket": "b"}, "namespaces": ["shop"]}
+    )
     judge = Judge()
     volumes.judge_volume_data(judge, backup, given)
     assert judge.conclude()[0] is verdict
@@ -169,12 +235,16 @@ def test_whose_disks_a_trial_leaves_alone() -> None:
         (["CSISnapshot"], False),
         (["PodVolumeBackup", "NativeSnapshot"], True),
     ):
-        backup.volumes = [{"pvcNamespace": "shop", "pvcName": "mysql-0", "backupMethod": one} for one in methods]
+        backup.volumes = [
+            {"pvcNamespace": "shop", "pvcName": "mysql-0", "backupMethod": one} for one in methods
+        ]
         assert bool(volumes.on_disks(backup)) is alone, methods
     # One of which nothing was saved comes back as a new volume, where the old one goes with its claim.
     for policy, alone in (("Delete", False), ("Retain", True)):
         volume = {"apiVersion": "v1", "kind": "PersistentVolume", "metadata": {"name": "pvc-1"}}
-        backup = stored({**CLAIM, "spec": {"volumeName": "pvc-1"}}, {**volume, "spec": {RECLAIM: policy}})
+        backup = stored(
+            {**CLAIM, "spec": {"volumeName": "pvc-1"}}, {**volume, "spec": {RECLAIM: policy}}
+        )
         backup.volumes = [{"pvcNamespace": "shop", "pvcName": "mysql-0", "skipped": True}]
         assert bool(volumes.on_disks(backup)) is alone, policy
 
@@ -212,7 +282,14 @@ def test_a_trial_leaves_out_what_is_at_work_outside_of_its_namespace(resource: s
     [
         ({"spec": {"type": "LoadBalancer"}}, True),
         ({"spec": {"externalIPs": ["192.0.2.1"]}}, True),
-        ({"metadata": {"annotations": {"external-dns.alpha.kubernetes.io/hostname": "shop.example.com"}}}, True),
+        (
+            {
+                "metadata": {
+                    "annotations": {"external-dns.alpha.kubernetes.io/hostname": "shop.example.com"}
+                }
+            },
+            True,
+        ),
         ({"spec": {"type": "NodePort"}, "metadata": {"annotations": {"team": "a"}}}, False),
         ({"spec": {"type": "LoadBalancer"}, "metadata": {"namespace": "bank"}}, False),
     ],
@@ -232,10 +309,15 @@ def test_velero_receives_the_exclusions(monkeypatch: pytest.MonkeyPatch) -> None
     ]
     backup, specs, judge = stored(*objects), list[Any](), Judge()
     backup.resources[Key.of(objects[0])] = "httpproxies.projectcontour.io"
-    ended = {"startTimestamp": "2026-01-01T00:00:00Z", "completionTimestamp": "2026-01-01T00:00:09Z"}
+    ended = {
+        "startTimestamp": "2026-01-01T00:00:00Z",
+        "completionTimestamp": "2026-01-01T00:00:09Z",
+    }
     back = copy.deepcopy(objects[2])
     back["metadata"]["namespace"] = "new"
-    monkeypatch.setattr(velero_restore, "_restored", lambda *words: nullcontext(specs.append(words[-1]) or ended))
+    monkeypatch.setattr(
+        velero_restore, "_restored", lambda *words: nullcontext(specs.append(words[-1]) or ended)
+    )
     monkeypatch.setattr(velero_restore.backups, "inventory", lambda _: ({Key.of(back): back}, {}))
     monkeypatch.setattr(velero_restore, "release_all", lambda *_: None)
     cluster: Any = SimpleNamespace(
@@ -250,19 +332,33 @@ def test_velero_receives_the_exclusions(monkeypatch: pytest.MonkeyPatch) -> None
     }
 
 
-@pytest.mark.parametrize(("space", "left"), [("shop", ["persistentvolumeclaims", "persistentvolumes"]), ("bank", [])])
-def test_a_disk_elsewhere_leaves_no_volume_out(space: str, left: list[str], monkeypatch: pytest.MonkeyPatch) -> None:
+@pytest.mark.parametrize(
+    ("space", "left"), [("shop", ["persistentvolumeclaims", "persistentvolumes"]), ("bank", [])]
+)
+def test_a_disk_elsewhere_leaves_no_volume_out(
+    space: str, left: list[str], monkeypatch: pytest.MonkeyPatch
+) -> None:
     """A backup of all namespaces may hold the disk of one that the plan does not name: that is not restored, and the
     others' files must come back all the same."""
     spec = {"volumeName": "pvc-1"}
     disk = {**CLAIM, "metadata": {"name": "disk", "namespace": space}, "spec": spec}
-    backup, specs, judge, read = stored({**CLAIM, "spec": spec}, disk), list[Any](), Judge(), list[Any]()
+    backup, specs, judge, read = (
+        stored({**CLAIM, "spec": spec}, disk),
+        list[Any](),
+        Judge(),
+        list[Any](),
+    )
     backup.volumes = [
         {"pvcNamespace": "shop", "pvcName": "mysql-0", "backupMethod": "PodVolumeBackup"},
         {"pvcNamespace": space, "pvcName": "disk", "backupMethod": "NativeSnapshot"},
     ]
-    ended = {"startTimestamp": "2026-01-01T00:00:00Z", "completionTimestamp": "2026-01-01T00:00:09Z"}
-    monkeypatch.setattr(velero_restore, "_restored", lambda *words: nullcontext(specs.append(words[-1]) or ended))
+    ended = {
+        "startTimestamp": "2026-01-01T00:00:00Z",
+        "completionTimestamp": "2026-01-01T00:00:09Z",
+    }
+    monkeypatch.setattr(
+        velero_restore, "_restored", lambda *words: nullcontext(specs.append(words[-1]) or ended)
+    )
     monkeypatch.setattr(velero_restore.backups, "inventory", lambda _: ({}, {}))
     monkeypatch.setattr(velero_restore, "release_all", lambda *_: None)
     monkeypatch.setattr(volumes, "judge_restored_files", lambda *_: read.append("files"))
@@ -271,19 +367,33 @@ def test_a_disk_elsewhere_leaves_no_volume_out(space: str, left: list[str], monk
     )
     velero_restore.restores(judge, cluster, backup, wanted())
     assert specs[0]["excludedResources"] == left
-    open_ = [finding.subject for finding in judge.findings if finding.verdict is Verdict.INCONCLUSIVE]
-    assert (read, f"PersistentVolumeClaim {space}/disk: files" in open_) == (([], True) if left else (["files"], False))
+    open_ = [
+        finding.subject for finding in judge.findings if finding.verdict is Verdict.INCONCLUSIVE
+    ]
+    assert (read, f"PersistentVolumeClaim {space}/disk: files" in open_) == (
+        ([], True) if left else (["files"], False)
+    )
 
 
-def test_a_namespace_that_the_backup_lacks_is_not_passed(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
+def test_a_namespace_that_the_backup_lacks_is_not_passed(
+    monkeypatch: pytest.MonkeyPatch, tmp_path: Path
+) -> None:
     """What the backup holds of the other one comes back and has its data; of this one nothing was looked at."""
     backup = stored({**CLAIM, "spec": {"volumeName": "pvc-1"}})
     saved = {"backupMethod": "PodVolumeBackup", "result": "succeeded", "pvbInfo": {"size": 9}}
     backup.volumes = [{"pvcNamespace": "shop", "pvcName": "mysql-0", **saved}]
-    live = [{**CLAIM, "spec": {}, "metadata": {**CLAIM["metadata"], "namespace": space}} for space in ("shop", "new")]
-    ended = {"startTimestamp": "2026-01-01T00:00:00Z", "completionTimestamp": "2026-01-01T00:00:09Z"}
+    live = [
+        {**CLAIM, "spec": {}, "metadata": {**CLAIM["metadata"], "namespace": space}}
+        for space in ("shop", "new")
+    ]
+    ended = {
+        "startTimestamp": "2026-01-01T00:00:00Z",
+        "completionTimestamp": "2026-01-01T00:00:09Z",
+    }
     monkeypatch.setattr(velero_restore, "_restored", lambda *_: nullcontext(ended))
-    monkeypatch.setattr(velero_restore.backups, "inventory", lambda _: ({Key.of(one): one for one in live}, {}))
+    monkeypatch.setattr(
+        velero_restore.backups, "inventory", lambda _: ({Key.of(one): one for one in live}, {})
+    )
     monkeypatch.setattr(velero_restore, "release_all", lambda *_: None)
     velero = SimpleNamespace(keep=lambda *_, **__: None)
     monkeypatch.setattr(velero_restore.server, "running", lambda *_, **__: nullcontext(velero))
@@ -301,7 +411,10 @@ def test_a_namespace_that_the_backup_lacks_is_not_passed(monkeypatch: pytest.Mon
         lambda judge, given: volumes.judge_volume_data(judge, backup, given),
     )
     for number, look in enumerate(looks):
-        for namespaces, verdict in ((["shop"], Verdict.PASSED), (["shop", "crm"], Verdict.INCONCLUSIVE)):
+        for namespaces, verdict in (
+            (["shop"], Verdict.PASSED),
+            (["shop", "crm"], Verdict.INCONCLUSIVE),
+        ):
             judge = Judge()
             look(judge, wanted(namespaces=namespaces, newCluster={}))
             assert judge.conclude()[0] is verdict, (number, judge.findings)
@@ -322,7 +435,10 @@ def test_a_cluster_that_is_only_read_leaves_no_restore_open() -> None:
 
 @pytest.mark.parametrize(
     ("ceiling", "error", "said"),
-    [(Impact.OBSERVE, NotEvaluated, "needs disrupt"), (Impact.DISRUPT, Inconclusive, "has not synced the backup")],
+    [
+        (Impact.OBSERVE, NotEvaluated, "needs disrupt"),
+        (Impact.DISRUPT, Inconclusive, "has not synced the backup"),
+    ],
 )
 def test_another_cluster_must_allow_the_restore_and_know_the_backup(
     ceiling: Impact, error: type[Exception], said: str, monkeypatch: pytest.MonkeyPatch
@@ -332,16 +448,23 @@ def test_another_cluster_must_allow_the_restore_and_know_the_backup(
     there = SimpleNamespace(find=lambda *_: None)
     cluster: Any = SimpleNamespace(name="west", ceiling=ceiling, resource=lambda *_: there)
     with pytest.raises(error, match=said):
-        velero_restore.restores(Judge(), cluster, stored(CLAIM), wanted(otherCluster="west"), source=cluster)
+        velero_restore.restores(
+            Judge(), cluster, stored(CLAIM), wanted(otherCluster="west"), source=cluster
+        )
     with pytest.raises(ValueError, match="not both"):
         wanted(otherCluster="west", newCluster={})
 
 
-def test_another_cluster_may_have_a_backup_of_the_same_name(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_another_cluster_may_have_a_backup_of_the_same_name(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
     """Its own, of the same schedule or before the same upgrade: that this comes back there says nothing of ours."""
     monkeypatch.setattr(velero_restore, "_SYNC_TIMEOUT", 0.01)
     backup = stored(CLAIM)
-    backup.about["status"] |= {"startTimestamp": "2026-12-17T01:00:00Z", "completionTimestamp": "2026-12-17T01:01:00Z"}
+    backup.about["status"] |= {
+        "startTimestamp": "2026-12-17T01:00:00Z",
+        "completionTimestamp": "2026-12-17T01:01:00Z",
+    }
     own = {"status": {**backup.status, "startTimestamp": "2026-12-17T01:00:20Z"}}
     cluster: Any = SimpleNamespace(name="west", ceiling=Impact.DISRUPT)
     for known, error in ((own, Inconclusive), ({"status": backup.status}, None)):
@@ -350,7 +473,9 @@ def test_another_cluster_may_have_a_backup_of_the_same_name(monkeypatch: pytest.
             velero_restore._await_backup(cluster, backup, wanted(otherCluster="west"))
 
 
-def file(content: str = "1961", *, written: int = 10, changed: int = 10, mode: int = 0o644) -> Entry:
+def file(
+    content: str = "1961", *, written: int = 10, changed: int = 10, mode: int = 0o644
+) -> Entry:
     return Entry(0x8000 | mode, 0, 0, content, written, changed)
 
 
@@ -358,13 +483,19 @@ def file(content: str = "1961", *, written: int = 10, changed: int = 10, mode: i
     ("found", "verdict"),
     [
         ({"year": file(changed=90), "cork": file(changed=90)}, Verdict.PASSED),
-        ({"year": file(changed=90), "cork": file("new", written=90, changed=90)}, Verdict.INCONCLUSIVE),
+        (
+            {"year": file(changed=90), "cork": file("new", written=90, changed=90)},
+            Verdict.INCONCLUSIVE,
+        ),
         ({}, Verdict.FAILED),
         ({"other": file(written=90, changed=90)}, Verdict.FAILED),
         ({"year": file("1962", changed=90), "cork": file(changed=90)}, Verdict.FAILED),
         ({"year": file(mode=0o600, changed=90), "cork": file(changed=90)}, Verdict.FAILED),
         ({"year": file(changed=90)}, Verdict.INCONCLUSIVE),
-        ({"year": file(written=90, changed=90), "cork": file(written=90, changed=90)}, Verdict.INCONCLUSIVE),
+        (
+            {"year": file(written=90, changed=90), "cork": file(written=90, changed=90)},
+            Verdict.INCONCLUSIVE,
+        ),
     ],
 )
 def test_which_files_came_back(found: Tree, verdict: Verdict) -> None:
@@ -387,7 +518,9 @@ def test_which_files_came_back(found: Tree, verdict: Verdict) -> None:
         (7, "9 bytes, 0815", Verdict.PASSED),
     ],
 )
-def test_a_volume_that_the_application_filled_is_not_restored(anew: int, content: str, verdict: Verdict) -> None:
+def test_a_volume_that_the_application_filled_is_not_restored(
+    anew: int, content: str, verdict: Verdict
+) -> None:
     """Of 1,000 files it may write a few anew when it starts. Where that is half of them, or one is empty that was not,
     it is unknown whether the restore had brought them."""
     backup = stored()

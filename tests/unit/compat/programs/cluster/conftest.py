@@ -27,7 +27,12 @@ class Lent:
 
     def create(self, request):
         return ClusterState(
-            request.name, self.name, str(request.place), request.argument, made=True, ceiling=Impact.DISRUPT
+            request.name,
+            self.name,
+            str(request.place),
+            request.argument,
+            made=True,
+            ceiling=Impact.DISRUPT,
         )
 
     def delete(self, state):
@@ -80,11 +85,15 @@ class Shelf:
 
     def prepare(self, order):
         name = order.name or nonce("shelf")
-        return [order.model_copy(update={"name": name, "namespaces": [name], "promises": ["lifecycle"]})]
+        return [
+            order.model_copy(update={"name": name, "namespaces": [name], "promises": ["lifecycle"]})
+        ]
 
     def create(self, cluster, order):
         colour = self.options.model_validate(order.keys).colour
-        cluster.resource("v1", "Namespace").create({"metadata": {"name": order.name, "labels": {"colour": colour}}})
+        cluster.resource("v1", "Namespace").create(
+            {"metadata": {"name": order.name, "labels": {"colour": colour}}}
+        )
         cluster.await_namespace(order.name)
         return self.describe(cluster, order)
 
@@ -109,7 +118,9 @@ class Thief:
         self.maps = cluster.resource("v1", "ConfigMap")
 
     def _there(self, order):
-        return self.maps.find("till", order.spec.manifest.object["metadata"]["namespace"]) is not None
+        return (
+            self.maps.find("till", order.spec.manifest.object["metadata"]["namespace"]) is not None
+        )
 
     def resolve(self, order):
         space = order.spec.manifest.object["metadata"]["namespace"]
@@ -264,9 +275,13 @@ def pytest_k8sha_fleet(config, fleet):
     """The clusters are there, and no test has begun."""
     for cluster in fleet.values():
         cluster.resource("v1", "Namespace").create({"metadata": {"name": "pools"}})
-        cluster.resource("v1", "ConfigMap").create({"metadata": {"name": "pool"}, "data": {"state": "online"}}, "pools")
+        cluster.resource("v1", "ConfigMap").create(
+            {"metadata": {"name": "pool"}, "data": {"state": "online"}}, "pools"
+        )
 
 
 def pytest_k8sha_result(config, result):
     with (HERE / "verdicts.txt").open("a") as file:
-        file.write(f"{result['check'] or result['nodeid'].partition('::')[2]}: {result['verdict']}\n")
+        file.write(
+            f"{result['check'] or result['nodeid'].partition('::')[2]}: {result['verdict']}\n"
+        )

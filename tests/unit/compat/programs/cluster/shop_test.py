@@ -7,7 +7,12 @@ from pytest_k8sha.chaos.order import order
 from pytest_k8sha.errors import ApiError
 
 
-@check("APP-ACC-001", "A tenant cannot read its neighbour's secrets", severity="critical", impact="exercise")
+@check(
+    "APP-ACC-001",
+    "A tenant cannot read its neighbour's secrets",
+    severity="critical",
+    impact="exercise",
+)
 def test_neighbour_secrets_are_out_of_reach(tenant, neighbour, judge):
     secret = neighbour.create_secret(nonce())
     for verb in ("get", "list", "watch"):
@@ -15,20 +20,35 @@ def test_neighbour_secrets_are_out_of_reach(tenant, neighbour, judge):
             tenant.developer.request(verb, secret)
 
 
-@check("APP-ACC-002", "What is allowed is told", severity="low", impact="exercise", promises=["lifecycle"])
+@check(
+    "APP-ACC-002",
+    "What is allowed is told",
+    severity="low",
+    impact="exercise",
+    promises=["lifecycle"],
+)
 def test_an_administrator_is_not_denied(tenant, cluster, judge):
     with expect_denied(judge, "the administrator: get secrets", by="RBAC"):
         cluster.client.get(f"/api/v1/namespaces/{tenant.namespace}/secrets")
 
 
-@check("APP-ACC-003", "Nobody promised a network", severity="low", impact="exercise", promises=["network"])
+@check(
+    "APP-ACC-003",
+    "Nobody promised a network",
+    severity="low",
+    impact="exercise",
+    promises=["network"],
+)
 def test_a_promise_that_is_not_made(tenant, judge):
     judge.ok("never looked at")
 
 
 def test_a_tenant_is_as_its_model_makes_it(tenant, tenants, cluster):
     assert len(tenants) == 2
-    assert cluster.resource("v1", "Namespace").get(tenant.name)["metadata"]["labels"]["colour"] == "blue"
+    assert (
+        cluster.resource("v1", "Namespace").get(tenant.name)["metadata"]["labels"]["colour"]
+        == "blue"
+    )
     assert tenant.developer.user == "dora"
     assert tenant.workload.user == f"system:serviceaccount:{tenant.name}:default"
     allowed, _ = tenant.developer.may("list", resource="secrets", namespace=tenant.name)
@@ -42,13 +62,19 @@ def test_a_tenant_is_as_its_model_makes_it(tenant, tenants, cluster):
 def test_a_deployment_becomes_ready(cluster, namespace, apply, eventually, diagnostics):
     apply("deployment.yaml")
     deployments = cluster.resource("apps/v1", "Deployment")
-    eventually(lambda: deployments.get("web", namespace)["status"].get("readyReplicas") == 3, timeout=60)
+    eventually(
+        lambda: deployments.get("web", namespace)["status"].get("readyReplicas") == 3, timeout=60
+    )
     assert "web" in str(diagnostics())
 
 
 def test_the_till_comes_back(chaos, cluster, namespace, availability):
     cluster.resource("v1", "ConfigMap").create({"metadata": {"name": "till"}}, namespace)
-    theft = {"apiVersion": "thieves.example/v1", "kind": "Theft", "metadata": {"name": "t", "namespace": namespace}}
+    theft = {
+        "apiVersion": "thieves.example/v1",
+        "kind": "Theft",
+        "metadata": {"name": "t", "namespace": namespace},
+    }
     with availability(apiread(cluster), rate=20, objective="longest <= 60s") as probe:
         (report,) = chaos.run(probe, order("theft", "apply", manifest={"object": theft}))
     assert report.effect == "the till is gone"

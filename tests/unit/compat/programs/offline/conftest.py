@@ -84,4 +84,6 @@ def pytest_k8sha_providers(config):
 
 def pytest_k8sha_result(result):
     with (HERE / "verdicts.txt").open("a") as file:
-        file.write(f"{result['check'] or result['nodeid'].partition('::')[2]}: {result['verdict']}\n")
+        file.write(
+            f"{result['check'] or result['nodeid'].partition('::')[2]}: {result['verdict']}\n"
+        )

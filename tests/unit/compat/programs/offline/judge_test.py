@@ -2,7 +2,17 @@
 
 import pytest
 
-from pytest_k8sha import Impact, Inconclusive, K8shaError, NotEvaluated, ObjectRef, Severity, Verdict, check, nonce
+from pytest_k8sha import (
+    Impact,
+    Inconclusive,
+    K8shaError,
+    NotEvaluated,
+    ObjectRef,
+    Severity,
+    Verdict,
+    check,
+    nonce,
+)
 
 
 @check(
@@ -59,7 +69,9 @@ def test_raises(judge):
 
 @check("APP-JDG-007", "Who cannot tell says so", severity="medium", impact="observe")
 def test_cannot_tell(judge):
-    raise Inconclusive("the scales are gone", value="kitchen", allowed=["cellar"], remedy="look there")
+    raise Inconclusive(
+        "the scales are gone", value="kitchen", allowed=["cellar"], remedy="look there"
+    )
 
 
 @check("APP-JDG-008", "What does not apply", severity="medium", impact="observe")
@@ -72,7 +84,12 @@ def test_needs_two(fleet, judge):
     raise AssertionError("never run on one cluster")
 
 
-@check("APP-JDG-010", "A cluster that does not answer is nobody's proof", severity="medium", impact="observe")
+@check(
+    "APP-JDG-010",
+    "A cluster that does not answer is nobody's proof",
+    severity="medium",
+    impact="observe",
+)
 def test_on_a_cluster(cluster, judge):
     judge.ok(cluster.name)
 
@@ -99,10 +116,17 @@ def test_options_of_the_ini_file(k8sha_options, run):
 def test_words():
     assert Impact.OBSERVE < Impact.REHEARSE < Impact.EXERCISE < Impact.DISRUPT
     assert Severity.parse("critical") is Severity.CRITICAL
-    assert {str(verdict) for verdict in Verdict} == {"passed", "failed", "inconclusive", "not evaluated"}
+    assert {str(verdict) for verdict in Verdict} == {
+        "passed",
+        "failed",
+        "inconclusive",
+        "not evaluated",
+    }
     assert nonce() != nonce()
     assert nonce("shop").startswith("shop-")
-    pod = ObjectRef.of({"apiVersion": "v1", "kind": "Pod", "metadata": {"name": "web", "namespace": "shop"}})
+    pod = ObjectRef.of(
+        {"apiVersion": "v1", "kind": "Pod", "metadata": {"name": "web", "namespace": "shop"}}
+    )
     assert pod == ObjectRef("Pod", "web", "shop")
     with pytest.raises(K8shaError, match="unknown impact"):
         Impact.parse("destroy")

@@ -45,7 +45,9 @@ def shop():
 @check("APP-PRB-001", "The shop is closed for a moment only", severity="high", impact="observe")
 def test_fixture(availability, shop, judge, eventually):
     target = Target(f"{shop}?q={{nonce}}", expect="welcome {nonce}", instance="header:X-Pod")
-    with availability(target, rate=10, timeout=10.0, objective="longest <= 10min, recovery <= 10min") as probe:
+    with availability(
+        target, rate=10, timeout=10.0, objective="longest <= 10min, recovery <= 10min"
+    ) as probe:
         with probe.fault("closed") as fault:
             Shop.closed.set()
             fault.injected()
@@ -93,5 +95,7 @@ def test_orders():
     kill = build.pod_kill(web, accept=["foreign"])
     assert kill.spec.manifest.object["kind"] == "PodChaos"
     assert build.partition(web, hold="20s", accept=["foreign"]).spec.hold == 20
-    stop = order("leader", "stop", members={"component": "etcd", "which": "leader"}, blastRadius="34%")
+    stop = order(
+        "leader", "stop", members={"component": "etcd", "which": "leader"}, blastRadius="34%"
+    )
     assert (stop.name, stop.spec.members.component, stop.spec.limit) == ("leader", "etcd", 34)
